@@ -3,6 +3,7 @@
 //         is wrong with the word DAMAGE in the line, and answers whether all was sound.
 // Use:    a new format adds its row here and keeps its parsing in core.
 // Source: contract 1 (exit 0 sound, 1 damage, 2 arguments, 3 unreadable) and 7.
+#include <algorithm>
 #include <cstdio>
 #include <iostream>
 #include <optional>
@@ -73,12 +74,12 @@ Result<ByteVector> read_whole(const std::string& path) {
     return ByteVector(bytes.begin(), bytes.end());
 }
 
-// Text if all of it stands between first and ~.
+// Text if all of it stands between first and ~, and nobody can take it for hex.
 std::string printable(ByteSpan bytes, char first = '!') {
-    for (const char c : as_string_view(bytes)) {
-        if (c < first || c > '~') return "hex:" + to_hex(bytes);
-    }
-    return std::string(as_string_view(bytes));
+    const std::string_view text = as_string_view(bytes);
+    const auto fits = [first](char c) { return c >= first && c <= '~'; };
+    if (text.starts_with("hex:") || !std::ranges::all_of(text, fits)) return "hex:" + to_hex(bytes);
+    return std::string(text);
 }
 
 std::string_view kind_name(RecordKind kind) {

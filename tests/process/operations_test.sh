@@ -165,6 +165,8 @@ publish "old token" 100
 token=/root/token.new mq topics create orders >"$work/output" 2>&1 || fail "the new token is refused"
 follow operations.md "Shut the old token out"
 token=/root/token.old refused AUTH_FAILED topics create orders
+follow operations.md "Shut the old token out"
+mq topics create orders >"$work/output" 2>&1 || fail "typed twice, it shuts out the good token too"
 publish "new token" 100
 
 for name in mq1 mq2; do on $name 'kill -9 "$(cat /run/mortarmqd.pid)"'; done
@@ -202,7 +204,7 @@ mq consume orders --group keys --timeout 2 --format "'%k:%v\n'" >"$work/got" 2>"
 diff <(seq -f 'ada:ada %.0f' 100) <(grep ^ada "$work/got") >"$work/output" || fail "keys or their order were lost"
 
 on old 'systemctl stop mortarmqd; tar -C / -czf /var/backups/mortarmq-$(hostname).tar.gz var/lib/mortarmq etc/mortarmq; systemctl start mortarmqd
-    echo "naïve" | mortarmq produce orders' 2>"$work/output" || fail "a node alone does not start again"
+    (echo "naïve"; echo "hex:6869") | mortarmq produce orders' 2>"$work/output" || fail "a node alone does not start again"
 # In the second record, with sound ones behind it: no crash does that.
 damage_metadata old 1030
 ! on old 'mortarmq topics create orders' >"$work/output" 2>&1 && grep -q METADATA_QUARANTINED "$work/output" || fail "no quarantine"
@@ -210,7 +212,7 @@ follow runbook.md "Alone"
 on old 'mortarmq consume orders --group check --count 300 --timeout 20' 2>"$work/output" | sort | diff - <(sort "$work/moved") >"$work/output" ||
     fail "a node alone has not what was saved"
 follow operations.md "Messages out of a folder that does not start"
-(cat "$work/moved" && echo "naïve") >>"$work/expected"
+(cat "$work/moved" && echo "naïve" && echo "hex:6869") >>"$work/expected"
 expect_all "messages out of a folder"
 
 # Two disks are lost: the three are set up anew, and get what the third one had.

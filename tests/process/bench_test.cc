@@ -93,7 +93,8 @@ TEST_F(BenchProgram, refuses_what_does_not_go_together_or_is_no_number) {
                                   "catch-up --nodes 1",
                                   "stopped-consumer --nodes 2",
                                   "unsettled --count 10",
-                                  "scrape --topics 0"}) {
+                                  "scrape --topics 0",
+                                  "mqtt-codec --folder ."}) {
         const BenchRan ran = run_bench(arguments);
         EXPECT_EQ(ran.exit_code, 2) << arguments << ": " << ran.err;
         EXPECT_FALSE(ran.err.empty()) << arguments;
@@ -274,6 +275,15 @@ TEST_F(BenchProgram, scrapes_while_it_publishes) {
     ASSERT_EQ(report.at("measured").size(), 3u);
     for (const json& measured : report.at("measured"))
         expect_sound(measured);
+    EXPECT_EQ(report.at("bars").size(), 2u);
+}
+
+TEST_F(BenchProgram, times_an_mqtt_publish) {
+    const json report = run_json("mqtt-codec");
+    EXPECT_EQ(report.at("publish_bytes"), "64");
+    // A nanosecond is too short for 64 bytes: then the compiler has left the work out.
+    EXPECT_GT(report.at("encode_ps").get<std::uint64_t>(), 1000u);
+    EXPECT_GT(report.at("decode_ps").get<std::uint64_t>(), 1000u);
     EXPECT_EQ(report.at("bars").size(), 2u);
 }
 

@@ -51,8 +51,13 @@ class MqttBridge : public testing::ClusterWorld {
         mqtt->restart();
         start_mqtt();
     }
-    void restart_bridge() {
-        machine->kill();
+    // Its kernel may still deliver what a bridge has sent that was killed; not without power.
+    void restart_bridge(bool loses_power) {
+        if (loses_power) {
+            machine->power_loss({});
+        } else {
+            machine->kill();
+        }
         bridge.reset();
         machine->restart();
         start_bridge();
@@ -99,7 +104,7 @@ class MqttBridgeWorlds : public MqttBridge, public ::testing::WithParamInterface
 };
 
 TEST_P(MqttBridgeWorlds, loses_nothing_either_way_while_everything_dies_in_turn) {
-    constexpr int COUNT = 600;
+    constexpr int COUNT = 800;
     constexpr int ROOMS = 7;
     SessionOptions options;
     options.addresses = {"mqtt:1883"};
@@ -164,17 +169,17 @@ TEST_P(MqttBridgeWorlds, loses_nothing_either_way_while_everything_dies_in_turn)
     };
     at(5, [this] { restart_leader(); });
     at(9, [this] { restart_mqtt(); });
-    at(13, [this] { restart_bridge(); });
+    at(13, [this] { restart_bridge(false); });
     at(16, [this, &rng] { reset_bridge(rng); });
     at(19, [this] { restart_leader(); });
     // The bridge reaches the cluster, and not the MQTT broker; then the other way round. Each time it dies with what it holds.
     at(22, [this] { cut_bridge_from(*mqtt); });
-    at(24, [this] { restart_bridge(); });
-    at(27, [this] {
+    at(24, [this] { restart_bridge(true); });
+    at(33, [this] {
         for (const sim::SimNode* node : nodes)
             cut_bridge_from(*node);
     });
-    at(29, [this] { restart_bridge(); });
+    at(35, [this] { restart_bridge(true); });
     const auto is_complete = [&] {
         return published_count == COUNT && temperatures.size() == COUNT && commands.size() == COUNT;
     };

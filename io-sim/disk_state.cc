@@ -2,7 +2,7 @@
 
 #include <algorithm>
 #include <cstring>
-#include <set>
+#include <unordered_set>
 
 #include "core/base/assert.h"
 
@@ -75,7 +75,8 @@ std::size_t FileContent::read(std::uint64_t file_offset, MutableByteSpan into) c
         const std::size_t piece = std::min(PAGE_BYTES - within, count - done);
         const std::size_t index = static_cast<std::size_t>(at / PAGE_BYTES);
         const std::byte* from = index < pages.size() ? pages[index].data() : ZERO_PAGE;
-        std::memcpy(into.data() + done, from + within, piece);
+        // Of a memcpy that it knows to be at most a page gcc makes rep movs, slower than the library.
+        std::copy_n(from + within, piece, into.data() + done);
         done += piece;
     }
     return count;
@@ -139,7 +140,7 @@ std::optional<InodeNumber> DiskState::walk(const std::string& path, bool durable
     std::size_t start = 0;
     while (start < path.size()) {
         const std::size_t slash = std::min(path.find('/', start), path.size());
-        const std::string part = path.substr(start, slash - start);
+        const std::string_view part = std::string_view(path).substr(start, slash - start);
         MORTAR_ASSERT(!part.empty() && part != "." && part != "..");
         const Inode& folder = inode(at);
         if (!folder.is_folder) return std::nullopt;
@@ -271,7 +272,7 @@ void DiskState::write(InodeNumber number, std::uint64_t file_offset, ByteSpan by
             index >= file.cached.pages.size() || file.cached.pages[index].is_zeros();
         if (!was_zeros || !all_zero(part)) {
             if (index >= file.cached.pages.size()) file.cached.pages.resize(index + 1);
-            std::memcpy(file.cached.pages[index].own() + within, part.data(), piece);
+            std::copy_n(part.data(), piece, file.cached.pages[index].own() + within);
             mark_dirty(file, index);
         } else if (!file.durable.page(index).is_zeros()) {
             mark_dirty(file, index);
@@ -359,7 +360,7 @@ void DiskState::drop_page(InodeNumber number, std::size_t page_index, bool stays
                   [page_index](const auto& page) { return page.first == page_index; });
 }
 
-// Decides item by item; the order of calls is the order of visit_items().
+// Decides item by item; the order of calls is the one that PowerImage describes.
 class DiskState::Chooser {
   public:
     explicit Chooser(const PowerImage& image)
@@ -417,29 +418,20 @@ class DiskState::Chooser {
     std::uint64_t item_ = 0;
 };
 
-template <class Visitor>
-void DiskState::visit_items(const Visitor& visit) const {
-    for (std::size_t i = 0; i < pending_.size(); ++i)
-        visit(ItemKind::NAME);
+std::uint64_t DiskState::unsynced_count() {
+    collect_garbage();
+    std::uint64_t count = pending_.size();
     for (const auto& [number, file] : inodes_) {
-        if (file.size_dirty && file.cached.size_bytes != file.durable.size_bytes)
-            visit(ItemKind::SIZE);
+        if (file.size_dirty && file.cached.size_bytes != file.durable.size_bytes) ++count;
         for (const std::size_t index : file.dirty) {
             const PageRef now = file.cached.page(index);
             const PageRef old = file.durable.page(index);
             for (std::size_t s = 0; s < SECTORS_PER_PAGE; ++s) {
                 const std::size_t at = s * SECTOR_BYTES;
-                if (std::memcmp(now.data() + at, old.data() + at, SECTOR_BYTES) != 0)
-                    visit(ItemKind::SECTOR);
+                if (std::memcmp(now.data() + at, old.data() + at, SECTOR_BYTES) != 0) ++count;
             }
         }
     }
-}
-
-std::uint64_t DiskState::unsynced_count() {
-    collect_garbage();
-    std::uint64_t count = 0;
-    visit_items([&count](ItemKind) { ++count; });
     return count;
 }
 
@@ -456,12 +448,16 @@ void DiskState::lose_power(const PowerImage& image) {
             apply_durable(edit);
     }
     pending_.clear();
+    std::vector<InodeNumber> files;
     for (auto& [number, inode] : inodes_) {
         inode.open_count = 0;
         inode.cached_names = inode.durable_names;
         inode.cached_names_stamp = inode.durable_names_stamp;
-        if (!inode.is_folder) lose_file(inode, written_back, chooser);
+        if (!inode.is_folder) files.push_back(number);
     }
+    std::sort(files.begin(), files.end());
+    for (const InodeNumber file : files)
+        lose_file(inode(file), written_back, chooser);
     collect_garbage();
     recount();
 }
@@ -551,7 +547,7 @@ void DiskState::close_all() {
 
 void DiskState::collect_garbage() {
     names_gone_ = 0;
-    std::set<InodeNumber> reached{ROOT_INODE};
+    std::unordered_set<InodeNumber> reached({ROOT_INODE}, inodes_.size());
     std::vector<InodeNumber> open{ROOT_INODE};
     const auto reach = [&](InodeNumber number) {
         if (number != NO_INODE && reached.insert(number).second) open.push_back(number);

@@ -20,6 +20,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -92,6 +93,8 @@ struct SyncSnapshot {
     bool size_dirty = false;
 };
 
+using Names = std::map<std::string, InodeNumber, std::less<>>;
+
 struct Inode {
     bool is_folder = false;
     // Files:
@@ -106,8 +109,8 @@ struct Inode {
     std::uint32_t open_count = 0;
     bool is_named = false;  // by a cached name
     // Folders:
-    std::map<std::string, InodeNumber> cached_names;
-    std::map<std::string, InodeNumber> durable_names;
+    Names cached_names;
+    Names durable_names;
     Stamp cached_names_stamp = 0;
     Stamp durable_names_stamp = 0;
 };
@@ -205,8 +208,6 @@ class DiskState {
     enum class Fate : std::uint8_t { LOST, KEPT, FIRST_HALF, CUT, CUT_REVERSED, GARBAGE };
     class Chooser;
 
-    template <class Visitor>
-    void visit_items(const Visitor& visit) const;
     std::optional<InodeNumber> walk(const std::string& path, bool durable) const;
     void change_names(std::vector<NameEdit> edits);
     void apply_durable(NameEdit& edit);
@@ -220,7 +221,7 @@ class DiskState {
     void unlink(InodeNumber number);
     void recount();
 
-    std::map<InodeNumber, Inode> inodes_;
+    std::unordered_map<InodeNumber, Inode> inodes_;  // its order must reach no draw
     std::vector<NameChange> pending_;
     InodeNumber next_inode_ = ROOT_INODE + 1;
     std::uint64_t next_change_ = 1;

@@ -298,11 +298,14 @@ std::optional<std::pair<InodeNumber, std::string>> SimDisk::parent_of(
 
 Result<void> SimDisk::check_parent_folders(const DiskOperation& operation,
                                            const std::string& path) const {
-    for (std::size_t slash = path.find('/'); slash != std::string::npos;
-         slash = path.find('/', slash + 1)) {
-        const std::optional<InodeNumber> folder = state_.find(path.substr(0, slash));
-        if (!folder) return make_error(ErrorCode::NOT_FOUND, path);
-        if (!state_.inode(*folder).is_folder) return io_error(operation, "Not a directory");
+    const Inode* folder = &state_.inode(ROOT_INODE);
+    std::string_view rest = path;
+    for (std::size_t slash = rest.find('/'); slash != rest.npos; slash = rest.find('/')) {
+        const auto found = folder->cached_names.find(rest.substr(0, slash));
+        if (found == folder->cached_names.end()) return make_error(ErrorCode::NOT_FOUND, path);
+        folder = &state_.inode(found->second);
+        if (!folder->is_folder) return io_error(operation, "Not a directory");
+        rest.remove_prefix(slash + 1);
     }
     return {};
 }
@@ -483,7 +486,7 @@ void SimDisk::restore(DiskState image) {
 
 namespace {
 
-std::vector<std::string> names_of(const std::map<std::string, InodeNumber>& names) {
+std::vector<std::string> names_of(const Names& names) {
     std::vector<std::string> list;
     for (const auto& [name, inode] : names)
         list.push_back(name);

@@ -27,7 +27,7 @@ class HeapStackPool : public StackPool {
   private:
     std::size_t stack_bytes_;
     std::size_t in_use_ = 0;
-    std::vector<std::byte*> free_;
+    std::vector<FiberStack> free_;
 };
 
 }  // namespace mortar::sim

@@ -1,5 +1,7 @@
 #include <algorithm>
 #include <set>
+#include <unordered_map>
+#include <unordered_set>
 
 #include "core/base/errors.h"
 #include "sim/checker.h"
@@ -216,8 +218,8 @@ class AckedKept : public Checker {
     static constexpr const char* PROMISE = "no acknowledged record is lost or altered";
     std::map<PartitionKey, std::map<std::uint64_t, std::uint64_t>> acked_;
     std::set<TopicId> deleted_;
-    std::set<std::uint64_t> accepted_;             // an OK, or an outcome that nobody knows
-    std::map<std::uint64_t, std::uint64_t> open_;  // sent, not answered yet
+    std::unordered_set<std::uint64_t> accepted_;  // an OK, or an outcome that nobody knows
+    std::unordered_map<std::uint64_t, std::uint64_t> open_;  // sent, not answered yet
 };
 
 // 3: one sequence per (producer, seq); sequences dense from 1.
@@ -705,13 +707,13 @@ class BadInputHarmless : public Checker {
   public:
     explicit BadInputHarmless(Violations& violations) : Checker(15, violations) {}
     void on_pub(const PubRequest& request) override {
-        sent_.insert(std::pair(request.asked.topic_id, request.digest));
+        sent_[request.asked.topic_id].insert(request.digest);
     }
     void on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
                      const std::vector<SeenRecord>&) override {
         for (const auto& [sequence, record] : log) {
             if (!record.is_published) continue;
-            judge(sent_.contains(std::pair(key.topic_id, record.digest)),
+            judge(sent_[key.topic_id].contains(record.digest),
                   "a log holds only what well-formed PUBs brought", [&, &sequence = sequence] {
                       return Seen{
                           "partition " + name_of(key) + " sequence " + std::to_string(sequence),
@@ -721,7 +723,7 @@ class BadInputHarmless : public Checker {
     }
 
   private:
-    std::set<std::pair<TopicId, std::uint64_t>> sent_;
+    std::map<TopicId, std::unordered_set<std::uint64_t>> sent_;  // digests
 };
 
 // 18: a topic is gone once its deletion got OK.

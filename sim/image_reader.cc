@@ -195,7 +195,7 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
             if (kind == KIND_DEAD_LETTER)
                 record.death = death_of(window, in + FIXED_BYTES + key_bytes);
             if (record.sequence < end_sequence) {
-                records_.emplace(record.sequence, record);
+                records_.emplace_hint(records_.end(), record.sequence, record);
                 found.push_back(record);
             }
             in += record_bytes;

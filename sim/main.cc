@@ -1,8 +1,6 @@
 // sim: the deterministic simulator's command line.
 #include <fmt/format.h>
 
-#include <malloc.h>
-
 #include <CLI/CLI.hpp>
 #include <chrono>
 #include <cstdio>
@@ -54,9 +52,6 @@ examples:
 // A recorded run is held in memory, about 100 bytes a step. Hours of simulated time are recorded only when asked for.
 constexpr std::uint64_t EXPLAINED_STEPS_MAX = 5'000'000;
 constexpr std::uint64_t SPAN_COUNT_MAX = 1'000'000;
-constexpr int HEAP_KEPT_BYTES = 512 << 20;
-constexpr int HEAP_GROWTH_BYTES = 16 << 20;
-constexpr int MAPPED_BYTES_MIN = 32 << 20;  // the most that glibc takes
 
 using Clock = std::chrono::steady_clock;
 
@@ -222,16 +217,7 @@ Result<void> parse_pins(const std::vector<std::string>& texts, RunOptions& optio
     return {};
 }
 
-// Each run builds a world and takes it down. Given back to the system every time, its pages would be faulted in again:
-// half of the time of a run, measured.
-void keep_memory() {
-    ::mallopt(M_TRIM_THRESHOLD, HEAP_KEPT_BYTES);
-    ::mallopt(M_TOP_PAD, HEAP_GROWTH_BYTES);
-    ::mallopt(M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
-}
-
 int main_with(int argc, char** argv) {
-    keep_memory();
     CLI::App app{
         "sim: seeded simulated brokers with kill -9, power loss, torn writes, resets and pauses"};
     app.footer(EXAMPLES);

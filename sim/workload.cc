@@ -19,8 +19,10 @@ constexpr std::uint64_t CHURN_PRODUCER = 1000;  // in payloads, apart from the o
 
 std::string unique_value(std::uint64_t producer, std::uint64_t number, std::size_t bytes) {
     std::string value = "p" + std::to_string(producer) + ":" + std::to_string(number) + ":";
+    constexpr std::string_view LETTERS = "abcdefghijklmnopqrstuvwxyz";
+    value.reserve(bytes);
     while (value.size() < bytes)
-        value += static_cast<char>('a' + (value.size() + number) % 26);
+        value += LETTERS.substr((value.size() + number) % LETTERS.size(), bytes - value.size());
     return value;
 }
 

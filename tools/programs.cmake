@@ -15,6 +15,11 @@ target_link_libraries(mortarmqd PRIVATE mortar_io_real CLI11::CLI11 PkgConfig::S
 
 mortar_program(sim sim/main.cc)
 target_link_libraries(sim PRIVATE mortar_sim CLI11::CLI11)
+if(NOT MORTAR_ASAN AND NOT MORTAR_FUZZ)
+  # Each run builds a world of small objects and takes it down: a sixth faster so. Sanitizers have a malloc of their own.
+  find_library(MORTAR_MIMALLOC mimalloc REQUIRED)
+  target_link_libraries(sim PRIVATE ${MORTAR_MIMALLOC})
+endif()
 mortar_program(mortarmq-dump tools/dump.cc tools/common/program.cc)
 
 file(GLOB CLI_SOURCES CONFIGURE_DEPENDS tools/cli/*.cc)

@@ -166,22 +166,18 @@ Result<bool> RecordScan::anything_behind(Fiber& fiber) {
 }
 
 Result<ByteSpan> RecordScan::view(Fiber& fiber, std::uint64_t file_offset, std::size_t size_bytes) {
-    const auto held_at = [&]() -> ByteSpan {
-        if (block_ == nullptr || file_offset < block_offset_) return {};
-        const std::uint64_t skip = file_offset - block_offset_;
-        if (skip >= block_->size()) return {};
-        return ByteSpan(*block_).subspan(static_cast<std::size_t>(skip));
-    };
-    const ByteSpan held = held_at();
-    if (held.size() >= size_bytes) return held.first(size_bytes);
-    // A new block: records found in the old one may still be in use.
-    auto block = std::make_shared<ByteVector>(std::max(size_bytes, block_bytes_));
-    const std::size_t count = MORTAR_TRY(file_->read_at(fiber, file_offset, *block));
-    block->resize(count);
+    if (file_offset >= block_offset_ && file_offset + size_bytes <= block_offset_ + held_.size())
+        return held_.subspan(static_cast<std::size_t>(file_offset - block_offset_), size_bytes);
+    // A new block: records found in the old one may still be in use. Not zeroed: a short file touches little of it.
+    const std::size_t capacity = std::max(size_bytes, block_bytes_);
+    std::shared_ptr<std::byte[]> block(new std::byte[capacity]);
+    const std::size_t count =
+        MORTAR_TRY(file_->read_at(fiber, file_offset, {block.get(), capacity}));
     bytes_read_ += count;
     block_ = std::move(block);
+    held_ = {block_.get(), count};
     block_offset_ = file_offset;
-    return ByteSpan(*block_).first(std::min(size_bytes, count));
+    return held_.first(std::min(size_bytes, count));
 }
 
 Result<std::optional<RecordScan::Found>> RecordScan::record_at(Fiber& fiber,

@@ -81,7 +81,8 @@ class RecordScan {
     std::shared_ptr<File> file_;
     std::uint64_t place_;
     std::size_t block_bytes_;
-    std::shared_ptr<ByteVector> block_;
+    std::shared_ptr<std::byte[]> block_;
+    ByteSpan held_;  // what was read into block_
     std::uint64_t block_offset_ = 0;
     std::uint64_t bytes_read_ = 0;
 };

@@ -52,13 +52,13 @@ class Names {
     }
 
   private:
-    std::map<std::string, InodeNumber>& names_of(InodeNumber folder) {
+    sim::Names& names_of(InodeNumber folder) {
         const auto at = folders_.find(folder);
         if (at != folders_.end()) return at->second;
         return folders_[folder] = state_.inode(folder).durable_names;
     }
     const DiskState& state_;
-    std::map<InodeNumber, std::map<std::string, InodeNumber>> folders_;
+    std::map<InodeNumber, sim::Names> folders_;
 };
 
 const PageRef* find_page(const SyncSnapshot& snapshot, std::size_t index) {

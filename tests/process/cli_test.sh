@@ -44,6 +44,12 @@ start_broker || exit 3
 seq 1 3 >"$work/three"
 seq 1 500 >"$work/many"
 
+# A reader that takes longer than --timeout is not the end of the messages.
+seq -f '%01000.0f' 2000 >"$work/wide"
+topic wide "$work/wide"
+"$bin/mortarmq" --addr "$addr" consume wide --group slow-reader --timeout 2 2>"$work/err" | { sleep 3; cat; } | cmp -s - "$work/wide" ||
+    fail "consume ends early behind a slow reader"
+
 # What the output did not take stays with the group.
 topic full "$work/three"
 timeout 60 "$bin/mortarmq" --addr "$addr" consume full --group g --count 3 >/dev/full 2>"$work/err"

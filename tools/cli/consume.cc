@@ -110,8 +110,14 @@ class Consumption {
     // Nothing read since nobody let it in is another thing than nothing there.
     int consume_all(Fiber& fiber) {
         const int exit_code = print_messages(fiber);
-        if (exit_code != EXIT_DONE || interrupted_ || consumer_.stats().subscriptions > 0)
-            return exit_code;
+        if (exit_code != EXIT_DONE || interrupted_ || is_count_reached()) return exit_code;
+        if (consumer_.stats().subscriptions > 0) {
+            if (consumer_.link().is_up()) return EXIT_DONE;
+            fmt::print(stderr,
+                       "mortarmq: the broker went away, and there may be more messages; run it "
+                       "again when the broker is back\n");
+            return EXIT_UNREACHABLE;
+        }
         const std::optional<Error>& refusal = consumer_.join_refusal();
         fmt::print(stderr, "mortarmq: the group was not joined within {} s: {}\n",
                    arguments_.timeout_s,
@@ -128,7 +134,10 @@ class Consumption {
             const MonoTime deadline = batch_.empty() ? std::min(give_up, now + LOOK_UP_EVERY) : now;
             Result<client::Message> message = consumer_.next(fiber, deadline);
             if (message.is(ErrorCode::TIMED_OUT)) {
+                const bool was_idle = batch_.empty();
                 if (!print_batch(fiber)) return EXIT_ARGUMENTS;
+                // The time that a slow reader took is no time without messages.
+                if (!was_idle) give_up = idle_deadline();
                 // Otherwise what was printed would look like all there is.
                 if (arguments_.no_ack && consumer_.is_window_full()) return report_full_window();
                 continue;

@@ -18,6 +18,7 @@ struct LineReader::Shared {
     std::mutex mutex;
     std::condition_variable room;
     std::vector<std::string> lines;
+    std::size_t lines_bytes = 0;
     bool stopped = false;
     bool ended = false;
     std::optional<Error> error;
@@ -28,10 +29,14 @@ struct LineReader::Shared {
                           bool last) {
         {
             std::unique_lock lock(shared->mutex);
-            shared->room.wait(
-                lock, [&] { return shared->stopped || shared->lines.size() < LINES_AHEAD; });
-            for (std::string& line : lines)
+            shared->room.wait(lock, [&] {
+                return shared->stopped ||
+                       (shared->lines.size() < LINES_AHEAD && shared->lines_bytes < LINE_BYTES_MAX);
+            });
+            for (std::string& line : lines) {
+                shared->lines_bytes += line.size();
                 shared->lines.push_back(std::move(line));
+            }
             shared->ended = shared->ended || last;
             if (shared->stopped) return false;
         }
@@ -119,6 +124,7 @@ Result<std::optional<std::string>> LineReader::next(Fiber& fiber) {
             const std::lock_guard lock(shared_->mutex);
             if (shared_->stopped) return std::optional<std::string>();
             std::swap(taken_, shared_->lines);
+            shared_->lines_bytes = 0;
             std::reverse(taken_.begin(), taken_.end());
             shared_->room.notify_all();
             if (taken_.empty() && shared_->ended) {

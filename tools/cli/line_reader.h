@@ -2,7 +2,7 @@
 // Owns:     its thread, which may outlive it while it is stuck in a read.
 // Errors:   next: IO_ERROR naming the file; INVALID_ARGUMENT for a line over LINE_BYTES_MAX.
 // Suspends: next.
-// Bound:    about LINES_AHEAD lines wait.
+// Bound:    about LINES_AHEAD lines wait, or LINE_BYTES_MAX bytes.
 #pragma once
 
 #include <memory>

@@ -6,6 +6,7 @@
 #include <charconv>
 #include <functional>
 #include <optional>
+#include <set>
 
 #include "core/admin/config.h"
 #include "core/base/json.h"
@@ -210,6 +211,33 @@ Result<OutRule> take_out_rule(const std::string& where, const JsonValue& value) 
     return rule;
 }
 
+// Whether what the rule publishes comes into this topic, at once or over other rules. A key is taken for one level of any name.
+bool leads_to(const BridgeConfig& config, const OutRule& rule, const std::string& topic,
+              std::set<std::string>& passed) {
+    const InRule* in = find_rule(config, fill_mqtt_topic(rule.mqtt_topic, rule.topic, 0, "{key}"));
+    if (in == nullptr || !passed.insert(in->topic).second) return false;
+    return in->topic == topic ||
+           std::any_of(config.out.begin(), config.out.end(), [&](const OutRule& next) {
+               return next.topic == in->topic && leads_to(config, next, topic, passed);
+           });
+}
+
+Result<void> check_out_rules(const BridgeConfig& config) {
+    std::set<std::string> groups;
+    for (std::size_t i = 0; i < config.out.size(); ++i) {
+        const OutRule& rule = config.out[i];
+        if (!groups.insert(rule.group).second)
+            return invalid(fmt::format("out[{}].group: each rule needs a group of its own", i));
+        std::set<std::string> passed;
+        if (leads_to(config, rule, rule.topic, passed))
+            return invalid(
+                fmt::format("out[{}]: a rule of in brings its messages back to {}, for ever; "
+                            "narrow that filter",
+                            i, rule.topic));
+    }
+    return {};
+}
+
 }  // namespace
 
 Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
@@ -221,7 +249,8 @@ Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
             {addresses(config.mqtt_addresses), text("client_id", config.client_id, true),
              text("user", config.user), text("password_file", config.password_file),
              number("keepalive_s", config.keepalive_s, 0, KEEPALIVE_S_MAX), flag("tls", config.tls),
-             text("ca_file", config.ca_file)});
+             text("ca_file", config.ca_file),
+             number("packet_bytes_max", config.packet_bytes_max, 1, UINT32_MAX)});
     };
     const auto take_mortarmq = [&config](const std::string& where, const JsonValue& value) {
         return take_object(
@@ -241,7 +270,14 @@ Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
     if (!config.password_file.empty() && config.user.empty())
         return invalid("mqtt.password_file needs mqtt.user");
     if (!config.ca_file.empty() && !config.tls) return invalid("mqtt.ca_file needs \"tls\": true");
+    MORTAR_TRY(check_out_rules(config));
     return config;
+}
+
+const InRule* find_rule(const BridgeConfig& config, std::string_view mqtt_topic) {
+    for (const InRule& rule : config.in)
+        if (mqtt_matches(as_mqtt(without_share(rule.filter)), as_mqtt(mqtt_topic))) return &rule;
+    return nullptr;
 }
 
 std::string_view without_share(std::string_view filter) {

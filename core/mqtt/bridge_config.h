@@ -1,5 +1,5 @@
 // bridge_config: what a bridge carries where, as a JSON file, and the templates in it.
-// Shape:  {"mqtt": {"addresses", "client_id", "user"?, "password_file"?, "keepalive_s"?, "tls"?, "ca_file"?},
+// Shape:  {"mqtt": {"addresses", "client_id", "user"?, "password_file"?, "keepalive_s"?, "tls"?, "ca_file"?, "packet_bytes_max"?},
 //          "mortarmq": {"addresses", "token_file"?, "delivery_lease_ms"?},
 //          "in":  [{"filter", "topic", "key"?}],                      MQTT to MortarMQ
 //          "out": [{"topic", "group", "mqtt_topic", "retain"?}],      MortarMQ to MQTT
@@ -38,7 +38,8 @@ struct BridgeConfig {
     std::string password_file;
     std::uint16_t keepalive_s = 30;
     bool tls = false;
-    std::string ca_file;  // empty: those of the system
+    std::string ca_file;                          // empty: those of the system
+    std::uint32_t packet_bytes_max = UINT32_MAX;  // that the MQTT broker takes
     std::vector<std::string> addresses;
     std::string token_file;
     std::uint32_t delivery_lease_ms = 30'000;  // as in the configuration of the brokers
@@ -49,6 +50,8 @@ struct BridgeConfig {
 
 Result<BridgeConfig> parse_bridge_config(std::string_view text);
 
+// The first whose filter fits; null when none does.
+const InRule* find_rule(const BridgeConfig& config, std::string_view mqtt_topic);
 // $share/GROUP/FILTER is FILTER, shared among the clients of GROUP: topics do not show it.
 std::string_view without_share(std::string_view filter);
 // The key of a message that came under this MQTT topic. A level that is not there is empty; what is too long for a key is left out

@@ -170,6 +170,18 @@ bool must_wait(const MqttClient* client, const MqttPacket* packet) {
            client->received_count == MQTT_RECEIVED_MAX;
 }
 
+// The buffer is full of the beginning of a PUBLISH: its remaining length is rewritten in place, so that it ends with the buffer.
+void cut_payload(MqttClient* client, size_t packet_bytes) {
+    uint8_t* buffer = client->options.receive_buffer;
+    size_t head_bytes = 2;
+    while ((buffer[head_bytes - 1] & 0x80) != 0)
+        ++head_bytes;
+    size_t remaining = client->received_bytes - head_bytes;
+    for (size_t i = 1; i < head_bytes; ++i, remaining >>= 7)
+        buffer[i] = static_cast<uint8_t>((buffer[i] & 0x80u) | (remaining & 0x7f));
+    client->skipped_bytes = packet_bytes - client->received_bytes;
+}
+
 // All whole packets of the buffer. has_more: one is left that there is no place for.
 MqttResult decode_received(MqttClient* client) {
     uint8_t* buffer = client->options.receive_buffer;
@@ -179,8 +191,13 @@ MqttResult decode_received(MqttClient* client) {
         MqttPacket packet;
         size_t used = 0;
         result = mqtt_decode(buffer + first, client->received_bytes - first, &packet, &used);
-        if (result == MQTT_INCOMPLETE && used > client->options.receive_buffer_bytes)
-            return MQTT_BUFSIZE;
+        if (result == MQTT_INCOMPLETE && used > client->options.receive_buffer_bytes) {
+            if (!client->options.cut_payloads || buffer[first] >> 4 != MQTT_PUBLISH)
+                return MQTT_BUFSIZE;
+            if (client->received_bytes - first < client->options.receive_buffer_bytes) break;
+            cut_payload(client, used);
+            result = mqtt_decode(buffer, client->received_bytes, &packet, &used);
+        }
         if (result != MQTT_OK) break;
         if (must_wait(client, &packet)) {
             client->has_more = true;
@@ -200,12 +217,17 @@ MqttResult receive(MqttClient* client) {
     for (int i = 0; i < READS_MAX; ++i) {
         const MqttResult decoded = decode_received(client);
         if (decoded != MQTT_OK || client->has_more || !is_open(client)) return decoded;
+        size_t room = client->options.receive_buffer_bytes - client->received_bytes;
+        if (client->skipped_bytes > 0 && client->skipped_bytes < room) room = client->skipped_bytes;
         const ptrdiff_t count = transport.receive(
-            transport.context, client->options.receive_buffer + client->received_bytes,
-            client->options.receive_buffer_bytes - client->received_bytes);
+            transport.context, client->options.receive_buffer + client->received_bytes, room);
         if (count < 0) return MQTT_TRANSPORT;
         if (count == 0) return MQTT_OK;
-        client->received_bytes += static_cast<size_t>(count);
+        if (client->skipped_bytes > 0) {
+            client->skipped_bytes -= static_cast<size_t>(count);
+        } else {
+            client->received_bytes += static_cast<size_t>(count);
+        }
     }
     client->has_more = true;
     return MQTT_OK;

@@ -48,6 +48,9 @@ typedef struct MqttOptions {
     size_t send_buffer_bytes;
     // The caller acknowledges with mqtt_client_puback. Else a message is acknowledged when on_packet has returned.
     bool manual_puback;
+    // Of a PUBLISH that is larger than receive_buffer the payload is cut to fill the buffer, and the rest is skipped. Else it ends the
+    // connection with MQTT_BUFSIZE, and a broker that keeps the session sends it again for ever.
+    bool cut_payloads;
 } MqttOptions;
 
 // Private; here so that a caller can hold one.
@@ -63,6 +66,7 @@ typedef struct MqttClient {
     uint64_t sent_ms;       // when bytes left last
     uint64_t waited_ms;     // since when CONNACK or PINGRESP is due
     size_t received_bytes;  // in receive_buffer, not decoded
+    size_t skipped_bytes;   // still to come of a payload that was cut
     size_t unsent_first;    // in send_buffer
     size_t unsent_bytes;
     // In the order of arrival, from received_first on around the end. PUBACKs leave in this order.

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 #include <utility>
 
@@ -18,15 +19,24 @@ constexpr std::size_t READ_BYTES = 64 * 1024;
 constexpr std::size_t PACKET_EXTRA_BYTES = 32;
 // ack_id: the number of the message, and its packet id in the lowest bits.
 constexpr int PACKET_ID_BITS = 16;
+// For the broker to close behind a DISCONNECT.
+constexpr Duration DRAIN_MAX = seconds(2);
+// What Mosquitto takes.
+constexpr std::ptrdiff_t TOPIC_SLASHES_MAX = 200;
 
-// [1.5.3]: a broker may close the connection over it, each time that it comes.
-bool holds_control(std::string_view topic) {
-    for (std::size_t i = 0; i < topic.size(); ++i) {
-        const auto byte = static_cast<std::uint8_t>(topic[i]);
-        const bool is_second = i > 0 && static_cast<std::uint8_t>(topic[i - 1]) == 0xc2;
-        if (byte < 0x20 || byte == 0x7f || (is_second && byte < 0xa0)) return true;
+// [1.5.3]: a broker may close the connection over it, each time that it comes. topic is UTF-8.
+bool may_offend(std::string_view topic) {
+    for (std::size_t i = 0; i < topic.size();) {
+        const auto lead = static_cast<std::uint8_t>(topic[i++]);
+        const int length = std::countl_one(lead);
+        std::uint32_t code = lead & (0x7fu >> length);
+        for (int more = 1; more < length && i < topic.size(); ++more)
+            code = code << 6 | (static_cast<std::uint8_t>(topic[i++]) & 0x3fu);
+        const bool is_control = code < 0x20 || (code >= 0x7f && code < 0xa0);
+        const bool is_noncharacter = (code >= 0xfdd0 && code < 0xfdf0) || (code & 0xffff) >= 0xfffe;
+        if (is_control || is_noncharacter) return true;
     }
-    return false;
+    return std::count(topic.begin(), topic.end(), '/') > TOPIC_SLASHES_MAX;
 }
 
 }  // namespace
@@ -48,6 +58,7 @@ Session::Session(const client::ClientEnv& env, SessionOptions options, Handler h
     client.send_buffer = send_buffer_.data();
     client.send_buffer_bytes = send_buffer_.size();
     client.manual_puback = options_.manual_ack;
+    client.cut_payloads = options_.cut_payloads;
     mqtt_client_init(&client_, &client);
 }
 
@@ -132,11 +143,7 @@ Result<void> Session::send_connect() {
 Error Session::serve(Fiber& fiber) {
     ByteVector read_buffer(READ_BYTES);
     while (true) {
-        // close sends the goodbye, and then cancels.
-        while (closed_) {
-            const Result<void> waited = acked_.wait(fiber);
-            if (!waited.ok()) return waited.error();
-        }
+        if (closed_) return drain(fiber, read_buffer);
         const Result<void> driven = drive();
         if (!driven.ok()) return driven.error();
         if (connection_.incoming_first < connection_.incoming.size() &&
@@ -161,6 +168,17 @@ Error Session::serve(Fiber& fiber) {
             connection_.incoming_first = 0;
         }
     }
+}
+
+// To close with bytes unread resets the connection, and the broker loses the last PUBACKs and the goodbye: it closes first.
+Error Session::drain(Fiber& fiber, MutableByteSpan buffer) {
+    while (!connection_.broken) {
+        const Result<std::size_t> count = connection_.conn->read(fiber, buffer, NEVER);
+        if (!count.ok() || *count == 0)
+            connection_.broken = make_error(ErrorCode::CONNECTION_CLOSED, "the session was closed");
+    }
+    changed_.notify_all();
+    return *connection_.broken;
 }
 
 // Whatever has gathered goes in one write.
@@ -483,12 +501,12 @@ Result<void> Session::publish_async(std::string topic, std::string payload, std:
     if (!accepts_) return make_error(ErrorCode::CONNECTION_CLOSED, "the session was closed");
     const MqttPublish publish{as_mqtt(topic), as_mqtt(payload), 1, qos, false, retain};
     std::size_t size = 0;
-    if (holds_control(topic) || mqtt_encode_publish(nullptr, 0, &publish, &size) != MQTT_BUFSIZE) {
+    if (mqtt_encode_publish(nullptr, 0, &publish, &size) != MQTT_BUFSIZE || may_offend(topic)) {
         return make_error(ErrorCode::INVALID_ARGUMENT,
                           fmt::format("cannot publish to '{}' with QoS {}: a topic is not empty, "
-                                      "is UTF-8 and has no + and #, nor control characters; QoS "
-                                      "is 0 or 1",
-                                      topic, qos));
+                                      "is UTF-8 and has no + and #, nor control characters or "
+                                      "noncharacters, and at most {} slashes; QoS is 0 or 1",
+                                      topic, qos, TOPIC_SLASHES_MAX));
     }
     if (size > options_.packet_bytes_max) {
         return make_error(
@@ -542,10 +560,14 @@ void Session::close(Fiber& fiber, MonoTime deadline) {
     while (is_under_way() && changed_.wait(fiber, deadline).ok()) {
     }
     closed_ = true;
+    acked_.notify_all();
     if (mqtt_client_disconnect(&client_, now_ms()) == MQTT_OK) {
         const Connection& connection = connection_;
         while ((!connection.unsent.empty() || connection.is_writing) && !connection.broken &&
                changed_.wait(fiber, deadline).ok()) {
+        }
+        deadline = std::min(deadline, deadline_after(env_.clock, DRAIN_MAX));
+        while (!connection.broken && changed_.wait(fiber, deadline).ok()) {
         }
     }
     group_.cancel_and_join(fiber);

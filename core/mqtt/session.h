@@ -52,6 +52,8 @@ struct SessionOptions {
     // False: the broker keeps subscriptions and undelivered messages while this client is away. Needs a client_id.
     bool clean_session = true;
     bool manual_ack = false;
+    // A message that comes in a packet beyond packet_bytes_max is handed out cut; else it ends the connection.
+    bool cut_payloads = false;
     std::size_t packet_bytes_max = 1024 * 1024;  // both ways
     std::size_t window = 256;                    // QoS 1 messages sent and not acknowledged
     // Accepted by publish_async and not done; one message may go beyond the bytes.
@@ -155,6 +157,7 @@ class Session {
     Error connect_and_serve(Fiber& fiber, const std::string& address);
     Result<void> send_connect();
     Error serve(Fiber& fiber);
+    Error drain(Fiber& fiber, MutableByteSpan buffer);
     void write_out(Fiber& fiber);
     Result<void> drive();
     Error error_of(MqttResult result) const;

@@ -61,7 +61,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                               broker.received.size(),
                               broker.unsent.data(),
                               broker.unsent.size(),
-                              data[0] >= 128};
+                              data[0] >= 128,
+                              (data[0] & 64) != 0};
     const MqttConnect hello{{"c", 1}, nullptr, nullptr, nullptr, 10, true};
     const MqttSubscription all{{"#", 1}, 1};
     mqtt_client_init(&broker.client, &options);

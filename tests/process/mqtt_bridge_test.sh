@@ -24,9 +24,16 @@ fail() {
     tail -n 3 "$work/bridge.log" "$work/cluster.log" | cut -c 1-300
     exit 1
 }
+counter() { curl -s "127.0.0.1:$((port + 30))/metrics" | sed -n "s/^mqtt_bridge_$1_total //p"; }
+# passes COUNTER NUMBER: it gets larger than that within a minute.
+passes() {
+    local end=$((SECONDS + 60))
+    until [ "$(counter "$1")" -gt "$2" ]; do [ $SECONDS -lt $end ] && sleep 0.01 || return 1; done
+}
 
 write_mosquitto_config
 start_mosquitto || exit 3
+mosquitto_sub -p "$mqtt_port" -i bridge -c -q 1 -t former -E  # a subscription of a rule that is gone
 cluster up || fail "the cluster does not start"
 cat >"$work/bridge.json" <<TXT
 {"mqtt": {"addresses": ["127.0.0.1:$mqtt_port"], "client_id": "bridge", "keepalive_s": 10},
@@ -44,14 +51,31 @@ for i in $(seq 600); do
 done
 mosquitto_sub -p "$mqtt_port" -t nothing -W 1 >/dev/null 2>&1  # by now the bridge has subscribed
 
+# What cannot be carried is counted, and stops nothing behind it.
+head -c 20M /dev/zero | mosquitto_pub -p "$mqtt_port" -q 1 -t in/a -s
+mosquitto_pub -p "$mqtt_port" -q 1 -t former -m x
+passes in_too_large 0 || fail "a message of 20 MiB is not counted"
+passes in_unmatched 0 || fail "a message without a rule is not counted"
+
 seq "$count" | sed 's/^/in /' >"$work/in"
 seq "$count" | sed 's/^/out /' >"$work/out"
-"$bin/mqtt_pub" -p "$mqtt_port" -t in/a -l <"$work/in" 2>"$work/pub.err" &
+# A tenth before each kill and a tenth behind it: no fault meets a bridge that has nothing to do.
+feed() {
+    for part in $(seq 10); do
+        until [ -e "$work/go.$part" ]; do sleep 0.01; done
+        split -n "l/$part/10" "$1"
+    done
+}
+feed "$work/in" | "$bin/mqtt_pub" -p "$mqtt_port" -t in/a -l 2>"$work/pub.err" &
 publishing=$!
-mq produce out "$work/out" 2>"$work/produce.err" &
+feed "$work/out" | mq produce out 2>"$work/produce.err" &
 producing=$!
 for round in 1 2 3 4 5; do
+    before=$(counter in_stored)
+    touch "$work/go.$((2 * round - 1))"
+    passes in_stored "$before" || fail "nothing flows in round $round"
     cluster kill leader || fail "no leader to kill in round $round"
+    touch "$work/go.$((2 * round))"
     [ $((round % 2)) -eq 1 ] || { stop_mosquitto; start_mosquitto || exit 3; }
     cluster start all || fail "the killed node does not come back"
 done
@@ -68,7 +92,7 @@ for i in $(seq 600); do
 done
 same out || fail "out: $(sort -u "$work/got_out" | wc -l) of $count arrived"
 curl -sf "127.0.0.1:$((port + 30))/healthz" | grep -q healthy || fail "the bridge is not healthy in the end"
-stored=$(curl -s "127.0.0.1:$((port + 30))/metrics" | sed -n 's/^mqtt_bridge_in_stored_total //p')
+stored=$(counter in_stored)
 [ "${stored:-0}" -ge "$count" ] || fail "the bridge counts ${stored:-nothing} stored of $count"
 kill "$bridge"
 wait "$bridge" || fail "the bridge ends with $?"

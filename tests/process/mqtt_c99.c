@@ -94,6 +94,7 @@ int main(void) {
                            sizeof received,
                            unsent,
                            sizeof unsent,
+                           false,
                            false};
     MqttConnect hello = {{"sensor", 6}, NULL, NULL, NULL, 60, true};
     MqttSubscription rooms = {{"room/+", 6}, 1};

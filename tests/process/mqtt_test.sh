@@ -42,7 +42,7 @@ holds() {
     fail "$1 got: $(head -c 300 "$work/$1")"
 }
 
-write_mosquitto_config 'allow_anonymous true' 'log_type all'
+write_mosquitto_config 'allow_anonymous true' 'log_type all' 'max_inflight_messages 0'
 start_mosquitto || exit 3
 
 # Both tools with both tools, QoS 0 and 1, wildcards.
@@ -75,12 +75,25 @@ holds wills 'it died'
 
 # The broker restarts: who subscribed is subscribed again, and what was published meanwhile is there.
 listen steady "$bin/mqtt_sub" -p "$mqtt_port" -t steady --count 2 -i steady --keep-session
+listen anew "$bin/mqtt_sub" -p "$mqtt_port" -t anew --count 1
 pub -t steady -m before || fail "before the restart"
 holds steady before
 stop_mosquitto
 start_mosquitto || exit 3
 pub -t steady -m after || fail "after the restart"
 holds steady "$(printf 'before\nafter')"
+# Of a clean session the broker remembers nothing. Retained, for it may come back after the message.
+pub -t anew -m resubscribed -r || fail "retained after the restart"
+holds anew resubscribed
+
+# A session that was kept: its backlog comes once and in order, also behind a message that is too large.
+kept() { timeout 30 "$bin/mqtt_sub" -p "$mqtt_port" -t backlog -i backlog --keep-session "$@" 2>>"$work/kept.err"; }
+mosquitto_sub -p "$mqtt_port" -t backlog -i backlog -c -q 1 -E
+head -c 17M /dev/zero | mosquitto_pub -p "$mqtt_port" -t backlog -q 1 -s
+seq 1000 | timeout 30 "$bin/mqtt_pub" -p "$mqtt_port" -t backlog -l
+for count in 10 10 10 970; do kept --count $count; done >"$work/backlog"
+holds backlog "$(seq 1000)"
+grep -q 'left out' "$work/kept.err" || fail "nobody tells of the large message"
 
 # What goes wrong is told in words.
 timeout 30 "$bin/mqtt_pub" -p 1 -t a -m x 2>"$work/err"
@@ -89,7 +102,22 @@ pub -t a -m x -q 2
 [ $? -eq 2 ] && grep -q 'QoS 2 is not supported' "$work/err" || fail "QoS 2"
 pub -t 'a/+' -m x
 [ $? -eq 2 ] && grep -q 'no + and #' "$work/err" || fail "a wildcard in a topic"
-stop_mosquitto
+pub -t "a$(printf '/%.0s' $(seq 200))" -m x || fail "the most levels that we let through"
+
+# The input has ended and the broker is gone: a signal still ends the wait, and not as a success.
+listen lonely "$bin/mqtt_sub" -p "$mqtt_port" -t nothing --timeout 5
+lonely=$!
+listen first mosquitto_sub -p "$mqtt_port" -t stuck -C 1
+mkfifo "$work/input"
+timeout -s KILL 30 "$bin/mqtt_pub" -p "$mqtt_port" -t stuck -l --connect-timeout 2 <"$work/input" 2>"$work/err" &
+stuck=$!
+{ echo one; holds first one >&2; stop_mosquitto; echo two; } >"$work/input"
+sleep 1  # it cannot be seen from outside when the last line is read
+pkill -TERM -P $stuck
+wait $stuck
+[ $? -eq 3 ] || fail "SIGTERM behind the last line"
+wait $lonely
+[ $? -eq 3 ] || fail "--timeout without a broker passes for the end of the messages"
 
 # User and password; TLS with an authority of our own.
 (

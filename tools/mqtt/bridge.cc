@@ -20,14 +20,14 @@ using namespace mortar::mqtt;
 constexpr const char* PROGRAM = "mqtt-bridge";
 constexpr std::size_t CONFIG_BYTES_MAX = 1024 * 1024;
 constexpr Duration GOODBYE_MAX = seconds(10);
-constexpr Duration COUNTERS_EVERY = seconds(60);
+constexpr std::uint64_t COUNTERS_EVERY_S = 60;
 
 constexpr const char* EXAMPLE = R"({
   "mqtt": {"addresses": ["127.0.0.1:1883"], "client_id": "mortarmq-bridge"},
   "mortarmq": {"addresses": ["127.0.0.1:7188"]},
   "in": [{"filter": "sensors/#", "topic": "sensors", "key": "{topic}"}],
   "out": [{"topic": "commands", "group": "mqtt", "mqtt_topic": "devices/{key}/command"}],
-  "listen_admin": "127.0.0.1:7199"
+  "listen_admin": "127.0.0.1:7180"
 }
 )";
 
@@ -68,14 +68,19 @@ int carry(Fiber& fiber, Loop& loop, Bridge& bridge, const std::string& listen_ad
     });
     if (!caught.ok()) return report(PROGRAM, caught.error());
     bridge.start();
-    while (!is_stopped) {
-        (void)stopped.wait(fiber, deadline_after(env.clock, COUNTERS_EVERY));
-        log_counters(env.log, bridge.status());
+    std::optional<Error> fatal;
+    for (std::uint64_t second = 1; !is_stopped && !fatal; ++second) {
+        (void)stopped.wait(fiber, deadline_after(env.clock, seconds(1)));
+        fatal = bridge.status().fatal;
+        if (second % COUNTERS_EVERY_S == 0) log_counters(env.log, bridge.status());
     }
     bridge.close(fiber, deadline_after(env.clock, GOODBYE_MAX));
     if (*pages != nullptr) (*pages)->stop(fiber);
     log_counters(env.log, bridge.status());
-    return EXIT_DONE;
+    if (!fatal) return EXIT_DONE;
+    fmt::print(stderr, "{}: the cluster refuses the bridge: {} (see mortarmq.token_file)\n",
+               PROGRAM, fatal->to_string());
+    return EXIT_REFUSED;
 }
 
 int run(const std::string& path, bool only_checks) {
@@ -136,7 +141,7 @@ int main(int argc, char** argv) {
         "consumed when the MQTT broker has acknowledged it. Nothing is lost; after a crash some "
         "may come twice.\n"
         "Ctrl-C finishes what is under way.\n"
-        "Exit codes: 0 done, 2 bad arguments or configuration.\n");
+        "Exit codes: 0 done, 2 bad arguments or configuration, 4 refused by the cluster.\n");
     try {
         app.parse(argc, argv);
         if (file->count() == 0) throw CLI::RequiredError("--config");

@@ -16,6 +16,7 @@ using namespace mortar;
 using namespace mortar::mqtt;
 
 constexpr const char* PROGRAM = "mqtt_pub";
+constexpr int EXIT_INTERRUPTED = 130;
 constexpr std::size_t FILE_BYTES_MAX = 16 * 1024 * 1024;
 
 struct Arguments {
@@ -47,9 +48,11 @@ class Publishing {
         }
         const int exit_code =
             arguments_.lines ? publish_lines(fiber) : publish_copies(fiber, payload);
+        while (session_.buffered_count() > 0 && !is_interrupted_ && changed_.wait(fiber).ok()) {
+        }
         session_.close(fiber, is_interrupted_ ? deadline_after(env.clock, patience) : NEVER);
         if (failure_ && exit_code == EXIT_DONE) return report(PROGRAM, *failure_);
-        return exit_code;
+        return is_interrupted_ && exit_code == EXIT_DONE ? EXIT_INTERRUPTED : exit_code;
     }
 
   private:
@@ -62,16 +65,17 @@ class Publishing {
     }
 
     int publish_lines(Fiber& fiber) {
-        cli::LineReader reader(loop_.scheduler(), {"-"});
-        const auto stop = [&](int) {
+        reader_.emplace(loop_.scheduler(), std::vector<std::string>{"-"});
+        const auto stop = [this](int) {
             is_interrupted_ = true;
-            reader.stop();
+            reader_->stop();
+            changed_.notify_all();
             session_.accept_no_more();
         };
         const Result<void> caught = loop_.scheduler().catch_signals({SIGINT, SIGTERM}, stop);
         if (!caught.ok()) return report(PROGRAM, caught.error());
         while (true) {
-            Result<std::optional<std::string>> line = reader.next(fiber);
+            Result<std::optional<std::string>> line = reader_->next(fiber);
             if (!line.ok()) return report(PROGRAM, line.error());
             if (!line->has_value()) return EXIT_DONE;
             const Result<void> accepted = publish(fiber, std::move(**line));
@@ -85,12 +89,15 @@ class Publishing {
         return session_.publish_async(arguments_.topic, std::move(payload), arguments_.qos,
                                       arguments_.retain, [this](const Result<void>& done) {
                                           if (!done.ok() && !failure_) failure_ = done.error();
+                                          changed_.notify_all();
                                       });
     }
 
     Loop& loop_;
     const Arguments& arguments_;
+    std::optional<cli::LineReader> reader_;  // a signal may come after the last line
     bool is_interrupted_ = false;
+    Event changed_;  // a message is done, or a signal came
     std::optional<Error> failure_;
     Session session_;
 };
@@ -142,7 +149,8 @@ int main(int argc, char** argv) {
         "\nWith QoS 1, the default, it ends when the broker has acknowledged everything, and sends "
         "again what a lost\n"
         "connection left open.\n"
-        "Exit codes: 0 done, 2 bad arguments, 3 broker unreachable, 4 refused by the broker.\n");
+        "Exit codes: 0 done, 2 bad arguments, 3 broker unreachable, 4 refused by the broker, 130 "
+        "interrupted.\n");
     try {
         app.parse(argc, argv);
         if (message->count() + file->count() + lines->count() == 0)

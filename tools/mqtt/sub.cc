@@ -17,7 +17,7 @@ using namespace mortar;
 using namespace mortar::mqtt;
 
 constexpr const char* PROGRAM = "mqtt_sub";
-constexpr std::size_t PACKET_BYTES_MAX = 16 * 1024 * 1024;
+constexpr std::size_t PAYLOAD_BYTES_MAX = 16 * 1024 * 1024;
 // Of QoS 0: those of QoS 1 wait with the broker.
 constexpr std::size_t UNPRINTED_BYTES_MAX = 64 * 1024 * 1024;
 constexpr Duration GOODBYE_MAX = seconds(2);
@@ -45,7 +45,8 @@ class Subscribing {
     int run(Fiber& fiber) {
         const client::ClientEnv env = loop_.env();
         session_.start();
-        int exit_code = subscribe(fiber);
+        const Result<void> connected = session_.wait_connected(
+            fiber, deadline_after(env.clock, seconds(arguments_.connection.timeout_s)));
         // Until here a signal ends the program at once: nothing was taken yet.
         const auto stop = [this](int) {
             is_over_ = true;
@@ -55,7 +56,8 @@ class Subscribing {
         const Result<void> caught =
             loop_.scheduler().catch_signals({SIGINT, SIGTERM, SIGHUP}, stop);
         if (!caught.ok()) return report(PROGRAM, caught.error());
-        if (exit_code == EXIT_DONE) exit_code = print_all(fiber);
+        const int exit_code =
+            connected.ok() ? subscribe_and_print(fiber) : report(PROGRAM, connected.error());
         session_.close(fiber, deadline_after(env.clock, GOODBYE_MAX));
         tell_dropped();
         return exit_code;
@@ -63,8 +65,14 @@ class Subscribing {
 
   private:
     void take(const Received& message) {
-        if (arguments_.count != 0 && taken_count_ == arguments_.count)
+        if (is_over_ || (arguments_.count != 0 && taken_count_ == arguments_.count))
             return;  // stays with the broker
+        if (message.payload.size() > PAYLOAD_BYTES_MAX) {
+            fmt::print(stderr, "{}: left out a message of {}: it is larger than 16 MiB\n", PROGRAM,
+                       message.topic);
+            if (message.ack_id != 0) session_.ack(message.ack_id);
+            return;
+        }
         if (message.ack_id == 0 && text_.size() > UNPRINTED_BYTES_MAX) {
             ++dropped_count_;
             return;
@@ -76,17 +84,22 @@ class Subscribing {
         arrived_.notify_all();
     }
 
-    int subscribe(Fiber& fiber) {
-        const MonoTime deadline =
-            deadline_after(loop_.env().clock, seconds(arguments_.connection.timeout_s));
-        const Result<void> connected = session_.wait_connected(fiber, deadline);
-        if (!connected.ok()) return report(PROGRAM, connected.error());
+    // At the same time: in a session that was kept the SUBACK stands behind messages that want their PUBACK first.
+    int subscribe_and_print(Fiber& fiber) {
+        Group asking(loop_.scheduler());
+        std::optional<Error> refusal;
         for (const std::string& filter : arguments_.filters) {
-            const Result<void> subscribed =
-                session_.subscribe(fiber, filter, arguments_.qos, deadline);
-            if (!subscribed.ok()) return report(PROGRAM, subscribed.error());
+            asking.spawn("subscribe", [&](Fiber& own) {
+                const Result<void> subscribed = session_.subscribe(own, filter, arguments_.qos);
+                if (subscribed.ok() || own.is_cancelled()) return;
+                refusal = subscribed.error();
+                is_over_ = true;
+                arrived_.notify_all();
+            });
         }
-        return EXIT_DONE;
+        const int exit_code = print_all(fiber);
+        asking.cancel_and_join(fiber);
+        return refusal ? report(PROGRAM, *refusal) : exit_code;
     }
 
     void tell_dropped() const {
@@ -119,7 +132,9 @@ class Subscribing {
                 arguments_.timeout_s == 0
                     ? NEVER
                     : deadline_after(loop_.env().clock, seconds(arguments_.timeout_s));
-            if (arrived_.wait(fiber, deadline).is(ErrorCode::TIMED_OUT)) return EXIT_DONE;
+            if (!arrived_.wait(fiber, deadline).is(ErrorCode::TIMED_OUT)) continue;
+            // Nothing there is another thing than nobody there.
+            return session_.last_error() ? report(PROGRAM, *session_.last_error()) : EXIT_DONE;
         }
     }
 
@@ -137,7 +152,9 @@ class Subscribing {
 
 int run(const Arguments& arguments) {
     SessionOptions options;
-    options.packet_bytes_max = PACKET_BYTES_MAX;
+    // What is left of a payload that was cut is still too large.
+    options.packet_bytes_max = PAYLOAD_BYTES_MAX + MQTT_TEXT_BYTES_MAX + 16;
+    options.cut_payloads = true;
     options.clean_session = !arguments.keep_session;
     options.manual_ack = true;
     if (!arguments.will.topic.empty()) options.will = arguments.will;

@@ -13,7 +13,7 @@
 #include "tests/unit/cluster_world.h"
 #include "tests/unit/mqtt/sim_mqtt_broker.h"
 
-namespace mortar::mqtt {
+namespace mortar::mqtt::bridge_test {
 namespace {
 
 constexpr std::string_view CONFIG = R"({
@@ -212,11 +212,16 @@ TEST_F(MqttBridge, a_key_that_makes_no_topic_is_a_dead_letter) {
         const MonoTime patience = deadline_after(user->env().clock, seconds(30));
         (void)client::create_topic(fiber, client::client_env(user->env()), producer.link(),
                                    "commands", 0, patience);
-        (void)producer.publish(fiber, "commands", "a/+", "x");
+        for (const char* key :
+             {"a/+", "\n", "\u0085", "\uffff", "\ufdd0", "\U0001fffe", "\u00fc\ufffd"})
+            (void)producer.publish(fiber, "commands", key, "x");
+        (void)producer.publish(fiber, "commands", std::string(199, '/'), "x");
     });
-    EXPECT_TRUE(run_until([&] { return bridge->status().out_rejected == 1; }, seconds(60)));
+    EXPECT_TRUE(run_until([&] { return bridge->status().out_rejected == 7; }, seconds(60)));
     world.run_for(seconds(5));
-    EXPECT_EQ(bridge->status().out_rejected, 1U);
+    EXPECT_EQ(bridge->status().out_rejected, 7U);
+    EXPECT_EQ(bridge->status().out_published, 1U);
+    EXPECT_EQ(bridge->status().trouble, "");
     user->kill();
 }
 
@@ -257,7 +262,14 @@ TEST(MqttBridgeConfig, is_strict_and_says_where) {
     EXPECT_EQ(with("client_id", "clientid"), "mqtt.client_id is missing");
     EXPECT_EQ(with("\"keepalive_s\"", "\"keepalive\""),
               "unknown key: mqtt.keepalive; there are addresses, client_id, user, password_file, "
-              "keepalive_s, tls, ca_file");
+              "keepalive_s, tls, ca_file, packet_bytes_max");
+    EXPECT_EQ(
+        with(R"(sensors/+/temp", "topic": "temperatures)", R"(devices/#", "topic": "commands)"),
+        "out[0]: a rule of in brings its messages back to commands, for ever; narrow that filter");
+    EXPECT_EQ(with("sensors/+/temp", "devices/#"), "");
+    EXPECT_EQ(
+        with(R"("out": [)", R"("out": [{"topic": "a", "group": "devices", "mqtt_topic": "a"},)"),
+        "out[1].group: each rule needs a group of its own");
     EXPECT_EQ(
         with("sensors/+/temp", "sensors/+x"),
         "in[0].filter: 'sensors/+x' is no MQTT filter: + and # stand for whole levels, # last");
@@ -288,4 +300,4 @@ TEST(MqttBridgeConfig, templates) {
 }
 
 }  // namespace
-}  // namespace mortar::mqtt
+}  // namespace mortar::mqtt::bridge_test

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+namespace client_test {
 namespace {
 
 using Bytes = std::vector<std::uint8_t>;
@@ -97,6 +98,23 @@ struct Line {
 
 Bytes publish_1(std::uint8_t packet_id, bool dup = false) {
     return {static_cast<std::uint8_t>(dup ? 0x3A : 0x32), 5, 0, 1, 't', 0, packet_id};
+}
+
+TEST(MqttClient, cuts_a_payload_that_is_too_large_when_asked_to_and_reads_on) {
+    for (const std::size_t gives_at_once : {7U, 64U, 1000U}) {
+        Line line(false, 64);
+        line.client.options.cut_payloads = true;
+        line.gives_at_once = gives_at_once;
+        line.open();
+        Bytes large = {0x32, 0xAC, 0x02, 0, 1, 't', 0, 2};  // a remaining length of 300
+        large.resize(303, 0xFF);
+        line.incoming = publish_1(1);
+        line.incoming.insert(line.incoming.end(), large.begin(), large.end());
+        ASSERT_EQ(line.hears(publish_1(3)), MQTT_OK);
+        EXPECT_EQ(line.packet_ids, (std::vector<std::uint16_t>{1, 2, 3}));
+        EXPECT_EQ(line.sent, (Bytes{0x40, 2, 0, 1, 0x40, 2, 0, 2, 0x40, 2, 0, 3}));
+        EXPECT_EQ(line.hears({0x90, 0xAC, 0x02}), MQTT_BUFSIZE);
+    }
 }
 
 TEST(MqttClient, connects_and_hands_out_the_connack) {
@@ -363,3 +381,4 @@ TEST(MqttClient, is_small) {
 }
 
 }  // namespace
+}  // namespace client_test

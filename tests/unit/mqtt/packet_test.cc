@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+namespace packet_test {
 namespace {
 
 using Bytes = std::vector<std::uint8_t>;
@@ -363,3 +364,4 @@ TEST(MqttTexts, every_result_and_return_code_has_words) {
 }
 
 }  // namespace
+}  // namespace packet_test

@@ -10,7 +10,7 @@
 #include "io-sim/stack_pool.h"
 #include "tests/unit/mqtt/sim_mqtt_broker.h"
 
-namespace mortar::mqtt {
+namespace mortar::mqtt::session_test {
 namespace {
 
 class MqttSession : public ::testing::Test {
@@ -284,4 +284,4 @@ TEST_F(MqttSession, notices_a_broker_that_is_silent) {
 }
 
 }  // namespace
-}  // namespace mortar::mqtt
+}  // namespace mortar::mqtt::session_test

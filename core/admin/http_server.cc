@@ -25,6 +25,8 @@ std::string_view reason_of(int status) {
             return "Not Found";
         case HTTP_METHOD_NOT_ALLOWED:
             return "Method Not Allowed";
+        case HTTP_REQUEST_TIMEOUT:
+            return "Request Timeout";
         case HTTP_HEAD_TOO_LARGE:
             return "Request Header Fields Too Large";
         case HTTP_UNAVAILABLE:
@@ -123,6 +125,10 @@ bool ListeningServer::serve_one(Fiber& fiber, Conn& conn, ByteVector& received) 
         received.resize(before + READ_BYTES);
         const Result<std::size_t> count =
             conn.read(fiber, MutableByteSpan(received).subspan(before), deadline);
+        if (count.is(ErrorCode::TIMED_OUT) && before > 0) {
+            return answer(fiber, conn, http_refusal(HTTP_REQUEST_TIMEOUT, "the head took too long"),
+                          false, true);
+        }
         if (!count.ok() || *count == 0) return false;
         received.resize(before + *count);
         if (before == 0) deadline = deadline_after(clock_, HEAD_MAX);

@@ -1,7 +1,7 @@
 // http_server: a small HTTP/1.1 server on the node's own network door. Others say what the answers are.
 // Shape:    start listens and spawns; one fiber accepts, one serves each connection, requests one after the other.
 // Owns:     listener, connections, fibers. What the handler refers to must outlive stop.
-// Errors:   start: those of Net::listen. Clients get 400, 431 and 503 from here, the rest from the handler.
+// Errors:   start: those of Net::listen. Clients get 400, 408, 431 and 503 from here, the rest from the handler.
 // Suspends: stop, and the handler where it wants to.
 // Bounds:   64 connections (the next gets 503), 16 KiB of head, 30 s idle, 10 s for a head and for each answer.
 // Use:      it has no authentication: whoever starts it warns when the address is not on loopback.
@@ -27,6 +27,7 @@ enum HttpStatus : int {
     HTTP_BAD_REQUEST = 400,
     HTTP_NOT_FOUND = 404,
     HTTP_METHOD_NOT_ALLOWED = 405,
+    HTTP_REQUEST_TIMEOUT = 408,
     HTTP_HEAD_TOO_LARGE = 431,
     HTTP_UNAVAILABLE = 503,
 };

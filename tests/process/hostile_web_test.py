@@ -266,7 +266,7 @@ def run(broker, log, attacker):
             half.socket.sendall(web_frame(b"", length=100))
             # These have their time limits all the while; three are too few to be felt.
             slow = {threads.submit(drip, connection, data): status for connection, data, status in (
-                (connect(admin), LONG_HEAD, None), (connect(web), LONG_HEAD, 408), (half.socket, frame(PUB, bytes(95)), None))}
+                (connect(admin), LONG_HEAD, 408), (connect(web), LONG_HEAD, 408), (half.socket, frame(PUB, bytes(95)), None))}
             quiet, attacked, attack_count = [], [], 0
             for i in range(PAIR_COUNT):
                 quiet += measure(publishers, values)

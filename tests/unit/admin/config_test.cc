@@ -5,7 +5,7 @@
 
 #include "core/base/json.h"
 
-namespace mortar {
+namespace mortar::config_test {
 namespace {
 
 TEST(Config, an_empty_object_is_the_defaults) {
@@ -200,4 +200,4 @@ TEST(Address, is_host_and_port) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::config_test

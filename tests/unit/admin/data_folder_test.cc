@@ -4,7 +4,7 @@
 #include "core/log/whole_file.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 
-namespace mortar {
+namespace mortar::data_folder_test {
 namespace {
 using sim::PowerImage;
 using sim::SimNode;
@@ -209,4 +209,4 @@ TEST_F(DataFolderTest, the_key_of_a_cluster_is_64_hex_digits_in_a_file_of_the_ow
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::data_folder_test

@@ -10,7 +10,7 @@
 #include "tests/unit/admin/fake_state.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 
-namespace mortar {
+namespace mortar::metrics_test {
 namespace {
 
 using testing::FakeState;
@@ -293,4 +293,4 @@ TEST_F(Metrics, leave_out_what_nobody_knows_of_a_partition_that_is_not_open) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::metrics_test

@@ -6,7 +6,7 @@
 #include "tests/unit/admin/fake_state.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 
-namespace mortar {
+namespace mortar::server_test {
 namespace {
 using sim::SimNode;
 using testing::FakeState;
@@ -321,7 +321,7 @@ TEST_F(AdminServerTest, refuses_bad_requests_and_closes) {
 TEST_F(AdminServerTest, ends_slow_and_idle_connections) {
     run_on(client_node, [&](Fiber& fiber) {
         const MonoTime start = client_env.clock.now();
-        EXPECT_EQ(exchange(fiber, "GET /healthz HT"), "");
+        EXPECT_TRUE(exchange(fiber, "GET /healthz HT").starts_with("HTTP/1.1 408 "));
         const Duration slow = client_env.clock.now() - start;
         EXPECT_GE(slow, seconds(10));
         EXPECT_LT(slow, seconds(12));
@@ -360,4 +360,4 @@ TEST_F(AdminServerTest, stops_while_clients_are_connected) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::server_test

@@ -24,7 +24,9 @@ jobs:
       matrix:
         preset: [release, asan]
     runs-on: ubuntu-latest
-    container: buildpack-deps:bookworm
+    container:
+      image: buildpack-deps:bookworm
+      options: --privileged  # else the tests with namespaces, a chroot or a loop device skip
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4

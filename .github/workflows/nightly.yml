@@ -102,7 +102,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [mutants, mechanical, determinism, crashpoints, syncs, killround, killcluster, mqttbridge]
+        step: [mutants, mechanical, determinism, fuzz, crashpoints, syncs, killround, killcluster, mqttbridge, realsim]
     runs-on: ubuntu-latest
     container: buildpack-deps:bookworm
     timeout-minutes: 350
@@ -110,7 +110,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/prepare
         with:
-          packages: ${{ matrix.step == 'determinism' && '--all' || matrix.step == 'mqttbridge' && '--test' || '' }}
+          packages: ${{ matrix.step == 'determinism' && '--all' || matrix.step == 'fuzz' && '--all' || matrix.step == 'mqttbridge' && '--test' || '' }}
       - env:
           DATE: ${{ needs.date.outputs.date }}
           STEP: ${{ matrix.step }}

@@ -35,7 +35,7 @@ for try in 1 2 3 4 5; do
     [ "$try" -lt 5 ] || { cat "$work/up"; die "no cluster comes up"; }
 done
 addresses="\"ws://127.0.0.1:$((base + 3))\", \"ws://127.0.0.1:$((base + 13))\", \"ws://127.0.0.1:$((base + 23))\""
-page=$(tail -n 1 "$work/up")
+page=$(grep -o 'http://.*' "$work/up") || die "tools/cluster names no page"
 
 # --- a browser, told what to do over a pipe: one JSON object a command, a zero byte behind it
 mkfifo "$work/to" "$work/from"
@@ -199,15 +199,23 @@ echo "the example says: $value"
 
 [ ! -s "$work/exceptions" ] || fail "a script failed: $(head -c 1000 "$work/exceptions")"
 
-# --- Node, where there is one with a WebSocket
-if node --experimental-websocket -e 'process.exit(typeof WebSocket === "function" ? 0 : 1)' 2>/dev/null; then
-    cat >"$work/run.mjs" <<JS
+# --- Node: with the package ws as the docs show it, and with its own WebSocket where it has one
+cat >"$work/run.mjs" <<JS
+import { createRequire } from "module";
+import { connect } from "file://$root/tools/js/mortarmq.js";
+const WebSocket = process.argv[2] === "ws" ? createRequire(import.meta.url)("ws") : undefined;
 const test = $(cat "$root/tests/process/js_client_test.js");
-console.log(await test(await import("file://$root/tools/js/mortarmq.js"), [$addresses]));
+console.log(await test({ connect: (options) => connect({ WebSocket, ...options }) }, [$addresses]));
 JS
+said=$(NODE_PATH=/usr/share/nodejs timeout 100 node "$work/run.mjs" ws 2>&1)
+[ "$said" = ok ] || fail "in Node with ws: $said"
+if node --experimental-websocket -e 'WebSocket' 2>/dev/null; then
     said=$(timeout 100 node --no-warnings --experimental-websocket "$work/run.mjs" 2>&1)
     [ "$said" = ok ] || fail "in Node: $said"
-else
-    echo "no Node with a WebSocket here: only the browser was tried"
 fi
+
+# --- the types fit the example of the docs
+cp "$root/tools/js/mortarmq.d.ts" "$work/"
+awk '/^```js$/ { open = 1; next } /^```/ { open = 0 } open' "$root/docs/websocket.md" >"$work/example.ts"
+said=$(cd "$work" && tsc --noEmit --strict --target es2022 --module es2022 example.ts 2>&1) || fail "TypeScript: $said"
 exit $status

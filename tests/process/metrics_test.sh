@@ -70,6 +70,12 @@ expect() {
     value=$(sum "$1" "$2")
     [ "$value" -eq "$3" ] || fail "$1{$2} is $value; clients counted $3"
 }
+# lint FILE: promtool parses it, and has nothing to say but its two remarks on the frozen name and label of the latency.
+lint() {
+    promtool check metrics <"$1" >"$work/out" 2>&1 && return
+    [ $? -eq 3 ] && ! grep -qvE '^mortarmq_e2e_latency_ms .*(abbreviated units|"quantile" label)$' "$work/out" ||
+        fail "promtool on $1: $(cat "$work/out")"
+}
 # The one that leads tells of topics, and no other does. The preferred leader may take over at this very moment.
 for try in $(seq 60); do
     for n in 1 2 3; do page $n >"$work/page$n"; done
@@ -79,7 +85,7 @@ for try in $(seq 60); do
 done
 [[ $leader =~ ^[123]$ ]] || { fail "these nodes tell of topics: '$leader'"; exit 1; }
 for n in 1 2 3; do
-    promtool check metrics <"$work/page$n" >"$work/out" 2>&1 || fail "promtool on the page of node $n: $(cat "$work/out")"
+    lint "$work/page$n"
     [ "$(grep -c '^# TYPE mortarmq_' "$work/page$n")" -eq 15 ] || fail "the page of node $n has not 15 metrics"
 done
 [ "$(grep -v '^#' "$work/page$leader" | sed 's/ [^ ]*$//' | sort | uniq -d | wc -l)" -eq 0 ] || fail "a series stands there twice"
@@ -107,7 +113,7 @@ prometheus_pid=$!
 query() {
     local end=$((SECONDS + 30))
     while [ $SECONDS -lt $end ]; do
-        promtool query instant "http://$web" "$1" >"$work/out" 2>/dev/null && [ -s "$work/out" ] && return
+        promtool query instant "http://$web" "$1" >"$work/out" 2>/dev/null && grep -q "=>" "$work/out" && return
         mq produce traffic <<<"one more" 2>/dev/null && mq consume traffic --group g --count 1 --timeout 10 >/dev/null
     done
     fail "Prometheus knows nothing of $1"
@@ -117,4 +123,9 @@ mq topics create traffic --partitions 1 >/dev/null
 query 'sum(up{job="mortarmq"}) == 3' || tail -n 5 "$work/prometheus.log"
 query "sum(mortarmq_topic_messages_delivered_total{topic=\"orders\"}) == $consumed"
 while read -r expression <&4; do query "$expression"; done 4<"$work/expressions"
+for n in 1 2 3; do
+    page $n >"$work/page$n"
+    lint "$work/page$n"
+done
+grep -q '^mortarmq_e2e_latency_ms{' "$work"/page? || fail "no page with latencies was linted"
 exit $status

@@ -95,6 +95,9 @@ keep_publishing() {
     touch "$work/go"
     (i=0; while [ -e "$work/go" ]; do echo "line $((++i))"; sleep 0.02; done) | mq produce "$1" >"$work/produced" 2>&1 &
     producer_pid=$!
+    # Until it is connected and knows it: it looks five times a second, and these lines take longer.
+    mq consume "$1" --group "$1-first" --count 1 --timeout 20 >"$work/output" 2>&1 &&
+        mq consume "$1" --group "$1-next" --from latest --count 20 --timeout 20 >"$work/output" 2>&1 || fail "nothing is published to $1"
 }
 finish_publishing() {
     rm "$work/go"

@@ -48,7 +48,7 @@ for path in sorted(glob.glob(".github/workflows/*.yml")):
                 check(step in os.environ["STEPS"].split(), where, f"tools/nightly has no step {step}")
             # What tools/deps alone does not install: clang, which is compared with gcc, and Mosquitto.
             packages = " ".join(step.get("with", {}).get("packages", "") for step in job["steps"])
-            for step, option in ("determinism", "--all"), ("mqttbridge", "--test"):
+            for step, option in ("determinism", "--all"), ("fuzz", "--all"), ("mqttbridge", "--test"):
                 check(step not in asked or f"'{step}' && '{option}'" in packages, where, f"{step} runs without tools/deps {option}")
 for path in glob.glob(".github/actions/*/action.yml"):
     with open(path) as file:

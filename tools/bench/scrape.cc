@@ -140,9 +140,13 @@ class ScrapeRun {
         report.figures.push_back({"slowest_scrape_ms", slowest_ms, {}});
         report.figures.push_back(
             {"pub_delay_us", static_cast<std::uint64_t>(std::max<std::int64_t>(delay_us, 0)), {}});
+        report.figures.push_back(
+            {"pub_delay_worst_round_us",
+             static_cast<std::uint64_t>(std::max<std::int64_t>(delays_us_.back(), 0)),
+             {}});
         report.bars.push_back({"slowest scrape", slowest_ms <= SCRAPE_MS_MAX,
                                fmt::format("{} ms (at most {})", slowest_ms, SCRAPE_MS_MAX)});
-        report.bars.push_back({"the slowest PUB of a round, with scrapes above without",
+        report.bars.push_back({"the slowest PUB of the median round, with scrapes above without",
                                delay_us <= PUB_DELAY_US_MAX,
                                fmt::format("{} us (at most {})", delay_us, PUB_DELAY_US_MAX)});
         report.measured.push_back(std::move(without_));

@@ -11,6 +11,7 @@ include(GNUInstallDirs)
 
 option(MORTAR_ASAN "address and undefined behaviour sanitizers" OFF)
 option(MORTAR_FUZZ "build the libFuzzer targets (clang)" OFF)
+option(MORTAR_UNITY "compile the libraries a folder at a time: faster from nothing, slower after a change" OFF)
 set(MORTAR_FIBER_STACK_KB "" CACHE STRING "fiber stack size in KiB; empty = by build kind")
 
 find_program(MORTAR_CCACHE ccache)
@@ -73,6 +74,24 @@ if(MORTAR_ASAN)
   add_link_options(-fsanitize=address,undefined)
 endif()
 
+# Most of a file's compile time goes into templates that its neighbours instantiate as well.
+function(mortar_compile_by_folder target)
+  set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+  get_target_property(sources ${target} SOURCES)
+  list(FILTER sources INCLUDE REGEX "^/")  # what a glob found; sources that are named one by one stay alone
+  foreach(source ${sources})
+    cmake_path(IS_PREFIX CMAKE_BINARY_DIR ${source} is_generated)
+    if(NOT is_generated)
+      file(RELATIVE_PATH path ${CMAKE_SOURCE_DIR} ${source})
+      get_filename_component(folder ${path} DIRECTORY)
+      string(MAKE_C_IDENTIFIER ${folder} group)
+      set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
+    endif()
+  endforeach()
+  # To gcc an included source looks like a header with private types.
+  target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+endfunction()
+
 # One static library a folder. Dependencies point one way: see docs and tests/process/layers.
 file(GLOB_RECURSE CORE_SOURCES CONFIGURE_DEPENDS core/*.cc)
 add_library(mortar_core STATIC ${CORE_SOURCES})
@@ -116,6 +135,15 @@ if(TARGET mortar_sim)
 endif()
 
 include(tools/programs.cmake OPTIONAL)
+if(MORTAR_UNITY)
+  foreach(target mortar_core mortar_io_real mortar_io_sim mortar_nemesis mortar_sim mortarmq)
+    mortar_compile_by_folder(${target})
+  endforeach()
+  # Each has a private name that a neighbour has, too.
+  set_source_files_properties(core/client/admin.cc core/log/checkpoint.cc core/meta/catalog.cc io-real/real_net.cc nemesis/upgrade.cc
+    nemesis/wipe.cc sim/crashpoints.cc sim/image_reader.cc sim/minimize.cc sim/report.cc tools/cli/dlq.cc
+    PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+endif()
 include(io-real/install.cmake)
 include(tools/package/package.cmake)
 

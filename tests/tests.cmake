@@ -3,6 +3,13 @@ find_package(GTest CONFIG REQUIRED)
 find_package(rapidcheck CONFIG REQUIRED)
 include(GoogleTest)
 
+# A test file keeps its names in a namespace of its own, for those of a folder are compiled as one.
+function(mortar_test_program target)
+  mortar_compile_by_folder(${target})
+  # GoogleTest's macros expand to code that these warnings dislike, and that takes longer to optimise than to run.
+  target_compile_options(${target} PRIVATE -Wno-sign-conversion -Wno-conversion -Wno-frame-larger-than -Og)
+endfunction()
+
 file(GLOB_RECURSE UNIT_SOURCES CONFIGURE_DEPENDS
   tests/unit/*_test.cc tests/golden/*_test.cc tests/property/*_test.cc)
 add_executable(unit_tests ${UNIT_SOURCES} tools/bench/disk_probe.cc tools/bench/load.cc
@@ -14,8 +21,7 @@ foreach(part io_sim io_real nemesis sim)
     target_link_libraries(unit_tests PRIVATE mortar_${part})
   endif()
 endforeach()
-# GoogleTest's macros expand to code that these warnings dislike.
-target_compile_options(unit_tests PRIVATE -Wno-sign-conversion -Wno-conversion -Wno-frame-larger-than)
+mortar_test_program(unit_tests)
 target_compile_definitions(unit_tests PRIVATE MORTAR_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 gtest_discover_tests(unit_tests DISCOVERY_MODE PRE_TEST PROPERTIES TIMEOUT 300)
 include(tests/process/process.cmake OPTIONAL)

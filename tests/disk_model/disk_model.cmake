@@ -3,5 +3,5 @@ add_executable(disk_model_tests
   tests/disk_model/allowed.cc tests/disk_model/disk_model_test.cc tests/disk_model/recorded_device.cc
   tests/disk_model/steps.cc)
 target_link_libraries(disk_model_tests PRIVATE mortar_io_sim mortar_io_real fmt::fmt GTest::gtest GTest::gtest_main)
-target_compile_options(disk_model_tests PRIVATE -Wno-sign-conversion -Wno-conversion -Wno-frame-larger-than)
+mortar_test_program(disk_model_tests)
 gtest_discover_tests(disk_model_tests DISCOVERY_MODE PRE_TEST PROPERTIES TIMEOUT 300)

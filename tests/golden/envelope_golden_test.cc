@@ -4,7 +4,7 @@
 #include "core/base/hash.h"
 #include "core/wire/envelope.h"
 
-namespace mortar::wire {
+namespace mortar::wire::envelope_golden_test {
 namespace {
 
 constexpr std::string_view TWO_DEATHS =
@@ -78,4 +78,4 @@ TEST(EnvelopeGolden, the_longest_head_fits_in_512_bytes) {
 }
 
 }  // namespace
-}  // namespace mortar::wire
+}  // namespace mortar::wire::envelope_golden_test

@@ -8,7 +8,7 @@
 #include "core/wire/codec.h"
 #include "tests/unit/wire/any_message.h"
 
-namespace mortar::wire {
+namespace mortar::wire::wire_golden_test {
 namespace {
 using testing::reencode;
 using testing::reencode_result;
@@ -731,4 +731,4 @@ TEST(WireGolden, credit_fields) {
 }
 
 }  // namespace
-}  // namespace mortar::wire
+}  // namespace mortar::wire::wire_golden_test

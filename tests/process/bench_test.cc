@@ -12,7 +12,7 @@
 
 #include "tests/process/mortarmqd.h"
 
-namespace mortar::process {
+namespace mortar::process::bench_test {
 namespace {
 
 using nlohmann::json;
@@ -288,4 +288,4 @@ TEST_F(BenchProgram, times_an_mqtt_publish) {
 }
 
 }  // namespace
-}  // namespace mortar::process
+}  // namespace mortar::process::bench_test

@@ -13,7 +13,7 @@
 #include "tests/process/mortarmqd.h"
 #include "tests/process/stalled_disk.h"
 
-namespace mortar::process {
+namespace mortar::process::contract_codes_test {
 namespace {
 
 using wire::Op;
@@ -463,4 +463,4 @@ TEST(ContractCodes, of_damage) {
 }
 
 }  // namespace
-}  // namespace mortar::process
+}  // namespace mortar::process::contract_codes_test

@@ -14,7 +14,7 @@
 
 #include "tests/process/mortarmqd.h"
 
-namespace mortar::process {
+namespace mortar::process::hostile_clients_test {
 namespace {
 
 using wire::Op;
@@ -613,4 +613,4 @@ TEST_F(HostileLoad, of_publishers_that_read_no_answer) {
 }
 
 }  // namespace
-}  // namespace mortar::process
+}  // namespace mortar::process::hostile_clients_test

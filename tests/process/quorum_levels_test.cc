@@ -14,7 +14,7 @@
 
 #include "tests/process/mortarmqd.h"
 
-namespace mortar::process {
+namespace mortar::process::quorum_levels_test {
 namespace {
 
 constexpr int NODE_COUNT = 3;
@@ -191,4 +191,4 @@ TEST(QuorumLevels, from_three_nodes_to_one_and_back) {
 }
 
 }  // namespace
-}  // namespace mortar::process
+}  // namespace mortar::process::quorum_levels_test

@@ -13,7 +13,7 @@
 
 #include "tests/process/mortarmqd.h"
 
-namespace mortar::process {
+namespace mortar::process::refusals_test {
 namespace {
 
 constexpr int EXIT_CONFIG = 2;
@@ -391,4 +391,4 @@ TEST_F(Refusals, a_nearly_full_disk_at_start_serves_consumers) {
 }
 
 }  // namespace
-}  // namespace mortar::process
+}  // namespace mortar::process::refusals_test

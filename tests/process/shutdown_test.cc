@@ -14,7 +14,7 @@
 
 #include "tests/process/mortarmqd.h"
 
-namespace mortar::process {
+namespace mortar::process::shutdown_test {
 namespace {
 
 constexpr int PRODUCER_COUNT = 3;
@@ -182,4 +182,4 @@ TEST(Shutdown, a_second_signal_changes_nothing) {
 }
 
 }  // namespace
-}  // namespace mortar::process
+}  // namespace mortar::process::shutdown_test

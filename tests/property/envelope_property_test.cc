@@ -8,7 +8,7 @@
 
 #include "core/wire/envelope.h"
 
-namespace mortar::wire {
+namespace mortar::wire::envelope_property_test {
 namespace {
 
 template <class Id>
@@ -58,4 +58,4 @@ RC_GTEST_PROP(EnvelopeProperty, what_is_decoded_encodes_to_its_bytes,
 }
 
 }  // namespace
-}  // namespace mortar::wire
+}  // namespace mortar::wire::envelope_property_test

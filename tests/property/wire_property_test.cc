@@ -11,7 +11,7 @@
 #include "tests/unit/wire/any_message.h"
 #include "tests/unit/wire/scripted_conn.h"
 
-namespace mortar::wire {
+namespace mortar::wire::wire_property_test {
 namespace {
 using testing::reencode;
 using testing::reencode_result;
@@ -404,4 +404,4 @@ RC_GTEST_PROP(WireProperty, frames_survive_any_segmentation, ()) {
 }
 
 }  // namespace
-}  // namespace mortar::wire
+}  // namespace mortar::wire::wire_property_test

@@ -14,7 +14,7 @@
 #include "tests/unit/cluster_world.h"
 #include "tests/unit/produce/fakes.h"
 
-namespace mortar {
+namespace mortar::broker_cluster_test {
 namespace {
 
 using testing::Answer;
@@ -254,4 +254,4 @@ TEST_F(BrokerCluster, metadata_that_lost_its_last_record_elects_nobody_without_t
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::broker_cluster_test

@@ -20,7 +20,7 @@
 #include "io-sim/stack_pool.h"
 #include "tests/unit/produce/fakes.h"
 
-namespace mortar {
+namespace mortar::broker_test {
 namespace {
 
 using testing::Answer;
@@ -754,4 +754,4 @@ TEST_F(BrokerTest, stop_answers_the_pubs_that_were_read) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::broker_test

@@ -13,7 +13,7 @@
 #include "core/wire/frame.h"
 #include "tests/unit/cluster_world.h"
 
-namespace mortar {
+namespace mortar::group_failover_test {
 namespace {
 
 using testing::NODES;
@@ -376,4 +376,4 @@ TEST_F(GroupFailover, counters_go_on_under_the_next_leader) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::group_failover_test

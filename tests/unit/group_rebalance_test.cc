@@ -13,7 +13,7 @@
 #include "core/fiber/group.h"
 #include "tests/unit/cluster_world.h"
 
-namespace mortar {
+namespace mortar::group_rebalance_test {
 namespace {
 
 constexpr std::uint16_t PARTITIONS = 120;
@@ -205,4 +205,4 @@ TEST_F(GroupRebalance, moves_a_tenth_to_the_tenth_member_and_nobody_else_waits) 
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::group_rebalance_test

@@ -9,7 +9,7 @@
 #include <set>
 #include <string>
 
-namespace mortar {
+namespace mortar::readme_test {
 namespace {
 
 std::string text_of(const std::string& path) {
@@ -80,4 +80,4 @@ TEST(Readme, names_scripts_that_exist) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::readme_test

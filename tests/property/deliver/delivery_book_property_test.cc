@@ -11,7 +11,7 @@
 
 #include "core/deliver/conservation.h"
 
-namespace mortar {
+namespace mortar::delivery_book_property_test {
 namespace {
 
 using Standing = DeliveryBook::Standing;
@@ -399,4 +399,4 @@ RC_GTEST_PROP(DeliveryBookProperty, agrees_with_a_walk_through_all_messages, ())
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::delivery_book_property_test

@@ -9,7 +9,7 @@
 #include "core/produce/window_file.h"
 #include "tests/unit/produce/fakes.h"
 
-namespace mortar {
+namespace mortar::producer_window_property_test {
 namespace {
 
 using testing::FakeWorld;
@@ -174,4 +174,4 @@ TEST(WindowFile, is_renamed_only_when_all_that_it_covers_is_flushed) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::producer_window_property_test

@@ -11,7 +11,7 @@
 
 #include "core/replica/choice.h"
 
-namespace mortar {
+namespace mortar::choice_property_test {
 namespace {
 
 using peer::CopyState;
@@ -567,4 +567,4 @@ INSTANTIATE_TEST_SUITE_P(
     [](const auto& each) { return std::string(each.param.second); });
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::choice_property_test

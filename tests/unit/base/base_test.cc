@@ -9,7 +9,7 @@
 #include "core/base/result.h"
 #include "core/env/rng.h"
 
-namespace mortar {
+namespace mortar::base_test {
 namespace {
 
 TEST(Errors, registry_has_51_codes_with_unique_names_in_order) {
@@ -98,4 +98,4 @@ TEST(Rng, is_the_same_for_ever_and_bounded) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::base_test

@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-namespace mortar {
+namespace mortar::histogram_test {
 namespace {
 
 TEST(Histogram, a_bucket_holds_its_end_and_the_next_value_lies_in_the_next_one) {
@@ -64,4 +64,4 @@ TEST(Histogram, adding_another_is_adding_its_values) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::histogram_test

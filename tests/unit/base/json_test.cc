@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar {
+namespace mortar::json_test {
 namespace {
 
 std::string round_trip(std::string_view text, std::size_t indent = 0) {
@@ -56,4 +56,4 @@ TEST(Json, writes_bad_bytes_as_replacement) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::json_test

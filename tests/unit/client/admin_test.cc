@@ -3,7 +3,7 @@
 
 #include "tests/unit/client/fake_broker.h"
 
-namespace mortar {
+namespace mortar::admin_test {
 namespace {
 using client::TopicInfo;
 using testing::ClientWorld;
@@ -75,4 +75,4 @@ TEST(ClientAdmin, deletes_a_group_once_and_says_when_there_was_none) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::admin_test

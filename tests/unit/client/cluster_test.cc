@@ -6,7 +6,7 @@
 
 #include "tests/unit/client/fake_broker.h"
 
-namespace mortar {
+namespace mortar::cluster_test {
 namespace {
 using client::Consumer;
 using client::Link;
@@ -607,4 +607,4 @@ TEST(ClientCluster, the_error_names_every_address_and_why_it_failed) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::cluster_test

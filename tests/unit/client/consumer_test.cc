@@ -5,7 +5,7 @@
 #include "core/fiber/group.h"
 #include "tests/unit/client/fake_broker.h"
 
-namespace mortar {
+namespace mortar::consumer_test {
 namespace {
 using client::Consumer;
 using client::ConsumerOptions;
@@ -921,4 +921,4 @@ TEST(ConsumerProperty, whatever_happened_all_messages_are_settled_soon_after_it_
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::consumer_test

@@ -16,7 +16,7 @@
 #include "io-sim/node.h"
 #include "io-sim/stack_pool.h"
 
-namespace mortar {
+namespace mortar::group_test {
 namespace {
 using client::Consumer;
 using client::ConsumerOptions;
@@ -383,4 +383,4 @@ TEST(GroupOfMany, whatever_happened_all_messages_are_handled_soon_after_it_ended
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::group_test

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar {
+namespace mortar::holdings_test {
 namespace {
 using client::Delivery;
 using client::Holdings;
@@ -87,4 +87,4 @@ TEST(Contract, D3_the_lease_of_the_lowest_message_is_renewed_though_it_is_queued
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::holdings_test

@@ -3,7 +3,7 @@
 
 #include "tests/unit/client/fake_broker.h"
 
-namespace mortar {
+namespace mortar::link_test {
 namespace {
 using client::Link;
 using testing::ClientWorld;
@@ -219,4 +219,4 @@ TEST(ClientLink, answers_come_in_order_and_each_once_when_the_session_ends) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::link_test

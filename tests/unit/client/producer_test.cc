@@ -5,7 +5,7 @@
 #include "core/wire/envelope.h"
 #include "tests/unit/client/fake_broker.h"
 
-namespace mortar {
+namespace mortar::producer_test {
 namespace {
 using client::Producer;
 using client::ProducerOptions;
@@ -503,4 +503,4 @@ TEST(ProducerProperty, the_same_holds_when_some_messages_are_refused_for_good) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::producer_test

@@ -3,7 +3,7 @@
 
 #include "core/client/route.h"
 
-namespace mortar {
+namespace mortar::route_test {
 namespace {
 using client::LeaderHint;
 using client::Route;
@@ -230,4 +230,4 @@ TEST(Route, good_sessions_that_end_at_once_again_and_again_are_slowed_down) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::route_test

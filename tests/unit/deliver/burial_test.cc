@@ -4,7 +4,7 @@
 #include "core/admin/config.h"
 #include "tests/unit/deliver/client.h"
 
-namespace mortar {
+namespace mortar::burial_test {
 namespace {
 
 using testing::DeliveryBench;
@@ -248,4 +248,4 @@ TEST(Contract, D3_a_message_that_is_never_answered_is_not_tried_for_ever) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::burial_test

@@ -4,7 +4,7 @@
 
 #include "tests/unit/deliver/team.h"
 
-namespace mortar {
+namespace mortar::conservation_test {
 namespace {
 
 using testing::DeliveryBench;
@@ -179,4 +179,4 @@ TEST(Delivery, conserves_messages_through_crashes) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::conservation_test

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar {
+namespace mortar::credit_test {
 namespace {
 using Fit = CreditWindow::Fit;
 
@@ -49,4 +49,4 @@ TEST(Contract, C4_set_replaces_and_add_saturates) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::credit_test

@@ -6,7 +6,7 @@
 
 #include "core/env/rng.h"
 
-namespace mortar {
+namespace mortar::cursor_test {
 namespace {
 
 ByteVector bytes_of(const SettledSet& set) {
@@ -223,4 +223,4 @@ TEST(Cursor, single_acknowledgements_behind_a_hole_take_few_bytes) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::cursor_test

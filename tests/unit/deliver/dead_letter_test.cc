@@ -10,7 +10,7 @@
 #include "tests/unit/produce/fakes.h"
 #include "tests/unit/replica/sole_node.h"
 
-namespace mortar {
+namespace mortar::dead_letter_test {
 namespace {
 
 using testing::FakeWorld;
@@ -415,4 +415,4 @@ TEST(DeadLetter, is_there_exactly_once_after_many_crashes) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::dead_letter_test

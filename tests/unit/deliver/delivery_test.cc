@@ -6,7 +6,7 @@
 
 #include "tests/unit/deliver/team.h"
 
-namespace mortar {
+namespace mortar::delivery_test {
 namespace {
 
 using testing::Client;
@@ -159,4 +159,4 @@ TEST(Delivery, every_leader_counts_anew_what_is_unsettled) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::delivery_test

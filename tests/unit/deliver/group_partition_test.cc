@@ -10,9 +10,9 @@
 #include "tests/unit/deliver/answer.h"
 #include "tests/unit/deliver/ledger_bench.h"
 
-namespace mortar {
+namespace mortar::group_partition_test {
 namespace {
-using testing::Answer;
+using testing::deliver_fakes::Answer;
 using testing::LedgerBench;
 using Standing = DeliveryBook::Standing;
 
@@ -353,4 +353,4 @@ TEST(GroupPartition, promises_hold_through_crashes_at_any_moment) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::group_partition_test

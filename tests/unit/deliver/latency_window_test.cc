@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar {
+namespace mortar::latency_window_test {
 namespace {
 
 TEST(LatencyWindow, holds_what_came_in_the_last_minute) {
@@ -23,4 +23,4 @@ TEST(LatencyWindow, holds_what_came_in_the_last_minute) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::latency_window_test

@@ -8,7 +8,7 @@
 
 #include "core/env/rng.h"
 
-namespace mortar {
+namespace mortar::ledger_event_test {
 namespace {
 
 constexpr LedgerKey KEY{GroupId(0x0102), PartitionIndex(3)};
@@ -254,4 +254,4 @@ TEST(LedgerEvent, applies_to_a_cursor) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::ledger_event_test

@@ -12,9 +12,9 @@
 #include "tests/unit/deliver/answer.h"
 #include "tests/unit/deliver/ledger_bench.h"
 
-namespace mortar {
+namespace mortar::ledger_test {
 namespace {
-using testing::Answer;
+using testing::deliver_fakes::Answer;
 using testing::LedgerBench;
 using testing::LedgerBenchOptions;
 using Standing = DeliveryBook::Standing;
@@ -334,4 +334,4 @@ TEST(Ledger, a_lost_segment_is_noticed) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::ledger_test

@@ -5,7 +5,7 @@
 
 #include "tests/unit/deliver/client.h"
 
-namespace mortar {
+namespace mortar::pull_test {
 namespace {
 
 using testing::Client;
@@ -450,4 +450,4 @@ TEST(Delivery, is_stalled_when_who_asks_and_has_credit_gets_nothing_for_ten_seco
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::pull_test

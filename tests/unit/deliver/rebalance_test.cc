@@ -3,7 +3,7 @@
 
 #include "tests/unit/deliver/team.h"
 
-namespace mortar {
+namespace mortar::rebalance_test {
 namespace {
 
 using testing::Client;
@@ -378,4 +378,4 @@ TEST(Delivery, a_slow_member_holds_up_only_what_it_has_to_give) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::rebalance_test

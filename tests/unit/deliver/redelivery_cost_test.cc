@@ -12,7 +12,7 @@
 
 #include "core/deliver/redelivery.h"
 
-namespace mortar {
+namespace mortar::redelivery_cost_test {
 namespace {
 
 // In use, with what the allocator adds to each block.
@@ -235,4 +235,4 @@ TEST(DeliveryBookCost, does_not_grow_with_the_number_of_unsettled_messages) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::redelivery_cost_test

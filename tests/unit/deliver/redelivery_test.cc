@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-namespace mortar {
+namespace mortar::redelivery_test {
 namespace {
 using Standing = DeliveryBook::Standing;
 
@@ -393,4 +393,4 @@ TEST(DeliveryBook, touches_no_more_than_its_limit) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::redelivery_test

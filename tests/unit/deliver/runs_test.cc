@@ -6,7 +6,7 @@
 
 #include "core/env/rng.h"
 
-namespace mortar {
+namespace mortar::runs_test {
 namespace {
 
 // Messages of one colour, numbered: the number of the first is kept, each next has one more.
@@ -135,4 +135,4 @@ TEST(RunList, neighbours_that_stand_the_same_way_are_one_run) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::runs_test

@@ -3,7 +3,7 @@
 
 #include "tests/unit/deliver/team.h"
 
-namespace mortar {
+namespace mortar::settle_test {
 namespace {
 
 using testing::DeliveryBench;
@@ -181,4 +181,4 @@ TEST(Contract, C4_a_member_without_credit_holds_up_nobody_else) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::settle_test

@@ -3,7 +3,7 @@
 
 #include "tests/unit/deliver/client.h"
 
-namespace mortar {
+namespace mortar::subscribe_test {
 namespace {
 
 using testing::Client;
@@ -286,4 +286,4 @@ TEST(Delivery, lets_nobody_in_while_the_ledger_is_damaged) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::subscribe_test

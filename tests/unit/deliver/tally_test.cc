@@ -3,7 +3,7 @@
 
 #include "tests/unit/deliver/client.h"
 
-namespace mortar {
+namespace mortar::tally_test {
 namespace {
 
 using testing::DeliveryBench;
@@ -58,4 +58,4 @@ TEST(DeliveryTally, keeps_what_deleted_groups_had_come_to) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::tally_test

@@ -7,7 +7,7 @@
 
 #include "tests/unit/env/manual_scheduler.h"
 
-namespace mortar {
+namespace mortar::timers_test {
 namespace {
 
 // A million pauses that end together keep coming due: the lease of the node must be renewed meanwhile.
@@ -42,4 +42,4 @@ TEST(TimerQueue, callbacks_that_take_long_and_are_due_again_leave_turns_to_other
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::timers_test

@@ -8,7 +8,7 @@
 #include "core/env/rng.h"
 #include "tests/unit/env/manual_scheduler.h"
 
-namespace mortar {
+namespace mortar::fiber_test {
 namespace {
 using testing::ManualWorld;
 
@@ -106,4 +106,4 @@ TEST(Fiber, timers_agree_with_a_sorted_list_under_random_parking) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::fiber_test

@@ -9,7 +9,7 @@
 #include "core/fiber/mutex.h"
 #include "tests/unit/env/manual_scheduler.h"
 
-namespace mortar {
+namespace mortar::sync_test {
 namespace {
 using testing::ManualWorld;
 
@@ -179,4 +179,4 @@ TEST(Group, a_cancelled_parent_still_waits_for_its_children) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::sync_test

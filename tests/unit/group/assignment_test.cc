@@ -7,7 +7,7 @@
 
 #include "core/env/rng.h"
 
-namespace mortar {
+namespace mortar::assignment_test {
 namespace {
 
 std::map<MemberId, std::size_t> counts_of(const std::vector<MemberId>& owners) {
@@ -85,4 +85,4 @@ TEST(Assignment, is_balanced_and_moves_the_fewest_for_any_history) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::assignment_test

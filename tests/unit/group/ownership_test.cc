@@ -4,7 +4,7 @@
 
 #include "core/group/membership.h"
 
-namespace mortar {
+namespace mortar::ownership_test {
 namespace {
 
 constexpr GroupId GROUP{3};
@@ -186,4 +186,4 @@ TEST(Contract, G3_a_waiting_pull_counts_as_alive) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::ownership_test

@@ -10,7 +10,7 @@
 #include "io-real/real_env.h"
 #include "tests/unit/client/fake_broker.h"
 
-namespace mortar {
+namespace mortar::client_test {
 namespace {
 using namespace std::chrono_literals;
 using mortarmq::Client;
@@ -336,4 +336,4 @@ TEST(PublicClient, goes_on_by_itself_after_a_lost_connection) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::client_test

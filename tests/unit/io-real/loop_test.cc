@@ -15,7 +15,7 @@
 
 #include "tests/unit/io-real/real_world.h"
 
-namespace mortar {
+namespace mortar::loop_test {
 namespace {
 using testing::RealWorld;
 using testing::to_bytes;
@@ -233,4 +233,4 @@ TEST(RealScheduler, shutdown_unwinds_fibers_that_wait_for_sockets_files_and_time
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::loop_test

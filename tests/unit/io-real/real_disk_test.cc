@@ -11,7 +11,7 @@
 
 #include "tests/unit/io-real/real_world.h"
 
-namespace mortar {
+namespace mortar::real_disk_test {
 namespace {
 using testing::RealWorld;
 
@@ -264,4 +264,4 @@ TEST(RealDisk, a_full_disk_says_no_space) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::real_disk_test

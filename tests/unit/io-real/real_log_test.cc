@@ -9,7 +9,7 @@
 #include "tests/unit/env/manual_scheduler.h"
 #include "tests/unit/io-real/real_world.h"
 
-namespace mortar {
+namespace mortar::real_log_test {
 namespace {
 
 TEST(RealLog, quotes_values_so_that_a_line_splits_again) {
@@ -69,4 +69,4 @@ TEST(RealClock, runs_forward_and_knows_the_year) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::real_log_test

@@ -11,7 +11,7 @@
 
 #include "tests/unit/io-real/real_world.h"
 
-namespace mortar {
+namespace mortar::real_net_test {
 namespace {
 using testing::RealWorld;
 
@@ -360,4 +360,4 @@ TEST(RealNet, a_flooding_peer_does_not_keep_other_fibers_from_running) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::real_net_test

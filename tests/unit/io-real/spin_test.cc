@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar {
+namespace mortar::spin_test {
 namespace {
 
 TEST(SpinCredit, spins_on_as_long_as_it_helps_more_often_than_not) {
@@ -34,4 +34,4 @@ TEST(SpinCredit, nearly_stops_when_it_is_in_vain_and_finds_out_when_it_helps_aga
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::spin_test

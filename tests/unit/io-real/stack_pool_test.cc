@@ -11,7 +11,7 @@
 
 #include "tests/unit/io-real/real_world.h"
 
-namespace mortar {
+namespace mortar::stack_pool_test {
 namespace {
 using testing::RealWorld;
 
@@ -126,4 +126,4 @@ TEST(GuardedStackPool, carries_two_thousand_parked_fibers) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::stack_pool_test

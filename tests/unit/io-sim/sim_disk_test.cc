@@ -7,7 +7,7 @@
 
 #include "tests/unit/io-sim/sim_fixture.h"
 
-namespace mortar::sim {
+namespace mortar::sim::sim_disk_test {
 namespace {
 
 using Kind = PowerImage::Kind;
@@ -766,4 +766,4 @@ TEST_F(SimDiskTest, random_operations_and_power_losses_agree_with_an_independent
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::sim_disk_test

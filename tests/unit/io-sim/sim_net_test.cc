@@ -6,7 +6,7 @@
 
 #include "tests/unit/io-sim/sim_fixture.h"
 
-namespace mortar::sim {
+namespace mortar::sim::sim_net_test {
 namespace {
 
 class SimNetTest : public SimFixture {
@@ -576,4 +576,4 @@ TEST_F(SimPathTest, a_peer_that_died_behind_a_cut_is_found_out_after_the_healing
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::sim_net_test

@@ -5,7 +5,7 @@
 
 #include "tests/unit/io-sim/sim_fixture.h"
 
-namespace mortar::sim {
+namespace mortar::sim::world_test {
 namespace {
 
 class SimWorldTest : public SimFixture {};
@@ -293,4 +293,4 @@ TEST_F(SimWorldTest, the_log_sink_sees_every_line) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::world_test

@@ -5,7 +5,7 @@
 #include "core/log/partition_log.h"
 #include "tests/unit/log/log_world.h"
 
-namespace mortar {
+namespace mortar::partition_log_cut_test {
 namespace {
 
 using testing::FOLDER;
@@ -654,4 +654,4 @@ TEST(PartitionLogCut,
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::partition_log_cut_test

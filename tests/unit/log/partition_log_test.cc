@@ -7,7 +7,7 @@
 #include "core/log/writer.h"
 #include "tests/unit/log/log_world.h"
 
-namespace mortar {
+namespace mortar::partition_log_test {
 namespace {
 
 using testing::FOLDER;
@@ -461,4 +461,4 @@ TEST(PartitionLog, remove_files_leaves_unknown_files_alone_and_reports_them) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::partition_log_test

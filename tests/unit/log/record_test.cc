@@ -7,7 +7,7 @@
 #include "core/log/checkpoint.h"
 #include "core/log/index.h"
 
-namespace mortar {
+namespace mortar::record_test {
 namespace {
 
 ByteVector sample(std::string_view key, std::string_view value) {
@@ -153,4 +153,4 @@ TEST(SparseIndex, keeps_one_entry_in_64_kib_in_any_order_and_finds_the_one_befor
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::record_test

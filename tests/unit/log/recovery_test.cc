@@ -5,7 +5,7 @@
 #include "core/log/checkpoint.h"
 #include "tests/unit/log/log_world.h"
 
-namespace mortar {
+namespace mortar::recovery_test {
 namespace {
 
 using testing::FOLDER;
@@ -435,4 +435,4 @@ TEST(Recovery, a_power_loss_at_each_operation_and_in_the_recovery_after_it_loses
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::recovery_test

@@ -6,7 +6,7 @@
 #include "core/log/partition_log.h"
 #include "tests/unit/log/log_world.h"
 
-namespace mortar {
+namespace mortar::segment_rewrite_test {
 namespace {
 
 using testing::FOLDER;
@@ -300,4 +300,4 @@ TEST(Scrub, meets_a_segment_head_that_is_none) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::segment_rewrite_test

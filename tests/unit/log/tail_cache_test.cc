@@ -7,7 +7,7 @@
 #include "core/log/partition_log.h"
 #include "tests/unit/log/fake_disk.h"
 
-namespace mortar {
+namespace mortar::tail_cache_test {
 namespace {
 
 using testing::DiskWorld;
@@ -159,4 +159,4 @@ TEST(TailCache, what_it_drops_the_writer_does_not_keep_either) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::tail_cache_test

@@ -4,7 +4,7 @@
 
 #include "tests/unit/log/fake_disk.h"
 
-namespace mortar {
+namespace mortar::whole_file_test {
 namespace {
 
 using testing::DiskWorld;
@@ -65,4 +65,4 @@ TEST(WholeFile, a_version_that_is_not_known_is_refused_with_path_and_version) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::whole_file_test

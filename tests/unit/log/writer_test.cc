@@ -4,7 +4,7 @@
 
 #include "tests/unit/log/fake_disk.h"
 
-namespace mortar {
+namespace mortar::writer_test {
 namespace {
 
 using testing::DiskWorld;
@@ -275,4 +275,4 @@ TEST(LogWriter, what_was_flushed_survives_a_power_loss_at_any_operation) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::writer_test

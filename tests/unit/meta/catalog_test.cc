@@ -8,7 +8,7 @@
 #include "core/meta/catalog.h"
 #include "tests/unit/meta/random_mutations.h"
 
-namespace mortar {
+namespace mortar::catalog_test {
 namespace {
 using testing::catalog_bytes;
 using testing::random_mutation;
@@ -419,4 +419,4 @@ TEST(CatalogBytes, altered_state_is_refused_or_whole) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::catalog_test

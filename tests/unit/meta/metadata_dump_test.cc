@@ -5,7 +5,7 @@
 
 #include "core/meta/metadata_format.h"
 
-namespace mortar {
+namespace mortar::metadata_dump_test {
 namespace {
 
 Mutation mutation(std::uint64_t id, MutationBody body) {
@@ -94,4 +94,4 @@ TEST(MetadataDump, shows_a_snapshot) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::metadata_dump_test

@@ -4,7 +4,7 @@
 
 #include "tests/unit/meta/metadata_lives.h"
 
-namespace mortar {
+namespace mortar::metadata_files_test {
 namespace {
 using testing::Node;
 
@@ -55,4 +55,4 @@ TEST(MetadataFiles, an_older_file_is_read_until_it_is_removed) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::metadata_files_test

@@ -4,7 +4,7 @@
 
 #include "core/base/hash.h"
 
-namespace mortar {
+namespace mortar::metadata_format_test {
 namespace {
 TEST(MetadataFormat, record_is_laid_out_as_the_contract_says) {
     Mutation mutation{MutationId(0x0102), LeaderEpoch(3), 0x0405, TopicCreated{"ab", 4}};
@@ -51,4 +51,4 @@ TEST(MetadataFormat, names_are_canonical) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::metadata_format_test

@@ -8,7 +8,7 @@
 
 #include "tests/unit/meta/metadata_lives.h"
 
-namespace mortar {
+namespace mortar::metadata_log_test {
 namespace {
 using sim::DiskOp;
 using sim::DiskOperation;
@@ -338,4 +338,4 @@ TEST(MetadataLog, refuses_an_older_leader_epoch) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::metadata_log_test

@@ -8,7 +8,7 @@
 
 #include "tests/unit/meta/metadata_lives.h"
 
-namespace mortar {
+namespace mortar::metadata_recovery_test {
 namespace {
 using sim::OperationPoint;
 using testing::Crash;
@@ -219,4 +219,4 @@ TEST_F(MetadataQuarantine, leaves_unknown_files_alone) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::metadata_recovery_test

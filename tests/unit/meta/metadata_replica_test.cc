@@ -12,7 +12,7 @@
 #include "tests/unit/meta/open_alone.h"
 #include "tests/unit/meta/random_mutations.h"
 
-namespace mortar {
+namespace mortar::metadata_replica_test {
 namespace {
 using sim::DiskOperation;
 using sim::HeapStackPool;
@@ -660,4 +660,4 @@ TEST(MetadataReplica, random_steps_keep_the_catalog_the_replay_of_the_committed_
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::metadata_replica_test

@@ -4,7 +4,7 @@
 
 #include <string>
 
-namespace mortar {
+namespace mortar::metadata_state_test {
 namespace {
 MetadataRecord topic(std::uint64_t mutation_id, std::uint64_t leader_epoch, std::string name) {
     return MetadataRecord(Mutation{MutationId(mutation_id), LeaderEpoch(leader_epoch), 0,
@@ -66,4 +66,4 @@ TEST(MetadataState, is_the_same_as_what_holds_all_that_was_synced) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::metadata_state_test

@@ -6,7 +6,7 @@
 
 #include "tests/unit/io-sim/sim_fixture.h"
 
-namespace mortar::sim {
+namespace mortar::sim::nemesis_test {
 namespace {
 
 class NemesisTest : public SimFixture {
@@ -463,4 +463,4 @@ TEST_F(ClusterNemesisTest, slow_net_delays_narrows_or_lets_only_small_frames_pas
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::nemesis_test

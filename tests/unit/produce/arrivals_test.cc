@@ -7,7 +7,7 @@
 
 #include "core/env/rng.h"
 
-namespace mortar {
+namespace mortar::arrivals_test {
 namespace {
 
 MonoTime at_us(std::int64_t us) {
@@ -65,4 +65,4 @@ TEST(Arrivals, begin_anew_where_the_log_was_cut) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::arrivals_test

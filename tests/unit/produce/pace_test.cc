@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar {
+namespace mortar::pace_test {
 namespace {
 
 struct HandClock : Clock {
@@ -79,4 +79,4 @@ TEST_F(ProducePaceTest, owes_nothing_from_before_it_was_released) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::pace_test

@@ -8,7 +8,7 @@
 #include "tests/unit/log/fake_disk.h"
 #include "tests/unit/replica/sole_node.h"
 
-namespace mortar {
+namespace mortar::partition_repair_test {
 namespace {
 
 using testing::DiskWorld;
@@ -188,4 +188,4 @@ TEST(PartitionRepair, is_one_at_a_time) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::partition_repair_test

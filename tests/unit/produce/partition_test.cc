@@ -5,7 +5,7 @@
 #include "tests/unit/log/fake_disk.h"
 #include "tests/unit/replica/sole_node.h"
 
-namespace mortar {
+namespace mortar::partition_test {
 namespace {
 
 using testing::DiskWorld;
@@ -493,4 +493,4 @@ TEST(Partition, windows_of_a_long_log_are_read_as_fast_as_those_of_a_short_one) 
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::partition_test

@@ -4,7 +4,7 @@
 
 #include "core/base/hash.h"
 
-namespace mortar {
+namespace mortar::producer_window_test {
 namespace {
 
 using Kind = WindowVerdict::Kind;
@@ -125,4 +125,4 @@ TEST(ProducerWindow, refuses_a_newer_file_by_path_and_version) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::producer_window_test

@@ -7,7 +7,7 @@
 #include "tests/unit/produce/fakes.h"
 #include "tests/unit/replica/sole_node.h"
 
-namespace mortar {
+namespace mortar::publish_test {
 namespace {
 
 using testing::Answer;
@@ -551,4 +551,4 @@ TEST(Publish, takes_no_message_twice_while_the_windows_are_read_again) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::publish_test

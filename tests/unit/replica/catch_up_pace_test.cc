@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar {
+namespace mortar::catch_up_pace_test {
 namespace {
 
 using Change = CatchUpPace::Change;
@@ -148,4 +148,4 @@ TEST_F(CatchUpPaceTest, holds_on_while_the_other_follower_needs_it) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::catch_up_pace_test

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar {
+namespace mortar::choice_test {
 namespace {
 
 using peer::CopyReport;
@@ -302,4 +302,4 @@ TEST(Choice, tells_the_logs_that_could_be_taken_next_to_those_that_could_not) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::choice_test

@@ -4,7 +4,7 @@
 
 #include "core/replica/timing.h"
 
-namespace mortar {
+namespace mortar::lease_test {
 namespace {
 
 constexpr MonoTime START{seconds(100).ns};
@@ -206,4 +206,4 @@ TEST(LeaderLease, ends_before_the_followers_promise_with_clocks_that_drift_up_to
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::lease_test

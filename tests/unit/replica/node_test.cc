@@ -12,7 +12,7 @@
 #include "io-sim/stack_pool.h"
 #include "tests/unit/replica/memory_log.h"
 
-namespace mortar {
+namespace mortar::node_test {
 namespace {
 using sim::HeapStackPool;
 using sim::PowerImage;
@@ -1576,4 +1576,4 @@ TEST(ReplicaNode, keeps_what_it_acknowledged_through_random_faults) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::node_test

@@ -10,7 +10,7 @@
 #include "core/env/rng.h"
 #include "tests/unit/replica/any_peer_message.h"
 
-namespace mortar::peer {
+namespace mortar::peer::peer_codec_test {
 namespace {
 using mortar::testing::AllPeerMessages;
 
@@ -474,4 +474,4 @@ TEST(PeerCodec, lengths_are_judged_before_their_bytes_come) {
 }
 
 }  // namespace
-}  // namespace mortar::peer
+}  // namespace mortar::peer::peer_codec_test

@@ -4,7 +4,7 @@
 #include "core/fiber/deadline.h"
 #include "tests/unit/replica/peer_world.h"
 
-namespace mortar::peer {
+namespace mortar::peer::peer_link_test {
 namespace {
 using mortar::testing::peer_key;
 using mortar::testing::PeerWorld;
@@ -725,4 +725,4 @@ TEST(PeerLinks, one_seed_gives_one_run) {
 }
 
 }  // namespace
-}  // namespace mortar::peer
+}  // namespace mortar::peer::peer_link_test

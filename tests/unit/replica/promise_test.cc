@@ -5,7 +5,7 @@
 #include "core/base/hash.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 
-namespace mortar {
+namespace mortar::promise_test {
 namespace {
 
 using peer::ClusterId;
@@ -440,4 +440,4 @@ TEST_F(PromiseStoreTest, does_not_open_the_file_of_a_cluster_of_another_size) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::promise_test

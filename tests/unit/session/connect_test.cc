@@ -4,7 +4,7 @@
 
 #include "core/wire/codec.h"
 
-namespace mortar {
+namespace mortar::connect_test {
 namespace {
 
 TEST(Connect, accepts_only_the_empty_token_without_digests) {
@@ -34,4 +34,4 @@ TEST(Contract, S3_tokens_are_at_most_4096_bytes) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::connect_test

@@ -13,7 +13,7 @@
 #include "tests/unit/produce/fakes.h"
 #include "tests/unit/replica/sole_node.h"
 
-namespace mortar {
+namespace mortar::session_test {
 namespace {
 
 using testing::Answer;
@@ -1151,4 +1151,4 @@ TEST_F(SessionTest, lives_on_among_clients_that_send_random_bytes) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::session_test

@@ -8,7 +8,7 @@
 #include "core/log/segment.h"
 #include "sim/checker.h"
 
-namespace mortar::sim {
+namespace mortar::sim::checkers_test {
 namespace {
 
 constexpr PartitionKey KEY{TopicId(1), PartitionIndex(0)};
@@ -737,4 +737,4 @@ TEST_F(ViolationSubject, is_a_group_where_no_record_is_to_blame) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::checkers_test

@@ -5,7 +5,7 @@
 #include "core/replica/fiber_names.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 
-namespace mortar::sim {
+namespace mortar::sim::disk_watch_test {
 namespace {
 
 class DiskWatchHears : public SimFixture {
@@ -49,4 +49,4 @@ TEST_F(DiskWatchHears, a_follower_cut_its_log_to_be_equal_to_its_leaders) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::disk_watch_test

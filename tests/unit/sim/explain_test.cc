@@ -5,7 +5,7 @@
 #include "io-sim/stack_pool.h"
 #include "sim/show.h"
 
-namespace mortar::sim {
+namespace mortar::sim::explain_test {
 namespace {
 
 constexpr PartitionKey LOG{TopicId(1), PartitionIndex(0)};
@@ -171,4 +171,4 @@ TEST(Explanation, comes_with_a_run_that_breaks_a_promise) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::explain_test

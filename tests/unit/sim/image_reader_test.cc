@@ -8,7 +8,7 @@
 #include "io-sim/sim_disk.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 
-namespace mortar::sim {
+namespace mortar::sim::image_reader_test {
 namespace {
 
 const std::string FOLDER = partition_folder(1, 0);
@@ -210,4 +210,4 @@ TEST(PayloadDigest, tells_key_and_value_apart) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::image_reader_test

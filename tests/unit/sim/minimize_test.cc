@@ -7,7 +7,7 @@
 
 #include "io-sim/stack_pool.h"
 
-namespace mortar::sim {
+namespace mortar::sim::minimize_test {
 namespace {
 
 // Tries of one process, not seconds: the same search on every machine.
@@ -91,4 +91,4 @@ TEST(MinimizeFolder, makes_each_failure_small) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::minimize_test

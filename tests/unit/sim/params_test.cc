@@ -5,7 +5,7 @@
 
 #include <set>
 
-namespace mortar::sim {
+namespace mortar::sim::params_test {
 namespace {
 
 using Values = std::map<std::string, std::uint64_t>;
@@ -121,4 +121,4 @@ TEST(Params, print_as_a_block_in_which_pins_have_a_star) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::params_test

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar::sim {
+namespace mortar::sim::personality_test {
 namespace {
 
 TEST(Personality, of_an_even_run_is_the_pinned_one_without_hiccups_and_pieces) {
@@ -32,4 +32,4 @@ TEST(Personality, of_an_even_run_is_the_pinned_one_without_hiccups_and_pieces) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::personality_test

@@ -12,7 +12,7 @@
 #include <set>
 #include <string>
 
-namespace mortar::sim {
+namespace mortar::sim::rare_events_test {
 namespace {
 
 std::string text_of(const std::string& path) {
@@ -75,4 +75,4 @@ TEST(RareEvents, are_expected_of_sweeps_in_good_number) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::rare_events_test

@@ -8,7 +8,7 @@
 #include "core/log/segment.h"
 #include "sim/checker.h"
 
-namespace mortar::sim {
+namespace mortar::sim::replica_checkers_test {
 namespace {
 
 constexpr PartitionKey KEY{TopicId(1), PartitionIndex(0)};
@@ -259,4 +259,4 @@ TEST_F(ReplicaCheckers, replicas_equal_forgives_what_is_not_committed) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::replica_checkers_test

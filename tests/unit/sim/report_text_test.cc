@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar::sim {
+namespace mortar::sim::report_text_test {
 namespace {
 
 RunReport failed_report() {
@@ -55,4 +55,4 @@ TEST(ReportText, names_no_speed_of_a_run_in_real_time_and_few_of_many_violations
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::report_text_test

@@ -11,7 +11,7 @@
 #include "core/base/assert.h"
 #include "io-sim/stack_pool.h"
 
-namespace mortar::sim {
+namespace mortar::sim::run_pool_test {
 namespace {
 
 RunPool::Ended run_one(RunPool& pool, const RunOptions& options) {
@@ -181,4 +181,4 @@ TEST(RunPool, gives_each_process_one_socket) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::run_pool_test

@@ -4,7 +4,7 @@
 
 #include "io-sim/stack_pool.h"
 
-namespace mortar::sim {
+namespace mortar::sim::run_test {
 namespace {
 
 RunOptions calm_run() {
@@ -66,4 +66,4 @@ TEST(Run, a_broker_that_is_not_installed_yet_is_not_compared) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::run_test

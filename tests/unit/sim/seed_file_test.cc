@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace mortar::sim {
+namespace mortar::sim::seed_file_test {
 namespace {
 
 TEST(SeedFile, reads_what_it_wrote) {
@@ -96,4 +96,4 @@ TEST(SeedFile, asks_for_a_seed) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::seed_file_test

@@ -9,7 +9,7 @@
 #include "sim/params.h"
 #include "sim/phases.h"
 
-namespace mortar::sim {
+namespace mortar::sim::shrink_test {
 namespace {
 
 constexpr std::uint64_t STEPS = 20'000;  // some proposals may take a part of them only
@@ -139,4 +139,4 @@ TEST(OddParameters, are_none_once_everything_is_plain) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::shrink_test

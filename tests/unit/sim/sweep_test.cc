@@ -7,7 +7,7 @@
 #include <fstream>
 #include <optional>
 
-namespace mortar::sim {
+namespace mortar::sim::sweep_test {
 namespace {
 
 RunReport good_report(std::uint64_t seed) {
@@ -244,4 +244,4 @@ TEST(RunReportLine, is_a_harness_fault_when_it_is_cut) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::sweep_test

@@ -9,7 +9,7 @@
 #include "sim/rare_events.h"
 #include "sim/sweep_result.h"
 
-namespace mortar::sim {
+namespace mortar::sim::tally_test {
 namespace {
 
 RunReport failed(std::uint64_t seed, int checker, const std::string& promise,
@@ -136,4 +136,4 @@ TEST_F(SweepFiles, are_written_whole_or_not_at_all) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::tally_test

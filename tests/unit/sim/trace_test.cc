@@ -11,7 +11,7 @@
 #include "sim/show.h"
 #include "sim/trace_recorder.h"
 
-namespace mortar::sim {
+namespace mortar::sim::trace_test {
 namespace {
 
 constexpr PartitionKey LOG{TopicId(1), PartitionIndex(2)};
@@ -181,4 +181,4 @@ TEST(Run, gives_the_same_hash_whether_it_is_recorded_or_not) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::trace_test

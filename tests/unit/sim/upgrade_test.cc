@@ -5,7 +5,7 @@
 #include "io-sim/stack_pool.h"
 #include "sim/run.h"
 
-namespace mortar::sim {
+namespace mortar::sim::upgrade_test {
 namespace {
 
 TEST(Upgrade, F6_both_peer_protocols_are_spoken_in_one_run) {
@@ -26,4 +26,4 @@ TEST(Upgrade, F6_both_peer_protocols_are_spoken_in_one_run) {
 }
 
 }  // namespace
-}  // namespace mortar::sim
+}  // namespace mortar::sim::upgrade_test

@@ -12,7 +12,7 @@
 #include <filesystem>
 #include <fstream>
 
-namespace mortar::realsim {
+namespace mortar::realsim::broker_disk_test {
 namespace {
 
 // What the library in a broker does is done here by hand.
@@ -94,4 +94,4 @@ TEST_F(WatchedDisk, can_be_read_after_its_broker_died_within_a_change) {
 }
 
 }  // namespace
-}  // namespace mortar::realsim
+}  // namespace mortar::realsim::broker_disk_test

@@ -6,7 +6,7 @@
 #include <fstream>
 #include <iterator>
 
-namespace mortar {
+namespace mortar::config_doc_test {
 namespace {
 
 std::string text_of(const std::string& path) {
@@ -39,4 +39,4 @@ TEST(ConfigDoc, defaults_are_those_of_an_empty_configuration) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::config_doc_test

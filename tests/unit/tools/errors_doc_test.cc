@@ -5,7 +5,7 @@
 #include <fstream>
 #include <iterator>
 
-namespace mortar {
+namespace mortar::errors_doc_test {
 namespace {
 
 TEST(ErrorsDoc, the_page_in_docs_is_what_the_table_says) {
@@ -31,4 +31,4 @@ TEST(ErrorsDoc, lists_every_registered_code_once_and_no_local_one) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::errors_doc_test

@@ -14,7 +14,7 @@
 #include "core/wire/frame.h"
 #include "tools/bench/stamp.h"
 
-namespace mortar::bench {
+namespace mortar::bench::load_test {
 namespace {
 
 constexpr std::uint64_t MS = 1'000'000;
@@ -290,4 +290,4 @@ TEST(BenchLoad, an_interrupt_ends_a_run_at_once) {
 }
 
 }  // namespace
-}  // namespace mortar::bench
+}  // namespace mortar::bench::load_test

@@ -6,7 +6,7 @@
 
 #include "core/base/histogram.h"
 
-namespace mortar::bench {
+namespace mortar::bench::schedule_test {
 namespace {
 
 constexpr std::int64_t MS = 1'000'000;
@@ -55,4 +55,4 @@ TEST(Schedule, a_stall_shows_in_the_percentiles_where_a_closed_loop_hides_it) {
 }
 
 }  // namespace
-}  // namespace mortar::bench
+}  // namespace mortar::bench::schedule_test

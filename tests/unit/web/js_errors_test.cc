@@ -8,7 +8,7 @@
 
 #include "core/base/errors.h"
 
-namespace mortar {
+namespace mortar::js_errors_test {
 namespace {
 
 // tools/js/mortarmq.js has its own copy of the registry: browsers cannot read errors.def.
@@ -28,4 +28,4 @@ TEST(JsClient, has_the_registry_of_errors_as_it_is) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::js_errors_test

@@ -9,7 +9,7 @@
 #include "core/wire/codec.h"
 #include "tests/unit/web/browser.h"
 
-namespace mortar::web {
+namespace mortar::web::message_stream_test {
 namespace {
 
 using testing::LAST;
@@ -214,4 +214,4 @@ TEST(MessageWriter, knows_whether_the_last_word_was_a_refusal) {
 }
 
 }  // namespace
-}  // namespace mortar::web
+}  // namespace mortar::web::message_stream_test

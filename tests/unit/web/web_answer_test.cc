@@ -5,7 +5,7 @@
 #include "core/admin/config.h"
 #include "core/web/websocket_key.h"
 
-namespace mortar::web {
+namespace mortar::web::web_answer_test {
 namespace {
 
 TEST(WebSocketKey, is_answered_as_the_standard_says) {
@@ -65,4 +65,4 @@ TEST(WebAnswer, gives_pages_that_may_load_nothing_from_elsewhere) {
 }
 
 }  // namespace
-}  // namespace mortar::web
+}  // namespace mortar::web::web_answer_test

@@ -13,7 +13,7 @@
 #include "tests/unit/produce/fakes.h"
 #include "tests/unit/web/browser.h"
 
-namespace mortar::web {
+namespace mortar::web::websocket_test {
 namespace {
 
 using testing::Answer;
@@ -394,4 +394,4 @@ TEST_F(WebSocketConnTest, control_frames_without_end_buy_no_time) {
 }
 
 }  // namespace
-}  // namespace mortar::web
+}  // namespace mortar::web::websocket_test

@@ -7,7 +7,7 @@
 
 #include "tests/unit/wire/any_message.h"
 
-namespace mortar::wire {
+namespace mortar::wire::codec_test {
 namespace {
 
 ByteSpan payload_of(const ByteVector& frame) {
@@ -254,4 +254,4 @@ TEST(WireLimits, are_those_of_the_specification) {
 }
 
 }  // namespace
-}  // namespace mortar::wire
+}  // namespace mortar::wire::codec_test

@@ -9,7 +9,7 @@
 #include "core/wire/codec.h"
 #include "tests/unit/wire/scripted_conn.h"
 
-namespace mortar::wire {
+namespace mortar::wire::frame_test {
 namespace {
 using testing::ManualWorld;
 using testing::run_fiber;
@@ -521,4 +521,4 @@ TEST(FrameBudget, never_goes_over_its_limit) {
 }
 
 }  // namespace
-}  // namespace mortar::wire
+}  // namespace mortar::wire::frame_test

@@ -6,7 +6,7 @@
 
 #include "core/wire/codec.h"
 
-namespace mortar {
+namespace mortar::outbox_test {
 namespace {
 
 using wire::Op;
@@ -232,4 +232,4 @@ TEST(ReplyQueue, drops_answers_after_the_connection_is_gone) {
 }
 
 }  // namespace
-}  // namespace mortar
+}  // namespace mortar::outbox_test

@@ -26,6 +26,9 @@ target_compile_definitions(unit_tests PRIVATE MORTAR_SOURCE_DIR="${CMAKE_SOURCE_
 gtest_discover_tests(unit_tests DISCOVERY_MODE PRE_TEST PROPERTIES TIMEOUT 300)
 include(tests/process/process.cmake OPTIONAL)
 include(tests/disk_model/disk_model.cmake)
-include(tests/model/model.cmake)
+if(NOT MORTAR_ASAN)
+  # It runs none of our programs: once is enough.
+  include(tests/model/model.cmake)
+endif()
 include(tests/mutants/planted.cmake)
 include(tests/sim.cmake)

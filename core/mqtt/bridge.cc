@@ -103,6 +103,7 @@ void Bridge::subscribe(Fiber& fiber, const InRule& rule) {
         if (!pause(fiber)) return;
     }
     troubles_.erase(what);
+    make_topic(fiber, rule.topic);
 }
 
 void Bridge::on_message(const Received& message) {
@@ -136,8 +137,6 @@ void Bridge::on_message(const Received& message) {
 }
 
 void Bridge::store_all(Fiber& fiber) {
-    for (const InRule& rule : config_.in)
-        if (!make_topic(fiber, rule.topic)) return;
     while (true) {
         while (waiting_.empty()) {
             if (!arrived_.wait(fiber).ok()) return;
@@ -150,6 +149,7 @@ void Bridge::store_all(Fiber& fiber) {
 }
 
 void Bridge::store(Fiber& fiber, const std::shared_ptr<Incoming>& message) {
+    if (!made_.contains(message->rule->topic) && !make_topic(fiber, message->rule->topic)) return;
     // Perhaps its topic was deleted. Those that were refused together wait together.
     if (message->retry_at && !(env_.scheduler.sleep_until(fiber, *message->retry_at).ok() &&
                                make_topic(fiber, message->rule->topic)))
@@ -258,6 +258,7 @@ bool Bridge::make_topic(Fiber& fiber, const std::string& topic) {
         const auto made = client::create_topic(fiber, env_, producer_.link(), topic, 0,
                                                deadline_after(env_.clock, seconds(30)));
         if (made.ok()) {
+            made_.insert(topic);
             troubles_.erase(what);
             return true;
         }

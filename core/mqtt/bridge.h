@@ -15,6 +15,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -97,6 +98,7 @@ class Bridge {
     std::size_t qos0_waiting_ = 0;
     std::size_t qos0_waiting_bytes_ = 0;
     Event arrived_;
+    std::set<std::string> made_;  // topics that were there once
     bool is_closing_ = false;
     std::map<std::string, std::string> troubles_;  // what was refused last time, and why
     BridgeStatus status_;

@@ -41,7 +41,7 @@ typedef struct MqttOptions {
     // CONNACK (accepted), PUBLISH, PUBACK, SUBACK and UNSUBACK.
     void (*on_packet)(void* context, const MqttPacket* packet);
     void* context;
-    // The largest packet that can come, and all that may wait to be sent. At least 16 bytes each.
+    // The largest packet that can come whole, and all that may wait to be sent. At least 16 bytes each.
     uint8_t* receive_buffer;
     size_t receive_buffer_bytes;
     uint8_t* send_buffer;

@@ -115,7 +115,7 @@ class Session {
 
     // publish_async refuses from now on, and who waits for room does not go on waiting. What was accepted is still sent.
     void accept_no_more();
-    // Waits until deadline for what is under way, then says goodbye, so that no will is published. Idempotent.
+    // Waits until deadline for what is under way, then says goodbye, so that no will is published, and gives the broker 2 s to close. Idempotent.
     void close(Fiber& fiber, MonoTime deadline);
 
     const SessionStats& stats() const { return stats_; }

@@ -62,13 +62,13 @@ seq "$count" | sed 's/^/out /' >"$work/out"
 # A tenth before each kill and a tenth behind it: no fault meets a bridge that has nothing to do.
 feed() {
     for part in $(seq 10); do
-        until [ -e "$work/go.$part" ]; do sleep 0.01; done
+        until [ -e "$work/go.$part" ]; do [ -d "$work" ] && sleep 0.01 || return; done
         split -n "l/$part/10" "$1"
     done
 }
-feed "$work/in" | "$bin/mqtt_pub" -p "$mqtt_port" -t in/a -l 2>"$work/pub.err" &
+"$bin/mqtt_pub" -p "$mqtt_port" -t in/a -l < <(feed "$work/in") 2>"$work/pub.err" &
 publishing=$!
-feed "$work/out" | mq produce out 2>"$work/produce.err" &
+mq produce out < <(feed "$work/out") 2>"$work/produce.err" &
 producing=$!
 for round in 1 2 3 4 5; do
     before=$(counter in_stored)

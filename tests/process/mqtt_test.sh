@@ -105,13 +105,18 @@ pub -t 'a/+' -m x
 pub -t "a$(printf '/%.0s' $(seq 200))" -m x || fail "the most levels that we let through"
 
 # The input has ended and the broker is gone: a signal still ends the wait, and not as a success.
-listen lonely "$bin/mqtt_sub" -p "$mqtt_port" -t nothing --timeout 5
-lonely=$!
 listen first mosquitto_sub -p "$mqtt_port" -t stuck -C 1
 mkfifo "$work/input"
 timeout -s KILL 30 "$bin/mqtt_pub" -p "$mqtt_port" -t stuck -l --connect-timeout 2 <"$work/input" 2>"$work/err" &
 stuck=$!
-{ echo one; holds first one >&2; stop_mosquitto; echo two; } >"$work/input"
+exec 4>"$work/input"
+echo one >&4
+holds first one
+listen lonely "$bin/mqtt_sub" -p "$mqtt_port" -t nothing --timeout 5 4>&-
+lonely=$!
+stop_mosquitto
+echo two >&4
+exec 4>&-
 sleep 1  # it cannot be seen from outside when the last line is read
 pkill -TERM -P $stuck
 wait $stuck

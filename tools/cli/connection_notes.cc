@@ -39,7 +39,7 @@ std::string ConnectionNotes::reason() const {
     const std::size_t at = detail.rfind(": ");
     const std::string last = at == std::string::npos ? detail : detail.substr(at + 2);
     const auto hint = client::parse_leader_hint(last);
-    return hint && !hint->address.empty() ? hint->address + " leads now" : last;
+    return hint && !hint->address.empty() ? "it was sent on to " + hint->address : last;
 }
 
 void ConnectionNotes::watch(Fiber& fiber) {

@@ -91,9 +91,12 @@ class Subscribing {
         for (const std::string& filter : arguments_.filters) {
             asking.spawn("subscribe", [&](Fiber& own) {
                 const Result<void> subscribed = session_.subscribe(own, filter, arguments_.qos);
-                if (subscribed.ok() || own.is_cancelled()) return;
-                refusal = subscribed.error();
-                is_over_ = true;
+                if (own.is_cancelled()) return;
+                ++answered_count_;
+                if (!subscribed.ok()) {
+                    refusal = subscribed.error();
+                    is_over_ = true;
+                }
                 arrived_.notify_all();
             });
         }
@@ -128,11 +131,14 @@ class Subscribing {
             }
             if (is_over_ || (arguments_.count != 0 && printed_count == arguments_.count))
                 return EXIT_DONE;
+            const bool is_asking = answered_count_ < arguments_.filters.size();
+            const std::uint32_t timeout_s =
+                is_asking ? arguments_.connection.timeout_s : arguments_.timeout_s;
             const MonoTime deadline =
-                arguments_.timeout_s == 0
-                    ? NEVER
-                    : deadline_after(loop_.env().clock, seconds(arguments_.timeout_s));
+                timeout_s == 0 ? NEVER : deadline_after(loop_.env().clock, seconds(timeout_s));
             if (!arrived_.wait(fiber, deadline).is(ErrorCode::TIMED_OUT)) continue;
+            if (is_asking)
+                return report(PROGRAM, make_error(ErrorCode::TIMED_OUT, "no answer to SUBSCRIBE"));
             // Nothing there is another thing than nobody there.
             return session_.last_error() ? report(PROGRAM, *session_.last_error()) : EXIT_DONE;
         }
@@ -143,6 +149,7 @@ class Subscribing {
     cli::Output output_;
     std::string text_;
     std::vector<std::uint64_t> ack_ids_;
+    std::size_t answered_count_ = 0;  // of the filters
     std::uint64_t taken_count_ = 0;
     std::uint64_t dropped_count_ = 0;
     Event arrived_;

@@ -13,6 +13,9 @@ constexpr Duration HEAD_MAX = seconds(10);
 constexpr Duration ANSWER_MAX = seconds(10);
 constexpr Duration DRAIN_MAX = seconds(1);
 constexpr std::size_t READ_BYTES = 4096;
+// A large answer leaves in pieces: the kernel takes milliseconds for megabytes, and PUBs would wait.
+constexpr std::size_t PIECE_BYTES = 128 * 1024;
+constexpr Duration PIECE_PAUSE = microseconds(300);
 constexpr std::size_t DRAIN_BYTES_MAX = 256 * 1024;
 
 std::string_view reason_of(int status) {
@@ -153,9 +156,15 @@ bool ListeningServer::serve_one(Fiber& fiber, Conn& conn, ByteVector& received) 
 bool ListeningServer::answer(Fiber& fiber, Conn& conn, const HttpAnswer& answer, bool keep_alive,
                              bool with_body) {
     const std::string head = head_of(answer, keep_alive);
-    const ByteSpan parts[] = {as_byte_span(head),
-                              as_byte_span(with_body ? answer.body : std::string_view())};
-    const Result<void> written = conn.write(fiber, parts, deadline_after(clock_, ANSWER_MAX));
+    const std::string_view body = with_body ? answer.body : std::string_view();
+    const MonoTime deadline = deadline_after(clock_, ANSWER_MAX);
+    const ByteSpan parts[] = {as_byte_span(head), as_byte_span(body.substr(0, PIECE_BYTES))};
+    Result<void> written = conn.write(fiber, parts, deadline);
+    for (std::size_t at = PIECE_BYTES; written.ok() && at < body.size(); at += PIECE_BYTES) {
+        const ByteSpan piece = as_byte_span(body.substr(at, PIECE_BYTES));
+        written = fiber.scheduler().sleep_until(fiber, deadline_after(clock_, PIECE_PAUSE));
+        if (written.ok()) written = conn.write(fiber, {&piece, 1}, deadline);
+    }
     if (written.ok() && !keep_alive) drain(fiber, conn);
     return written.ok() && keep_alive;
 }

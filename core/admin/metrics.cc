@@ -41,7 +41,14 @@ namespace {
 
 // A slice takes some 100 us.
 constexpr std::size_t SLICE_PARTITIONS = 256;
+constexpr std::size_t SLICE_BYTES = 128 * 1024;
+// Time must pass: a loop that only yields keeps its processor, and the disk thread with a PUB's sync may wait for just that one.
+constexpr Duration SLICE_PAUSE = microseconds(300);
 constexpr std::size_t TRIES_MAX = 5;
+
+Result<void> make_way(Fiber& fiber, Env& env) {
+    return env.scheduler.sleep_until(fiber, env.clock.now() + SLICE_PAUSE);
+}
 
 // Contract 5: label values are escaped.
 std::string label(std::string_view name, std::string_view value) {
@@ -114,8 +121,7 @@ class LeaderPage {
         }
         for (TopicId at; const std::optional<TopicStatus> topic = state_.next_topic(at);) {
             at = topic->topic_id;
-            add_topic(*topic);
-            MORTAR_TRY(end_slice(fiber, topic->partitions.size()));
+            MORTAR_TRY(add_topic(fiber, *topic));
         }
         add_latencies(samples_, state_.latencies());
         return {};
@@ -148,13 +154,14 @@ class LeaderPage {
         samples_.add(Metric::RETRIES, labels, group.retries);
     }
 
-    void add_topic(const TopicStatus& topic) {
+    Result<void> add_topic(Fiber& fiber, const TopicStatus& topic) {
         const OfGroups& of_groups = topics_[topic.topic_id];
         const std::string labels = label("topic", topic.name);
         // A counter that goes back looks like a restart, and then like a burst: better none while a part is not known.
         std::optional<std::uint64_t> produced = 0;
         std::uint64_t bytes = 0;
         for (const PartitionStatus& partition : topic.partitions) {
+            MORTAR_TRY(end_slice(fiber, 1));
             bytes += partition.message_bytes;
             if (!partition.last_seq || !partition.commit_seq) {
                 produced.reset();
@@ -173,14 +180,14 @@ class LeaderPage {
         samples_.add(Metric::DROPPED, labels, of_groups.dropped + topic.deleted_groups.dropped);
         samples_.add(Metric::DLQ, labels, of_groups.dlq + topic.deleted_groups.dlq);
         samples_.add(Metric::BYTES, labels, bytes);
+        return {};
     }
 
-    // A wait, not a yield: what has come from the network meanwhile goes first too.
     Result<void> end_slice(Fiber& fiber, std::size_t partition_count) {
         slice_partitions_ += partition_count;
         if (slice_partitions_ < SLICE_PARTITIONS) return {};
         slice_partitions_ = 0;
-        return env_.scheduler.sleep_until(fiber, env_.clock.now());
+        return make_way(fiber, env_);
     }
 
     Env& env_;
@@ -204,12 +211,19 @@ Result<std::string> make_metrics(Fiber& fiber, Env& env, const AdminState& state
         break;
     }
     add_node(samples, state.node_status());
+    std::size_t size_bytes = SLICE_BYTES;  // room for HELP and TYPE
+    for (std::size_t i = 0; i < METRIC_COUNT; ++i)
+        size_bytes += samples.of(i).size();
     std::string text;
+    text.reserve(size_bytes);
     for (std::size_t i = 0; i < METRIC_COUNT; ++i) {
         const MetricInfo& metric = METRICS[i];
         text.append("# HELP ").append(metric.name).append(" ").append(metric.help);
         text.append("\n# TYPE ").append(metric.name).append(" ").append(metric.type).append("\n");
-        text.append(samples.of(i));
+        for (std::size_t at = 0; at < samples.of(i).size(); at += SLICE_BYTES) {
+            if (at > 0) MORTAR_TRY(make_way(fiber, env));
+            text.append(samples.of(i), at, SLICE_BYTES);
+        }
     }
     return text;
 }

@@ -200,7 +200,8 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     node.scheduler().spawn("test.other", [&](Fiber& fiber) {
         while (!is_done) {
             at_once = 0;
-            if (!fiber.scheduler().sleep_until(fiber, env.clock.now()).ok()) return;
+            // As a PUB does, it needs time to pass.
+            if (!env.scheduler.sleep_until(fiber, env.clock.now() + microseconds(100)).ok()) return;
         }
     });
     const std::string text = page();

@@ -5,8 +5,7 @@
 
 namespace mortar {
 
-FollowerSide::FollowerSide(Env& env, ReplicatedLogs& logs)
-    : logs_(logs), fibers_(env.scheduler) {}
+FollowerSide::FollowerSide(Env& env, ReplicatedLogs& logs) : logs_(logs), fibers_(env.scheduler) {}
 
 void FollowerSide::start() {
     fibers_.spawn("replica.confirm", [this](Fiber& fiber) { run_reporter(fiber); });

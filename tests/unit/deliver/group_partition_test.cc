@@ -12,8 +12,8 @@
 
 namespace mortar::group_partition_test {
 namespace {
-using testing::deliver_fakes::Answer;
 using testing::LedgerBench;
+using testing::deliver_fakes::Answer;
 using Standing = DeliveryBook::Standing;
 
 // covers DUP-03

@@ -14,9 +14,9 @@
 
 namespace mortar::ledger_test {
 namespace {
-using testing::deliver_fakes::Answer;
 using testing::LedgerBench;
 using testing::LedgerBenchOptions;
+using testing::deliver_fakes::Answer;
 using Standing = DeliveryBook::Standing;
 
 std::string ledger_segment(std::uint64_t generation) {

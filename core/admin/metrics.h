@@ -5,7 +5,7 @@
 //           whose sums changed their base meanwhile (a group was deleted, a new term began) is made anew.
 // Errors:   make_metrics: CANCELLED.
 // Suspends: make_metrics.
-// Bounds:   SLICE_PARTITIONS and one topic or group more between two pauses; TRIES_MAX.
+// Bounds:   SLICE_PARTITIONS and one group more, or SLICE_BYTES of each metric, between two pauses; TRIES_MAX.
 // Source:   contract 5.
 #pragma once
 

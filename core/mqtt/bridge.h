@@ -5,7 +5,7 @@
 // Suspends: close.
 // Delivery: at least once. In: PUBACK goes when a majority of the cluster has stored the message. Out: ACK goes when the MQTT
 //           broker has acknowledged it. After a crash of the bridge, or a change of the leader, a message may arrive twice.
-//           QoS 0 stays what it is: it may be lost.
+//           QoS 0 stays what it is: it may be lost. What is too large for the cluster or has no rule is acknowledged, counted, and not stored.
 // Bounds:   In: at most MQTT_RECEIVED_MAX messages of QoS 1 wait for the cluster, then nothing more is read; QoS 0 beyond
 //           QOS0_WAITING_MAX or QOS0_WAITING_BYTES_MAX is dropped and counted. Out: what the consumer's credit allows.
 // Source:   contract 9.

@@ -5,6 +5,7 @@
 
 #include "core/base/errors.h"
 #include "sim/checker.h"
+#include "sim/durable_logs.h"
 
 namespace mortar::sim {
 namespace {
@@ -56,97 +57,74 @@ Subject about(const PubRequest& request, const wire::PubResult& result) {
 class AckedDurable : public Checker {
   public:
     AckedDurable(const WorldView& world, Violations& violations)
-        : Checker(1, violations), world_(world) {}
+        : Checker(1, violations), world_(world), logs_(world.durable) {}
     // What was stored and is on its way to be told may be gone by then, with its topic.
     void on_topic_delete_sent(TopicId topic_id) override { deleted_.insert(topic_id); }
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
         if (deleted_.contains(request.asked.topic_id)) return;
         if (request.asked.partition == ANY_PARTITION) {
             // The answer does not name the partition that the broker chose: some partition must hold it.
-            bool held = false;
-            for (const PartitionKey key : partitions_of(request.asked.topic_id))
-                held = held || copies(key, request, result) >= majority();
+            const bool held = is_anywhere(request, result, DurableLogs::Read::ON) ||
+                              is_anywhere(request, result, DurableLogs::Read::FROM_START);
             judge(held, PROMISE,
                   [&] { return Seen{"no durable partition holds sequence " + text(result)}; });
             return;
         }
         const std::size_t held = copies(request.asked, request, result);
         judge(held >= majority(), PROMISE, [&] {
-            return Seen{"partition " + name_of(request.asked) + ": no durable record " +
-                            text(result) + " with the payload that was acknowledged, but on " +
-                            std::to_string(held) + " of " + std::to_string(world_.durable.size()) +
-                            " brokers",
+            return Seen{"partition " + name_of(request.asked) + ": record " + text(result) +
+                            " is synced on " + std::to_string(held) + " of " +
+                            std::to_string(world_.durable.size()) + " disks, and needs " +
+                            std::to_string(majority()),
                         about(request, result)};
         });
     }
-    void on_broker_down() override { logs_.clear(); }
-    void on_log_rewritten(std::size_t broker, PartitionKey key, std::uint64_t base) override {
-        const auto log = logs_.find({key, broker});
-        if (log != logs_.end()) log->second.forget_from(base);
+    void on_broker_down() override { logs_.doubt_all(); }
+    void on_log_rewritten(std::size_t broker, PartitionKey key, std::uint64_t) override {
+        logs_.doubt(broker, key);
     }
-    void on_disk_replaced(std::size_t broker) override {
-        std::erase_if(logs_, [broker](const auto& each) { return each.first.second == broker; });
-    }
+    void on_disk_replaced(std::size_t) override { logs_.doubt_all(); }
 
   private:
     static constexpr const char* PROMISE = "a PUB is answered OK only after its record is durable";
-    static constexpr std::uint16_t PARTITIONS_PROBED = 16;
+    static constexpr std::uint16_t PARTITIONS_PROBED = 64;  // as many as a run may have
     static std::string text(const wire::PubResult& result) {
         return std::to_string(result.sequence.value);
     }
     std::size_t majority() const { return world_.durable.size() / 2 + 1; }
-    std::set<PartitionKey> partitions_of(TopicId topic_id) const {
-        std::set<PartitionKey> keys;
-        for (const auto& [place, log] : logs_) {
-            if (place.first.topic_id == topic_id) keys.insert(place.first);
+    bool is_anywhere(const PubRequest& request, const wire::PubResult& result,
+                     DurableLogs::Read read) {
+        for (std::uint16_t p = 0; p < PARTITIONS_PROBED; ++p) {
+            const PartitionKey key{request.asked.topic_id, PartitionIndex(p)};
+            if (count_copies(key, request, result, read) >= majority()) return true;
         }
-        for (std::uint16_t p = 0; p < PARTITIONS_PROBED; ++p)
-            keys.insert({topic_id, PartitionIndex(p)});
-        return keys;
+        return false;
     }
     // Up to a majority: what more of them hold it does not matter.
     std::size_t copies(PartitionKey key, const PubRequest& request, const wire::PubResult& result) {
-        const std::size_t read_on = count_copies(key, request, result, false);
-        // A copy that was repaired in place is read once more from its start. That takes long, and is seldom needed.
-        if (read_on >= majority() || world_.durable.size() == 1) return read_on;
-        return count_copies(key, request, result, true);
+        const std::size_t read_on = count_copies(key, request, result, DurableLogs::Read::ON);
+        if (read_on >= majority()) return read_on;
+        return count_copies(key, request, result, DurableLogs::Read::FROM_START);
     }
     std::size_t count_copies(PartitionKey key, const PubRequest& request,
-                             const wire::PubResult& result, bool is_from_start) {
+                             const wire::PubResult& result, DurableLogs::Read read) {
         std::size_t count = 0;
         for (std::size_t broker = 0; broker < world_.durable.size() && count < majority();
              ++broker) {
             // It was durable there, and the reader here stops at what has rotted since.
-            if (world_.rotten.contains({broker, key})) {
+            if (world_.rotten.contains({broker, key}) ||
+                is_of(request, logs_.find(broker, key, result.sequence, read)))
                 ++count;
-                continue;
-            }
-            const auto place = std::pair(key, broker);
-            auto log = logs_.find(place);
-            if (log == logs_.end()) {
-                LogFollower follower(partition_folder(key.topic_id.value, key.partition.value));
-                log = logs_.emplace(place, std::move(follower)).first;
-            }
-            if (holds(log->second, world_.durable[broker], request, result, is_from_start)) ++count;
         }
         return count;
     }
-    static bool holds(LogFollower& log, const Image& image, const PubRequest& request,
-                      const wire::PubResult& result, bool is_from_start) {
-        if (is_in(log, request, result)) return true;
-        if (is_from_start) log.forget();
-        (void)log.advance(image);
-        return is_in(log, request, result);
-    }
-    static bool is_in(const LogFollower& log, const PubRequest& request,
-                      const wire::PubResult& result) {
-        const auto found = log.records().find(result.sequence.value);
-        return found != log.records().end() && found->second.digest == request.digest &&
-               found->second.producer_id == request.producer_id.value &&
-               found->second.producer_seq == request.producer_seq.value;
+    static bool is_of(const PubRequest& request, const SeenRecord* record) {
+        return record != nullptr && record->digest == request.digest &&
+               record->producer_id == request.producer_id.value &&
+               record->producer_seq == request.producer_seq.value;
     }
     const WorldView& world_;
-    std::map<std::pair<PartitionKey, std::size_t>, LogFollower> logs_;
+    DurableLogs logs_;
     std::set<TopicId> deleted_;
 };
 
@@ -242,7 +220,6 @@ class NoDuplicates : public Checker {
     }
     void on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
                      const std::vector<SeenRecord>& found) override {
-        std::map<std::pair<std::uint64_t, std::uint64_t>, std::uint64_t> seen;
         std::map<std::uint64_t, std::uint64_t> last_of_producer;
         std::uint64_t expected = 1;
         for (const auto& [sequence, record] : log) {
@@ -254,8 +231,8 @@ class NoDuplicates : public Checker {
                   });
             expected = sequence + 1;
             if (record.producer_id == 0) continue;
-            judge(seen.emplace(std::pair(record.producer_id, record.producer_seq), sequence).second,
-                  "one sequence per (producer_id, producer_seq)",
+            std::uint64_t& last = last_of_producer[record.producer_id];
+            judge(record.producer_seq > last, "one sequence per (producer_id, producer_seq)",
                   [&, &record = record, &sequence = sequence] {
                       return Seen{"partition " + name_of(key) + ": producer_seq " +
                                       std::to_string(record.producer_seq) +
@@ -263,7 +240,6 @@ class NoDuplicates : public Checker {
                                       std::to_string(sequence),
                                   about(key, sequence)};
                   });
-            std::uint64_t& last = last_of_producer[record.producer_id];
             judge(record.producer_seq == last + 1, "a producer's messages keep their order",
                   [&, &sequence = sequence, &record = record] {
                       return Seen{"partition " + name_of(key) + " sequence " +

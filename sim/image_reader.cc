@@ -22,7 +22,7 @@ constexpr std::uint64_t GAP_BYTES_MIN = 4;
 constexpr std::uint64_t INNER_GAP_BYTES = 8;
 // A look at what is new reads little; one at a whole log soon reads much at a time.
 constexpr std::uint64_t WINDOW_BYTES_MIN = 2 * 1024;
-constexpr std::uint64_t WINDOW_BYTES_MAX = 64 * 1024;
+constexpr std::uint64_t WINDOW_BYTES_MAX = 16 * 1024;
 
 template <class T>
 T number(const std::vector<std::byte>& bytes, std::size_t at) {
@@ -103,11 +103,20 @@ void LogFollower::forget_from(std::uint64_t base_sequence) {
     folder_stamp_ = 0;
 }
 
-bool LogFollower::is_current(const Image& image) const {
-    if (!image.stamp || folder_stamp_ == 0 || image.stamp(folder_) != folder_stamp_) return false;
-    return std::all_of(segments_.begin(), segments_.end(), [&image](const auto& each) {
-        return each.second.stamp != 0 && image.stamp(each.first) == each.second.stamp;
-    });
+std::uint64_t LogFollower::forget_changed(const Image& image) {
+    list_segments(image);
+    std::uint64_t base_before = 0;
+    for (const auto& [path, segment] : segments_) {
+        if (segment.is_listed && segment.stamp != 0 && image.stamp(path) == segment.stamp) {
+            base_before = segment.base_sequence;
+            continue;
+        }
+        // Without its successor a segment may count further than it was read.
+        const std::uint64_t from = segment.is_listed ? segment.base_sequence : base_before;
+        forget_from(from);
+        return from;
+    }
+    return NOTHING_CHANGED;
 }
 
 void LogFollower::list_segments(const Image& image) {
@@ -155,6 +164,7 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
         const std::vector<std::byte> window = image.read(path, offset, window_bytes);
         std::size_t in = 0;
         bool needs_more = false;
+        bool is_at_end = false;
         std::size_t zero_skipped_to = 0;
         // Up to the last intact record: the zeros behind it may be filled later.
         std::uint64_t after_last = offset;
@@ -167,8 +177,8 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
                     here % SECTOR_BYTES == 0
                         ? here + INNER_GAP_BYTES
                         : (here + GAP_BYTES_MIN + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
-                const bool second_zero = in == zero_skipped_to && in != 0;
-                if (second_zero || next - offset > window.size()) break;
+                is_at_end = in == zero_skipped_to && in != 0;
+                if (is_at_end || next - offset > window.size()) break;
                 in = static_cast<std::size_t>(next - offset);
                 zero_skipped_to = in;
                 continue;
@@ -204,6 +214,7 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
         const bool progressed = after_last != offset;
         offset = after_last;
         segment.offset = offset;
+        if (is_at_end) return;
         if (window.size() < window_bytes && !needs_more) return;  // end of the file
         if (needs_more && !progressed) {
             if (window.size() < window_bytes) return;  // the record is cut by the end of the file

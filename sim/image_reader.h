@@ -50,8 +50,8 @@ struct SeenRecord {
 std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const std::byte* value,
                              std::size_t value_bytes);
 
-// Follows the log of one partition in one image as it grows. forget() after anything but growth (a crash), or forget_from()
-// the first segment that is not as it was.
+// Follows the log of one partition in one image as it grows. After anything but growth (a crash, a cut) it must forget:
+// all, from a segment on, or what has changed.
 class LogFollower {
   public:
     explicit LogFollower(std::string folder) : folder_(std::move(folder)) {}
@@ -60,8 +60,10 @@ class LogFollower {
     const std::map<std::uint64_t, SeenRecord>& records() const { return records_; }
     void forget();
     void forget_from(std::uint64_t base_sequence);
-    // Nothing at all has changed since the image was read from its start: one who reads it anew finds the same.
-    bool is_current(const Image& image) const;
+    // Keeps the first segments, as long as the image has them as they were read last. Returns the sequence from which on it has
+    // forgotten; NOTHING_CHANGED when it keeps all, and there is no new one.
+    std::uint64_t forget_changed(const Image& image);
+    static constexpr std::uint64_t NOTHING_CHANGED = UINT64_MAX;
 
   private:
     struct Segment {

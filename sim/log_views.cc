@@ -36,9 +36,11 @@ const LogViews::Copy& LogViews::copy_in(const Image& image, std::size_t broker, 
         at = copies_.emplace(place, Copy{std::move(log), {}}).first;
     }
     Copy& copy = at->second;
-    if (copy.log.is_current(image)) return copy;
-    copy.log.forget();
-    copy.found = copy.log.advance(image);
+    const std::uint64_t from = copy.log.forget_changed(image);
+    if (from == LogFollower::NOTHING_CHANGED) return copy;
+    std::erase_if(copy.found, [from](const SeenRecord& record) { return record.sequence >= from; });
+    const std::vector<SeenRecord> more = copy.log.advance(image);
+    copy.found.insert(copy.found.end(), more.begin(), more.end());
     return copy;
 }
 
@@ -90,6 +92,7 @@ std::vector<SeenRecord> LogViews::what_others_hold(const BrokerNode& broker, Par
     for (const auto& other : brokers_) {
         if (other.get() == &broker || is_rotten(*other, key)) continue;
         others.push_back(&durable_copy(*other, key).log.records());
+        if (!others.back()->contains(last_sequence + 1)) return {};
     }
     if (others.empty()) return {};
     std::vector<SeenRecord> held_by_all;

@@ -49,7 +49,7 @@ class LogViews {
     };
     enum class Reader : std::uint8_t { SHOWN, DURABLE };
 
-    // Read again only when something has changed in it.
+    // Read again from the first segment that has changed.
     const Copy& copy_in(const Image& image, std::size_t broker, Reader reader,
                         PartitionKey key) const;
     const Copy& durable_copy(BrokerNode& broker, PartitionKey key) const {

@@ -126,14 +126,13 @@ void Workload::finish_consumers() {
 }
 std::vector<std::string> Workload::groups() const {
     std::set<std::string> names;
-    for (const auto& app : consumers_) {
-        if (app->subscribed) names.insert(group_name(app->group));
-    }
+    for (const std::uint64_t group : joined_groups_)
+        names.insert(group_name(group));
     return {names.begin(), names.end()};
 }
 
 bool Workload::all_groups_joined() const {
-    return groups().size() == params_["groups"];
+    return joined_groups_.size() == params_["groups"];
 }
 
 client::LinkOptions Workload::link_options(const std::string& name) const {
@@ -374,7 +373,7 @@ void Workload::run_consumer(Fiber& fiber, ConsumerApp& app) {
 bool Workload::consume_one(Fiber& fiber, ConsumerApp& app, Rng& rng, client::Consumer& consumer) {
     Env env = app.node->env();
     Result<client::Message> message = consumer.next(fiber, deadline_after(env.clock, STEP_WAIT));
-    if (consumer.stats().subscriptions > 0) app.subscribed = true;
+    if (consumer.stats().subscriptions > 0) joined_groups_.insert(app.group);
     if (!message.ok()) {
         if (message.is(ErrorCode::TIMED_OUT)) return true;
         // The member of the process that died before this one may not be expelled yet. One that was in the group already

@@ -59,7 +59,6 @@ class Workload {
         SimNode* node = nullptr;
         std::uint64_t group = 0;
         std::unique_ptr<client::Consumer> consumer;
-        bool subscribed = false;
         bool done = false;
     };
 
@@ -98,6 +97,7 @@ class Workload {
     std::vector<std::unique_ptr<ConsumerApp>> consumers_;
     std::vector<std::unique_ptr<ChurnApp>> churns_;
     std::uint64_t next_churn_ = 0;  // topics and groups of theirs never meet again
+    std::set<std::uint64_t> joined_groups_;
     std::vector<SimNode*> hostile_nodes_;
     std::vector<std::string> failures_;
     std::uint64_t published_ = 0;

@@ -9,6 +9,9 @@
 namespace mortar::peer {
 namespace {
 
+// Heartbeats and confirmations fit: one allocation each.
+constexpr std::size_t SMALL_FRAME_BYTES = 64;
+
 constexpr std::size_t CRC_AT = PEER_LENGTH_BYTES + 1;
 
 // Both walk the fields of a message in the same order, so that the two directions cannot differ.
@@ -494,7 +497,9 @@ std::string_view op_name(Op op) {
 
 template <class Message>
 ByteVector encode(const Message& message) {
-    ByteVector frame(PEER_HEAD_BYTES);
+    ByteVector frame;
+    frame.reserve(SMALL_FRAME_BYTES);
+    frame.resize(PEER_HEAD_BYTES);
     Encoder encoder(frame);
     fields(encoder, message);
     seal(OP_OF<Message>, frame, {});

@@ -179,27 +179,45 @@ TEST_F(ImageReader, reads_again_only_what_has_changed) {
         return read(path, offset, count);
     };
     LogFollower follower(FOLDER);
-    EXPECT_FALSE(follower.is_current(image));
     EXPECT_EQ(follower.advance(image).size(), 60u);
     EXPECT_GT(reads, 1u);
     reads = 0;
-    EXPECT_TRUE(follower.is_current(image));
+    EXPECT_EQ(follower.forget_changed(image), LogFollower::NOTHING_CHANGED);
     EXPECT_TRUE(follower.advance(image).empty());
     EXPECT_EQ(reads, 0u);
 
     // A closed segment counts too, though nobody follows it any more.
     const std::string path = FOLDER + "/" + segment_file_name(Sequence(1));
     ASSERT_TRUE(node.disk().flip_bit(path, SEGMENT_HEAD_BYTES + RECORD_FIXED_BYTES, 3));
-    EXPECT_FALSE(follower.is_current(image));
+    EXPECT_EQ(follower.forget_changed(image), 1u);
     ASSERT_TRUE(node.disk().flip_bit(path, SEGMENT_HEAD_BYTES + RECORD_FIXED_BYTES, 3));
-    follower.forget();
     EXPECT_EQ(follower.advance(image).size(), 60u);
-    EXPECT_TRUE(follower.is_current(image));
+    EXPECT_EQ(follower.forget_changed(image), LogFollower::NOTHING_CHANGED);
     run_on(node, [&](Fiber& fiber) {
         ASSERT_TRUE(env.disk.remove(fiber, path).ok());
         ASSERT_TRUE(env.disk.sync_folder(fiber, FOLDER).ok());
     });
-    EXPECT_FALSE(follower.is_current(image));
+    follower.forget_changed(image);
+    EXPECT_TRUE(follower.records().empty());
+}
+
+TEST_F(ImageReader, finds_after_a_cut_what_a_new_reader_finds_and_keeps_what_lies_before) {
+    Image image = durable();
+    image.stamp = [this](const std::string& path) { return node.disk().durable_stamp(path); };
+    run_on(node, [&](Fiber& fiber) {
+        const auto log = open_log(fiber);
+        append(fiber, *log, 1, 90);
+        LogFollower follower(FOLDER);
+        ASSERT_EQ(follower.advance(image).size(), 90u);
+        for (const std::uint64_t kept : {88u, 70u, 71u, 50u}) {
+            ASSERT_TRUE(log->cut(fiber, Sequence(kept)).ok());
+            append(fiber, *log, 100 + kept, 104 + kept);
+            follower.forget_changed(image);
+            EXPECT_LT(follower.advance(image).size(), kept);
+            expect_same(fiber, *log, follower);
+        }
+        ASSERT_TRUE(log->close(fiber).ok());
+    });
 }
 
 TEST(PayloadDigest, tells_key_and_value_apart) {

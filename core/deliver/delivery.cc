@@ -196,6 +196,7 @@ std::vector<Delivery::PartitionState> DeliveryCore::group_state(GroupId group_id
     std::vector<PartitionState> states;
     const auto it = groups_.find(group_id);
     if (it == groups_.end()) return states;
+    states.reserve(it->second->partitions.size());
     for (std::size_t i = 0; i < it->second->partitions.size(); ++i) {
         PartitionState state;
         state.partition = PartitionIndex(static_cast<std::uint16_t>(i));

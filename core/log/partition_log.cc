@@ -168,17 +168,16 @@ class LogOnDisk final : public PartitionLog {
         // Nobody else reads there, mostly: it does not stay open for this.
         const bool was_open = segment->is_open();
         if (from == segment->base_sequence()) MORTAR_TRY(scrub_head(fiber, *segment));
-        const Result<RecordBatch> batch = segment->read(fiber, from, last, max_bytes);
+        const Result<RecordBytes> batch = segment->read_bytes(fiber, from, last, max_bytes);
         if (!was_open) segment->close_file();
         if (cut_count_ != cut_count) return cut_away(from);
         if (batch.is(ErrorCode::CHECKSUM_MISMATCH))
             become_faulty(segment->mismatched(), batch.error());
         if (!batch.ok()) return batch.error();
         Scrubbed scrubbed;
-        scrubbed.last = batch->records.back().sequence;
-        scrubbed.record_count = batch->records.size();
-        for (const Record& record : batch->records)
-            scrubbed.size_bytes += record_bytes(record);
+        scrubbed.last = batch->last;
+        scrubbed.record_count = sequence_distance(from, batch->last.next());
+        scrubbed.size_bytes = batch->size_bytes;
         return scrubbed;
     }
 

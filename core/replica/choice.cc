@@ -47,6 +47,9 @@ std::string described(const Copy& copy) {
 bool is_intact(const Copy& copy) {
     return copy.report.state == CopyState::INTACT;
 }
+bool is_not_opened(const Copy& copy) {
+    return copy.report.faulty_from == peer::NOT_OPENED;
+}
 bool is_whole_or_torn(const Copy& copy) {
     return !is_faulty(copy.report.state);
 }
@@ -101,6 +104,10 @@ LogObstacle obstacle(PartitionKey log, const Copy& in_the_way, const Copy* best)
                                     ? std::string("no whole copy was heard")
                                     : fmt::format("the best whole copy, on node {}, has {}",
                                                   best->node_id.value, described(*best));
+    if (is_not_opened(in_the_way)) {
+        return {log, in_the_way.node_id,
+                fmt::format("{}cannot open its copy: check its disk; {}", where, against)};
+    }
     if (is_faulty(in_the_way.report.state)) {
         return {log, in_the_way.node_id,
                 fmt::format("{}has had {}, but is damaged from record {} on{}; {}", where,
@@ -247,7 +254,10 @@ class Chooser {
         }
         const Copy* in_the_way = is_majority_intact ? nullptr : may_hold_more(best, copies);
         if (in_the_way != nullptr && !is_one_bad_of_all(copies)) {
-            choice_.obstacles.push_back(obstacle(log, *in_the_way, best));
+            // That is the one which the operator can do something about.
+            const auto closed = std::ranges::find_if(copies, is_not_opened);
+            choice_.obstacles.push_back(
+                obstacle(log, closed == copies.end() ? *in_the_way : *closed, best));
             return;
         }
         MORTAR_ASSERT(best != nullptr);
@@ -255,8 +265,9 @@ class Chooser {
     }
 
     // One damaged or lost copy among all leaves another of those that flushed a record whole: what the others miss had never
-    // been synced.
+    // been synced. One that is only not open is not that one: a torn end elsewhere may be the damage, and this the last whole copy.
     bool is_one_bad_of_all(const std::vector<Copy>& copies) const {
+        if (copies.size() > 1 && std::ranges::any_of(copies, is_not_opened)) return false;
         const auto whole_or_torn = std::ranges::count_if(copies, is_whole_or_torn);
         const std::size_t bad_count =
             copies.size() - static_cast<std::size_t>(whole_or_torn) + blank_.size();

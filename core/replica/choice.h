@@ -5,7 +5,7 @@
 //            - a majority of the configured nodes hold the log intact (then best is the best of these), or
 //            - no faulty copy claims more than best, and every uncertain one is older (installed_epoch) than best; one that
 //              is damaged and has lost its end besides is both, or
-//            - every configured node was heard, and at most one of them is faulty or blank.
+//            - every configured node was heard, has its copy open, and at most one of them is faulty or blank.
 //            A faulty copy is never taken, but what it claims counts: left out before, it takes committed records along.
 //            Else blank nodes count in nothing, unless all configured nodes are blank: then it is the cluster's first start.
 //            With one configured node there is nothing to choose: its copy is taken as it is, a damaged one stays damaged.

@@ -34,7 +34,7 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
         // In quarantine, or not opened: it may hold anything, or have held it.
         const bool is_unknown =
             report.end.last == Sequence(0) && (log->faulty_from() || log->is_closed());
-        if (is_unknown) mark.faulty_from = Sequence(1);
+        if (is_unknown) mark.faulty_from = log->faulty_from() ? Sequence(1) : peer::NOT_OPENED;
         report.state =
             is_unknown ? peer::CopyState::FAULTY_UNCERTAIN : copy_state(mark, report.end.last);
         if (peer::is_faulty(report.state)) report.faulty_from = mark.faulty_from;

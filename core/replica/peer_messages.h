@@ -136,6 +136,8 @@ constexpr bool is_faulty(CopyState state) {
 constexpr bool is_uncertain(CopyState state) {
     return state == CopyState::UNCERTAIN || state == CopyState::FAULTY_UNCERTAIN;
 }
+// As faulty_from: the disk does not let the copy be opened now. It may well be whole.
+inline constexpr Sequence NOT_OPENED{UINT64_MAX};
 struct CopyReport {
     PartitionKey log;
     LogEnd end;  // what it claims: for a faulty copy too

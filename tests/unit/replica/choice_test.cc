@@ -301,5 +301,18 @@ TEST(Choice, tells_the_logs_that_could_be_taken_next_to_those_that_could_not) {
     EXPECT_NE(choice.reason.find("; and 1 more logs"), std::string::npos) << choice.reason;
 }
 
+// Nodes 2 and 3 may have committed a third record, which has rotted on node 3.
+TEST(Choice, waits_for_a_copy_that_is_not_open_where_another_one_lost_its_end) {
+    const NodePromise behind = holds(1, 2, {CopyState::INTACT, 1});
+    const NodePromise torn = holds(3, 2, {CopyState::UNCERTAIN, 2});
+    NodePromise unknown = holds(2, 2, {CopyState::FAULTY_UNCERTAIN, 0});
+    EXPECT_EQ(taken(choose({behind, unknown, torn})), "3:2") << "the one damage is on node 2";
+    unknown.given.copies.front().faulty_from = peer::NOT_OPENED;
+    const Choice choice = choose({behind, unknown, torn});
+    EXPECT_EQ(choice.outcome, ChoiceOutcome::UNCLEAN);
+    EXPECT_TRUE(choice.reason.starts_with("log 3/1: node 2 cannot open")) << choice.reason;
+    EXPECT_EQ(taken(choose({behind, unknown, holds(3, 2, {CopyState::INTACT, 3})})), "3:3");
+}
+
 }  // namespace
 }  // namespace mortar::choice_test

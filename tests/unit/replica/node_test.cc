@@ -1236,7 +1236,7 @@ TEST(OwnPromise, tells_what_is_in_quarantine_or_not_open_as_damaged) {
     ASSERT_EQ(told.copies.size(), 2u);
     for (const peer::CopyReport& copy : told.copies) {
         EXPECT_EQ(copy.state, peer::CopyState::FAULTY_UNCERTAIN);
-        EXPECT_EQ(copy.faulty_from, Sequence(1));
+        EXPECT_EQ(copy.faulty_from, copy.log == METADATA_LOG ? Sequence(1) : peer::NOT_OPENED);
     }
 }
 

@@ -116,9 +116,7 @@ Result<void> Caretaker::tend(Fiber& fiber, PartitionKey key) {
 Result<void> Caretaker::mark_damage(Fiber& fiber, PartitionKey key) {
     const ReplicatedLog* log = logs_.find(key);
     if (log == nullptr || !log->faulty_from()) return {};
-    const Sequence faulty_from = *log->faulty_from();
-    if (has_mark(key) && store_.mark_of(key).faulty_from <= faulty_from) return {};
-    return store_.mark(fiber, {LogMark{key, false, faulty_from}});
+    return store_.mark(fiber, {LogMark{key, false, *log->faulty_from()}});
 }
 
 Result<void> Caretaker::look_again(Fiber& fiber, PartitionKey key) {

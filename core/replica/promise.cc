@@ -259,7 +259,7 @@ Result<void> PromiseStore::mark(Fiber& fiber, const std::vector<LogMark>& marks)
     if (next.size() > LOG_MARK_COUNT_MAX) {
         return make_error(ErrorCode::LIMIT_REACHED, "replica/state: too many damaged logs");
     }
-    if (next == promise_.marks) return {};
+    if (next == promise_.marks && !is_unsaved_) return {};
     promise_.marks = std::move(next);
     if (is_blank_) return {};
     return save(fiber, promise_);
@@ -297,7 +297,9 @@ Result<void> PromiseStore::save(Fiber& fiber, const Promise& next) {
     const LeaderEpoch promised_before = promise_.promised_epoch;
     MORTAR_ASSERT(next.promised_epoch >= promised_before);
     MORTAR_ASSERT(next.installed_epoch >= promise_.installed_epoch);
+    is_unsaved_ = true;
     MORTAR_TRY(save_promise(fiber, disk_, next));
+    is_unsaved_ = false;
     MORTAR_ASSERT(promise_.promised_epoch == promised_before);
     return {};
 }

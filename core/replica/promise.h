@@ -117,6 +117,7 @@ class PromiseStore {
     Disk& disk_;
     Promise promise_;
     bool is_blank_;
+    bool is_unsaved_ = false;  // the last save failed: the disk may lack marks that promise_ has
     Mutex saving_;
 };
 

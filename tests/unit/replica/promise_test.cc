@@ -346,6 +346,19 @@ TEST_F(PromiseStoreTest, stays_careful_after_a_save_that_failed) {
     });
 }
 
+TEST_F(PromiseStoreTest, saves_a_mark_that_it_is_given_again_after_its_save_failed) {
+    join();
+    const std::vector<LogMark> marks = {{LOW, true, Sequence(0)}};
+    run_on(node, [&](Fiber& fiber) {
+        disk.faults().sync_error_per_mille = 1000;
+        EXPECT_TRUE(store->mark(fiber, marks).is(ErrorCode::IO_ERROR));
+        EXPECT_TRUE(store->mark(fiber, marks).is(ErrorCode::IO_ERROR));
+        disk.faults().sync_error_per_mille = 0;
+        ASSERT_TRUE(store->mark(fiber, marks).ok());
+        EXPECT_EQ(durable()->marks, marks);
+    });
+}
+
 TEST_F(PromiseStoreTest, keeps_marks_until_it_is_installed_again) {
     join();
     run_on(node, [this](Fiber& fiber) {

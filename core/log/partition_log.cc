@@ -191,12 +191,15 @@ class LogOnDisk final : public PartitionLog {
     }
 
     Result<void> make_durable(Fiber& fiber) override {
-        if (last_sequence_ == checkpointed_sequence_ && !faulty_from_ && !failure()) return {};
+        const bool is_covered = last_sequence_ == checkpointed_sequence_ && !is_checkpoint_found_;
+        if (is_covered && !faulty_from_ && !failure()) return {};
         MORTAR_TRY(writer_.flush(fiber));
         MORTAR_TRY(take_turn(fiber, CancelMode::ALLOWED));
         Result<void> done = check_takes_records();
         if (done.ok() && flushed_.sequence > checkpointed_sequence_)
             done = write_checkpoint_through(fiber);
+        if (done.ok() && is_checkpoint_found_) done = env_.disk.sync_folder(fiber, folder_);
+        if (done.ok()) is_checkpoint_found_ = false;
         end_turn();
         return done;
     }
@@ -596,6 +599,7 @@ class LogOnDisk final : public PartitionLog {
         save_index(fiber, *through.segment);
         MORTAR_TRY(write_checkpoint_at(fiber, through));
         checkpointed_sequence_ = through.sequence;
+        is_checkpoint_found_ = false;
         unchecked_bytes_ -= covered_bytes;
         return {};
     }
@@ -661,6 +665,8 @@ class LogOnDisk final : public PartitionLog {
     std::deque<InFlight> in_flight_;
     std::vector<Place> rolled_;  // ends of segments that are complete since the last checkpoint
     Sequence checkpointed_sequence_;
+    // Read by recovery, not written here: its writer may have died between the rename and the folder's sync.
+    bool is_checkpoint_found_ = checkpointed_sequence_ > Sequence(0);
     std::uint64_t unchecked_bytes_;  // flushed since the last checkpoint
     bool folder_is_durable_;         // a segment is made only in a folder that is
     std::optional<std::uint64_t>

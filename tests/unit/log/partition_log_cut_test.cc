@@ -582,6 +582,30 @@ TEST(PartitionLogEnd, once_made_durable_is_damage_when_it_turns_out_bad) {
     EXPECT_EQ(world.log->end().last, Sequence(5));
 }
 
+// A process that is killed between rename and sync leaves the same.
+TEST(PartitionLogEnd, is_made_durable_though_a_checkpoint_was_found_whose_name_was_not_synced) {
+    for (std::uint64_t seed = 1; seed <= 10; ++seed) {
+        CutWorld world(seed, LogOptions{});
+        ASSERT_TRUE(world.run([&](Fiber& fiber) {
+            ASSERT_TRUE(world.open_in(fiber).ok());
+            for (int i = 0; i < 5; ++i)
+                world.append_one(40);
+            world.wait_flushed(fiber);
+            world.disk.folder_sync_that_fails = 1;
+            ASSERT_TRUE(world.log->make_durable(fiber).is(ErrorCode::IO_ERROR));
+        }));
+        world.reopen(false);
+        ASSERT_TRUE(
+            world.run([&](Fiber& fiber) { ASSERT_TRUE(world.log->make_durable(fiber).ok()); }));
+        world.restart(true);
+        const std::uint64_t from = world.offset_of(FIRST_SEGMENT, 4);
+        ByteVector& bytes = world.disk.bytes(FIRST_SEGMENT);
+        std::fill(bytes.begin() + static_cast<std::ptrdiff_t>(from), bytes.end(), std::byte{0});
+        world.open();
+        EXPECT_EQ(world.log->faulty_from(), Sequence(4)) << seed;
+    }
+}
+
 // Appends, bytes of a leader, cuts, kills and power losses in any order, against a vector.
 void run_model(std::uint64_t seed) {
     Rng rng(seed);

@@ -35,7 +35,8 @@ TEST(Minimize, finds_a_small_run_that_breaks_the_same_promise) {
     EXPECT_EQ(minimized.violation.checker, 1);
     EXPECT_LT(minimized.after.events, minimized.before.events);
     EXPECT_EQ(minimized.after.clients, 1u);
-    EXPECT_EQ(minimized.after.faults, 0u);
+    // Only a segment that was opened again has that name: it takes one restart, of either kind.
+    EXPECT_EQ(minimized.after.faults + minimized.file.options.pins.at("graceful_restarts"), 1u);
 
     // The file alone, after a round trip through its text.
     const Result<SeedFile> file = parse_seed_file("x.seed", format_seed_file(minimized.file));

@@ -50,6 +50,7 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "metadata log opened again after a failure", "the disk came round"},
         {THREE, "metadata log file cannot be read back", "it did not: the file is given up"},
         {NONE, "metadata log written anew from memory", "what memory holds replaces it"},
+        {NONE, "metadata log lost its end under a living process", "the same, after tail-rot"},
         {THREE, "metadata: many records in one new file", "a backlog is synced at once"},
         {THREE, "metadata snapshot of a peer installed",
          "a node learns the catalog from another one"},

@@ -15,9 +15,14 @@ constexpr const char* LOG_TMP = "log.tmp";
 constexpr std::uint64_t RETRY_RECORDS = 64;
 }  // namespace
 
-Result<void> MetadataFiles::begin(Fiber& fiber) {
+Result<void> MetadataFiles::begin(Fiber& fiber, Sequence owed) {
     MORTAR_TRY(make_folders_durably(fiber, env_.disk, folder_));
-    MORTAR_TRY(mark_durable(fiber, Sequence{}));
+    // Of a try that failed at its last sync. A start would go on with it, and not with what is written from here on.
+    for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, folder_))) {
+        if (parse_metadata_log_name(entry.name) > MutationId(1))
+            MORTAR_TRY(env_.disk.remove(fiber, join_path(folder_, entry.name)));
+    }
+    MORTAR_TRY(mark_durable(fiber, owed));
     generation_ = snapshot_through_ = Sequence{};
     return {};
 }
@@ -61,6 +66,7 @@ Result<void> MetadataFiles::undo_append(Fiber& fiber, Sequence keep_through) {
 
 Result<void> MetadataFiles::mark_durable(Fiber& fiber, Sequence through) {
     const ByteVector bytes = encode_metadata_durable(mutation_of(through));
+    known_durable_.reset();
     MORTAR_TRY(replace_file(fiber, env_.disk, folder_, std::string(METADATA_DURABLE_NAME), bytes));
     known_durable_ = through;
     return {};

@@ -10,6 +10,7 @@
 
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -35,8 +36,8 @@ class MetadataFiles {
           due_at_records_(snapshot_records) {}
 
     // One of the two comes first, and then a generation. begin: where nothing is that counts; what was in quarantine is not
-    // continued.
-    Result<void> begin(Fiber& fiber);
+    // continued. owed: what this node had synced; a start that finds less takes it for damage.
+    Result<void> begin(Fiber& fiber, Sequence owed = {});
     Result<void> take_over(Fiber& fiber, const RecoveredMetadata& found);
     // Instead of a generation: the newest log file is empty and begins with first.
     Result<void> go_on_from(Fiber& fiber, Sequence first);
@@ -65,7 +66,8 @@ class MetadataFiles {
 
     // Up to there it was synced: a log that ends earlier has lost some.
     Result<void> mark_durable(Fiber& fiber, Sequence through);
-    Sequence known_durable() const { return known_durable_; }
+    // Nothing after a mark_durable that failed: the old mark may stand there, or the new one.
+    std::optional<Sequence> known_durable() const { return known_durable_; }
 
     Sequence readable_from() const;
     // At least one record, about max_bytes.
@@ -90,7 +92,7 @@ class MetadataFiles {
     Sequence readable_from_;     // what is older turned out to be unreadable
     Sequence snapshot_through_;  // of the newest snapshot on disk
     Sequence generation_;        // what the newest durable generation's snapshot covers
-    Sequence known_durable_;     // as marked on disk
+    std::optional<Sequence> known_durable_ = Sequence{};  // as marked on disk
 };
 
 }  // namespace mortar

@@ -485,7 +485,9 @@ Result<void> DiskMetadataLog::begin_anew(Fiber& fiber) {
 }
 
 Result<void> DiskMetadataLog::cut_files(Fiber& fiber, Sequence keep_through) {
-    if (files_.known_durable() > keep_through) MORTAR_TRY(files_.mark_durable(fiber, keep_through));
+    // No mark was ever above what is flushed.
+    if (files_.known_durable().value_or(flushed()) > keep_through)
+        MORTAR_TRY(files_.mark_durable(fiber, keep_through));
     Result<void> written = write_generation(fiber, keep_through);
     // Once the new file may be there, the next one must hold as little.
     if (written.ok() || failure_.has_value()) {
@@ -596,26 +598,33 @@ void DiskMetadataLog::reopen(Fiber& fiber) {
     start_writer();
 }
 
-// A failed sync is never retried as if nothing had happened (design 3): what is on disk is read again, must hold what was
-// synced, and goes on in a new generation. What was appended and not synced is written there from memory: others may
+// A failed sync is never retried as if nothing had happened (design 3): what is on disk is read again, must be what was synced
+// or end earlier, and goes on in a new generation. What was appended and not synced is written there from memory: others may
 // have it, and its number may not be given to another mutation.
 Result<void> DiskMetadataLog::try_reopen(Fiber& fiber) {
     const Mutex::Guard io = MORTAR_TRY(io_.lock(fiber));
     if (!files_.is_open()) {
-        MORTAR_TRY(files_.begin(fiber));
+        MORTAR_TRY(files_.begin(fiber, flushed()));
     } else {
         RecoveredMetadata found = MORTAR_TRY(recover_metadata(fiber, env_, folder_));
         if (found.is_quarantined) {
             // This process still has all of it, in memory.
             MORTAR_SOMETIMES(true, "metadata log written anew from memory");
             files_.close();
-            MORTAR_TRY(files_.begin(fiber));
+            MORTAR_TRY(files_.begin(fiber, flushed()));
             return write_generation(fiber, end().last);
         }
         MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
         const Sequence found_committed = sequence_of(found.catalog.last_mutation());
         const bool is_installed = found_committed > commit_seq() && found.tail.empty();
-        if (!is_installed) MORTAR_TRY(state_.check_same(found.catalog, found.tail));
+        // Rot at its end looks like a torn write. No later try would find more, and nothing of it is used: memory has all.
+        const bool has_lost_end = found_committed.value + found.tail.size() < flushed().value;
+        MORTAR_SOMETIMES(has_lost_end, "metadata log lost its end under a living process");
+        if (has_lost_end)
+            env_.log.error("metadata_lost_its_end",
+                           {{"advice", "check the disk; it is written anew"}});
+        if (!is_installed && !has_lost_end)
+            MORTAR_TRY(state_.check_same(found.catalog, found.tail));
         MORTAR_TRY(files_.take_over(fiber, found));
         // A snapshot of a peer whose name was written although it could not be synced.
         if (is_installed) take_state(std::move(found.catalog));

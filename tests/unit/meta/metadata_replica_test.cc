@@ -380,6 +380,53 @@ TEST(MetadataReplica, in_quarantine_begins_anew_where_there_is_nothing_to_fill_i
     EXPECT_EQ(node.log->end().last, Sequence(2));
 }
 
+// The rename has happened, and the next sync of the folder makes it last.
+void fail_once_behind_rename(Node& node, const std::string& to_path) {
+    node.node.disk().faults().fails = [to_path, is_due = false,
+                                       is_over = false](const DiskOperation& operation) mutable {
+        if (is_due) return !std::exchange(is_over, true);
+        is_due = operation.to_path == to_path;
+        return false;
+    };
+}
+
+TEST(MetadataReplica, filled_by_records_after_a_snapshot_that_failed_keeps_them_over_a_restart) {
+    const Story story = story_of(12);
+    Node node;
+    node.hold(story, 10);
+    node.node.kill();
+    ASSERT_TRUE(node.node.disk().flip_bit("metadata/log-1.mml", 512 + 20, 1));
+    node.restart();
+    node.reopen();
+    fail_once_behind_rename(node, "metadata/log-8.mml");
+    ASSERT_TRUE(node.run([&](Fiber& fiber) {
+        ASSERT_TRUE(node.log->install_snapshot(fiber, story.snapshot(7)).is(ErrorCode::IO_ERROR));
+    }));
+    node.world.run_for(METADATA_REOPEN_BACKOFF_MAX + seconds(1));
+    ASSERT_TRUE(node.run([&](Fiber& fiber) {
+        ASSERT_TRUE(node.log->append_bytes(story.bytes(1, 12)).ok());
+        ASSERT_TRUE(node.flush(fiber).ok());
+    }));
+    node.reopen();
+    EXPECT_FALSE(node.log->is_quarantined());
+    EXPECT_EQ(node.log->end().last, Sequence(12));
+}
+
+TEST(MetadataReplica, a_cut_takes_back_a_durable_mark_whose_writing_failed) {
+    const Story story = story_of(3);
+    Node node;
+    node.reopen();
+    ASSERT_TRUE(node.run([&](Fiber& fiber) {
+        ASSERT_TRUE(node.log->append_bytes(story.bytes(1, 3)).ok());
+        fail_once_behind_rename(node, "metadata/durable.mmd");
+        ASSERT_TRUE(node.log->make_durable(fiber).is(ErrorCode::IO_ERROR));
+        ASSERT_TRUE(node.log->cut(fiber, Sequence(2)).ok());
+    }));
+    node.reopen();
+    EXPECT_FALSE(node.log->is_quarantined());
+    EXPECT_EQ(node.log->end().last, Sequence(2));
+}
+
 // What is read again after a failed sync turns out to be damaged; the process that wrote it has it all.
 TEST(MetadataReplica, that_rotted_before_it_is_opened_again_is_written_anew_from_memory) {
     const Story story = story_of(8);
@@ -407,6 +454,61 @@ TEST(MetadataReplica, that_rotted_before_it_is_opened_again_is_written_anew_from
     EXPECT_FALSE(node.log->is_quarantined());
     EXPECT_EQ(node.log->end().last, Sequence(8));
     EXPECT_EQ(node.log->commit_seq(), Sequence(3));
+}
+
+TEST(MetadataReplica, that_dies_while_it_is_written_anew_does_not_pass_for_sound) {
+    const Story story = story_of(8);
+    Node node;
+    node.reopen();
+    sim::DiskFaults& faults = node.node.disk().faults();
+    ASSERT_TRUE(node.run([&](Fiber& fiber) {
+        ASSERT_TRUE(node.log->append_bytes(story.bytes(1, 7)).ok());
+        ASSERT_TRUE(node.log->make_durable(fiber).ok());
+        node.log->advance_commit(Sequence(3));
+        ASSERT_TRUE(node.node.disk().flip_bit("metadata/log-1.mml", 512 + 20, 1));
+        faults.sync_error_per_mille = 1000;
+        ASSERT_TRUE(node.log->append_bytes(story.bytes(8, 8)).ok());
+        EXPECT_TRUE(node.flush(fiber).is(ErrorCode::LOG_CLOSED));
+    }));
+    faults.sync_error_per_mille = 0;
+    // The snapshot of 3 is written, the log behind it never.
+    faults.fails = [](const DiskOperation& operation) {
+        return operation.path == "metadata/log.tmp";
+    };
+    node.world.run_for(METADATA_REOPEN_BACKOFF_MAX + seconds(1));
+    node.node.kill();
+    faults.fails = nullptr;
+    node.restart();
+    node.reopen();
+    EXPECT_TRUE(node.log->is_quarantined()) << "it ends at " << node.log->end().last.value;
+}
+
+TEST(MetadataReplica, whose_last_record_rotted_before_it_is_opened_again_is_written_anew_too) {
+    const Story story = story_of(4);
+    for (const std::uint64_t committed : {0u, 2u, 3u}) {
+        Node node;
+        node.reopen();
+        sim::DiskFaults& faults = node.node.disk().faults();
+        ASSERT_TRUE(node.run([&](Fiber& fiber) {
+            ASSERT_TRUE(node.log->append_bytes(story.bytes(1, 3)).ok());
+            ASSERT_TRUE(node.flush(fiber).ok());
+            node.log->advance_commit(Sequence(committed));
+            ASSERT_TRUE(node.node.disk().flip_bit("metadata/log-1.mml", 3 * 512 + 20, 1));
+            faults.failed_sync = sim::FailedSync::PAGES_GONE;
+            faults.sync_error_per_mille = 1000;
+            ASSERT_TRUE(node.log->append_bytes(story.bytes(4, 4)).ok());
+            EXPECT_TRUE(node.flush(fiber).is(ErrorCode::LOG_CLOSED));
+        }));
+        faults.sync_error_per_mille = 0;
+        node.world.run_for(METADATA_REOPEN_BACKOFF_MAX + seconds(1));
+        EXPECT_FALSE(node.log->is_closed()) << committed;
+        node.node.power_loss(PowerImage{PowerImage::Kind::NONE});
+        node.restart();
+        node.reopen();
+        EXPECT_FALSE(node.log->is_quarantined());
+        node.log->advance_commit(Sequence(4));
+        EXPECT_EQ(catalog_bytes(node.log->catalog()), story.states[4]) << committed;
+    }
 }
 
 // A file that rotted while the node runs: peers take the snapshot, and the next start finds a sound folder.

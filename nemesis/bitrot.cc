@@ -4,6 +4,8 @@
 //         then the victim's copy may be one of two; of a segment only in the older half of what it holds, so that it is long
 //         replicated. Metadata rots up to its last record, which then looks like one that was never finished. Without a
 //         victim nothing happens.
+// tail-rot: the same in the last record of a log, and mostly the process dies before anything is written behind it. Its next start
+//         cannot tell that from a write that was never finished, though the record may have been confirmed.
 #include <algorithm>
 
 #include "nemesis/nemesis.h"
@@ -20,27 +22,46 @@ constexpr std::uint64_t METADATA_DRAW =
 constexpr std::uint64_t VERSIONS_BEGIN = 4;
 constexpr std::uint64_t VERSIONS_END = 6;
 constexpr std::size_t STRIKES_MAX = 4;  // a run in which all is damaged shows nothing
+constexpr std::size_t TAIL_STRIKES_MAX = 12;
+constexpr std::uint64_t LIVES_ON_ONE_IN = 3;
+
+// Ascending.
+std::vector<std::string> log_files(const SimDisk& disk, const std::string& folder,
+                                   std::string_view ending) {
+    std::vector<std::string> files = disk.durable_files(folder);
+    std::erase_if(files, [ending](const std::string& path) {
+        return !path.ends_with(ending) || path.starts_with("metadata/quarantine/");
+    });
+    return files;
+}
+
+std::uint64_t written_bytes(const ByteVector& file) {
+    const auto last = std::find_if(file.rbegin(), file.rend(),
+                                   [](std::byte byte) { return byte != std::byte{0}; });
+    return static_cast<std::uint64_t>(file.rend() - last);
+}
 
 class Bitrot final : public Nemesis {
   public:
-    std::string_view name() const override { return "bitrot"; }
+    explicit Bitrot(bool is_at_tail) : is_at_tail_(is_at_tail) {}
+    std::string_view name() const override { return is_at_tail_ ? "tail-rot" : "bitrot"; }
 
     void plan(const FaultParameters& parameters, Rng& rng,
               std::vector<Fault>& schedule) const override {
         if (parameters.victim.empty()) return;
         std::size_t strikes = 0;
-        beat(parameters, rng, [&](MonoTime at, Duration) {
+        beat(parameters, rng, [&](MonoTime at, Duration down) {
             const std::uint64_t draw = rng.next();
-            if (++strikes > STRIKES_MAX) return;
-            schedule.push_back({at, "bitrot", parameters.victim, Duration{}, draw});
+            if (++strikes > (is_at_tail_ ? TAIL_STRIKES_MAX : STRIKES_MAX)) return;
+            schedule.push_back({at, std::string(name()), parameters.victim,
+                                is_at_tail_ ? down : Duration{}, draw});
         });
     }
 
     bool apply(const FaultScene& scene, SimNode& node, const Fault& fault) const override {
         Rng rng(fault.draw);
-        for (SimNode* broker : scene.control.brokers) {
-            if (broker != &node && !broker->disk().durable_read("replica/state")) return false;
-        }
+        if (scene.is_another_blank(node)) return false;
+        if (is_at_tail_) return rot_tail(scene, node, rng);
         Rng metadata_rng(fault.draw ^ METADATA_DRAW);
         const bool segment_rots = rot_one(scene, node, "topics", ".seg", 2, rng);
         const bool metadata_rots = metadata_rng.one_in(METADATA_EVERY) &&
@@ -49,14 +70,27 @@ class Bitrot final : public Nemesis {
     }
 
   private:
+    static bool rot_tail(const FaultScene& scene, SimNode& node, Rng& rng) {
+        const std::vector<std::string> files = rng.one_in(METADATA_EVERY)
+                                                   ? log_files(node.disk(), "metadata", ".mml")
+                                                   : log_files(node.disk(), "topics", ".seg");
+        if (files.empty()) return false;
+        // From any file of a log on to its last one.
+        auto path = files.begin() + static_cast<std::ptrdiff_t>(rng.below(files.size()));
+        const std::string folder = path->substr(0, path->rfind('/') + 1);
+        while (path + 1 != files.end() && path[1].starts_with(folder))
+            ++path;
+        const std::uint64_t end = written_bytes(node.disk().durable_read(*path).value());
+        if (end <= VERSIONS_END || !node.disk().flip_bit(*path, end - 1, 0)) return false;
+        if (scene.control.on_rot) scene.control.on_rot(node, *path);
+        if (node.alive() && !rng.one_in(LIVES_ON_ONE_IN)) node.kill();
+        return true;
+    }
     // part: the first half of what it holds, or all.
     static bool rot_one(const FaultScene& scene, SimNode& node, const std::string& folder,
                         std::string_view ending, std::uint64_t part, Rng& rng) {
         SimDisk& disk = node.disk();
-        std::vector<std::string> logs = disk.durable_files(folder);
-        std::erase_if(logs, [ending](const std::string& path) {
-            return !path.ends_with(ending) || path.starts_with("metadata/quarantine/");
-        });
+        const std::vector<std::string> logs = log_files(disk, folder, ending);
         if (logs.empty()) return false;
         const std::string& path = logs[static_cast<std::size_t>(rng.below(logs.size()))];
         const std::uint64_t flips = 1 + rng.below(FLIPS_MAX);
@@ -69,9 +103,7 @@ class Bitrot final : public Nemesis {
     // Where something was written: zeros that wait for records are not worth a flip.
     static bool flip_one(SimDisk& disk, const std::string& path, std::uint64_t part, Rng& rng) {
         const ByteVector bytes = disk.durable_read(path).value_or(ByteVector());
-        const auto last = std::find_if(bytes.rbegin(), bytes.rend(),
-                                       [](std::byte byte) { return byte != std::byte{0}; });
-        const auto old_bytes = static_cast<std::uint64_t>(bytes.rend() - last) / part;
+        const std::uint64_t old_bytes = written_bytes(bytes) / part;
         if (old_bytes == 0) return false;
         for (int i = 0; i < TRIES; ++i) {
             const std::uint64_t file_offset = rng.below(old_bytes);
@@ -81,13 +113,20 @@ class Bitrot final : public Nemesis {
         }
         return false;
     }
+
+    bool is_at_tail_;
 };
 
 }  // namespace
 
 const Nemesis& bitrot_nemesis() {
-    static const Bitrot BITROT;
+    static const Bitrot BITROT(false);
     return BITROT;
+}
+
+const Nemesis& tail_rot_nemesis() {
+    static const Bitrot TAIL_ROT(true);
+    return TAIL_ROT;
 }
 
 }  // namespace mortar::sim

@@ -19,6 +19,12 @@ std::string known_names() {
 
 }  // namespace
 
+bool FaultScene::is_another_blank(const SimNode& node) const {
+    return control.is_blank &&
+           std::any_of(control.brokers.begin(), control.brokers.end(),
+                       [&](SimNode* other) { return other != &node && control.is_blank(*other); });
+}
+
 Nemesis::Rhythm Nemesis::draw_rhythm(Rng& rng) {
     const bool is_rare = rng.one_in(2);
     if (is_rare) {
@@ -73,6 +79,8 @@ const std::vector<const Nemesis*>& all_nemeses() {
         all.push_back(&wild_clock_nemesis());
         all.push_back(&wipe_nemesis());
         all.push_back(&upgrade_nemesis());
+        all.push_back(&ambush_nemesis());
+        all.push_back(&tail_rot_nemesis());
         return all;
     }();
     return ALL;
@@ -148,13 +156,20 @@ void FaultRunner::apply(const Fault& fault) {
     if (fault.node == LEADER_TARGET && control_.leader) node = control_.leader();
     if (nemesis == nullptr || node == nullptr) return;
     const bool was_alive = node->alive();
-    if (!nemesis->apply({world_, control_, lost_disks_}, *node, fault)) return;
+    if (!nemesis->apply({world_, control_, lost_disks_, ambushes_}, *node, fault)) return;
     ++fired_[fault.family];
     history_.push_back(fault);
     history_.back().node = node->name();
     if (node->alive()) return;
     if (was_alive && control_.on_down) control_.on_down(*node);
     bring_back(*node, fault.duration);
+}
+
+void FaultRunner::on_moment(const SimNode& node, Moment moment) {
+    const std::vector<Fault> blows = ambushes_.spring(node, moment, control_.brokers);
+    if (blows.empty()) return;
+    ++fired_[std::string(ambush_nemesis().name())];
+    schedule(blows);
 }
 
 void FaultRunner::bring_back(SimNode& node, Duration delay) {

@@ -17,6 +17,7 @@
 
 #include "core/env/rng.h"
 #include "io-sim/node.h"
+#include "nemesis/ambush.h"
 #include "nemesis/fault.h"
 
 namespace mortar::sim {
@@ -48,6 +49,8 @@ struct FaultControl {
     std::function<void(SimNode&, const std::string& path)> on_rot = nullptr;
     // The dead node comes back at once, with an empty disk: what an operator installs must be installed again.
     std::function<void(SimNode&)> on_wiped = nullptr;
+    // The broker has not been installed since its disk was new.
+    std::function<bool(SimNode&)> is_blank = nullptr;
     std::vector<SimNode*> brokers = {};
 };
 
@@ -57,6 +60,10 @@ struct FaultScene {
     // Nodes that come back with an empty disk. Until then it holds what it had synced, like that of any node that is down:
     // what the others were told of it is as true as before.
     std::set<std::string>& lost_disks;
+    Ambushes& ambushes;
+
+    // Then the copy of this node may be one of only two.
+    bool is_another_blank(const SimNode& node) const;
 };
 
 class Nemesis {
@@ -102,6 +109,8 @@ const Nemesis& rolling_nemesis();
 const Nemesis& wild_clock_nemesis();
 const Nemesis& wipe_nemesis();
 const Nemesis& upgrade_nemesis();
+const Nemesis& ambush_nemesis();
+const Nemesis& tail_rot_nemesis();
 
 // In the order of the documents. With one broker: kill, power, torn, pause, reset; what else there is asks for a second
 // copy, or has one broker wait.
@@ -127,6 +136,8 @@ class FaultRunner {
     void schedule(const std::vector<Fault>& faults);
     // Now, outside of any fiber.
     void apply(const Fault& fault);
+    // From anywhere. An ambush that waited for it strikes when the fibers of this instant have run.
+    void on_moment(const SimNode& node, Moment moment);
     // Also for a node that the program stopped itself: it comes back after delay.
     void bring_back(SimNode& node, Duration delay);
 
@@ -143,6 +154,7 @@ class FaultRunner {
     std::map<std::string, std::uint64_t> fired_;
     std::map<std::string, MonoTime> back_at_;  // by node, while it is down
     std::set<std::string> lost_disks_;         // of nodes that are down
+    Ambushes ambushes_;
     std::vector<Fault> history_;
 };
 

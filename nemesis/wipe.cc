@@ -1,5 +1,6 @@
 // wipe: a broker's machine is gone and comes back with an empty disk: a replaced volume, a new machine under the old name.
-// Shape:  only the run's victim, so that what the other brokers synced is good; once or twice a run.
+// Shape:  only the run's victim, so that what the other brokers synced is good; once or twice a run. Not while another broker
+//         is blank: of two blank ones none may vote, and the cluster rightly waits for its operator.
 #include <algorithm>
 
 #include "nemesis/nemesis.h"
@@ -28,7 +29,7 @@ class Wipe final : public Nemesis {
     }
 
     bool apply(const FaultScene& scene, SimNode& node, const Fault&) const override {
-        if (!node.powered()) return false;
+        if (!node.powered() || scene.is_another_blank(node)) return false;
         node.power_loss({});
         scene.lost_disks.insert(node.name());
         return true;

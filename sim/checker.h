@@ -1,5 +1,5 @@
 // checker: what each promise is checked against, step by step, with a god's eye.
-// Shape:    the tap (sim/tap.h) turns bytes on the simulated wire into the events below; the run adds broker lives, log views
+// Shape:    the taps (sim/tap.h, sim/peer_tap.h) turn bytes on the simulated wire into the events below; the run adds broker lives, log views
 //           and the end. A Checker overrides what it needs; a broken promise is reported once, with the story so far.
 // Invariant: checkers see the world, they never change it. A checker counts each judgement it made (checks()).
 // Source:   design 6 (checkers 1-16).
@@ -18,7 +18,9 @@
 #include "core/base/ids.h"
 #include "core/deliver/delivery.h"
 #include "core/env/clock.h"
+#include "core/replica/peer_codec.h"
 #include "core/wire/messages.h"
+#include "sim/durable_logs.h"
 #include "sim/image_reader.h"
 
 namespace mortar::sim {
@@ -96,6 +98,7 @@ struct GroupView {
     std::vector<Sequence> start_after;
     std::vector<Delivery::PartitionState> partitions;
     GroupTotals totals;
+    std::optional<MonoTime> lease_ended_at;  // of who says it, in true time; nothing while it holds
 };
 
 // What one broker says of its part in the cluster, at a moment between two steps.
@@ -106,6 +109,25 @@ struct ReplicaView {
     bool is_leader = false;
     LeaderEpoch leader_epoch;  // in which it leads
     MonoTime lease_until;      // of a leader, in true time
+};
+
+inline constexpr std::size_t STRANGER = SIZE_MAX;
+
+// A whole frame from one broker to another. The payload is borrowed for the call.
+struct PeerFrameSent {
+    ConnId conn = 0;
+    std::size_t from = 0;        // brokers, from 0
+    std::size_t to = 0;          // or STRANGER
+    MonoTime now;                // true time
+    std::uint64_t life = 0;      // of the sender
+    std::int64_t drift_ppm = 0;  // by which the sender's clock runs too fast
+    peer::Op op = {};
+    ByteSpan payload = {};
+
+    template <class Message>
+    Message as() const {
+        return peer::decode<Message>(payload).value();
+    }
 };
 
 // One broker's copy of a log.
@@ -131,6 +153,7 @@ class Checker {
     virtual void on_pub_unanswered(const PubRequest&) {}  // the connection ended first
     virtual void on_topic_delete_sent(TopicId) {}
     virtual void on_topic_deleted(TopicId) {}  // the OK enters the send path
+    virtual void on_sub(const wire::Sub&) {}
     virtual void on_sub_ok(ConnId, const std::string& /*group*/, TopicId, const wire::SubResult&) {}
     virtual void on_notice(ConnId, const wire::Notice&) {}
     virtual void on_credit(ConnId, const GroupPartition&, std::uint32_t /*count*/,
@@ -146,6 +169,7 @@ class Checker {
     }                                        // sent by the broker, does not decode
     virtual void on_broker_frame(ConnId) {}  // decoded fine
     virtual void on_connection_end(ConnId) {}
+    virtual void on_peer_frame(const PeerFrameSent&) {}
     // --- the broker's lives
     virtual void on_broker_down() {}
     virtual void on_broker_up() {}
@@ -154,8 +178,10 @@ class Checker {
                              const std::map<std::uint64_t, SeenRecord>& /*by sequence*/,
                              const std::vector<SeenRecord>& /*as found*/) {}
     virtual void on_group_view(const GroupView&) {}
-    // A broker's segment of this log was cut, replaced or removed: from its base on the log is not what it was.
-    virtual void on_log_rewritten(std::size_t /*broker*/, PartitionKey, std::uint64_t /*base*/) {}
+    // A broker's segment of this log was cut, replaced or removed: the log is not what it was.
+    virtual void on_log_rewritten(std::size_t /*broker*/, PartitionKey) {}
+    // Its new names last: those of segments, of a checkpoint.
+    virtual void on_log_folder_synced(std::size_t /*broker*/, PartitionKey) {}
     // A broker that was down starts with an empty disk.
     virtual void on_disk_replaced(std::size_t /*broker*/) {}
     // All brokers that are up, at one moment.
@@ -198,5 +224,12 @@ std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world, Viol
 // Those of several brokers: 7 and 9.
 std::vector<std::unique_ptr<Checker>> make_replica_checkers(const WorldView& world,
                                                             Violations& violations);
+// Those of several brokers whose frames to each other are seen: 21 and 22.
+std::vector<std::unique_ptr<Checker>> make_election_checkers(const WorldView& world,
+                                                             Violations& violations);
+// 20, which is among those of make_checkers. logs: checker 1 keeps them up to date.
+std::unique_ptr<Checker> make_claim_checker(const WorldView& world,
+                                            std::shared_ptr<DurableLogs> logs,
+                                            Violations& violations);
 
 }  // namespace mortar::sim

@@ -5,7 +5,6 @@
 
 #include "core/base/errors.h"
 #include "sim/checker.h"
-#include "sim/durable_logs.h"
 
 namespace mortar::sim {
 namespace {
@@ -56,8 +55,8 @@ Subject about(const PubRequest& request, const wire::PubResult& result) {
 // 1: when the first byte of a PUB OK enters the send path, a majority of the durable images holds the record.
 class AckedDurable : public Checker {
   public:
-    AckedDurable(const WorldView& world, Violations& violations)
-        : Checker(1, violations), world_(world), logs_(world.durable) {}
+    AckedDurable(const WorldView& world, std::shared_ptr<DurableLogs> logs, Violations& violations)
+        : Checker(1, violations), world_(world), logs_(std::move(logs)) {}
     // What was stored and is on its way to be told may be gone by then, with its topic.
     void on_topic_delete_sent(TopicId topic_id) override { deleted_.insert(topic_id); }
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
@@ -79,11 +78,11 @@ class AckedDurable : public Checker {
                         about(request, result)};
         });
     }
-    void on_broker_down() override { logs_.doubt_all(); }
-    void on_log_rewritten(std::size_t broker, PartitionKey key, std::uint64_t) override {
-        logs_.doubt(broker, key);
+    void on_broker_down() override { logs_->doubt_all(); }
+    void on_log_rewritten(std::size_t broker, PartitionKey key) override {
+        logs_->doubt(broker, key);
     }
-    void on_disk_replaced(std::size_t) override { logs_.doubt_all(); }
+    void on_disk_replaced(std::size_t) override { logs_->doubt_all(); }
 
   private:
     static constexpr const char* PROMISE = "a PUB is answered OK only after its record is durable";
@@ -113,7 +112,7 @@ class AckedDurable : public Checker {
              ++broker) {
             // It was durable there, and the reader here stops at what has rotted since.
             if (world_.rotten.contains({broker, key}) ||
-                is_of(request, logs_.find(broker, key, result.sequence, read)))
+                is_of(request, logs_->find(broker, key, result.sequence, read)))
                 ++count;
         }
         return count;
@@ -124,7 +123,7 @@ class AckedDurable : public Checker {
                record->producer_seq == request.producer_seq.value;
     }
     const WorldView& world_;
-    DurableLogs logs_;
+    std::shared_ptr<DurableLogs> logs_;
     std::set<TopicId> deleted_;
 };
 
@@ -439,6 +438,21 @@ class OneOwner : public Checker {
     explicit OneOwner(Violations& violations) : Checker(10, violations) {}
     void on_msg(const MsgSent& msg) override {
         judge_owner(msg.conn, msg.where, msg.ownership_epoch);
+        judge(!revoked_.contains({msg.conn, msg.where.key}),
+              "after REVOKE nothing of that partition is sent to the member", [&] {
+                  return Seen{
+                      name_of(msg.where) + " sequence " + std::to_string(msg.sequence.value),
+                      about(msg.where, msg.sequence.value)};
+              });
+    }
+    // A simulated consumer has a connection of its own.
+    void on_notice(ConnId conn, const wire::Notice& notice) override {
+        const std::pair place(conn, PartitionKey{notice.topic_id, notice.partition});
+        if (notice.kind == wire::NoticeKind::REVOKE) {
+            revoked_.insert(place);
+        } else {
+            revoked_.erase(place);
+        }
     }
     void on_settled(ConnId conn, const GroupPartition& where,
                     OwnershipEpoch ownership_epoch) override {
@@ -457,6 +471,7 @@ class OneOwner : public Checker {
               });
     }
     std::map<std::pair<GroupPartition, std::uint64_t>, ConnId> owners_;
+    std::set<std::pair<ConnId, PartitionKey>> revoked_;
 };
 
 // 6: after ACK got OK no delivery of it is begun for that group. A copy handed to a connection before may still come out of it
@@ -685,6 +700,19 @@ class BadInputHarmless : public Checker {
     void on_pub(const PubRequest& request) override {
         sent_[request.asked.topic_id].insert(request.digest);
     }
+    void on_peer_frame(const PeerFrameSent& frame) override {
+        if (frame.to != STRANGER) return;
+        judge(frame.op == peer::Op::CHALLENGE,
+              "who lacks the peer key gets a CHALLENGE and no more",
+              [&] { return Seen{"a stranger gets " + std::string(peer::op_name(frame.op))}; });
+    }
+    void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
+        judge(request.asked.topic_id != LEDGER_TOPIC, "no client writes into the delivery ledger",
+              [&] {
+                  return Seen{"a PUB to " + name_of(request.asked) + " got OK",
+                              about(request, result)};
+              });
+    }
     void on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
                      const std::vector<SeenRecord>&) override {
         for (const auto& [sequence, record] : log) {
@@ -731,6 +759,34 @@ class DeletedIsGone : public Checker {
     std::set<std::pair<ConnId, std::uint64_t>> late_;  // sent after that OK
 };
 
+// 23: a group that begins at the end gets nothing that was answered before its first SUB was sent (contract G2).
+class LatestIsLatest : public Checker {
+  public:
+    explicit LatestIsLatest(Violations& violations) : Checker(23, violations) {}
+    void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
+        Sequence& answered = answered_[request.asked];
+        answered = std::max(answered, result.sequence);
+    }
+    void on_sub(const wire::Sub& sub) override {
+        if (sub.start_policy == wire::StartPolicy::LATEST)
+            answered_before_.try_emplace(std::string(sub.group), answered_);
+    }
+    void on_msg(const MsgSent& msg) override {
+        const auto before = answered_before_.find(msg.where.group);
+        if (before == answered_before_.end()) return;
+        judge(msg.sequence > before->second[msg.where.key],
+              "with LATEST a group gets nothing that was answered before its SUB", [&] {
+                  return Seen{
+                      name_of(msg.where) + " sequence " + std::to_string(msg.sequence.value),
+                      about(msg.where, msg.sequence.value)};
+              });
+    }
+
+  private:
+    std::map<PartitionKey, Sequence> answered_;
+    std::map<std::string, std::map<PartitionKey, Sequence>> answered_before_;  // by group
+};
+
 }  // namespace
 
 void Violations::report(int checker, std::string promise, std::string seen, Subject subject) {
@@ -740,7 +796,8 @@ void Violations::report(int checker, std::string promise, std::string seen, Subj
 std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world,
                                                     Violations& violations) {
     std::vector<std::unique_ptr<Checker>> checkers;
-    checkers.push_back(std::make_unique<AckedDurable>(world, violations));
+    const auto logs = std::make_shared<DurableLogs>(world.durable);
+    checkers.push_back(std::make_unique<AckedDurable>(world, logs, violations));
     checkers.push_back(std::make_unique<AckedKept>(violations));
     checkers.push_back(std::make_unique<NoDuplicates>(violations));
     checkers.push_back(std::make_unique<DeliveryOrder>(violations));
@@ -754,6 +811,8 @@ std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world,
     checkers.push_back(std::make_unique<BadInputHarmless>(violations));
     checkers.push_back(std::make_unique<DeletedIsGone>(violations));
     checkers.push_back(std::make_unique<OneLetter>(violations));
+    checkers.push_back(make_claim_checker(world, logs, violations));
+    checkers.push_back(std::make_unique<LatestIsLatest>(violations));
     return checkers;
 }
 

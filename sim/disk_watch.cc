@@ -36,10 +36,10 @@ std::string folder_of(std::string_view path) {
                                                        : path.substr(0, slash));
 }
 
-// Logs are named the same way, and go on to grow.
+// A segment grows only when its name lasts.
 bool is_whole_file(const std::string& path) {
-    static constexpr std::string_view ENDINGS[] = {".mqc", ".mqp", ".bin", "identity",
-                                                   "replica/state"};
+    static constexpr std::string_view ENDINGS[] = {".seg", ".mqc",     ".mqp",
+                                                   ".bin", "identity", "replica/state"};
     return std::any_of(std::begin(ENDINGS), std::end(ENDINGS),
                        [&](std::string_view ending) { return path.ends_with(ending); });
 }
@@ -65,14 +65,15 @@ void DiskWatch::on_operation(OperationPoint point, const DiskOperation& operatio
         report_.sync_sites[sync_site(operation.op, operation.path, operation.fiber)].push_back(
             operation.number - first_operation_);
     }
-    if (is_after) judge_replacement(operation);
+    judge_replacement(point, operation);
     if (is_after) tell_rewritten(operation);
-    if (is_after && is_sync && events_.on_synced) events_.on_synced(std::string(operation.path));
+    if (is_after && events_.on_done) events_.on_done(operation);
     if (has_plan_) crash_if_planned(point, operation);
 }
 
 void DiskWatch::tell_rewritten(const DiskOperation& operation) {
     if (operation.op == DiskOp::SYNC_FOLDER || operation.op == DiskOp::SYNC_DATA) {
+        if (rewritten_.empty()) return;
         const auto paths = rewritten_.extract(std::string(operation.path));
         if (!paths) return;
         for (const std::string& path : paths.mapped())
@@ -82,7 +83,7 @@ void DiskWatch::tell_rewritten(const DiskOperation& operation) {
     const bool changes_names = operation.op == DiskOp::RENAME || operation.op == DiskOp::REMOVE;
     if (!changes_names && operation.op != DiskOp::TRUNCATE) return;
     for (const std::string_view path : {operation.path, operation.to_path}) {
-        if (path.empty()) continue;
+        if (!path.ends_with(".seg")) continue;
         events_.on_rewritten(std::string(path));
         if (operation.fiber == RECONCILING_FIBER) events_.on_truncated(std::string(path));
         rewritten_[changes_names ? folder_of(path) : std::string(path)].emplace(path);
@@ -115,14 +116,18 @@ void DiskWatch::crash_if_planned(OperationPoint point, const DiskOperation& oper
 
 // 17: a fiber that renamed a whole file into place and then synced the folder is done with it. A file that moves to another
 // folder (quarantine) is not: it is there for good once both folders are synced.
-void DiskWatch::judge_replacement(const DiskOperation& operation) {
-    if (operation.op == DiskOp::RENAME) {
-        replaced_.erase(std::string(operation.fiber));
-        if (folder_of(operation.path) == folder_of(operation.to_path))
-            replaced_[std::string(operation.fiber)] = operation.to_path;
+void DiskWatch::judge_replacement(OperationPoint point, const DiskOperation& operation) {
+    // Several fibers may have one name.
+    const FiberId fiber = node_.scheduler().current()->id();
+    if (point == OperationPoint::BEFORE) {
+        // It does something else: the folder's sync has failed, or the file needs none.
+        if (operation.op != DiskOp::SYNC_FOLDER) replaced_.erase(fiber);
+        return;
     }
+    if (operation.op == DiskOp::RENAME && folder_of(operation.path) == folder_of(operation.to_path))
+        replaced_[fiber] = operation.to_path;
     if (operation.op != DiskOp::SYNC_FOLDER) return;
-    const auto replaced = replaced_.extract(std::string(operation.fiber));
+    const auto replaced = replaced_.extract(fiber);
     if (!replaced) return;
     const std::string& path = replaced.mapped();
     if (folder_of(path) != operation.path || !is_whole_file(path)) return;

@@ -18,12 +18,12 @@ struct DiskWatchEvents {
     std::function<void(const std::string& event)> tell;
     // The planned crash has happened: the node is dead.
     std::function<void(SimNode&)> on_crashed;
-    // What stands in a file is no longer a continuation of what stood there: in the cache, and told again when that lasts.
+    // What stands in a segment is no longer a continuation of what stood there: in the cache, and told again when that lasts.
     std::function<void(const std::string& path)> on_rewritten;
-    // A sync of this file or folder has ended; may be empty.
-    std::function<void(const std::string& path)> on_synced = nullptr;
     // The same, as a follower does to become equal to its leader.
     std::function<void(const std::string& path)> on_truncated;
+    // After all else that is told of an operation; may be empty.
+    std::function<void(const DiskOperation&)> on_done = nullptr;
 };
 
 class DiskWatch {
@@ -51,7 +51,7 @@ class DiskWatch {
     void on_operation(OperationPoint point, const DiskOperation& operation);
     void crash_if_planned(OperationPoint point, const DiskOperation& operation);
     void tell_rewritten(const DiskOperation& operation);
-    void judge_replacement(const DiskOperation& operation);
+    void judge_replacement(OperationPoint point, const DiskOperation& operation);
     PowerImage power_image() const;
 
     SimNode& node_;
@@ -62,7 +62,7 @@ class DiskWatch {
     bool has_plan_ = false;
     std::uint64_t first_operation_ = 0;
     // By fiber: what it renamed last, its folder not synced yet.
-    std::map<std::string, std::string> replaced_;
+    std::map<FiberId, std::string> replaced_;
     // By what is not synced yet, file or folder: files that are cut, or others by name.
     std::map<std::string, std::set<std::string>> rewritten_;
     int crashes_ = 0;

@@ -80,7 +80,8 @@ std::optional<std::pair<Weight, std::string>> words_of(const TraceEvent& fault) 
     if (family == "kill") return {{TURN, "is killed"}};
     if (family == "power" || family == "torn") return {{TURN, "loses power"}};
     if (family == "wipe") return {{TURN, "comes back with an empty disk"}};
-    if (family == "bitrot") return {{TURN, "has bits of a log flipped on its disk"}};
+    if (family == "bitrot" || family == "tail-rot")
+        return {{TURN, "has bits of a log flipped on its disk"}};
     if (family == "fsync-fail") return {{STEP, "has a disk that fails syncs or writes"}};
     if (family == "disk-full") return {{CONTEXT, "has a full disk"}};
     if (family == "partition")

@@ -48,6 +48,9 @@ std::vector<std::pair<std::string, std::string>> nemesis_help() {
         {"wipe", "one broker of several comes back with an empty disk; never part of swarm"},
         {"upgrade",
          "brokers go to a release with an older peer protocol and back; never part of swarm"},
+        {"ambush", "faults that wait for a rare moment of a broker; never part of swarm"},
+        {"tail-rot",
+         "bits flip in the last record of a log, on one broker of several; never part of swarm"},
         {"swarm", "a subset drawn from the seed; with one broker of the first five"},
         {"all", "all that swarm may draw"},
         {"none", "no faults"}};
@@ -63,16 +66,20 @@ std::vector<std::pair<std::string, std::string>> checker_help() {
             {"7", "a leader_epoch has one leader; no two leases are valid at one instant"},
             {"8", "commit_seq, ack_floor and epochs never go back"},
             {"9", "what is committed is the same on all brokers"},
-            {"10", "one member owns a partition under an ownership_epoch"},
+            {"10", "one member owns a partition under an ownership_epoch; nothing follows REVOKE"},
             {"11", "committed = settled + in flight + waiting + ready"},
             {"12", "in flight stays within the credit; nothing leaks"},
             {"13", "after the last fault PUB works and groups drain"},
             {"14", "every byte sent to a client decodes strictly"},
-            {"15", "bad input never changes durable state"},
+            {"15", "bad input never changes durable state; a stranger learns nothing"},
             {"16", "one seed gives one trace hash"},
             {"17", "a file that was replaced is durable once its folder is synced"},
             {"18", "after a topic's deletion got OK nothing is stored in it"},
-            {"19", "a message that died has exactly one dead letter"}};
+            {"19", "a message that died has exactly one dead letter"},
+            {"20", "votes, confirmations and checkpoints claim only what the disk holds"},
+            {"21", "a follower's promise outlasts the lease, and is kept; then deliveries stop"},
+            {"22", "one true vote an epoch, which ends older ones; a leader has a majority"},
+            {"23", "with LATEST a group gets nothing that was answered before its SUB"}};
 }
 
 std::string reproduce_line(const std::string& program, const RunOptions& options) {

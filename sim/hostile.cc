@@ -24,11 +24,11 @@ ByteVector connect_frame() {
     return bytes;
 }
 
-ByteVector pub_frame(Rng& rng) {
+ByteVector pub_frame(Rng& rng, PartitionKey log = {TopicId(1), PartitionIndex(0)}) {
     const ByteVector value = random_bytes(rng, 40);
     ByteVector bytes;
-    wire::encode(bytes, wire::Pub{.topic_id = TopicId(1),
-                                  .partition = PartitionIndex(0),
+    wire::encode(bytes, wire::Pub{.topic_id = log.topic_id,
+                                  .partition = log.partition,
                                   .producer_id = ProducerId(0),
                                   .producer_seq = ProducerSeq(0),
                                   .flags = 0,
@@ -86,10 +86,28 @@ ByteVector bad_bytes(Rng& rng) {
     return bytes;
 }
 
-Result<void> one_round(Fiber& fiber, Env& env, const std::string& address, Rng& rng) {
+ByteVector ledger_pubs(Rng& rng) {
+    constexpr std::uint64_t GENERATIONS_TRIED = 4;
+    ByteVector bytes = connect_frame();
+    for (std::uint64_t generation = 0; generation < GENERATIONS_TRIED; ++generation)
+        ByteWriter(bytes).bytes(pub_frame(rng, ledger_log(generation)));
+    return bytes;
+}
+
+ByteVector false_proof(std::size_t dialed, std::size_t broker_count) {
+    peer::Proof proof;
+    proof.dialed_node_id = NodeId(static_cast<std::uint16_t>(dialed + 1));
+    proof.node_id = NodeId(static_cast<std::uint16_t>((dialed + 1) % broker_count + 1));
+    ByteVector bytes = peer::encode(peer::Hello{});
+    ByteWriter(bytes).bytes(peer::encode(proof));
+    return bytes;
+}
+
+Result<void> try_on(Fiber& fiber, Env& env, const std::string& address,
+                    const std::function<ByteVector()>& make_bytes) {
     const MonoTime deadline = deadline_after(env.clock, seconds(1));
     std::unique_ptr<Conn> conn = MORTAR_TRY(env.net.connect(fiber, address, deadline));
-    const ByteVector bytes = bad_bytes(rng);
+    const ByteVector bytes = make_bytes();
     const ByteSpan parts[] = {bytes};
     MORTAR_TRY(conn->write(fiber, parts, deadline));
     std::byte buffer[512];
@@ -100,14 +118,34 @@ Result<void> one_round(Fiber& fiber, Env& env, const std::string& address, Rng& 
     return {};
 }
 
+// False when the process ends.
+bool one_round(Fiber& fiber, Env& env, const std::string& address, Rng& rng,
+               const std::function<ByteVector()>& make_bytes) {
+    if (try_on(fiber, env, address, make_bytes).is(ErrorCode::CANCELLED)) return false;
+    const Duration pause = milliseconds(static_cast<std::int64_t>(50 + rng.below(2000)));
+    return env.scheduler.sleep_until(fiber, env.clock.now() + pause).ok();
+}
+
 }  // namespace
 
 void run_hostile(Fiber& fiber, Env& env, const std::string& address, MonoTime until) {
     Rng rng = env.rng.stream("hostile");
     while (env.clock.now() < until) {
-        if (one_round(fiber, env, address, rng).is(ErrorCode::CANCELLED)) return;
-        const Duration pause = milliseconds(static_cast<std::int64_t>(50 + rng.below(2000)));
-        if (!env.scheduler.sleep_until(fiber, env.clock.now() + pause).ok()) return;
+        if (!one_round(fiber, env, address, rng, [&] { return bad_bytes(rng); })) return;
+    }
+}
+
+void run_intruder(Fiber& fiber, Env& env, std::size_t broker_count, MonoTime until) {
+    Rng rng = env.rng.stream("intruder");
+    while (env.clock.now() < until) {
+        const auto broker = static_cast<std::size_t>(rng.below(broker_count));
+        const bool as_peer = broker_count > 1 && rng.one_in(2);
+        const std::string address = broker_name(broker, broker_count) + ":" +
+                                    std::to_string(as_peer ? PEER_PORT : CLIENT_PORT);
+        const auto make_bytes = [&] {
+            return as_peer ? false_proof(broker, broker_count) : ledger_pubs(rng);
+        };
+        if (!one_round(fiber, env, address, rng, make_bytes)) return;
     }
 }
 

@@ -12,5 +12,7 @@ namespace mortar::sim {
 
 // Ends at the deadline.
 void run_hostile(Fiber& fiber, Env& env, const std::string& address, MonoTime until);
+// The same of one who knows both protocols: it publishes into the delivery ledger, and dials as a peer without the key.
+void run_intruder(Fiber& fiber, Env& env, std::size_t broker_count, MonoTime until);
 
 }  // namespace mortar::sim

@@ -6,6 +6,7 @@
 
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
+#include "core/replica/replicated_log.h"
 
 namespace mortar::sim {
 namespace {
@@ -38,7 +39,36 @@ SeenDeath death_of(const std::vector<std::byte>& bytes, std::size_t at) {
             number<std::uint64_t>(bytes, hop + 4), number<std::uint16_t>(bytes, hop + 12)};
 }
 
+// Behind magic, version and checksum.
+std::uint64_t first_number_of(const Image& image, const std::string& path) {
+    constexpr std::uint64_t NUMBER_AT = 9;
+    const std::vector<std::byte> bytes = image.read(path, NUMBER_AT, sizeof(std::uint64_t));
+    return bytes.size() == sizeof(std::uint64_t) ? number<std::uint64_t>(bytes, 0) : 0;
+}
+
 }  // namespace
+
+std::optional<SeenState> read_state(const Image& image) {
+    constexpr std::size_t PROMISED_AT = 27;
+    constexpr std::size_t INSTALLED_AT = 37;
+    constexpr std::size_t READ_BYTES = INSTALLED_AT + sizeof(std::uint64_t);
+    const std::vector<std::byte> bytes = image.read("replica/state", 0, READ_BYTES);
+    if (bytes.size() < READ_BYTES) return std::nullopt;
+    return SeenState{LeaderEpoch(number<std::uint64_t>(bytes, PROMISED_AT)),
+                     LeaderEpoch(number<std::uint64_t>(bytes, INSTALLED_AT))};
+}
+
+Sequence checkpointed_through(const Image& image, PartitionKey key) {
+    if (key == METADATA_LOG) return Sequence(first_number_of(image, "metadata/durable.mmd"));
+    const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
+    const std::uint64_t next = first_number_of(image, folder + "/checkpoint.mqc");
+    return Sequence(next == 0 ? 0 : next - 1);
+}
+
+Sequence windows_through(const Image& image, PartitionKey key) {
+    const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
+    return Sequence(first_number_of(image, folder + "/producers.mqp"));
+}
 
 std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const std::byte* value,
                              std::size_t value_bytes) {

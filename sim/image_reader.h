@@ -1,4 +1,4 @@
-// image_reader: a second, independent reader of segment files for the checkers. It shares no code with core/log.
+// image_reader: a second, independent reader of segments, checkpoints and replica/state for the checkers. It shares no code with core/log.
 // Shape:  an Image is any view of a disk (durable, buffered) as names and bytes. A SeenRecord is one intact record found in
 //         it. Digest: one number over key and value; payloads of the simulator are unique, so it stands for the bytes.
 //         Recovery may copy the last records of a segment to a new one; a segment counts up to its successor's first sequence.
@@ -12,6 +12,8 @@
 #include <optional>
 #include <string>
 #include <vector>
+
+#include "core/base/ids.h"
 
 namespace mortar::sim {
 
@@ -81,6 +83,16 @@ class LogFollower {
     std::map<std::string, Segment> segments_;  // by path
     std::map<std::uint64_t, SeenRecord> records_;
 };
+
+// replica/state (contract 7, MMRS); nothing of a blank broker.
+struct SeenState {
+    LeaderEpoch promised_epoch;
+    LeaderEpoch installed_epoch;
+};
+std::optional<SeenState> read_state(const Image& image);
+// The last record that a log's checkpoint (MMQC; of the metadata MMMD) and its producer windows (MMPW) cover; 0 without the file.
+Sequence checkpointed_through(const Image& image, PartitionKey key);
+Sequence windows_through(const Image& image, PartitionKey key);
 
 // What a segment's file is named by; nothing of any other file.
 std::optional<std::uint64_t> base_of_segment(const std::string& path);

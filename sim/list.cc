@@ -20,6 +20,8 @@ Rows workload_help() {
              "clients that create topics, publish, consume, and delete them under their hands"},
             {"hostile",
              "clients that break the rules: noise, lengths that cannot be, frames that never end"},
+            {"intruder",
+             "a client that poses as a peer without the key, and publishes into the ledger"},
             {"operator", "orderly restarts and jumps of the wall clock"},
             {"the end",
              "faults heal, groups drain, copies are compared, all brokers are asked to stop"}};

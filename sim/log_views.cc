@@ -3,17 +3,24 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cstdio>
+#include <charconv>
 
 namespace mortar::sim {
 
 std::optional<PartitionKey> log_of_path(const std::string& path) {
-    unsigned topic_id = 0;
-    unsigned partition = 0;
     if (path.find(".seg") == std::string::npos) return std::nullopt;
-    if (std::sscanf(path.c_str(), "topics/%u/%u/", &topic_id, &partition) != 2) return std::nullopt;
-    return PartitionKey{TopicId(static_cast<std::uint16_t>(topic_id)),
-                        PartitionIndex(static_cast<std::uint16_t>(partition))};
+    return log_of_folder(std::string_view(path).substr(0, path.rfind('/')));
+}
+
+std::optional<PartitionKey> log_of_folder(std::string_view folder) {
+    constexpr std::string_view TOPICS = "topics/";
+    if (!folder.starts_with(TOPICS)) return std::nullopt;
+    PartitionKey key;
+    const char* end = folder.data() + folder.size();
+    const char* slash = std::from_chars(folder.data() + TOPICS.size(), end, key.topic_id.value).ptr;
+    if (slash == end || *slash != '/') return std::nullopt;
+    if (std::from_chars(slash + 1, end, key.partition.value).ptr != end) return std::nullopt;
+    return key;
 }
 
 void LogViews::note(const Broker& broker) {

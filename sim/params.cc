@@ -94,6 +94,8 @@ const std::vector<Row>& rows() {
         {LOAD, "churn", "", "clients that create topics, use them and delete them", 0, 16,
          one_of({0, 0, 1})},
         {LOAD, "hostile", "", "clients that break the rules", 0, 16, one_of({0, 0, 0, 1})},
+        {LOAD, "intruder", "", "1 = a client poses as a peer, and publishes into the ledger", 0, 1,
+         always(0), one_of({0, 0, 1})},
 
         {CONSUMERS, "members", "", "consumers in each group", 1, 10, one_of({1, 1, 2, 3})},
         {CONSUMERS, "window", "", "credit of a consumer in messages", 1, 65535,

@@ -156,6 +156,7 @@ const std::vector<RareEvent>& rare_events() {
          "the client library answers for the application"},
         {BOTH, "burial: an intent outlived its leader",
          "a dead letter was begun, the leader died, the next one finishes it"},
+        {BOTH, "dead letter: appended", "and not committed yet: a moment for an ambush"},
         {BOTH, "dead letter: an earlier try had written it",
          "and finds that it was written: no second one"},
         {THREE, "burial: the twin takes no letter", "the message stays where it is"},

@@ -16,6 +16,7 @@
 #include "sim/disk_watch.h"
 #include "sim/log_views.h"
 #include "sim/params.h"
+#include "sim/peer_tap.h"
 #include "sim/personality.h"
 #include "sim/phases.h"
 #include "sim/rare_watch.h"
@@ -27,7 +28,6 @@ namespace mortar::sim {
 namespace {
 
 constexpr Duration VIEW_EVERY = milliseconds(250);
-constexpr Duration REPLICA_VIEW_EVERY = milliseconds(5);  // leases overlap for longer, or hardly
 constexpr Duration WALL_JUMP_MAX = seconds(24 * 3600);
 constexpr std::size_t STORY_LINES_MAX = 60;
 constexpr std::uint64_t STEPS_MAX =
@@ -35,7 +35,7 @@ constexpr std::uint64_t STEPS_MAX =
 
 // MORTAR_SOMETIMES and MORTAR_ASSERT reach the run through these; one run at a time in a process.
 struct Current {
-    std::map<std::string, std::uint64_t>* rare = nullptr;
+    std::function<void(const char* name)> on_rare;
     const SimWorld* world = nullptr;
     std::uint64_t seed = 0;
     const std::uint64_t* events = nullptr;
@@ -43,7 +43,7 @@ struct Current {
 Current g_current;
 
 void count_rare(const char* name) {
-    if (g_current.rare != nullptr) ++(*g_current.rare)[name];
+    if (g_current.on_rare) g_current.on_rare(name);
 }
 void assert_context(char* text, unsigned long size) {
     std::snprintf(
@@ -78,11 +78,14 @@ class Run {
                 options.trace->head.brokers.push_back(broker->name());
             probe_.emplace(world_, brokers_, *options.trace);
         }
-        g_current = {&report_.rare, &world_, options.seed, &report_.events};
+        g_current = {[this](const char* name) { on_rare(name); }, &world_, options.seed,
+                     &report_.events};
         set_sometimes_hook(count_rare);
         set_assert_context(assert_context);
         if (!is_cluster()) return;
         for (auto& checker : make_replica_checkers(view_, violations_))
+            checkers_.push_back(std::move(checker));
+        for (auto& checker : make_election_checkers(view_, violations_))
             checkers_.push_back(std::move(checker));
     }
     ~Run() {
@@ -130,10 +133,7 @@ class Run {
                 faults_.bring_back(crashed, milliseconds(20));
             };
             events.on_rewritten = [this, i](const std::string& path) { on_rewritten(i, path); };
-            if (options_.trace != nullptr)
-                events.on_synced = [this, i](const std::string& path) {
-                    probe_->on_synced(brokers_[i]->name(), brokers_[i]->durable_image(), path);
-                };
+            events.on_done = [this, i](const DiskOperation& done) { on_disk(*brokers_[i], done); };
             events.on_truncated = [this, i](const std::string& path) {
                 if (log_of_path(path)) rare_watch_.on_truncated(i);
             };
@@ -160,6 +160,11 @@ class Run {
             tell(node.name() + " rots: " + path);
             if (const auto key = log_of_path(path))
                 view_.rotten.insert({broker_of(node)->index(), *key});
+            if (path.starts_with("metadata/"))
+                view_.rotten.insert({broker_of(node)->index(), METADATA_LOG});
+        };
+        control.is_blank = [this](SimNode& node) {
+            return !read_state(broker_of(node)->durable_image());
         };
         control.on_wiped = [this](SimNode& node) {
             BrokerNode& broker = *broker_of(node);
@@ -246,7 +251,6 @@ class Run {
             Rng rng = world_.stream("run", "victim");
             parameters.victim =
                 brokers_[static_cast<std::size_t>(rng.below(brokers_.size()))]->name();
-            schedule_replica_views();
             world_.at(faults_end_, [this] {
                 for (const auto& broker : brokers_)
                     broker->node().clock().set_drift_ppm(0);
@@ -265,14 +269,17 @@ class Run {
     void expect(std::string_view family) {
         if (family == "wild-clock") view_.clocks_keep_margin = false;
         disks_fail_ = disks_fail_ || family == "fsync-fail" || family == "disk-full" ||
-                      family == "bitrot" || family == "wipe";
+                      family == "bitrot" || family == "tail-rot" || family == "wipe";
     }
 
     void on_send(const SendInfo& send, ByteSpan bytes) {
         if (probe_) probe_->on_send(send, bytes);
         ++report_.events;
         const bool is_of_broker = broker_of(*send.node) != nullptr;
-        if (is_cluster() && is_peer_address(is_of_broker, send)) return;
+        if (is_cluster() && is_of_peer_port(send)) {
+            if (is_of_broker) on_peer_bytes(send, bytes);
+            return;
+        }
         if (is_of_broker) {
             if (is_cluster()) view_replicas();
             view_.broker_of.emplace(send.conn_id, broker_of(*send.node)->index());
@@ -282,20 +289,56 @@ class Run {
         }
         open_connections_.insert(send.conn_id);
     }
-    static bool is_peer_address(bool is_of_broker, const SendInfo& send) {
+    static bool is_of_peer_port(const SendInfo& send) {
         static const std::string PORT = ":" + std::to_string(PEER_PORT);
-        return is_of_broker &&
-               (send.local_address.ends_with(PORT) || send.peer_address.ends_with(PORT));
+        return send.local_address.ends_with(PORT) || send.peer_address.ends_with(PORT);
+    }
+    void on_peer_bytes(const SendInfo& send, ByteSpan bytes) {
+        std::size_t to = STRANGER;
+        for (const auto& broker : brokers_) {
+            if (send.peer_address.starts_with(broker->name())) to = broker->index();
+        }
+        peer_tap_.on_bytes({send.conn_id, broker_of(*send.node)->index(), to, world_.now(),
+                            send.node->life(), send.node->clock().drift_ppm()},
+                           bytes);
+    }
+    void on_peer_frame(const PeerFrameSent& frame) {
+        for (auto& checker : checkers_)
+            checker->on_peer_frame(frame);
+        // A leader sends one in the instant in which it takes office.
+        if (frame.op == peer::Op::HEARTBEAT) view_replicas();
+        faults_.on_moment(brokers_[frame.from]->node(), {peer::op_name(frame.op)});
     }
 
+    void on_rare(const char* name) {
+        ++report_.rare[name];
+        for (const auto& broker : brokers_) {
+            if (broker->node().scheduler().current() != nullptr)
+                faults_.on_moment(broker->node(), {name});
+        }
+    }
+
+    void on_disk(BrokerNode& broker, const DiskOperation& done) {
+        const bool is_sync = done.op == DiskOp::SYNC_DATA || done.op == DiskOp::SYNC_FOLDER;
+        if (probe_ && is_sync)
+            probe_->on_synced(broker.name(), broker.durable_image(), std::string(done.path));
+        if (done.op == DiskOp::WRITE || done.op == DiskOp::RENAME || done.op == DiskOp::REMOVE)
+            faults_.on_moment(broker.node(), {disk_op_name(done.op), done.path, done.fiber});
+        if (done.op != DiskOp::SYNC_FOLDER) return;
+        if (const auto key = log_of_folder(done.path)) {
+            for (auto& checker : checkers_)
+                checker->on_log_folder_synced(broker.index(), *key);
+        }
+    }
     void on_rewritten(std::size_t broker, const std::string& path) {
         const auto key = log_of_path(path);
         const auto base = base_of_segment(path);
         if (probe_ && key && base) probe_->on_rewritten(brokers_[broker]->name(), *key, *base);
-        if (!is_cluster() || !key || !base) return;
+        if (!key || !base) return;
         for (auto& checker : checkers_)
-            checker->on_log_rewritten(broker, *key, *base);
+            checker->on_log_rewritten(broker, *key);
     }
+
     template <class While>
     void run_while(While goes_on, MonoTime limit) {
         while (!violations_.any() && goes_on() && world_.now() < limit) {
@@ -323,7 +366,9 @@ class Run {
             return start_again(broker, milliseconds(5));
         const std::string how =
             ended.ok() ? std::string("without an error") : ended.error().to_string();
-        if (disks_fail_ && !(ended.ok() && broker.stopping)) {
+        const bool may_give_up =
+            disks_fail_ || faults_.fired().contains("fsync-fail");  // by an ambush
+        if (may_give_up && !(ended.ok() && broker.stopping)) {
             // A supervisor starts again what gave up.
             tell(broker.name() + " stopped: " + how);
             broker.restart_asked = true;
@@ -416,10 +461,6 @@ class Run {
             checker->on_replica_views(replica_views_);
         rare_watch_.on_replica_views(replica_views_);
     }
-    void schedule_replica_views() {
-        view_replicas();
-        world_.after(REPLICA_VIEW_EVERY, [this] { schedule_replica_views(); });
-    }
 
     // Brokers of two releases serve, and one of them leads.
     bool is_mixed() const {
@@ -440,6 +481,7 @@ class Run {
 
     void look() {
         end_dead_connections();
+        if (is_cluster()) view_replicas();
         for (const auto& broker : brokers_) {
             if (!broker->is_ready() || broker->serving) continue;
             broker->serving = true;
@@ -452,7 +494,8 @@ class Run {
         }
         if (!leading->is_ready()) return;  // it is about to stop
         MORTAR_SOMETIMES(is_mixed(), MIXED_CLUSTER);
-        const LeaderEpoch leader_epoch = leading->replica_view().leader_epoch;
+        const ReplicaView office = leading->replica_view();
+        const LeaderEpoch leader_epoch = office.leader_epoch;
         newest_epoch_ = std::max(newest_epoch_, leader_epoch);
         const bool is_new =
             !office_ || office_->broker != leading || office_->leader_epoch != leader_epoch;
@@ -461,6 +504,7 @@ class Run {
         for (const auto& [group_id, group] : broker.catalog().groups()) {
             GroupView view;
             view.leader_epoch = leader_epoch;
+            if (office.lease_until <= office.now) view.lease_ended_at = office.lease_until;
             view.group = group.name;
             view.group_id = group_id;
             view.topic_id = group.topic_id;
@@ -753,6 +797,7 @@ class Run {
     std::vector<std::unique_ptr<Checker>> checkers_;
     LogViews logs_;
     Tap tap_;
+    PeerTap peer_tap_{[this](const PeerFrameSent& frame) { on_peer_frame(frame); }};
     Workload workload_;
     FaultRunner faults_;
     std::vector<ReplicaView> replica_views_;  // as they were last; kept for its memory

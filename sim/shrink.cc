@@ -32,6 +32,7 @@ const std::vector<Choice>& choices() {
         {"groups", {0, 1}},
         {"members", {1, 2}},
         {"hostile", {0}},
+        {"intruder", {0}},
         {"churn", {0}},
         {"bursts_max", {1, 2, 4, 16}},
         {"burst", {1, 4, 16}},
@@ -117,7 +118,8 @@ RunOptions take_apart(const RunOptions& options, const std::vector<Fault>& sched
 std::uint64_t client_count(const RunOptions& taken_apart) {
     return pin_of(taken_apart, "producers") +
            pin_of(taken_apart, "groups") * pin_of(taken_apart, "members") +
-           pin_of(taken_apart, "churn") + pin_of(taken_apart, "hostile");
+           pin_of(taken_apart, "churn") + pin_of(taken_apart, "hostile") +
+           pin_of(taken_apart, "intruder");
 }
 
 std::uint64_t odd_parameters(const RunOptions& taken_apart) {

@@ -75,6 +75,7 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             request.topic_id = sub->topic_id;
             request.credit_count = sub->credit_count;
             request.credit_bytes = sub->credit_bytes;
+            tell([&](Checker& checker) { checker.on_sub(*sub); });
             break;
         }
         case wire::Op::ACK: {

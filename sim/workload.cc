@@ -60,6 +60,7 @@ Workload::Workload(SimWorld& world, const Params& params, MonoTime faults_end)
     for (std::uint64_t i = 0; i < params["hostile"]; ++i) {
         hostile_nodes_.push_back(&world.add_node("hostile" + std::to_string(i)));
     }
+    if (params["intruder"] != 0) intruder_ = &world.add_node("intruder");
 }
 
 bool Workload::consumes() const {
@@ -80,6 +81,7 @@ Workload::~Workload() {
     for (SimNode* node : hostile_nodes_) {
         if (node->alive()) node->kill();
     }
+    if (intruder_ != nullptr && intruder_->alive()) intruder_->kill();
 }
 
 void Workload::start() {
@@ -99,6 +101,11 @@ void Workload::start() {
             run_hostile(fiber, env, address, node->clock().from_true(faults_end_));
         });
     }
+    if (intruder_ == nullptr) return;
+    intruder_->scheduler().spawn("app.intruder", [this, count = addresses.size()](Fiber& fiber) {
+        Env env = intruder_->env();
+        run_intruder(fiber, env, count, intruder_->clock().from_true(faults_end_));
+    });
 }
 
 std::vector<SimNode*> Workload::nodes() const {

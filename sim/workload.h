@@ -99,6 +99,7 @@ class Workload {
     std::uint64_t next_churn_ = 0;  // topics and groups of theirs never meet again
     std::set<std::uint64_t> joined_groups_;
     std::vector<SimNode*> hostile_nodes_;
+    SimNode* intruder_ = nullptr;
     std::vector<std::string> failures_;
     std::uint64_t published_ = 0;
     std::uint64_t settled_ = 0;

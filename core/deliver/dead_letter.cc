@@ -151,6 +151,7 @@ Result<Sequence> DeadLetterWriter::append(PartitionKey twin_key, const Letter& l
     record.value = letter.value;
     const Result<Sequence> sequence = twin->append(record);
     if (!sequence.ok()) return unavailable("the partition's log failed");
+    MORTAR_SOMETIMES(true, "dead letter: appended");
     if (term_.pace != nullptr) term_.pace->on_appended(bytes);
     return sequence;
 }

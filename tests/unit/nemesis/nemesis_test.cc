@@ -161,6 +161,7 @@ class ClusterNemesisTest : public SimFixture {
     SimNode& c1 = world.add_node("c1");
     std::vector<SimNode*> nodes{&b1, &b2, &b3, &c1};
     SimNode* leading = nullptr;
+    SimNode* blank = nullptr;
     std::string story;
     FaultParameters parameters{MonoTime{} + seconds(1),
                                MonoTime{} + seconds(25),
@@ -182,6 +183,7 @@ class ClusterNemesisTest : public SimFixture {
                                 story += node.name() + " rots " + path + " ";
                             },
                         .on_wiped = [this](SimNode& node) { story += node.name() + " wiped "; },
+                        .is_blank = [this](SimNode& node) { return &node == blank; },
                         .brokers = {&b1, &b2, &b3}}};
 
     // "12 21" : broker1 to broker2 and back are blocked; c is the client.
@@ -375,10 +377,10 @@ TEST_F(ClusterNemesisTest,
     const std::string text = "older and newer!";
     make_file(b2, "topics/1/0", "1.seg", text + std::string(100, '\0'));
     make_file(b2, "topics/1/0", "1.idx", text);
-    make_file(b1, "replica", "state", "not blank");
+    blank = &b3;
     runner.apply({world.now(), "bitrot", "broker2", {}, 1});
     EXPECT_EQ(runner.fired_count(), 0u) << "broker3 is blank: it may be the only other copy";
-    make_file(b3, "replica", "state", "not blank");
+    blank = nullptr;
     for (std::uint64_t draw = 1; draw <= 20; ++draw)
         runner.apply({world.now(), "bitrot", "broker2", {}, draw});
     EXPECT_TRUE(story.starts_with("broker2 rots topics/1/0/1.seg ")) << story;
@@ -398,6 +400,64 @@ TEST_F(ClusterNemesisTest,
     EXPECT_EQ(metadata.substr(4, 2), text.substr(4, 2)) << "its version never";
     EXPECT_EQ(text_of(b2.disk().durable_read("metadata/durable.mmd").value()), text);
     EXPECT_EQ(text_of(b2.disk().durable_read("metadata/quarantine/1/log-1.mml").value()), text);
+}
+
+TEST_F(ClusterNemesisTest, tail_rot_strikes_the_last_written_byte_of_a_log) {
+    make_file(b2, "topics/1/0", "1.seg", "an older segment");
+    make_file(b2, "topics/1/0", "2.seg", std::string("the last one: 0\0\0", 17));
+    for (std::uint64_t draw = 1; runner.fired_count() == 0; ++draw)
+        runner.apply({world.now(), "tail-rot", "broker2", seconds(1), draw});
+    EXPECT_EQ(text_of(b2.disk().durable_read("topics/1/0/1.seg").value()), "an older segment");
+    EXPECT_EQ(text_of(b2.disk().durable_read("topics/1/0/2.seg").value()),
+              std::string("the last one: 1\0\0", 17));
+}
+
+TEST_F(ClusterNemesisTest, an_ambush_strikes_once_at_a_moment_of_its_node_and_is_over_in_time) {
+    const auto tell_moments = [this](SimNode& node) {
+        for (std::string kind = "a"; kind.size() < 500; kind += 'a')
+            runner.on_moment(node, {kind});
+        world.run_for(milliseconds(10));
+    };
+    for (std::uint64_t draw = 1; draw <= 5; ++draw) {
+        const MonoTime end = world.now() + milliseconds(50);
+        runner.apply({world.now(), "ambush", "broker2", milliseconds(50), draw});
+        const std::uint64_t before = runner.fired_count();
+        tell_moments(b1);
+        EXPECT_EQ(runner.fired_count(), before);
+        tell_moments(b2);
+        EXPECT_EQ(runner.fired().at("ambush"), draw);
+        for (const Fault& blow : runner.history())
+            EXPECT_LE(blow.at + blow.duration, end);
+        world.run_for(seconds(1));
+    }
+    EXPECT_FALSE(runner.history().empty());
+    runner.apply({world.now(), "ambush", "broker2", milliseconds(50), 6});
+    world.run_for(seconds(1));
+    tell_moments(b2);
+    EXPECT_EQ(runner.fired().at("ambush"), 5u);
+}
+
+TEST_F(ClusterNemesisTest, an_ambush_prefers_a_rare_moment_to_one_that_differs_only_in_numbers) {
+    std::map<std::string, int> struck;
+    for (std::uint64_t draw = 1; draw <= 400; ++draw) {
+        Ambushes ambushes;
+        ambushes.lay(b1, {world.now(), "ambush", "broker1", {}, draw});
+        for (int i = 0; i < 100; ++i)
+            ASSERT_TRUE(ambushes.spring(b1, {"write", std::to_string(i)}, {&b1}).empty());
+        ambushes.lay(b1, {world.now(), "ambush", "broker1", seconds(1), draw});
+        for (const char* what : {"write", "cut"})
+            struck[what] += !ambushes.spring(b1, {what, "100"}, {&b1}).empty();
+    }
+    EXPECT_GT(struck["cut"], 25);
+    EXPECT_LT(struck["write"], 5);
+}
+
+TEST_F(ClusterNemesisTest, no_disk_is_wiped_while_another_broker_is_blank) {
+    blank = &b3;
+    runner.apply({world.now(), "wipe", "broker2", seconds(1), 0});
+    EXPECT_EQ(runner.fired_count(), 0u);
+    runner.apply({world.now(), "wipe", "broker3", seconds(1), 0});
+    EXPECT_EQ(runner.fired_count(), 1u);
 }
 
 TEST_F(ClusterNemesisTest, a_wiped_machine_comes_back_empty_once) {

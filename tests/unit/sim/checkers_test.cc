@@ -698,7 +698,7 @@ TEST_F(CheckerFixture, has_a_test_for_every_checker_there_is) {
     std::vector<int> numbers;
     for (const auto& each : checkers_)
         numbers.push_back(each->number());
-    EXPECT_EQ(numbers, (std::vector<int>{1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 14, 15, 18, 19}));
+    EXPECT_EQ(numbers, (std::vector<int>{1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 14, 15, 18, 19, 20, 23}));
 }
 
 // --- what explains a violation takes the record from its subject, never from its words
@@ -734,6 +734,51 @@ TEST_F(ViolationSubject, is_a_group_where_no_record_is_to_blame) {
     checker(8).on_sub_ok(1, WHERE.group, KEY.topic_id, joined);
     checker(8).on_sub_ok(1, WHERE.group, KEY.topic_id, joined);
     EXPECT_EQ(subject(), (Subject{{}, 0, WHERE.group}));
+}
+
+using Revoked = CheckerFixture;
+
+TEST_F(Revoked, fires_for_a_message_between_a_revoke_and_the_next_assign) {
+    const auto notice = [this](wire::NoticeKind kind) {
+        wire::Notice sent;
+        sent.kind = kind;
+        sent.topic_id = KEY.topic_id;
+        checker(10).on_notice(0, sent);
+    };
+    notice(wire::NoticeKind::REVOKE);
+    notice(wire::NoticeKind::ASSIGN);
+    checker(10).on_msg(msg(1, 1));
+    EXPECT_TRUE(clean(10));
+    notice(wire::NoticeKind::REVOKE);
+    checker(10).on_msg(msg(2, 2));
+    EXPECT_TRUE(fired(10));
+}
+
+using LedgerClosed = CheckerFixture;
+
+TEST_F(LedgerClosed, fires_when_a_pub_to_it_gets_ok) {
+    PubRequest request = pub(1, 100);
+    checker(15).on_pub_ok(request, result(1));
+    EXPECT_TRUE(clean(15));
+    request.asked = ledger_log(1);
+    checker(15).on_pub_ok(request, result(1));
+    EXPECT_TRUE(fired(15));
+}
+
+using LatestIsLatest = CheckerFixture;
+
+TEST_F(LatestIsLatest, fires_for_what_was_answered_before_the_first_sub) {
+    wire::Sub sub;
+    sub.group = WHERE.group;
+    sub.start_policy = wire::StartPolicy::LATEST;
+    for (const std::uint64_t sequence : {1u, 2u}) {
+        checker(23).on_pub_ok(pub(sequence, 100), result(sequence));
+        checker(23).on_sub(sub);
+    }
+    checker(23).on_msg(msg(2, 1));
+    EXPECT_TRUE(clean(23));
+    checker(23).on_msg(msg(1, 2));
+    EXPECT_TRUE(fired(23));
 }
 
 }  // namespace

@@ -20,7 +20,7 @@ RunReport good_report(std::uint64_t seed) {
     report.acked_messages = 800;
     for (const std::string& family : possible_families({}))
         report.faults[family] = 5;
-    for (const int checker : {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19})
+    for (const int checker : {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20})
         report.checks[checker] = 10;
     return report;
 }
@@ -125,9 +125,9 @@ TEST_F(SweepRules, ask_of_several_brokers_what_only_they_can_show_and_hardly_a_v
         for (const std::string& family : possible_families(cluster))
             report.faults[family] = 5;
     }
-    EXPECT_EQ(judge(), EXIT_VACUOUS) << "7 and 9 judged nothing";
+    EXPECT_EQ(judge(), EXIT_VACUOUS) << "7, 9, 21 and 22 judged nothing";
     for (RunReport& report : reports_)
-        report.checks[7] = report.checks[9] = 1;
+        report.checks[7] = report.checks[9] = report.checks[21] = report.checks[22] = 1;
     EXPECT_EQ(judge(), EXIT_CLEAN);
     reports_[3].exit_code = EXIT_VACUOUS;
     EXPECT_EQ(judge(), EXIT_VACUOUS);

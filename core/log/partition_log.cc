@@ -695,10 +695,17 @@ class LogOnDisk final : public PartitionLog {
 
 namespace {
 
-Result<void> remove_all_in(Fiber& fiber, Env& env, const std::string& folder) {
+Result<void> sync_parent(Fiber& fiber, Env& env, const std::string& folder) {
+    return env.disk.sync_folder(fiber, folder.substr(0, folder.rfind('/')));
+}
+
+// name: of the folder. One that does not last yet may give way to the old one, with half of the files in it.
+Result<void> remove_all_in(Fiber& fiber, Env& env, const std::string& folder,
+                           Durability name = Durability::SYNCED) {
     const auto entries = env.disk.list(fiber, folder);
     if (entries.is(ErrorCode::NOT_FOUND)) return {};
     if (!entries.ok()) return entries.error();
+    if (name == Durability::UNSYNCED) MORTAR_TRY(sync_parent(fiber, env, folder));
     bool all_known = true;
     for (const DirEntry& entry : *entries) {
         if (is_log_file(entry)) {
@@ -710,7 +717,7 @@ Result<void> remove_all_in(Fiber& fiber, Env& env, const std::string& folder) {
     }
     if (!all_known) return {};
     MORTAR_TRY(env.disk.remove(fiber, folder));
-    return env.disk.sync_folder(fiber, folder.substr(0, folder.rfind('/')));
+    return sync_parent(fiber, env, folder);
 }
 
 }  // namespace
@@ -719,14 +726,14 @@ Result<void> remove_all_in(Fiber& fiber, Env& env, const std::string& folder) {
 // whole, by its name.
 Result<void> remove_log_files(Fiber& fiber, Env& env, const std::string& folder) {
     const std::string gone = folder + std::string(TMP_SUFFIX);
-    MORTAR_TRY(remove_all_in(fiber, env, gone));  // of an earlier try
+    MORTAR_TRY(remove_all_in(fiber, env, gone, Durability::UNSYNCED));  // of an earlier try
     const auto entries = env.disk.list(fiber, folder);
     if (entries.is(ErrorCode::NOT_FOUND)) return {};
     if (!entries.ok()) return entries.error();
     if (!std::all_of(entries->begin(), entries->end(), is_log_file))
         return remove_all_in(fiber, env, folder);
     MORTAR_TRY(env.disk.rename(fiber, folder, gone));
-    MORTAR_TRY(env.disk.sync_folder(fiber, folder.substr(0, folder.rfind('/'))));
+    MORTAR_TRY(sync_parent(fiber, env, folder));
     return remove_all_in(fiber, env, gone);
 }
 

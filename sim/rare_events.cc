@@ -67,6 +67,7 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "partition: topic deleted while it was opened",
          "the folder goes away under recovery"},
         {THREE, "topic_keeper: a topic went while it was opened", "the same, seen by who opens it"},
+        {NONE, "topic_keeper: a ledger's log ended while it was opened", "the same, of the ledger"},
         {BOTH, "leftovers: folder of a deleted topic",
          "a crash between the deletion and the removal of its files"},
         {BOTH, "windows: fed from the tail",

@@ -47,6 +47,17 @@ Result<void> open_if_possible(Fiber& fiber, const MetadataLog& metadata, Partiti
     return {};
 }
 
+// While this waits for its turn the ledger may leave that log, and nobody would retire it a second time. False: it is gone.
+Result<bool> open_if_possible(Fiber& fiber, const MetadataLog& metadata, PartitionTable& partitions,
+                              PartitionKey ledger) {
+    MORTAR_TRY(partitions.open_ledger(fiber, ledger));
+    if (ledger_logs(metadata.ledger_with_tail()).contains(ledger)) return true;
+    MORTAR_SOMETIMES(true, "topic_keeper: a ledger's log ended while it was opened");
+    partitions.retire_ledger(ledger);
+    MORTAR_TRY(partitions.remove_ledger(fiber, ledger));
+    return false;
+}
+
 }  // namespace
 
 Result<void> TopicKeeper::open_all(Fiber& fiber) {
@@ -220,8 +231,7 @@ void TopicKeeper::stop() {
 
 Result<void> TopicKeeper::open_tail(Fiber& fiber) {
     for (const PartitionKey key : ledger_logs(metadata_.ledger_with_tail())) {
-        MORTAR_TRY(partitions_.open_ledger(fiber, key));
-        ledgers_.insert(key);
+        if (MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, key))) ledgers_.insert(key);
     }
     std::set<TopicId> opened;
     while (true) {
@@ -250,8 +260,10 @@ Result<void> TopicKeeper::wait_done(Fiber& fiber, MutationId through) {
 
 Result<void> TopicKeeper::carry_out(Fiber& fiber, const Change& change) {
     if (change.created != TopicId(0)) return open_pair(fiber, change.created);
-    if (change.ledger_started && ledgers_.contains(*change.ledger_started))
-        return partitions_.open_ledger(fiber, *change.ledger_started);
+    if (change.ledger_started && ledgers_.contains(*change.ledger_started)) {
+        MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, *change.ledger_started));
+        return {};
+    }
     return remove(fiber, change);
 }
 

@@ -63,14 +63,19 @@ Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs) {
         std::vector<PartitionKey> keys;
         std::size_t next = 0;
         Result<void> result;
+        std::optional<PartitionKey> closed;
     };
-    Work work{logs.keys(), 0, {}};
+    Work work{logs.keys(), 0, {}, {}};
     Group helpers(env.scheduler);
     for (std::size_t i = 0; i < std::min(DURABLE_FIBERS_MAX, work.keys.size()); ++i) {
         helpers.spawn("replica.durable", [&work, &logs](Fiber& helper) {
             while (work.result.ok() && work.next < work.keys.size()) {
                 ReplicatedLog* log = logs.find(work.keys[work.next++]);
-                if (log == nullptr || log->is_closed() || log->faulty_from()) continue;
+                if (log == nullptr || log->faulty_from()) continue;
+                if (log->is_closed()) {
+                    work.closed = log->key();
+                    continue;
+                }
                 Result<void> made = log->make_durable(helper);
                 if (!made.ok() && work.result.ok()) work.result = std::move(made);
             }
@@ -81,6 +86,9 @@ Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs) {
         helpers.cancel_and_join(fiber);
         return joined;
     }
+    if (work.result.ok() && work.closed)
+        return make_error(ErrorCode::LOG_CLOSED,
+                          log_name(*work.closed) + " failed before its checkpoint");
     return std::move(work.result);
 }
 
@@ -189,7 +197,9 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     }
     if (!holds_metadata(logs_)) MORTAR_TRY(store_.join(fiber, won.cluster_id));
     MORTAR_TRY(take_copies(fiber, choice, won));
-    MORTAR_TRY(make_all_durable(fiber, env_, logs_));
+    const Result<void> durable = make_all_durable(fiber, env_, logs_);
+    // Alone it serves the other logs meanwhile.
+    if (options_.nodes.size() > 1 || !durable.is(ErrorCode::LOG_CLOSED)) MORTAR_TRY(durable);
     MORTAR_TRY(still(leader_epoch));
     MORTAR_TRY(store_.install(fiber, leader_epoch, won.cluster_id));
     if (options_.on_joined) options_.on_joined(won.cluster_id);

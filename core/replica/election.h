@@ -45,7 +45,7 @@ struct ReplicaOptions {
 // What an election is told of this node and its logs, once leader_epoch is promised and the logs do not grow.
 peer::PromiseGiven own_promise(ReplicatedLogs& logs, const PromiseStore& store,
                                LeaderEpoch leader_epoch);
-// Checkpoints of all logs, several at a time; the first error.
+// Checkpoints of all logs, several at a time; the first error, else LOG_CLOSED when one is closed.
 Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs);
 
 struct ElectionWon {

@@ -40,7 +40,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [sweep, sweepcluster, sweepwide]
+        step: [sweep, sweepcluster, sweepwide, sweepambush]
         shard: [1, 2, 3, 4]
     runs-on: ubuntu-latest
     container: buildpack-deps:bookworm
@@ -66,7 +66,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [sweep, sweepcluster, sweepwide]
+        step: [sweep, sweepcluster, sweepwide, sweepambush]
     runs-on: ubuntu-latest
     container: buildpack-deps:bookworm
     timeout-minutes: 180

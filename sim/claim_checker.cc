@@ -41,7 +41,8 @@ class ClaimsDurable : public Checker {
                   "a checkpoint or a saved producer window covers only synced records",
                   [&] { return lacks(broker, file, key, through); });
         };
-        judge_file("has a checkpoint behind", checkpointed_through(world_.durable[broker], key));
+        judge_file("has a checkpoint that covers",
+                   checkpointed_through(world_.durable[broker], key));
         judge_file("has saved producer windows as of",
                    windows_through(world_.durable[broker], key));
     }

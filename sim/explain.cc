@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <utility>
 
 #include "core/replica/replicated_log.h"
 #include "sim/checker.h"
@@ -204,6 +205,7 @@ class Story {
                         promise.to, against));
     }
     void on_fault(const TraceEvent& fault) {
+        if (!has_begun(fault) && fault.what == "fsync-fail") failing_disks_.push_back(&fault);
         if (!has_begun(fault) || !is_broker(fault.node)) return;
         const auto words = words_of(fault);
         if (!words) return;
@@ -213,6 +215,13 @@ class Story {
     }
 
     // --- the record
+    // A disk that fails already is part of its story.
+    void begin_with(const TraceEvent& first) {
+        is_published_ = true;
+        for (const TraceEvent* fault : std::exchange(failing_disks_, {})) {
+            if (fault->until_us >= first.at_us) on_fault(*fault);
+        }
+    }
     void on_sync(const TraceEvent& sync) {
         for (const LogSpan& span : sync.logs) {
             if (!has_record() || span.log != *subject_.log) continue;
@@ -247,11 +256,15 @@ class Story {
             const std::string again = is_published_ ? " once more" : "";
             add(message, is_published_ ? DETAIL : TURN,
                 fmt::format("{} publishes {}{} to {}", message.node, name, again, message.to));
-            is_published_ = true;
+            begin_with(message);
         } else if (message.is_message("PUB OK")) {
             add_judged(message, subject_.group.empty() ? TURN : STEP,
                        fmt::format("{} answers OK to {}", message.node, message.to));
         } else if (message.is_message("APPEND") || message.is_message("FETCHED")) {
+            // Of the ledger, the metadata, a dead letter: no PUB has brought it.
+            if (!is_published_)
+                add(message, TURN, fmt::format("{} appends {}", message.node, name));
+            begin_with(message);
             on_copy(message, is_lost);
         } else if (message.group == subject_.group || subject_.group.empty()) {
             on_delivery(message, subject_.group.empty() ? DETAIL : PROOF);
@@ -372,7 +385,8 @@ class Story {
     std::vector<Line> lines_;
     std::optional<Line> leader_before_;
     std::map<std::string, std::int64_t> leases_until_us_;
-    std::map<std::string, std::uint64_t> bases_;  // by new leader: where its copy of the log ends
+    std::map<std::string, std::uint64_t> bases_;    // by new leader: where its copy of the log ends
+    std::vector<const TraceEvent*> failing_disks_;  // before the record
     bool is_published_ = false;
     bool is_committed_ = false;
     std::set<std::string> on_disk_;  // brokers that hold the record, come what may

@@ -84,6 +84,21 @@ TEST_F(ExplainTest, names_the_follower_that_confirms_what_it_has_not_synced) {
     EXPECT_EQ(told().back(), "broker2 confirms it, and has not synced it");
 }
 
+TEST_F(ExplainTest, tells_of_a_record_that_no_pub_brought_and_of_a_disk_that_failed_already) {
+    fault("broker2", "fsync-fail");
+    now_us += 2000;
+    fault("broker1", "fsync-fail");
+    message("broker1", "broker2", "APPEND", 17, 17);
+    violation(17);
+    const std::vector<std::string> wanted = {
+        "broker1 leads in epoch 1",
+        "broker1 has a disk that fails syncs or writes",
+        "broker1 appends 1/0:17",
+        "broker1 sends it to broker2",
+    };
+    EXPECT_EQ(told(), wanted);
+}
+
 TEST_F(ExplainTest, names_the_leader_that_lacks_the_record) {
     message("producer0", "broker1", "PUB", 17, 17);
     synced("broker1", 17);

@@ -42,7 +42,7 @@ follow() {
         "cmake --build --preset release --target sim") run "ninja -C '$build' -t query sim" ;;
         tools/*--list) run "$root/$line" ;;
         tools/mutants* | tools/mechanical-mutants*) run "$root/$line --list" ;;
-        tools/determinism*) run "$line --help" ;;
+        tools/determinism* | tools/fast-sim) run "$line --help" ;;
         *"--shard 2/4"*) for shard in 1 2 3 4; do run "$(sed "s|2/4|$shard/4|; s|state\.2|state.$shard|" <<<"$line")"; done ;;
         "mqtt_sub "*)
             bash -c "exec $line" >heard &

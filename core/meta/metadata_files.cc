@@ -15,14 +15,14 @@ constexpr const char* LOG_TMP = "log.tmp";
 constexpr std::uint64_t RETRY_RECORDS = 64;
 }  // namespace
 
-Result<void> MetadataFiles::begin(Fiber& fiber, Sequence owed) {
+Result<void> MetadataFiles::begin(Fiber& fiber) {
     MORTAR_TRY(make_folders_durably(fiber, env_.disk, folder_));
     // Of a try that failed at its last sync. A start would go on with it, and not with what is written from here on.
     for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, folder_))) {
         if (parse_metadata_log_name(entry.name) > MutationId(1))
             MORTAR_TRY(env_.disk.remove(fiber, join_path(folder_, entry.name)));
     }
-    MORTAR_TRY(mark_durable(fiber, owed));
+    MORTAR_TRY(mark_durable(fiber, Sequence{}));
     generation_ = snapshot_through_ = Sequence{};
     return {};
 }

@@ -36,8 +36,8 @@ class MetadataFiles {
           due_at_records_(snapshot_records) {}
 
     // One of the two comes first, and then a generation. begin: where nothing is that counts; what was in quarantine is not
-    // continued. owed: what this node had synced; a start that finds less takes it for damage.
-    Result<void> begin(Fiber& fiber, Sequence owed = {});
+    // continued.
+    Result<void> begin(Fiber& fiber);
     Result<void> take_over(Fiber& fiber, const RecoveredMetadata& found);
     // Instead of a generation: the newest log file is empty and begins with first.
     Result<void> go_on_from(Fiber& fiber, Sequence first);

@@ -604,14 +604,14 @@ void DiskMetadataLog::reopen(Fiber& fiber) {
 Result<void> DiskMetadataLog::try_reopen(Fiber& fiber) {
     const Mutex::Guard io = MORTAR_TRY(io_.lock(fiber));
     if (!files_.is_open()) {
-        MORTAR_TRY(files_.begin(fiber, flushed()));
+        MORTAR_TRY(files_.begin(fiber));
     } else {
         RecoveredMetadata found = MORTAR_TRY(recover_metadata(fiber, env_, folder_));
         if (found.is_quarantined) {
             // This process still has all of it, in memory.
             MORTAR_SOMETIMES(true, "metadata log written anew from memory");
             files_.close();
-            MORTAR_TRY(files_.begin(fiber, flushed()));
+            MORTAR_TRY(files_.begin(fiber));
             return write_generation(fiber, end().last);
         }
         MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));

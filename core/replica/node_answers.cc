@@ -251,6 +251,8 @@ Result<void> ReplicaNode::on_heartbeat(Fiber& fiber, peer::PeerChannel& channel,
     // Its memory is gone: what it promises now it may have promised otherwise.
     if (store_.is_blank()) {
         known_leader_ = KnownLeader{leader, heartbeat.leader_epoch, heartbeat.is_in_office};
+        // That leader cannot install it any more, and may be waiting for the answer to an INSTALL.
+        if (heartbeat.leader_epoch < store_.promised_epoch()) refuse(channel, Op::HEARTBEAT);
         return {};
     }
     const bool is_followed = MORTAR_TRY(adopt(fiber, leader, heartbeat.leader_epoch));

@@ -36,7 +36,7 @@ class MetadataFiles {
           due_at_records_(snapshot_records) {}
 
     // One of the two comes first, and then a generation. begin: where nothing is that counts; what was in quarantine is not
-    // continued.
+    // continued, and a log that a failed try left behind its snapshot is removed.
     Result<void> begin(Fiber& fiber);
     Result<void> take_over(Fiber& fiber, const RecoveredMetadata& found);
     // Instead of a generation: the newest log file is empty and begins with first.

@@ -207,6 +207,13 @@ Result<void> Broker::recover(Fiber& fiber) {
             if (promises.is_blank()) return Result<void>();
             return promises.mark(own, {LogMark{key, true, {}}});
         });
+    // A node that forgot a deletion's commit would offer that log as an empty one. Alone, all that it has synced is committed.
+    parts.partitions->set_before_removal([this](Fiber& own) -> Result<void> {
+        if (!is_cluster()) return {};
+        const Result<void> saved = parts_->metadata->save_commit(own);
+        // To delete is how a full disk gets room.
+        return saved.is(ErrorCode::NO_SPACE) ? Result<void>() : saved;
+    });
     MORTAR_TRY(parts.keeper->open_all(fiber));
     return {};
 }

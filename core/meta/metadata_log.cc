@@ -84,6 +84,7 @@ class DiskMetadataLog : public MetadataLog {
     }
     Result<MetadataSnapshot> snapshot() override;
     Result<void> install_snapshot(Fiber& fiber, ByteSpan snapshot) override;
+    Result<void> save_commit(Fiber& fiber) override;
     Result<void> close(Fiber& fiber) override;
 
   private:
@@ -455,6 +456,18 @@ Result<void> DiskMetadataLog::make_durable(Fiber& fiber) {
     return files_.mark_durable(fiber, flushed());
 }
 
+Result<void> DiskMetadataLog::save_commit(Fiber& fiber) {
+    const Sequence asked = commit_seq();
+    const Mutex::Guard io = MORTAR_TRY(io_.lock(fiber));
+    if (asked == Sequence{} || (files_.is_open() && files_.first() > asked)) return {};
+    if (failure_.has_value()) return *failure_;
+    if (is_closed_) return make_error(ErrorCode::LOG_CLOSED, folder_ + " is closed");
+    if (!files_.is_open()) MORTAR_TRY(files_.begin(fiber));
+    Result<void> written = write_generation(fiber, end().last);
+    if (failure_.has_value()) start_reopening();
+    return written;
+}
+
 // --- cut, snapshots
 
 Result<void> DiskMetadataLog::cut(Fiber& fiber, Sequence keep_through) {
@@ -589,6 +602,7 @@ void DiskMetadataLog::reopen(Fiber& fiber) {
         const Result<void> reopened = try_reopen(fiber);
         if (reopened.is(ErrorCode::CANCELLED)) return;
         if (reopened.ok()) break;
+        failure_ = reopened.error();
         env_.log.error("metadata_reopen_failed", {{"reason", reopened.error().to_string()},
                                                   {"advice", "check the disk; it is tried again"}});
     }

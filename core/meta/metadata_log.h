@@ -20,7 +20,7 @@
 //           filled again by install_snapshot and append_bytes from a peer, and counts as a copy that may have held anything
 //           (whoever has that done must remember it until the copy is complete).
 //           When that is found while the node runs, catalog() stays what was committed, and only a snapshot fills it again.
-// Suspends: open, propose, install_snapshot, close, and what says so in replicated_log.
+// Suspends: open, propose, install_snapshot, save_commit, close, and what says so in replicated_log.
 // Durable:  a mutation once propose returned OK (on a majority); all up to flushed() here.
 // Source:   core-concepts 10, contract 7 (MMML, MMMS), T5, RB-2, design 4 and 5.
 #pragma once
@@ -84,6 +84,9 @@ class MetadataLog : public ReplicatedLog {
     // From a peer: replaces state and tail, when it covers more than this one has committed; else nothing happens. What
     // stands behind it is cut: the caller knows that the peer does not have that.
     virtual Result<void> install_snapshot(Fiber& fiber, ByteSpan snapshot) = 0;
+    // After OK no restart takes catalog() back to less than it is now; else it goes back to the last generation, with the rest
+    // as its tail. Writes a generation unless the last one has all. Errors: those of Disk, also the one that closed the log.
+    virtual Result<void> save_commit(Fiber& fiber) = 0;
     // Writes out what was appended.
     virtual Result<void> close(Fiber& fiber) = 0;
 };

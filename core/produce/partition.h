@@ -179,6 +179,10 @@ class PartitionTable {
     void set_before_repair(std::function<Result<void>(Fiber&, PartitionKey)> before_repair) {
         before_repair_ = std::move(before_repair);
     }
+    // Called before the files of what is retired go. After an error the logs end, their files stay, and the removal has that error.
+    void set_before_removal(std::function<Result<void>(Fiber&)> before_removal) {
+        before_removal_ = std::move(before_removal);
+    }
 
     // Opens all partitions of the topic: recovers logs and windows. OK when it is open already.
     Result<void> open_topic(Fiber& fiber, const Topic& topic);
@@ -273,6 +277,7 @@ class PartitionTable {
     std::shared_ptr<TailBudget> tails_;
     OpenLog open_log_;  // for tests
     std::function<Result<void>(Fiber&, PartitionKey)> before_repair_;
+    std::function<Result<void>(Fiber&)> before_removal_;
     PartitionObserver* observer_ = nullptr;
     ReplicatedLogObserver* replication_ = nullptr;
     PartitionSets sets_;

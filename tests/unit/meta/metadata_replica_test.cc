@@ -207,6 +207,46 @@ TEST(MetadataReplica, a_tail_is_there_after_a_restart_and_not_committed) {
     EXPECT_EQ(catalog_bytes(node.log->catalog()), story.states[11]);
 }
 
+TEST(MetadataReplica, a_saved_commit_outlasts_a_loss_of_power) {
+    const Story story = story_of(3);
+    Node node;
+    node.reopen();
+    ASSERT_TRUE(node.run([&](Fiber& fiber) {
+        ASSERT_TRUE(node.log->append_bytes(story.bytes(1, 3)).ok());
+        node.log->advance_commit(Sequence(2));  // by the others: nothing is written here yet
+        ASSERT_TRUE(node.log->save_commit(fiber).ok());
+        const std::uint64_t before = node.node.disk().operation_count();
+        ASSERT_TRUE(node.log->save_commit(fiber).ok());
+        EXPECT_EQ(node.node.disk().operation_count(), before);
+    }));
+    node.node.power_loss({.kind = PowerImage::Kind::NONE});
+    node.restart();
+    node.reopen();
+    EXPECT_EQ(catalog_bytes(node.log->catalog()), story.states[2]);
+    EXPECT_EQ(node.log->end().last, Sequence(3));
+}
+
+// Whoever would delete to make room must not wait for a log that needs that room.
+TEST(MetadataReplica, save_commit_says_that_a_full_disk_keeps_the_log_closed) {
+    const Story story = story_of(1);
+    Node node;
+    node.reopen();
+    ASSERT_TRUE(node.run([&](Fiber& fiber) {
+        auto& faults = node.node.disk().faults();
+        faults.sync_error_per_mille = 1000;
+        ASSERT_TRUE(node.log->append_bytes(story.bytes(1, 1)).ok());
+        node.log->advance_commit(Sequence(1));
+        ASSERT_FALSE(node.flush(fiber).ok());
+        EXPECT_TRUE(node.log->save_commit(fiber).is(ErrorCode::IO_ERROR));
+        faults.sync_error_per_mille = 0;
+        faults.capacity_bytes = 0;
+        ASSERT_TRUE(node.env.scheduler
+                        .sleep_until(fiber, node.env.clock.now() + METADATA_REOPEN_BACKOFF_MAX)
+                        .ok());
+        EXPECT_TRUE(node.log->save_commit(fiber).is(ErrorCode::NO_SPACE));
+    }));
+}
+
 class Recorder : public ReplicatedLogObserver {
   public:
     void on_appended(ReplicatedLog& log) override {

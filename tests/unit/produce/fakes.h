@@ -253,6 +253,7 @@ class FakeMetadata : public MetadataLog {
     void set_on_replaced(std::function<void()>) override {}
     Result<MetadataSnapshot> snapshot() override { return make_error(ErrorCode::NOT_FOUND); }
     Result<void> install_snapshot(Fiber&, ByteSpan) override { return {}; }
+    Result<void> save_commit(Fiber&) override { return {}; }
     LogEnd end() const override { return {commit_seq(), state.last_leader_epoch()}; }
     Sequence flushed() const override { return commit_seq(); }
     Sequence commit_seq() const override { return Sequence(state.last_mutation().value); }

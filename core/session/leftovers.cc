@@ -76,7 +76,8 @@ Result<void> remove_ended_ledgers(Fiber& fiber, Env& env, const std::string& fol
     return {};
 }
 
-Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata) {
+Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata,
+                          const Catalog& at_start) {
     const std::string folder(TOPICS);
     const Result<std::vector<DirEntry>> entries = env.disk.list(fiber, folder);
     if (entries.is(ErrorCode::NOT_FOUND)) return {};
@@ -84,7 +85,7 @@ Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata) {
     for (const DirEntry& entry : *entries) {
         const std::string path = join_path(folder, entry.name);
         if (id_of<TopicId>(entry) == LEDGER_TOPIC) {
-            MORTAR_TRY(remove_ended_ledgers(fiber, env, path, metadata.catalog().ledger()));
+            MORTAR_TRY(remove_ended_ledgers(fiber, env, path, at_start.ledger()));
             continue;
         }
         const Standing standing = standing_of(entry, metadata.catalog());
@@ -92,7 +93,7 @@ Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata) {
         if (standing == Standing::UNKNOWN && id_of<TopicId>(entry) && !metadata.is_all_applied())
             continue;
         if (standing == Standing::UNKNOWN) report_unknown(env, path);
-        if (standing != Standing::DELETED) continue;
+        if (standing_of(entry, at_start) != Standing::DELETED) continue;
         MORTAR_SOMETIMES(true, "leftovers: folder of a deleted topic");
         const Result<void> removed = remove_tree(fiber, env, path);
         if (!removed.ok())
@@ -113,7 +114,8 @@ Result<void> report_unknown_in_root(Fiber& fiber, Env& env) {
 
 }  // namespace
 
-void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata) {
+void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata,
+                      const Catalog& at_start) {
     const auto note = [&env](std::string_view folder, const Result<void>& looked) {
         if (!looked.ok())
             env.log.warn("folder_not_looked_through",
@@ -121,7 +123,7 @@ void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata) {
     };
     note(".", report_unknown_in_root(fiber, env));
     if (metadata.is_quarantined()) return;
-    note(TOPICS, sweep_topics(fiber, env, metadata));
+    note(TOPICS, sweep_topics(fiber, env, metadata, at_start));
 }
 
 }  // namespace mortar

@@ -16,6 +16,8 @@
 namespace mortar {
 
 // While the metadata is quarantined nobody can tell what was deleted: then nothing goes.
-void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata);
+// at_start: the catalog as this process found it. Only what that one knows as deleted goes: all else has been opened since, and
+// may still be written to.
+void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const Catalog& at_start);
 
 }  // namespace mortar

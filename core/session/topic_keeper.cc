@@ -74,6 +74,7 @@ Result<void> TopicKeeper::open_all(Fiber& fiber) {
         MORTAR_TRY(partitions_.recover_topic(fiber, topic));
         if (!topic.is_twin()) sources_[topic.topic_id] = topic.partition_count;
     }
+    at_start_ = metadata_.catalog();
     done_through_ = metadata_.catalog().last_mutation();
     for (const auto& [group_id, group] : metadata_.catalog().groups())
         topic_of_group_[group_id] = group.topic_id;
@@ -192,10 +193,10 @@ void TopicKeeper::run(Fiber& fiber) {
     Duration backoff = TOPIC_RETRY_BACKOFF_MIN;
     MonoTime retry_at = NEVER;
     while (!stopping_) {
-        if (!is_swept_ && changes_.empty() &&
+        if (at_start_ && changes_.empty() &&
             (metadata_.is_all_applied() || metadata_.is_quarantined())) {
-            is_swept_ = true;
-            remove_leftovers(fiber, env_, metadata_);
+            remove_leftovers(fiber, env_, metadata_, *at_start_);
+            at_start_.reset();
             continue;
         }
         if (changes_.empty() || retry_at != NEVER) {

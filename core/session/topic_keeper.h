@@ -77,7 +77,7 @@ class TopicKeeper {
     std::set<PartitionKey> ledgers_;             // the same for the logs of the delivery ledger
     std::deque<Change> changes_;
     MutationId done_through_;
-    bool is_swept_ = false;  // leftovers of earlier lives are gone
+    std::optional<Catalog> at_start_;  // until the leftovers of earlier lives are gone
     bool stopping_ = false;
     Event changed_;
 };

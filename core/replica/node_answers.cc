@@ -224,7 +224,8 @@ void ReplicaNode::on_refused(NodeId node, const peer::Refused& refused) {
 }
 
 // A leader of a higher epoch was elected without this node: from now on older ones are refused. False: it is not to be
-// followed.
+// followed. Its heartbeats are answered also after a save that failed: those who elected it have their promises on disk, and a
+// restart waits out the lease.
 Result<bool> ReplicaNode::adopt(Fiber& fiber, NodeId leader, LeaderEpoch leader_epoch) {
     if (leader_epoch < store_.promised_epoch()) return false;
     if (leader_epoch == store_.promised_epoch()) return store_.promised_to() == leader;
@@ -248,9 +249,11 @@ Result<void> ReplicaNode::on_heartbeat(Fiber& fiber, peer::PeerChannel& channel,
                                        const peer::Heartbeat& heartbeat) {
     const NodeId leader = channel.peer();
     if (!note_told_epoch(leader, Op::HEARTBEAT, heartbeat.leader_epoch)) return {};
+    const KnownLeader known{leader, heartbeat.leader_epoch, heartbeat.is_in_office,
+                            heartbeat.metadata_commit_seq};
     // Its memory is gone: what it promises now it may have promised otherwise.
     if (store_.is_blank()) {
-        known_leader_ = KnownLeader{leader, heartbeat.leader_epoch, heartbeat.is_in_office};
+        known_leader_ = known;
         // That leader cannot install it any more, and may be waiting for the answer to an INSTALL.
         if (heartbeat.leader_epoch < store_.promised_epoch()) refuse(channel, Op::HEARTBEAT);
         return {};
@@ -262,16 +265,15 @@ Result<void> ReplicaNode::on_heartbeat(Fiber& fiber, peer::PeerChannel& channel,
         return {};
     }
     if (!follower_lease_.on_heard(heartbeat.leader_epoch, env_.clock.now())) return {};
-    const KnownLeader known{leader, heartbeat.leader_epoch, heartbeat.is_in_office};
     if (known.is_in_office) {
         trouble_.reset();
         end_unclean_backoff();
     }
     if (!known_leader_ || known_leader_->leader_epoch != known.leader_epoch ||
         known_leader_->is_in_office != known.is_in_office) {
-        known_leader_ = known;
         changed_.notify_all();
     }
+    known_leader_ = known;
     peer::HeartbeatOk answer;
     answer.leader_epoch = heartbeat.leader_epoch;
     answer.sent_at = heartbeat.sent_at;
@@ -507,11 +509,29 @@ Result<void> ReplicaNode::reconcile_all(Fiber& fiber, NodeId leader, const peer:
 Result<void> ReplicaNode::make_equal(Fiber& fiber, PartitionKey key, const CopySource& source,
                                      std::set<PartitionKey>& aside) {
     const Result<void> made = caretaker_.make_level(fiber, key, source);
-    // A leader has every log of its topics: this one's was deleted, which comes to be known here too.
-    if (made.ok() || made.is(ErrorCode::NOT_FOUND)) return {};
+    if (made.ok()) return {};
+    // A leader has every log of its topics: this one's was deleted.
+    if (made.is(ErrorCode::NOT_FOUND)) return learn_deletion(fiber, key, source);
     MORTAR_TRY(leave_aside(fiber, key, made.error()));
     aside.insert(key);
     return {};
+}
+
+// Before this node is installed: what it has of that log would pass for the base, with records lost.
+Result<void> ReplicaNode::learn_deletion(Fiber& fiber, PartitionKey key, const CopySource& source) {
+    const LeaderEpoch leader_epoch = source.leader_epoch;
+    if (known_leader_ && known_leader_->leader_epoch == leader_epoch) {
+        const Sequence committed = known_leader_->metadata_commit_seq;
+        MORTAR_TRY(catch_up_.fill(fiber, METADATA_LOG,
+                                  {source.node, leader_epoch, {committed, leader_epoch}}));
+        MORTAR_TRY(catch_up_.still(leader_epoch));
+        logs_.find(METADATA_LOG)->advance_commit(committed);
+        MORTAR_TRY(logs_.wait_for_catalog(fiber));
+    }
+    if (logs_.find(key) == nullptr) return {};
+    return make_error(
+        ErrorCode::NOT_FOUND,
+        log_name(key) + " is gone at the leader: its next heartbeat tells of the deletion");
 }
 
 Result<void> ReplicaNode::on_append(peer::PeerChannel& channel, const peer::Append& append) {

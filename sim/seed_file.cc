@@ -1,5 +1,6 @@
 #include "sim/seed_file.h"
 
+#include <algorithm>
 #include <charconv>
 #include <filesystem>
 #include <fstream>
@@ -8,6 +9,7 @@
 #include <vector>
 
 #include "nemesis/nemesis.h"
+#include "sim/broker_node.h"
 #include "sim/params.h"
 
 namespace mortar::sim {
@@ -28,6 +30,30 @@ Result<Fault> read_fault(const std::string& text) {
                           "no nemesis is called '" + fault->family + "'; see sim list");
     }
     return fault;
+}
+
+// A fault that strikes nobody would make a run look clean. Clients go by their kind: the minimiser takes some away.
+Result<void> check_targets(const std::string& name, const RunOptions& options) {
+    static constexpr std::string_view CLIENTS[] = {"producer", "consumer", "churn", "hostile",
+                                                   "intruder"};
+    if (options.script.empty()) return {};
+    const auto count = static_cast<std::size_t>(Params(options.seed, options.pins)["nodes"]);
+    for (const Fault& fault : options.script) {
+        const std::string kind =
+            fault.node.substr(0, fault.node.find_last_not_of("0123456789") + 1);
+        bool is_known = fault.node == LEADER_TARGET || std::ranges::count(CLIENTS, kind) != 0;
+        std::string brokers;
+        for (std::size_t i = 0; i < count; ++i) {
+            is_known = is_known || fault.node == broker_name(i, count);
+            brokers += broker_name(i, count) + ", ";
+        }
+        if (is_known) continue;
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          name + ": a fault names '" + fault.node + "', but with 'pin nodes " +
+                              std::to_string(count) + "' there are " + brokers +
+                              "leader, and clients such as producer0");
+    }
+    return {};
 }
 
 // One line that is neither empty nor a comment.
@@ -123,6 +149,7 @@ Result<SeedFile> parse_seed_file(const std::string& name, const std::string& tex
     }
     if (!has_seed) return make_error(ErrorCode::INVALID_ARGUMENT, name + ": no line 'seed N'");
     if (!has_nemesis && !file.options.script.empty()) file.options.nemesis = "none";
+    MORTAR_TRY(check_targets(name, file.options));
     file.options.seed_file = name;
     return file;
 }

@@ -49,6 +49,19 @@ TEST(SeedFile, takes_no_other_faults_than_those_it_lists) {
     EXPECT_EQ(reproduce_line("sim", file->options), "sim replay x.seed");
 }
 
+TEST(SeedFile, refuses_a_fault_of_a_node_that_the_run_lacks) {
+    const auto kill = [](const std::string& node) {
+        return parse_seed_file("x.seed",
+                               "seed 7\nfault 1500000 kill " + node + " 20 0\npin nodes 3\n");
+    };
+    for (const char* node : {"broker3", "leader", "consumer1"})
+        EXPECT_TRUE(kill(node).ok()) << node;
+    for (const char* node : {"broker", "broker4", "brokre1"}) {
+        ASSERT_TRUE(kill(node).is(ErrorCode::INVALID_ARGUMENT)) << node;
+        EXPECT_NE(kill(node).error().detail.find("broker1, broker2, broker3"), std::string::npos);
+    }
+}
+
 TEST(SeedFile, says_what_a_line_may_be) {
     for (const auto& [line, allowed] : std::vector<std::pair<std::string, std::string>>{
              {"fault 1500000 kill broker", "fault AT_US FAMILY NODE DURATION_US DRAW"},

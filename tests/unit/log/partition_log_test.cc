@@ -5,6 +5,7 @@
 
 #include "core/log/checkpoint.h"
 #include "core/log/writer.h"
+#include "tests/unit/io-sim/sim_fixture.h"
 #include "tests/unit/log/log_world.h"
 
 namespace mortar::partition_log_test {
@@ -443,6 +444,21 @@ TEST(PartitionLog, is_whole_or_gone_when_a_crash_cuts_its_removal_short) {
             if (::testing::Test::HasFailure()) return;
         }
     }
+}
+
+using RemoveLogFiles = sim::SimFixture;
+
+TEST_F(RemoveLogFiles, takes_nothing_out_of_a_renamed_folder_before_that_name_lasts) {
+    sim::SimNode& node = world.add_node("broker");
+    run_on(node, [&](Fiber& fiber) {
+        Env env = node.env();
+        ASSERT_TRUE(env.disk.make_folders(fiber, "topics/1/0").ok());
+        ASSERT_TRUE(env.disk.open(fiber, "topics/1/0/producers.mqp", OpenMode::CREATE).ok());
+        node.disk().faults().sync_error_per_mille = 1000;
+        for (int attempt = 0; attempt < 2; ++attempt)
+            EXPECT_TRUE(remove_log_files(fiber, env, "topics/1/0").is(ErrorCode::IO_ERROR));
+        EXPECT_TRUE(env.disk.open(fiber, "topics/1/0.tmp/producers.mqp", OpenMode::READ).ok());
+    });
 }
 
 TEST(PartitionLog, remove_files_leaves_unknown_files_alone_and_reports_them) {

@@ -110,7 +110,7 @@ class MemoryLog final : public ReplicatedLog {
     // A write failed: until it is opened again it claims what it was given, and then has what was flushed.
     void fail() {
         is_closed_ = true;
-        observer_->on_state_changed(*this);
+        if (observer_ != nullptr) observer_->on_state_changed(*this);
     }
     void reopen() {
         records.resize(static_cast<std::size_t>(flushed_.value));

@@ -12,6 +12,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -173,6 +174,8 @@ class Checker {
     // --- the broker's lives
     virtual void on_broker_down() {}
     virtual void on_broker_up() {}
+    // A warning or an error in its log: `event key=value ...`.
+    virtual void on_alarm(std::size_t /*broker*/, std::string_view /*line*/) {}
     // --- views of the disk and of the state; log views come after each recovery and at the end
     virtual void on_log_view(PartitionKey,
                              const std::map<std::uint64_t, SeenRecord>& /*by sequence*/,
@@ -180,6 +183,8 @@ class Checker {
     virtual void on_group_view(const GroupView&) {}
     // A broker's segment of this log was cut, replaced or removed: the log is not what it was.
     virtual void on_log_rewritten(std::size_t /*broker*/, PartitionKey) {}
+    // Bits of some file have flipped at rest.
+    virtual void on_rot(std::size_t /*broker*/) {}
     // Its new names last: those of segments, of a checkpoint.
     virtual void on_log_folder_synced(std::size_t /*broker*/, PartitionKey) {}
     // A broker that was down starts with an empty disk.
@@ -231,5 +236,8 @@ std::vector<std::unique_ptr<Checker>> make_election_checkers(const WorldView& wo
 std::unique_ptr<Checker> make_claim_checker(const WorldView& world,
                                             std::shared_ptr<DurableLogs> logs,
                                             Violations& violations);
+// Among them too: those of consumers, and 24.
+std::vector<std::unique_ptr<Checker>> make_delivery_checkers(Violations& violations);
+std::unique_ptr<Checker> make_alarm_checker(Violations& violations);
 
 }  // namespace mortar::sim

@@ -79,7 +79,8 @@ std::vector<std::pair<std::string, std::string>> checker_help() {
             {"20", "votes, confirmations and checkpoints claim only what the disk holds"},
             {"21", "a follower's promise outlasts the lease, and is kept; then deliveries stop"},
             {"22", "one true vote an epoch, which ends older ones; a leader has a majority"},
-            {"23", "with LATEST a group gets nothing that was answered before its SUB"}};
+            {"23", "with LATEST a group gets nothing that was answered before its SUB"},
+            {"24", "no broker reports damage on a sound disk, or copies that have diverged"}};
 }
 
 std::string reproduce_line(const std::string& program, const RunOptions& options) {

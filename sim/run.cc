@@ -14,6 +14,7 @@
 #include "nemesis/nemesis.h"
 #include "sim/broker_node.h"
 #include "sim/disk_watch.h"
+#include "sim/group_views.h"
 #include "sim/log_views.h"
 #include "sim/params.h"
 #include "sim/peer_tap.h"
@@ -158,6 +159,8 @@ class Run {
         };
         control.on_rot = [this](SimNode& node, const std::string& path) {
             tell(node.name() + " rots: " + path);
+            for (auto& checker : checkers_)
+                checker->on_rot(broker_of(node)->index());
             if (const auto key = log_of_path(path))
                 view_.rotten.insert({broker_of(node)->index(), *key});
             if (path.starts_with("metadata/"))
@@ -193,11 +196,9 @@ class Run {
             broker->node().disk().set_write_backs(params_["write_back_per_mille"]);
         }
         world_.network().set_speed(net_speed(params_));
-        if (options_.log) {
-            world_.set_log_sink([this](const SimNode& node, LogLevel, std::string_view line) {
-                fmt::print(stderr, "{:>10} {} {}\n", world_.now().ns / 1000, node.name(), line);
-            });
-        }
+        world_.set_log_sink([this](const SimNode& node, LogLevel level, std::string_view line) {
+            on_log(node, level, line);
+        });
         world_.network().set_send_hook(
             [this](const SendInfo& send, ByteSpan bytes) { on_send(send, bytes); });
         if (probe_) {
@@ -308,6 +309,15 @@ class Run {
         // A leader sends one in the instant in which it takes office.
         if (frame.op == peer::Op::HEARTBEAT) view_replicas();
         faults_.on_moment(brokers_[frame.from]->node(), {peer::op_name(frame.op)});
+    }
+
+    void on_log(const SimNode& node, LogLevel level, std::string_view line) {
+        if (options_.log)
+            fmt::print(stderr, "{:>10} {} {}\n", world_.now().ns / 1000, node.name(), line);
+        const BrokerNode* broker = broker_of(node);
+        if (broker == nullptr || level > LogLevel::WARN) return;
+        for (auto& checker : checkers_)
+            checker->on_alarm(broker->index(), line);
     }
 
     void on_rare(const char* name) {
@@ -500,20 +510,7 @@ class Run {
         const bool is_new =
             !office_ || office_->broker != leading || office_->leader_epoch != leader_epoch;
         if (is_new) take_office(*leading, leader_epoch);
-        Broker& broker = *leading->broker();
-        for (const auto& [group_id, group] : broker.catalog().groups()) {
-            GroupView view;
-            view.leader_epoch = leader_epoch;
-            if (office.lease_until <= office.now) view.lease_ended_at = office.lease_until;
-            view.group = group.name;
-            view.group_id = group_id;
-            view.topic_id = group.topic_id;
-            view.member_count = group.members.size();
-            view.start_after = group.start_after;
-            view.partitions = broker.delivery()->group_state(group_id);
-            view.totals = broker.delivery()->group_totals(group_id);
-            if (view.partitions.size() != view.start_after.size())
-                continue;  // its SUB is still at work
+        for (const GroupView& view : group_views(*leading->broker(), office)) {
             for (auto& checker : checkers_)
                 checker->on_group_view(view);
         }
@@ -556,7 +553,7 @@ class Run {
         run_while([this] { return !drained(); }, limit);
         if (violations_.any()) return;
         judge_liveness(drained(), "after the last fault groups settle everything", drain_state(),
-                       first_unsettled());
+                       leader() == nullptr ? Subject{} : first_unsettled(*leader()->broker()));
         if (violations_.any()) return;
         // What a closed connection still had on its way may be published after this, when the consumers are gone.
         logs_.note(*office_->broker->broker());
@@ -575,55 +572,13 @@ class Run {
     bool drained() {
         if (!workload_.all_groups_joined()) return false;
         BrokerNode* leading = serving() ? leader() : nullptr;
-        if (leading == nullptr) return false;
-        Broker& broker = *leading->broker();
-        if (!broker.delivery()->is_loaded()) return false;
-        // Asked at every step; mostly it is a group that is not done, so they come first.
-        for (const auto& [group_id, group] : broker.catalog().groups()) {
-            for (const Delivery::PartitionState& state : broker.delivery()->group_state(group_id)) {
-                if (state.ack_floor != state.last_seq) return false;
-            }
-        }
-        // What a client gave up on, for want of a quorum, is committed all the same when the followers are back.
-        for (const auto& [topic_id, topic] : broker.catalog().topics()) {
-            const std::optional<TopicStatus> status = broker.topic(topic.name);
-            if (!status) return false;
-            for (const PartitionStatus& partition : status->partitions) {
-                const bool is_committed =
-                    partition.commit_seq && partition.commit_seq == partition.last_seq;
-                if (!partition.is_quarantined && !is_committed) return false;
-            }
-        }
-        return true;
+        return leading != nullptr && is_drained(*leading->broker());
     }
     std::string drain_state() {
         BrokerNode* leading = leader();
         if (leading == nullptr) return "nobody leads";
-        Broker& broker = *leading->broker();
-        std::string text = workload_.all_groups_joined() ? "" : "not all groups have joined; ";
-        for (const auto& [group_id, group] : broker.catalog().groups()) {
-            for (const Delivery::PartitionState& state : broker.delivery()->group_state(group_id)) {
-                text += fmt::format("{}/{}: ack_floor {} of {}, in flight {}, waiting {}; ",
-                                    group.name, state.partition.value, state.ack_floor.value,
-                                    state.last_seq ? std::to_string(state.last_seq->value) : "?",
-                                    state.in_flight, state.waiting_retry);
-            }
-        }
-        return text;
-    }
-
-    Subject first_unsettled() {
-        BrokerNode* leading = leader();
-        if (leading == nullptr) return {};
-        Broker& broker = *leading->broker();
-        for (const auto& [group_id, group] : broker.catalog().groups()) {
-            for (const Delivery::PartitionState& state : broker.delivery()->group_state(group_id)) {
-                if (state.ack_floor == state.last_seq) continue;
-                return {PartitionKey{group.topic_id, state.partition}, state.ack_floor.value + 1,
-                        group.name};
-            }
-        }
-        return {};
+        return (workload_.all_groups_joined() ? "" : "not all groups have joined; ") +
+               describe_groups(*leading->broker());
     }
 
     // Each broker has its time to catch up; then all copies are compared.

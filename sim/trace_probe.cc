@@ -67,11 +67,10 @@ void TraceProbe::on_story(const std::string& event) {
 
 void TraceProbe::on_synced(const std::string& broker, const Image& durable,
                            const std::string& path) {
-    unsigned topic_id = 0;
-    unsigned partition = 0;
-    if (std::sscanf(path.c_str(), "topics/%u/%u", &topic_id, &partition) != 2) return;
-    const PartitionKey log{TopicId(static_cast<std::uint16_t>(topic_id)),
-                           PartitionIndex(static_cast<std::uint16_t>(partition))};
+    std::optional<PartitionKey> key = log_of_path(path);
+    if (!key) key = log_of_folder(path);
+    if (!key) return;
+    const PartitionKey log = *key;
     const auto place = std::pair(broker, log);
     auto found = synced_.find(place);
     if (found == synced_.end()) {

@@ -698,7 +698,8 @@ TEST_F(CheckerFixture, has_a_test_for_every_checker_there_is) {
     std::vector<int> numbers;
     for (const auto& each : checkers_)
         numbers.push_back(each->number());
-    EXPECT_EQ(numbers, (std::vector<int>{1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 14, 15, 18, 19, 20, 23}));
+    EXPECT_EQ(numbers,
+              (std::vector<int>{1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 14, 15, 18, 19, 20, 23, 24}));
 }
 
 // --- what explains a violation takes the record from its subject, never from its words
@@ -779,6 +780,31 @@ TEST_F(LatestIsLatest, fires_for_what_was_answered_before_the_first_sub) {
     EXPECT_TRUE(clean(23));
     checker(23).on_msg(msg(1, 2));
     EXPECT_TRUE(fired(23));
+}
+
+using NoFalseAlarm = CheckerFixture;
+
+TEST_F(NoFalseAlarm, fires_for_damage_on_a_disk_that_has_not_rotted) {
+    checker(24).on_rot(0);
+    checker(24).on_alarm(0, "log_damaged log=1/0");
+    checker(24).on_alarm(1, "log_tail_cut log=1/0");
+    EXPECT_TRUE(clean(24));
+    checker(24).on_alarm(1, "log_damaged log=1/0");
+    EXPECT_TRUE(fired(24));
+}
+
+TEST_F(NoFalseAlarm, takes_a_new_disk_for_sound) {
+    checker(24).on_rot(0);
+    checker(24).on_disk_replaced(0);
+    checker(24).on_alarm(0, "metadata_quarantined runbook=RB-2");
+    EXPECT_TRUE(fired(24));
+}
+
+TEST_F(NoFalseAlarm, fires_for_copies_that_diverge) {
+    checker(24).on_alarm(
+        0, "log_left_aside reason=" +
+               make_error(ErrorCode::DIVERGENT_COMMITTED, "1/0: the copies part at 0").to_string());
+    EXPECT_TRUE(fired(24));
 }
 
 }  // namespace

@@ -210,9 +210,14 @@ Result<void> Broker::recover(Fiber& fiber) {
     // A node that forgot a deletion's commit would offer that log as an empty one. Alone, all that it has synced is committed.
     parts.partitions->set_before_removal([this](Fiber& own) -> Result<void> {
         if (!is_cluster()) return {};
-        const Result<void> saved = parts_->metadata->save_commit(own);
-        // To delete is how a full disk gets room.
-        return saved.is(ErrorCode::NO_SPACE) ? Result<void>() : saved;
+        Result<void> saved = parts_->metadata->save_commit(own);
+        if (saved.ok() || saved.is(ErrorCode::CANCELLED)) return saved;
+        MORTAR_SOMETIMES(true, "broker: the commit of a deletion could not be saved");
+        if (!saved.is(ErrorCode::NO_SPACE))
+            return make_error(ErrorCode::METADATA_READ_ONLY, saved.error().to_string());
+        env_.log.warn("deletion_not_saved",
+                      {{"reason", "the disk is full: the files go first, to make room"}});
+        return {};
     });
     MORTAR_TRY(parts.keeper->open_all(fiber));
     return {};

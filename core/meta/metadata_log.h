@@ -4,8 +4,8 @@
 //           too. A leader appends one mutation after the other: propose() validates against the state, writes, tells the
 //           observer, and waits for the commit while the log's own fiber syncs. A follower takes the leader's records.
 //           Snapshots hold committed state only. A snapshot and a new log file ("a generation") every snapshot_records, at an
-//           open that finds records behind the last one (they may not be durable yet), for a cut and after a failure; older
-//           files go only after both are durable, one generation is kept. The tail stands again in each new log file.
+//           open that finds records behind the last one (they may not be durable yet), for a cut, for save_commit and after a failure;
+//           older files go only after both are durable, one generation is kept. The tail stands again in each new log file.
 // Owns:     folder metadata/ and its files.
 // Errors:   propose: what Catalog::validate says; METADATA_READ_ONLY (not leading, disk full or failed, an earlier mutation is
 //           still uncommitted: not executed), METADATA_QUARANTINED, MUTATION_FENCED (outcome unknown: it stands in the log and
@@ -21,7 +21,7 @@
 //           (whoever has that done must remember it until the copy is complete).
 //           When that is found while the node runs, catalog() stays what was committed, and only a snapshot fills it again.
 // Suspends: open, propose, install_snapshot, save_commit, close, and what says so in replicated_log.
-// Durable:  a mutation once propose returned OK (on a majority); all up to flushed() here.
+// Durable:  a mutation once propose returned OK (on a majority); all up to flushed() here; that it is committed, after save_commit.
 // Source:   core-concepts 10, contract 7 (MMML, MMMS), T5, RB-2, design 4 and 5.
 #pragma once
 
@@ -84,8 +84,8 @@ class MetadataLog : public ReplicatedLog {
     // From a peer: replaces state and tail, when it covers more than this one has committed; else nothing happens. What
     // stands behind it is cut: the caller knows that the peer does not have that.
     virtual Result<void> install_snapshot(Fiber& fiber, ByteSpan snapshot) = 0;
-    // After OK no restart takes catalog() back to less than it is now; else it goes back to the last generation, with the rest
-    // as its tail. Writes a generation unless the last one has all. Errors: those of Disk, also the one that closed the log.
+    // A restart takes catalog() back to the newest generation, with the rest as its tail. This writes one, unless the newest has
+    // all that is committed. Errors: those of Disk, also the one that keeps the log closed; LOG_CLOSED after close.
     virtual Result<void> save_commit(Fiber& fiber) = 0;
     // Writes out what was appended.
     virtual Result<void> close(Fiber& fiber) = 0;

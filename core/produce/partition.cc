@@ -334,9 +334,9 @@ void PartitionTable::retire(PartitionKey first) {
 Result<void> PartitionTable::remove(Fiber& fiber, PartitionKey first) {
     const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
     const auto found = retired_.find(first);
+    // Also for what was deleted before it was opened: a restart would open it.
+    if (before_removal_) MORTAR_TRY(before_removal_(fiber));
     if (found == retired_.end()) return {};
-    Result<void> may_go = before_removal_ ? before_removal_(fiber) : Result<void>();
-    if (may_go.is(ErrorCode::CANCELLED)) return may_go;
     const PartitionSet removed = std::move(found->second);
     retired_.erase(found);
     Result<void> first_failure;
@@ -350,7 +350,7 @@ Result<void> PartitionTable::remove(Fiber& fiber, PartitionKey first) {
             MORTAR_ASSERT(waited.ok());
         }
         unflushed_bytes_ -= std::exchange(partition->counted_unflushed_bytes_, 0);
-        Result<void> gone = may_go.ok() ? partition->log().remove_files(fiber) : may_go;
+        Result<void> gone = partition->log().remove_files(fiber);
         if (!gone.ok() && first_failure.ok()) first_failure = std::move(gone);
     }
     if (!first_failure.ok() || first.topic_id == LEDGER_TOPIC) return first_failure;

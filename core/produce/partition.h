@@ -179,7 +179,7 @@ class PartitionTable {
     void set_before_repair(std::function<Result<void>(Fiber&, PartitionKey)> before_repair) {
         before_repair_ = std::move(before_repair);
     }
-    // Called before the files of what is retired go. After an error the logs end, their files stay, and the removal has that error.
+    // Called first in each removal. Its error is that of the removal, which has done nothing then and may be tried again.
     void set_before_removal(std::function<Result<void>(Fiber&)> before_removal) {
         before_removal_ = std::move(before_removal);
     }

@@ -212,7 +212,7 @@ class ReplicaNode final : public peer::PeerHandler, public ReplicatedLogObserver
     void confirm_install(NodeId leader, const peer::Install& install);
     Result<void> make_equal(Fiber& fiber, PartitionKey key, const CopySource& source,
                             std::set<PartitionKey>& aside);
-    Result<void> learn_deletion(Fiber& fiber, PartitionKey key, const CopySource& source);
+    Result<void> learn_commit(Fiber& fiber, const CopySource& source);
 
     // --- damaged logs
     Result<void> repair_log(Fiber& fiber, PartitionKey key);

@@ -511,27 +511,27 @@ Result<void> ReplicaNode::make_equal(Fiber& fiber, PartitionKey key, const CopyS
     const Result<void> made = caretaker_.make_level(fiber, key, source);
     if (made.ok()) return {};
     // A leader has every log of its topics: this one's was deleted.
-    if (made.is(ErrorCode::NOT_FOUND)) return learn_deletion(fiber, key, source);
+    if (made.is(ErrorCode::NOT_FOUND)) {
+        MORTAR_TRY(learn_commit(fiber, source));
+        if (logs_.find(key) == nullptr) return {};
+        // The next heartbeat tells of it. Installed without knowing it, this node would take the log for one that lost records.
+        return make_error(ErrorCode::NOT_FOUND, log_name(key) + ": " + made.error().detail);
+    }
     MORTAR_TRY(leave_aside(fiber, key, made.error()));
     aside.insert(key);
     return {};
 }
 
-// Before this node is installed: what it has of that log would pass for the base, with records lost.
-Result<void> ReplicaNode::learn_deletion(Fiber& fiber, PartitionKey key, const CopySource& source) {
+// Takes in and carries out the metadata that the leader's last heartbeat called committed.
+Result<void> ReplicaNode::learn_commit(Fiber& fiber, const CopySource& source) {
     const LeaderEpoch leader_epoch = source.leader_epoch;
-    if (known_leader_ && known_leader_->leader_epoch == leader_epoch) {
-        const Sequence committed = known_leader_->metadata_commit_seq;
-        MORTAR_TRY(catch_up_.fill(fiber, METADATA_LOG,
-                                  {source.node, leader_epoch, {committed, leader_epoch}}));
-        MORTAR_TRY(catch_up_.still(leader_epoch));
-        logs_.find(METADATA_LOG)->advance_commit(committed);
-        MORTAR_TRY(logs_.wait_for_catalog(fiber));
-    }
-    if (logs_.find(key) == nullptr) return {};
-    return make_error(
-        ErrorCode::NOT_FOUND,
-        log_name(key) + " is gone at the leader: its next heartbeat tells of the deletion");
+    if (!known_leader_ || known_leader_->leader_epoch != leader_epoch) return {};
+    MORTAR_SOMETIMES(true, "node: a log to be caught up is deleted at the leader");
+    const LogEnd committed{known_leader_->metadata_commit_seq, leader_epoch};
+    MORTAR_TRY(catch_up_.fill(fiber, METADATA_LOG, {source.node, leader_epoch, committed}));
+    MORTAR_TRY(catch_up_.still(leader_epoch));
+    logs_.find(METADATA_LOG)->advance_commit(committed.last);
+    return logs_.wait_for_catalog(fiber);
 }
 
 Result<void> ReplicaNode::on_append(peer::PeerChannel& channel, const peer::Append& append) {

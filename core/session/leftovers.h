@@ -1,6 +1,6 @@
 // leftovers: what stands in the data_dir and belongs to nothing in the catalog.
-// Shape:    once all of the metadata log is applied, folders under topics/ are compared with the catalog. A topic id that it
-//           has given out and holds no more was deleted by a committed mutation, and ids are never reused; a log of the
+// Shape:    once all of the metadata log is applied, folders under topics/ are compared with the catalog of the start. A topic id
+//           that it has given out and holds no more was deleted by a committed mutation, and ids are never reused; a log of the
 //           delivery ledger before those in use was ended by one. What a crash or a failing disk left of these goes.
 //           Everything else that nobody knows is reported and left alone.
 // Owns:     nothing.

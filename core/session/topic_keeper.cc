@@ -22,6 +22,11 @@ std::set<PartitionKey> ledger_logs(const LedgerGenerations& ledger) {
     return keys;
 }
 
+// Other failures of a removal leave files, which the next start takes away.
+bool is_still_to_do(const Result<void>& removed) {
+    return removed.is(ErrorCode::CANCELLED) || removed.is(ErrorCode::METADATA_READ_ONLY);
+}
+
 // Committed, or perhaps committed elsewhere.
 std::optional<Topic> find_possible(const MetadataLog& metadata, TopicId topic_id) {
     if (const Topic* topic = metadata.catalog().find_topic(topic_id)) return *topic;
@@ -287,14 +292,14 @@ Result<void> TopicKeeper::remove(Fiber& fiber, const Change& change) {
     }
     if (change.ledger_ended) {
         Result<void> removed = partitions_.remove_ledger(fiber, *change.ledger_ended);
-        if (removed.is(ErrorCode::CANCELLED)) return removed;
+        if (is_still_to_do(removed)) return removed;
         if (!removed.ok())
             env_.log.warn("ledger_files_left", {{"reason", removed.error().to_string()}});
     }
     if (change.deleted == TopicId(0)) return {};
     for (const TopicId id : {change.deleted, twin_of(change.deleted)}) {
         Result<void> removed = partitions_.remove_topic(fiber, id);
-        if (removed.is(ErrorCode::CANCELLED)) return removed;
+        if (is_still_to_do(removed)) return removed;
         if (!removed.ok()) {
             env_.log.warn("topic_files_left", {{"topic_id", std::to_string(id.value)},
                                                {"reason", removed.error().to_string()}});

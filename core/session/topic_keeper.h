@@ -5,8 +5,8 @@
 //           mutation. A catalog that was replaced as a whole (a snapshot of a peer), or whose tail
 //           was cut, is compared with what is open here. Once all is applied that the log held, what
 //           earlier lives left over goes (leftovers).
-// Owns:     its queue. A creation that fails (disk) is tried again with backoff; files that cannot
-//           be deleted are logged.
+// Owns:     its queue. A creation that fails (disk) is tried again with backoff, and so is a removal that
+//           says METADATA_READ_ONLY: its commit is not saved yet. Files that cannot be deleted are logged.
 // Errors:   open_all, open_tail: those of PartitionTable (a topic of the tail that went meanwhile is removed). wait_done:
 //           CANCELLED.
 // Suspends: open_all, open_tail, release_delivery, run, wait_done.

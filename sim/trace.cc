@@ -145,9 +145,11 @@ std::string trace_line(const TraceEvent& event) {
 }
 
 void Trace::sort() {
-    // That something is committed is seen after the step in which the broker learned and answered it.
+    // That something is committed is seen after the step in which the broker learned and answered it: it goes before that
+    // answer, and behind the sync that it may have come of.
     const auto place = [](const TraceEvent& event) {
-        return std::pair(event.at_us, event.kind == TraceKind::COMMIT ? 0 : 1);
+        return std::tuple(event.at_us, event.kind != TraceKind::SYNC,
+                          event.kind != TraceKind::COMMIT);
     };
     std::stable_sort(events.begin(), events.end(),
                      [&](const TraceEvent& a, const TraceEvent& b) { return place(a) < place(b); });

@@ -16,6 +16,18 @@ namespace {
 
 constexpr PartitionKey LOG{TopicId(1), PartitionIndex(2)};
 
+TEST(Trace, puts_a_commit_between_the_sync_and_the_answer_of_its_instant) {
+    Trace trace;
+    for (const TraceKind kind : {TraceKind::SYNC, TraceKind::MESSAGE, TraceKind::COMMIT}) {
+        TraceEvent event;
+        event.kind = kind;
+        trace.add(event);
+    }
+    trace.sort();
+    EXPECT_EQ(trace.events[0].kind, TraceKind::SYNC);
+    EXPECT_EQ(trace.events[1].kind, TraceKind::COMMIT);
+}
+
 TEST(Trace, writes_an_event_as_one_line_without_what_it_does_not_have) {
     TraceEvent pub;
     pub.kind = TraceKind::MESSAGE;

@@ -321,6 +321,23 @@ TEST(Delivery, members_that_leave_together_leave_in_one_mutation) {
     EXPECT_EQ(team.all[0]->notices.size(), notices_before + 9);
 }
 
+TEST(Delivery, a_leave_that_the_disk_refused_is_proposed_again) {
+    DeliveryBench bench(2);
+    Team team(bench);
+    const Member& heir = team.add();
+    team.add();
+    team.run_for(milliseconds(100));
+    bench.disk().faults().fails = [](const sim::DiskOperation& operation) {
+        return operation.op == sim::DiskOp::WRITE && operation.path.starts_with("metadata");
+    };
+    team.close(1);
+    team.run_for(milliseconds(100));
+    ASSERT_EQ(heir.owned.size(), 1u);
+    bench.disk().faults().fails = nullptr;
+    team.run_for(seconds(2));
+    EXPECT_EQ(heir.owned.size(), 2u);
+}
+
 // contract R2: the outcome was unknown, and nobody knows the member that there is after all.
 TEST(Delivery, a_join_that_is_committed_after_its_answer_leaves_no_member_behind) {
     DeliveryBench bench(4);

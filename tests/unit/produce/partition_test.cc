@@ -147,6 +147,17 @@ TEST(Partition, tells_a_replica_what_happens_to_its_log) {
     EXPECT_TRUE(world.table->keys().empty());
 }
 
+TEST(Partition, counts_records_without_a_producer_id) {
+    PartitionWorld world;
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        world.open(fiber);
+        world.append(20, ProducerId(0));
+        world.append_bytes(2, 20, ProducerId(0));
+        world.append();
+    }));
+    EXPECT_EQ(world.partition().non_idempotent_count(), 3u);
+}
+
 // A creation that was cut away with the metadata's tail leaves its number to the next one.
 TEST(Partition, of_a_topic_with_a_used_number_begins_empty_and_outlives_the_others_removal) {
     PartitionWorld world;

@@ -1,0 +1,48 @@
+#include "core/replica/caretaker.h"
+
+#include <gtest/gtest.h>
+
+#include "core/session/node_logs.h"
+#include "tests/unit/io-sim/sim_fixture.h"
+#include "tests/unit/meta/open_alone.h"
+
+namespace mortar::caretaker_test {
+namespace {
+
+using CaretakerTest = sim::SimFixture;
+
+TEST_F(CaretakerTest, scrubs_each_record_once_in_a_walk) {
+    constexpr std::uint64_t RECORD_COUNT = 10;
+    sim::SimNode& node = world.add_node("broker");
+    run_on(node, [&](Fiber& fiber) {
+        Env env = node.env();
+        const auto metadata =
+            testing::open_alone(fiber, env, "metadata", 64, LeaderEpoch(1)).value();
+        PartitionTable table(env, LogOptions{});
+        ASSERT_TRUE(table.open_ledger(fiber, ledger_log(1)).ok());
+        const ByteVector value(SCRUB_READ_BYTES / 3);
+        Record record;
+        record.leader_epoch = LeaderEpoch(1);
+        record.value = value;
+        for (std::uint64_t i = 0; i < RECORD_COUNT; ++i)
+            ASSERT_TRUE(table.find(ledger_log(1))->append(record).ok());
+        TopicKeeper keeper(env, *metadata, table);
+        NodeLogs logs(*metadata, table, keeper);
+        const auto store = PromiseStore::open(fiber, env.disk, NodeId(1), 1).value();
+        CatchUp catch_up(env, *store, logs, nullptr);
+        Caretaker caretaker(env, logs, *store, catch_up, {}, {});
+
+        caretaker.start();
+        EXPECT_TRUE(
+            env.scheduler.sleep_until(fiber, env.clock.now() + SCRUB_PAUSE + seconds(1)).ok());
+
+        EXPECT_EQ(caretaker.stats().scrub_walk_count, 1u);
+        EXPECT_EQ(caretaker.stats().scrubbed_record_count, RECORD_COUNT);
+        caretaker.close(fiber);
+        EXPECT_TRUE(table.close(fiber).ok());
+        EXPECT_TRUE(metadata->close(fiber).ok());
+    });
+}
+
+}  // namespace
+}  // namespace mortar::caretaker_test

@@ -170,7 +170,8 @@ class LogOnDisk final : public PartitionLog {
         if (from == segment->base_sequence()) MORTAR_TRY(scrub_head(fiber, *segment));
         const Result<RecordBytes> batch = segment->read_bytes(fiber, from, last, max_bytes);
         if (!was_open) segment->close_file();
-        if (cut_count_ != cut_count) return cut_away(from);
+        if (cut_count_ != cut_count || (!batch.ok() && is_being_cut(*segment)))
+            return cut_away(from);
         if (batch.is(ErrorCode::CHECKSUM_MISMATCH))
             become_faulty(segment->mismatched(), batch.error());
         if (!batch.ok()) return batch.error();
@@ -309,11 +310,16 @@ class LogOnDisk final : public PartitionLog {
             touch_open_segment(*segment);
             Result<Batch> batch = (segment.get()->*stored)(fiber, from, last, max_bytes);
             // What was read may be of neither the log before the cut nor of the one after it.
-            if (cut_count_ != cut_count) return cut_away(from);
+            if (cut_count_ != cut_count || (!batch.ok() && is_being_cut(*segment)))
+                return cut_away(from);
             if (batch.is(ErrorCode::CHECKSUM_MISMATCH))
                 become_faulty(segment->mismatched(), batch.error());
             return batch;
         }
+    }
+    // Its file may be gone, or be the empty one that takes its place: that is no damage.
+    bool is_being_cut(const Segment& segment) const {
+        return first_cut_ && segment.base_sequence() >= *first_cut_;
     }
     Error cut_away(Sequence from) const {
         MORTAR_SOMETIMES(true, "log: cut while it was read");
@@ -400,7 +406,9 @@ class LogOnDisk final : public PartitionLog {
         folder_is_durable_ = true;
         // Also when the last one known covers less: one whose writing failed may be there in spite of that.
         MORTAR_TRY(write_checkpoint_at(fiber, end));
+        first_cut_ = keep_through.next();
         MORTAR_TRY(end_files_before(fiber, keep_through.next()));
+        first_cut_.reset();
         forget_behind(end);
         return {};
     }
@@ -676,6 +684,7 @@ class LogOnDisk final : public PartitionLog {
     bool cutting_ = false;
     bool turn_is_taken_ = false;
     std::uint64_t cut_count_ = 0;
+    std::optional<Sequence> first_cut_;  // while a cut replaces files, and after it failed at that
     std::optional<Sequence> faulty_from_;
     std::optional<LogEnd> claimed_end_;  // while faulty since it was opened
     std::uint64_t recovered_bytes_;

@@ -4,6 +4,7 @@
 #include <malloc.h>
 
 #include "core/log/checkpoint.h"
+#include "core/log/tail_cache.h"
 #include "core/log/writer.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 #include "tests/unit/log/log_world.h"
@@ -444,6 +445,32 @@ TEST(PartitionLog, is_whole_or_gone_when_a_crash_cuts_its_removal_short) {
             if (::testing::Test::HasFailure()) return;
         }
     }
+}
+
+using LogCut = sim::SimFixture;
+
+TEST_F(LogCut, is_no_damage_to_a_scrub_that_reads_meanwhile) {
+    sim::SimNode& node = world.add_node("broker");
+    run_on(node, [&](Fiber& fiber) {
+        Env env = node.env();
+        const auto log = PartitionLog::open(fiber, env, "topics/1/0", "1/0", small_segments(),
+                                            std::make_shared<TailBudget>())
+                             .value();
+        const ByteVector value(small_segments().segment_max_bytes / 2);
+        Record record;
+        record.leader_epoch = LeaderEpoch(1);
+        record.value = value;
+        for (int i = 0; i < 8; ++i)
+            ASSERT_TRUE(log->append(record).ok());
+        ASSERT_TRUE(log->make_durable(fiber).ok());
+        Group cutting(env.scheduler);
+        cutting.spawn("test.cut",
+                      [&](Fiber& own) { EXPECT_TRUE(log->cut(own, Sequence(1)).ok()); });
+        while (log->last_sequence() > Sequence(1) && !HasFailure())
+            EXPECT_FALSE(log->scrub(fiber, Sequence(4), 1000).is(ErrorCode::CHECKSUM_MISMATCH));
+        EXPECT_TRUE(cutting.join(fiber).ok());
+        EXPECT_TRUE(log->close(fiber).ok());
+    });
 }
 
 using RemoveLogFiles = sim::SimFixture;

@@ -94,6 +94,7 @@ class Run {
             if (broker->node().alive()) broker->node().kill();
             broker->drop_broker();
         }
+        world_.set_log_sink(nullptr);
         set_sometimes_hook(nullptr);
         set_assert_context(nullptr);
         g_current = {};

@@ -11,7 +11,8 @@
 //           suspension.
 // Errors:   open_topic: IO_ERROR, NO_SPACE, UNSUPPORTED_FORMAT; recover_topic: the same, IO_ERROR
 //           aside. A damaged log is no error: its partition is quarantined, and so it is from the
-//           moment when a read meets damage.
+//           moment when a read meets damage. Opening what is retired removes it first, and may
+//           have the error of set_before_removal.
 // Suspends: what takes Fiber&.
 // Durable:  everything up to commit_seq(), on a majority of nodes (on one node: what the log has
 //           flushed), unless the partition is quarantined: then commit_seq() says what once was.

@@ -409,6 +409,15 @@ NodeStatus Broker::node_status() const {
     }
     status.is_ledger_read = delivery() == nullptr || delivery()->is_loaded();
     status.knows_groups = delivery() != nullptr && delivery()->is_loaded();
+    bool is_delivery_impaired = false;
+    if (delivery() != nullptr) {
+        for (const auto& [group_id, error] : delivery()->unavailable_groups()) {
+            if (const ConsumerGroup* group = parts.metadata->catalog().find_group(group_id))
+                status.unavailable_groups.push_back({group->name, error.detail});
+        }
+        is_delivery_impaired =
+            delivery()->is_ledger_unavailable() || !status.unavailable_groups.empty();
+    }
     const bool quarantined = parts.metadata != nullptr && parts.metadata->is_quarantined();
     if (!ready_) {
         status.health = HealthStatus::RECOVERING;
@@ -418,7 +427,7 @@ NodeStatus Broker::node_status() const {
         status.health = HealthStatus::ELECTING;
     } else if (parts.metadata->is_read_only() || replica.quorum_state == QuorumState::READ_ONLY) {
         status.health = HealthStatus::READ_ONLY;
-    } else if (status.unserved_partition_count > 0 || status.is_disk_full ||
+    } else if (status.unserved_partition_count > 0 || status.is_disk_full || is_delivery_impaired ||
                replica.quorum_state == QuorumState::SOFT) {
         status.health = HealthStatus::SOFT;
     }
@@ -515,6 +524,11 @@ GroupStatus group_summary(const BrokerParts& parts, const ConsumerGroup& group) 
     for (const auto& [member_id, member] : group.members)
         status.members.push_back(member_id);
     if (const Delivery* delivery = parts.office->delivery()) {
+        if (delivery->unavailable_groups().contains(group.group_id)) {
+            status.is_known = false;
+            status.lag.reset();
+            return status;
+        }
         const GroupTotals totals = delivery->group_totals(group.group_id);
         status.acknowledged = totals.acknowledged;
         status.dropped = totals.dropped;

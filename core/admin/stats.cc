@@ -42,6 +42,17 @@ std::string_view state_name(bool is_quarantined) {
     return is_quarantined ? "quarantined" : "active";
 }
 
+// Into an open object; nothing when all groups are available.
+void write_unavailable_groups(JsonWriter& writer, const NodeStatus& node) {
+    if (node.unavailable_groups.empty()) return;
+    writer.key("unavailable_groups").begin_array();
+    for (const NodeStatus::UnavailableGroup& group : node.unavailable_groups) {
+        writer.begin_object().key("group").string(group.name);
+        writer.key("reason").string(group.reason).end_object();
+    }
+    writer.end_array();
+}
+
 // --- healthz
 
 HttpAnswer answer_health(const AdminState& state, const HttpTarget& target) {
@@ -61,6 +72,7 @@ HttpAnswer answer_health(const AdminState& state, const HttpTarget& target) {
             .key("total")
             .number(node.recovering_count);
     }
+    write_unavailable_groups(writer, node);
     writer.end_object();
     const bool serves = node.health == HealthStatus::HEALTHY || node.health == HealthStatus::SOFT;
     answer.status = serves || is_live_probe ? HTTP_OK : HTTP_UNAVAILABLE;
@@ -315,6 +327,7 @@ HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
     writer.key("quorum_state").number(node.quorum_state);
     writer.key("status").string(health_name(node.health));
     writer.key("ledger_read").boolean(node.is_ledger_read);
+    write_unavailable_groups(writer, node);
     writer.key("role").string(node.role);
     writer.key("trouble").string(node.trouble ? node.trouble->to_string() : std::string());
     writer.key("trouble_code");

@@ -73,6 +73,11 @@ struct NodeStatus {
     bool is_disk_full = false;
     bool is_ledger_read = true;  // of a leader: else no group can be served yet
     bool knows_groups = true;    // consumer state is the leader's alone
+    struct UnavailableGroup {
+        std::string name;
+        std::string reason;
+    };
+    std::vector<UnavailableGroup> unavailable_groups;  // their cursors cannot be decoded
 };
 
 struct PartitionStatus {
@@ -127,7 +132,7 @@ struct GroupStatus {
     std::string topic_name;
     TopicId topic_id;
     GroupState state = GroupState::EMPTY;
-    // False on a node that does not lead, or has not read the ledger yet: then it knows neither lag nor counters.
+    // False on a node that does not lead, or cannot read the group's cursors (yet): then it knows neither lag nor counters.
     bool is_known = true;
     // Of the partition with the largest; nothing when one is not known.
     std::optional<std::uint64_t> lag = 0;

@@ -7,6 +7,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/hash.h"
+#include "core/deliver/portable_bitmap.h"
 
 namespace mortar {
 namespace {
@@ -14,6 +15,11 @@ namespace {
 constexpr unsigned MARK_BITS = 2;
 constexpr std::uint64_t MARK_MAX = 3;
 constexpr std::uint64_t LOW_HALF_MAX = 0xffff'ffff;
+
+template <class Bitmap>
+roaring_bitmap_t* roaring_of(const Bitmap& bitmap) {
+    return static_cast<roaring_bitmap_t*>(bitmap.get());
+}
 
 std::uint32_t high_half(Sequence sequence) {
     return static_cast<std::uint32_t>(sequence.value >> 32);
@@ -64,14 +70,14 @@ Error damaged(const char* what) {
 
 }  // namespace
 
-void SettledSet::FreeBitmap::operator()(roaring_bitmap_s* bitmap) const {
-    roaring_bitmap_free(bitmap);
+void SettledSet::FreeBitmap::operator()(void* bitmap) const {
+    roaring_bitmap_free(static_cast<roaring_bitmap_t*>(bitmap));
 }
 
 SettledSet::SettledSet(const SettledSet& other)
     : ack_floor_(other.ack_floor_), count_above_floor_(other.count_above_floor_) {
     for (const auto& [high, bitmap] : other.bitmaps_)
-        bitmaps_.emplace(high, roaring_bitmap_copy(bitmap.get()));
+        bitmaps_.emplace(high, roaring_bitmap_copy(roaring_of(bitmap)));
 }
 
 SettledSet& SettledSet::operator=(const SettledSet& other) {
@@ -84,7 +90,7 @@ bool SettledSet::operator==(const SettledSet& other) const {
            std::equal(bitmaps_.begin(), bitmaps_.end(), other.bitmaps_.begin(),
                       other.bitmaps_.end(), [](const auto& a, const auto& b) {
                           return a.first == b.first &&
-                                 roaring_bitmap_equals(a.second.get(), b.second.get());
+                                 roaring_bitmap_equals(roaring_of(a.second), roaring_of(b.second));
                       });
 }
 
@@ -97,7 +103,7 @@ bool SettledSet::add(Sequence sequence) {
     }
     Bitmap& bitmap = bitmaps_[high_half(sequence)];
     if (bitmap == nullptr) bitmap.reset(roaring_bitmap_create());
-    roaring_bitmap_add(bitmap.get(), low_half(sequence));
+    roaring_bitmap_add(roaring_of(bitmap), low_half(sequence));
     ++count_above_floor_;
     return true;
 }
@@ -119,9 +125,9 @@ std::uint64_t SettledSet::add(Sequence first, std::uint64_t count) {
         Bitmap& bitmap = bitmaps_[high_half(first)];
         if (bitmap == nullptr) bitmap.reset(roaring_bitmap_create());
         added +=
-            part_count - roaring_bitmap_range_cardinality(bitmap.get(), low_half(first),
+            part_count - roaring_bitmap_range_cardinality(roaring_of(bitmap), low_half(first),
                                                           std::uint64_t{low_half(part_last)} + 1);
-        roaring_bitmap_add_range_closed(bitmap.get(), low_half(first), low_half(part_last));
+        roaring_bitmap_add_range_closed(roaring_of(bitmap), low_half(first), low_half(part_last));
         first = part_last.next();
     }
     count_above_floor_ += added;
@@ -132,13 +138,14 @@ std::uint64_t SettledSet::add(Sequence first, std::uint64_t count) {
 bool SettledSet::contains(Sequence sequence) const {
     if (sequence <= ack_floor_) return true;
     const auto it = bitmaps_.find(high_half(sequence));
-    return it != bitmaps_.end() && roaring_bitmap_contains(it->second.get(), low_half(sequence));
+    return it != bitmaps_.end() &&
+           roaring_bitmap_contains(roaring_of(it->second), low_half(sequence));
 }
 
 Sequence SettledSet::highest() const {
     if (bitmaps_.empty()) return ack_floor_;
     const auto& [high, bitmap] = *bitmaps_.rbegin();
-    return Sequence(std::uint64_t{high} << 32 | roaring_bitmap_maximum(bitmap.get()));
+    return Sequence(std::uint64_t{high} << 32 | roaring_bitmap_maximum(roaring_of(bitmap)));
 }
 
 std::vector<Sequence> SettledSet::members_above(Sequence after, std::size_t count_max) const {
@@ -152,14 +159,14 @@ std::vector<Sequence> SettledSet::members_above(Sequence after, std::size_t coun
         const std::uint64_t skipped_count =
             high > after_high
                 ? 0
-                : roaring_bitmap_rank(bitmap.get(), static_cast<std::uint32_t>(after.value));
+                : roaring_bitmap_rank(roaring_of(bitmap), static_cast<std::uint32_t>(after.value));
         const std::uint64_t left_count =
-            roaring_bitmap_get_cardinality(bitmap.get()) - skipped_count;
+            roaring_bitmap_get_cardinality(roaring_of(bitmap)) - skipped_count;
         std::vector<std::uint32_t> low(
             std::min<std::uint64_t>(left_count, count_max - members.size()));
         if (low.empty()) continue;
-        const bool is_read =
-            roaring_bitmap_range_uint32_array(bitmap.get(), skipped_count, low.size(), low.data());
+        const bool is_read = roaring_bitmap_range_uint32_array(roaring_of(bitmap), skipped_count,
+                                                               low.size(), low.data());
         MORTAR_ASSERT(is_read);
         for (const std::uint32_t value : low)
             members.emplace_back(std::uint64_t{high} << 32 | value);
@@ -171,7 +178,7 @@ void SettledSet::advance_floor() {
     while (!bitmaps_.empty()) {
         const auto it = bitmaps_.begin();
         const Sequence next = ack_floor_.next();
-        roaring_bitmap_t* bitmap = it->second.get();
+        roaring_bitmap_t* bitmap = roaring_of(it->second);
         if (it->first != high_half(next) || !roaring_bitmap_contains(bitmap, low_half(next)))
             return;
         const std::uint32_t first = low_half(next);
@@ -191,13 +198,18 @@ void SettledSet::encode(ByteVector& into) const {
     writer.u32(static_cast<std::uint32_t>(bitmaps_.size()));
     for (const auto& [high, bitmap] : bitmaps_) {
         // Equal sets become equal bytes, whatever order they were filled in.
-        roaring_bitmap_run_optimize(bitmap.get());
-        const std::size_t bytes = roaring_bitmap_portable_size_in_bytes(bitmap.get());
+        roaring_bitmap_run_optimize(roaring_of(bitmap));
+        // Range operations can leave a container in a form that the format cannot express.
+        // An intersection picks each container's form from its cardinality.
+        const Bitmap copy(roaring_bitmap_and(roaring_of(bitmap), roaring_of(bitmap)));
+        roaring_bitmap_run_optimize(roaring_of(copy));
+        const std::size_t bytes = roaring_bitmap_portable_size_in_bytes(roaring_of(copy));
         writer.u32(high);
         writer.u32(static_cast<std::uint32_t>(bytes));
         const std::size_t at = into.size();
         into.resize(at + bytes);
-        roaring_bitmap_portable_serialize(bitmap.get(), reinterpret_cast<char*>(into.data() + at));
+        roaring_bitmap_portable_serialize(roaring_of(copy),
+                                          reinterpret_cast<char*>(into.data() + at));
     }
 }
 
@@ -208,13 +220,16 @@ Result<SettledSet> SettledSet::decode(ByteReader& reader) {
         const std::uint32_t high = reader.u32();
         const ByteSpan bytes = reader.bytes(reader.u32());
         if (bytes.empty()) return damaged("short bitmap");
+        const std::optional<ByteVector> standard = normalize_portable_bitmap(bytes);
+        if (!standard) return damaged("unreadable bitmap");
         Bitmap bitmap(roaring_bitmap_portable_deserialize_safe(
-            reinterpret_cast<const char*>(bytes.data()), bytes.size()));
-        if (bitmap == nullptr || roaring_bitmap_is_empty(bitmap.get()))
+            reinterpret_cast<const char*>(standard->data()), standard->size()));
+        if (bitmap == nullptr || roaring_bitmap_is_empty(roaring_of(bitmap)))
             return damaged("unreadable bitmap");
-        const Sequence lowest(std::uint64_t{high} << 32 | roaring_bitmap_minimum(bitmap.get()));
+        const Sequence lowest(std::uint64_t{high} << 32 |
+                              roaring_bitmap_minimum(roaring_of(bitmap)));
         if (lowest <= set.ack_floor_.next()) return damaged("bitmap reaches down to the ack_floor");
-        set.count_above_floor_ += roaring_bitmap_get_cardinality(bitmap.get());
+        set.count_above_floor_ += roaring_bitmap_get_cardinality(roaring_of(bitmap));
         if (!set.bitmaps_.emplace(high, std::move(bitmap)).second)
             return damaged("bitmap given twice");
     }

@@ -6,7 +6,7 @@
 //            then varints (LEB128): count of runs, each: first - end of the one before (start_after), count, failures * 4 +
 //            mark, deliveries; count of intents, each: sequence - the one before (start_after), twin_next_sequence.
 //            SettledSet: u64 ack_floor, u32 count of bitmaps, each: u32 high half of the sequences, u32 bytes, roaring
-//            bitmap (portable) of their low halves.
+//            bitmap (portable; see portable_bitmap.h) of their low halves.
 // Errors:    decode: DAMAGED. The caller verified a checksum: no bitmap is read from bytes that nobody vouches for.
 // Invariant: each message in (start_after, next_first) is settled or in one run, so
 //            next_first - 1 - start_after = acknowledged + dead + parked + unsettled. The settled ones only grow.
@@ -23,10 +23,6 @@
 #include "core/base/bytes.h"
 #include "core/base/result.h"
 #include "core/deliver/runs.h"
-
-extern "C" {
-struct roaring_bitmap_s;
-}
 
 namespace mortar {
 
@@ -56,10 +52,11 @@ class SettledSet {
     static Result<SettledSet> decode(ByteReader& reader);
 
   private:
+    // Untyped, because CRoaring's struct is global in some versions and in a namespace in others.
     struct FreeBitmap {
-        void operator()(roaring_bitmap_s* bitmap) const;
+        void operator()(void* bitmap) const;
     };
-    using Bitmap = std::unique_ptr<roaring_bitmap_s, FreeBitmap>;
+    using Bitmap = std::unique_ptr<void, FreeBitmap>;
     void advance_floor();
 
     Sequence ack_floor_;

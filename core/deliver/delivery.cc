@@ -85,8 +85,10 @@ void DeliveryCore::load(Fiber& fiber) {
         if (cursors.is(ErrorCode::CANCELLED) || stopping_) return;
         if (cursors.ok()) {
             load_groups(std::move(cursors).value());
+            note_unreadable_cursors();
             break;
         }
+        has_load_failed_ = true;
         const std::string reason = cursors.error().to_string();
         if (std::exchange(told, reason) != reason)
             env_.log.error("ledger_unavailable", {{"reason", reason}});
@@ -114,6 +116,22 @@ void DeliveryCore::load_groups(Ledger::Cursors cursors) {
         if (state->awaited_count > 0) queue_change(state);
     }
     gathering_.arm(deadline_after(env_.clock, GATHERING_MAX));
+}
+
+void DeliveryCore::note_unreadable_cursors() {
+    for (const auto& [key, error] : ledger_.unreadable_cursors()) {
+        const ConsumerGroup* group = metadata_.catalog().find_group(key.group_id);
+        if (group == nullptr) continue;  // deleted while the ledger was read
+        const std::string partition = std::to_string(key.partition.value);
+        env_.log.error(
+            "cursor_unreadable",
+            {{"group", group->name}, {"partition", partition}, {"reason", error.to_string()}});
+        unavailable_groups_.emplace(
+            key.group_id,
+            make_error(ErrorCode::DIVERGENT_COMMITTED,
+                       "the group's cursor for partition " + partition + " cannot be decoded (" +
+                           error.detail + "): delete the group to start it again"));
+    }
 }
 
 // cursors: what the ledger knows; of a new group nothing.
@@ -166,6 +184,7 @@ void DeliveryCore::end_group(GroupId group_id) {
     const std::shared_ptr<LiveGroup> state = it->second;
     const bool is_topic_gone = metadata_.catalog().find_topic(state->topic_id) == nullptr;
     state->is_removed = true;
+    unavailable_groups_.erase(group_id);
     if (is_topic_gone) {
         tally_.deleted_groups.erase(state->topic_id);
     } else {

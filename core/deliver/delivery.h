@@ -80,6 +80,14 @@ class Delivery {
                                           PartitionTable& partitions, const Admission& admission,
                                           Publisher::Term term, DeliveryOptions options);
     virtual bool is_loaded() const = 0;
+    // Groups with a cursor that cannot be decoded, and the error that their SUBs get. Their progress is unknown, so nothing
+    // is delivered to them.
+    virtual const std::map<GroupId, Error>& unavailable_groups() const {
+        static const std::map<GroupId, Error> NONE;
+        return NONE;
+    }
+    // The last attempt to read the ledger failed: no group is served.
+    virtual bool is_ledger_unavailable() const { return false; }
     // Somebody waits for the outcome of an ACK or NACK.
     virtual bool has_pending() const = 0;
 

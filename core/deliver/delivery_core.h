@@ -185,6 +185,10 @@ class DeliveryCore final : public Delivery {
     void stop() override;
     void close(Fiber& fiber) override;
     bool is_loaded() const override { return is_loaded_; }
+    const std::map<GroupId, Error>& unavailable_groups() const override {
+        return unavailable_groups_;
+    }
+    bool is_ledger_unavailable() const override { return !is_loaded_ && has_load_failed_; }
     bool has_pending() const override { return ledger_.is_awaited(); }
 
     // Of a GroupConsumer's expiry timer.
@@ -273,6 +277,7 @@ class DeliveryCore final : public Delivery {
     Ledger::Options ledger_options();
     void load(Fiber& fiber);
     void load_groups(Ledger::Cursors cursors);
+    void note_unreadable_cursors();
     std::shared_ptr<LiveGroup> make_live_group(const ConsumerGroup& group,
                                                Ledger::Cursors&& cursors);
     // QUORUM_LOST when it takes too long.
@@ -295,6 +300,8 @@ class DeliveryCore final : public Delivery {
     std::set<LedgerKey> burying_;  // queued, or a fiber is at it
     std::size_t burial_fiber_count_ = 0;
     bool is_loaded_ = false;
+    bool has_load_failed_ = false;
+    std::map<GroupId, Error> unavailable_groups_;
     Event loaded_;
     Group fibers_;
     std::map<GroupId, std::shared_ptr<LiveGroup>> groups_;

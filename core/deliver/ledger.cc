@@ -29,6 +29,7 @@ Ledger::Ledger(Env& env, TimerQueue& timers, MetadataLog& metadata, PartitionTab
 Result<Ledger::Cursors> Ledger::read(
     Fiber& fiber, const std::function<std::optional<Sequence>(LedgerKey)>& start_of) {
     Cursors cursors;
+    unreadable_cursors_.clear();
     const auto on_event = [&](const LedgerEvent& event) -> Result<void> {
         auto at = cursors.find(event.key);
         if (at == cursors.end()) {
@@ -36,7 +37,13 @@ Result<Ledger::Cursors> Ledger::read(
             if (!start_after) return {};  // of a group that was deleted
             at = cursors.emplace(event.key, Cursor(*start_after)).first;
         }
-        return apply_ledger_event(at->second, event);
+        const Result<void> applied = apply_ledger_event(at->second, event);
+        if (!applied.ok()) {
+            unreadable_cursors_.insert_or_assign(event.key, applied.error());
+        } else if (event.type == LedgerEventType::CURSOR) {
+            unreadable_cursors_.erase(event.key);  // it replaces everything before it
+        }
+        return {};
     };
     const LedgerGenerations ledger = metadata_.catalog().ledger();
     for (std::uint64_t generation = ledger.first; generation <= ledger.last; ++generation) {
@@ -48,6 +55,8 @@ Result<Ledger::Cursors> Ledger::read(
             return read_ledger_events(record.value, on_event);
         }));
     }
+    for (const auto& [key, error] : unreadable_cursors_)
+        cursors.erase(key);
     return cursors;
 }
 
@@ -221,11 +230,15 @@ void Ledger::move_when_large() {
     if (is_moving_ || log_bytes_ <= bytes_max) return;
     is_moving_ = true;
     fibers_->spawn("ledger.move", [this, from = metadata_.catalog().ledger().first](Fiber& fiber) {
+        std::string logged;
         // What timed out may have been committed after all.
         while (!is_over_ && metadata_.catalog().ledger().first == from) {
             const Result<void> moved = move(fiber);
             if (moved.ok() || moved.is(ErrorCode::CANCELLED)) break;
-            env_.log.warn("ledger_not_moved", {{"reason", moved.error().to_string()}});
+            // A bad cursor stays bad until its group changes or is deleted: log it once.
+            const std::string reason = moved.error().to_string();
+            if (std::exchange(logged, reason) != reason || !moved.is(ErrorCode::DAMAGED))
+                env_.log.warn("ledger_not_moved", {{"reason", reason}});
             const MonoTime retry_at = deadline_after(env_.clock, LEDGER_MOVE_RETRY_DELAY);
             if (!env_.scheduler.sleep_until(fiber, retry_at).ok()) break;
         }
@@ -263,21 +276,42 @@ Result<void> Ledger::move(Fiber& fiber) {
 
 // New events go on between them: what stands before a cursor it holds too, what stands behind it is added.
 Result<void> Ledger::write_cursors(Fiber& fiber) {
-    state_bytes_ = 0;
+    if (next_cursor_ == LedgerKey{}) state_bytes_ = 0;
     for (const LedgerKey key : options_.keys()) {
+        if (key < next_cursor_) continue;
+        next_cursor_ = key;
         ByteVector cursor;
         if (!options_.encode_cursor(key, cursor)) continue;
-        state_bytes_ += cursor.size();
         LedgerEvent event;
         event.type = LedgerEventType::CURSOR;
         event.key = key;
         event.cursor = cursor;
+        MORTAR_TRY(check_cursor(event));
+        state_bytes_ += cursor.size();
         add(event);
         is_urgent_ = true;
         work_.notify_all();
         if (gathered_bytes_ >= LEDGER_RECORD_BYTES) MORTAR_TRY(wait_committed(fiber, next_mark_));
     }
+    next_cursor_ = {};
     return {};
+}
+
+// Once the old log is deleted the cursor is the only record of the group's progress.
+Result<void> Ledger::check_cursor(const LedgerEvent& event) const {
+    Cursor decoded;
+    const auto unreadable = unreadable_cursors_.find(event.key);
+    const Result<void> readable = unreadable == unreadable_cursors_.end()
+                                      ? apply_ledger_event(decoded, event)
+                                      : Result<void>(unreadable->second);
+    if (readable.ok()) return {};
+    const ConsumerGroup* group = metadata_.catalog().find_group(event.key.group_id);
+    const std::string name =
+        group != nullptr ? group->name : std::to_string(event.key.group_id.value);
+    return make_error(ErrorCode::DAMAGED, "keeping the old log: the cursor of group " + name +
+                                              ", partition " +
+                                              std::to_string(event.key.partition.value) +
+                                              ", cannot be decoded: " + readable.error().detail);
 }
 
 Result<void> Ledger::wait_committed(Fiber& fiber, std::uint64_t mark) {

@@ -52,7 +52,7 @@ class Ledger {
         // Everything that a mutation brings about is there, the ledger's new log for one.
         std::function<Result<void>(Fiber&, MutationId)> wait_carried_out;
         std::function<void(const Error&)> on_failed;
-        // All that the ledger is about, and the cursor of one, as of all events appended; false: it is gone.
+        // All that the ledger is about (ascending), and the cursor of one, as of all events appended; false: it is gone.
         std::function<std::vector<LedgerKey>()> keys;
         std::function<bool(LedgerKey, ByteVector& into)> encode_cursor;
     };
@@ -64,6 +64,9 @@ class Ledger {
     // What earlier leaders wrote; of groups that are gone: nothing. start_of: where a group's partition begins.
     Result<Cursors> read(Fiber& fiber,
                          const std::function<std::optional<Sequence>(LedgerKey)>& start_of);
+    // After read: the cursors that could not be decoded, and why. read leaves them out; nothing may be delivered for them.
+    // While such a group exists no log of the ledger is deleted, so its state stays on disk.
+    const std::map<LedgerKey, Error>& unreadable_cursors() const { return unreadable_cursors_; }
     // After read. Fibers end with the group.
     void start(Group& fibers);
 
@@ -106,6 +109,7 @@ class Ledger {
     void move_when_large();
     Result<void> move(Fiber& fiber);
     Result<void> write_cursors(Fiber& fiber);
+    Result<void> check_cursor(const LedgerEvent& event) const;
 
     Env& env_;
     MetadataLog& metadata_;
@@ -116,6 +120,8 @@ class Ledger {
     PartitionKey log_with_cursors_;  // holds the state of all groups, written in this term
     std::uint64_t log_bytes_ = 0;    // of its records
     std::uint64_t state_bytes_ = 0;  // of the cursors that it began with
+    LedgerKey next_cursor_;          // where a move that was interrupted continues
+    std::map<LedgerKey, Error> unreadable_cursors_;
     std::vector<LedgerEvent> gathered_;
     std::deque<ByteVector> gathered_cursors_;  // what events of gathered_ borrow
     std::size_t gathered_bytes_ = 0;

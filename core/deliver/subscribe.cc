@@ -107,6 +107,8 @@ Result<std::shared_ptr<GroupConsumer>> DeliveryCore::join(
         return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted meanwhile");
     if (found->topic_id != request.topic_id)
         return make_error(ErrorCode::GROUP_EXISTS_MISMATCH, "the group belongs to another topic");
+    if (const auto it = unavailable_groups_.find(found->group_id); it != unavailable_groups_.end())
+        return it->second;
     const std::shared_ptr<LiveGroup> state = open_group(found->group_id);
     MORTAR_TRY(check_group(*state));
     const MemberId member_id = MORTAR_TRY(commit_join(fiber, state));

@@ -137,6 +137,8 @@ class LedgerBench : public LoneStore {
     std::vector<LedgerKey> dying;     // as the partitions told
     int overdue_count = 0;            // the same
 
+    std::optional<PartitionIndex> corrupts_cursor_of;  // imitates a faulty encoder
+
   private:
     Ledger::Options ledger_options() {
         Ledger::Options options;
@@ -154,6 +156,7 @@ class LedgerBench : public LoneStore {
         };
         options.encode_cursor = [this](LedgerKey key, ByteVector& into) {
             book(key.partition.value).encode_cursor(into);
+            if (key.partition == corrupts_cursor_of) into.pop_back();
             return true;
         };
         return options;

@@ -1,0 +1,64 @@
+"""A single broker on free local ports, for tests written in Python."""
+
+import json
+import pathlib
+import socket
+import subprocess
+import tempfile
+import time
+import urllib.request
+
+
+def free_ports(count):
+    listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    ports = [listener.getsockname()[1] for listener in listeners]
+    for listener in listeners:
+        listener.close()
+    return ports
+
+
+class LocalBroker:
+    def __init__(self, programs):
+        self.programs = pathlib.Path(programs)
+        self.directory = tempfile.TemporaryDirectory()
+        self.root = pathlib.Path(self.directory.name)
+        self.data = self.root / "data"
+        self.log = self.root / "log"
+        self.address, self.peer, self.admin = (f"127.0.0.1:{port}" for port in free_ports(3))
+        self.process = None
+
+    def start(self):
+        config = self.root / "broker.json"
+        settings = {"listen_client": self.address, "listen_peer": self.peer, "listen_admin": self.admin}
+        config.write_text(json.dumps({**settings, "data_dir": str(self.data)}))
+        with self.log.open("a") as log:
+            self.process = subprocess.Popen([self.programs / "mortarmqd", "--config", config], stdout=log, stderr=log)
+        deadline = time.monotonic() + 30
+        while not self.is_ready():
+            assert self.process.poll() is None and time.monotonic() < deadline, self.log.read_text()
+            time.sleep(0.02)
+
+    def is_ready(self):
+        try:
+            node = self.get("/stats?node=self")["node"]
+        except OSError:
+            return False
+        return node["role"] == "leader" and node["ledger_read"] and node["status"] in ("healthy", "soft")
+
+    def stop(self):
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+    def close(self):
+        self.stop()
+        self.directory.cleanup()
+
+    def get(self, path):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{self.admin}{path}", timeout=10) as response:
+            return json.load(response)
+
+    def cli(self, *arguments, check=True):
+        command = [self.programs / "mortarmq", "--addr", self.address, "--admin", self.admin, *arguments]
+        return subprocess.run(command, check=check, capture_output=True, text=True, timeout=60)

@@ -83,6 +83,8 @@ add_test(NAME process.cluster COMMAND ${PROCESS_DIR}/cluster_test.sh ${CMAKE_SOU
 set_tests_properties(process.cluster PROPERTIES TIMEOUT 300)
 add_test(NAME process.upgrade COMMAND ${PROCESS_DIR}/upgrade_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.upgrade PROPERTIES TIMEOUT 300)
+add_test(NAME process.released_cursor COMMAND python3 -B ${PROCESS_DIR}/released_cursor_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.released_cursor PROPERTIES TIMEOUT 300)
 add_test(NAME process.dump COMMAND ${PROCESS_DIR}/dump_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dump PROPERTIES TIMEOUT 300)
 add_test(NAME process.broker_arguments COMMAND ${PROCESS_DIR}/broker_arguments_test.sh ${CMAKE_BINARY_DIR}/bin)

@@ -14,6 +14,7 @@
 #include "core/replica/peer_link.h"
 #include "core/replica/promise.h"
 #include "core/session/leader_office.h"
+#include "core/session/leftovers.h"
 #include "core/session/node_logs.h"
 #include "core/session/server.h"
 #include "core/session/topic_keeper.h"
@@ -220,6 +221,21 @@ Result<void> Broker::recover(Fiber& fiber) {
         return {};
     });
     MORTAR_TRY(parts.keeper->open_all(fiber));
+    // The vote of a blank node counts for nothing.
+    return is_cluster() && !parts.promises->is_blank() ? find_orphans(fiber) : Result<void>();
+}
+
+Result<void> Broker::find_orphans(Fiber& fiber) {
+    std::set<PartitionKey> orphans = MORTAR_TRY(find_orphan_logs(fiber, env_, *parts_->metadata));
+    if (orphans.empty()) return {};
+    MORTAR_SOMETIMES(!parts_->metadata->is_quarantined(), "broker: a log has lost its creation");
+    env_.log.warn("orphan_logs",
+                  {{"count", std::to_string(orphans.size())},
+                   {"first", log_name(*orphans.begin())},
+                   {"reason",
+                    "the metadata of this node does not create these logs; its votes report them "
+                    "as unknown until it has fetched the metadata from a peer"}});
+    parts_->logs->set_orphans(std::move(orphans));
     return {};
 }
 

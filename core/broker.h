@@ -78,6 +78,7 @@ class Broker : public AdminState {
     Result<void> start(Fiber& fiber);
     Result<void> listen();
     Result<void> recover(Fiber& fiber);
+    Result<void> find_orphans(Fiber& fiber);
     void build_replica();
     Result<void> serve(Fiber& fiber);
     void stop_playing(Fiber& fiber);

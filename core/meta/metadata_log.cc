@@ -74,10 +74,16 @@ class DiskMetadataLog : public MetadataLog {
     const Catalog& catalog() const override { return state_.catalog(); }
     std::vector<Topic> topics_in_tail() const override { return state_.topics_in_tail(); }
     LedgerGenerations ledger_with_tail() const override { return state_.ledger_with_tail(); }
+    std::vector<std::uint64_t> unsynced_ledgers() const override {
+        return state_.unsynced_ledgers();
+    }
     bool is_quarantined() const override { return is_quarantined_; }
     bool is_read_only() const override { return failure_.has_value() || faulty_from_.has_value(); }
     void set_on_applied(std::function<void(const Mutation&)> on_applied) override {
         on_applied_ = std::move(on_applied);
+    }
+    void set_on_flushed(std::function<void()> on_flushed) override {
+        on_flushed_ = std::move(on_flushed);
     }
     void set_on_replaced(std::function<void()> on_replaced) override {
         on_replaced_ = std::move(on_replaced);
@@ -122,6 +128,7 @@ class DiskMetadataLog : public MetadataLog {
     std::string folder_;
     ReplicatedLogObserver* observer_ = nullptr;
     std::function<void(const Mutation&)> on_applied_;
+    std::function<void()> on_flushed_;
     std::function<void()> on_replaced_;
 
     MetadataState state_;
@@ -380,6 +387,7 @@ void DiskMetadataLog::set_flushed(Sequence flushed) {
     if (flushed <= state_.flushed()) return;
     state_.set_flushed(flushed);
     changed_.notify_all();
+    if (on_flushed_) on_flushed_();
     if (observer_ != nullptr) observer_->on_flushed(*this);
 }
 

@@ -69,6 +69,8 @@ class MetadataLog : public ReplicatedLog {
     virtual std::vector<Topic> topics_in_tail() const = 0;
     // Of the delivery ledger: those of the catalog, and all that the tail starts.
     virtual LedgerGenerations ledger_with_tail() const = 0;
+    // The ledger generations whose start is not synced on this node yet, committed or not.
+    virtual std::vector<std::uint64_t> unsynced_ledgers() const { return {}; }
     // catalog() is all that this log holds: there is no tail.
     bool is_all_applied() const { return catalog().last_mutation().value == end().last.value; }
     virtual bool is_quarantined() const = 0;
@@ -76,6 +78,8 @@ class MetadataLog : public ReplicatedLog {
     virtual bool is_read_only() const = 0;
     // Called after each applied mutation, in order, before its propose returns.
     virtual void set_on_applied(std::function<void(const Mutation&)> on_applied) = 0;
+    // Called when flushed() has advanced. It may be behind catalog(): the other two nodes can commit a mutation first.
+    virtual void set_on_flushed(std::function<void()> /*on_flushed*/) {}
     // catalog() is another one, or the tail was cut: what depends on either must be compared anew.
     virtual void set_on_replaced(std::function<void()> on_replaced) = 0;
 

@@ -78,6 +78,16 @@ LedgerGenerations MetadataState::ledger_with_tail() const {
     return ledger;
 }
 
+std::vector<std::uint64_t> MetadataState::unsynced_ledgers() const {
+    std::vector<std::uint64_t> generations;
+    for (const MetadataRecord& record : records_) {
+        const auto* started = std::get_if<LedgerStarted>(&record.mutation.body);
+        if (started != nullptr && record.sequence() > flushed_)
+            generations.push_back(started->generation);
+    }
+    return generations;
+}
+
 Result<std::vector<MetadataRecord>> MetadataState::parse_next(ByteSpan records) const {
     std::vector<MetadataRecord> parsed;
     LogEnd at = end_;

@@ -54,6 +54,8 @@ class MetadataState {
     // As of MetadataLog.
     std::vector<Topic> topics_in_tail() const;
     LedgerGenerations ledger_with_tail() const;
+    // The generations that only mutations after flushed() start.
+    std::vector<std::uint64_t> unsynced_ledgers() const;
 
     // All of them would fit behind the end; nothing is taken yet.
     Result<std::vector<MetadataRecord>> parse_next(ByteSpan records) const;

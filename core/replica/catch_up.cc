@@ -112,9 +112,19 @@ Result<void> CatchUp::cut(Fiber& fiber, PartitionKey key, Sequence common,
     if (log->end() != ours)
         return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
     MORTAR_TRY(check_not_committed(*log, common));
-    env_.log.info("log_cut", {{"log", log_name(key)},
+    // This node may have confirmed whatever it has synced.
+    env_.log.warn("log_cut", {{"log", log_name(key)},
                               {"from", std::to_string(ours.last.value)},
-                              {"to", std::to_string(common.value)}});
+                              {"to", std::to_string(common.value)},
+                              {"synced", std::to_string(log->flushed().value)},
+                              {"end_epoch", std::to_string(ours.leader_epoch.value)},
+                              {"installed_epoch", std::to_string(store_.installed_epoch().value)},
+                              {"leader_epoch", std::to_string(source.leader_epoch.value)},
+                              {"leader", std::to_string(store_.promised_to().value)},
+                              {"chosen_node", std::to_string(source.node.value)},
+                              {"chosen_end", std::to_string(source.end.last.value)},
+                              {"chosen_end_epoch", std::to_string(source.end.leader_epoch.value)},
+                              {"reason", "the copy that this election chose lacks these records"}});
     return log->cut(fiber, common);
 }
 

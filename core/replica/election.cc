@@ -42,6 +42,10 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
             report.end.last == Sequence(0) && report.state == peer::CopyState::INTACT;
         if (!is_empty) reports.push_back(report);
     }
+    // Left out, these would count as empty and intact.
+    for (const PartitionKey key : logs.orphans())
+        reports.push_back({key, {}, {}, peer::CopyState::FAULTY_UNCERTAIN, Sequence(1)});
+    std::ranges::sort(reports, {}, &peer::CopyReport::log);
     return reports;
 }
 
@@ -185,8 +189,12 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     promises_[options_.self] = own_promise(logs_, store_, leader_epoch);
     ask_all(peer::Prepare{leader_epoch});
 
-    const Choice choice = MORTAR_TRY(collect(fiber, leader_epoch));
+    Result<Choice> collected = collect(fiber, leader_epoch);
+    if (collected.is(ErrorCode::UNCLEAN_ELECTION_REJECTED))
+        MORTAR_TRY(open_orphans(fiber, leader_epoch));
+    const Choice choice = MORTAR_TRY(std::move(collected));
     MORTAR_TRY(still(leader_epoch));
+    log_votes(leader_epoch, choice);
     on_majority();
     won.cluster_id = choice.cluster_id;
     if (won.cluster_id == peer::ClusterId{}) won.cluster_id = options_.new_cluster_id;
@@ -195,7 +203,6 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
         env_.log.warn("first_start", {{"nodes", std::to_string(options_.nodes.size())},
                                       {"reason", "no node holds anything: a new cluster begins"}});
     }
-    if (!holds_metadata(logs_)) MORTAR_TRY(store_.join(fiber, won.cluster_id));
     MORTAR_TRY(take_copies(fiber, choice, won));
     const Result<void> durable = make_all_durable(fiber, env_, logs_);
     // Alone it serves the other logs meanwhile.
@@ -257,19 +264,65 @@ Result<void> Election::still(LeaderEpoch leader_epoch) const {
         "a leader_epoch above " + std::to_string(leader_epoch.value) + " is promised");
 }
 
-Result<void> Election::take_copies(Fiber& fiber, const Choice& choice, ElectionWon& won) {
+// A truncation on any node follows from this choice, so the log says who took part in it and which votes lost.
+void Election::log_votes(LeaderEpoch leader_epoch, const Choice& choice) const {
+    if (options_.nodes.size() == 1) return;
+    const std::string leader_epoch_text = std::to_string(leader_epoch.value);
+    std::string voters;
+    for (const auto& [node, given] : promises_) {
+        voters += fmt::format("{}node {} (installed in leader epoch {})",
+                              voters.empty() ? "" : ", ", node.value, given.installed_epoch.value);
+        for (const peer::CopyReport& copy : given.copies) {
+            const auto chosen =
+                std::ranges::lower_bound(choice.logs, copy.log, {}, &LogChoice::log);
+            if (chosen == choice.logs.end() || chosen->log != copy.log) continue;
+            if (copy.end.last <= chosen->end.last) continue;
+            env_.log.info("longer_copy_not_chosen",
+                          {{"leader_epoch", leader_epoch_text},
+                           {"log", log_name(copy.log)},
+                           {"node", std::to_string(node.value)},
+                           {"end", std::to_string(copy.end.last.value)},
+                           {"chosen_node", std::to_string(chosen->node_id.value)},
+                           {"chosen_end", std::to_string(chosen->end.last.value)}});
+        }
+    }
+    env_.log.info("election_decided", {{"leader_epoch", leader_epoch_text}, {"voters", voters}});
+}
+
+// This node's orphans may be all that stands in the way, and may hold the only copy of a record that can be reached. With the
+// chosen metadata they open, and the next vote says what they hold. The result is that of a crash in take_copies.
+Result<void> Election::open_orphans(Fiber& fiber, LeaderEpoch leader_epoch) {
+    const Choice choice = choose();
+    const bool is_metadata_chosen = !choice.logs.empty() && choice.logs.front().log == METADATA_LOG;
+    if (!is_metadata_chosen || logs_.orphans().empty()) return {};
+    MORTAR_SOMETIMES(true, "election: the metadata was taken to open orphan logs");
+    ElectionWon partial;
+    partial.leader_epoch = leader_epoch;
+    partial.cluster_id = choice.cluster_id;
+    return take_metadata(fiber, choice, partial);
+}
+
+Result<void> Election::take_metadata(Fiber& fiber, const Choice& choice, ElectionWon& won) {
+    if (!holds_metadata(logs_)) MORTAR_TRY(store_.join(fiber, won.cluster_id));
     MORTAR_TRY(take_copy(fiber, won.leader_epoch, METADATA_LOG, choice));
-    std::set<PartitionKey> keys;
     for (const auto& [node, given] : promises_) {
         for (const peer::CopyReport& copy : given.copies) {
-            keys.insert(copy.log);
             if (copy.log == METADATA_LOG)
                 won.metadata_commit_seq = std::max(won.metadata_commit_seq, copy.commit_seq);
         }
     }
     // Whoever has a record of a topic knew its creation committed. The rest of the metadata is committed with the office.
     logs_.find(METADATA_LOG)->advance_commit(won.metadata_commit_seq);
-    MORTAR_TRY(logs_.wait_for_catalog(fiber));
+    return logs_.wait_for_catalog(fiber);
+}
+
+Result<void> Election::take_copies(Fiber& fiber, const Choice& choice, ElectionWon& won) {
+    MORTAR_TRY(take_metadata(fiber, choice, won));
+    std::set<PartitionKey> keys;
+    for (const auto& [node, given] : promises_) {
+        for (const peer::CopyReport& copy : given.copies)
+            keys.insert(copy.log);
+    }
     keys.erase(METADATA_LOG);
     for (const PartitionKey key : keys) {
         MORTAR_TRY(still(won.leader_epoch));

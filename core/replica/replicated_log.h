@@ -109,7 +109,12 @@ class ReplicatedLogs {
     virtual ReplicatedLog* find(PartitionKey key) = 0;
     // Ascending by key: METADATA_LOG first.
     virtual std::vector<PartitionKey> keys() const = 0;
+    // Logs that are on disk but not open, because this node's metadata lacked their creation when it started. Nothing is known
+    // of what they hold. Ascending.
+    virtual std::vector<PartitionKey> orphans() const { return {}; }
     // Until every partition is there that the metadata names, the part included that is not known to be committed.
+    // The caller has made the metadata equal to a chosen copy, so a log that it does not name has no committed record: no
+    // orphans remain.
     virtual Result<void> wait_for_catalog(Fiber& fiber) = 0;
     // The newest metadata snapshot, encoded, and what it covers; and to go on from one of a peer.
     virtual Result<MetadataSnapshot> metadata_snapshot(Fiber& fiber) = 0;

@@ -55,6 +55,12 @@ Result<void> remove_tree(Fiber& fiber, Env& env, const std::string& folder) {
     return {};
 }
 
+// Numbers come back: what is behind the first one, half way round, came before it.
+bool is_ended(PartitionIndex log, const LedgerGenerations& ledger) {
+    const auto behind = static_cast<std::uint16_t>(ledger.first - log.value);
+    return behind != 0 && behind <= INT16_MAX && log.value < ledger.first;
+}
+
 // Logs of the delivery ledger that a committed mutation has ended.
 Result<void> remove_ended_ledgers(Fiber& fiber, Env& env, const std::string& folder,
                                   const LedgerGenerations& ledger) {
@@ -68,10 +74,7 @@ Result<void> remove_ended_ledgers(Fiber& fiber, Env& env, const std::string& fol
             report_unknown(env, path);
             continue;
         }
-        // Numbers come back: what is behind the first one, half way round, came before it.
-        const auto behind = static_cast<std::uint16_t>(ledger.first - log->value);
-        const bool is_ended = behind != 0 && behind <= INT16_MAX && log->value < ledger.first;
-        if (is_ended) MORTAR_TRY(remove_log_files(fiber, env, path));
+        if (is_ended(*log, ledger)) MORTAR_TRY(remove_log_files(fiber, env, path));
     }
     return {};
 }
@@ -112,7 +115,44 @@ Result<void> report_unknown_in_root(Fiber& fiber, Env& env) {
     return {};
 }
 
+// The numbers that name the subdirectories of a directory; none when it is absent.
+template <class Id>
+Result<std::vector<Id>> list_ids(Fiber& fiber, Env& env, const std::string& directory) {
+    const Result<std::vector<DirEntry>> entries = env.disk.list(fiber, directory);
+    std::vector<Id> ids;
+    if (entries.is(ErrorCode::NOT_FOUND)) return ids;
+    if (!entries.ok()) return entries.error();
+    for (const DirEntry& entry : *entries) {
+        if (const std::optional<Id> id = id_of<Id>(entry)) ids.push_back(*id);
+    }
+    return ids;
+}
+
+bool was_started(PartitionIndex log, const LedgerGenerations& ledger) {
+    const auto ahead = static_cast<std::uint16_t>(log.value - ledger.first);
+    return ahead <= ledger.last - ledger.first || is_ended(log, ledger);
+}
+
 }  // namespace
+
+Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env,
+                                                const MetadataLog& metadata) {
+    const std::vector<Topic> tail = metadata.topics_in_tail();
+    const LedgerGenerations ledger = metadata.ledger_with_tail();
+    const std::string topics(TOPICS);
+    std::set<PartitionKey> orphans;
+    for (const TopicId topic_id : MORTAR_TRY(list_ids<TopicId>(fiber, env, topics))) {
+        const bool was_created = metadata.catalog().was_given_out(topic_id) ||
+                                 std::ranges::count(tail, topic_id, &Topic::topic_id) > 0;
+        if (was_created || topic_id == TopicId(0)) continue;
+        const std::string directory = join_path(topics, std::to_string(topic_id.value));
+        for (const auto log : MORTAR_TRY(list_ids<PartitionIndex>(fiber, env, directory))) {
+            if (topic_id != LEDGER_TOPIC || !was_started(log, ledger))
+                orphans.insert({topic_id, log});
+        }
+    }
+    return orphans;
+}
 
 void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata,
                       const Catalog& at_start) {

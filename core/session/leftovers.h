@@ -3,11 +3,15 @@
 //           that it has given out and holds no more was deleted by a committed mutation, and ids are never reused; a log of the
 //           delivery ledger before those in use was ended by one. What a crash or a failing disk left of these goes.
 //           Everything else that nobody knows is reported and left alone.
+//           An orphan is the opposite of a leftover: the directory of a log that the metadata has not created yet.
 // Owns:     nothing.
-// Errors:   none: what cannot be read or removed is logged, and the next start tries again.
-// Suspends: remove_leftovers.
+// Errors:   remove_leftovers: none; what cannot be read or removed is logged, and the next start tries again.
+//           find_orphan_logs: those of Disk.
+// Suspends: both.
 // Source:   contract T4, E3, 7 (data_dir).
 #pragma once
+
+#include <set>
 
 #include "core/base/ids.h"
 #include "core/env/env.h"
@@ -19,5 +23,10 @@ namespace mortar {
 // at_start: the catalog as this process found it. Only what that one knows as deleted goes: all else has been opened since, and
 // may still be written to.
 void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const Catalog& at_start);
+
+// The logs on disk whose creation is neither in the catalog nor in the tail of the metadata log. This node may have confirmed
+// their records: the creation was corrupted, or version 0.1.0 wrote them before it had synced the creation.
+Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env,
+                                                const MetadataLog& metadata);
 
 }  // namespace mortar

@@ -4,6 +4,10 @@
 // Source:   design 4.
 #pragma once
 
+#include <set>
+#include <utility>
+#include <vector>
+
 #include "core/meta/metadata_log.h"
 #include "core/produce/partition.h"
 #include "core/replica/replicated_log.h"
@@ -25,9 +29,20 @@ class NodeLogs final : public ReplicatedLogs {
         keys.insert(keys.begin(), METADATA_LOG);
         return keys;
     }
+    // At the start, before the first vote.
+    void set_orphans(std::set<PartitionKey> orphans) { orphans_ = std::move(orphans); }
+    std::vector<PartitionKey> orphans() const override {
+        std::vector<PartitionKey> unopened;
+        for (const PartitionKey key : orphans_) {
+            if (partitions_.find(key) == nullptr) unopened.push_back(key);
+        }
+        return unopened;
+    }
     Result<void> wait_for_catalog(Fiber& fiber) override {
         MORTAR_TRY(keeper_.wait_done(fiber, metadata_.catalog().last_mutation()));
-        return keeper_.open_tail(fiber);
+        MORTAR_TRY(keeper_.open_tail(fiber));
+        orphans_.clear();
+        return {};
     }
     Result<MetadataSnapshot> metadata_snapshot(Fiber&) override { return metadata_.snapshot(); }
     Result<void> install_metadata_snapshot(Fiber& fiber, ByteSpan snapshot) override {
@@ -38,6 +53,7 @@ class NodeLogs final : public ReplicatedLogs {
     MetadataLog& metadata_;
     PartitionTable& partitions_;
     TopicKeeper& keeper_;
+    std::set<PartitionKey> orphans_;
 };
 
 }  // namespace mortar

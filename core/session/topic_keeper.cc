@@ -85,6 +85,9 @@ Result<void> TopicKeeper::open_all(Fiber& fiber) {
         topic_of_group_[group_id] = group.topic_id;
     metadata_.set_on_applied([this](const Mutation& mutation) { on_applied(mutation); });
     metadata_.set_on_replaced([this] { on_replaced(); });
+    metadata_.set_on_flushed([this] {
+        if (is_waiting_for_sync_) changed_.notify_all();
+    });
     return {};
 }
 
@@ -194,6 +197,15 @@ void TopicKeeper::on_replaced() {
     changed_.notify_all();
 }
 
+bool TopicKeeper::is_synced(MutationId mutation_id) const {
+    return mutation_id.value <= metadata_.flushed().value;
+}
+
+bool TopicKeeper::waits_for_sync(const Change& change) const {
+    const bool creates_log = change.created != TopicId(0) || change.ledger_started.has_value();
+    return creates_log && !is_synced(change.mutation_id);
+}
+
 void TopicKeeper::run(Fiber& fiber) {
     Duration backoff = TOPIC_RETRY_BACKOFF_MIN;
     MonoTime retry_at = NEVER;
@@ -204,7 +216,9 @@ void TopicKeeper::run(Fiber& fiber) {
             at_start_.reset();
             continue;
         }
-        if (changes_.empty() || retry_at != NEVER) {
+        is_waiting_for_sync_ = !changes_.empty() && waits_for_sync(changes_.front());
+        MORTAR_SOMETIMES(is_waiting_for_sync_, "topic_keeper: a creation waits for its sync");
+        if (changes_.empty() || is_waiting_for_sync_ || retry_at != NEVER) {
             const Result<void> woken = changed_.wait(fiber, retry_at);
             if (woken.is(ErrorCode::CANCELLED)) return;
             if (!woken.ok()) retry_at = NEVER;
@@ -236,15 +250,17 @@ void TopicKeeper::stop() {
 }
 
 Result<void> TopicKeeper::open_tail(Fiber& fiber) {
+    // What is skipped for not being synced yet is opened by run, once it is synced and committed.
     for (const PartitionKey key : ledger_logs(metadata_.ledger_with_tail())) {
+        if (std::ranges::count(metadata_.unsynced_ledgers(), key, ledger_log) > 0) continue;
         if (MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, key))) ledgers_.insert(key);
     }
     std::set<TopicId> opened;
     while (true) {
         // Each time anew: the tail moves on while one is opened.
         const std::vector<Topic> tail = metadata_.topics_in_tail();
-        const auto next = std::find_if(tail.begin(), tail.end(), [&opened](const Topic& topic) {
-            return !opened.contains(topic.topic_id);
+        const auto next = std::find_if(tail.begin(), tail.end(), [&](const Topic& topic) {
+            return !opened.contains(topic.topic_id) && is_synced(topic.created_by);
         });
         if (next == tail.end()) return {};
         const TopicId topic_id = next->topic_id;

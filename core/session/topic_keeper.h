@@ -5,6 +5,8 @@
 //           mutation. A catalog that was replaced as a whole (a snapshot of a peer), or whose tail
 //           was cut, is compared with what is open here. Once all is applied that the log held, what
 //           earlier lives left over goes (leftovers).
+// Invariant: a log is opened only after the mutation that creates it is synced on this node. A restart therefore finds every
+//           log that this node has written to, and its next vote names it.
 // Owns:     its queue. A creation that fails (disk) is tried again with backoff, and so is a removal that
 //           says METADATA_READ_ONLY: its commit is not saved yet. Files that cannot be deleted are logged.
 // Errors:   open_all, open_tail: those of PartitionTable (a topic of the tail that went meanwhile is removed). wait_done:
@@ -46,7 +48,7 @@ class TopicKeeper {
     // run returns once the change under way is carried out.
     void stop();
 
-    // What the metadata log's tail creates and is not open yet: its creation, and records, may be committed.
+    // What the synced part of the metadata log's tail creates and is not open yet: its creation, and records, may be committed.
     Result<void> open_tail(Fiber& fiber);
     // All effects up to this mutation are complete.
     Result<void> wait_done(Fiber& fiber, MutationId through);
@@ -63,6 +65,8 @@ class TopicKeeper {
     void on_applied(const Mutation& mutation);
     void on_replaced();
     void end_service(const Change& change);
+    bool is_synced(MutationId mutation_id) const;
+    bool waits_for_sync(const Change& change) const;
     Result<void> carry_out(Fiber& fiber, const Change& change);
     Result<void> open_pair(Fiber& fiber, TopicId topic_id);
     Result<void> remove(Fiber& fiber, const Change& change);
@@ -78,6 +82,7 @@ class TopicKeeper {
     std::deque<Change> changes_;
     MutationId done_through_;
     std::optional<Catalog> at_start_;  // until the leftovers of earlier lives are gone
+    bool is_waiting_for_sync_ = false;
     bool stopping_ = false;
     Event changed_;
 };

@@ -42,30 +42,30 @@ bool g_print_values = false;  // --values
 
 constexpr std::string_view HELP = R"(usage: mortarmq-dump [--values] FILE...
 
-Prints MortarMQ files as text and verifies their checksums. Changes nothing; a file of a running
-broker may end in a batch that is being written.
+Prints MortarMQ files as text and verifies their checksums. It never modifies a file. The files of a
+running broker may end in a partly written batch.
 
   FILE        topics/T/P/:  N.seg segment, N.idx sparse index, checkpoint.mqc, producers.mqp
               metadata/:    log-N.mml metadata log, mmms-N-E.bin snapshot, durable.mmd
               replica/:     state
-              T is a topic_id, P a partition: the names stand in the dump of the files in metadata/,
-              and `mortarmq topics create NAME` prints the topic_id of NAME. T = 65535 is the delivery
-              ledger: what groups were sent and have settled
-  --values    message values too, as text if all of it is printable ASCII, else hex:...; of dead
-              letters and replays original=, the value that was published first
-  --help      this text
-  --version   the version
+              T is a topic_id and P a partition. The dump of metadata/ maps names to ids, and
+              `mortarmq topics create NAME` prints the topic_id of NAME. T = 65535 is the delivery
+              ledger, which records what groups have received and settled
+  --values    also print message values, as text if they are printable ASCII and otherwise as
+              hex:...; for dead letters and replays, original= is the value first published
+  --help      print this help
+  --version   print the version
 
 examples:
   mortarmq-dump data/topics/1/0/00000000000000000001.seg
   mortarmq-dump data/topics/1/0/*.seg | grep -c '^record'
   mortarmq-dump --values data/topics/1/0/*.seg | grep 'value=.*apple'
-  mortarmq-dump data/topics/2/0/*.seg | grep death=       dead letters: where each message died
-  mortarmq-dump data/metadata/* | grep -i topic          which topic has which topic_id
-  mortarmq-dump data/topics/65535/*/*.seg | grep ' ack '   what groups have acknowledged
+  mortarmq-dump data/topics/2/0/*.seg | grep death=       the origin of each dead letter
+  mortarmq-dump data/metadata/* | grep -i topic          topic names and ids
+  mortarmq-dump data/topics/65535/*/*.seg | grep ' ack '   acknowledgements of all groups
   mortarmq-dump $(find data/topics data/metadata data/replica -type f) | grep DAMAGE
 
-exit status: 0 sound, 1 damage found, 2 bad arguments, 3 a file cannot be read or the output not written
+exit status: 0 intact, 1 corruption found, 2 invalid arguments, 3 a read or the output failed
 )";
 
 Result<ByteVector> read_whole(const std::string& path) {

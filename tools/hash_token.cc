@@ -21,21 +21,16 @@ constexpr std::size_t TOKEN_BYTES_MAX = 4096;  // what CONNECT can carry
 
 constexpr char HELP[] =
     "usage: mortarmq-hash-token [--new]\n"
-    "\n"
-    "Prints the digest of a client token: a line for data_dir/auth/client.sha256.\n"
-    "Without arguments one token is read from the standard input (one line; its end does not "
-    "count).\n"
-    "\n"
-    "  --new       make a token from 32 random bytes; prints two lines, `token ...` and `digest "
-    "...`\n"
-    "  --help      this text\n"
-    "  --version   the version\n"
-    "\n"
-    "examples:\n"
+    "\nPrints the digest of a client token, as a line for data_dir/auth/client.sha256.\n"
+    "Without arguments, reads one token from standard input and ignores the trailing newline.\n"
+    "\n  --new       generate a token from 32 random bytes; print `token ...` and `digest ...`\n"
+    "  --help      print this help\n"
+    "  --version   print the version\n"
+    "\nexamples:\n"
     "  mortarmq-hash-token --new\n"
     "  mortarmq-hash-token < token.txt >> data/auth/client.sha256\n"
-    "\n"
-    "exit status: 0 done, 1 the output could not be written, 2 bad arguments or no token\n";
+    "\nexit status: 0 success, 1 the output could not be written, 2 invalid arguments or no "
+    "token\n";
 
 std::string digest_line(std::string_view token) {
     return mortar::to_hex(mortar::sha256(mortar::as_byte_span(token)));

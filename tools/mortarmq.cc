@@ -19,20 +19,19 @@ constexpr const char* EXAMPLES =
     "\nExamples:\n"
     "  mortarmq topics create orders --partitions 4\n"
     "  mortarmq produce orders < lines.txt\n"
-    "  mortarmq consume orders --group billing            until Ctrl-C, which acknowledges what "
-    "was printed\n"
+    "  mortarmq consume orders --group billing            run until Ctrl-C\n"
     "  mortarmq --addr a:7188,b:7188,c:7188 --token-file token topics create events\n"
     "  mortarmq leader get\n"
     "\nEach command has its own --help. Output is tab-separated with fixed columns; --json gives "
     "JSON.\n"
-    "Exit codes: 0 done, 2 bad arguments or a file or output that fails, 3 broker unreachable, "
-    "4 refused by the broker.\n";
+    "Exit codes: 0 success, 2 invalid arguments or an I/O error, 3 broker unreachable, 4 refused "
+    "by the broker.\n";
 
 // Behind the examples of every command.
 constexpr const char* GLOBAL_OPTIONS_NOTE =
-    "\nThe options of mortarmq itself may stand here too: --addr, --admin, --token-file, "
-    "--connect-timeout, --json;\n"
-    "`mortarmq --help` explains them and the exit codes.\n";
+    "\nThe options of mortarmq itself also apply: --addr, --admin, --token-file, "
+    "--connect-timeout, --json.\n"
+    "`mortarmq --help` describes them and the exit codes.\n";
 
 struct Arguments {
     GlobalOptions global;
@@ -63,31 +62,30 @@ std::string check_digits(const std::string& text) {
 
 void add_global_options(CLI::App& app, GlobalOptions& global) {
     app.add_option("--addr", global.addresses,
-                   "client addresses of brokers of one cluster, HOST:PORT,HOST:PORT; may be given "
-                   "several times")
+                   "client addresses of the cluster, as HOST:PORT,HOST:PORT; can be repeated")
         ->envname("MORTARMQ_ADDR")
         ->allow_extra_args(false)
         ->take_all()
         ->capture_default_str();
     app.add_option("--admin", global.admin,
-                   "the admin server of the node that topics list, groups, leader, broker and top "
-                   "ask; needed with --addr")
+                   "admin address of any node, used by topics list, groups, leader, broker and "
+                   "top; those require it with --addr")
         ->envname("MORTARMQ_ADMIN")
         ->capture_default_str();
-    app.add_option("--token-file", global.token_file, "a file with the client token")
+    app.add_option("--token-file", global.token_file, "file that contains the client token")
         ->type_name("FILE");
     app.add_option("--connect-timeout", global.connect_timeout_s,
-                   "seconds until a broker counts as unreachable")
+                   "seconds to wait for a connection to a broker")
         ->check(CLI::Range(1u, 3600u))
         ->capture_default_str();
-    app.add_flag("--json", global.json, "JSON instead of tab-separated columns");
+    app.add_flag("--json", global.json, "print JSON instead of tab-separated columns");
     app.add_flag_function(
         "--api-version",
         [](std::int64_t) {
             std::printf("%d\n", int{mortar::wire::WIRE_VERSION});
             throw CLI::Success();
         },
-        "print the version of the wire protocol and of these columns, exit");
+        "print the version of the wire protocol and output format, and exit");
     app.set_version_flag("--version", "mortarmq " MORTAR_VERSION);
 }
 
@@ -99,13 +97,14 @@ void add_topics(CLI::App& app, Arguments& arguments) {
                  "  mortarmq topics list\n"
                  "  mortarmq topics delete orders\n");
 
-    CLI::App* create =
-        topics->add_subcommand("create", "columns: created, existed or mismatch; topic_id");
-    create->add_option("NAME", arguments.create.name, "tokens separated by dots, at most 251 bytes")
+    CLI::App* create = topics->add_subcommand("create", "create a topic");
+    create
+        ->add_option("NAME", arguments.create.name,
+                     "topic name: parts separated by dots, at most 251 bytes")
         ->required();
     create
         ->add_option("--partitions", arguments.create.partition_count,
-                     "1 to 1024; without it the broker's default")
+                     "number of partitions (default: the broker's partition_default_count)")
         ->check(CLI::Range(1, 1024));
     create->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
@@ -114,36 +113,36 @@ void add_topics(CLI::App& app, Arguments& arguments) {
     });
     set_examples(create,
                  "  mortarmq topics create orders\n"
-                 "  mortarmq topics create eu.orders --partitions 16\n");
+                 "  mortarmq topics create eu.orders --partitions 16\n"
+                 "\nColumns: result (created, existed or mismatch), topic_id.\n");
 
-    CLI::App* remove = topics->add_subcommand("delete", "columns: deleted or not_found; topic_id");
-    remove
-        ->add_option("TOPIC", arguments.remove.name,
-                     "its messages, dead letters and groups go with it")
-        ->required();
+    CLI::App* remove = topics->add_subcommand(
+        "delete", "delete a topic with its messages, dead letters and groups");
+    remove->add_option("TOPIC", arguments.remove.name, "topic to delete")->required();
     remove->add_flag("--yes", arguments.remove.yes,
-                     "do not ask; needed where the standard input is not a terminal");
+                     "skip the confirmation; required if standard input is not a terminal");
     remove->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
             return topics_delete(fiber, session, arguments.remove);
         };
     });
     set_examples(remove,
-                 "  mortarmq topics delete orders            asks for the name again\n"
-                 "  mortarmq topics delete orders --yes\n");
+                 "  mortarmq topics delete orders            asks for confirmation\n"
+                 "  mortarmq topics delete orders --yes\n"
+                 "\nColumns: result (deleted or not_found), topic_id.\n");
 
-    CLI::App* list = topics->add_subcommand("list", "columns: name partitions state created_epoch");
-    list->add_flag("--all", arguments.list.all, "also the topics of dead letters, NAME.dlq");
+    CLI::App* list = topics->add_subcommand("list", "list topics");
+    list->add_flag("--all", arguments.list.all, "include the dead-letter topics (NAME.dlq)");
     list->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
             return topics_list(fiber, session, arguments.list);
         };
     });
-    set_examples(
-        list,
-        "  mortarmq topics list                     with a line of headings on a terminal\n"
-        "  mortarmq topics list --all --json\n"
-        "  mortarmq --admin host:7190 topics list   it is the admin server that is asked\n");
+    set_examples(list,
+                 "  mortarmq topics list\n"
+                 "  mortarmq topics list --all --json\n"
+                 "  mortarmq --admin host:7190 topics list   query another node\n"
+                 "\nColumns: name, partitions, state, created_epoch.\n");
 }
 
 void add_groups(CLI::App& app, Arguments& arguments) {
@@ -154,8 +153,8 @@ void add_groups(CLI::App& app, Arguments& arguments) {
                  "  mortarmq groups describe billing\n"
                  "  mortarmq groups delete billing\n");
 
-    CLI::App* list = groups->add_subcommand("list", "columns: group topic lag state");
-    list->add_option("--topic", arguments.groups_list.topic, "only groups that read this topic")
+    CLI::App* list = groups->add_subcommand("list", "list consumer groups and their lag");
+    list->add_option("--topic", arguments.groups_list.topic, "list only the groups of this topic")
         ->type_name("TOPIC");
     list->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
@@ -165,14 +164,14 @@ void add_groups(CLI::App& app, Arguments& arguments) {
     set_examples(list,
                  "  mortarmq groups list\n"
                  "  mortarmq groups list --topic orders --json\n"
-                 "\nlag: messages that are not settled yet, in the partition that has most of "
-                 "them. state: empty (no\nmembers), rebalancing, stable. Any node may be asked: "
-                 "what only the leader knows is fetched from there.\n");
+                 "\nColumns: group, topic, lag, state. lag is the number of unsettled messages in "
+                 "the partition that has\n"
+                 "the most. state is empty (no members), rebalancing or stable. Any node can be "
+                 "queried; the command\n"
+                 "gets consumer state from the leader.\n");
 
-    CLI::App* describe =
-        groups->add_subcommand("describe", "columns: member assignment_epoch ownership_epoch lag");
-    describe->add_option("GROUP", arguments.groups_describe.name, "as `groups list` shows it")
-        ->required();
+    CLI::App* describe = groups->add_subcommand("describe", "show the members of a group");
+    describe->add_option("GROUP", arguments.groups_describe.name, "group name")->required();
     describe->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
             return groups_describe(fiber, session, arguments.groups_describe);
@@ -180,47 +179,52 @@ void add_groups(CLI::App& app, Arguments& arguments) {
     });
     set_examples(describe,
                  "  mortarmq groups describe billing\n"
-                 "  mortarmq groups describe billing --json    with the partitions of each member\n"
-                 "\nownership_epoch is the highest of the member's partitions, - when it has "
-                 "none; lag is that of the\npartition that is furthest behind.\n");
+                 "  mortarmq groups describe billing --json    include each member's partitions\n"
+                 "\nColumns: member, assignment_epoch, ownership_epoch, lag. ownership_epoch is "
+                 "the highest among the\n"
+                 "member's partitions, or - if it has none. lag is that of the partition that is "
+                 "furthest behind.\n");
 
-    CLI::App* remove = groups->add_subcommand("delete", "column: deleted or not_found");
+    CLI::App* remove = groups->add_subcommand("delete", "delete a group and its position");
     remove
         ->add_option("GROUP", arguments.groups_delete.name,
-                     "what it has acknowledged is forgotten; it must have no members")
+                     "group to delete; it must have no members")
         ->required();
     remove->add_flag("--yes", arguments.groups_delete.yes,
-                     "do not ask; needed where the standard input is not a terminal");
+                     "skip the confirmation; required if standard input is not a terminal");
     remove->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
             return groups_delete(fiber, session, arguments.groups_delete);
         };
     });
     set_examples(remove,
-                 "  mortarmq groups delete billing           asks for the name again\n"
-                 "  mortarmq groups delete billing --yes\n");
+                 "  mortarmq groups delete billing           asks for confirmation\n"
+                 "  mortarmq groups delete billing --yes\n"
+                 "\nPrints deleted or not_found.\n");
 }
 
 void add_produce(CLI::App& app, Arguments& arguments) {
     Produce& produce = arguments.produce;
-    CLI::App* command = app.add_subcommand("produce", "publish lines; a summary goes to stderr");
-    command->add_option("TOPIC", produce.topic, "an existing topic: see `topics create`")
+    CLI::App* command = app.add_subcommand("produce", "publish one message for each input line");
+    command->add_option("TOPIC", produce.topic, "an existing topic (see `topics create`)")
         ->required();
-    command->add_option("FILE", produce.files, "files to read; none or - is the standard input");
+    command->add_option("FILE", produce.files, "files to read; standard input if omitted or -");
     command->add_option("--key-sep", produce.key_separator,
-                        "what stands between key and value of a line; a line without it is "
-                        "published without a key, and counted");
+                        "separator between key and value; lines without it are published without a "
+                        "key and counted");
     command
         ->add_option("--ack-log", produce.ack_log,
-                     "write a line `partition sequence line_number leader_epoch unix_ms` for each "
-                     "acknowledged line: who answered it, and when")
+                     "write `partition sequence line_number leader_epoch unix_ms` to this file for "
+                     "each acknowledged line")
         ->type_name("FILE");
-    command->add_option("--outstanding", produce.outstanding_max, "messages under way at most")
+    command
+        ->add_option("--outstanding", produce.outstanding_max,
+                     "maximum number of unacknowledged messages")
         ->check(CLI::Range(1u, 65536u))
         ->capture_default_str();
     command
         ->add_option("--timeout", produce.timeout_s,
-                     "seconds after which a message counts as failed")
+                     "seconds after which an unacknowledged message fails")
         ->check(CLI::Range(1u, 86400u))
         ->capture_default_str();
     command->callback([&arguments] {
@@ -228,35 +232,38 @@ void add_produce(CLI::App& app, Arguments& arguments) {
             return mortar::cli::produce(fiber, session, arguments.produce);
         };
     });
-    set_examples(command,
-                 "  mortarmq produce orders < lines.txt\n"
-                 "  mortarmq produce users --key-sep : users.txt   key and value of a line stand "
-                 "around the first ':'\n"
-                 "  tail -F app.log | mortarmq produce logs --ack-log acked\n");
+    set_examples(
+        command,
+        "  mortarmq produce orders < lines.txt\n"
+        "  mortarmq produce users --key-sep : users.txt   split each line at the first ':'\n"
+        "  tail -F app.log | mortarmq produce logs --ack-log acked\n"
+        "\nA summary is printed to standard error.\n");
 }
 
 void add_consume(CLI::App& app, Arguments& arguments) {
     Consume& consume = arguments.consume;
-    CLI::App* command = app.add_subcommand("consume", "print what a group gets");
-    command->add_option("TOPIC", consume.topic, "an existing topic: see `topics create`")
+    CLI::App* command =
+        app.add_subcommand("consume", "join a consumer group and print its messages");
+    command->add_option("TOPIC", consume.topic, "an existing topic (see `topics create`)")
         ->required();
-    command->add_option("--group", consume.group, "the group to join; made when it is new")
+    command
+        ->add_option("--group", consume.group, "group to join; it is created if it does not exist")
         ->type_name("GROUP")
         ->required();
-    command->add_option("--count", consume.count, "stop after so many messages; 0 = never")
+    command->add_option("--count", consume.count, "stop after this many messages; 0 means no limit")
         ->check(check_digits);
     command
         ->add_option("--timeout", consume.timeout_s,
-                     "stop after so many seconds without a message; 0 = never")
+                     "stop after this many seconds without a message; 0 means no limit")
         ->check(check_digits);
     command->add_option("--from", consume.from, "where a new group starts")
         ->check(CLI::IsMember({"earliest", "latest"}))
         ->capture_default_str();
     CLI::Option* no_ack = command->add_flag(
-        "--no-ack", consume.no_ack, "acknowledge nothing: all that was printed comes again");
+        "--no-ack", consume.no_ack, "do not acknowledge messages, so that they are redelivered");
     command
         ->add_flag("--reject", consume.reject,
-                   "make what was printed dead letters of this group: see `dlq`")
+                   "reject each message, which dead-letters it (see `dlq`)")
         ->excludes(no_ack);
     command->add_option("--format", consume.format, std::string(FORMAT_HELP))
         ->capture_default_str();
@@ -265,17 +272,19 @@ void add_consume(CLI::App& app, Arguments& arguments) {
             return mortar::cli::consume(fiber, session, arguments.consume);
         };
     });
-    set_examples(
-        command,
-        "  mortarmq consume orders --group billing\n"
-        "  mortarmq consume orders --group billing --count 10 --format '%p %s %k %v\\n'\n"
-        "  mortarmq consume orders --group audit --timeout 5 --json\n"
-        "\nA message is acknowledged when the standard output has taken it. Ctrl-C "
-        "acknowledges what was printed,\nthen leaves the group.\n"
-        "\nUp to 10 members share a group: run the same command again, here or on another "
-        "machine. Each gets the\nmessages of some partitions (more members than partitions: "
-        "some get nothing), and they move when one\ncomes or goes. Another --group gets all "
-        "messages for itself.\n");
+    set_examples(command,
+                 "  mortarmq consume orders --group billing\n"
+                 "  mortarmq consume orders --group billing --count 10 --format '%p %s %k %v\\n"
+                 "'\n"
+                 "  mortarmq consume orders --group audit --timeout 5 --json\n"
+                 "\nA message is acknowledged after it is written to standard output. Ctrl-C "
+                 "acknowledges the printed\n"
+                 "messages and leaves the group.\n"
+                 "\nA group can have up to 10 members: run the same command again, on any machine. "
+                 "Partitions are divided\n"
+                 "among the members and rebalanced when one joins or leaves. Members beyond the "
+                 "number of partitions\n"
+                 "stay idle. Each group receives every message.\n");
 }
 
 using DeadLettersCommand = int (*)(mortar::Fiber&, Session&, const DeadLetters&);
@@ -284,14 +293,15 @@ CLI::App* add_dlq_command(CLI::App& dlq, Arguments& arguments, const char* name,
                           DeadLettersCommand run) {
     DeadLetters& letters = arguments.dead_letters;
     CLI::App* command = dlq.add_subcommand(name, text);
-    command->add_option("TOPIC", letters.topic, "the topic in which the messages died")->required();
+    command->add_option("TOPIC", letters.topic, "source topic of the dead letters")->required();
     command
         ->add_option("--group", letters.group,
-                     "reads the letters as this group, which settles those that were replayed; the "
-                     "default is TOPIC.dlq, a new one begins with the first letter ever")
+                     "group that tracks which dead letters were replayed (default: TOPIC.dlq); a "
+                     "new group starts at the first dead letter")
         ->type_name("GROUP");
     command
-        ->add_option("--timeout", letters.timeout_s, "stop after so many seconds without a letter")
+        ->add_option("--timeout", letters.timeout_s,
+                     "stop after this many seconds without a dead letter")
         ->check(CLI::Range(1u, 3600u))
         ->capture_default_str();
     command->callback([&arguments, run] {
@@ -304,117 +314,121 @@ CLI::App* add_dlq_command(CLI::App& dlq, Arguments& arguments, const char* name,
 
 void add_dlq(CLI::App& app, Arguments& arguments) {
     DeadLetters& letters = arguments.dead_letters;
-    CLI::App* dlq = app.add_subcommand(
-        "dlq", "dead letters: messages that failed too often or were rejected by a consumer");
+    CLI::App* dlq =
+        app.add_subcommand("dlq", "inspect and replay dead letters (failed or rejected messages)");
     dlq->require_subcommand(1);
     set_examples(dlq,
                  "  mortarmq dlq list orders\n"
                  "  mortarmq dlq show orders 0 17\n"
                  "  mortarmq dlq replay orders\n");
 
-    CLI::App* list = add_dlq_command(
-        *dlq, arguments, "list",
-        "columns: partition sequence source_sequence group_id failures reason last_failure_unix_ms "
-        "deaths value_bytes key",
-        dlq_list);
-    list->add_option("--limit", letters.limit, "at most so many; 0 = all")->check(check_digits);
-    set_examples(
-        list,
-        "  mortarmq dlq list orders\n"
-        "  mortarmq dlq list orders --limit 20 --json\n"
-        "\nLists the letters that were not replayed yet, and changes nothing. partition and "
-        "sequence are for\n`dlq show`; source_sequence is the message's place in TOPIC; "
-        "reason is failed or rejected; deaths counts\nthis one and those before its "
-        "replays.\n");
+    CLI::App* list = add_dlq_command(*dlq, arguments, "list",
+                                     "list the dead letters that have not been replayed", dlq_list);
+    list->add_option("--limit", letters.limit, "maximum number of dead letters; 0 means all")
+        ->check(check_digits);
+    set_examples(list,
+                 "  mortarmq dlq list orders\n"
+                 "  mortarmq dlq list orders --limit 20 --json\n"
+                 "\nColumns: partition, sequence, source_sequence, group_id, failures, reason, "
+                 "last_failure_unix_ms,\n"
+                 "deaths, value_bytes, key. Pass partition and sequence to `dlq show`. "
+                 "source_sequence is the message's\n"
+                 "position in TOPIC, reason is failed or rejected, and deaths is the number of "
+                 "times that it has been\n"
+                 "dead-lettered. This command is read-only.\n");
 
     CLI::App* show = add_dlq_command(
-        *dlq, arguments, "show", "one letter: a line for each death, then key and value", dlq_show);
-    show->add_option("PARTITION", letters.partition, "as `dlq list` prints it")->required();
-    show->add_option("SEQUENCE", letters.sequence, "as `dlq list` prints it")
+        *dlq, arguments, "show", "show one dead letter with its history, key and value", dlq_show);
+    show->add_option("PARTITION", letters.partition, "as printed by `dlq list`")->required();
+    show->add_option("SEQUENCE", letters.sequence, "as printed by `dlq list`")
         ->check(check_digits)
         ->required();
-    show->add_flag("--value", letters.value_only,
-                   "the value alone, byte for byte as it was published");
+    show->add_flag("--value", letters.value_only, "print only the original value, byte for byte");
     set_examples(show,
                  "  mortarmq dlq show orders 0 17\n"
                  "  mortarmq dlq show orders 0 17 --value > message\n"
-                 "\nColumns of a death: death partition sequence group_id failures reason "
-                 "first_failure_unix_ms\nlast_failure_unix_ms; the oldest is first. Changes "
-                 "nothing.\n");
+                 "\nEach time the message was dead-lettered is one line, oldest first, with the "
+                 "columns: death, partition,\n"
+                 "sequence, group_id, failures, reason, first_failure_unix_ms, "
+                 "last_failure_unix_ms. This command is\n"
+                 "read-only.\n");
 
-    CLI::App* replay =
-        add_dlq_command(*dlq, arguments, "replay",
-                        "publish dead letters to their topic again; columns: partition sequence "
-                        "new_partition new_sequence",
-                        dlq_replay);
-    replay->add_option("--limit", letters.limit, "at most so many; 0 = all")->check(check_digits);
-    set_examples(
-        replay,
-        "  mortarmq dlq replay orders --limit 1     try one first\n"
-        "  mortarmq dlq replay orders\n"
-        "\nEvery group of TOPIC gets the message again, with the value that was published first. "
-        "A letter is settled\nafter its message is stored, never before. So nothing is lost "
-        "whatever interrupts this, but what was stored\nand not yet settled is published once more "
-        "by the next replay. Ctrl-C finishes what is under way.\n"
-        "A message that dies again is a dead letter again. At its fifth death it is parked: it "
-        "stays in TOPIC,\nis not delivered to that group any more, and a human must look.\n");
+    CLI::App* replay = add_dlq_command(*dlq, arguments, "replay",
+                                       "republish dead letters to their source topic", dlq_replay);
+    replay->add_option("--limit", letters.limit, "maximum number of dead letters; 0 means all")
+        ->check(check_digits);
+    set_examples(replay,
+                 "  mortarmq dlq replay orders --limit 1     try one first\n"
+                 "  mortarmq dlq replay orders\n"
+                 "\nColumns: partition, sequence, new_partition, new_sequence.\n"
+                 "\nEvery group of TOPIC receives the original message again. A dead letter is "
+                 "settled only after its\n"
+                 "message is committed, so an interruption loses nothing, but a message that was "
+                 "committed and not yet\n"
+                 "settled is published once more by the next replay. Ctrl-C finishes the messages "
+                 "in flight.\n"
+                 "\nA replayed message can be dead-lettered again. The fifth time it is parked "
+                 "instead: it stays in TOPIC,\n"
+                 "is no longer delivered to that group, and needs manual attention.\n");
 }
 
 void add_node(CLI::App& app, Arguments& arguments) {
-    CLI::App* leader = app.add_subcommand("leader", "who leads the cluster");
+    CLI::App* leader = app.add_subcommand("leader", "query the cluster's leadership");
     leader->require_subcommand(1);
-    CLI::App* get = leader->add_subcommand("get", "columns: leader_id leader_epoch quorum_state");
+    CLI::App* get = leader->add_subcommand("get", "show the current leader");
     get->callback([&arguments] { arguments.command = mortar::cli::leader_get; });
-    CLI::App* broker = app.add_subcommand("broker", "how a node is");
+    CLI::App* broker = app.add_subcommand("broker", "query a node");
     broker->require_subcommand(1);
-    CLI::App* status =
-        broker->add_subcommand("status", "columns: node_id uptime_s connections version");
+    CLI::App* status = broker->add_subcommand("status", "show the status of a node");
     status->callback([&arguments] { arguments.command = mortar::cli::broker_status; });
     for (CLI::App* command : {leader, get}) {
         set_examples(
             command,
             "  mortarmq leader get                      leader_id is - during an election\n"
             "  mortarmq --admin host:7190 leader get    as that node sees it\n"
-            "\nquorum_state: 0 healthy, 1 a follower is behind, 2 read-only.\n");
+            "\nColumns: leader_id, leader_epoch, quorum_state (0 healthy, 1 a follower is down or "
+            "lagging,\n"
+            "2 read-only).\n");
     }
     for (CLI::App* command : {broker, status}) {
         set_examples(command,
                      "  mortarmq broker status\n"
-                     "  mortarmq --admin host:7190 broker status --json\n");
+                     "  mortarmq --admin host:7190 broker status --json\n"
+                     "\nColumns: node_id, uptime_s, connections, version.\n");
     }
 }
 
 void add_top(CLI::App& app, Arguments& arguments) {
-    CLI::App* command = app.add_subcommand("top", "topics and groups with rates and lag, live");
-    command->add_option("--interval", arguments.top.interval_s, "seconds between two looks")
+    CLI::App* command = app.add_subcommand("top", "monitor the rates and lag of topics and groups");
+    command->add_option("--interval", arguments.top.interval_s, "refresh interval in seconds")
         ->check(CLI::Range(1u, 3600u))
         ->capture_default_str();
     command->add_flag("--once", arguments.top.once,
-                      "print one table, of the rates during one interval, and end; so does --json");
-    command->add_flag("--all", arguments.top.all, "also the topics of dead letters, NAME.dlq");
+                      "measure one interval, print the table and exit; implied by --json");
+    command->add_flag("--all", arguments.top.all, "include the dead-letter topics (NAME.dlq)");
     command->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
             return mortar::cli::top(fiber, session, arguments.top);
         };
     });
     set_examples(command,
-                 "  mortarmq top                   until Ctrl-C\n"
+                 "  mortarmq top                   run until Ctrl-C\n"
                  "  mortarmq top --once --interval 10\n"
-                 "\nColumns: topic group published_per_s acknowledged_per_s lag state. A line for "
-                 "each group of a topic; what\nis furthest behind comes first. state is that of "
-                 "the group, or stalled: there are messages and credit, but\nnothing was "
-                 "delivered for 10 s.\n");
+                 "\nColumns: topic, group, published_per_s, acknowledged_per_s, lag, state. There "
+                 "is one line for each\n"
+                 "group, with the largest lag first. state is the group's state, or stalled if it "
+                 "has messages and\n"
+                 "credit but nothing was delivered for 10 s.\n");
 }
 
 void add_completion(CLI::App& app, Arguments& arguments) {
-    CLI::App* command = app.add_subcommand(
-        "completion", "print what makes a shell complete commands, topics and groups");
-    command->add_option("SHELL", arguments.shell, "which one")
+    CLI::App* command = app.add_subcommand("completion", "print a shell completion script");
+    command->add_option("SHELL", arguments.shell, "shell to generate the script for")
         ->check(CLI::IsMember({"bash", "zsh", "fish"}))
         ->required();
     set_examples(command,
                  "  source <(mortarmq completion bash)          in ~/.bashrc\n"
-                 "  source <(mortarmq completion zsh)           in ~/.zshrc, behind compinit\n"
+                 "  source <(mortarmq completion zsh)           in ~/.zshrc, after compinit\n"
                  "  mortarmq completion fish | source           in ~/.config/fish/config.fish\n"
                  "\nTopics and groups come from the broker at --admin, or MORTARMQ_ADMIN.\n");
 }
@@ -485,7 +499,7 @@ int refuse(const std::string& why) {
 int main(int argc, char** argv) {
     mortar::open_standard_files();
     Arguments arguments;
-    CLI::App app("mortarmq: topics, publishing and consuming from the command line");
+    CLI::App app("mortarmq: the MortarMQ command-line client");
     app.footer(EXAMPLES);
     app.require_subcommand(1);
     app.fallthrough();

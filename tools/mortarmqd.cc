@@ -33,12 +33,12 @@ constexpr int EXIT_DATA_REFUSED = 4;
 constexpr const char* EXAMPLES =
     "\nExamples:\n"
     "  mortarmqd --dev                              one node on 127.0.0.1, data in ./data\n"
-    "  mortarmqd --dev --data-dir /tmp/mq           the same, data elsewhere\n"
-    "  mortarmqd --print-default-config > mq.json   a file to start from\n"
-    "  mortarmqd --config mq.json --check-config    would it start, and what does it come to?\n"
-    "  mortarmqd --config mq.json                   run; SIGTERM or Ctrl-C stops it in good order\n"
-    "\nExit codes: 0 stopped, 2 arguments or configuration, 3 environment (port, lock, "
-    "permissions), 4 data refused.\n";
+    "  mortarmqd --dev --data-dir /tmp/mq           the same with another data directory\n"
+    "  mortarmqd --print-default-config > mq.json   write the default configuration\n"
+    "  mortarmqd --config mq.json --check-config    validate it and print the effective values\n"
+    "  mortarmqd --config mq.json                   run; SIGTERM or Ctrl-C shuts down cleanly\n"
+    "\nExit codes: 0 stopped, 2 invalid arguments or configuration, 3 environment error (port, "
+    "lock, permissions), 4 data refused.\n";
 
 struct Arguments {
     std::string config_path;
@@ -195,12 +195,13 @@ int main(int argc, char** argv) {
     app.set_version_flag("--version", "mortarmqd " MORTAR_VERSION);
     auto* config = app.add_option("--config", arguments.config_path, "JSON configuration file");
     auto* dev = app.add_flag("--dev", arguments.dev,
-                             "one node, every listener on 127.0.0.1, no configuration file");
-    app.add_option("--data-dir", arguments.data_dir, "where --dev keeps its data")->needs(dev);
+                             "run a single node on 127.0.0.1 without a configuration file");
+    app.add_option("--data-dir", arguments.data_dir, "data directory for --dev (default: ./data)")
+        ->needs(dev);
     app.add_flag("--check-config", arguments.check_config,
-                 "check the configuration, print the effective values, exit");
+                 "validate the configuration, print the effective values and exit");
     app.add_flag("--print-default-config", arguments.print_default_config,
-                 "print a configuration to start from, exit");
+                 "print the default configuration and exit");
     config->excludes(dev);
     try {
         app.parse(argc, argv);

@@ -119,29 +119,32 @@ int main(int argc, char** argv) {
     std::string config;
     bool only_checks = false;
     CLI::App app(
-        "mqtt-bridge: carries messages between an MQTT 3.1.1 broker and a MortarMQ cluster, both "
-        "ways",
+        "mqtt-bridge: forward messages in both directions between an MQTT 3.1.1 broker and a "
+        "MortarMQ cluster",
         PROGRAM);
     app.set_version_flag("--version", "mqtt-bridge " MORTAR_VERSION);
-    auto* file = app.add_option("--config", config, "a JSON file: who is joined, and the rules");
-    app.add_flag("--check-config", only_checks, "judge the file and exit");
+    auto* file =
+        app.add_option("--config", config, "JSON file with the addresses and forwarding rules");
+    app.add_flag("--check-config", only_checks, "validate the configuration and exit");
     app.add_flag_function(
         "--print-example-config",
         [](std::int64_t) {
             fmt::print("{}", EXAMPLE);
             throw CLI::Success();
         },
-        "a file to start from, and exit");
+        "print an example configuration and exit");
     app.footer(
         "\nExamples:\n"
         "  mqtt-bridge --print-example-config > bridge.json\n"
         "  mqtt-bridge --config bridge.json\n"
-        "\nIn: an MQTT message is acknowledged when a majority of the cluster has stored it. Out: "
-        "a message counts as\n"
-        "consumed when the MQTT broker has acknowledged it. Nothing is lost; after a crash some "
-        "may come twice.\n"
-        "Ctrl-C finishes what is under way.\n"
-        "Exit codes: 0 done, 2 bad arguments or configuration, 4 refused by the cluster.\n");
+        "\nAn inbound message is acknowledged after the cluster has committed it. An outbound "
+        "message is settled\n"
+        "after the MQTT broker has acknowledged it. Delivery is at least once, provided that the "
+        "MQTT broker\n"
+        "keeps what it acknowledges. Inbound messages larger than 16 MiB minus 1 KiB are dropped "
+        "and counted.\n"
+        "Ctrl-C finishes the messages in flight.\n"
+        "Exit codes: 0 success, 2 invalid arguments or configuration, 4 refused by the cluster.\n");
     try {
         app.parse(argc, argv);
         if (file->count() == 0) throw CLI::RequiredError("--config");

@@ -35,29 +35,30 @@ void add_connection_options(CLI::App& app, ConnectionArguments& arguments) {
     app.set_help_flag("--help",
                       "print this help and exit");  // -h is the host, as in other MQTT tools
     app.set_version_flag("--version", app.get_name() + " " MORTAR_VERSION);
-    app.add_option("-h,--host", arguments.host, "the MQTT broker")->capture_default_str();
-    app.add_option("-p,--port", arguments.port, "its port; the default is 1883, with --tls 8883");
-    app.add_option("-i,--id", arguments.client_id,
-                   "client id; the default is one that the broker makes up");
+    app.add_option("-h,--host", arguments.host, "host of the MQTT broker")->capture_default_str();
+    app.add_option("-p,--port", arguments.port,
+                   "port of the MQTT broker (default: 1883, or 8883 with --tls)");
+    app.add_option("-i,--id", arguments.client_id, "client id (default: assigned by the broker)");
     app.add_option("-u,--user", arguments.user, "user name");
-    auto* password =
-        app.add_option("-P,--password", arguments.password,
-                       "password; others on this machine can see it: better use a file");
-    app.add_option("--password-file", arguments.password_file, "a file with the password")
+    auto* password = app.add_option(
+        "-P,--password", arguments.password,
+        "password; visible to other users of this machine, so prefer --password-file");
+    app.add_option("--password-file", arguments.password_file, "file that contains the password")
         ->excludes(password);
-    app.add_option("-k,--keepalive", arguments.keepalive_s, "seconds; 0 = no pings")
+    app.add_option("-k,--keepalive", arguments.keepalive_s,
+                   "keepalive interval in seconds; 0 disables it")
         ->capture_default_str();
     app.add_option("--connect-timeout", arguments.timeout_s,
-                   "seconds until the broker counts as unreachable")
+                   "seconds to wait for a connection to the broker")
         ->check(CLI::Range(1u, 3600u))
         ->capture_default_str();
-    app.add_flag("--tls", arguments.tls, "encrypt, and check the certificate of the broker");
+    app.add_flag("--tls", arguments.tls, "use TLS and verify the broker's certificate");
     app.add_option(
         "--ca-file", arguments.ca_file,
-        "trust the certificates in this file (PEM) instead of those of the system; implies --tls");
-    app.add_flag(
-        "--insecure", arguments.insecure,
-        "encrypt, but take any certificate: anybody on the way can read and change everything");
+        "trust the certificates in this file (PEM) instead of the system's; implies --tls");
+    app.add_flag("--insecure", arguments.insecure,
+                 "use TLS without verifying the certificate; an attacker on the network can read "
+                 "and change everything");
 }
 
 void add_qos_option(CLI::App& app, std::uint8_t& qos) {

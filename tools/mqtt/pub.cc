@@ -125,20 +125,21 @@ int run(const Arguments& arguments) {
 int main(int argc, char** argv) {
     open_standard_files();
     Arguments arguments;
-    CLI::App app("mqtt_pub: publishes to an MQTT 3.1.1 broker", PROGRAM);
+    CLI::App app("mqtt_pub: publish to an MQTT 3.1.1 broker", PROGRAM);
     add_connection_options(app, arguments.connection);
-    app.add_option("-t,--topic", arguments.topic, "where to")->required();
-    auto* message = app.add_option("-m,--message", arguments.message, "what; may be empty");
+    app.add_option("-t,--topic", arguments.topic, "topic to publish to")->required();
+    auto* message =
+        app.add_option("-m,--message", arguments.message, "message to publish; can be empty");
     auto* file = app.add_option("-f,--file", arguments.file,
-                                "a file whose bytes are the message, at most 16 MiB");
-    auto* lines =
-        app.add_flag("-l,--lines", arguments.lines, "each line of the standard input is a message");
+                                "publish the contents of this file, at most 16 MiB");
+    auto* lines = app.add_flag("-l,--lines", arguments.lines,
+                               "publish each line of standard input as a message");
     message->excludes(file, lines);
     file->excludes(lines);
     add_qos_option(app, arguments.qos);
     app.add_flag("-r,--retain", arguments.retain,
-                 "the broker keeps it for those who subscribe later");
-    app.add_option("--count", arguments.count, "publish it so many times")
+                 "ask the broker to retain the message for future subscribers");
+    app.add_option("--count", arguments.count, "publish the message this many times")
         ->excludes(lines)
         ->capture_default_str();
     app.footer(
@@ -146,11 +147,11 @@ int main(int argc, char** argv) {
         "  mqtt_pub -t room/1/temp -m 21.5\n"
         "  mqtt_pub -h broker.example --tls -u joe --password-file secret -t notes -f note.txt\n"
         "  sensor | mqtt_pub -t room/1/temp -l\n"
-        "\nWith QoS 1, the default, it ends when the broker has acknowledged everything, and sends "
-        "again what a lost\n"
-        "connection left open.\n"
-        "Exit codes: 0 done, 2 bad arguments, 3 broker unreachable, 4 refused by the broker, 130 "
-        "interrupted.\n");
+        "\nWith QoS 1, the default, the program exits when the broker has acknowledged every "
+        "message. It\n"
+        "resends unacknowledged messages after a reconnect.\n"
+        "Exit codes: 0 success, 2 invalid arguments, 3 broker unreachable, 4 refused by the "
+        "broker, 130 interrupted.\n");
     try {
         app.parse(argc, argv);
         if (message->count() + file->count() + lines->count() == 0)

@@ -176,30 +176,34 @@ int run(const Arguments& arguments) {
 int main(int argc, char** argv) {
     open_standard_files();
     Arguments arguments;
-    CLI::App app("mqtt_sub: prints what an MQTT 3.1.1 broker sends, a line a message", PROGRAM);
+    CLI::App app("mqtt_sub: subscribe to an MQTT 3.1.1 broker and print each message on a line",
+                 PROGRAM);
     add_connection_options(app, arguments.connection);
     app.add_option("-t,--topic", arguments.filters,
-                   "what; + stands for one level, # for all below; may be given several times")
+                   "topic filter; + matches one level and # all remaining levels; can be repeated")
         ->required();
     add_qos_option(app, arguments.qos);
-    app.add_option("--count", arguments.count, "stop after so many messages; 0 = never")
+    app.add_option("--count", arguments.count, "stop after this many messages; 0 means no limit")
         ->capture_default_str();
     app.add_option("--timeout", arguments.timeout_s,
-                   "stop after so many seconds without a message; 0 = never")
+                   "stop after this many seconds without a message; 0 means no limit")
         ->capture_default_str();
-    app.add_flag("-v,--verbose", arguments.verbose, "the topic in front of each message");
-    app.add_flag("--keep-session", arguments.keep_session,
-                 "the broker keeps what comes while this program is away; needs --id");
+    app.add_flag("-v,--verbose", arguments.verbose, "print the topic before each message");
+    app.add_flag(
+        "--keep-session", arguments.keep_session,
+        "use a persistent session, which queues messages while disconnected; requires --id");
     app.add_option(
         "--will-topic", arguments.will.topic,
-        "the broker publishes --will-message there when this program dies without goodbye");
-    app.add_option("--will-message", arguments.will.payload, "see --will-topic");
+        "topic to which the broker publishes --will-message after an unclean disconnect");
+    app.add_option("--will-message", arguments.will.payload,
+                   "payload of the will (see --will-topic)");
     app.footer(
         "\nExamples:\n"
         "  mqtt_sub -t 'room/+/temp' -v\n"
         "  mqtt_sub -t orders --id billing --keep-session --count 10\n"
-        "\nA message is acknowledged when the standard output has taken it. Ctrl-C ends it.\n"
-        "Exit codes: 0 done, 2 bad arguments, 3 broker unreachable, 4 refused by the broker.\n");
+        "\nA message is acknowledged after it is written to standard output. Ctrl-C exits.\n"
+        "Exit codes: 0 success, 2 invalid arguments, 3 broker unreachable, 4 refused by the "
+        "broker.\n");
     try {
         app.parse(argc, argv);
         if (arguments.keep_session && arguments.connection.client_id.empty())

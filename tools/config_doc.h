@@ -40,9 +40,9 @@ inline std::string render_config_doc() {
 
 Generated from the table in `core/admin/config.cc` by `config_doc > docs/configuration.md`; do not edit.
 
-`mortarmqd --config FILE` reads one JSON file when it starts, and refuses to start when anything in it is not understood. A key that
-is left out has its default. Nothing changes while the broker runs: edit the file, then restart the node. `--check-config` says
-whether it would start, and prints what the file comes to:
+`mortarmqd --config FILE` reads one JSON file at startup, and refuses to start if the file has an unknown key or an invalid value.
+Omitted keys take their defaults. To change a setting, edit the file and restart the node. `--check-config` validates the
+configuration and prints the effective values:
 
 ```console
 $ mortarmqd --print-default-config > broker.json
@@ -58,7 +58,7 @@ $ mortarmqd --config broker.json --check-config
 mortarmqd: unknown key: partition_defaul_count (did you mean partition_default_count?)
 ```
 
-| key | default | what it is |
+| Key | Default | Meaning |
 |---|---|---|
 )DOC";
     for (const ConfigKeyInfo& info : all_config_keys()) {
@@ -67,28 +67,29 @@ mortarmqd: unknown key: partition_defaul_count (did you mean partition_default_c
         text += fmt::format("| `{}` | {} | {} |\n", info.name, value, info.about);
     }
     text += R"DOC(
-An array `_comment` at the top is ignored. Addresses are `host:port`, IPv6 in brackets. An editor that knows JSON Schema checks and
-completes the file with `tools/config.schema.json`. The schema sees one key at a time; what must hold between keys (listeners that
-collide, `peers` without this node) only `--check-config` tells.
+A top-level array named `_comment` is ignored. Addresses have the form `host:port`, with IPv6 hosts in brackets. Editors that support
+JSON Schema can validate and complete the file with `tools/config.schema.json`. The schema checks each key on its own; only
+`--check-config` finds conflicts between keys, such as colliding listeners or a `peers` list without this node.
+
+With the Debian package, a `data_dir` outside `/var/lib/mortarmq` [must be allowed in the systemd unit](operations.md#use-another-data-directory).
 
 ## Tokens and keys
 
-Secrets are not in this file but in `data_dir/auth`:
+Secrets are kept in `data_dir/auth`, not in the configuration file.
 
-- `client.sha256`: the digests of the client tokens that are let in, one a line; `#` begins a comment. Without the file clients need
-  no token, and the broker starts only while `listen_client` and `listen_ws` are loopback addresses.
-- `peer.key`: 64 hex digits, the same on all three nodes, readable by its owner alone. A single node has none.
+| File | Contents |
+|---|---|
+| `client.sha256` | The SHA-256 digests of the accepted client tokens, one on each line; `#` starts a comment. Without this file, clients need no token, and the broker starts only if `listen_client` and `listen_ws` are loopback addresses. |
+| `peer.key` | 64 hex digits, identical on all three nodes and readable only by the file's owner. A single node does not need it. |
 
-`mortarmq-hash-token --new` makes a token and its digest. Clients give the token (`mortarmq --token-file`), the broker stores the
-digest.
+`mortarmq-hash-token --new` generates a token and its digest. Clients present the token (`mortarmq --token-file`), and the broker
+stores only the digest.
 
-To replace a token while clients go on:
+To rotate a token without downtime ([Operations](operations.md#rotate-a-client-token) has the commands):
 
-1. Add the digest of the new token to `client.sha256` on every node. Restart one node after the other, each when the one before is
-   healthy again: now both tokens are good.
-2. Give all clients the new token.
-3. Remove the old digest on every node, and restart them one after the other again. Who still has the old token is refused
-   (AUTH_FAILED).
+1. Add the new digest to `client.sha256` on every node and do a rolling restart. Both tokens are now valid.
+2. Give the new token to all clients.
+3. Remove the old digest on every node and do another rolling restart. Clients with the old token now get AUTH_FAILED.
 )DOC";
     return text;
 }

@@ -21,22 +21,21 @@ inline std::string render_errors_doc() {
                                     {0x6000, "0x6xxx: replication"}};
     constexpr const char* OUTCOMES[] = {"refused", "not executed", "unknown"};
 
-    std::string text =
-        "# Error codes\n\n"
-        "Generated from `core/base/errors.def` by `errors_doc > docs/errors.md`; do not edit.\n\n"
-        "The code is the first field of ERR. Codes only grow: none changes its meaning, none is "
-        "used again.\n\n"
-        "- **closes**: the broker closes the connection after the ERR.\n"
-        "- **outcome**: *not executed*: the request changed nothing. *unknown*: it may have been "
-        "executed, and sending the\n"
-        "  same request again is safe (a PUB with producer_id 0 may double). *refused*: it was "
-        "judged, and will be judged\n"
-        "  the same again.\n"
-        "- **library retries**: the client library sends the same request again by itself; it "
-        "reports every other error.\n";
+    std::string text = R"DOC(# Error codes
+
+Generated from `core/base/errors.def` by `errors_doc > docs/errors.md`; do not edit.
+
+The code is the first field of an ERR frame. New codes may be added, but a code never changes its meaning and is never reused.
+
+- **Closes**: the broker closes the connection after the ERR.
+- **Outcome**: *refused* means that the request is invalid and will fail again. *Not executed* means that it changed nothing and
+  may succeed later. *Unknown* means that it may have been executed; resending it is safe, except that a PUB with `producer_id` 0
+  may be stored twice.
+- **Library retries**: the client library resends the request automatically. It reports all other errors to the caller.
+)DOC";
     for (const Segment& segment : SEGMENTS) {
         text += fmt::format(
-            "\n## {}\n\n| code | name | closes | outcome | library retries | client does "
+            "\n## {}\n\n| Code | Name | Closes | Outcome | Library retries | Action "
             "|\n|---|---|---|---|---|---|\n",
             segment.title);
         for (const ErrorInfo& info : all_errors()) {
@@ -47,6 +46,14 @@ inline std::string render_errors_doc() {
                                 info.retryable ? "yes" : "", info.client_does);
         }
     }
+    text += R"DOC(
+## Codes that clients never receive
+
+- GROUP_ASSIGNMENT_LIMIT, UNKNOWN_GROUP, RATE_LIMITED, CATCHUP_REQUIRED and QUORUM_RECOVERED are reserved. The broker never sends them.
+- LOG_GAP is used only between nodes.
+- FOLLOWER_LAG, UNCLEAN_ELECTION_REJECTED and ELECTION_TIMEOUT appear only in the log and in `/stats`. During an election, clients
+  get STALE_LEADER_EPOCH with the text `leader unknown`.
+)DOC";
     return text;
 }
 

@@ -126,7 +126,7 @@ on mq1 'systemctl start mortarmqd'
 until_healthy "start again"
 
 keep_publishing rolling
-follow operations.md "Restart one node after the other"
+follow operations.md "Rolling restart"
 finish_publishing
 keep_publishing patient
 follow operations.md "Back up"
@@ -163,12 +163,12 @@ for name in mq1 mq2 mq3; do on $name 'rm /var/other-files'; done
 publish "has room" 100
 
 on mq1 'cp ~/token ~/token.old'
-follow operations.md "Let the new token in"
+follow operations.md "Add the new token"
 publish "old token" 100
 token=/root/token.new mq topics create orders >"$work/output" 2>&1 || fail "the new token is refused"
-follow operations.md "Shut the old token out"
+follow operations.md "Remove the old token"
 token=/root/token.old refused AUTH_FAILED topics create orders
-follow operations.md "Shut the old token out"
+follow operations.md "Remove the old token"
 mq topics create orders >"$work/output" 2>&1 || fail "typed twice, it shuts out the good token too"
 publish "new token" 100
 
@@ -190,7 +190,7 @@ damage_metadata() {
         systemctl start mortarmqd"
 }
 damage_metadata mq3 0
-follow runbook.md "One node of three"
+follow runbook.md "In a cluster"
 until_healthy "RB-2"
 publish "metadata is back" 100
 
@@ -198,7 +198,7 @@ publish "metadata is back" 100
 on old 'mortarmq topics create orders --partitions 2 >&2
     for i in $(seq 100); do echo "ada:ada $i"; echo "bob:bob $i"; echo "nobody $i"; done | mortarmq produce orders --key-sep :' 2>"$work/output" ||
     fail "a node alone takes nothing"
-follow operations.md "From one node to three"
+follow operations.md "Migrate from one node to three"
 on old 'cut -f 2 ~/orders.txt' >"$work/moved"
 [ "$(wc -l <"$work/moved")" -eq 300 ] || fail "not all messages were moved"
 cat "$work/moved" >>"$work/expected"
@@ -211,10 +211,10 @@ on old 'systemctl stop mortarmqd; tar -C / -czf /var/backups/mortarmq-$(hostname
 # In the second record, with sound ones behind it: no crash does that.
 damage_metadata old 1030
 ! on old 'mortarmq topics create orders' >"$work/output" 2>&1 && grep -q METADATA_QUARANTINED "$work/output" || fail "no quarantine"
-follow runbook.md "Alone"
+follow runbook.md "On a single node"
 on old 'mortarmq consume orders --group check --count 300 --timeout 20' 2>"$work/output" | sort | diff - <(sort "$work/moved") >"$work/output" ||
     fail "a node alone has not what was saved"
-follow operations.md "Messages out of a folder that does not start"
+follow operations.md "Extract messages from a data directory"
 (cat "$work/moved" && echo "naïve" && echo "hex:6869") >>"$work/expected"
 expect_all "messages out of a folder"
 
@@ -223,7 +223,7 @@ for name in mq2 mq3; do machine_down $name; done
 for name in mq2 mq3; do machine_up $name >"$work/output" 2>&1 || fail "no new machine"; done
 follow operations.md "Set up three machines"
 until_healthy "set up anew"
-follow operations.md "Messages out of a folder that does not start" mq1
+follow operations.md "Extract messages from a data directory" mq1
 echo 'it works' >>"$work/expected"
 expect_all "two nodes lost"
 

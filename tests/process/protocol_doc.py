@@ -71,7 +71,7 @@ with socket.create_connection((host, int(port)), timeout=10) as connection:
 
 registry = open(root + "/docs/errors.md").read()
 retried = {int(code, 16) for code in re.findall(r"^\| (0x\w+) \|.*\| yes \| [^|]*\|$", registry, re.M)} - {0x0010}
-rows = re.findall(r"^\| ((?:0x\w{4} ?)+) \| .*send the same again.* \|$", page, re.M)
+rows = re.findall(r"^\| ((?:0x\w{4} ?)+) \| .*resend the request.* \|$", page, re.M)
 told = {int(code, 16) for row in rows for code in row.split()}
 assert told == retried == mortarmq.SEND_AGAIN, "what may be sent again"
 print(f"{len(frames)} frames, {len(turns)} turns of the example")

@@ -1,6 +1,10 @@
 #include "io-real/client.h"
 
+#include <pthread.h>
+
+#include <atomic>
 #include <condition_variable>
+#include <cstdio>
 #include <deque>
 #include <mutex>
 #include <set>
@@ -31,12 +35,48 @@ Error to_public(const mortar::Error& error) {
     Outcome outcome = Outcome::UNKNOWN;
     if (info.outcome == mortar::ErrorOutcome::REFUSED) outcome = Outcome::REFUSED;
     if (info.outcome == mortar::ErrorOutcome::NOT_EXECUTED) outcome = Outcome::NOT_EXECUTED;
+    // The producer passes it on only for messages that an earlier attempt may have stored.
+    if (error.code == ErrorCode::SEQ_EXPIRED) outcome = Outcome::UNKNOWN;
     const std::string text = error.detail.empty() ? std::string(info.client_does) : error.detail;
     return {static_cast<std::uint16_t>(error.code), std::string(info.name), text, outcome};
 }
 
 Error closed_error() {
     return to_public(mortar::make_error(ErrorCode::CONNECTION_CLOSED, "the client was closed"));
+}
+
+// Differs between a process and all its descendants, from the first call on. Unlike a pid it costs
+// no system call and is never reused.
+std::uint64_t fork_depth() {
+    static std::atomic<std::uint64_t> depth = 0;
+    static const int registered = pthread_atfork(nullptr, nullptr, [] { ++depth; });
+    MORTAR_ASSERT(registered == 0);
+    return depth;
+}
+
+Error fork_error() {
+    return to_public(mortar::make_error(
+        ErrorCode::INVALID_ARGUMENT,
+        "this client was connected before fork(): connect a new one in the child process"));
+}
+
+// For calls that have no result to fail with.
+template <class Callback, class... Arguments>
+void report_fork_error(const Callback& callback, Arguments... arguments) {
+    if (callback) {
+        callback(arguments..., fork_error());
+    } else {
+        (void)std::fprintf(stderr, "mortarmq: %s\n", fork_error().to_string().c_str());
+    }
+}
+
+// A forked child never destroys what it inherited: the threads do not exist there, their locks may
+// be held, and the epoll instance is still the parent's.
+template <class Impl, class... Arguments>
+std::shared_ptr<Impl> make_impl(Arguments&&... arguments) {
+    return {new Impl(std::forward<Arguments>(arguments)...), [](Impl* impl) {
+                if (!impl->is_inherited()) delete impl;
+            }};
 }
 
 mortar::Duration to_duration(std::chrono::milliseconds time) {
@@ -110,6 +150,9 @@ struct Client::Impl : std::enable_shared_from_this<Client::Impl> {
         producer.emplace(client_env(), link_options("app"), producer_options);
     }
 
+    // Must be checked before any lock is taken.
+    bool is_inherited() const { return fork_depth() != own_fork_depth; }
+
     mortar::client::ClientEnv client_env() const { return mortar::client::client_env(env); }
     mortar::client::LinkOptions link_options(std::string rng_name) const {
         mortar::client::LinkOptions link;
@@ -131,6 +174,7 @@ struct Client::Impl : std::enable_shared_from_this<Client::Impl> {
     // Runs body as a fiber of the loop and waits for what it returns.
     template <class T>
     Result<T> call(std::function<Result<T>(Fiber&)> body, Caller caller = Caller::APPLICATION) {
+        if (is_inherited()) return fork_error();
         auto promise = std::make_shared<std::promise<Result<T>>>();
         std::future<Result<T>> answer = promise->get_future();
         {
@@ -151,11 +195,13 @@ struct Client::Impl : std::enable_shared_from_this<Client::Impl> {
 
     // Fire and forget; dropped once the loop is stopping.
     void post(std::function<void()> body) {
+        if (is_inherited()) return;
         const std::lock_guard lock(mutex);
         if (!stopping) real->scheduler().post(std::move(body));
     }
 
     void publish(Publication publication) {
+        if (is_inherited()) return report_fork_error(publication.callback);
         {
             std::unique_lock lock(mutex);
             room.wait(lock, [&] {
@@ -215,6 +261,7 @@ struct Client::Impl : std::enable_shared_from_this<Client::Impl> {
     }
 
     Result<void> flush(std::chrono::milliseconds timeout) {
+        if (is_inherited()) return fork_error();
         std::uint64_t wanted = 0;
         {
             const std::lock_guard lock(mutex);
@@ -250,6 +297,7 @@ struct Client::Impl : std::enable_shared_from_this<Client::Impl> {
 
     void close();
 
+    const std::uint64_t own_fork_depth = fork_depth();
     ClientOptions options;
     std::unique_ptr<mortar::RealEnv> real;
     mortar::Env env;
@@ -280,6 +328,8 @@ struct Consumer::Impl {
     Impl(std::shared_ptr<Client::Impl> owner, ConsumerOptions wanted)
         : client(std::move(owner)), options(std::move(wanted)) {}
 
+    bool is_inherited() const { return client->is_inherited(); }
+
     Result<Message> poll(std::chrono::milliseconds timeout) {
         return client->call<Message>([this, timeout](Fiber& fiber) -> Result<Message> {
             if (!consumer) return closed_error();
@@ -309,6 +359,7 @@ struct Consumer::Impl {
 };
 
 void Consumer::Impl::close() {
+    if (is_inherited()) return;
     const std::lock_guard lock(close_mutex);
     if (std::exchange(closed, true)) return;
     handler_stops = true;
@@ -326,6 +377,7 @@ void Consumer::Impl::close() {
 }
 
 void Client::Impl::close() {
+    if (is_inherited()) return;
     const std::lock_guard one_at_a_time(close_mutex);
     if (!thread.joinable()) return;
     std::vector<std::weak_ptr<Consumer::Impl>> open;
@@ -381,7 +433,7 @@ Result<Client> Client::connect(ClientOptions options) {
     env_options.log_level = mortar::LogLevel::ERROR;
     mortar::Result<std::unique_ptr<mortar::RealEnv>> real = mortar::RealEnv::create(env_options);
     if (!real.ok()) return to_public(real.error());
-    auto impl = std::make_shared<Impl>(std::move(options), std::move(real).value());
+    auto impl = make_impl<Impl>(std::move(options), std::move(real).value());
     impl->start();
     Client client(impl);
     const Result<void> up = impl->call<void>([impl = impl.get()](Fiber& fiber) -> Result<void> {
@@ -491,7 +543,8 @@ Result<TopicInfo> Client::delete_topic(std::string name) {
 Consumer Client::subscribe(ConsumerOptions options) {
     options.credit_count = std::max<std::uint16_t>(options.credit_count, 1);
     options.credit_bytes = std::max<std::uint32_t>(options.credit_bytes, 1);
-    auto consumer = std::make_shared<Consumer::Impl>(impl_, std::move(options));
+    auto consumer = make_impl<Consumer::Impl>(impl_, std::move(options));
+    if (impl_->is_inherited()) return Consumer(std::move(consumer));
     {
         const std::lock_guard lock(impl_->mutex);
         if (impl_->closing) return Consumer(std::move(consumer));
@@ -561,6 +614,10 @@ Result<void> Consumer::ack_and_wait(const Message& message) {
 }
 
 void Consumer::settle(const Message& message, Verdict verdict) {
+    if (impl_->is_inherited()) {
+        return report_fork_error(impl_->options.on_settle_refused, message.partition,
+                                 message.sequence);
+    }
     impl_->client->post([impl = impl_, core = to_settle(message), verdict] {
         if (!impl->consumer) return;
         if (verdict == Verdict::ACK) {
@@ -573,6 +630,7 @@ void Consumer::settle(const Message& message, Verdict verdict) {
 
 void Consumer::run(std::function<Verdict(const Message&)> handler,
                    std::function<void(const Error&)> on_end) {
+    if (impl_->is_inherited()) return report_fork_error(on_end);
     const std::lock_guard lock(impl_->close_mutex);
     if (impl_->closed || impl_->handler_thread.joinable()) return;
     impl_->handler_thread = mortar::start_thread(

@@ -18,6 +18,9 @@
 //           unknown then. Message::attempt counts the deliveries.
 // Invariant: each publish_async is answered exactly once. In a partition, what one thread publishes is stored in its order,
 //           once, across reconnects and restarts of the broker.
+// Fork:     a Client and its Consumers work only in the process that connected. In a child of fork() every call fails with
+//           INVALID_ARGUMENT; one without a result reports to its callback on the calling thread, or to stderr if it has
+//           none. Closing or destroying them there does not affect the parent. Connect a new Client in the child.
 // Use:      auto client = mortarmq::Client::connect({.addresses = {"127.0.0.1:7188"}});
 //           if (client.ok()) auto receipt = client->publish("orders", "key", "value");
 // Source:   design 2 (last paragraph), contract P1..P5, G1..G5, D1..D3, D7.

@@ -21,6 +21,12 @@ bool is_about_partition(ErrorCode code) {
            code == ErrorCode::DIVERGENT_COMMITTED;
 }
 
+Error forgotten_error() {
+    return make_error(ErrorCode::SEQ_EXPIRED,
+                      "the broker no longer knows whether it stored this message: publish it again "
+                      "only if a second copy does no harm");
+}
+
 }  // namespace
 
 Producer::Producer(const ClientEnv& env, LinkOptions link, ProducerOptions options)
@@ -284,6 +290,16 @@ void Producer::on_failure(Partition& partition, Entry& entry, Error error) {
     }
     partition.failure_count = 0;
     partition.back_off = false;
+    if (error.code == ErrorCode::SEQ_EXPIRED && !closed_ && entry.seq > ProducerSeq(1)) {
+        // The broker evicted this producer. It stores numbers without gaps: if no attempt stored this message, the first
+        // unsettled one, none stored a later one, and a new id can neither duplicate nor reorder them.
+        if (!entry.maybe_stored) {
+            partition.reset = Reset::RENUMBER;
+            entry.state = State::QUEUED;
+            return;
+        }
+        error = forgotten_error();
+    }
     if (error.code == ErrorCode::UNKNOWN_TOPIC) forget_topic(partition.key.topic_id);
     if (is_about_partition(error.code)) {
         partition.reset = Reset::ALL_REFUSED;
@@ -376,12 +392,7 @@ void Producer::apply_reset(Partition& partition) {
             continue;
         }
         if (reset == Reset::FORGOTTEN && entry.ever_sent) {
-            settle(
-                entry,
-                make_error(
-                    ErrorCode::SEQ_EXPIRED,
-                    "the broker no longer knows whether it stored this message: publish it again "
-                    "only if a second copy does no harm"));
+            settle(entry, forgotten_error());
             continue;
         }
         entry.ever_sent = false;

@@ -44,6 +44,8 @@ export class Client {
   /**
    * Resolves when the message is stored as the broker promises; it is sent again until then, and stored once. The same key
    * always leads to the same partition. In a partition the order of the calls is kept.
+   * SEQ_EXPIRED: a response was lost and the broker has since evicted this producer; the error's `outcome` says whether this
+   * message may be stored.
    */
   publish(topic: string, value: string | ArrayBuffer | ArrayBufferView, options?: { key?: string | ArrayBuffer | ArrayBufferView }): Promise<Receipt>;
   /** 0 partitions: the broker's default. TOPIC_EXISTS_MISMATCH when it exists with another count. */

@@ -72,6 +72,7 @@ const Op = {
 };
 const WIRE_VERSION = 1;
 const HEAD_BYTES = 5;
+const PUB_FLAGS_AT = HEAD_BYTES + 20; // after topic, partition, producer id and number
 const KEY_BYTES_MAX = 255;
 const VALUE_BYTES_MAX = 16 * 1024 * 1024 - 1024;
 const NAME_BYTES_MAX = 255;
@@ -483,10 +484,19 @@ function fnv1a32(bytes) {
   return hash >>> 0;
 }
 
+// Not Math.random: it can be seeded or replaced, and the broker drops the messages of a repeated id as duplicates.
+let randomSource = globalThis.crypto;
+function newProducerId() {
+  const id = randomSource.getRandomValues(new Uint8Array(8));
+  id[0] |= 1; // never 0
+  return id;
+}
+
 // Messages of one partition in order, each stored once: the broker knows a repetition by producer id and number.
 class Partition {
   #link;
-  #head; // topic, partition, producer id
+  #topicId;
+  #producerId = newProducerId();
   #index;
   #onRefused;
   #queue = []; // not answered
@@ -501,16 +511,26 @@ class Partition {
     this.#link = link;
     this.#index = index;
     this.#onRefused = onRefused;
-    const producerId = Uint8Array.from({ length: 8 }, () => Math.random() * 256);
-    producerId[0] |= 1; // never 0
-    this.#head = [u16(topicId), u16(index), producerId];
+    this.#topicId = topicId;
   }
 
   add(key, value, settle) {
-    this.#number += 1;
-    const bytes = frame(Op.PUB, ...this.#head, u64(this.#number), u16(0), u16(key.length), key, u32(value.length), value);
-    this.#queue.push({ bytes, settle, isDone: false, maybeStored: false });
+    this.#enqueue([u16(0), u16(key.length), key, u32(value.length), value], settle);
     this.pump();
+  }
+
+  #enqueue(fields, settle) {
+    this.#number += 1;
+    const bytes = frame(Op.PUB, u16(this.#topicId), u16(this.#index), this.#producerId, u64(this.#number), ...fields);
+    this.#queue.push({ bytes, number: this.#number, settle, isDone: false, maybeStored: false });
+  }
+
+  // Returns the messages that waited under the old id.
+  #takeNewId() {
+    this.#producerId = newProducerId();
+    this.#number = 0;
+    this.#next = 0;
+    return this.#queue.splice(0);
   }
 
   pump() {
@@ -553,8 +573,17 @@ class Partition {
     this.#failure = null;
     this.#queue = this.#queue.filter((entry) => !entry.isDone);
     this.#next = 0;
+    // The broker evicted this producer. It stores numbers without gaps: if no attempt stored the first message, none
+    // stored a later one, and a new id can neither duplicate nor reorder them.
+    const first = this.#queue[0];
+    if (error.name === "SEQ_EXPIRED" && first?.number > 1 && !first.maybeStored) {
+      for (const { bytes, settle } of this.#takeNewId()) this.#enqueue([bytes.subarray(PUB_FLAGS_AT)], settle);
+      return this.pump();
+    }
+    if (error.name === "UNKNOWN_TOPIC") return this.refuse(error);
     const isLost = error.name === "CONNECTION_CLOSED";
-    if (!isLost && (!error.isRetryable || error.name === "SEQ_GAP")) return this.refuse(error);
+    // The topic is kept: later messages must not overtake those that wait in its other partitions.
+    if (!isLost && (!error.isRetryable || error.name === "SEQ_GAP")) return this.#failAll(error);
     if (isLost || !this.#link.isUp) return this.pump();
     // 10 to 500 ms
     const pause = Math.min(20 * 2 ** this.#failureCount++, 500) * (0.5 + Math.random() / 2);
@@ -565,14 +594,17 @@ class Partition {
     }, pause);
   }
 
-  // Later messages begin with a new producer id.
   refuse(error) {
-    for (const entry of this.#queue.splice(0)) {
+    this.#failAll(error);
+    this.#onRefused();
+  }
+
+  // Later messages begin with a new producer id.
+  #failAll(error) {
+    for (const entry of this.#takeNewId()) {
       const outcome = entry.maybeStored ? "unknown" : error.outcome;
       entry.settle(new MortarError(error.name, error.message, outcome));
     }
-    this.#next = 0;
-    this.#onRefused();
   }
 }
 
@@ -1103,6 +1135,9 @@ export async function connect({
   const urls = [addresses].flat().flatMap((each) => each.split(",")).map((each) => each.trim()).filter((each) => each !== "")
     .map((each) => (/^wss?:\/\//.test(each) ? each : `ws://${each}`));
   if (urls.length === 0 || !urls.every((url) => URL.canParse(url))) throw invalid(`not the addresses of brokers: ${addresses}`);
+  // Node 18 has no global crypto. The name is a variable so that bundlers for browsers do not resolve it.
+  const nodeCrypto = "node:crypto";
+  randomSource ??= (await import(/* webpackIgnore: true */ /* @vite-ignore */ nodeCrypto)).webcrypto;
   const client = new Client({
     addresses: [...new Set(urls)], token: encoder.encode(token), timeoutMs, connectTimeoutMs, WebSocket, onConnected, onDisconnected,
   });

@@ -11,15 +11,31 @@ The topic must be there: mortarmq topics create orders
 
 publish returns (partition, sequence) once the message is stored; it is stored once. A message comes again until it is
 acknowledged; who takes more than 10 s for one loses it to another member. For one thread.
+
+After a fork, and in a copy, a Client is a new producer with its own connection, and a new member of its group. If publish
+raises Refused with code 0x0011 (SEQ_EXPIRED), a response was lost and the broker no longer knows whether it has the message.
 """
-import collections, functools, itertools, random, re, socket, struct, time
+import collections, functools, itertools, os, random, re, socket, struct, time, weakref
 
 CONNECT, DECLARE, PUB, SUB, ACK, ERR, OK, MSG, PULL, NOTICE, CONTROL_ACK = 1, 2, 3, 4, 5, 8, 9, 10, 11, 13, 14
 SEND_AGAIN = {0x000a, 0x0012, 0x2003, 0x2006, 0x4001, 0x4003, 0x4004,
               0x6001, 0x6002, 0x6003, 0x6005, 0x6006, 0x600b, 0x600c}
+OUTCOME_UNKNOWN = {0x000a, 0x0012, 0x2006, 0x6002}
+SEQ_EXPIRED = 0x0011
 JOIN_AGAIN = {0x0020, 0x0021, 0x0022, 0x0026}
 Message = collections.namedtuple("Message", "subscription_id topic_id partition sequence delivery_id attempt "
                                  "ownership_epoch producer_id producer_seq flags key value")
+_random = random.SystemRandom()  # the application may seed the module's generator, and a fork may copy it
+_clients: "weakref.WeakSet[Client]" = weakref.WeakSet()
+
+
+def _after_fork() -> None:
+    for client in list(_clients):
+        client._start_over()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)
 
 
 class Refused(Exception):
@@ -33,21 +49,30 @@ class Client:
     def __init__(self, addresses, token=b"", patience=60):
         self.addresses, self.token, self.patience = itertools.cycle(addresses.split(",")), token, patience
         self.address, self.socket, self.messages = next(self.addresses), None, collections.deque()
-        self._new_producer()
+        self._start_over()
+
+    def __getstate__(self) -> dict:
+        return {**vars(self), "socket": None, "reader": None, "messages": collections.deque()}
+
+    def __setstate__(self, state: dict) -> None:
+        vars(self).update(state)
+        self._start_over()
 
     def publish(self, topic, value, key=b""):
+        self._check_process()
         topic_id, count = self._look_up(topic)
         fnv1a = functools.reduce(lambda digest, byte: (digest ^ byte) * 0x01000193 & 0xffffffff, key, 0x811c9dc5)
-        partition = fnv1a % count if key else random.randrange(count)
-        self.sent[topic_id, partition] += 1
-        fields = (topic_id, partition, self.producer_id, self.sent[topic_id, partition], 0, len(key))
+        partition = fnv1a % count if key else _random.randrange(count)
         try:
-            result = self._call(PUB, struct.pack(">HHQQHH", *fields) + key + struct.pack(">I", len(value)) + value)
-        except BaseException:  # it may be stored all the same: no other message may have its number
-            self.close()
-            self._new_producer()
-            raise
-        return partition, struct.unpack_from(">Q", result)[0]
+            return partition, self._store(topic_id, partition, key, value)
+        except Refused as error:
+            if error.code != SEQ_EXPIRED:
+                raise
+            if self.in_doubt:
+                raise Refused(SEQ_EXPIRED, "the message may have been stored: publish it again only if a duplicate "
+                                           "is harmless") from error
+        # The broker evicted this producer and no attempt stored the message, so a new id cannot duplicate it.
+        return partition, self._store(topic_id, partition, key, value)
 
     def subscribe(self, topic, group):
         self.close()
@@ -55,6 +80,7 @@ class Client:
 
     def receive(self, seconds=5):
         """The next message, or None when there was none for so long."""
+        self._check_process()
         end = time.monotonic() + seconds
         while not self.messages and (left := end - time.monotonic()) > 0:
             try:
@@ -71,6 +97,7 @@ class Client:
 
     def ack(self, message):
         """True: the message is done. False: it may come again, to any member."""
+        self._check_process()
         try:
             self._call(ACK, struct.pack(">HHHQQQH", *message[:5], message.ownership_epoch, 0))
         except Refused as error:
@@ -81,13 +108,36 @@ class Client:
 
     def close(self):
         if self.socket:
-            self.reader.close()
+            self.reader.raw.close()  # reader.close() needs a lock that another thread may have held at a fork
             self.socket.close()
         self.socket = self.subscription = None
         self.messages.clear()
 
+    def _start_over(self) -> None:
+        """Drops the connection and the identity. Sends nothing, so a parent process can keep using both."""
+        self.close()
+        self._new_producer()
+        self.pid = os.getpid()
+        _clients.add(self)
+
+    def _check_process(self) -> None:
+        if self.pid != os.getpid():  # a fork from C does not run _after_fork
+            self._start_over()
+
+    def _store(self, topic_id: int, partition: int, key: bytes, value: bytes) -> int:
+        self.sent[topic_id, partition] += 1
+        fields = (topic_id, partition, self.producer_id, self.sent[topic_id, partition], 0, len(key))
+        try:
+            result = self._call(PUB, struct.pack(">HHQQHH", *fields) + key + struct.pack(">I", len(value)) + value)
+        except BaseException as error:  # it may be stored all the same: no other message may have its number
+            if not isinstance(error, Refused) or error.code != SEQ_EXPIRED:
+                self.close()
+            self._new_producer()
+            raise
+        return struct.unpack_from(">Q", result)[0]
+
     def _new_producer(self):
-        self.producer_id, self.sent = random.randrange(1, 1 << 64), collections.Counter()
+        self.producer_id, self.sent = _random.randrange(1, 1 << 64), collections.Counter()
 
     def _look_up(self, topic):
         name = topic.encode()
@@ -95,25 +145,28 @@ class Client:
         return struct.unpack_from(">HH", result)
 
     def _call(self, op, payload):
-        """Sends until the leader has answered for good."""
-        end, pause = time.monotonic() + self.patience, 0.1
+        """Sends until the leader has answered for good. Sets in_doubt if a failed attempt may have been executed."""
+        end, pause, self.in_doubt = time.monotonic() + self.patience, 0.1, False
         while True:
+            is_sent = False
             try:
                 if not self.socket:
                     host, port = self.address.rsplit(":", 1)
                     self.socket = socket.create_connection((host.strip("[]"), int(port)), timeout=5)
                     self.reader = self.socket.makefile("rb")
                     self._ask(CONNECT, struct.pack(">BHH", 1, 0, len(self.token)) + self.token + bytes(4))
+                is_sent = True
                 return self._ask(op, payload)
             except (OSError, Refused) as error:
                 code = error.code if isinstance(error, Refused) else None
+                self.in_doubt |= is_sent and (not code or code in OUTCOME_UNKNOWN)
                 if code and code not in SEND_AGAIN or time.monotonic() > end:
                     raise
                 if not code or code == 0x0012 or code >= 0x6000:
                     self.close()
                     leader = re.search(r"addr=(\S+)", str(error))
                     self.address = leader[1] if leader else next(self.addresses)
-            time.sleep(random.uniform(0, pause))
+            time.sleep(_random.uniform(0, pause))
             pause = min(2 * pause, 2)
 
     def _read(self, count):
@@ -136,5 +189,6 @@ class Client:
             elif answer == OK and body[0] == op:
                 return body[5:]
             elif answer == ERR and body[2] in (op, 0):
+                self.in_doubt |= body[2] == 0  # it ends the connection and says nothing about this request
                 raise Refused(int.from_bytes(body[:2], "big"), body[5:].decode())
             # else it answers a CONTROL_ACK

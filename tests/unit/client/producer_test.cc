@@ -190,22 +190,52 @@ TEST(Producer, a_message_that_is_refused_for_good_does_not_block_those_behind_it
               (std::vector<std::string>{"0", "2", "3", "4"}));
 }
 
-TEST(Contract, P2_seq_expired_is_final_and_the_next_message_begins_a_new_window) {
+TEST(Contract, P2_seq_expired_with_nothing_in_doubt_continues_under_a_new_id) {
+    // The refusal of "b" proves that nothing behind it is stored, even if those responses are lost.
+    for (const Fault::Kind behind : {Fault::Kind::NONE, Fault::Kind::DROP_AFTER}) {
+        ClientWorld world;
+        world.broker.add_topic("orders", 1);
+        world.broker.script = [behind](wire::Op op, std::uint64_t number) {
+            return on_pub(op, number, 3, {behind});
+        };
+        ASSERT_TRUE(world.run([&](Fiber& fiber) {
+            Producer producer(world.env(), world.link_options());
+            producer.start();
+            ASSERT_TRUE(producer.publish(fiber, "orders", "", "a").ok());
+            world.broker.topics["orders"].partitions[0].window.clear();
+            for (const char* value : {"b", "c", "d"})
+                ASSERT_TRUE(producer.publish_async(fiber, "orders", "", value, nullptr).ok());
+            ASSERT_TRUE(producer.flush(fiber).ok());
+            EXPECT_EQ(producer.stats().failed, 0u);
+            producer.close(fiber);
+        }));
+        const auto& partition = world.broker.topics["orders"].partitions[0];
+        ASSERT_EQ(values(partition), (std::vector<std::string>{"a", "b", "c", "d"}));
+        EXPECT_NE(partition.log[0].producer_id, partition.log[1].producer_id);
+        EXPECT_EQ(partition.log[1].producer_seq, 1u);
+    }
+}
+
+TEST(Contract, P2_seq_expired_after_a_lost_response_is_final_and_doubles_nothing) {
     ClientWorld world;
     world.broker.add_topic("orders", 1);
+    world.broker.script = [&world](wire::Op op, std::uint64_t number) {
+        if (op == wire::Op::PUB && number == 3)
+            world.broker.topics["orders"].partitions[0].window.clear();
+        return on_pub(op, number, 2, {Fault::Kind::DROP_AFTER});
+    };
     ASSERT_TRUE(world.run([&](Fiber& fiber) {
         Producer producer(world.env(), world.link_options());
         producer.start();
         ASSERT_TRUE(producer.publish(fiber, "orders", "", "a").ok());
-        world.broker.topics["orders"].partitions[0].window.clear();
         EXPECT_TRUE(producer.publish(fiber, "orders", "", "b").is(ErrorCode::SEQ_EXPIRED));
         EXPECT_TRUE(producer.publish(fiber, "orders", "", "c").ok());
         producer.close(fiber);
     }));
-    const auto& log = world.broker.topics["orders"].partitions[0].log;
-    ASSERT_EQ(log.size(), 2u);
-    EXPECT_NE(log[0].producer_id, log[1].producer_id);
-    EXPECT_EQ(log[1].producer_seq, 1u);
+    const auto& partition = world.broker.topics["orders"].partitions[0];
+    ASSERT_EQ(values(partition), (std::vector<std::string>{"a", "b", "c"}));
+    EXPECT_NE(partition.log[1].producer_id, partition.log[2].producer_id);
+    EXPECT_EQ(partition.log[2].producer_seq, 1u);
 }
 
 TEST(Contract, P3_no_more_than_the_window_is_outstanding_in_a_partition) {

@@ -97,6 +97,8 @@ add_test(NAME process.js_client COMMAND ${PROCESS_DIR}/js_client_test.sh ${CMAKE
 set_tests_properties(process.js_client PROPERTIES TIMEOUT 600)
 add_test(NAME process.python_client COMMAND ${PROCESS_DIR}/python_client_test.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.python_client PROPERTIES TIMEOUT 300)
+add_test(NAME process.producer_identity COMMAND python3 -B ${PROCESS_DIR}/producer_identity_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.producer_identity PROPERTIES TIMEOUT 300)
 if(MORTAR_ASAN)
   # They keep freed memory, and make each connection dear; leaks they look for themselves when the broker ends.
   set(HOSTILE_WEB_LIMITS 512 100)
@@ -137,12 +139,12 @@ endif()
 # The real broker, from outside. Each suite is a test of its own; a broker that hangs must not hang the rest.
 file(GLOB PROCESS_SOURCES CONFIGURE_DEPENDS tests/process/*_test.cc tests/process/mortarmqd.cc tests/process/stalled_disk.cc)
 add_executable(process_tests ${PROCESS_SOURCES})
-target_link_libraries(process_tests PRIVATE mortar_core fmt::fmt nlohmann_json::nlohmann_json GTest::gtest GTest::gtest_main Threads::Threads)
+target_link_libraries(process_tests PRIVATE mortar_core mortar_io_real fmt::fmt nlohmann_json::nlohmann_json GTest::gtest GTest::gtest_main Threads::Threads)
 mortar_test_program(process_tests)
 target_compile_definitions(process_tests PRIVATE
   MORTAR_TOOLS="${CMAKE_SOURCE_DIR}/tools" MORTARMQD_PATH="$<TARGET_FILE:mortarmqd>" MORTARMQ_BENCH_PATH="$<TARGET_FILE:mortarmq-bench>" $<$<BOOL:${MORTAR_ASAN}>:MORTAR_ASAN>)
 add_dependencies(process_tests mortarmqd mortarmq-bench)
-foreach(suite BenchProgram ContractCodes HostileClients QuorumLevels Refusals Shutdown)
+foreach(suite BenchProgram ClientIdentity ContractCodes HostileClients QuorumLevels Refusals Shutdown)
   add_test(NAME process.${suite} COMMAND process_tests --gtest_filter=${suite}.*)
   set_tests_properties(process.${suite} PROPERTIES TIMEOUT 300)
 endforeach()

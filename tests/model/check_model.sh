@@ -1,9 +1,14 @@
 #!/usr/bin/env bash
 # Searches every state of a model with spin. Without a guard the search must find a state that breaks the property named;
-# with all guards it must find none, and must have used every step of the model.
+# with all guards it must find none, and must have used every step of the model. Each -D sets a bound or option of the model.
 set -euo pipefail
 
-usage="usage: check_model.sh MODEL.pml [NO_GUARD leader_of|held_ticks|committed]"
+usage="usage: check_model.sh [-DNAME[=VALUE]...] MODEL.pml [NO_GUARD PROPERTY]"
+options=()
+while [[ ${1:-} == -D* ]]; do
+    options+=("$1")
+    shift
+done
 [ $# -eq 1 ] || [ $# -eq 3 ] || { echo "$usage" >&2; exit 2; }
 command -v spin >/dev/null || { echo "SKIPPED: spin is not installed; tools/deps --test installs it"; exit 77; }
 model=$(realpath "$1")
@@ -13,8 +18,8 @@ property=${3:-}
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-spin ${guard:+-D"$guard"} -a "$model"
-# Only assertions matter: NOREDUCE because one process has no order to reduce.
+spin "${options[@]}" ${guard:+-D"$guard"} -a "$model"
+# Only assertions matter: NOREDUCE because every step uses shared state, so there is no order to reduce.
 "${CC:-cc}" -O2 -w -DSAFETY -DNOREDUCE -DMEMLIM=4000 -o pan pan.c
 ./pan -m100000 -w24 >report
 

@@ -1,6 +1,7 @@
 #include "sim/sweep_result.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cerrno>

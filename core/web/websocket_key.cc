@@ -20,13 +20,16 @@ std::string accept_of_key(std::string_view key) {
     sha1.process_bytes(SUFFIX.data(), SUFFIX.size());
     boost::uuids::detail::sha1::digest_type digest;
     sha1.get_digest(digest);
-    // Five words are 160 bits: 26 times six, four more, and one letter that only fills up.
+    // The digest is five 32-bit words before Boost 1.86 and 20 bytes since.
+    static_assert(sizeof digest == 20);
+    constexpr int ELEMENT_BITS = 8 * sizeof digest[0];
+    // 160 bits are 26 times six, four more, and one letter of padding.
     std::string text;
     std::uint64_t bits = 0;
     int bit_count = 0;
-    for (const std::uint32_t word : digest) {
-        bits = bits << 32 | word;
-        for (bit_count += 32; bit_count >= 6; bit_count -= 6)
+    for (const auto element : digest) {
+        bits = bits << ELEMENT_BITS | element;
+        for (bit_count += ELEMENT_BITS; bit_count >= 6; bit_count -= 6)
             text.push_back(BASE64[(bits >> (bit_count - 6)) & 63]);
     }
     text.push_back(BASE64[(bits << (6 - bit_count)) & 63]);

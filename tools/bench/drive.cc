@@ -1,6 +1,7 @@
 #include "tools/bench/drive.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include "io-real/real_rng.h"

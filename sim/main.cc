@@ -222,6 +222,9 @@ int main_with(int argc, char** argv) {
         "sim: seeded simulated brokers with kill -9, power loss, torn writes, resets and pauses"};
     app.footer(EXAMPLES);
     app.set_version_flag("--version", "sim " MORTAR_VERSION);
+#if CLI11_VERSION_MAJOR * 100 + CLI11_VERSION_MINOR >= 206
+    app.get_formatter()->enable_footer_formatting(false);  // it would reflow the examples
+#endif
     RunOptions run;
     bool twice = false;
     std::vector<std::string> pins;

@@ -10,6 +10,7 @@
 #include "tools/cli/cli.h"
 #include "tools/cli/completion.h"
 #include "tools/cli/format.h"
+#include "tools/common/help_layout.h"
 #include "tools/common/program.h"
 
 namespace {
@@ -87,6 +88,7 @@ void add_global_options(CLI::App& app, GlobalOptions& global) {
         },
         "print the version of the wire protocol and output format, and exit");
     app.set_version_flag("--version", "mortarmq " MORTAR_VERSION);
+    mortar::keep_help_layout(app);
 }
 
 void add_topics(CLI::App& app, Arguments& arguments) {

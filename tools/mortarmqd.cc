@@ -16,6 +16,7 @@
 #include "core/broker.h"
 #include "core/replica/promise.h"
 #include "io-real/real_env.h"
+#include "tools/common/help_layout.h"
 #include "tools/common/program.h"
 
 namespace {
@@ -193,6 +194,7 @@ int main(int argc, char** argv) {
     CLI::App app("mortarmqd: the MortarMQ broker");
     app.footer(EXAMPLES);
     app.set_version_flag("--version", "mortarmqd " MORTAR_VERSION);
+    mortar::keep_help_layout(app);
     auto* config = app.add_option("--config", arguments.config_path, "JSON configuration file");
     auto* dev = app.add_flag("--dev", arguments.dev,
                              "run a single node on 127.0.0.1 without a configuration file");

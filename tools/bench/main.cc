@@ -25,6 +25,7 @@
 #include "tools/bench/stopped_consumer.h"
 #include "tools/bench/unsettled.h"
 #include "tools/bench/workspace.h"
+#include "tools/common/help_layout.h"
 #include "tools/common/program.h"
 
 namespace {
@@ -330,6 +331,7 @@ int run(int argc, char** argv) {
     CLI::App app("mortarmq-bench: load generator and latency report");
     app.footer(EXAMPLES);
     app.set_version_flag("--version", "mortarmq-bench " MORTAR_VERSION);
+    mortar::keep_help_layout(app);
     app.require_subcommand(1);
 
     CLI::App* produce = add_command(app, arguments, "produce", "PUBs, one after the other or many");

@@ -10,6 +10,7 @@
 #include "core/admin/config.h"
 #include "core/fiber/deadline.h"
 #include "core/mqtt/bridge_pages.h"
+#include "tools/common/help_layout.h"
 #include "tools/common/program.h"
 #include "tools/mqtt/program.h"
 
@@ -123,6 +124,7 @@ int main(int argc, char** argv) {
         "MortarMQ cluster",
         PROGRAM);
     app.set_version_flag("--version", "mqtt-bridge " MORTAR_VERSION);
+    mortar::keep_help_layout(app);
     auto* file =
         app.add_option("--config", config, "JSON file with the addresses and forwarding rules");
     app.add_flag("--check-config", only_checks, "validate the configuration and exit");

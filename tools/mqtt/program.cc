@@ -4,6 +4,7 @@
 
 #include <cstdio>
 
+#include "tools/common/help_layout.h"
 #include "tools/common/program.h"
 
 namespace mortar::mqtt {
@@ -35,6 +36,7 @@ void add_connection_options(CLI::App& app, ConnectionArguments& arguments) {
     app.set_help_flag("--help",
                       "print this help and exit");  // -h is the host, as in other MQTT tools
     app.set_version_flag("--version", app.get_name() + " " MORTAR_VERSION);
+    keep_help_layout(app);
     app.add_option("-h,--host", arguments.host, "host of the MQTT broker")->capture_default_str();
     app.add_option("-p,--port", arguments.port,
                    "port of the MQTT broker (default: 1883, or 8883 with --tls)");

@@ -14,6 +14,7 @@
 #include "sim/say.h"
 #include "sim/show.h"
 #include "tools/bench/broker_process.h"
+#include "tools/common/help_layout.h"
 #include "tools/common/program.h"
 #include "tools/realsim/run.h"
 
@@ -135,6 +136,7 @@ int main_with(int argc, char** argv) {
     CLI::App app(ABOUT);
     app.footer(NOTES);
     app.set_version_flag("--version", "realsim " MORTAR_VERSION);
+    mortar::keep_help_layout(app);
     RealOptions options;
     options.broker_program = bench::default_broker_program();
     std::error_code ignored;

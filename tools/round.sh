@@ -48,6 +48,7 @@ start_broker() {
 kill_broker() {
     # Not a job of this shell any more, so that no notice of its end mixes with the report.
     kill -9 "$broker_pid" 2>/dev/null
+    mark_hit
     while kill -0 "$broker_pid" 2>/dev/null; do sleep 0.01; done
     return 0
 }
@@ -87,6 +88,7 @@ hit_nodes() {
     for n in "$@"; do pids+=("$(<"$work/cluster/node$n/pid")"); done
     hit_ms=$(now_ms)
     kill "-$signal" "${pids[@]}" || return 3
+    mark_hit
     for n in "${pids[@]}"; do
         # A dead process that nobody has asked for yet has no program any more.
         while [ "$signal" = KILL ] && [ -n "$(readlink "/proc/$n/exe")" ]; do sleep 0.01; done
@@ -102,6 +104,7 @@ up() {
 # Whatever runs; a signal to the script ends what it started.
 stop_all() {
     local pid
+    [ -z "${producer_pid:-}" ] || mark_hit
     for pid in ${producer_pid:-} ${broker_pid:-}; do kill -9 "$pid" 2>/dev/null; done
     [ ! -f "$work/cluster/cluster" ] || cluster kill all >/dev/null 2>&1
     return 0
@@ -117,17 +120,41 @@ acked_count() {
     if [ -f "$1" ]; then wc -l <"$1"; else echo 0; fi
 }
 
-# publish_through TOPIC FILE AFTER OUTSTANDING HIT...: publishes FILE and runs HIT once AFTER lines are acknowledged; publishing
-# goes on meanwhile and must finish. The status is that of HIT, or the producer's.
+# Tells feed_until_hit that the fault has been injected. Removing $work has the same effect, so no feeder outlives its script.
+mark_hit() { rm -f "$work/before_hit"; }
+
+# feed_until_hit FILE: prints FILE, and goes on with numbered repetitions of its lines until 1000 lines have followed mark_hit.
+# The added lines are appended to FILE.
+feed_until_hit() {
+    FILE=$1 BEFORE_HIT=$work/before_hit awk 'BEGIN {
+        file = ENVIRON["FILE"]; before_hit = ENVIRON["BEFORE_HIT"]
+        while ((getline line < file) > 0) text[count++] = line
+        close(file)
+        for (sent = 0; count > 0 && (sent < count || after_hit < 1000); ++sent) {
+            if (after_hit) ++after_hit
+            else if (sent % 100 == 0 && (getline line < before_hit) < 0) after_hit = 1
+            close(before_hit)
+            line = text[sent % count]
+            if (sent >= count) print (line = int(sent / count) " " line) >> file
+            print line
+        }
+        close(file)
+    }'
+}
+
+# publish_through TOPIC FILE AFTER OUTSTANDING HIT...: publishes FILE and runs HIT once AFTER lines are acknowledged. Publishing
+# always outlasts the hit, so FILE may grow (feed_until_hit). The status is that of HIT, or the producer's.
 publish_through() {
     local topic=$1 file=$2 after=$3 outstanding=$4 acks=$work/$1.acks
     shift 4
     rm -f "$acks"
-    mq --json produce "$topic" "$file" --ack-log "$acks" --outstanding "$outstanding" \
+    : >"$work/before_hit"
+    feed_until_hit "$file" | mq --json produce "$topic" --ack-log "$acks" --outstanding "$outstanding" \
         >"$work/$topic.produce.json" 2>"$work/$topic.produce.err" &
     producer_pid=$!
     while [ "$(acked_count "$acks")" -lt "$after" ] && kill -0 "$producer_pid" 2>/dev/null; do sleep 0.002; done
-    "$@" || return 3
+    "$@" || { mark_hit; return 3; }
+    mark_hit
     wait "$producer_pid"
     local status=$?
     producer_pid=

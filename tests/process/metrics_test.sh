@@ -46,6 +46,7 @@ up || exit 3
 mq topics create orders --partitions 2 >/dev/null || exit 3
 seq -f 'line %g' $lines >"$work/lines"
 publish_through orders "$work/lines" $((lines / 3)) 64 replace_leader || fail "publishing through a kill -9"
+lines=$(wc -l <"$work/lines")
 mq consume orders --group billing --count $rejected --reject --timeout 60 >"$work/rejected" || fail "rejecting"
 mq consume orders --group billing --timeout 10 >"$work/consumed" 2>"$work/err" &
 consumer_pid=$!

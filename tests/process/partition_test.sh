@@ -111,6 +111,7 @@ isolate_leader() {
     local old=$leader other=$((leader % 3 + 1)) epoch
     hit_ms=$(now_ms)
     cut "$old" "$way"
+    mark_hit
     # Only to the one that is cut off: it may not say OK, whatever it believes.
     echo "nobody but one node has this" | addr=10.77.0.$old:7188 mq produce alone --timeout 3 --ack-log "$work/alone.acks" >"$work/alone.out" 2>&1 && fail "node $old acknowledges while it is cut off ($way)"
     [ ! -s "$work/alone.acks" ] || fail "node $old acknowledged while it was cut off ($way)"

@@ -191,9 +191,19 @@ int RealScheduler::poll(Duration timeout) {
         if (!inbox_->is_empty() || stop_requested_.load()) timeout = Duration{};
     }
     epoll_event events[POLL_BATCH];
-    const timespec wait{.tv_sec = timeout.ns / 1'000'000'000,
-                        .tv_nsec = timeout.ns % 1'000'000'000};
-    const int count = epoll_pwait2(epoll_fd_, events, POLL_BATCH, &wait, nullptr);
+    int count = -1;
+    if (has_epoll_pwait2_) {
+        const timespec wait{.tv_sec = timeout.ns / 1'000'000'000,
+                            .tv_nsec = timeout.ns % 1'000'000'000};
+        count = epoll_pwait2(epoll_fd_, events, POLL_BATCH, &wait, nullptr);
+        // Linux before 5.11 lacks the call, and older container runtimes forbid it.
+        if (count < 0 && (errno == ENOSYS || errno == EPERM)) has_epoll_pwait2_ = false;
+    }
+    if (!has_epoll_pwait2_) {
+        // Rounded up, so that the loop does not spin until a timer is due.
+        const auto timeout_ms = static_cast<int>((timeout.ns + 999'999) / 1'000'000);
+        count = epoll_wait(epoll_fd_, events, POLL_BATCH, timeout_ms);
+    }
     if (may_sleep) inbox_->wake_up();
     MORTAR_ASSERT(count >= 0 || errno == EINTR);
     for (int i = 0; i < count; ++i) {

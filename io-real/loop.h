@@ -98,6 +98,7 @@ class RealScheduler final : public FiberScheduler {
     Clock& clock_;
     Duration spin_;
     int epoll_fd_;
+    bool has_epoll_pwait2_ = true;
     std::shared_ptr<Inbox> inbox_;
     std::deque<FiberId> runnable_;
     std::atomic<bool> stop_requested_ = false;

@@ -18,7 +18,9 @@ class GuardedStackPool final : public StackPool {
     static constexpr std::size_t STACK_BYTES = MORTAR_FIBER_STACK_BYTES;
     static constexpr std::size_t STACKS_PER_SLAB = 64;
 
-    GuardedStackPool() = default;
+    GuardedStackPool();
+    // page_bytes is the size of a guard: a multiple of the system's page size, which is the default.
+    explicit GuardedStackPool(std::size_t page_bytes);
     ~GuardedStackPool() override;
     GuardedStackPool(const GuardedStackPool&) = delete;
     GuardedStackPool& operator=(const GuardedStackPool&) = delete;
@@ -31,7 +33,10 @@ class GuardedStackPool final : public StackPool {
   private:
     // False when the system gives no more mappings or memory.
     bool add_slab();
+    std::size_t slab_bytes() const { return slot_bytes_ * STACKS_PER_SLAB; }
 
+    std::size_t page_bytes_;
+    std::size_t slot_bytes_;  // a guard and a stack, in whole pages
     std::vector<std::byte*> slabs_;
     std::vector<std::byte*> free_;  // lowest usable address of each
 };

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include <cstdlib>
 #include <fstream>
@@ -66,6 +67,22 @@ TEST(GuardedStackPoolDeathTest, the_byte_below_a_stack_cannot_be_touched) {
         "");
 }
 
+TEST(GuardedStackPoolDeathTest, guards_a_whole_page_of_64_kib) {
+    GTEST_FLAG_SET(death_test_style, "threadsafe");
+    constexpr std::size_t PAGE_BYTES = 64 * 1024;
+    GuardedStackPool pool(PAGE_BYTES);
+    const FiberStack first = pool.acquire();
+    const FiberStack second = pool.acquire();
+    EXPECT_EQ(second.base - first.base, static_cast<long>(first.size_bytes + PAGE_BYTES));
+    first.base[first.size_bytes - 1] = std::byte{1};
+    second.base[0] = std::byte{1};
+    volatile std::byte* guard = second.base - PAGE_BYTES;
+    EXPECT_DEATH(guard[0] = std::byte{1}, "");
+    EXPECT_DEATH(guard[PAGE_BYTES - 1] = std::byte{1}, "");
+    pool.release(first);
+    pool.release(second);
+}
+
 // In a process of its own: the limit stays.
 void meet_the_limit_of_the_system() {
     GuardedStackPool pool;
@@ -75,7 +92,7 @@ void meet_the_limit_of_the_system() {
     statm >> used_pages;
     const rlim_t room_bytes = 64u << 20;
     rlimit limit{};
-    limit.rlim_cur = used_pages * 4096 + room_bytes;
+    limit.rlim_cur = used_pages * static_cast<rlim_t>(sysconf(_SC_PAGESIZE)) + room_bytes;
     limit.rlim_max = RLIM_INFINITY;
     is_right = is_right && setrlimit(RLIMIT_AS, &limit) == 0;
     is_right = is_right && !pool.reserve(4 * room_bytes / GuardedStackPool::STACK_BYTES);

@@ -11,7 +11,8 @@ include(GNUInstallDirs)
 
 option(MORTAR_ASAN "address and undefined behaviour sanitizers" OFF)
 option(MORTAR_FUZZ "build the libFuzzer targets (clang)" OFF)
-option(MORTAR_UNITY "compile the libraries a folder at a time: faster from nothing, slower after a change" OFF)
+option(MORTAR_UNITY "compile the files of a directory in batches (unity build)" ON)
+option(MORTAR_WERROR "treat compiler warnings as errors; tools/test turns it on" OFF)
 set(MORTAR_FIBER_STACK_KB "" CACHE STRING "fiber stack size in KiB; empty = by build kind")
 
 find_program(MORTAR_CCACHE ccache)
@@ -52,7 +53,7 @@ target_compile_definitions(mortar_flags INTERFACE
   MORTAR_FIBER_STACK_BYTES=${MORTAR_STACK_KB}*1024 MORTAR_VERSION="${PROJECT_VERSION}")
 target_compile_options(mortar_flags INTERFACE
   -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Wold-style-cast -Wnon-virtual-dtor
-  -Werror -fstack-clash-protection -fno-omit-frame-pointer
+  $<$<BOOL:${MORTAR_WERROR}>:-Werror> -fstack-clash-protection -fno-omit-frame-pointer
   -ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
 target_link_options(mortar_flags INTERFACE -Wl,-z,now)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
@@ -74,76 +75,35 @@ if(MORTAR_ASAN)
   add_link_options(-fsanitize=address,undefined)
 endif()
 
-# Most of a file's compile time goes into templates that its neighbours instantiate as well.
-function(mortar_compile_by_folder target)
-  set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
-  get_target_property(sources ${target} SOURCES)
-  list(FILTER sources INCLUDE REGEX "^/")  # what a glob found; sources that are named one by one stay alone
-  foreach(source ${sources})
-    cmake_path(IS_PREFIX CMAKE_BINARY_DIR ${source} is_generated)
-    if(NOT is_generated)
-      file(RELATIVE_PATH path ${CMAKE_SOURCE_DIR} ${source})
-      get_filename_component(folder ${path} DIRECTORY)
-      string(MAKE_C_IDENTIFIER ${folder} group)
-      set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
-    endif()
-  endforeach()
-  # To gcc an included source looks like a header with private types.
-  target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
-endfunction()
+include(tools/targets.cmake)
 
-# One static library a folder. Dependencies point one way: see docs and tests/process/layers.
-file(GLOB_RECURSE CORE_SOURCES CONFIGURE_DEPENDS core/*.cc)
-add_library(mortar_core STATIC ${CORE_SOURCES})
-# Flags and header-only packages are ours alone: an installed library must not hand them on.
-# What a browser gets on listen_ws.
-foreach(page DEMO_HTML:core/web/demo.html DEMO_CSS:core/web/demo.css DEMO_JS:core/web/demo.js CLIENT_JS:tools/js/mortarmq.js)
-  string(REPLACE ":" ";" page ${page})
-  list(GET page 0 name)
-  list(GET page 1 file)
-  file(READ ${file} MORTAR_${name})
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${file})
-endforeach()
-configure_file(core/web/pages.cc.in core/web/pages.cc @ONLY)
-target_sources(mortar_core PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/core/web/pages.cc)
-target_link_libraries(mortar_core PUBLIC $<BUILD_INTERFACE:mortar_flags> fmt::fmt
-  PRIVATE $<BUILD_INTERFACE:nlohmann_json::nlohmann_json> roaring::roaring Boost::context PkgConfig::ISAL PkgConfig::SODIUM)
-include(core/admin/dashboard.cmake)
+# Dependencies point one way; tests/process/layers.sh checks it.
+include(core/core.cmake)
 
-foreach(part io-real io-sim nemesis sim)
-  string(REPLACE "-" "_" name ${part})
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${part}/*.cc)
-  list(FILTER sources EXCLUDE REGEX "sim/main\\.cc$")
-  if(sources)
-    add_library(mortar_${name} STATIC ${sources})
-    target_link_libraries(mortar_${name} PUBLIC mortar_core $<BUILD_INTERFACE:mortar_flags>)
-  endif()
-endforeach()
-if(TARGET mortar_io_real)
-  target_link_libraries(mortar_io_real PUBLIC Threads::Threads PRIVATE spdlog::spdlog)
-endif()
-if(TARGET mortar_nemesis)
-  target_link_libraries(mortar_nemesis PUBLIC mortar_io_sim)
-endif()
-if(TARGET mortar_sim)
-  target_link_libraries(mortar_sim PUBLIC mortar_io_sim mortar_nemesis PRIVATE nlohmann_json::nlohmann_json)
-  # The picture of a run is a page that the program carries.
-  file(READ sim/page.html MORTAR_PAGE)
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/page.html)
-  configure_file(sim/page.cc.in sim/page.cc @ONLY)
-  target_sources(mortar_sim PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/sim/page.cc)
-endif()
+mortar_library(mortar_io_real io-real)
+target_link_libraries(mortar_io_real PUBLIC mortar_client Threads::Threads PRIVATE spdlog::spdlog)
 
-include(tools/programs.cmake OPTIONAL)
-if(MORTAR_UNITY)
-  foreach(target mortar_core mortar_io_real mortar_io_sim mortar_nemesis mortar_sim mortarmq)
-    mortar_compile_by_folder(${target})
-  endforeach()
-  # Each has a private name that a neighbour has, too.
-  set_source_files_properties(core/client/admin.cc core/log/checkpoint.cc core/meta/catalog.cc io-real/real_net.cc nemesis/upgrade.cc
-    nemesis/wipe.cc sim/crashpoints.cc sim/image_reader.cc sim/minimize.cc sim/report.cc tools/cli/dlq.cc
-    PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-endif()
+mortar_library(mortar_io_sim io-sim)
+target_link_libraries(mortar_io_sim PUBLIC mortar_core)
+
+mortar_library(mortar_nemesis nemesis)
+target_link_libraries(mortar_nemesis PUBLIC mortar_io_sim)
+
+mortar_library(mortar_sim sim)
+target_link_libraries(mortar_sim PUBLIC mortar_io_sim mortar_nemesis PRIVATE nlohmann_json::nlohmann_json)
+# The picture of a run is a page that the program carries.
+file(READ sim/page.html MORTAR_PAGE)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/page.html)
+configure_file(sim/page.cc.in sim/page.cc @ONLY)
+target_sources(mortar_sim PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/sim/page.cc)
+
+include(tools/programs.cmake)
+
+# Each has a private name that another file of its directory also has.
+mortar_compile_alone(core/client/admin.cc core/log/checkpoint.cc core/meta/catalog.cc io-real/real_net.cc nemesis/upgrade.cc
+  nemesis/wipe.cc sim/crashpoints.cc sim/image_reader.cc sim/minimize.cc sim/report.cc tools/cli/dlq.cc
+  tools/realsim/socket.cc)
+
 include(io-real/install.cmake)
 include(tools/package/package.cmake)
 

@@ -4,8 +4,9 @@ include(CMakePackageConfigHelpers)
 set(MORTAR_PACKAGE_DIR ${CMAKE_INSTALL_LIBDIR}/cmake/mortarmq)
 
 set_target_properties(mortar_core PROPERTIES EXPORT_NAME core)
+set_target_properties(mortar_client PROPERTIES EXPORT_NAME client)
 set_target_properties(mortar_io_real PROPERTIES EXPORT_NAME mortarmq)
-install(TARGETS mortar_core mortar_io_real EXPORT mortarmqTargets
+install(TARGETS mortar_client mortar_core mortar_io_real EXPORT mortarmqTargets
   ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library
   INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(FILES io-real/client.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/mortarmq COMPONENT library)

@@ -3,27 +3,53 @@ find_package(GTest CONFIG REQUIRED)
 find_package(rapidcheck CONFIG REQUIRED)
 include(GoogleTest)
 
-# A test file keeps its names in a namespace of its own, for those of a folder are compiled as one.
+# A test file keeps its names in a namespace of its own, because the files of a directory are compiled in batches.
 function(mortar_test_program target)
-  mortar_compile_by_folder(${target})
+  mortar_compile_in_batches(${target} 10)
   # GoogleTest's macros expand to code that these warnings dislike, and that takes longer to optimise than to run.
   target_compile_options(${target} PRIVATE -Wno-sign-conversion -Wno-conversion -Wno-frame-larger-than -Og)
 endfunction()
 
-file(GLOB_RECURSE UNIT_SOURCES CONFIGURE_DEPENDS
+# Unit, property and golden tests are grouped by the directory that they test: tests/unit/log and tests/property/log form the
+# part "log", files directly in tests/unit the part "broker". Each part is compiled once. unit_tests links all parts;
+# unit_<part> links one, and is built only on request.
+file(GLOB_RECURSE UNIT_SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR}
   tests/unit/*_test.cc tests/golden/*_test.cc tests/property/*_test.cc)
-add_executable(unit_tests ${UNIT_SOURCES} tools/bench/disk_probe.cc tools/bench/load.cc
-  tools/realsim/broker_disk.cc)
-target_link_libraries(unit_tests PRIVATE
-  mortar_core fmt::fmt rapidcheck rapidcheck_gtest GTest::gtest GTest::gtest_main)
-foreach(part io_sim io_real nemesis sim)
-  if(TARGET mortar_${part})
-    target_link_libraries(unit_tests PRIVATE mortar_${part})
+foreach(source ${UNIT_SOURCES})
+  if(source MATCHES "^tests/[a-z]+/([^/]+)/")
+    string(MAKE_C_IDENTIFIER ${CMAKE_MATCH_1} part)
+  elseif(source MATCHES "^tests/unit/")
+    set(part broker)
+  elseif(source MATCHES "/(wire|envelope)_")
+    set(part wire)
+  else()
+    set(part formats)
   endif()
+  list(APPEND UNIT_PARTS ${part})
+  list(APPEND UNIT_SOURCES_${part} ${source})
 endforeach()
-mortar_test_program(unit_tests)
-target_compile_definitions(unit_tests PRIVATE MORTAR_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
-gtest_discover_tests(unit_tests DISCOVERY_MODE PRE_TEST PROPERTIES TIMEOUT 300)
+list(REMOVE_DUPLICATES UNIT_PARTS)
+
+# What a part needs besides core and io-sim.
+set(UNIT_LIBRARIES_broker mortar_io_real)
+set(UNIT_LIBRARIES_io_real mortar_io_real)
+set(UNIT_LIBRARIES_nemesis mortar_nemesis)
+set(UNIT_LIBRARIES_sim mortar_sim)
+set(UNIT_LIBRARIES_tools mortar_realsim)
+
+add_executable(unit_tests)
+foreach(part ${UNIT_PARTS})
+  add_library(tests_${part} OBJECT ${UNIT_SOURCES_${part}})
+  target_link_libraries(tests_${part} PUBLIC
+    ${UNIT_LIBRARIES_${part}} mortar_io_sim rapidcheck rapidcheck_gtest GTest::gtest GTest::gtest_main)
+  target_compile_definitions(tests_${part} PRIVATE MORTAR_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+  mortar_test_program(tests_${part})
+  target_link_libraries(unit_tests PRIVATE tests_${part})
+  add_executable(unit_${part} EXCLUDE_FROM_ALL)
+  target_link_libraries(unit_${part} PRIVATE tests_${part})
+endforeach()
+gtest_discover_tests(unit_tests DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 120 PROPERTIES TIMEOUT 300 LABELS asan)
+
 include(tests/process/process.cmake OPTIONAL)
 include(tests/disk_model/disk_model.cmake)
 if(NOT MORTAR_ASAN)
@@ -32,3 +58,5 @@ if(NOT MORTAR_ASAN)
 endif()
 include(tests/mutants/planted.cmake)
 include(tests/sim.cmake)
+include(tests/benchmarks.cmake)
+include(tests/tiers.cmake)

@@ -4,14 +4,21 @@ function(mortar_program name)
   target_link_libraries(${name} PRIVATE mortar_core mortar_flags)
 endfunction()
 
+# What several programs share. The three files of tools/cli are here so that their users do not link the whole command line.
+set(CLI_SHARED tools/cli/http_get.cc tools/cli/line_reader.cc tools/cli/output.cc)
+mortar_library(mortar_tools_common tools/common)
+target_sources(mortar_tools_common PRIVATE ${CLI_SHARED})
+target_link_libraries(mortar_tools_common PUBLIC mortar_client)
+mortar_compile_alone(${CLI_SHARED})
+
 mortar_program(errors_doc tools/errors_doc.cc)
 mortar_program(config_doc tools/config_doc.cc)
-mortar_program(mortarmq-hash-token tools/hash_token.cc tools/common/program.cc)
-target_link_libraries(mortarmq-hash-token PRIVATE PkgConfig::SODIUM)
+mortar_program(mortarmq-hash-token tools/hash_token.cc)
+target_link_libraries(mortarmq-hash-token PRIVATE mortar_tools_common PkgConfig::SODIUM)
 
-mortar_program(mortarmqd tools/mortarmqd.cc tools/common/program.cc)
+mortar_program(mortarmqd tools/mortarmqd.cc)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
-target_link_libraries(mortarmqd PRIVATE mortar_io_real CLI11::CLI11 PkgConfig::SYSTEMD)
+target_link_libraries(mortarmqd PRIVATE mortar_tools_common mortar_io_real CLI11::CLI11 PkgConfig::SYSTEMD)
 
 mortar_program(sim sim/main.cc)
 target_link_libraries(sim PRIVATE mortar_sim CLI11::CLI11)
@@ -20,23 +27,33 @@ if(NOT MORTAR_ASAN AND NOT MORTAR_FUZZ)
   find_library(MORTAR_MIMALLOC mimalloc REQUIRED)
   target_link_libraries(sim PRIVATE ${MORTAR_MIMALLOC})
 endif()
-mortar_program(mortarmq-dump tools/dump.cc tools/common/program.cc)
+mortar_program(mortarmq-dump tools/dump.cc)
+target_link_libraries(mortarmq-dump PRIVATE mortar_tools_common)
 
-file(GLOB CLI_SOURCES CONFIGURE_DEPENDS tools/cli/*.cc)
-mortar_program(mortarmq tools/mortarmq.cc ${CLI_SOURCES} tools/common/program.cc)
-target_link_libraries(mortarmq PRIVATE mortar_io_real CLI11::CLI11 nlohmann_json::nlohmann_json)
-file(GLOB BENCH_SOURCES CONFIGURE_DEPENDS tools/bench/*.cc)
-mortar_program(mortarmq-bench ${BENCH_SOURCES} tools/cli/http_get.cc tools/common/program.cc)
-target_link_libraries(mortarmq-bench PRIVATE mortar_io_real CLI11::CLI11 nlohmann_json::nlohmann_json)
+file(GLOB CLI_SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} tools/cli/*.cc)
+list(REMOVE_ITEM CLI_SOURCES ${CLI_SHARED} tools/cli/completion.cc)
+add_library(mortar_cli OBJECT ${CLI_SOURCES})
+target_link_libraries(mortar_cli PUBLIC mortar_core mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
+mortar_compile_in_batches(mortar_cli 20)
+# The two files that include CLI11 are one batch.
+mortar_program(mortarmq tools/mortarmq.cc tools/cli/completion.cc)
+target_link_libraries(mortarmq PRIVATE mortar_cli CLI11::CLI11)
+mortar_compile_in_batches(mortarmq 2)
+
+mortar_library(mortar_bench tools/bench)
+target_link_libraries(mortar_bench PUBLIC mortar_core mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
+# Each benchmark has its own constants under the same names.
+foreach(name catch_up cluster_speed compare consume_speed drive load member recovery scrape stopped_consumer unsettled)
+  mortar_compile_alone(tools/bench/${name}.cc)
+endforeach()
+mortar_program(mortarmq-bench tools/bench/main.cc)
+target_link_libraries(mortarmq-bench PRIVATE mortar_bench CLI11::CLI11)
 
 # Real brokers under the simulator's workload and checkers.
-mortar_program(realsim tools/realsim/main.cc tools/realsim/cluster_stats.cc tools/realsim/broker_disk.cc tools/realsim/choices.cc
-  tools/realsim/proxy.cc tools/realsim/kernel_network.cc
-  tools/realsim/last_look.cc tools/realsim/real_broker.cc tools/realsim/run.cc tools/realsim/socket.cc
-  tools/bench/broker_process.cc tools/bench/cluster.cc tools/bench/disk_probe.cc
-  tools/bench/http.cc tools/bench/workspace.cc
-  tools/cli/http_get.cc tools/common/program.cc)
-target_link_libraries(realsim PRIVATE mortar_sim mortar_io_real CLI11::CLI11 nlohmann_json::nlohmann_json)
+mortar_library(mortar_realsim tools/realsim EXCEPT preload.cc)
+target_link_libraries(mortar_realsim PUBLIC mortar_bench mortar_sim)
+mortar_program(realsim tools/realsim/main.cc)
+target_link_libraries(realsim PRIVATE mortar_realsim CLI11::CLI11)
 add_library(realsim_preload MODULE tools/realsim/preload.cc)
 target_link_libraries(realsim_preload PRIVATE mortar_flags ${CMAKE_DL_LIBS})
 set_target_properties(realsim_preload PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
@@ -44,15 +61,23 @@ add_dependencies(realsim realsim_preload mortarmqd)
 
 # MQTT. TLS is theirs alone: broker and library do without OpenSSL.
 find_package(OpenSSL 3 REQUIRED)
-add_library(mortar_mqtt STATIC tools/mqtt/program.cc tools/mqtt/tls_net.cc tools/cli/line_reader.cc tools/cli/output.cc
-  tools/common/program.cc)
-target_link_libraries(mortar_mqtt PUBLIC mortar_io_real CLI11::CLI11 PRIVATE OpenSSL::SSL)
+mortar_library(mortar_mqtt tools/mqtt EXCEPT pub.cc sub.cc bridge.cc)
+target_link_libraries(mortar_mqtt PUBLIC mortar_core mortar_tools_common mortar_io_real CLI11::CLI11 PRIVATE OpenSSL::SSL)
+mortar_compile_alone(tools/mqtt/program.cc)
 mortar_program(mqtt_pub tools/mqtt/pub.cc)
 mortar_program(mqtt_sub tools/mqtt/sub.cc)
 mortar_program(mqtt-bridge tools/mqtt/bridge.cc)
 foreach(program mqtt_pub mqtt_sub mqtt-bridge)
   target_link_libraries(${program} PRIVATE mortar_mqtt)
 endforeach()
+
+# CLI11 is header-only and runs once, so most of the time that -O2 spends on it is wasted. A lower level than -O1 would slow the
+# programs down: the linker also takes these files' copies of standard library templates.
+if(CMAKE_BUILD_TYPE STREQUAL "Release")
+  foreach(program mortarmq mortarmq-bench realsim mortar_mqtt mqtt_pub mqtt_sub mqtt-bridge)
+    target_compile_options(${program} PRIVATE -O1)
+  endforeach()
+endif()
 
 # Manual pages and completions are what the programs say of themselves.
 function(mortar_program_file program folder name)
@@ -82,4 +107,4 @@ add_custom_target(program_files ALL DEPENDS ${program_files})
 
 # What people use; tests are built besides.
 add_custom_target(programs DEPENDS mortarmqd mortarmq sim mortarmq-dump mortarmq-hash-token mortarmq-bench mqtt_pub mqtt_sub
-  mqtt-bridge program_files)
+  mqtt-bridge realsim program_files)

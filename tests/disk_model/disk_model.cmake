@@ -4,4 +4,4 @@ add_executable(disk_model_tests
   tests/disk_model/steps.cc)
 target_link_libraries(disk_model_tests PRIVATE mortar_io_sim mortar_io_real fmt::fmt GTest::gtest GTest::gtest_main)
 mortar_test_program(disk_model_tests)
-gtest_discover_tests(disk_model_tests DISCOVERY_MODE PRE_TEST PROPERTIES TIMEOUT 300)
+gtest_discover_tests(disk_model_tests DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 120 PROPERTIES TIMEOUT 300)

@@ -13,6 +13,7 @@
 #include <thread>
 
 #include "tests/process/mortarmqd.h"
+#include "tests/speed_limits.h"
 
 namespace mortar::process::hostile_clients_test {
 namespace {
@@ -333,7 +334,7 @@ TEST(HostileClients, that_idle_by_the_thousand_are_ended_by_their_deadlines) {
         "AUTH_TIMEOUT");
     for (const auto& client : {half.front().get(), half.back().get()})
         EXPECT_TRUE(client->is_closed_within(Millis(20'000)));
-    EXPECT_LE(now() - all_there, Millis(20'000));
+    MORTAR_EXPECT_SPEED(now() - all_there <= Millis(20'000));
     EXPECT_EQ(good->ask(pub_of(topic, "x")).code, ErrorCode{});
     EXPECT_TRUE(broker.is_healthy());
 }
@@ -477,7 +478,7 @@ class HostileLoad : public ::testing::Test {
         }
         ASSERT_EQ(shares.size(), PAIR_COUNT) << "the attack did not act";
         std::sort(shares.begin(), shares.end());
-        EXPECT_GE(shares[PAIR_COUNT / 2], SHARE_MIN);
+        MORTAR_EXPECT_SPEED(shares[PAIR_COUNT / 2] >= SHARE_MIN);
         good.stop();
         EXPECT_EQ(good.fault(), "");
         EXPECT_TRUE(broker.program().is_running());

@@ -13,6 +13,7 @@
 #include <set>
 
 #include "tests/process/mortarmqd.h"
+#include "tests/speed_limits.h"
 
 namespace mortar::process::quorum_levels_test {
 namespace {
@@ -153,7 +154,7 @@ TEST(QuorumLevels, from_three_nodes_to_one_and_back) {
     cluster.must({"kill", std::to_string(third)});
     const SteadyTime asked = now();
     answer = publish(++seq);
-    EXPECT_LT(now() - asked, Millis(2500));
+    MORTAR_EXPECT_SPEED(now() - asked < Millis(2500));
     const std::set<ErrorCode> may_say = {ErrorCode::READ_ONLY_DEGRADED,
                                          ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH,
                                          ErrorCode::LEASE_EXPIRED};

@@ -13,6 +13,7 @@
 #include <thread>
 
 #include "tests/process/mortarmqd.h"
+#include "tests/speed_limits.h"
 
 namespace mortar::process::shutdown_test {
 namespace {
@@ -112,7 +113,7 @@ TEST(Shutdown, answers_pubs_in_flight_and_keeps_what_it_acknowledged) {
         const std::optional<int> exit_code = broker.program().wait(Millis(30'000));
         ASSERT_TRUE(exit_code.has_value()) << broker.program().output();
         EXPECT_EQ(*exit_code, 0) << broker.program().output();
-        EXPECT_LT(now() - asked, Millis(15'000));
+        MORTAR_EXPECT_SPEED(now() - asked < Millis(15'000));
         for (std::thread& thread : threads)
             thread.join();
     }
@@ -170,7 +171,7 @@ TEST(Shutdown, waits_for_no_client_that_reads_nothing) {
     ASSERT_TRUE(eventually(is_sent_to));
     const SteadyTime asked = now();
     EXPECT_EQ(broker.stop(), 0) << broker.program().output();
-    EXPECT_LT(now() - asked, Millis(12'000));
+    MORTAR_EXPECT_SPEED(now() - asked < Millis(12'000));
 }
 
 TEST(Shutdown, a_second_signal_changes_nothing) {

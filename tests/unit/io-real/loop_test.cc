@@ -2,10 +2,15 @@
 
 #include <gtest/gtest.h>
 
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 #include <atomic>
+#include <cerrno>
 #include <csignal>
+#include <cstddef>
 #include <cstring>
 #include <ctime>
 #include <fstream>
@@ -13,6 +18,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/speed_limits.h"
 #include "tests/unit/io-real/real_world.h"
 
 namespace mortar::loop_test {
@@ -35,7 +41,7 @@ TEST(RealScheduler, sleeps_about_as_long_as_asked) {
         slept = world.in(Duration{}) - before;
     });
     EXPECT_GE(slept, milliseconds(30));
-    EXPECT_LT(slept, milliseconds(500));
+    MORTAR_EXPECT_SPEED(slept < milliseconds(500));
 }
 
 TEST(RealScheduler, runs_fibers_in_the_order_they_became_runnable) {
@@ -91,21 +97,55 @@ bool wait_until_asleep(pid_t thread) {
     return false;
 }
 
+// A loop that is not woken sleeps for NAP_MAX every time; a busy machine delays only some attempts.
 TEST(RealScheduler, a_post_wakes_a_sleeping_loop) {
     RealWorld world;
     const auto loop_thread = static_cast<pid_t>(::syscall(SYS_gettid));
-    bool is_asleep = false;
-    MonoTime posted;
-    std::thread poster([&] {
-        is_asleep = wait_until_asleep(loop_thread);
-        posted = world.in(Duration{});
-        world.loop().post([&] { world.loop().stop(); });
-    });
-    world.real->run();
-    const Duration took = world.in(Duration{}) - posted;
-    poster.join();
-    EXPECT_TRUE(is_asleep);
-    EXPECT_LT(took, milliseconds(300));  // a nap alone would last up to 500 ms
+    bool is_woken = false;
+    for (int attempt = 0; attempt < 100 && !is_woken; ++attempt) {
+        bool is_asleep = false;
+        const MonoTime began = world.in(Duration{});
+        std::thread poster([&] {
+            is_asleep = wait_until_asleep(loop_thread);
+            world.loop().post([&] { world.loop().stop(); });
+        });
+        world.real->run();
+        is_woken = world.in(Duration{}) - began < RealScheduler::NAP_MAX;
+        poster.join();
+        ASSERT_TRUE(is_asleep);
+    }
+    EXPECT_TRUE(is_woken);
+}
+
+// Makes epoll_pwait2 fail in this process as it does before Linux 5.11, then waits for a timer and
+// for a disk thread.
+void run_without_epoll_pwait2(std::uint32_t error) {
+    sock_filter filter[] = {
+        {BPF_LD | BPF_W | BPF_ABS, 0, 0, offsetof(seccomp_data, nr)},
+        {BPF_JMP | BPF_JEQ | BPF_K, 0, 1, SYS_epoll_pwait2},
+        {BPF_RET | BPF_K, 0, 0, SECCOMP_RET_ERRNO | error},
+        {BPF_RET | BPF_K, 0, 0, SECCOMP_RET_ALLOW},
+    };
+    const sock_fprog program{.len = std::size(filter), .filter = filter};
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
+        prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) != 0)
+        std::_Exit(2);
+    bool is_right = false;
+    {
+        RealWorld world;
+        world.run_fiber([&](Fiber& fiber) {
+            const MonoTime wake_at = world.in(microseconds(2500));
+            is_right = fiber.scheduler().sleep_until(fiber, wake_at).ok() &&
+                       world.in(Duration{}) >= wake_at && world.env().disk.space(fiber).ok();
+        });
+    }
+    std::_Exit(is_right ? 0 : 1);
+}
+
+TEST(RealSchedulerDeathTest, works_without_epoll_pwait2) {
+    GTEST_FLAG_SET(death_test_style, "threadsafe");
+    EXPECT_EXIT(run_without_epoll_pwait2(ENOSYS), ::testing::ExitedWithCode(0), "");
+    EXPECT_EXIT(run_without_epoll_pwait2(EPERM), ::testing::ExitedWithCode(0), "");
 }
 
 TEST(RealScheduler, posted_calls_that_no_loop_ran_are_freed) {

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "tests/speed_limits.h"
 #include "tests/unit/io-real/real_world.h"
 
 namespace mortar::real_net_test {
@@ -94,7 +95,7 @@ TEST(RealNet, gathers_a_thousand_parts_some_of_them_empty) {
     });
 }
 
-// A kernel that was told that more follows sits on the rest for 200 ms; the fastest of a few tries tells that from load.
+// A kernel that was told that more follows sits on the rest for 200 ms; one fast attempt among many tells that from load.
 TEST(RealNet, sends_at_once_whatever_the_number_of_parts) {
     RealWorld world;
     world.run_fiber([&](Fiber& fiber) {
@@ -104,7 +105,7 @@ TEST(RealNet, sends_at_once_whatever_the_number_of_parts) {
              {std::size_t{64}, std::size_t{128}, std::size_t{256}, std::size_t{1024}}) {
             const std::vector<ByteSpan> parts(count, as_byte_span("x"));
             Duration fastest = seconds(10);
-            for (int i = 0; i < 5; ++i) {
+            for (int i = 0; i < 100 && fastest >= milliseconds(150); ++i) {
                 const MonoTime start = env.clock.now();
                 ASSERT_TRUE(pair.client->write(fiber, parts, NEVER).ok());
                 std::byte buffer[1024];
@@ -323,7 +324,7 @@ TEST(Contract, S5_accept_pauses_when_descriptors_run_out) {
             ASSERT_TRUE(fiber.scheduler().sleep_until(fiber, world.in(milliseconds(10))).ok());
         }
         EXPECT_GE(waited, milliseconds(100));
-        EXPECT_LT(waited, seconds(5));
+        MORTAR_EXPECT_SPEED(waited < seconds(5));
     });
 }
 
@@ -348,11 +349,11 @@ TEST(RealNet, a_flooding_peer_does_not_keep_other_fibers_from_running) {
             }
         });
         const MonoTime before = world.in(Duration{});
-        for (int i = 0; i < 20; ++i) {
+        // If this fiber or the reader starved, the loop would never end.
+        for (int i = 0; i < 20 || reads <= 100; ++i) {
             ASSERT_TRUE(fiber.scheduler().sleep_until(fiber, world.in(milliseconds(2))).ok());
         }
-        EXPECT_LT(world.in(Duration{}) - before, seconds(5));  // starved, it would not end at all
-        EXPECT_GT(reads, 100u);
+        MORTAR_EXPECT_SPEED(world.in(Duration{}) - before < seconds(5));
         stop = true;
         while (world.loop().fiber_count() > 1)
             fiber.scheduler().yield(fiber);

@@ -1,0 +1,32 @@
+# Test tiers, by ctest label. This file is included last and matches tests by name.
+#   (no label)  the default tier: tools/test
+#   full        only in tools/test --all
+#   asan        also run with sanitizers by tools/test --all (unit tests get this label in tests.cmake)
+# A test may also set these labels where it is registered.
+get_property(REGISTERED_TESTS DIRECTORY PROPERTY TESTS)
+
+# Adds LABEL to the tests whose whole name matches one of the regular expressions that follow it.
+function(mortar_label label)
+  list(JOIN ARGN "|" names)
+  list(FILTER REGISTERED_TESTS INCLUDE REGEX "^(${names})$")
+  set_property(TEST ${REGISTERED_TESTS} APPEND PROPERTY LABELS ${label})
+endfunction()
+
+mortar_label(full
+  # They need a browser.
+  "process.(dashboard|js_client|page)"
+  # They need Mosquitto or Prometheus, whose Debian packages start a service.
+  "process.(mqtt|mqtt_bridge|mqtt_rules|pages|metrics)"
+  # They need debootstrap, tshark or Spin.
+  "process.(package|wireshark)" "model[.].*"
+  # They take long.
+  "process.(HostileLoad|operations)" "sim[.](sweep|crashpoints).*")
+
+mortar_label(asan
+  "sim[.].*"
+  "process.(ContractCodes|HostileClients|QuorumLevels|Refusals|Shutdown|hostile_web|killround.*)")
+add_custom_target(asan_tests)
+add_dependencies(asan_tests unit_tests process_tests sim mortarmqd mortarmq)
+
+# These start before the short unit tests, so that a run does not end with one long test on one core.
+set_property(TEST ${REGISTERED_TESTS} PROPERTY COST 100)

@@ -1,0 +1,29 @@
+# Helpers that define the project's libraries.
+
+# Unity build. Most of a file's compile time goes into headers and templates that its neighbours use too, so SIZE files are
+# compiled as one. Larger batches make a clean build faster and a rebuild after an edit slower.
+function(mortar_compile_in_batches target size)
+  if(MORTAR_UNITY)
+    set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE ${size})
+    # To gcc an included source looks like a header with private types.
+    target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+  endif()
+endfunction()
+
+# Keeps the given files out of every batch.
+function(mortar_compile_alone)
+  set_source_files_properties(${ARGN} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+endfunction()
+
+# mortar_library(TARGET DIRECTORY [EXCEPT FILE...]): a static library of the sources below DIRECTORY, without main.cc.
+function(mortar_library target directory)
+  cmake_parse_arguments(PARSE_ARGV 2 arg "" "" EXCEPT)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${directory}/*.cc)
+  foreach(name main.cc ${arg_EXCEPT})
+    list(REMOVE_ITEM sources ${directory}/${name})
+  endforeach()
+  add_library(${target} STATIC ${sources})
+  # An installed library must not pass our flags on to applications.
+  target_link_libraries(${target} PUBLIC $<BUILD_INTERFACE:mortar_flags>)
+  mortar_compile_in_batches(${target} 20)
+endfunction()

@@ -1,4 +1,4 @@
-# Each pull request: both builds with all tests, and fresh seeds that no run before has seen.
+# Each pull request: all tests, the linters, and fresh seeds that no run before has seen.
 name: check
 
 on:
@@ -19,10 +19,6 @@ defaults:
 
 jobs:
   tests:
-    strategy:
-      fail-fast: false
-      matrix:
-        preset: [release, asan]
     runs-on: ubuntu-latest
     container:
       image: buildpack-deps:bookworm
@@ -32,20 +28,30 @@ jobs:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/prepare
         with:
-          preset: ${{ matrix.preset }}
+          preset: release-and-asan
           packages: --test
-      - run: cmake --preset "$PRESET" && cmake --build --preset "$PRESET"
-        env:
-          PRESET: ${{ matrix.preset }}
-      - run: ctest --preset "$PRESET" -j "$(nproc)" --output-junit "$PWD/tests.xml"
-        env:
-          PRESET: ${{ matrix.preset }}
+      - run: tools/test --all
       - uses: actions/upload-artifact@v4
         if: always()
         with:
-          name: tests-${{ matrix.preset }}
-          path: tests.xml
+          name: tests
+          path: build*/tests.xml
           if-no-files-found: ignore
+
+  lint:
+    runs-on: ubuntu-latest
+    container: buildpack-deps:bookworm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0  # tools/check follows renames since the first release
+      - uses: ./.github/actions/prepare
+        with:
+          preset: lint
+          packages: --lint
+      # This image has neither micromamba nor npm; .ci/run runs these three checks as well.
+      - run: tools/check --skip ruff --skip actionlint --skip eslint
 
   sweep:
     strategy:

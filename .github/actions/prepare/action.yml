@@ -2,7 +2,7 @@ name: prepare
 description: Installs what building needs and brings back the compiler cache.
 inputs:
   preset:
-    description: the CMake preset that will be built
+    description: what will be built; it names the compiler cache
     default: release
   packages:
     description: what tools/deps is asked for; --all brings clang as well

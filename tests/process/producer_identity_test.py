@@ -33,7 +33,7 @@ def fork(work):
         signal.alarm(20)
         try:
             work()
-        except BaseException:
+        except BaseException:  # noqa: BLE001 (the child must never return into the test runner)
             traceback.print_exc()
             os._exit(1)
         os._exit(0)

@@ -123,23 +123,18 @@ acked_count() {
 # Tells feed_until_hit that the fault has been injected. Removing $work has the same effect, so no feeder outlives its script.
 mark_hit() { rm -f "$work/before_hit"; }
 
-# feed_until_hit FILE: prints FILE, and goes on with numbered repetitions of its lines until 1000 lines have followed mark_hit.
-# The added lines are appended to FILE.
+# feed_until_hit FILE ACK_LOG: prints FILE, then batches of extra lines as fast as they are acknowledged. The last batch follows
+# mark_hit. The extra lines are appended to FILE.
 feed_until_hit() {
-    FILE=$1 BEFORE_HIT=$work/before_hit awk 'BEGIN {
-        file = ENVIRON["FILE"]; before_hit = ENVIRON["BEFORE_HIT"]
-        while ((getline line < file) > 0) text[count++] = line
-        close(file)
-        for (sent = 0; count > 0 && (sent < count || after_hit < 1000); ++sent) {
-            if (after_hit) ++after_hit
-            else if (sent % 100 == 0 && (getline line < before_hit) < 0) after_hit = 1
-            close(before_hit)
-            line = text[sent % count]
-            if (sent >= count) print (line = int(sent / count) " " line) >> file
-            print line
-        }
-        close(file)
-    }'
+    local file=$1 acks=$2 batch=1000 sent is_last=no
+    sent=$(wc -l <"$file")
+    cat "$file" || return
+    until [ "$is_last" = yes ]; do
+        while [ -e "$work/before_hit" ] && [ $((sent - $(acked_count "$acks"))) -gt $batch ]; do sleep 0.01; done
+        [ -e "$work/before_hit" ] || is_last=yes
+        seq -f 'extra line %.0f' $((sent + 1)) $((sent + batch)) | tee -a "$file" || return
+        sent=$((sent + batch))
+    done
 }
 
 # publish_through TOPIC FILE AFTER OUTSTANDING HIT...: publishes FILE and runs HIT once AFTER lines are acknowledged. Publishing
@@ -149,7 +144,7 @@ publish_through() {
     shift 4
     rm -f "$acks"
     : >"$work/before_hit"
-    feed_until_hit "$file" | mq --json produce "$topic" --ack-log "$acks" --outstanding "$outstanding" \
+    feed_until_hit "$file" "$acks" | mq --json produce "$topic" --ack-log "$acks" --outstanding "$outstanding" \
         >"$work/$topic.produce.json" 2>"$work/$topic.produce.err" &
     producer_pid=$!
     while [ "$(acked_count "$acks")" -lt "$after" ] && kill -0 "$producer_pid" 2>/dev/null; do sleep 0.002; done

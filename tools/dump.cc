@@ -376,6 +376,11 @@ int dump_file(const std::string& path) {
         std::cerr << "mortarmq-dump: " << bytes.error().detail << "\n";
         return EXIT_UNREADABLE;
     }
+    if (const auto through = parse_commit_marker_name(path.substr(path.rfind('/') + 1))) {
+        std::cout << "# " << path << "\nmetadata commit marker mutation_id=" << through->value
+                  << "\n";
+        return EXIT_SOUND;
+    }
     const Dumper* dumper = find_dumper(*bytes, path);
     if (dumper == nullptr) {
         std::cerr << "mortarmq-dump: " << path

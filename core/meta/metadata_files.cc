@@ -72,6 +72,12 @@ Result<void> MetadataFiles::mark_durable(Fiber& fiber, Sequence through) {
     return {};
 }
 
+Result<void> MetadataFiles::mark_committed(Fiber& fiber, Sequence through) {
+    const std::string name = commit_marker_name(mutation_of(through));
+    MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(folder_, name), {}));
+    return env_.disk.sync_folder(fiber, folder_);
+}
+
 // --- generations
 
 bool MetadataFiles::is_generation_due(Sequence committed) const {
@@ -152,7 +158,9 @@ void MetadataFiles::remove_before(Fiber& fiber, Sequence keep_from) {
     for (const DirEntry& entry : *entries) {
         const auto first = parse_metadata_log_name(entry.name);
         const auto snapshot = parse_metadata_snapshot_name(entry.name);
+        const auto marker = parse_commit_marker_name(entry.name);
         const bool is_old = (first.has_value() && *first < first_needed) ||
+                            (marker.has_value() && *marker <= kept) ||
                             (snapshot.has_value() && snapshot->offset < kept);
         if (!is_old) continue;
         const Result<void> removed = env_.disk.remove(fiber, join_path(folder_, entry.name));

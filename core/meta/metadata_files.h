@@ -66,6 +66,8 @@ class MetadataFiles {
 
     // Up to there it was synced: a log that ends earlier has lost some.
     Result<void> mark_durable(Fiber& fiber, Sequence through);
+    // By an empty file, which needs no free block. It is removed with the generations that it precedes.
+    Result<void> mark_committed(Fiber& fiber, Sequence through);
     // Nothing after a mark_durable that failed: the old mark may stand there, or the new one.
     std::optional<Sequence> known_durable() const { return known_durable_; }
 

@@ -159,6 +159,16 @@ std::string metadata_snapshot_name(MutationId offset, LeaderEpoch leader_epoch) 
            ".bin";
 }
 
+std::string commit_marker_name(MutationId through) {
+    return "committed-" + std::to_string(through.value);
+}
+
+std::optional<MutationId> parse_commit_marker_name(std::string_view name) {
+    const auto number = parse_number_between(name, "committed-", "");
+    if (!number.has_value()) return std::nullopt;
+    return MutationId(*number);
+}
+
 std::optional<MutationId> parse_metadata_log_name(std::string_view name) {
     const auto number = parse_number_between(name, "log-", ".mml");
     if (!number.has_value() || *number == 0) return std::nullopt;

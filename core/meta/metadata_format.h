@@ -6,6 +6,7 @@
 //           synced; a log that ends earlier has lost some.
 //           snapshot: "MMMS", u8 version, u32 crc32c of all after it, u64 offset, u64 leader_epoch, state;
 //           offset and leader_epoch are those of the last mutation in the state, and stand in the file's name too.
+//           commit marker: an empty file committed-<mutation_id>; that mutation and all before it are committed.
 // Why 512:  power loss may ruin any sector that was written and not yet synced. A record that shares no sector with the
 //           one before it cannot take an acknowledged one along.
 // Owns:     nothing: RawMetadataRecord borrows the bytes that it was parsed from.
@@ -66,7 +67,9 @@ Result<Catalog> parse_metadata_snapshot(ByteSpan bytes, const std::string& path)
 
 std::string metadata_log_name(MutationId first);
 std::string metadata_snapshot_name(MutationId offset, LeaderEpoch leader_epoch);
+std::string commit_marker_name(MutationId through);
 // Nothing for any other name.
+std::optional<MutationId> parse_commit_marker_name(std::string_view name);
 std::optional<MutationId> parse_metadata_log_name(std::string_view name);
 struct MetadataSnapshotName {
     MutationId offset;

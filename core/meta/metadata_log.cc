@@ -45,6 +45,7 @@ class DiskMetadataLog : public MetadataLog {
     LogEnd end() const override { return state_.end(); }
     Sequence flushed() const override { return state_.flushed(); }
     Sequence commit_seq() const override { return state_.committed(); }
+    Sequence known_committed() const override { return std::max(commit_seq(), marked_commit_); }
     std::optional<Sequence> faulty_from() const override {
         return is_quarantined_ ? Sequence(1) : faulty_from_;
     }
@@ -115,6 +116,7 @@ class DiskMetadataLog : public MetadataLog {
     Result<void> write_generation(Fiber& fiber, Sequence through) {
         return write_generation(fiber, catalog(), state_.tail_through(through));
     }
+    Result<void> save_in_generation(Fiber& fiber);
     Result<void> begin_anew(Fiber& fiber);
     Result<void> cut_files(Fiber& fiber, Sequence keep_through);
 
@@ -133,6 +135,7 @@ class DiskMetadataLog : public MetadataLog {
 
     MetadataState state_;
     std::optional<Sequence> commit_limit_;  // while something behind it is being cut
+    Sequence marked_commit_;                // by a commit marker of an earlier life
     MetadataSnapshot served_;               // to peers
     Event changed_;                         // of all that proposals and make_durable wait for
 
@@ -177,8 +180,11 @@ Result<void> DiskMetadataLog::recover(Fiber& fiber,
     MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
     // The last record may be in the page cache only. Writing it again in place could tear what was acknowledged;
     // a new generation leaves the old one as it is until the new one is durable.
-    if (!recovered.is_tail_clean) return write_generation(fiber, end().last);
-    return files_.go_on_from(fiber, end().last.next());
+    MORTAR_TRY(recovered.is_tail_clean ? files_.go_on_from(fiber, end().last.next())
+                                       : write_generation(fiber, end().last));
+    marked_commit_ = sequence_of(recovered.known_committed);
+    advance_commit(marked_commit_);
+    return {};
 }
 
 // --- the leader's side
@@ -468,6 +474,13 @@ Result<void> DiskMetadataLog::save_commit(Fiber& fiber) {
     const Sequence asked = commit_seq();
     const Mutex::Guard io = MORTAR_TRY(io_.lock(fiber));
     if (asked == Sequence{} || (files_.is_open() && files_.first() > asked)) return {};
+    const Result<void> saved = save_in_generation(fiber);
+    if (!saved.is(ErrorCode::NO_SPACE)) return saved;
+    MORTAR_SOMETIMES(true, "metadata: a commit is saved by a marker");
+    return files_.mark_committed(fiber, asked);
+}
+
+Result<void> DiskMetadataLog::save_in_generation(Fiber& fiber) {
     if (failure_.has_value()) return *failure_;
     if (is_closed_) return make_error(ErrorCode::LOG_CLOSED, folder_ + " is closed");
     if (!files_.is_open()) MORTAR_TRY(files_.begin(fiber));

@@ -89,7 +89,7 @@ class MetadataLog : public ReplicatedLog {
     // stands behind it is cut: the caller knows that the peer does not have that.
     virtual Result<void> install_snapshot(Fiber& fiber, ByteSpan snapshot) = 0;
     // A restart takes catalog() back to the newest generation, with the rest as its tail. This writes one, unless the newest has
-    // all that is committed. Errors: those of Disk, also the one that keeps the log closed; LOG_CLOSED after close.
+    // all that is committed; on a full disk it leaves a commit marker instead. Errors: those of Disk, also the one that keeps the log closed; LOG_CLOSED after close.
     virtual Result<void> save_commit(Fiber& fiber) = 0;
     // Writes out what was appended.
     virtual Result<void> close(Fiber& fiber) = 0;

@@ -33,6 +33,7 @@ struct Inventory {
     std::vector<SnapshotFile> snapshots;  // ascending
     std::optional<std::uint64_t> unfinished_quarantine;
     bool has_durable_mark = false;
+    MutationId known_committed;
 };
 
 Error damaged(std::string detail) {
@@ -159,6 +160,8 @@ class Recovery {
             } else if (const auto n =
                            parse_number_between(entry.name, MARKER_PREFIX, MARKER_SUFFIX)) {
                 inventory_.unfinished_quarantine = n;
+            } else if (const auto through = parse_commit_marker_name(entry.name)) {
+                inventory_.known_committed = std::max(inventory_.known_committed, *through);
             } else if (entry.name == METADATA_DURABLE_NAME) {
                 inventory_.has_durable_mark = true;
             } else if (!entry.name.ends_with(".tmp")) {
@@ -262,6 +265,7 @@ class Recovery {
         RecoveredMetadata& recovered = replay.result;
         recovered.base = base.last_mutation();
         recovered.known_durable = known_durable_;
+        recovered.known_committed = inventory_.known_committed;
         const auto& logs = inventory_.logs;
         const auto first_behind = std::upper_bound(
             logs.begin(), logs.end(), base.last_mutation().next(),

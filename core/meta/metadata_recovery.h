@@ -27,6 +27,8 @@ struct RecoveredMetadata {
     Catalog catalog;             // as of the newest generation, also when its snapshot is damaged
     std::vector<Mutation> tail;  // behind it; they fit one after the other
     MutationId known_durable;    // as marked; 0 = never
+    // By the highest commit marker; 0 = none. It may be beyond the tail, which then is all committed.
+    MutationId known_committed;
     bool is_quarantined = false;
     // The newest log file is empty and begins right behind the state: new records may go there. Otherwise the last
     // record may not be durable yet, and a new generation must be written before the tail counts as synced.

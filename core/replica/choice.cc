@@ -106,7 +106,9 @@ LogObstacle obstacle(PartitionKey log, const Copy& in_the_way, const Copy* best)
                                                   best->node_id.value, described(*best));
     if (is_not_opened(in_the_way)) {
         return {log, in_the_way.node_id,
-                fmt::format("{}cannot open its copy: check its disk; {}", where, against)};
+                fmt::format(
+                    "{}cannot open its copy: check its disk, unless it has logged orphan_logs; {}",
+                    where, against)};
     }
     if (is_faulty(in_the_way.report.state)) {
         return {log, in_the_way.node_id,

@@ -30,7 +30,7 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
         peer::CopyReport report;
         report.log = key;
         report.end = log->end();
-        report.commit_seq = log->commit_seq();
+        report.commit_seq = log->known_committed();
         // In quarantine, or not opened: it may hold anything, or have held it.
         const bool is_unknown =
             report.end.last == Sequence(0) && (log->faulty_from() || log->is_closed());
@@ -43,8 +43,14 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
         if (!is_empty) reports.push_back(report);
     }
     // Left out, these would count as empty and intact.
+    // An orphan may be whole, and the last copy after a corruption elsewhere, so it must not pass for the one corrupt copy.
+    // Only faulty metadata proves that the corruption is here.
+    const bool is_metadata_faulty = std::ranges::any_of(reports, [](const peer::CopyReport& each) {
+        return each.log == METADATA_LOG && peer::is_faulty(each.state);
+    });
+    const Sequence orphan_from = is_metadata_faulty ? Sequence(1) : peer::NOT_OPENED;
     for (const PartitionKey key : logs.orphans())
-        reports.push_back({key, {}, {}, peer::CopyState::FAULTY_UNCERTAIN, Sequence(1)});
+        reports.push_back({key, {}, {}, peer::CopyState::FAULTY_UNCERTAIN, orphan_from});
     std::ranges::sort(reports, {}, &peer::CopyReport::log);
     return reports;
 }

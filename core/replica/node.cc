@@ -117,7 +117,9 @@ void ReplicaNode::back_off() {
     const Duration backoff = is_single()
                                  ? SOLE_NODE_BACKOFF
                                  : microseconds(jitter_.between(0, ELECTION_BACKOFF.to_us()));
-    not_before_ = env_.clock.now() + backoff;
+    // A candidate that was overtaken has just voted, and that election needs its whole time: two candidates that keep
+    // overtaking each other never reach the end of an unclean election, where orphan logs are opened.
+    not_before_ = std::max(not_before_, env_.clock.now() + backoff);
     role_ = Role::FOLLOWER;
 }
 

@@ -59,6 +59,8 @@ class ReplicatedLog {
     virtual LogEnd end() const = 0;
     virtual Sequence flushed() const = 0;
     virtual Sequence commit_seq() const = 0;
+    // For votes: like commit_seq(), but it may be beyond the end of this copy.
+    virtual Sequence known_committed() const { return commit_seq(); }
     // Known bad from there on; it holds what is below.
     virtual std::optional<Sequence> faulty_from() const = 0;
     // It is good for what it holds, but ends before what is known to have been synced here. A torn tail, behind which it may

@@ -227,23 +227,43 @@ TEST(MetadataReplica, a_saved_commit_outlasts_a_loss_of_power) {
 }
 
 // Whoever would delete to make room must not wait for a log that needs that room.
-TEST(MetadataReplica, save_commit_says_that_a_full_disk_keeps_the_log_closed) {
-    const Story story = story_of(1);
+TEST(MetadataReplica, a_commit_is_saved_on_a_full_disk_even_beyond_what_could_be_written) {
+    const Story story = story_of(3);
     Node node;
     node.reopen();
+    auto& faults = node.node.disk().faults();
     ASSERT_TRUE(node.run([&](Fiber& fiber) {
-        auto& faults = node.node.disk().faults();
-        faults.sync_error_per_mille = 1000;
-        ASSERT_TRUE(node.log->append_bytes(story.bytes(1, 1)).ok());
-        node.log->advance_commit(Sequence(1));
-        ASSERT_FALSE(node.flush(fiber).ok());
-        EXPECT_TRUE(node.log->save_commit(fiber).is(ErrorCode::IO_ERROR));
-        faults.sync_error_per_mille = 0;
+        ASSERT_TRUE(node.log->append_bytes(story.bytes(1, 2)).ok());
+        ASSERT_TRUE(node.flush(fiber).ok());
         faults.capacity_bytes = 0;
-        ASSERT_TRUE(node.env.scheduler
-                        .sleep_until(fiber, node.env.clock.now() + METADATA_REOPEN_BACKOFF_MAX)
-                        .ok());
-        EXPECT_TRUE(node.log->save_commit(fiber).is(ErrorCode::NO_SPACE));
+        ASSERT_TRUE(node.log->append_bytes(story.bytes(3, 3)).ok());
+        node.log->advance_commit(Sequence(3));
+        ASSERT_FALSE(node.flush(fiber).ok());
+        EXPECT_TRUE(node.log->save_commit(fiber).ok());
+    }));
+    node.node.power_loss({.kind = PowerImage::Kind::NONE});
+    faults = {};
+    node.restart();
+    node.reopen();
+    EXPECT_EQ(catalog_bytes(node.log->catalog()), story.states[2]);
+    EXPECT_EQ(node.log->known_committed(), Sequence(3));
+}
+
+TEST(MetadataReplica, a_commit_marker_is_removed_once_the_snapshots_cover_it) {
+    const Story story = story_of(3);
+    Node node;
+    node.reopen();
+    auto& disk = node.node.disk();
+    ASSERT_TRUE(node.run([&](Fiber& fiber) {
+        ASSERT_TRUE(node.log->append_bytes(story.bytes(1, 3)).ok());
+        ASSERT_TRUE(node.flush(fiber).ok());
+        disk.faults().capacity_bytes = 0;
+        for (const std::uint64_t committed : {1u, 2u, 3u}) {
+            node.log->advance_commit(Sequence(committed));
+            ASSERT_TRUE(node.log->save_commit(fiber).ok());
+            disk.faults() = {};
+            EXPECT_EQ(disk.cached_read("metadata/committed-1").has_value(), committed < 3);
+        }
     }));
 }
 

@@ -61,6 +61,16 @@ std::string_view disk_op_name(DiskOp op) {
     return NAMES[static_cast<std::size_t>(op)];
 }
 
+bool FileFault::affects(const DiskOperation& operation) const {
+    static constexpr DiskOp CHANGES[] = {DiskOp::WRITE,  DiskOp::SYNC_DATA, DiskOp::TRUNCATE,
+                                         DiskOp::RENAME, DiskOp::REMOVE,    DiskOp::SYNC_FOLDER};
+    if (prefix.empty()) return false;
+    if (is_of_syncs_only && operation.op != DiskOp::SYNC_DATA) return false;
+    return operation.path.starts_with(prefix) &&
+           operation.path.find(part) != std::string_view::npos &&
+           std::ranges::count(CHANGES, operation.op) > 0;
+}
+
 class SimFile final : public File {
   public:
     SimFile(SimDisk& disk, InodeNumber inode, std::string path, bool writable)
@@ -236,6 +246,9 @@ DiskOperation SimDisk::describe(Fiber& fiber, DiskOp op, std::string_view path) 
 
 void SimDisk::before(Fiber& fiber, const DiskOperation& operation) {
     node_.world().trace(operation.number << 8 | static_cast<std::uint64_t>(operation.op));
+    const FileFault& slow = faults_.slow_files;
+    if (slow.affects(operation))
+        wait_until(fiber, std::max(slow.stalled_until, node_.world().now() + slow.delay));
     if (hook_) hook_(OperationPoint::BEFORE, operation);
     node_.hold_if_stopping(fiber);
 }
@@ -256,7 +269,10 @@ Duration SimDisk::draw(Duration base) {
 void SimDisk::wait(Fiber& fiber, Duration base) {
     Duration takes = draw(base);
     if (faults_.delay_max.ns > 0) takes.ns += rng_.between(0, faults_.delay_max.ns);
-    const MonoTime done = std::max(node_.world().now() + takes, faults_.stalled_until);
+    wait_until(fiber, std::max(node_.world().now() + takes, faults_.stalled_until));
+}
+
+void SimDisk::wait_until(Fiber& fiber, MonoTime done) {
     const MonoTime local = node_.clock().from_true(done);
     // At least once: who calls the disk must expect others to run meanwhile.
     do {
@@ -266,6 +282,8 @@ void SimDisk::wait(Fiber& fiber, Duration base) {
 
 bool SimDisk::fails(const DiskOperation& operation, std::uint64_t per_mille) {
     if (faults_.fails && faults_.fails(operation)) return true;
+    if (faults_.failing_files.affects(operation))
+        per_mille = std::max(per_mille, faults_.failing_files.error_per_mille);
     return per_mille > 0 && rng_.chance_per_mille(per_mille);
 }
 

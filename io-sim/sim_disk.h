@@ -87,6 +87,19 @@ enum class FailedSync : std::uint8_t {
     UNKNOWN,       // each page by a draw one of these
 };
 
+// Trouble with some files while the rest of the disk is fast and sound: a congested or bad region, another volume below a
+// subdirectory, a kernel that throttles one file's writeback. It affects only operations that change or sync something.
+struct FileFault {
+    std::string prefix = {};  // of the affected paths; empty: none
+    std::string part = {};    // that they contain besides
+    MonoTime stalled_until = {};
+    Duration delay = {};  // of each operation
+    std::uint64_t error_per_mille = 0;
+    bool is_of_syncs_only = false;  // the page cache still takes writes
+
+    bool affects(const DiskOperation& operation) const;
+};
+
 struct DiskFaults {
     // A medium error, a lost path to the device: the call fails with IO_ERROR, after its time.
     std::uint64_t read_error_per_mille = 0;
@@ -106,6 +119,8 @@ struct DiskFaults {
     Duration delay_max;
     // A device or controller that hangs: no call ends before this moment of true time.
     MonoTime stalled_until;
+    FileFault slow_files;
+    FileFault failing_files;
     // No fault of the world but of the program: a sync for which this is true does nothing and says
     // OK. Proves that each sync call is needed.
     std::function<bool(const SyncCall&)> drop_sync;
@@ -181,6 +196,7 @@ class SimDisk : public Disk {
     void before(Fiber& fiber, const DiskOperation& operation);
     void after(Fiber& fiber, const DiskOperation& operation);
     void wait(Fiber& fiber, Duration base);
+    void wait_until(Fiber& fiber, MonoTime done);
     Duration draw(Duration base);
     bool fails(const DiskOperation& operation, std::uint64_t per_mille);
     bool is_dropped(const DiskOperation& operation) const;

@@ -101,6 +101,14 @@ std::vector<Fault> Ambushes::spring(const SimNode& node, Moment moment,
     return draw_blow(node, brokers, std::exchange(ambush.until, now), ambush.rng);
 }
 
+std::vector<Fault> Ambushes::spring_trap(const SimNode& node, Moment moment) {
+    const auto found = traps_.find(node.index());
+    if (found == traps_.end()) return {};
+    std::vector<Fault> faults = found->second(moment);
+    if (!faults.empty()) traps_.erase(found);
+    return faults;
+}
+
 const Nemesis& ambush_nemesis() {
     static const AmbushNemesis AMBUSH;
     return AMBUSH;

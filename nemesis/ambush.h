@@ -7,6 +7,7 @@
 // Source:    design 6 (rare events, crashpoints).
 #pragma once
 
+#include <functional>
 #include <initializer_list>
 #include <map>
 #include <string_view>
@@ -28,6 +29,11 @@ class Ambushes {
     std::vector<Fault> spring(const SimNode& node, Moment moment,
                               const std::vector<SimNode*>& brokers);
 
+    // An ambush for one particular moment. It sees every moment of its node until it returns faults, or another replaces it.
+    using Trap = std::function<std::vector<Fault>(Moment)>;
+    void lay_trap(const SimNode& node, Trap trap) { traps_[node.index()] = std::move(trap); }
+    std::vector<Fault> spring_trap(const SimNode& node, Moment moment);
+
   private:
     struct Ambush {
         MonoTime until;
@@ -37,6 +43,7 @@ class Ambushes {
 
     std::map<std::uint32_t, Ambush> lying_;               // by the index of the node
     std::map<std::uint64_t, std::uint64_t> seen_counts_;  // by kind
+    std::map<std::uint32_t, Trap> traps_;                 // by the index of the node
 };
 
 }  // namespace mortar::sim

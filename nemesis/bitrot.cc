@@ -6,9 +6,9 @@
 //         victim nothing happens.
 // tail-rot: the same in the last record of a log, and mostly the process dies before anything is written behind it. Its next start
 //         cannot tell that from a write that was never finished, though the record may have been confirmed.
-#include <algorithm>
+#include "nemesis/bitrot.h"
 
-#include "nemesis/nemesis.h"
+#include <algorithm>
 
 namespace mortar::sim {
 namespace {
@@ -39,6 +39,13 @@ std::uint64_t written_bytes(const ByteVector& file) {
     const auto last = std::find_if(file.rbegin(), file.rend(),
                                    [](std::byte byte) { return byte != std::byte{0}; });
     return static_cast<std::uint64_t>(file.rend() - last);
+}
+
+bool rot_last_byte(const FaultScene& scene, SimNode& node, const std::string& path) {
+    const std::uint64_t end = written_bytes(node.disk().durable_read(path).value());
+    if (end <= VERSIONS_END || !node.disk().flip_bit(path, end - 1, 0)) return false;
+    if (scene.control.on_rot) scene.control.on_rot(node, path);
+    return true;
 }
 
 class Bitrot final : public Nemesis {
@@ -80,9 +87,7 @@ class Bitrot final : public Nemesis {
         const std::string folder = path->substr(0, path->rfind('/') + 1);
         while (path + 1 != files.end() && path[1].starts_with(folder))
             ++path;
-        const std::uint64_t end = written_bytes(node.disk().durable_read(*path).value());
-        if (end <= VERSIONS_END || !node.disk().flip_bit(*path, end - 1, 0)) return false;
-        if (scene.control.on_rot) scene.control.on_rot(node, *path);
+        if (!rot_last_byte(scene, node, *path)) return false;
         if (node.alive() && !rng.one_in(LIVES_ON_ONE_IN)) node.kill();
         return true;
     }
@@ -118,6 +123,15 @@ class Bitrot final : public Nemesis {
 };
 
 }  // namespace
+
+bool rot_metadata_tail(const FaultScene& scene, SimNode& node) {
+    if (scene.is_another_blank(node)) return false;
+    const std::vector<std::string> files = log_files(node.disk(), "metadata", ".mml");
+    // The number in a name has no leading zeros.
+    const auto newest = std::ranges::max_element(
+        files, {}, [](const std::string& path) { return std::pair(path.size(), path); });
+    return newest != files.end() && rot_last_byte(scene, node, *newest);
+}
 
 const Nemesis& bitrot_nemesis() {
     static const Bitrot BITROT(false);

@@ -61,7 +61,8 @@ void Nemesis::beat(const FaultParameters& parameters, Rng& rng,
     }
 }
 
-const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count) {
+const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count,
+                                                 std::uint64_t scenario_version) {
     // The place of a family decides which seeds draw it.
     static const std::vector<const Nemesis*> ONE = {
         &kill_nemesis(), &power_nemesis(), &torn_nemesis(), &pause_nemesis(), &reset_nemesis()};
@@ -70,7 +71,15 @@ const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count) {
         &reset_nemesis(),      &partition_nemesis(), &clock_nemesis(),  &slow_disk_nemesis(),
         &fsync_fail_nemesis(), &disk_full_nemesis(), &bitrot_nemesis(), &slow_net_nemesis(),
         &rolling_nemesis()};
-    return broker_count == 1 ? ONE : SEVERAL;
+    static const std::vector<const Nemesis*> SEVERAL_2 = [] {
+        std::vector<const Nemesis*> families = SEVERAL;
+        families.insert(families.end(),
+                        {&slow_file_nemesis(), &file_fail_nemesis(), &blackout_nemesis(),
+                         &blackout_rot_nemesis(), &new_log_nemesis()});
+        return families;
+    }();
+    if (broker_count == 1) return ONE;
+    return scenario_version == 1 ? SEVERAL : SEVERAL_2;
 }
 
 const std::vector<const Nemesis*>& all_nemeses() {
@@ -94,9 +103,10 @@ const Nemesis* find_nemesis(std::string_view name) {
 }
 
 Result<std::vector<const Nemesis*>> parse_families(std::string_view text, std::uint64_t seed,
-                                                   std::size_t broker_count) {
+                                                   std::size_t broker_count,
+                                                   std::uint64_t scenario_version) {
     std::vector<const Nemesis*> families;
-    const std::vector<const Nemesis*>& known = swarm_nemeses(broker_count);
+    const std::vector<const Nemesis*>& known = swarm_nemeses(broker_count, scenario_version);
     if (text == "none") return families;
     if (text == "all") return known;
     if (text == "swarm" || text.starts_with("swarm,")) {
@@ -166,6 +176,7 @@ void FaultRunner::apply(const Fault& fault) {
 }
 
 void FaultRunner::on_moment(const SimNode& node, Moment moment) {
+    schedule(ambushes_.spring_trap(node, moment));
     const std::vector<Fault> blows = ambushes_.spring(node, moment, control_.brokers);
     if (blows.empty()) return;
     ++fired_[std::string(ambush_nemesis().name())];

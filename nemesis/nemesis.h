@@ -105,6 +105,11 @@ const Nemesis& disk_full_nemesis();
 const Nemesis& bitrot_nemesis();
 const Nemesis& slow_net_nemesis();
 const Nemesis& rolling_nemesis();
+const Nemesis& slow_file_nemesis();
+const Nemesis& file_fail_nemesis();
+const Nemesis& blackout_nemesis();
+const Nemesis& blackout_rot_nemesis();
+const Nemesis& new_log_nemesis();
 // By name only, never by swarm or all.
 const Nemesis& wild_clock_nemesis();
 const Nemesis& wipe_nemesis();
@@ -112,16 +117,22 @@ const Nemesis& upgrade_nemesis();
 const Nemesis& ambush_nemesis();
 const Nemesis& tail_rot_nemesis();
 
+// What a seed draws: its swarm and its workload. Older versions stay, so that a saved seed keeps its meaning.
+// 2 added faults of single files, outages of all brokers, and more churn.
+inline constexpr std::uint64_t SCENARIO_VERSION = 2;
+
 // In the order of the documents. With one broker: kill, power, torn, pause, reset; what else there is asks for a second
 // copy, or has one broker wait.
-const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count);
+const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count,
+                                                 std::uint64_t scenario_version = SCENARIO_VERSION);
 const std::vector<const Nemesis*>& all_nemeses();
 const Nemesis* find_nemesis(std::string_view name);
 
 // "none", "swarm" (a non-empty subset drawn from the seed), "all" (that swarm may draw), or names joined by commas. Such
 // names may follow swarm, too: "swarm,upgrade".
-Result<std::vector<const Nemesis*>> parse_families(std::string_view text, std::uint64_t seed,
-                                                   std::size_t broker_count = 1);
+Result<std::vector<const Nemesis*>> parse_families(
+    std::string_view text, std::uint64_t seed, std::size_t broker_count = 1,
+    std::uint64_t scenario_version = SCENARIO_VERSION);
 std::string format_families(const std::vector<const Nemesis*>& families);
 
 std::vector<Fault> plan_faults(const std::vector<const Nemesis*>& families, std::uint64_t seed,

@@ -25,8 +25,6 @@ class NoFalseAlarm : public Checker {
     void on_disk_replaced(std::size_t broker) override { rotted_.erase(broker); }
     void on_alarm(std::size_t broker, std::string_view line) override {
         const std::string_view event = line.substr(0, line.find(' '));
-        if (event == "deletion_not_saved") unsaved_.insert(broker);
-        if (may_be_of_unsaved_deletion(broker, line)) return;
         const auto seen = [&] {
             return Seen{
                 fmt::format("broker{} says {}", broker + 1, line.substr(0, line.find(" advice=")))};
@@ -39,18 +37,11 @@ class NoFalseAlarm : public Checker {
     }
 
   private:
-    // A limit that docs/replication.md states: on a full disk the files go first, and a restart finds that log empty.
-    bool may_be_of_unsaved_deletion(std::size_t broker, std::string_view line) const {
-        if (line.starts_with("log_lost_records "))
-            return unsaved_.contains(broker) && has(line, " end=0 ");
-        return !unsaved_.empty() && has(line, "the copies part at 0,");
-    }
     static bool has(std::string_view line, std::string_view part) {
         return line.find(part) != std::string_view::npos;
     }
 
-    std::set<std::size_t> unsaved_;  // brokers
-    std::set<std::size_t> rotted_;   // brokers, since their disks are new
+    std::set<std::size_t> rotted_;  // brokers, since their disks are new
 };
 
 }  // namespace

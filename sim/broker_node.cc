@@ -123,6 +123,13 @@ ReplicaView BrokerNode::replica_view() const {
     return view;
 }
 
+bool BrokerNode::has_deleted(PartitionKey key) const {
+    if (broker_ == nullptr) return false;
+    const Catalog& catalog = broker_->catalog();
+    if (key.topic_id == LEDGER_TOPIC) return key.partition.value < catalog.ledger().first;
+    return catalog.was_given_out(key.topic_id) && catalog.find_topic(key.topic_id) == nullptr;
+}
+
 Image BrokerNode::durable_image() {
     return {[this](const std::string& folder) { return node_.disk().durable_names(folder); },
             [this](const std::string& path, std::uint64_t offset, std::uint64_t count) {

@@ -52,6 +52,12 @@ class BrokerNode {
     std::uint16_t running_peer_version() const { return broker_ ? running_peer_version_ : 0; }
     bool is_ready() const { return broker_ != nullptr && broker_->is_ready(); }
     ReplicaView replica_view() const;
+    // It is up, and has applied the deletion of this topic or the end of this ledger log.
+    bool has_deleted(PartitionKey key) const;
+    // The last mutation in its catalog; 0 while it is down.
+    MutationId applied() const {
+        return broker_ ? broker_->catalog().last_mutation() : MutationId();
+    }
     Image durable_image();
     Image cached_image();
     std::string fiber_names() const;

@@ -187,6 +187,8 @@ class Checker {
     virtual void on_rot(std::size_t /*broker*/) {}
     // Its new names last: those of segments, of a checkpoint.
     virtual void on_log_folder_synced(std::size_t /*broker*/, PartitionKey) {}
+    // Its directory was renamed, which is the first step of its removal.
+    virtual void on_log_removed(std::size_t /*broker*/, PartitionKey) {}
     // A broker that was down starts with an empty disk.
     virtual void on_disk_replaced(std::size_t /*broker*/) {}
     // All brokers that are up, at one moment.
@@ -222,6 +224,10 @@ struct WorldView {
     // No clock runs so wrong that leases do not allow for it.
     bool clocks_keep_margin = true;
     std::map<ConnId, std::size_t> broker_of = {};  // that answers there
+    // The broker knows that the log's deletion is committed.
+    std::function<bool(std::size_t broker, PartitionKey)> has_deleted = nullptr;
+    // The last mutation that the broker has applied.
+    std::function<MutationId(std::size_t broker)> applied = nullptr;
 };
 
 // All wire and log checkers; liveness (13), determinism (16) and replaced files (17) are judged by the run itself.
@@ -232,6 +238,8 @@ std::vector<std::unique_ptr<Checker>> make_replica_checkers(const WorldView& wor
 // Those of several brokers whose frames to each other are seen: 21 and 22.
 std::vector<std::unique_ptr<Checker>> make_election_checkers(const WorldView& world,
                                                              Violations& violations);
+// 25, for several brokers too.
+std::unique_ptr<Checker> make_vote_checker(const WorldView& world, Violations& violations);
 // 20, which is among those of make_checkers. logs: checker 1 keeps them up to date.
 std::unique_ptr<Checker> make_claim_checker(const WorldView& world,
                                             std::shared_ptr<DurableLogs> logs,

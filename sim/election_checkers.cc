@@ -222,7 +222,7 @@ class ElectionSound : public Checker {
         const auto named = std::find_if(promise.copies.begin(), promise.copies.end(),
                                         [log](const auto& each) { return each.log == log; });
         const bool is_named = named != promise.copies.end();
-        if (!is_named && log != METADATA_LOG) return;  // deleted, or its metadata is damaged
+        if (!is_named && log != METADATA_LOG) return;  // checker 25 knows which may be left out
         const peer::CopyReport copy = is_named ? *named : peer::CopyReport{};
         judge(
             copy.end.last >= confirmed || peer::is_uncertain(copy.state),

@@ -80,6 +80,12 @@ std::optional<std::pair<Weight, std::string>> words_of(const TraceEvent& fault) 
     const std::string& family = fault.what;
     if (family == "kill") return {{TURN, "is killed"}};
     if (family == "power" || family == "torn") return {{TURN, "loses power"}};
+    if (family == "blackout") return {{TURN, "crashes along with all other brokers"}};
+    if (family == "blackout-rot")
+        return {{TURN, "crashes along with all others, and its last metadata record is corrupted"}};
+    if (family == "slow-file")
+        return {{STEP, fmt::format("has writes to some files stalled for {} ms", lasts_ms)}};
+    if (family == "file-fail") return {{STEP, "has a disk that fails writes to some files"}};
     if (family == "wipe") return {{TURN, "comes back with an empty disk"}};
     if (family == "bitrot" || family == "tail-rot")
         return {{TURN, "has bits of a log flipped on its disk"}};

@@ -14,11 +14,13 @@ bool known_nemeses(const std::string& nemesis) {
 }
 
 std::vector<std::string> possible_families(const RunOptions& options) {
-    const auto nodes = static_cast<std::size_t>(Params(options.seed, options.pins)["nodes"]);
+    const Params params(options.seed, options.pins);
+    const auto nodes = static_cast<std::size_t>(params["nodes"]);
     // The drawn ones of a swarm are among all of them.
     std::vector<std::string> names;
     const auto add = [&](std::string_view families) {
-        const auto parsed = parse_families(families, options.seed, nodes);
+        const auto parsed =
+            parse_families(families, options.seed, nodes, params[SCENARIO_VERSION_PARAMETER]);
         for (const Nemesis* nemesis : parsed.value()) {
             if (std::find(names.begin(), names.end(), nemesis->name()) == names.end())
                 names.emplace_back(nemesis->name());
@@ -30,28 +32,34 @@ std::vector<std::string> possible_families(const RunOptions& options) {
 }
 
 std::vector<std::pair<std::string, std::string>> nemesis_help() {
-    return {{"kill", "kill -9: the page cache survives, connections are closed"},
-            {"power", "power loss: any subset of the unsynced sectors survives"},
-            {"torn", "power loss that leaves sectors half-written or filled with garbage"},
-            {"pause", "a process is suspended and later resumed"},
-            {"reset", "a connection is reset, possibly in the middle of a frame"},
-            {"partition", "network partition: one-way, two-way, bridged or flapping"},
-            {"clock", "a clock drifts within the lease margin, or its wall time jumps"},
-            {"slow-disk", "a broker's disk is slow, or hangs for seconds"},
-            {"fsync-fail", "syncs and writes fail; dirty pages may be lost"},
-            {"disk-full", "a broker's disk is temporarily full, which causes short writes"},
-            {"bitrot", "a log is corrupted at rest on one broker of a cluster"},
-            {"slow-net", "high latency, low bandwidth, or a link that passes only small frames"},
-            {"rolling", "a rolling restart of all brokers"},
-            {"wild-clock", "a clock drifts beyond the lease margin; not part of swarm"},
-            {"wipe", "one broker of a cluster restarts with an empty disk; not part of swarm"},
-            {"upgrade", "brokers switch to the older peer protocol and back; not part of swarm"},
-            {"ambush", "faults aimed at rare moments in a broker; not part of swarm"},
-            {"tail-rot",
-             "a log's last record is corrupted on one broker of a cluster; not part of swarm"},
-            {"swarm", "a random subset, chosen by the seed; with one broker, of the first five"},
-            {"all", "every family that swarm can choose"},
-            {"none", "no faults"}};
+    return {
+        {"kill", "kill -9: the page cache survives, connections are closed"},
+        {"power", "power loss: any subset of the unsynced sectors survives"},
+        {"torn", "power loss that leaves sectors half-written or filled with garbage"},
+        {"pause", "a process is suspended and later resumed"},
+        {"reset", "a connection is reset, possibly in the middle of a frame"},
+        {"partition", "network partition: one-way, two-way, bridged or flapping"},
+        {"clock", "a clock drifts within the lease margin, or its wall time jumps"},
+        {"slow-disk", "a broker's disk is slow, or hangs for seconds"},
+        {"fsync-fail", "syncs and writes fail; dirty pages may be lost"},
+        {"disk-full", "a broker's disk is temporarily full, which causes short writes"},
+        {"bitrot", "a log is corrupted at rest on one broker of a cluster"},
+        {"slow-net", "high latency, low bandwidth, or a link that passes only small frames"},
+        {"rolling", "a rolling restart of all brokers"},
+        {"slow-file", "writes to one log or kind of file stall; the rest of the disk is fast"},
+        {"file-fail", "writes to one log or kind of file fail; the rest of the disk works"},
+        {"blackout", "all brokers crash at once and restart in any order, one of them late"},
+        {"blackout-rot", "a blackout that also corrupts the last metadata record of one broker"},
+        {"new-log", "a blackout-rot just after that broker confirms a new log's first records"},
+        {"wild-clock", "a clock drifts beyond the lease margin; not part of swarm"},
+        {"wipe", "one broker of a cluster restarts with an empty disk; not part of swarm"},
+        {"upgrade", "brokers switch to the older peer protocol and back; not part of swarm"},
+        {"ambush", "faults aimed at rare moments in a broker; not part of swarm"},
+        {"tail-rot",
+         "a log's last record is corrupted on one broker of a cluster; not part of swarm"},
+        {"swarm", "a random subset, chosen by the seed; with one broker, of the first five"},
+        {"all", "every family that swarm can choose"},
+        {"none", "no faults"}};
 }
 
 std::vector<std::pair<std::string, std::string>> checker_help() {
@@ -79,7 +87,8 @@ std::vector<std::pair<std::string, std::string>> checker_help() {
         {"21", "followers honor the lease to its end; a leader without one delivers nothing"},
         {"22", "one accurate vote per epoch, which fences older epochs; a leader has a majority"},
         {"23", "with LATEST, a group receives nothing acknowledged before its SUB"},
-        {"24", "no broker reports corruption on a healthy disk, or divergent replicas"}};
+        {"24", "no broker reports corruption on a healthy disk, or divergent replicas"},
+        {"25", "a broker's vote names every log of which it has confirmed a record"}};
 }
 
 std::string reproduce_line(const std::string& program, const RunOptions& options) {

@@ -12,19 +12,19 @@ namespace {
 using Rows = std::vector<std::pair<std::string, std::string>>;
 
 Rows workload_help() {
-    return {{"producers",
-             "publish unique payloads in bursts, with and without producer_id, then flush"},
-            {"consumers",
-             "settle what they get; NACK, acknowledge twice, leave, stall and die as drawn"},
-            {"churn",
-             "clients that create topics, publish, consume, and delete them under their hands"},
-            {"hostile",
-             "clients that break the rules: noise, lengths that cannot be, frames that never end"},
-            {"intruder",
-             "a client that poses as a peer without the key, and publishes into the ledger"},
-            {"operator", "orderly restarts and jumps of the wall clock"},
-            {"the end",
-             "faults heal, groups drain, copies are compared, all brokers are asked to stop"}};
+    return {
+        {"producers",
+         "publish unique payloads in bursts, with and without producer_id, then flush"},
+        {"consumers",
+         "settle what they get; NACK, acknowledge twice, leave, stall and die as drawn"},
+        {"churn", "clients that create topics and groups, use them, and delete them while in use"},
+        {"hostile",
+         "clients that break the rules: noise, lengths that cannot be, frames that never end"},
+        {"intruder",
+         "a client that poses as a peer without the key, and publishes into the ledger"},
+        {"operator", "orderly restarts and jumps of the wall clock"},
+        {"the end",
+         "faults heal, groups drain, copies are compared, all brokers are asked to stop"}};
 }
 
 std::string format_rows(const Rows& rows) {

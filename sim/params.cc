@@ -9,6 +9,7 @@
 #include "core/base/assert.h"
 #include "core/env/rng.h"
 #include "io-sim/world.h"
+#include "nemesis/nemesis.h"
 
 namespace mortar::sim {
 namespace {
@@ -77,6 +78,8 @@ const std::vector<Row>& rows() {
          "changes to unsynced files that the kernel wrote back just before", 0, 1000,
          one_of({0, 0, 50, 500})},
         {WORLD, WIDE, "", "1: draws also what is else the same in every run", 0, 1, always(0)},
+        {WORLD, SCENARIO_VERSION_PARAMETER, "", "1 = the swarm and workload of release 0.1.0", 1,
+         SCENARIO_VERSION, always(SCENARIO_VERSION)},
 
         {LOAD, "topics", "", "topics", 1, 16, from_to(1, 2)},
         {LOAD, "partitions", "", "partitions of each topic", 1, 64, one_of({1, 1, 2, 3, 4})},
@@ -92,8 +95,8 @@ const std::vector<Row>& rows() {
          one_of({60, 200, 1000, 6000})},
         {LOAD, "plain_per_mille", "of 1000", "producers without producer_id", 0, 1000,
          one_of({0, 0, 150})},
-        {LOAD, "churn", "", "clients that create topics, use them and delete them", 0, 16,
-         one_of({0, 0, 1})},
+        {LOAD, "churn", "", "clients that create topics and groups, use them and delete them", 0,
+         16, one_of({0, 1, 1, 1})},
         {LOAD, "hostile", "", "clients that break the rules", 0, 16, one_of({0, 0, 0, 1})},
         {LOAD, "intruder", "", "1 = a client poses as a peer, and publishes into the ledger", 0, 1,
          always(0), one_of({0, 0, 1})},
@@ -144,13 +147,18 @@ const std::vector<Row>& rows() {
 }  // namespace
 
 Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& pins) {
+    static const Draw CHURN_OF_VERSION_1 = one_of({0, 0, 1});
     const auto wide = pins.find(WIDE);
     const bool is_wide = wide != pins.end() && wide->second != 0;
+    const auto version = pins.find(SCENARIO_VERSION_PARAMETER);
+    const bool is_version_1 = version != pins.end() && version->second == 1;
     for (const Row& row : rows()) {
         const auto pin = pins.find(row.name);
         const bool differs = is_wide && !row.wide.values.empty();
+        const bool is_old_churn = is_version_1 && row.name == std::string_view("churn");
+        const Draw& draw = is_old_churn ? CHURN_OF_VERSION_1 : row.draw;
         Rng rng(stream_seed(seed, "params", row.name));
-        const std::uint64_t drawn = differs ? row.wide(rng) : row.draw(rng);
+        const std::uint64_t drawn = differs ? row.wide(rng) : draw(rng);
         values_[row.name] = pin == pins.end() ? drawn : pin->second;
     }
 }

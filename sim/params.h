@@ -15,6 +15,8 @@
 
 namespace mortar::sim {
 
+inline constexpr const char* SCENARIO_VERSION_PARAMETER = "scenario_version";
+
 class Params {
   public:
     Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& pins);

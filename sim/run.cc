@@ -30,6 +30,8 @@ namespace {
 
 constexpr Duration VIEW_EVERY = milliseconds(250);
 constexpr Duration WALL_JUMP_MAX = seconds(24 * 3600);
+constexpr Duration QUIET_START = seconds(2);
+constexpr std::uint64_t FAULTY_START_ONE_IN = 3;
 constexpr std::size_t STORY_LINES_MAX = 60;
 constexpr std::uint64_t STEPS_MAX =
     20'000'000;  // a broker; a run that never ends is a harness fault
@@ -84,6 +86,11 @@ class Run {
         set_sometimes_hook(count_rare);
         set_assert_context(assert_context);
         if (!is_cluster()) return;
+        view_.has_deleted = [this](std::size_t broker, PartitionKey key) {
+            return brokers_[broker]->has_deleted(key);
+        };
+        view_.applied = [this](std::size_t broker) { return brokers_[broker]->applied(); };
+        checkers_.push_back(make_vote_checker(view_, violations_));
         for (auto& checker : make_replica_checkers(view_, violations_))
             checkers_.push_back(std::move(checker));
         for (auto& checker : make_election_checkers(view_, violations_))
@@ -160,12 +167,12 @@ class Run {
         };
         control.on_rot = [this](SimNode& node, const std::string& path) {
             tell(node.name() + " rots: " + path);
-            for (auto& checker : checkers_)
-                checker->on_rot(broker_of(node)->index());
             if (const auto key = log_of_path(path))
                 view_.rotten.insert({broker_of(node)->index(), *key});
             if (path.starts_with("metadata/"))
                 view_.rotten.insert({broker_of(node)->index(), METADATA_LOG});
+            for (auto& checker : checkers_)
+                checker->on_rot(broker_of(node)->index());
         };
         control.is_blank = [this](SimNode& node) {
             return !read_state(broker_of(node)->durable_image());
@@ -239,8 +246,8 @@ class Run {
     }
 
     void plan_the_faults() {
-        const Result<std::vector<const Nemesis*>> families =
-            parse_families(options_.nemesis, options_.seed, brokers_.size());
+        const Result<std::vector<const Nemesis*>> families = parse_families(
+            options_.nemesis, options_.seed, brokers_.size(), params_[SCENARIO_VERSION_PARAMETER]);
         MORTAR_ASSERT(families.ok());
         FaultParameters parameters;
         parameters.begin = MonoTime{} + SETUP + FIRST_FAULT_AFTER;
@@ -250,6 +257,7 @@ class Run {
         for (const SimNode* node : workload_.nodes())
             parameters.clients.push_back(node->name());
         if (is_cluster()) {
+            if (starts_quietly()) parameters.begin = parameters.begin + QUIET_START;
             Rng rng = world_.stream("run", "victim");
             parameters.victim =
                 brokers_[static_cast<std::size_t>(rng.below(brokers_.size()))]->name();
@@ -267,11 +275,17 @@ class Run {
                                 options_.script.end());
         faults_.schedule(report_.schedule);
     }
+    // A first start needs all brokers at once. Under many faults that can take the whole run, which then tests little else.
+    bool starts_quietly() {
+        return params_[SCENARIO_VERSION_PARAMETER] > 1 && faults_last(params_) > QUIET_START * 4 &&
+               !world_.stream("run", "quiet_start").one_in(FAULTY_START_ONE_IN);
+    }
     // What faults of this family entitle a broker to.
     void expect(std::string_view family) {
         if (family == "wild-clock") view_.clocks_keep_margin = false;
         disks_fail_ = disks_fail_ || family == "fsync-fail" || family == "disk-full" ||
-                      family == "bitrot" || family == "tail-rot" || family == "wipe";
+                      family == "bitrot" || family == "tail-rot" || family == "wipe" ||
+                      family == "file-fail" || family == "blackout-rot" || family == "new-log";
     }
 
     void on_send(const SendInfo& send, ByteSpan bytes) {
@@ -335,10 +349,15 @@ class Run {
             probe_->on_synced(broker.name(), broker.durable_image(), std::string(done.path));
         if (done.op == DiskOp::WRITE || done.op == DiskOp::RENAME || done.op == DiskOp::REMOVE)
             faults_.on_moment(broker.node(), {disk_op_name(done.op), done.path, done.fiber});
-        if (done.op != DiskOp::SYNC_FOLDER) return;
-        if (const auto key = log_of_folder(done.path)) {
-            for (auto& checker : checkers_)
+        if (done.op != DiskOp::SYNC_FOLDER && done.op != DiskOp::RENAME) return;
+        const auto key = log_of_folder(done.path);
+        if (!key) return;
+        for (auto& checker : checkers_) {
+            if (done.op == DiskOp::RENAME) {
+                checker->on_log_removed(broker.index(), *key);
+            } else {
                 checker->on_log_folder_synced(broker.index(), *key);
+            }
         }
     }
     void on_rewritten(std::size_t broker, const std::string& path) {

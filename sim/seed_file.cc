@@ -57,7 +57,8 @@ Result<void> check_targets(const std::string& name, const RunOptions& options) {
 }
 
 // One line that is neither empty nor a comment.
-Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, bool& has_nemesis) {
+Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, bool& has_nemesis,
+                       std::optional<std::uint64_t>& version) {
     std::istringstream in(line);
     std::vector<std::string> words;
     for (std::string word; in >> word;)
@@ -72,6 +73,13 @@ Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, 
             return make_error(ErrorCode::INVALID_ARGUMENT, "a second seed");
         options.seed = *seed;
         return {};
+    }
+    if (key == "version" && words.size() == 2) {
+        if (version) return make_error(ErrorCode::INVALID_ARGUMENT, "a second version");
+        version = parse_number(words[1]);
+        if (version >= 1u && version <= SCENARIO_VERSION) return {};
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          "this program knows versions 1 to " + std::to_string(SCENARIO_VERSION));
     }
     if (key == "nemesis" && words.size() == 2) {
         if (std::exchange(has_nemesis, true))
@@ -96,7 +104,7 @@ Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, 
         return {};
     }
     return make_error(ErrorCode::INVALID_ARGUMENT,
-                      "a line is 'seed N', 'nemesis NAMES', 'pin NAME NUMBER', or '" +
+                      "a line is 'version N', 'seed N', 'nemesis NAMES', 'pin NAME NUMBER', or '" +
                           std::string(FAULT_LINE) + "'");
 }
 
@@ -131,6 +139,7 @@ Result<SeedFile> parse_seed_file(const std::string& name, const std::string& tex
     std::string line;
     bool has_seed = false;
     bool has_nemesis = false;
+    std::optional<std::uint64_t> version;
     for (int number = 1; std::getline(in, line); ++number) {
         if (line.empty()) continue;
         if (line[0] == '#') {
@@ -140,7 +149,7 @@ Result<SeedFile> parse_seed_file(const std::string& name, const std::string& tex
                                           : line.find_first_not_of("# "));
             continue;
         }
-        const Result<void> read = read_line(line, file, has_seed, has_nemesis);
+        const Result<void> read = read_line(line, file, has_seed, has_nemesis, version);
         if (!read.ok()) {
             return make_error(ErrorCode::INVALID_ARGUMENT, name + ":" + std::to_string(number) +
                                                                ": cannot read '" + line +
@@ -149,6 +158,9 @@ Result<SeedFile> parse_seed_file(const std::string& name, const std::string& tex
     }
     if (!has_seed) return make_error(ErrorCode::INVALID_ARGUMENT, name + ": no line 'seed N'");
     if (!has_nemesis && !file.options.script.empty()) file.options.nemesis = "none";
+    // The files of release 0.1.0 name no version.
+    if (version != SCENARIO_VERSION)
+        file.options.pins.try_emplace(SCENARIO_VERSION_PARAMETER, version.value_or(1));
     MORTAR_TRY(check_targets(name, file.options));
     file.options.seed_file = name;
     return file;
@@ -159,6 +171,7 @@ std::string format_seed_file(const SeedFile& file) {
     std::istringstream story(file.story);
     for (std::string line; std::getline(story, line);)
         out << "# " << line << '\n';
+    out << "version " << SCENARIO_VERSION << '\n';
     out << "seed " << file.options.seed << '\n' << "nemesis " << file.options.nemesis << '\n';
     for (const auto& [pin, value] : file.options.pins)
         out << "pin " << pin << ' ' << value << '\n';

@@ -14,6 +14,7 @@ constexpr Duration STEP_WAIT = milliseconds(200);
 constexpr Duration SETUP_PATIENCE = seconds(120);
 constexpr Duration FLUSH_PATIENCE = seconds(120);
 constexpr int CHURN_MESSAGES_MAX = 20;
+constexpr std::uint64_t YOUNG_TOPIC_STEPS_MAX = 10;
 constexpr Duration STALL = seconds(12);
 constexpr std::uint64_t CHURN_PRODUCER = 1000;  // in payloads, apart from the others
 
@@ -258,6 +259,12 @@ void Workload::use_topic(Fiber& fiber, ChurnApp& app, Rng& rng, const std::strin
         client::client_env(env), link_options("churn.producer"), client::ProducerOptions{});
     app.producer->start();
     publish_some(fiber, app, rng, topic);
+    const bool is_version_1 = params_[SCENARIO_VERSION_PARAMETER] == 1;
+    // For a while the topic has acknowledged records, and its creation may be the last metadata record.
+    for (std::uint64_t i = is_version_1 ? 0 : rng.below(YOUNG_TOPIC_STEPS_MAX); i > 0; --i) {
+        if (!env.scheduler.sleep_until(fiber, env.clock.now() + STEP_WAIT).ok()) return;
+        if (rng.one_in(4)) publish_some(fiber, app, rng, topic);
+    }
     if (consumes() && rng.one_in(2)) {
         client::ConsumerOptions options;
         options.topic = topic;
@@ -273,6 +280,10 @@ void Workload::use_topic(Fiber& fiber, ChurnApp& app, Rng& rng, const std::strin
         if (rng.one_in(2)) {
             app.consumer->close(fiber);
             app.consumer.reset();
+            // Refused when the member has not left yet; the group then goes with its topic.
+            if (!is_version_1)
+                (void)client::delete_group(fiber, client::client_env(env), *app.link, options.group,
+                                           deadline_after(env.clock, STEP_WAIT));
         }
     }
     publish_some(fiber, app, rng, topic);

@@ -51,9 +51,12 @@ TEST_F(NemesisTest, families_are_parsed_by_name) {
     EXPECT_EQ(format_families(parse_families("reset,reset", 1).value()), "reset");
     EXPECT_EQ(format_families(parse_families("none", 1).value()), "none");
     EXPECT_EQ(format_families(parse_families("all", 1).value()), "kill,power,torn,pause,reset");
+    const std::string of_version_1 =
+        "kill,power,torn,pause,reset,partition,clock,slow-disk,fsync-fail,disk-full,bitrot,"
+        "slow-net,rolling";
+    EXPECT_EQ(format_families(parse_families("all", 1, 3, 1).value()), of_version_1);
     EXPECT_EQ(format_families(parse_families("all", 1, 3).value()),
-              "kill,power,torn,pause,reset,partition,clock,slow-disk,fsync-fail,disk-full,bitrot,"
-              "slow-net,rolling");
+              of_version_1 + ",slow-file,file-fail,blackout,blackout-rot,new-log");
     for (const Nemesis* nemesis : all_nemeses())
         EXPECT_EQ(parse_families(nemesis->name(), 1).value(), std::vector{nemesis});
     EXPECT_TRUE(parse_families("kill,flood", 1).is(ErrorCode::INVALID_ARGUMENT));
@@ -214,7 +217,8 @@ class ClusterNemesisTest : public SimFixture {
 TEST_F(ClusterNemesisTest, faults_that_last_are_over_at_the_end_of_the_span) {
     for (std::uint64_t seed = 1; seed <= 40; ++seed) {
         for (const char* family :
-             {"partition", "slow-net", "slow-disk", "fsync-fail", "disk-full"}) {
+             {"partition", "slow-net", "slow-disk", "fsync-fail", "disk-full", "slow-file",
+              "file-fail", "blackout", "blackout-rot", "new-log"}) {
             for (const Fault& fault : plan_faults({find_nemesis(family)}, seed, parameters))
                 ASSERT_LE(fault.at + fault.duration, parameters.end) << format_fault(fault);
         }
@@ -240,6 +244,24 @@ TEST_F(ClusterNemesisTest, each_family_strikes_in_most_runs_and_the_leader_often
     }
     EXPECT_GT(of_leader, of_brokers / 5);
     EXPECT_LT(of_leader, of_brokers);
+}
+
+TEST_F(ClusterNemesisTest, blackouts_restart_the_brokers_in_every_order_with_one_late) {
+    std::set<std::string> orders;
+    for (std::uint64_t seed = 1; seed <= 60; ++seed) {
+        std::vector<Fault> outage = plan_faults({find_nemesis("blackout-rot")}, seed, parameters);
+        ASSERT_GE(outage.size(), 3u);
+        outage.resize(3);
+        std::ranges::sort(outage, {}, &Fault::duration);
+        for (const Fault& fault : outage) {
+            EXPECT_EQ(fault.at, outage[0].at);
+            EXPECT_EQ(fault.family, fault.node == parameters.victim ? "blackout-rot" : "blackout");
+        }
+        const Duration until_end = parameters.end - outage[2].at;
+        EXPECT_GE(outage[2].duration, std::min(outage[1].duration + seconds(1), until_end));
+        orders.insert(outage[0].node + outage[1].node + outage[2].node);
+    }
+    EXPECT_EQ(orders.size(), 6u);
 }
 
 TEST_F(ClusterNemesisTest, upgrade_installs_the_other_release_and_restarts_one_broker) {

@@ -793,11 +793,9 @@ TEST_F(NoFalseAlarm, fires_for_damage_on_a_disk_that_has_not_rotted) {
     EXPECT_TRUE(fired(24));
 }
 
-TEST_F(NoFalseAlarm, excuses_only_an_empty_log_after_a_deletion_on_a_full_disk) {
+TEST_F(NoFalseAlarm, does_not_excuse_a_deletion_on_a_full_disk) {
     checker(24).on_alarm(0, "deletion_not_saved");
     checker(24).on_alarm(0, "log_lost_records log=1/0 end=0 base=3");
-    EXPECT_TRUE(clean(24));
-    checker(24).on_alarm(0, "log_lost_records log=1/0 end=2 base=3");
     EXPECT_TRUE(fired(24));
 }
 

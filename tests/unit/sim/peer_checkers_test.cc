@@ -3,6 +3,7 @@
 
 #include "core/log/checkpoint.h"
 #include "core/log/segment.h"
+#include "core/meta/metadata_format.h"
 #include "core/produce/producer_window.h"
 #include "core/replica/promise.h"
 #include "sim/peer_tap.h"
@@ -20,6 +21,7 @@ class PeerChecker : public ::testing::Test {
     PeerChecker() {
         for (auto& files : files_)
             world_.durable.push_back(image_of(files));
+        if (NUMBER == 25) checker_ = make_vote_checker(world_, violations_);
         for (const auto make : {make_checkers, make_election_checkers}) {
             for (auto& checker : make(world_, violations_)) {
                 if (checker->number() == NUMBER) checker_ = std::move(checker);
@@ -283,6 +285,85 @@ TEST_F(ElectionSound, fires_for_a_read_that_was_asked_after_a_later_vote) {
     say(1, 0, peer::EpochEndReply{1, {}, {}});
     say(0, 1, peer::EpochEnd{2, OLD, KEY, OLD});
     expect_broken_by([&] { say(1, 0, peer::EpochEndReply{2, {}, {}}); }, "that is over");
+}
+
+class VoteChecker : public PeerChecker<25> {
+  protected:
+    VoteChecker() {
+        world_.has_deleted = [this](std::size_t, PartitionKey) { return is_deleted_; };
+        world_.applied = [](std::size_t) { return MutationId(1); };
+    }
+    // All but the last mutation are in a snapshot.
+    void save_metadata(std::size_t broker, const std::vector<MutationBody>& bodies) {
+        Catalog catalog;
+        for (std::size_t i = 0; i + 1 < bodies.size(); ++i)
+            catalog.apply({MutationId(i + 1), OLD, 0, bodies[i]});
+        files_[broker]["metadata/" + metadata_snapshot_name(catalog.last_mutation(), OLD)] =
+            encode_metadata_snapshot(catalog);
+        const MutationId last(bodies.size());
+        ByteVector log = encode_metadata_log_head();
+        log.resize(METADATA_ALIGN_BYTES);
+        const ByteVector record = encode_metadata_record({last, OLD, 0, bodies.back()});
+        log.insert(log.end(), record.begin(), record.end());
+        files_[broker]["metadata/" + metadata_log_name(last)] = log;
+    }
+    void confirm(std::size_t broker, PartitionKey log) {
+        say(broker, 0, peer::Flushed{OLD, {{log, Sequence(1)}}});
+    }
+
+    bool is_deleted_ = false;
+};
+
+TEST_F(VoteChecker, a_follower_confirms_only_topics_whose_creation_is_durable) {
+    save_metadata(1, {TopicCreated{"a", 1}, TopicCreated{"b", 1}});
+    confirm(1, KEY);
+    confirm(1, {TopicId(4), PartitionIndex(0)});
+    expect_broken_by([&] { confirm(1, {TopicId(5), PartitionIndex(0)}); }, "whose creation");
+}
+
+TEST_F(VoteChecker, a_follower_confirms_only_ledger_logs_whose_start_is_durable) {
+    save_metadata(1, {LedgerStarted{2}, LedgerEnded{1}, LedgerStarted{3}});
+    confirm(1, ledger_log(3));
+    expect_broken_by([&] { confirm(1, ledger_log(4)); }, "whose creation");
+}
+
+TEST_F(VoteChecker, a_leader_holds_acknowledged_records_only_after_their_creation) {
+    world_.broker_of[7] = 0;
+    const auto acknowledge = [&] { checker_->on_pub_ok({7, KEY, {}, {}, 0}, {}); };
+    acknowledge();
+    save_log(0, 1, 0);
+    expect_broken_by(acknowledge, "whose creation");
+}
+
+TEST_F(VoteChecker, a_vote_names_a_confirmed_log_unless_it_is_deleted) {
+    save_metadata(1, {TopicCreated{"a", 1}});
+    save_log(1, 1, 0);
+    confirm(1, KEY);
+    say(1, 0, vote(NEW, 1));
+    is_deleted_ = true;
+    say(1, 0, vote(NEW));
+    is_deleted_ = false;
+    expect_broken_by([&] { say(1, 0, vote(NEW)); }, "a vote names every log");
+}
+
+TEST_F(VoteChecker, a_vote_after_the_removal_of_a_log_knows_that_the_deletion_is_committed) {
+    save_metadata(1, {TopicCreated{"a", 1}});
+    confirm(1, KEY);
+    peer::PromiseGiven promise = vote(NEW);
+    promise.copies = {{METADATA_LOG, {Sequence(1), OLD}, Sequence(2), {}, {}}};
+    say(1, 0, promise);
+    promise.copies[0].commit_seq = Sequence(1);
+    expect_broken_by([&] { say(1, 0, promise); }, "a vote names every log");
+}
+
+TEST_F(VoteChecker, a_confirmed_log_is_removed_only_after_a_later_commit_is_saved) {
+    for (const std::size_t broker : {1u, 2u}) {
+        save_metadata(broker, {TopicCreated{"a", 1}, TopicDeleted{KEY.topic_id}});
+        confirm(broker, KEY);
+    }
+    files_[1]["metadata/" + commit_marker_name(MutationId(2))];
+    checker_->on_log_removed(1, KEY);
+    expect_broken_by([&] { checker_->on_log_removed(2, KEY); }, "saved the deletion's commit");
 }
 
 }  // namespace

@@ -26,6 +26,17 @@ TEST(SeedFile, takes_swarm_when_no_nemesis_is_named) {
     EXPECT_EQ(file->story, "story");
 }
 
+TEST(SeedFile, without_a_version_draws_what_the_first_release_drew) {
+    using Pins = std::map<std::string, std::uint64_t>;
+    EXPECT_EQ(parse_seed_file("x.seed", "seed 7\n")->options.pins, (Pins{{"scenario_version", 1}}));
+    EXPECT_EQ(parse_seed_file("x.seed", "version 2\nseed 7\n")->options.pins, Pins{});
+    for (const std::string version : {"0", "3", "two"}) {
+        const Result<SeedFile> file = parse_seed_file("x.seed", "seed 7\nversion " + version);
+        ASSERT_TRUE(file.is(ErrorCode::INVALID_ARGUMENT)) << version;
+        EXPECT_NE(file.error().detail.find("versions 1 to 2"), std::string::npos);
+    }
+}
+
 TEST(SeedFile, holds_a_schedule_of_faults) {
     SeedFile file;
     file.options.nemesis = "none";

@@ -128,6 +128,9 @@ TEST_F(SweepRules, ask_of_several_brokers_what_only_they_can_show_and_hardly_a_v
     EXPECT_EQ(judge(), EXIT_VACUOUS) << "7, 9, 21 and 22 judged nothing";
     for (RunReport& report : reports_)
         report.checks[7] = report.checks[9] = report.checks[21] = report.checks[22] = 1;
+    EXPECT_EQ(judge(), EXIT_VACUOUS) << "25 judged nothing";
+    for (RunReport& report : reports_)
+        report.checks[25] = 1;
     EXPECT_EQ(judge(), EXIT_CLEAN);
     reports_[3].exit_code = EXIT_VACUOUS;
     EXPECT_EQ(judge(), EXIT_VACUOUS);

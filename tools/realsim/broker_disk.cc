@@ -22,7 +22,7 @@ namespace {
 
 class File {
   public:
-    File(const std::string& path, int flags) : fd_(::open(path.c_str(), flags | O_CLOEXEC)) {}
+    File(const std::string& path, int flags) : fd_(::open(path.c_str(), flags | O_CLOEXEC, 0600)) {}
     ~File() {
         if (fd_ >= 0) ::close(fd_);
     }

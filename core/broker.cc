@@ -3,21 +3,21 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/admin/data_folder.h"
-#include "core/admin/format_check.h"
 #include "core/admin/server.h"
 #include "core/deliver/delivery.h"
 #include "core/fiber/deadline.h"
 #include "core/fiber/group.h"
 #include "core/meta/metadata_log.h"
+#include "core/node/data_folder.h"
+#include "core/node/format_check.h"
+#include "core/partition/leftovers.h"
+#include "core/partition/node_logs.h"
+#include "core/partition/topic_keeper.h"
+#include "core/peer/peer_link.h"
 #include "core/replica/node.h"
-#include "core/replica/peer_link.h"
 #include "core/replica/promise.h"
 #include "core/session/leader_office.h"
-#include "core/session/leftovers.h"
-#include "core/session/node_logs.h"
 #include "core/session/server.h"
-#include "core/session/topic_keeper.h"
 #include "core/web/websocket.h"
 
 namespace mortar {

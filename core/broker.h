@@ -17,13 +17,13 @@
 #include <memory>
 #include <string>
 
-#include "core/admin/config.h"
 #include "core/admin/stats.h"
 #include "core/deliver/delivery.h"
 #include "core/env/env.h"
 #include "core/fiber/event.h"
 #include "core/log/partition_log.h"
 #include "core/meta/catalog.h"
+#include "core/node/config.h"
 #include "core/replica/node.h"
 
 namespace mortar {

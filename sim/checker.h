@@ -19,7 +19,7 @@
 #include "core/base/ids.h"
 #include "core/deliver/delivery.h"
 #include "core/env/clock.h"
-#include "core/replica/peer_codec.h"
+#include "core/peer/peer_codec.h"
 #include "core/wire/messages.h"
 #include "sim/durable_logs.h"
 #include "sim/image_reader.h"

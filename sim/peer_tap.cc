@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "core/replica/peer_codec.h"
+#include "core/peer/peer_codec.h"
 
 namespace mortar::sim {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "core/base/errors.h"
 #include "core/deliver/ledger_event.h"
-#include "core/replica/peer_codec.h"
+#include "core/peer/peer_codec.h"
 #include "core/wire/codec.h"
 
 namespace mortar::sim {

@@ -6,8 +6,8 @@
 
 #include <string>
 
-#include "core/admin/config.h"
 #include "core/base/json.h"
+#include "core/node/config.h"
 
 namespace mortar {
 
@@ -38,7 +38,7 @@ inline std::string render_config_schema() {
 inline std::string render_config_doc() {
     std::string text = R"DOC(# Configuration
 
-Generated from the table in `core/admin/config.cc` by `config_doc > docs/configuration.md`; do not edit.
+Generated from the table in `core/node/config.cc` by `config_doc > docs/configuration.md`; do not edit.
 
 `mortarmqd --config FILE` reads one JSON file at startup, and refuses to start if the file has an unknown key or an invalid value.
 Omitted keys take their defaults. To change a setting, edit the file and restart the node. `--check-config` validates the

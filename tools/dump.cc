@@ -17,7 +17,7 @@
 #include "core/log/segment.h"
 #include "core/meta/metadata_dump.h"
 #include "core/meta/metadata_format.h"
-#include "core/produce/producer_window.h"
+#include "core/partition/producer_window.h"
 #include "core/replica/promise.h"
 #include "core/wire/envelope.h"
 #include "tools/common/program.h"

@@ -10,10 +10,10 @@
 #include <optional>
 #include <string>
 
-#include "core/admin/config.h"
-#include "core/admin/data_folder.h"
-#include "core/admin/format_check.h"
 #include "core/broker.h"
+#include "core/node/config.h"
+#include "core/node/data_folder.h"
+#include "core/node/format_check.h"
 #include "core/replica/promise.h"
 #include "io-real/real_env.h"
 #include "tools/common/help_layout.h"

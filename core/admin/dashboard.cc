@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "core/admin/config.h"
 #include "core/admin/dashboard_html.h"
+#include "core/node/config.h"
 
 namespace mortar {
 namespace {

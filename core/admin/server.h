@@ -3,9 +3,9 @@
 // Source: contract 5, contract 4 (listen_admin).
 #pragma once
 
-#include "core/admin/http_server.h"
 #include "core/admin/stats.h"
 #include "core/env/env.h"
+#include "core/http/http_server.h"
 
 namespace mortar {
 

@@ -13,11 +13,11 @@
 #include <string_view>
 #include <vector>
 
-#include "core/admin/http_server.h"
 #include "core/base/histogram.h"
 #include "core/base/ids.h"
 #include "core/base/result.h"
 #include "core/deliver/conservation.h"
+#include "core/http/http_server.h"
 
 namespace mortar {
 

@@ -26,7 +26,7 @@
 #include "core/env/env.h"
 #include "core/fiber/group.h"
 #include "core/meta/metadata_log.h"
-#include "core/produce/partition.h"
+#include "core/partition/partition.h"
 
 namespace mortar {
 

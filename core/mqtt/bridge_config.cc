@@ -8,11 +8,11 @@
 #include <optional>
 #include <set>
 
-#include "core/admin/config.h"
 #include "core/base/json.h"
 #include "core/client/route.h"
 #include "core/meta/catalog.h"
 #include "core/mqtt/text.h"
+#include "core/node/config.h"
 #include "core/wire/messages.h"
 
 namespace mortar::mqtt {

@@ -4,7 +4,7 @@
 // Source: contract 9 (health and counters).
 #pragma once
 
-#include "core/admin/http_server.h"
+#include "core/http/http_server.h"
 #include "core/mqtt/bridge.h"
 
 namespace mortar::mqtt {

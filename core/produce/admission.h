@@ -13,7 +13,7 @@
 
 #include "core/env/env.h"
 #include "core/meta/metadata_log.h"
-#include "core/produce/partition.h"
+#include "core/partition/partition.h"
 #include "core/wire/messages.h"
 
 namespace mortar {

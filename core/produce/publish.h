@@ -18,9 +18,9 @@
 #include "core/env/env.h"
 #include "core/fiber/group.h"
 #include "core/meta/metadata_log.h"
+#include "core/partition/partition.h"
 #include "core/produce/admission.h"
 #include "core/produce/pace.h"
-#include "core/produce/partition.h"
 #include "core/wire/messages.h"
 #include "core/wire/outbox.h"
 

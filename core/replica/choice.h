@@ -19,7 +19,8 @@
 #include <string>
 #include <vector>
 
-#include "core/replica/peer_messages.h"
+#include "core/peer/peer_messages.h"
+#include "core/replica/replicated_log.h"
 
 namespace mortar {
 

@@ -19,10 +19,10 @@
 #include "core/env/env.h"
 #include "core/fiber/event.h"
 #include "core/fiber/mutex.h"
+#include "core/peer/peer_channel.h"
 #include "core/replica/caretaker.h"
 #include "core/replica/catch_up.h"
 #include "core/replica/choice.h"
-#include "core/replica/peer_channel.h"
 #include "core/replica/promise.h"
 
 namespace mortar {

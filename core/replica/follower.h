@@ -19,7 +19,7 @@
 #include "core/env/env.h"
 #include "core/fiber/event.h"
 #include "core/fiber/group.h"
-#include "core/replica/peer_channel.h"
+#include "core/peer/peer_channel.h"
 #include "core/replica/replicated_log.h"
 
 namespace mortar {

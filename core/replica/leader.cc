@@ -5,7 +5,7 @@
 
 #include "core/base/assert.h"
 #include "core/fiber/deadline.h"
-#include "core/replica/peer_codec.h"
+#include "core/peer/peer_codec.h"
 
 namespace mortar {
 

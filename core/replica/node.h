@@ -22,13 +22,13 @@
 #include "core/fiber/event.h"
 #include "core/fiber/group.h"
 #include "core/fiber/mutex.h"
+#include "core/peer/peer_channel.h"
 #include "core/replica/caretaker.h"
 #include "core/replica/catch_up.h"
 #include "core/replica/election.h"
 #include "core/replica/follower.h"
 #include "core/replica/leader.h"
 #include "core/replica/lease.h"
-#include "core/replica/peer_channel.h"
 #include "core/replica/promise.h"
 
 namespace mortar {

@@ -24,7 +24,8 @@
 #include "core/base/ids.h"
 #include "core/env/disk.h"
 #include "core/fiber/mutex.h"
-#include "core/replica/peer_messages.h"
+#include "core/peer/peer_messages.h"
+#include "core/replica/replicated_log.h"
 
 namespace mortar {
 

@@ -12,8 +12,8 @@
 #include <string>
 
 #include "core/meta/metadata_log.h"
-#include "core/produce/partition.h"
-#include "core/session/topic_keeper.h"
+#include "core/partition/partition.h"
+#include "core/partition/topic_keeper.h"
 #include "core/wire/messages.h"
 
 namespace mortar {

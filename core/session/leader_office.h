@@ -11,9 +11,9 @@
 #include <memory>
 
 #include "core/fiber/group.h"
+#include "core/partition/topic_keeper.h"
 #include "core/replica/node.h"
 #include "core/session/gate.h"
-#include "core/session/topic_keeper.h"
 
 namespace mortar {
 

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "core/admin/http_request.h"
+#include "core/http/http_request.h"
 
 namespace mortar::web {
 

@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "tests/unit/replica/any_peer_message.h"
+#include "tests/unit/peer/any_peer_message.h"
 
 using namespace mortar;
 

@@ -58,7 +58,7 @@ core_code=$(code_of $core)
 # 1. Order in core: a part includes only itself and parts left of it.
 report "core parts include only leftward" < <(printf '%s\n' "$core_code" | awk '
     BEGIN {
-        count = split("base env fiber wire log replica meta produce group deliver session admin web broker", name, " ")
+        count = split("base env fiber wire log peer replica meta partition produce group deliver session node http admin web broker", name, " ")
         for (i = 1; i <= count; ++i) rank[name[i]] = i
         rank["client"] = rank["wire"] + 0.5
     }

@@ -60,9 +60,9 @@ python3 - "$root" "$work" <<'PY' || fail "golden frames"
 import re, sys
 root, work = sys.argv[1:]
 clients = re.findall(r'_FRAME = R"\((.*?)\)"', open(root + "/tests/golden/wire_golden_test.cc").read(), re.S)
-ops = dict(re.findall(r"^    ([A-Z_]+) = (\d+),", open(root + "/core/replica/peer_messages.h").read(), re.M))
+ops = dict(re.findall(r"^    ([A-Z_]+) = (\d+),", open(root + "/core/peer/peer_messages.h").read(), re.M))
 peers = []
-for name, payload in re.findall(r'expect_bytes\((\w+)\{[^;]*?\},\s*"([0-9A-F ]+)"\);', open(root + "/tests/unit/replica/peer_codec_test.cc").read()):
+for name, payload in re.findall(r'expect_bytes\((\w+)\{[^;]*?\},\s*"([0-9A-F ]+)"\);', open(root + "/tests/unit/peer/peer_codec_test.cc").read()):
     payload = bytes.fromhex(payload)
     op = int(ops[re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).upper()])
     peers.append(((5 + len(payload)).to_bytes(4, "big") + bytes([op, 0, 0, 0, 0]) + payload).hex())

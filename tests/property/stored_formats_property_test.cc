@@ -5,14 +5,14 @@
 #include <algorithm>
 #include <tuple>
 
-#include "core/admin/data_folder.h"
 #include "core/deliver/ledger.h"
 #include "core/env/rng.h"
 #include "core/log/checkpoint.h"
 #include "core/log/index.h"
 #include "core/log/record.h"
 #include "core/meta/metadata_format.h"
-#include "core/produce/producer_window.h"
+#include "core/node/data_folder.h"
+#include "core/partition/producer_window.h"
 #include "core/replica/promise.h"
 #include "core/wire/envelope.h"
 

@@ -13,9 +13,9 @@
 #include <string_view>
 #include <vector>
 
-#include "core/admin/config.h"
 #include "core/broker.h"
 #include "core/log/whole_file.h"
+#include "core/node/config.h"
 #include "core/wire/messages.h"
 #include "io-sim/node.h"
 #include "io-sim/stack_pool.h"

@@ -6,8 +6,8 @@
 #include <csignal>
 #include <cstdio>
 
-#include "core/admin/config.h"
 #include "core/fiber/deadline.h"
+#include "core/node/config.h"
 #include "io-real/real_env.h"
 #include "tools/common/program.h"
 

@@ -7,9 +7,9 @@
 #include <csignal>
 #include <cstdio>
 
-#include "core/admin/config.h"
 #include "core/fiber/deadline.h"
 #include "core/mqtt/bridge_pages.h"
+#include "core/node/config.h"
 #include "tools/common/help_layout.h"
 #include "tools/common/program.h"
 #include "tools/mqtt/program.h"

@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/admin/config.h"
+#include "core/node/config.h"
 
 namespace mortar {
 

@@ -61,7 +61,7 @@ local client = {
     },
 }
 
--- core/replica/peer_messages.h
+-- core/peer/peer_messages.h
 local log, log_end = "topic_id u16, partition u16", "last u64, last_leader_epoch u64"
 local identity = "node_id u16, incarnation u64, cluster_id 16, version_max u16, listen_client_len u16, listen_client, listen_admin_len u16, listen_admin"
 local log_ends = "*topic_id u16, *partition u16, *last u64, *last_leader_epoch u64"

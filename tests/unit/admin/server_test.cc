@@ -1,8 +1,8 @@
 // Admin HTTP: what /healthz and /stats answer, and a server that is not impressed by bad clients.
 #include "core/admin/server.h"
 
-#include "core/admin/http_request.h"
 #include "core/base/json.h"
+#include "core/http/http_request.h"
 #include "tests/unit/admin/fake_state.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 
@@ -203,36 +203,6 @@ TEST(Stats, refuses_what_it_does_not_know) {
     }
     EXPECT_EQ(answer_admin(state, "POST", "/healthz").status, 405);
     EXPECT_EQ(answer_admin(state, "HEAD", "/healthz").status, 200);
-}
-
-TEST(HttpHead, is_strict) {
-    HttpRequest request;
-    std::size_t used = 0;
-    const auto judge = [&](std::string_view text) {
-        return parse_http_head(as_byte_span(text), request, used);
-    };
-    EXPECT_EQ(judge("GET /a?b HTTP/1.1\r\nHost: x\r\n\r\nrest"), HttpHead::COMPLETE);
-    EXPECT_EQ(used, 30u);
-    EXPECT_EQ(request.method, "GET");
-    EXPECT_EQ(request.target, "/a?b");
-    EXPECT_TRUE(request.keep_alive);
-    EXPECT_FALSE(request.has_body);
-    EXPECT_EQ(judge("GET / HTTP/1.0\r\n\r\n"), HttpHead::COMPLETE);
-    EXPECT_FALSE(request.keep_alive);
-    EXPECT_EQ(judge("POST / HTTP/1.1\r\nContent-Length: 3\r\n\r\nabc"), HttpHead::COMPLETE);
-    EXPECT_TRUE(request.has_body);
-    EXPECT_EQ(judge("GET / HTTP/1.1\r\n"), HttpHead::INCOMPLETE);
-    EXPECT_EQ(judge(""), HttpHead::INCOMPLETE);
-    for (const char* text :
-         {"GET /\r\n\r\n", "\r\n\r\n", "GET / HTTP/1.1\r\nHost : x\r\n\r\n",
-          "GET / HTTP/1.1\nHost: x\r\n\r\n",
-          "GET / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n",
-          "GET / HTTP/1.1\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n"}) {
-        EXPECT_EQ(judge(text), HttpHead::MALFORMED) << text;
-    }
-    EXPECT_EQ(judge(std::string(HTTP_HEAD_BYTES_MAX + 1, 'a')), HttpHead::TOO_LARGE);
-    EXPECT_EQ(judge("GET / HTTP/1.1\r\nX: " + std::string(HTTP_HEAD_BYTES_MAX, 'a') + "\r\n\r\n"),
-              HttpHead::TOO_LARGE);
 }
 
 class AdminServerTest : public sim::SimFixture {

@@ -7,12 +7,12 @@
 #include <map>
 #include <optional>
 
-#include "core/admin/config.h"
 #include "core/base/hash.h"
 #include "core/broker.h"
 #include "core/client/consumer.h"
 #include "core/client/producer.h"
 #include "core/log/whole_file.h"
+#include "core/node/config.h"
 #include "io-sim/node.h"
 #include "io-sim/stack_pool.h"
 

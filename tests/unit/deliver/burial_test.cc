@@ -1,7 +1,7 @@
 // From the last failure of a message to its dead letter, or to where it is parked.
 #include <gtest/gtest.h>
 
-#include "core/admin/config.h"
+#include "core/node/config.h"
 #include "tests/unit/deliver/client.h"
 
 namespace mortar::burial_test {

@@ -13,8 +13,8 @@
 #include <utility>
 
 #include "core/meta/metadata_log.h"
-#include "core/produce/partition.h"
-#include "core/session/topic_keeper.h"
+#include "core/partition/partition.h"
+#include "core/partition/topic_keeper.h"
 #include "io-sim/node.h"
 #include "io-sim/stack_pool.h"
 #include "tests/unit/meta/open_alone.h"

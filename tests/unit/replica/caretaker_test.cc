@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "core/session/node_logs.h"
+#include "core/partition/node_logs.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 #include "tests/unit/meta/open_alone.h"
 

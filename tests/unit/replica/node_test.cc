@@ -6,7 +6,7 @@
 #include <functional>
 #include <set>
 
-#include "core/replica/peer_link.h"
+#include "core/peer/peer_link.h"
 #include "core/replica/timing.h"
 #include "io-sim/node.h"
 #include "io-sim/stack_pool.h"

@@ -4,7 +4,7 @@
 #include "core/log/checkpoint.h"
 #include "core/log/segment.h"
 #include "core/meta/metadata_format.h"
-#include "core/produce/producer_window.h"
+#include "core/partition/producer_window.h"
 #include "core/replica/promise.h"
 #include "sim/peer_tap.h"
 

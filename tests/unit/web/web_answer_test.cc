@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "core/admin/config.h"
+#include "core/node/config.h"
 #include "core/web/websocket_key.h"
 
 namespace mortar::web::web_answer_test {

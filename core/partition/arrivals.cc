@@ -1,0 +1,47 @@
+#include "core/partition/arrivals.h"
+
+#include <algorithm>
+
+namespace mortar {
+
+void Arrivals::add(Sequence sequence, std::uint64_t message_bytes, MonoTime now) {
+    message_bytes_ += message_bytes;
+    if (sequence != last_.next()) spans_.clear();
+    last_ = sequence;
+    if (!spans_.empty() && now - spans_.back().began < SPAN_MIN) {
+        spans_.back().ended = now;
+        return;
+    }
+    if (spans_.size() == SPANS_MAX) join_two(now);
+    spans_.push_back({sequence, now, now});
+}
+
+void Arrivals::join_two(MonoTime now) {
+    std::size_t best = 0;
+    std::int64_t best_worth = -1;
+    for (std::size_t i = 0; i + 1 < spans_.size(); ++i) {
+        // At least SPAN_MIN: that far they begin apart.
+        const Duration length = spans_[i + 1].ended - spans_[i].began;
+        const std::int64_t worth = (now - spans_[i + 1].ended).ns / length.to_us();
+        if (worth <= best_worth) continue;
+        best = i;
+        best_worth = worth;
+    }
+    spans_[best].ended = spans_[best + 1].ended;
+    spans_.erase(spans_.begin() + static_cast<std::ptrdiff_t>(best) + 1);
+}
+
+std::optional<MonoTime> Arrivals::time_of(Sequence sequence) const {
+    if (spans_.empty() || sequence < spans_.front().first || sequence > last_) return std::nullopt;
+    const auto next =
+        std::upper_bound(spans_.begin(), spans_.end(), sequence,
+                         [](Sequence wanted, const Span& span) { return wanted < span.first; });
+    const Span& span = *std::prev(next);
+    const Sequence span_last = next == spans_.end() ? last_ : Sequence(next->first.value - 1);
+    const std::uint64_t steps = sequence_distance(span.first, span_last);
+    if (steps == 0) return span.began;
+    const Duration step = (span.ended - span.began) / static_cast<std::int64_t>(steps);
+    return span.began + step * static_cast<std::int64_t>(sequence_distance(span.first, sequence));
+}
+
+}  // namespace mortar

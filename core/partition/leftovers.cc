@@ -1,0 +1,169 @@
+#include "core/partition/leftovers.h"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/log/partition_log.h"
+#include "core/log/whole_file.h"
+#include "core/meta/metadata_format.h"
+
+namespace mortar {
+namespace {
+
+constexpr std::string_view TOPICS = "topics";
+constexpr std::string_view ROOT_NAMES[] = {"LOCK",     "auth",    "identity",
+                                           "metadata", "replica", "topics"};
+
+enum class Standing : std::uint8_t { IN_USE, DELETED, UNKNOWN };
+
+void report_unknown(Env& env, const std::string& path) {
+    env.log.warn("unknown_entry_left_alone", {{"path", path}});
+}
+
+// The number that the name of a folder is.
+template <class Id>
+std::optional<Id> id_of(const DirEntry& entry) {
+    const std::optional<std::uint64_t> number = parse_number_between(entry.name, "", "");
+    if (!entry.is_folder || !number || *number > UINT16_MAX) return std::nullopt;
+    return Id(static_cast<std::uint16_t>(*number));
+}
+
+Standing standing_of(const DirEntry& entry, const Catalog& catalog) {
+    const std::optional<TopicId> id = id_of<TopicId>(entry);
+    if (!id || !catalog.was_given_out(*id)) return Standing::UNKNOWN;
+    return catalog.topics().contains(*id) ? Standing::IN_USE : Standing::DELETED;
+}
+
+// One folder a partition, and the folder around them.
+Result<void> remove_tree(Fiber& fiber, Env& env, const std::string& folder) {
+    for (DirEntry& entry : MORTAR_TRY(env.disk.list(fiber, folder))) {
+        // One whose removal was cut short goes with the name that it had.
+        if (entry.name.ends_with(TMP_SUFFIX))
+            entry.name.resize(entry.name.size() - TMP_SUFFIX.size());
+        const std::string path = join_path(folder, entry.name);
+        if (id_of<PartitionIndex>(entry)) {
+            MORTAR_TRY(remove_log_files(fiber, env, path));
+        } else {
+            report_unknown(env, path);
+        }
+    }
+    // Refused when something unknown is in it.
+    MORTAR_TRY(env.disk.remove(fiber, folder));
+    env.log.info("leftover_removed", {{"path", folder}});
+    return {};
+}
+
+// Numbers come back: what is behind the first one, half way round, came before it.
+bool is_ended(PartitionIndex log, const LedgerGenerations& ledger) {
+    const auto behind = static_cast<std::uint16_t>(ledger.first - log.value);
+    return behind != 0 && behind <= INT16_MAX && log.value < ledger.first;
+}
+
+// Logs of the delivery ledger that a committed mutation has ended.
+Result<void> remove_ended_ledgers(Fiber& fiber, Env& env, const std::string& folder,
+                                  const LedgerGenerations& ledger) {
+    for (DirEntry& entry : MORTAR_TRY(env.disk.list(fiber, folder))) {
+        // One whose removal was cut short goes with the name that it had.
+        if (entry.name.ends_with(TMP_SUFFIX))
+            entry.name.resize(entry.name.size() - TMP_SUFFIX.size());
+        const std::optional<PartitionIndex> log = id_of<PartitionIndex>(entry);
+        const std::string path = join_path(folder, entry.name);
+        if (!log) {
+            report_unknown(env, path);
+            continue;
+        }
+        if (is_ended(*log, ledger)) MORTAR_TRY(remove_log_files(fiber, env, path));
+    }
+    return {};
+}
+
+Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata,
+                          const Catalog& at_start) {
+    const std::string folder(TOPICS);
+    const Result<std::vector<DirEntry>> entries = env.disk.list(fiber, folder);
+    if (entries.is(ErrorCode::NOT_FOUND)) return {};
+    if (!entries.ok()) return entries.error();
+    for (const DirEntry& entry : *entries) {
+        const std::string path = join_path(folder, entry.name);
+        if (id_of<TopicId>(entry) == LEDGER_TOPIC) {
+            MORTAR_TRY(remove_ended_ledgers(fiber, env, path, at_start.ledger()));
+            continue;
+        }
+        const Standing standing = standing_of(entry, metadata.catalog());
+        // It may have been created by what follows.
+        if (standing == Standing::UNKNOWN && id_of<TopicId>(entry) && !metadata.is_all_applied())
+            continue;
+        if (standing == Standing::UNKNOWN) report_unknown(env, path);
+        if (standing_of(entry, at_start) != Standing::DELETED) continue;
+        MORTAR_SOMETIMES(true, "leftovers: folder of a deleted topic");
+        const Result<void> removed = remove_tree(fiber, env, path);
+        if (!removed.ok())
+            env.log.warn("leftover_not_removed",
+                         {{"path", path}, {"reason", removed.error().to_string()}});
+    }
+    return {};
+}
+
+Result<void> report_unknown_in_root(Fiber& fiber, Env& env) {
+    for (const DirEntry& entry : MORTAR_TRY(env.disk.list(fiber, ""))) {
+        const bool is_known = std::find(std::begin(ROOT_NAMES), std::end(ROOT_NAMES), entry.name) !=
+                              std::end(ROOT_NAMES);
+        if (!is_known && !entry.name.ends_with(TMP_SUFFIX)) report_unknown(env, entry.name);
+    }
+    return {};
+}
+
+// The numbers that name the subdirectories of a directory; none when it is absent.
+template <class Id>
+Result<std::vector<Id>> list_ids(Fiber& fiber, Env& env, const std::string& directory) {
+    const Result<std::vector<DirEntry>> entries = env.disk.list(fiber, directory);
+    std::vector<Id> ids;
+    if (entries.is(ErrorCode::NOT_FOUND)) return ids;
+    if (!entries.ok()) return entries.error();
+    for (const DirEntry& entry : *entries) {
+        if (const std::optional<Id> id = id_of<Id>(entry)) ids.push_back(*id);
+    }
+    return ids;
+}
+
+bool was_started(PartitionIndex log, const LedgerGenerations& ledger) {
+    const auto ahead = static_cast<std::uint16_t>(log.value - ledger.first);
+    return ahead <= ledger.last - ledger.first || is_ended(log, ledger);
+}
+
+}  // namespace
+
+Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env,
+                                                const MetadataLog& metadata) {
+    const std::vector<Topic> tail = metadata.topics_in_tail();
+    const LedgerGenerations ledger = metadata.ledger_with_tail();
+    const std::string topics(TOPICS);
+    std::set<PartitionKey> orphans;
+    for (const TopicId topic_id : MORTAR_TRY(list_ids<TopicId>(fiber, env, topics))) {
+        const bool was_created = metadata.catalog().was_given_out(topic_id) ||
+                                 std::ranges::count(tail, topic_id, &Topic::topic_id) > 0;
+        if (was_created || topic_id == TopicId(0)) continue;
+        const std::string directory = join_path(topics, std::to_string(topic_id.value));
+        for (const auto log : MORTAR_TRY(list_ids<PartitionIndex>(fiber, env, directory))) {
+            if (topic_id != LEDGER_TOPIC || !was_started(log, ledger))
+                orphans.insert({topic_id, log});
+        }
+    }
+    return orphans;
+}
+
+void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata,
+                      const Catalog& at_start) {
+    const auto note = [&env](std::string_view folder, const Result<void>& looked) {
+        if (!looked.ok())
+            env.log.warn("folder_not_looked_through",
+                         {{"path", std::string(folder)}, {"reason", looked.error().to_string()}});
+    };
+    note(".", report_unknown_in_root(fiber, env));
+    if (metadata.is_quarantined()) return;
+    note(TOPICS, sweep_topics(fiber, env, metadata, at_start));
+}
+
+}  // namespace mortar

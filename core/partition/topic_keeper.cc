@@ -1,0 +1,325 @@
+#include "core/partition/topic_keeper.h"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "core/fiber/deadline.h"
+#include "core/partition/leftovers.h"
+
+namespace mortar {
+namespace {
+
+TopicId twin_of(TopicId topic_id) {
+    return topic_id.next();
+}
+
+std::set<PartitionKey> ledger_logs(const LedgerGenerations& ledger) {
+    std::set<PartitionKey> keys;
+    for (std::uint64_t generation = ledger.first; generation <= ledger.last; ++generation)
+        keys.insert(ledger_log(generation));
+    return keys;
+}
+
+// Other failures of a removal leave files, which the next start takes away.
+bool is_still_to_do(const Result<void>& removed) {
+    return removed.is(ErrorCode::CANCELLED) || removed.is(ErrorCode::METADATA_READ_ONLY);
+}
+
+// Committed, or perhaps committed elsewhere.
+std::optional<Topic> find_possible(const MetadataLog& metadata, TopicId topic_id) {
+    if (const Topic* topic = metadata.catalog().find_topic(topic_id)) return *topic;
+    for (const Topic& topic : metadata.topics_in_tail()) {
+        if (topic.topic_id == topic_id) return topic;
+    }
+    return std::nullopt;
+}
+
+// While this waits for its turn the topic may be deleted, or cut away with the tail, and another one may have its number.
+Result<void> open_if_possible(Fiber& fiber, const MetadataLog& metadata, PartitionTable& partitions,
+                              TopicId topic_id) {
+    std::optional<Topic> topic = find_possible(metadata, topic_id);
+    while (topic.has_value()) {
+        MORTAR_TRY(partitions.open_topic(fiber, *topic));
+        std::optional<Topic> now = find_possible(metadata, topic_id);
+        if (now.has_value() && now->partition_count == topic->partition_count) return {};
+        MORTAR_SOMETIMES(true, "topic_keeper: a topic went while it was opened");
+        partitions.retire_topic(topic_id);
+        MORTAR_TRY(partitions.remove_topic(fiber, topic_id));
+        topic = find_possible(metadata, topic_id);
+    }
+    return {};
+}
+
+// While this waits for its turn the ledger may leave that log, and nobody would retire it a second time. False: it is gone.
+Result<bool> open_if_possible(Fiber& fiber, const MetadataLog& metadata, PartitionTable& partitions,
+                              PartitionKey ledger) {
+    MORTAR_TRY(partitions.open_ledger(fiber, ledger));
+    if (ledger_logs(metadata.ledger_with_tail()).contains(ledger)) return true;
+    MORTAR_SOMETIMES(true, "topic_keeper: a ledger's log ended while it was opened");
+    partitions.retire_ledger(ledger);
+    MORTAR_TRY(partitions.remove_ledger(fiber, ledger));
+    return false;
+}
+
+}  // namespace
+
+Result<void> TopicKeeper::open_all(Fiber& fiber) {
+    for (const PartitionKey key : ledger_logs(metadata_.ledger_with_tail())) {
+        MORTAR_TRY(partitions_.recover_ledger(fiber, key));
+        ledgers_.insert(key);
+    }
+    // Nothing changes the catalog yet: the broker serves nobody before this returns.
+    for (const auto& [topic_id, topic] : metadata_.catalog().topics()) {
+        MORTAR_TRY(partitions_.recover_topic(fiber, topic));
+        if (!topic.is_twin()) sources_[topic_id] = topic.partition_count;
+    }
+    for (const Topic& topic : metadata_.topics_in_tail()) {
+        MORTAR_TRY(partitions_.recover_topic(fiber, topic));
+        if (!topic.is_twin()) sources_[topic.topic_id] = topic.partition_count;
+    }
+    at_start_ = metadata_.catalog();
+    done_through_ = metadata_.catalog().last_mutation();
+    for (const auto& [group_id, group] : metadata_.catalog().groups())
+        topic_of_group_[group_id] = group.topic_id;
+    metadata_.set_on_applied([this](const Mutation& mutation) { on_applied(mutation); });
+    metadata_.set_on_replaced([this] { on_replaced(); });
+    metadata_.set_on_flushed([this] {
+        if (is_waiting_for_sync_) changed_.notify_all();
+    });
+    return {};
+}
+
+void TopicKeeper::release_delivery(Fiber& fiber) {
+    delivery_.reset();
+    while (is_in_delivery_) {
+        const Result<void> waited = changed_.wait(fiber, NEVER, CancelMode::DEFERRED);
+        MORTAR_ASSERT(waited.ok());
+    }
+}
+
+void TopicKeeper::on_applied(const Mutation& mutation) {
+    Change change;
+    change.mutation_id = mutation.mutation_id;
+    if (const auto* created = std::get_if<TopicCreated>(&mutation.body)) {
+        const Topic* topic = metadata_.catalog().find_topic(created->name);
+        change.created = topic->topic_id;
+        sources_[change.created] = topic->partition_count;
+    } else if (const auto* deleted = std::get_if<TopicDeleted>(&mutation.body)) {
+        change.deleted = deleted->topic_id;
+        for (const auto& [group_id, topic_id] : topic_of_group_) {
+            if (topic_id == change.deleted || topic_id == twin_of(change.deleted)) {
+                change.deleted_groups.push_back(group_id);
+            }
+        }
+    } else if (const auto* group_created = std::get_if<GroupCreated>(&mutation.body)) {
+        topic_of_group_[metadata_.catalog().find_group(group_created->name)->group_id] =
+            group_created->topic_id;
+    } else if (const auto* group_deleted = std::get_if<GroupDeleted>(&mutation.body)) {
+        change.deleted_groups.push_back(group_deleted->group_id);
+    } else if (const auto* started = std::get_if<LedgerStarted>(&mutation.body)) {
+        change.ledger_started = ledger_log(started->generation);
+        ledgers_.insert(*change.ledger_started);
+    } else if (const auto* ended = std::get_if<LedgerEnded>(&mutation.body)) {
+        change.ledger_ended = ledger_log(ended->generation);
+    }
+    end_service(change);
+    changes_.push_back(std::move(change));
+    changed_.notify_all();
+}
+
+// Before anyone is told that the deletion is done: nothing of the topic may be acknowledged
+// after that.
+void TopicKeeper::end_service(const Change& change) {
+    for (const GroupId group_id : change.deleted_groups) {
+        topic_of_group_.erase(group_id);
+        if (delivery_) delivery_->end_group(group_id);
+    }
+    if (change.deleted != TopicId(0)) {
+        sources_.erase(change.deleted);
+        partitions_.retire_topic(change.deleted);
+        partitions_.retire_topic(twin_of(change.deleted));
+    }
+    if (change.ledger_ended) {
+        ledgers_.erase(*change.ledger_ended);
+        partitions_.retire_ledger(*change.ledger_ended);
+    }
+}
+
+void TopicKeeper::on_replaced() {
+    const Catalog& catalog = metadata_.catalog();
+    std::map<TopicId, std::uint16_t> wanted;  // partition_count
+    for (const auto& [topic_id, topic] : catalog.topics()) {
+        if (!topic.is_twin()) wanted[topic_id] = topic.partition_count;
+    }
+    std::map<TopicId, std::uint16_t> possible = wanted;
+    for (const Topic& topic : metadata_.topics_in_tail())
+        possible.emplace(topic.topic_id, topic.partition_count);
+    std::vector<Change> changes;
+    Change groups;
+    for (const auto& [group_id, topic_id] : topic_of_group_) {
+        if (catalog.find_group(group_id) == nullptr) groups.deleted_groups.push_back(group_id);
+    }
+    if (!groups.deleted_groups.empty()) changes.push_back(std::move(groups));
+    // Another topic may have the number of one whose creation was never committed.
+    const auto holds = [](const std::map<TopicId, std::uint16_t>& topics, const auto& topic) {
+        const auto found = topics.find(topic.first);
+        return found != topics.end() && found->second == topic.second;
+    };
+    for (const auto& topic : sources_) {
+        if (!holds(possible, topic)) changes.push_back({.deleted = topic.first});
+    }
+    for (const auto& topic : wanted) {
+        if (!holds(sources_, topic)) changes.push_back({.created = topic.first});
+    }
+    const std::set<PartitionKey> possible_ledgers = ledger_logs(metadata_.ledger_with_tail());
+    for (const PartitionKey key : ledgers_) {
+        if (!possible_ledgers.contains(key)) changes.push_back({.ledger_ended = key});
+    }
+    for (const PartitionKey key : ledger_logs(catalog.ledger())) {
+        if (ledgers_.insert(key).second) changes.push_back({.ledger_started = key});
+    }
+    for (const auto& [group_id, group] : catalog.groups())
+        topic_of_group_[group_id] = group.topic_id;
+    changes.push_back({});  // so that somebody may wait for it, whatever there is to do
+    for (Change& change : changes) {
+        change.mutation_id = catalog.last_mutation();
+        end_service(change);
+        changes_.push_back(std::move(change));
+    }
+    for (const auto& [topic_id, partition_count] : wanted)
+        sources_[topic_id] = partition_count;
+    changed_.notify_all();
+}
+
+bool TopicKeeper::is_synced(MutationId mutation_id) const {
+    return mutation_id.value <= metadata_.flushed().value;
+}
+
+bool TopicKeeper::waits_for_sync(const Change& change) const {
+    const bool creates_log = change.created != TopicId(0) || change.ledger_started.has_value();
+    return creates_log && !is_synced(change.mutation_id);
+}
+
+void TopicKeeper::run(Fiber& fiber) {
+    Duration backoff = TOPIC_RETRY_BACKOFF_MIN;
+    MonoTime retry_at = NEVER;
+    while (!stopping_) {
+        if (at_start_ && changes_.empty() &&
+            (metadata_.is_all_applied() || metadata_.is_quarantined())) {
+            remove_leftovers(fiber, env_, metadata_, *at_start_);
+            at_start_.reset();
+            continue;
+        }
+        is_waiting_for_sync_ = !changes_.empty() && waits_for_sync(changes_.front());
+        MORTAR_SOMETIMES(is_waiting_for_sync_, "topic_keeper: a creation waits for its sync");
+        if (changes_.empty() || is_waiting_for_sync_ || retry_at != NEVER) {
+            const Result<void> woken = changed_.wait(fiber, retry_at);
+            if (woken.is(ErrorCode::CANCELLED)) return;
+            if (!woken.ok()) retry_at = NEVER;
+            continue;
+        }
+        const Change change = changes_.front();
+        const Result<void> done = carry_out(fiber, change);
+        if (done.is(ErrorCode::CANCELLED)) return;
+        if (!done.ok()) {
+            env_.log.error("topic_change_failed",
+                           {{"mutation_id", std::to_string(change.mutation_id.value)},
+                            {"reason", done.error().to_string()}});
+            retry_at = deadline_after(env_.clock, backoff);
+            backoff = std::min(backoff * 2, TOPIC_RETRY_BACKOFF_MAX);
+            continue;
+        }
+        backoff = TOPIC_RETRY_BACKOFF_MIN;
+        changes_.pop_front();
+        // Several of one replacement carry its number: the last one is done.
+        if (changes_.empty() || changes_.front().mutation_id != change.mutation_id)
+            done_through_ = std::max(done_through_, change.mutation_id);
+        changed_.notify_all();
+    }
+}
+
+void TopicKeeper::stop() {
+    stopping_ = true;
+    changed_.notify_all();
+}
+
+Result<void> TopicKeeper::open_tail(Fiber& fiber) {
+    // What is skipped for not being synced yet is opened by run, once it is synced and committed.
+    for (const PartitionKey key : ledger_logs(metadata_.ledger_with_tail())) {
+        if (std::ranges::count(metadata_.unsynced_ledgers(), key, ledger_log) > 0) continue;
+        if (MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, key))) ledgers_.insert(key);
+    }
+    std::set<TopicId> opened;
+    while (true) {
+        // Each time anew: the tail moves on while one is opened.
+        const std::vector<Topic> tail = metadata_.topics_in_tail();
+        const auto next = std::find_if(tail.begin(), tail.end(), [&](const Topic& topic) {
+            return !opened.contains(topic.topic_id) && is_synced(topic.created_by);
+        });
+        if (next == tail.end()) return {};
+        const TopicId topic_id = next->topic_id;
+        const bool is_twin = next->is_twin();
+        opened.insert(topic_id);
+        MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, topic_id));
+        const std::optional<Topic> topic = find_possible(metadata_, topic_id);
+        if (!is_twin && topic) sources_[topic_id] = topic->partition_count;
+    }
+}
+
+Result<void> TopicKeeper::wait_done(Fiber& fiber, MutationId through) {
+    // A replacement has changes for a number that was done before.
+    while (done_through_ < through ||
+           (!changes_.empty() && changes_.front().mutation_id <= through))
+        MORTAR_TRY(changed_.wait(fiber));
+    return {};
+}
+
+Result<void> TopicKeeper::carry_out(Fiber& fiber, const Change& change) {
+    if (change.created != TopicId(0)) return open_pair(fiber, change.created);
+    if (change.ledger_started && ledgers_.contains(*change.ledger_started)) {
+        MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, *change.ledger_started));
+        return {};
+    }
+    return remove(fiber, change);
+}
+
+Result<void> TopicKeeper::open_pair(Fiber& fiber, TopicId topic_id) {
+    for (const TopicId id : {topic_id, twin_of(topic_id)}) {
+        if (metadata_.catalog().find_topic(id) == nullptr) return {};  // deleted since
+        MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, id));
+    }
+    return {};
+}
+
+Result<void> TopicKeeper::remove(Fiber& fiber, const Change& change) {
+    for (const GroupId group_id : change.deleted_groups) {
+        if (!delivery_) break;
+        is_in_delivery_ = true;
+        // A copy: release_delivery may reset the hooks while this call is suspended.
+        const auto remove_group = delivery_->remove_group;
+        const Result<void> removed = remove_group(fiber, group_id);
+        is_in_delivery_ = false;
+        changed_.notify_all();
+        MORTAR_TRY(removed);
+    }
+    if (change.ledger_ended) {
+        Result<void> removed = partitions_.remove_ledger(fiber, *change.ledger_ended);
+        if (is_still_to_do(removed)) return removed;
+        if (!removed.ok())
+            env_.log.warn("ledger_files_left", {{"reason", removed.error().to_string()}});
+    }
+    if (change.deleted == TopicId(0)) return {};
+    for (const TopicId id : {change.deleted, twin_of(change.deleted)}) {
+        Result<void> removed = partitions_.remove_topic(fiber, id);
+        if (is_still_to_do(removed)) return removed;
+        if (!removed.ok()) {
+            env_.log.warn("topic_files_left", {{"topic_id", std::to_string(id.value)},
+                                               {"reason", removed.error().to_string()}});
+        }
+    }
+    return {};
+}
+
+}  // namespace mortar

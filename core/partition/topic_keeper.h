@@ -1,0 +1,99 @@
+// topic_keeper: makes what stands behind topics follow the catalog: opens partitions of a created
+// topic, removes partitions and groups of a deleted one; the logs of the delivery ledger likewise.
+// Shape:    on_applied ends the service of what was deleted at once and queues the work on files; one
+//           fiber works it off in order. Whoever promises a client that a topic works waits for its
+//           mutation. A catalog that was replaced as a whole (a snapshot of a peer), or whose tail
+//           was cut, is compared with what is open here. Once all is applied that the log held, what
+//           earlier lives left over goes (leftovers).
+// Invariant: a log is opened only after the mutation that creates it is synced on this node. A restart therefore finds every
+//           log that this node has written to, and its next vote names it.
+// Owns:     its queue. A creation that fails (disk) is tried again with backoff, and so is a removal that
+//           says METADATA_READ_ONLY: its commit is not saved yet. Files that cannot be deleted are logged.
+// Errors:   open_all, open_tail: those of PartitionTable (a topic of the tail that went meanwhile is removed). wait_done:
+//           CANCELLED.
+// Suspends: open_all, open_tail, release_delivery, run, wait_done.
+// Source:   contract T4, E3.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "core/env/env.h"
+#include "core/meta/metadata_log.h"
+#include "core/partition/partition.h"
+
+namespace mortar {
+
+inline constexpr Duration TOPIC_RETRY_BACKOFF_MIN = milliseconds(100);
+inline constexpr Duration TOPIC_RETRY_BACKOFF_MAX = seconds(5);
+
+class TopicKeeper {
+  public:
+    TopicKeeper(Env& env, MetadataLog& metadata, PartitionTable& partitions)
+        : env_(env), metadata_(metadata), partitions_(partitions) {}
+
+    // At the start: every topic of the catalog, and of its tail: their records may be committed; the ledger's logs likewise.
+    // Damage or a read error isolates a partition, a full disk or a newer format ends it. From then on changes of the
+    // catalog are followed.
+    Result<void> open_all(Fiber& fiber);
+    // While this node delivers. A group that is deleted while it does not has no service to end.
+    // A template, because Delivery belongs to a higher layer.
+    template <class Groups>
+    void set_delivery(Groups* delivery) {
+        delivery_ = GroupHooks{std::bind_front(&Groups::end_group, delivery),
+                               std::bind_front(&Groups::remove_group, delivery)};
+    }
+    // No delivery any more, once run does not use it. Not ended by a cancel.
+    void release_delivery(Fiber& fiber);
+    void run(Fiber& fiber);
+    // run returns once the change under way is carried out.
+    void stop();
+
+    // What the synced part of the metadata log's tail creates and is not open yet: its creation, and records, may be committed.
+    Result<void> open_tail(Fiber& fiber);
+    // All effects up to this mutation are complete.
+    Result<void> wait_done(Fiber& fiber, MutationId through);
+
+  private:
+    struct GroupHooks {
+        std::function<void(GroupId)> end_group;
+        std::function<Result<void>(Fiber&, GroupId)> remove_group;
+    };
+    struct Change {
+        MutationId mutation_id{};
+        TopicId created{};  // 0 = none
+        TopicId deleted{};  // 0 = none; sources, as created
+        std::vector<GroupId> deleted_groups{};
+        std::optional<PartitionKey> ledger_started{};
+        std::optional<PartitionKey> ledger_ended{};
+    };
+    void on_applied(const Mutation& mutation);
+    void on_replaced();
+    void end_service(const Change& change);
+    bool is_synced(MutationId mutation_id) const;
+    bool waits_for_sync(const Change& change) const;
+    Result<void> carry_out(Fiber& fiber, const Change& change);
+    Result<void> open_pair(Fiber& fiber, TopicId topic_id);
+    Result<void> remove(Fiber& fiber, const Change& change);
+
+    Env& env_;
+    MetadataLog& metadata_;
+    PartitionTable& partitions_;
+    std::optional<GroupHooks> delivery_;
+    bool is_in_delivery_ = false;                // run is at work in it
+    std::map<GroupId, TopicId> topic_of_group_;  // the catalog forgets groups before we hear of it
+    std::map<TopicId, std::uint16_t> sources_;   // partition_count; opened or to be opened
+    std::set<PartitionKey> ledgers_;             // the same for the logs of the delivery ledger
+    std::deque<Change> changes_;
+    MutationId done_through_;
+    std::optional<Catalog> at_start_;  // until the leftovers of earlier lives are gone
+    bool is_waiting_for_sync_ = false;
+    bool stopping_ = false;
+    Event changed_;
+};
+
+}  // namespace mortar

@@ -1,0 +1,68 @@
+#include "core/partition/arrivals.h"
+
+#include <gtest/gtest.h>
+
+#include <cstdlib>
+#include <vector>
+
+#include "core/env/rng.h"
+
+namespace mortar::arrivals_test {
+namespace {
+
+MonoTime at_us(std::int64_t us) {
+    return MonoTime{} + microseconds(us);
+}
+
+TEST(Arrivals, know_when_each_of_the_latest_records_came) {
+    Arrivals arrivals;
+    EXPECT_FALSE(arrivals.time_of(Sequence(1)));
+    for (std::uint64_t i = 0; i < Arrivals::SPANS_MAX; ++i)
+        arrivals.add(Sequence(101 + i), 10, at_us(static_cast<std::int64_t>(i * i) * 5'000));
+    for (std::uint64_t i = 0; i < Arrivals::SPANS_MAX; ++i)
+        EXPECT_EQ(arrivals.time_of(Sequence(101 + i)),
+                  at_us(static_cast<std::int64_t>(i * i) * 5'000));
+    EXPECT_FALSE(arrivals.time_of(Sequence(100)));  // was there before
+    EXPECT_FALSE(arrivals.time_of(Sequence(101 + Arrivals::SPANS_MAX)));
+    EXPECT_EQ(arrivals.message_bytes(), 10 * Arrivals::SPANS_MAX);
+}
+
+// Bursts, pauses, and a steady stream, over a day: the error stays a part of the age.
+TEST(Arrivals, are_known_the_less_exactly_the_longer_ago_they_are) {
+    Arrivals arrivals;
+    Rng rng(3);
+    std::vector<MonoTime> came;
+    MonoTime now{};
+    for (int i = 0; i < 50'000; ++i) {
+        const std::int64_t pause_us = rng.one_in(100) ? rng.between(0, 200'000'000)
+                                      : rng.one_in(2) ? rng.between(0, 50'000)
+                                                      : 0;
+        now = now + microseconds(pause_us);
+        came.push_back(now);
+        arrivals.add(Sequence(came.size()), 1, now);
+        if (i % 500 != 0) continue;
+        for (std::size_t back = 1; back <= came.size(); back = back * 3 / 2 + 1) {
+            const MonoTime exact = came[came.size() - back];
+            const std::optional<MonoTime> known =
+                arrivals.time_of(Sequence(came.size() - back + 1));
+            ASSERT_TRUE(known.has_value());
+            const std::int64_t error_us = std::abs((*known - exact).to_us());
+            EXPECT_LE(error_us, 1'000 + (now - exact).to_us() * 2 / 3)
+                << "record " << i << " - " << back;
+        }
+    }
+}
+
+TEST(Arrivals, begin_anew_where_the_log_was_cut) {
+    Arrivals arrivals;
+    for (std::uint64_t i = 1; i <= 10; ++i)
+        arrivals.add(Sequence(i), 1, at_us(static_cast<std::int64_t>(i) * 2'000));
+    arrivals.add(Sequence(6), 1, at_us(90'000));
+    EXPECT_EQ(arrivals.time_of(Sequence(6)), at_us(90'000));
+    EXPECT_FALSE(arrivals.time_of(Sequence(5)));
+    EXPECT_FALSE(arrivals.time_of(Sequence(7)));
+    EXPECT_EQ(arrivals.message_bytes(), 11u);
+}
+
+}  // namespace
+}  // namespace mortar::arrivals_test

@@ -405,7 +405,12 @@ std::unique_ptr<RawClient> connected_client(std::uint16_t port) {
 }
 
 TopicId declare_topic(RawClient& client, const std::string& name, std::uint16_t partition_count) {
-    const Answer answer = client.ask(wire::Declare{name, partition_count, 0});
+    // On a busy disk the broker reports that the outcome is unknown and asks for the request again.
+    Answer answer;
+    EXPECT_TRUE(eventually([&] {
+        answer = client.ask(wire::Declare{name, partition_count, 0});
+        return answer.code != ErrorCode::READ_ONLY_DEGRADED;
+    }));
     EXPECT_EQ(answer.code, ErrorCode{}) << answer.text;
     const Result<wire::DeclareResult> result = wire::decode_declare_result(answer.result);
     EXPECT_TRUE(result.ok());

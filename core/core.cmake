@@ -17,8 +17,8 @@ foreach(source ${CORE_SOURCES})
 endforeach()
 
 # tests/process/core_symbols.allow permits certain symbols in these object files only.
-mortar_compile_alone(core/http/http_request.cc core/base/assert.cc core/base/hash.cc core/deliver/cursor.cc
-  core/deliver/portable_bitmap.cc core/env/fiber.cc)
+mortar_compile_alone(core/http/http_request.cc core/base/assert.cc core/base/hash.cc core/ledger/cursor.cc
+  core/ledger/portable_bitmap.cc core/env/fiber.cc)
 # A C program links these two without the C++ runtime.
 mortar_compile_alone(core/mqtt/client.cc core/mqtt/packet.cc)
 

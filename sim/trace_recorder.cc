@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "core/base/errors.h"
-#include "core/deliver/ledger_event.h"
+#include "core/ledger/ledger_event.h"
 #include "core/peer/peer_codec.h"
 #include "core/wire/codec.h"
 

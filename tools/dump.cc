@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "core/base/hash.h"
-#include "core/deliver/ledger_event.h"
+#include "core/ledger/ledger_event.h"
 #include "core/log/checkpoint.h"
 #include "core/log/index.h"
 #include "core/log/segment.h"

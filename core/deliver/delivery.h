@@ -16,9 +16,9 @@
 
 #include "core/deliver/conservation.h"
 #include "core/deliver/latency_window.h"
-#include "core/deliver/ledger.h"
 #include "core/deliver/redelivery.h"
 #include "core/env/env.h"
+#include "core/ledger/ledger.h"
 #include "core/meta/metadata_log.h"
 #include "core/produce/publish.h"
 #include "core/wire/messages.h"

@@ -30,8 +30,8 @@
 #include "core/deliver/dead_letter.h"
 #include "core/deliver/delivery.h"
 #include "core/deliver/group_partition.h"
-#include "core/deliver/timers.h"
 #include "core/fiber/group.h"
+#include "core/fiber/timers.h"
 #include "core/group/membership.h"
 #include "core/group/ownership.h"
 

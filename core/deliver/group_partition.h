@@ -13,8 +13,8 @@
 #include <optional>
 #include <string>
 
-#include "core/deliver/ledger.h"
 #include "core/deliver/redelivery.h"
+#include "core/ledger/ledger.h"
 #include "core/wire/outbox.h"
 
 namespace mortar {

@@ -7,7 +7,7 @@
 //                                                 park        PARKED   -> park_flushed
 //            A message that failed too often or was rejected is dying once that is committed: it is not delivered any
 //            more, and next_dying names it until its letter is written. An ACK settles it up to bury_begin.
-//            Neighbours that stand the same way are one run (deliver/runs.h), so memory and cost stay small and flat.
+//            Neighbours that stand the same way are one run (ledger/runs.h), so memory and cost stay small and flat.
 // Units:     message_bytes = key + value.
 // Invariant: every sequence in (start_after, next_first) is settled or unsettled, see counts(); failures and deliveries never
 //            go down.
@@ -19,10 +19,10 @@
 #include <set>
 #include <vector>
 
-#include "core/deliver/cursor.h"
-#include "core/deliver/runs.h"
 #include "core/env/clock.h"
 #include "core/env/rng.h"
+#include "core/ledger/cursor.h"
+#include "core/ledger/runs.h"
 
 namespace mortar {
 

@@ -19,7 +19,7 @@ inline constexpr std::size_t RECORD_LEN_FIELD_BYTES = 4;
 inline constexpr std::size_t RECORD_KEY_BYTES_MAX = 255;
 inline constexpr std::size_t RECORD_VALUE_BYTES_MAX = (16u << 20) - 1024 + 512;
 
-// LEDGER: events of the delivery ledger (deliver/ledger_event.h).
+// LEDGER: events of the delivery ledger (ledger/ledger_event.h).
 enum class RecordKind : std::uint8_t { CLIENT = 0, DEAD_LETTER = 1, REPLAY = 2, LEDGER = 3 };
 
 struct Record {

@@ -123,7 +123,7 @@ struct TargetsChanged {  // of members that joined without an assignment
     std::vector<MemberId> targets;  // per partition, 0 = nobody
     bool operator==(const TargetsChanged&) const = default;
 };
-// The delivery ledger goes on in a new log, and later the one before it is not needed any more (deliver/ledger.h).
+// The delivery ledger goes on in a new log, and later the one before it is not needed any more (ledger/ledger.h).
 struct LedgerStarted {
     std::uint64_t generation = 0;
     bool operator==(const LedgerStarted&) const = default;

@@ -4,7 +4,7 @@
 
 #include <cstddef>
 
-#include "core/deliver/timers.h"
+#include "core/fiber/timers.h"
 #include "core/wire/outbox.h"
 
 namespace mortar {

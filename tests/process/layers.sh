@@ -58,7 +58,7 @@ core_code=$(code_of $core)
 # 1. Order in core: a part includes only itself and parts left of it.
 report "core parts include only leftward" < <(printf '%s\n' "$core_code" | awk '
     BEGIN {
-        count = split("base env fiber wire log peer replica meta partition produce group deliver session node http admin web broker", name, " ")
+        count = split("base env fiber wire log peer replica meta partition produce ledger group deliver session node http admin web broker", name, " ")
         for (i = 1; i <= count; ++i) rank[name[i]] = i
         rank["client"] = rank["wire"] + 0.5
     }
@@ -89,7 +89,7 @@ report "only base/assert.cc prints" < <(printf '%s\n' "$core_code" | grep -v '^c
 # 4. One file a package.
 report "Boost.Context is for env/fiber.cc" < <(printf '%s\n' "$core_code" | grep -v '^core/env/fiber\.cc:' |
     grep -E '#[[:space:]]*include[[:space:]]*<boost/context')
-report "CRoaring is for deliver/cursor.cc" < <(printf '%s\n' "$core_code" | grep -v '^core/deliver/cursor\.cc:' |
+report "CRoaring is for ledger/cursor.cc" < <(printf '%s\n' "$core_code" | grep -v '^core/ledger/cursor\.cc:' |
     grep -E '#[[:space:]]*include[[:space:]]*[<"](roaring|croaring)')
 report "libsodium and ISA-L are for base/hash.cc" < <(printf '%s\n' "$core_code" | grep -v '^core/base/hash\.cc:' |
     grep -E '#[[:space:]]*include[[:space:]]*[<"](sodium|isa-l|crc)')

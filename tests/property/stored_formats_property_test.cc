@@ -1,12 +1,12 @@
 // Every on-disk codec returns what it was given, from empty up to its format's limits. Cursors are
-// covered by deliver/cursor_property_test.cc.
+// covered by ledger/cursor_property_test.cc.
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <tuple>
 
-#include "core/deliver/ledger.h"
 #include "core/env/rng.h"
+#include "core/ledger/ledger.h"
 #include "core/log/checkpoint.h"
 #include "core/log/index.h"
 #include "core/log/record.h"

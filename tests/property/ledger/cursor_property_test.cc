@@ -4,9 +4,9 @@
 
 #include <set>
 
-#include "core/deliver/cursor.h"
-#include "core/deliver/portable_bitmap.h"
 #include "core/env/rng.h"
+#include "core/ledger/cursor.h"
+#include "core/ledger/portable_bitmap.h"
 
 namespace mortar::cursor_property_test {
 namespace {

@@ -1,4 +1,4 @@
-#include "core/deliver/cursor.h"
+#include "core/ledger/cursor.h"
 
 #include <gtest/gtest.h>
 

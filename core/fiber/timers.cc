@@ -1,4 +1,4 @@
-#include "core/deliver/timers.h"
+#include "core/fiber/timers.h"
 
 namespace mortar {
 

@@ -1,4 +1,4 @@
-#include "core/deliver/cursor.h"
+#include "core/ledger/cursor.h"
 
 #include <roaring/roaring.h>
 
@@ -7,7 +7,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/hash.h"
-#include "core/deliver/portable_bitmap.h"
+#include "core/ledger/portable_bitmap.h"
 
 namespace mortar {
 namespace {

@@ -22,7 +22,7 @@
 
 #include "core/base/bytes.h"
 #include "core/base/result.h"
-#include "core/deliver/runs.h"
+#include "core/ledger/runs.h"
 
 namespace mortar {
 

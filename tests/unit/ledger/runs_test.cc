@@ -1,4 +1,4 @@
-#include "core/deliver/runs.h"
+#include "core/ledger/runs.h"
 
 #include <gtest/gtest.h>
 

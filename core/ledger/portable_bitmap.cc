@@ -1,4 +1,4 @@
-#include "core/deliver/portable_bitmap.h"
+#include "core/ledger/portable_bitmap.h"
 
 #include <bit>
 

@@ -1,5 +1,5 @@
 // Ledger: what stands in its logs and when, over crashes at every step of a move.
-#include "core/deliver/ledger.h"
+#include "core/ledger/ledger.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // LedgerEvent: bytes on disk, what merges, what is refused.
-#include "core/deliver/ledger_event.h"
+#include "core/ledger/ledger_event.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "core/deliver/ledger_event.h"
+#include "core/ledger/ledger_event.h"
 
 #include "core/base/assert.h"
 

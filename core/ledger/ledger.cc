@@ -1,4 +1,4 @@
-#include "core/deliver/ledger.h"
+#include "core/ledger/ledger.h"
 
 #include <algorithm>
 #include <utility>

@@ -15,7 +15,7 @@
 
 #include <functional>
 
-#include "core/deliver/cursor.h"
+#include "core/ledger/cursor.h"
 
 namespace mortar {
 

@@ -21,10 +21,10 @@
 #include <optional>
 #include <vector>
 
-#include "core/deliver/ledger_event.h"
-#include "core/deliver/timers.h"
 #include "core/env/env.h"
 #include "core/fiber/group.h"
+#include "core/fiber/timers.h"
+#include "core/ledger/ledger_event.h"
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition.h"
 

@@ -1,6 +1,6 @@
 // delivery: the front of consuming: what a session calls for SUB, PULL, ACK, NACK, HEARTBEAT, CONTROL_ACK and CREDIT.
 // Shape:    a Session is what one connection gives us: its outbox, and the subscriptions that live and die with it.
-//           Groups, the ledger, leases and dispatch stand behind it in group/ and deliver/.
+//           Behind it are the GroupCoordinator, the Dispatcher, the DeadLetterMover and the GroupStore.
 // Owns:     all consumer state. The session must call on_session_closed before its outbox dies.
 // Errors:   answered through Reply with the registry's codes; see each handler.
 // Suspends: what takes Fiber&; the others never do.
@@ -61,7 +61,7 @@ struct DeliveryTally {
     std::uint64_t deleted_group_count = 0;
 };
 
-struct SessionSubscriptions;  // deliver/delivery_core.h
+class SessionSubscriptions;  // group/member.h
 
 // What a connection shows to delivery: made once for it, alive until on_session_closed returned.
 struct Session {

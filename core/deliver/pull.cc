@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
-#include "core/deliver/delivery_core.h"
+#include "core/deliver/dispatcher.h"
 #include "core/fiber/deadline.h"
 #include "core/wire/codec.h"
 #include "core/wire/envelope.h"
@@ -45,35 +45,38 @@ std::optional<Range> next_range(const DeliveryBook& book, Sequence commit_seq,
 
 }  // namespace
 
-PullRun::PullRun(DeliveryCore& core, std::shared_ptr<GroupConsumer> member)
-    : consumer(std::move(member)), timer(core.timers(), [&core, this] { core.advance(*this); }) {}
+Dispatcher::PullRun::PullRun(Dispatcher& dispatcher, std::shared_ptr<Subscriber> subscriber)
+    : consumer(std::move(subscriber)),
+      timer(dispatcher.timers_, [&dispatcher, this] { dispatcher.advance(*this); }) {}
 
-void DeliveryCore::handle_pull(Session& session, const wire::Pull& pull, Reply reply) {
+void Dispatcher::handle_pull(const SessionSubscriptions* session, const wire::Pull& pull,
+                             Reply reply) {
     Result<std::shared_ptr<PullRun>> accepted = accept_pull(session, pull);
     if (!accepted.ok()) {
-        if (session.subscriptions != nullptr) end_pulls_before(*session.subscriptions, nullptr);
+        if (session != nullptr) end_pulls(*session);
         return reply.error(accepted.error());
     }
     const std::shared_ptr<PullRun> run = std::move(accepted).value();
     run->reply = std::move(reply);
     run->consumer->pull = run.get();
-    run->consumer->membership.on_pull_started(env_.clock.now());
-    session.subscriptions->pulls.push_back(run.get());
-    pulls_.insert(run);
+    run->consumer->member->on_pull_started();
+    pulls_[session->id()].push_back(run);
     advance(*run);
 }
 
-Result<std::shared_ptr<PullRun>> DeliveryCore::accept_pull(const Session& session,
-                                                           const wire::Pull& pull) {
-    const std::shared_ptr<GroupConsumer> consumer =
-        MORTAR_TRY(find_member(session, pull.subscription_id, pull.member_id));
-    on_heard(*consumer);
-    MORTAR_TRY(consumer->membership.check_epochs(pull.membership_epoch, pull.assignment_epoch));
-    MORTAR_TRY(consumer->ownership.check_pull(pull.ownership_epochs));
+Result<std::shared_ptr<Dispatcher::PullRun>> Dispatcher::accept_pull(
+    const SessionSubscriptions* session, const wire::Pull& pull) {
+    const std::shared_ptr<GroupMember> member =
+        MORTAR_TRY(SessionSubscriptions::find(session, pull.subscription_id, pull.member_id));
+    member->on_heard();
+    MORTAR_TRY(member->membership().check_epochs(pull.membership_epoch, pull.assignment_epoch));
+    MORTAR_TRY(member->ownership().check_pull(pull.ownership_epochs));
+    const std::shared_ptr<Subscriber>& consumer = subscriber_of(*member);
     if (consumer->pull != nullptr)
         return make_error(ErrorCode::MAX_WAITING_PULLS,
                           "a PULL of this subscription waits already");
-    if (session.subscriptions->pulls.size() >= WAITING_PULL_COUNT_MAX)
+    const auto waiting = pulls_.find(session->id());
+    if (waiting != pulls_.end() && waiting->second.size() >= WAITING_PULL_COUNT_MAX)
         return make_error(ErrorCode::MAX_WAITING_PULLS, "64 PULLs wait on this connection already");
     auto run = std::make_shared<PullRun>(*this, consumer);
     run->max_msgs = pull.max_msgs;
@@ -85,35 +88,31 @@ Result<std::shared_ptr<PullRun>> DeliveryCore::accept_pull(const Session& sessio
     return run;
 }
 
-void DeliveryCore::on_other_frame(Session& session) {
-    if (session.subscriptions == nullptr) return;
-    for (PullRun* run : session.subscriptions->pulls)
-        request_end(*run);
-}
-
-void DeliveryCore::request_end(PullRun& run) {
+void Dispatcher::request_end(PullRun& run) {
     run.end_requested = true;
     advance(run);
-    if (!run.consumer->session->is_closed) run.consumer->session->outbox.drained().notify_all();
+    if (!run.consumer->member->session().is_closed()) run.consumer->outbox().drained().notify_all();
 }
 
-void DeliveryCore::end_pulls_before(SessionSubscriptions& session, const PullRun* run) {
-    for (PullRun* earlier : session.pulls) {
-        if (earlier == run) return;
+void Dispatcher::end_pulls_before(const SessionSubscriptions& session, const PullRun* run) {
+    const auto waiting = pulls_.find(session.id());
+    if (waiting == pulls_.end()) return;
+    for (const std::shared_ptr<PullRun>& earlier : waiting->second) {
+        if (earlier.get() == run) return;
         request_end(*earlier);
     }
 }
 
-void DeliveryCore::advance(PullRun& run) {
+void Dispatcher::advance(PullRun& run) {
     if (run.has_fiber) return;  // it looks again before it ends
     run.has_fiber = true;
     run.timer.cancel();
-    ++run.consumer->group->dispatch_count;
+    run.consumer->group->pin();
     advancing_.push_back(run.shared_from_this());
     start_dispatch();
 }
 
-void DeliveryCore::start_dispatch() {
+void Dispatcher::start_dispatch() {
     while (!advancing_.empty() && dispatch_fiber_count_ < options_.dispatch_fibers_max &&
            (dispatch_fiber_count_ == 0 || env_.scheduler.has_room(1))) {
         std::shared_ptr<PullRun> run = std::move(advancing_.front());
@@ -127,16 +126,14 @@ void DeliveryCore::start_dispatch() {
     }
 }
 
-void DeliveryCore::end_dispatch(PullRun& run) {
-    LiveGroup& group = *run.consumer->group;
+void Dispatcher::end_dispatch(PullRun& run) {
+    MORTAR_ASSERT(run.has_fiber);
     run.has_fiber = false;
-    MORTAR_ASSERT(group.dispatch_count > 0);
-    --group.dispatch_count;
-    if (group.is_removed) group.changed.notify_all();
+    run.consumer->group->unpin();
 }
 
-void DeliveryCore::run_pull(Fiber& fiber, const std::shared_ptr<PullRun>& run) {
-    const GroupConsumer& consumer = *run->consumer;
+void Dispatcher::run_pull(Fiber& fiber, const std::shared_ptr<PullRun>& run) {
+    const Subscriber& consumer = *run->consumer;
     while (true) {
         const Result<void> done = dispatch(fiber, *run);
         if (!done.ok()) return finish(run, done);
@@ -148,10 +145,10 @@ void DeliveryCore::run_pull(Fiber& fiber, const std::shared_ptr<PullRun>& run) {
     run->timer.arm(run->deadline);
 }
 
-std::optional<Result<void>> DeliveryCore::verdict(const PullRun& run) const {
-    const GroupConsumer& consumer = *run.consumer;
-    if (consumer.ended) {
-        switch (*consumer.ended) {
+std::optional<Result<void>> Dispatcher::verdict(const PullRun& run) const {
+    const Subscriber& consumer = *run.consumer;
+    if (const std::optional<EndReason> ended = consumer.member->ended()) {
+        switch (*ended) {
             case EndReason::TOPIC_DELETED:
                 return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
             case EndReason::EXPELLED:
@@ -168,7 +165,7 @@ std::optional<Result<void>> DeliveryCore::verdict(const PullRun& run) const {
         if (!lease.ok()) return lease;
     }
     // The connection is being closed: what it asks for next it does not read.
-    if (consumer.session->outbox.is_finished()) return Result<void>();
+    if (consumer.outbox().is_finished()) return Result<void>();
     const bool out_of_credit = !consumer.credit.has_count() || consumer.credit.free_bytes() == 0;
     if (run.sent_count > 0) {
         if (run.sent_bytes >= run.min_bytes || run.is_full || out_of_credit || run.has_no_credit ||
@@ -184,47 +181,36 @@ std::optional<Result<void>> DeliveryCore::verdict(const PullRun& run) const {
     return std::nullopt;
 }
 
-bool DeliveryCore::has_backlog(const GroupConsumer& consumer) const {
-    for (const auto& [partition, held] : consumer.ownership.partitions()) {
-        if (!consumer.ownership.is_served(partition)) continue;
-        const DeliveryBook& book = consumer.group->partitions[partition.value]->book();
-        const Partition* stored = partitions_.find({consumer.group->topic_id, partition});
-        const bool has_new =
-            stored != nullptr && book.may_touch_more() && book.next_first() <= stored->commit_seq();
-        if (has_new || book.has_ready()) return true;
-    }
-    return false;
-}
-
-void DeliveryCore::finish(const std::shared_ptr<PullRun>& run, const Result<void>& answer) {
-    GroupConsumer& consumer = *run->consumer;
-    if (run->sent_count == 0 && answer.ok() && !consumer.ended && consumer.credit.has_count() &&
-        consumer.group->starved_since == NEVER && has_backlog(consumer))
-        consumer.group->starved_since = env_.clock.now();
-    SessionSubscriptions& session = *consumer.session;
+void Dispatcher::finish(const std::shared_ptr<PullRun>& run, const Result<void>& answer) {
+    Subscriber& consumer = *run->consumer;
+    if (run->sent_count == 0 && answer.ok() && !consumer.member->ended() &&
+        consumer.credit.has_count() && !starved_since_.contains(consumer.group->group_id()) &&
+        has_backlog(consumer))
+        starved_since_[consumer.group->group_id()] = env_.clock.now();
+    const SessionSubscriptions& session = consumer.member->session();
     // Answers leave in order of arrival, so those before this one must come to their end too (contract C1).
     end_pulls_before(session, run.get());
-    std::erase(session.pulls, run.get());
+    std::vector<std::shared_ptr<PullRun>>& waiting = pulls_.at(session.id());
+    std::erase(waiting, run);
+    if (waiting.empty()) pulls_.erase(session.id());
     MORTAR_ASSERT(consumer.pull == run.get());
     consumer.pull = nullptr;
-    consumer.membership.on_pull_ended(env_.clock.now());
-    if (!consumer.ended) arm_expiry(consumer);
+    consumer.member->on_pull_ended();
     end_dispatch(*run);
-    pulls_.erase(run);
     if (answer.ok()) return run->reply.ok();
     // CANCELLED: the node stops, and the connection with it.
     if (!answer.is(ErrorCode::CANCELLED)) run->reply.error(answer.error());
 }
 
-bool DeliveryCore::may_send(const PullRun& run) const {
-    const GroupConsumer& consumer = *run.consumer;
-    return !consumer.ended && !run.is_full && !consumer.session->outbox.is_finished() &&
+bool Dispatcher::may_send(const PullRun& run) const {
+    const Subscriber& consumer = *run.consumer;
+    return !consumer.member->ended() && !run.is_full && !consumer.outbox().is_finished() &&
            (!options_.check_lease || options_.check_lease().ok());
 }
 
 // One look over all partitions that may have something, beginning where the last PULL did not.
-Result<void> DeliveryCore::dispatch(Fiber& fiber, PullRun& run) {
-    GroupConsumer& consumer = *run.consumer;
+Result<void> Dispatcher::dispatch(Fiber& fiber, PullRun& run) {
+    Subscriber& consumer = *run.consumer;
     run.has_no_credit = false;
     run.exceeds_window = false;
     PartitionIndex at = consumer.first_partition;
@@ -242,13 +228,13 @@ Result<void> DeliveryCore::dispatch(Fiber& fiber, PullRun& run) {
     return {};
 }
 
-Result<void> DeliveryCore::serve(Fiber& fiber, PullRun& run, PartitionIndex partition) {
-    GroupConsumer& consumer = *run.consumer;
-    GroupPartition& source = *consumer.group->partitions[partition.value];
+Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partition) {
+    Subscriber& consumer = *run.consumer;
+    GroupPartition& source = consumer.group->partition(partition);
     while (may_send(run)) {
-        Partition* stored = partitions_.find({consumer.group->topic_id, partition});
+        Partition* stored = partitions_.find({consumer.group->topic_id(), partition});
         const bool is_served = stored != nullptr && !stored->is_quarantined() &&
-                               consumer.ownership.is_served(partition);
+                               consumer.member->ownership().is_served(partition);
         std::uint64_t count_max = consumer.credit.free_count();
         if (run.max_msgs != 0)
             count_max = std::min<std::uint64_t>(count_max, run.max_msgs - run.sent_count);
@@ -264,7 +250,7 @@ Result<void> DeliveryCore::serve(Fiber& fiber, PullRun& run, PartitionIndex part
             run.has_no_credit = true;
             return {};
         }
-        Outbox& outbox = consumer.session->outbox;
+        Outbox& outbox = consumer.outbox();
         if (!outbox.has_room(DISPATCH_OUTBOX_BYTES_MAX)) {
             MORTAR_SOMETIMES(true, "dispatch waits for a full outbox");
             if (run.end_requested) return {};
@@ -281,11 +267,12 @@ Result<void> DeliveryCore::serve(Fiber& fiber, PullRun& run, PartitionIndex part
                                                  std::max<std::uint64_t>(read_bytes, 1));
         if (batch.is(ErrorCode::CANCELLED)) return batch.error();
         // Contract G5: after its REVOKE nothing of a partition goes out, whenever it was read.
-        if (consumer.ended || source.life() != life || !consumer.ownership.is_served(partition))
+        if (consumer.member->ended() || source.life() != life ||
+            !consumer.member->ownership().is_served(partition))
             continue;
         if (!batch.ok()) {
             env_.log.error("dispatch_read_failed",
-                           {{"topic_id", std::to_string(consumer.group->topic_id.value)},
+                           {{"topic_id", std::to_string(consumer.group->topic_id().value)},
                             {"partition", std::to_string(partition.value)},
                             {"reason", batch.error().to_string()}});
             consumer.candidates.erase(partition);
@@ -303,9 +290,9 @@ Result<void> DeliveryCore::serve(Fiber& fiber, PullRun& run, PartitionIndex part
     return {};
 }
 
-void DeliveryCore::send_batch(PullRun& run, GroupPartition& source, PartitionIndex partition,
-                              RecordBatch batch) {
-    GroupConsumer& consumer = *run.consumer;
+void Dispatcher::send_batch(PullRun& run, GroupPartition& source, PartitionIndex partition,
+                            RecordBatch batch) {
+    Subscriber& consumer = *run.consumer;
     const DeliveryBook& book = source.book();
     // What is sent would keep all that was read in memory: with others between them each gets a copy.
     const bool has_others =
@@ -318,7 +305,7 @@ void DeliveryCore::send_batch(PullRun& run, GroupPartition& source, PartitionInd
                             : std::make_shared<const std::vector<std::shared_ptr<const void>>>(
                                   std::move(batch.owners));
     for (Record& record : batch.records) {
-        if (!may_send(run) || !consumer.session->outbox.has_room(DISPATCH_OUTBOX_BYTES_MAX)) return;
+        if (!may_send(run) || !consumer.outbox().has_room(DISPATCH_OUTBOX_BYTES_MAX)) return;
         const bool is_untouched = record.sequence == book.next_first() && book.may_touch_more();
         // One between them, or settled while it was read.
         if (!is_untouched && book.standing(record.sequence) != DeliveryBook::Standing::READY)
@@ -337,9 +324,9 @@ void DeliveryCore::send_batch(PullRun& run, GroupPartition& source, PartitionInd
     }
 }
 
-void DeliveryCore::send_message(PullRun& run, GroupPartition& source, PartitionIndex partition,
-                                const Record& record, const std::shared_ptr<const void>& owner) {
-    GroupConsumer& consumer = *run.consumer;
+void Dispatcher::send_message(PullRun& run, GroupPartition& source, PartitionIndex partition,
+                              const Record& record, const std::shared_ptr<const void>& owner) {
+    Subscriber& consumer = *run.consumer;
     const std::uint32_t bytes = message_bytes(record);
     ++delivery_counter_;
     MORTAR_ASSERT(delivery_counter_ >> DELIVERY_COUNTER_BITS == 0);
@@ -347,27 +334,27 @@ void DeliveryCore::send_message(PullRun& run, GroupPartition& source, PartitionI
                                  delivery_counter_);
     const DeliveryBook::Sent sent = source.deliver(record.sequence, delivery_id, bytes);
     consumer.credit.take(bytes);
-    consumer.group->starved_since = NEVER;
+    starved_since_.erase(consumer.group->group_id());
     ++run.sent_count;
     run.sent_bytes += bytes;
     if (run.max_msgs != 0 && run.sent_count == run.max_msgs) run.is_full = true;
     if (run.max_bytes != 0 && run.sent_bytes >= run.max_bytes) run.is_full = true;
 
     wire::Msg message;
-    message.subscription_id = consumer.subscription_id;
-    message.topic_id = consumer.group->topic_id;
+    message.subscription_id = consumer.member->subscription_id();
+    message.topic_id = consumer.group->topic_id();
     message.partition = partition;
     message.sequence = record.sequence;
     message.delivery_id = delivery_id;
     message.attempt = sent.attempt;
-    message.ownership_epoch = consumer.ownership.ownership_epoch(partition);
+    message.ownership_epoch = consumer.member->ownership().ownership_epoch(partition);
     message.producer_id = record.producer_id;
     message.producer_seq = record.producer_seq;
     message.flags = sent.is_last ? wire::MSG_FLAG_LAST : std::uint16_t{0};
     if (record.kind == RecordKind::REPLAY) message.flags |= wire::MSG_FLAG_REPLAYED;
     message.key = record.key;
     message.value = record.value;
-    Outbox& outbox = consumer.session->outbox;
+    Outbox& outbox = consumer.outbox();
     if (record.value.size() <= Outbox::COPY_BYTES_MAX) {
         scratch_.clear();
         wire::encode(scratch_, message);
@@ -382,33 +369,6 @@ void DeliveryCore::send_message(PullRun& run, GroupPartition& source, PartitionI
         outbox.push(std::move(head), record.value, owner);
     }
     consumer.on_queued(delivery_id);
-}
-
-void DeliveryCore::watch(const std::shared_ptr<GroupConsumer>& consumer, PartitionIndex partition) {
-    const PartitionKey key{consumer->group->topic_id, partition};
-    const auto [it, is_new] = watches_.try_emplace(key);
-    it->second.emplace(consumer->membership.member_id(), consumer);
-    if (is_new)
-        fibers_.spawn("deliver.watch", [this, key](Fiber& fiber) { run_watch(fiber, key); });
-}
-
-void DeliveryCore::unwatch(const GroupConsumer& consumer, PartitionIndex partition) {
-    const auto it = watches_.find({consumer.group->topic_id, partition});
-    // Its fiber ends it at the next commit, or serves the next listener.
-    if (it != watches_.end()) it->second.erase(consumer.membership.member_id());
-}
-
-void DeliveryCore::run_watch(Fiber& fiber, PartitionKey key) {
-    while (true) {
-        Partition* stored = partitions_.find(key);
-        if (stored == nullptr || watches_.at(key).empty()) break;
-        // Before the first wait too: a commit may have come before this fiber did. Each wake counts, a new commit_seq or
-        // not: a log that came back after a failure can be read again.
-        for (const auto& [member_id, consumer] : watches_.at(key))
-            consumer->on_ready(key.partition);
-        if (!stored->committed().wait(fiber).ok()) break;
-    }
-    watches_.erase(key);
 }
 
 }  // namespace mortar

@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "core/deliver/delivery_core.h"
+#include "core/deliver/dispatcher.h"
 #include "core/wire/codec.h"
 #include "core/wire/envelope.h"
 #include "tests/unit/deliver/lone_store.h"

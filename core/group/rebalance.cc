@@ -6,23 +6,15 @@
 #include <utility>
 
 #include "core/base/assert.h"
-#include "core/deliver/delivery_core.h"
 #include "core/fiber/deadline.h"
 #include "core/group/assignment.h"
-#include "core/wire/codec.h"
+#include "core/group/coordinator.h"
 
 namespace mortar {
 namespace {
 
 // Stands for the member whose id its own mutation will give: the highest, as that will be.
 constexpr MemberId JOINING{std::numeric_limits<std::uint64_t>::max()};
-
-std::vector<MemberId> members_of(const LiveGroup& group) {
-    std::vector<MemberId> members;
-    for (const auto& [member_id, consumer] : group.consumers)
-        members.push_back(member_id);
-    return members;
-}
 
 std::vector<MemberId> targets_of(const ConsumerGroup& state) {
     std::vector<MemberId> targets;
@@ -31,14 +23,24 @@ std::vector<MemberId> targets_of(const ConsumerGroup& state) {
     return targets;
 }
 
+}  // namespace
+
+std::vector<MemberId> GroupCoordinator::members_of(const LiveGroup& group) {
+    std::vector<MemberId> members;
+    for (const auto& [member_id, consumer] : group.consumers)
+        members.push_back(member_id);
+    return members;
+}
+
 // Its owner let go of it, and the catalog does not know yet.
-bool is_released(const LiveGroup& group, PartitionIndex partition, const Ownership& ownership) {
+bool GroupCoordinator::is_released(const LiveGroup& group, PartitionIndex partition,
+                                   const Ownership& ownership) {
     const auto it = group.released.find(partition);
     return it != group.released.end() && it->second == ownership.ownership_epoch &&
            ownership.owner != NO_MEMBER;
 }
 
-Result<MutationBody> make_join(const LiveGroup& group, const Catalog& catalog) {
+Result<MutationBody> GroupCoordinator::make_join(const LiveGroup& group, const Catalog& catalog) {
     const ConsumerGroup* state = catalog.find_group(group.group_id);
     if (state == nullptr)
         return make_error(ErrorCode::UNKNOWN_TOPIC, "the group was deleted meanwhile");
@@ -54,7 +56,7 @@ Result<MutationBody> make_join(const LiveGroup& group, const Catalog& catalog) {
 }
 
 // What has to be committed next for this group; NOT_FOUND when nothing has.
-Result<MutationBody> next_change(const LiveGroup& group, const Catalog& catalog) {
+Result<MutationBody> GroupCoordinator::next_change(const LiveGroup& group, const Catalog& catalog) {
     const ConsumerGroup* state = catalog.find_group(group.group_id);
     if (state == nullptr) return make_error(ErrorCode::NOT_FOUND, "the group was deleted");
     // Who has no subscription here is gone: it left, or it belonged to an earlier term, or its SUB failed after all.
@@ -84,9 +86,8 @@ Result<MutationBody> next_change(const LiveGroup& group, const Catalog& catalog)
     return MutationBody(std::move(body));
 }
 
-}  // namespace
-
-Result<MemberId> DeliveryCore::commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group) {
+Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
+                                               const std::shared_ptr<LiveGroup>& group) {
     const MonoTime deadline = deadline_after(env_.clock, LEAVE_WAIT_MAX);
     while (group->consumers.size() < GROUP_MEMBER_COUNT_MAX) {
         ++group->joining_count;
@@ -109,7 +110,7 @@ Result<MemberId> DeliveryCore::commit_join(Fiber& fiber, const std::shared_ptr<L
                       "the group has 10 members, which is the limit");
 }
 
-void DeliveryCore::queue_change(const std::shared_ptr<LiveGroup>& group) {
+void GroupCoordinator::queue_change(const std::shared_ptr<LiveGroup>& group) {
     if (stopping_ || group->is_removed || std::exchange(group->is_change_queued, true)) return;
     to_change_.push_back(group);
     if (std::exchange(is_changing_, true)) return;
@@ -117,7 +118,7 @@ void DeliveryCore::queue_change(const std::shared_ptr<LiveGroup>& group) {
 }
 
 // One fiber for all groups: the metadata log takes one mutation at a time anyway.
-void DeliveryCore::run_changes(Fiber& fiber) {
+void GroupCoordinator::run_changes(Fiber& fiber) {
     while (!to_change_.empty()) {
         const std::shared_ptr<LiveGroup> group = std::move(to_change_.front());
         to_change_.pop_front();
@@ -140,7 +141,7 @@ void DeliveryCore::run_changes(Fiber& fiber) {
     is_changing_ = false;
 }
 
-void DeliveryCore::carry_out(const std::shared_ptr<LiveGroup>& group) {
+void GroupCoordinator::carry_out(const std::shared_ptr<LiveGroup>& group) {
     const ConsumerGroup* state = metadata_.catalog().find_group(group->group_id);
     if (state == nullptr || group->is_removed || stopping_) return;
     for (std::size_t i = 0; i < state->ownership.size(); ++i) {
@@ -150,13 +151,13 @@ void DeliveryCore::carry_out(const std::shared_ptr<LiveGroup>& group) {
         group->released.erase(partition);
         const auto owner = group->consumers.find(ownership.owner);
         if (owner == group->consumers.end()) continue;  // nobody, or one who is about to leave
-        const std::shared_ptr<GroupConsumer>& consumer = owner->second;
+        GroupMember& member = *owner->second;
         const bool stays = ownership.target == ownership.owner;
-        if (consumer->ownership.is_held(partition)) {
-            if (!stays && !consumer->ownership.is_revoked(partition))
-                send_notice(consumer, *state, partition, wire::NoticeKind::REVOKE);
+        if (member.ownership().is_held(partition)) {
+            if (!stays && !member.ownership().is_revoked(partition))
+                send_notice(member, *state, partition, wire::NoticeKind::REVOKE);
         } else if (stays) {
-            send_notice(consumer, *state, partition, wire::NoticeKind::ASSIGN);
+            send_notice(member, *state, partition, wire::NoticeKind::ASSIGN);
         } else {
             MORTAR_SOMETIMES(true, "a partition moves on before its owner was told of it");
             group->released.emplace(partition, ownership.ownership_epoch);
@@ -165,68 +166,41 @@ void DeliveryCore::carry_out(const std::shared_ptr<LiveGroup>& group) {
     if (next_change(*group, metadata_.catalog()).ok()) queue_change(group);
 }
 
-void DeliveryCore::send_notice(const std::shared_ptr<GroupConsumer>& consumer,
-                               const ConsumerGroup& state, PartitionIndex partition,
-                               wire::NoticeKind kind) {
-    const MonoTime now = env_.clock.now();
-    const OwnershipEpoch ownership_epoch = state.ownership[partition.value].ownership_epoch;
-    last_notice_id_ = last_notice_id_.next();
+void GroupCoordinator::send_notice(GroupMember& member, const ConsumerGroup& state,
+                                   PartitionIndex partition, wire::NoticeKind kind) {
+    MORTAR_ASSERT(state.ownership[partition.value].owner == member.member_id());
     if (kind == wire::NoticeKind::ASSIGN) {
-        consumer->ownership.assign(partition, ownership_epoch, last_notice_id_, now);
-        consumer->group->partitions[partition.value]->set_owner(consumer.get());
+        listener_.on_assigned(member, partition);
     } else {
-        MORTAR_ASSERT(consumer->ownership.ownership_epoch(partition) == ownership_epoch);
-        consumer->ownership.revoke(partition, last_notice_id_, now);
-        unwatch(*consumer, partition);
+        listener_.on_revoked(member, partition);
     }
-    consumer->membership.on_notice(state.membership_epoch, state.assignment_epoch);
-    consumer->session->notices.emplace(last_notice_id_, consumer);
-    arm_expiry(*consumer);
-    wire::Notice notice;
-    notice.notice_id = last_notice_id_;
-    notice.kind = kind;
-    notice.group_id = state.group_id;
-    notice.membership_epoch = state.membership_epoch;
-    notice.assignment_epoch = state.assignment_epoch;
-    notice.ownership_epoch = ownership_epoch;
-    notice.topic_id = state.topic_id;
-    notice.partition = partition;
-    notice.member_id = consumer->membership.member_id();
-    scratch_.clear();
-    wire::encode(scratch_, notice);
-    consumer->notices.push(scratch_);
+    last_notice_id_ = last_notice_id_.next();
+    member.send_notice(last_notice_id_, kind, state, partition);
 }
 
-void DeliveryCore::handle_control_ack(Session& session, const wire::ControlAck& control_ack,
-                                      Reply reply) {
-    const std::shared_ptr<SessionSubscriptions>& subscriptions = session.subscriptions;
-    const auto unknown = [] {
-        return make_error(ErrorCode::STALE_GENERATION,
-                          "no NOTICE of this connection waits under that notice_id");
-    };
-    if (subscriptions == nullptr) return reply.error(unknown());
-    const auto it = subscriptions->notices.find(control_ack.notice_id);
-    if (it == subscriptions->notices.end()) return reply.error(unknown());
-    const std::shared_ptr<GroupConsumer> consumer = it->second;
-    const std::shared_ptr<LiveGroup>& group = consumer->group;
-    const Result<MemberOwnership::Confirmed> confirmed =
-        consumer->ownership.control_ack(group->group_id, control_ack);
+void GroupCoordinator::handle_control_ack(const SessionSubscriptions* session,
+                                          const wire::ControlAck& control_ack, Reply reply) {
+    const std::shared_ptr<GroupMember> member =
+        session == nullptr ? nullptr : session->find_by_notice(control_ack.notice_id);
+    if (member == nullptr)
+        return reply.error(make_error(ErrorCode::STALE_GENERATION,
+                                      "no NOTICE of this connection waits under that notice_id"));
+    const std::shared_ptr<LiveGroup>& group = groups_.at(member->group_id());
+    const Result<MemberOwnership::Confirmed> confirmed = member->confirm_notice(control_ack);
     if (!confirmed.ok()) return reply.error(confirmed.error());
-    subscriptions->notices.erase(it);
     reply.ok();
     switch (confirmed->change) {
         case MemberOwnership::Change::SERVED:
-            watch(consumer, confirmed->partition);
-            consumer->on_ready(confirmed->partition);
+            listener_.on_served(*member, confirmed->partition);
             break;
         case MemberOwnership::Change::RELEASED:
             // Returned uncounted: nobody failed.
-            group->partitions[confirmed->partition.value]->release_owner(true);
+            listener_.on_released(*member, confirmed->partition, true);
             group->released[confirmed->partition] = confirmed->ownership_epoch;
             queue_change(group);
             break;
         case MemberOwnership::Change::REFUSED:
-            end_consumer(consumer, EndReason::EXPELLED);
+            end_member(*member, EndReason::EXPELLED);
             break;
         case MemberOwnership::Change::NONE:
             MORTAR_SOMETIMES(true, "a NOTICE is confirmed after the next one overtook it");
@@ -235,18 +209,18 @@ void DeliveryCore::handle_control_ack(Session& session, const wire::ControlAck& 
 }
 
 // Contract G6: who is not back by now is not waited for.
-void DeliveryCore::end_gathering() {
+void GroupCoordinator::end_gathering() {
     for (const auto& [group_id, group] : groups_) {
         if (std::exchange(group->awaited_count, 0) > 0) carry_out(group);
     }
 }
 
-bool DeliveryCore::is_rebalancing(GroupId group_id) const {
+bool GroupCoordinator::is_rebalancing(GroupId group_id) const {
     const auto it = groups_.find(group_id);
     if (it == groups_.end()) return false;
     const auto& consumers = it->second->consumers;
     return std::any_of(consumers.begin(), consumers.end(), [](const auto& entry) {
-        return entry.second->ownership.owes_control_ack();
+        return entry.second->ownership().owes_control_ack();
     });
 }
 

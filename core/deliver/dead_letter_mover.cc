@@ -1,0 +1,126 @@
+#include "core/deliver/dead_letter_mover.h"
+
+#include <utility>
+
+#include "core/base/assert.h"
+#include "core/fiber/deadline.h"
+
+namespace mortar {
+
+DeadLetterMover::DeadLetterMover(Env& env, Group& fibers, GroupStore& store,
+                                 DeadLetterWriter writer, std::uint32_t delivery_max_attempts)
+    : env_(env),
+      fibers_(fibers),
+      store_(store),
+      letters_(std::move(writer)),
+      delivery_max_attempts_(delivery_max_attempts) {}
+
+void DeadLetterMover::start() {
+    MORTAR_ASSERT(state_ == State::LOADING && store_.is_loaded());
+    state_ = State::RUNNING;
+    spawn_movers();
+}
+
+void DeadLetterMover::stop() {
+    state_ = State::STOPPED;
+    letters_.end_term();
+}
+
+void DeadLetterMover::enqueue(LedgerKey key) {
+    if (state_ == State::STOPPED || !active_.insert(key).second) return;
+    queue_.push_back(key);
+    spawn_movers();
+}
+
+void DeadLetterMover::spawn_movers() {
+    while (state_ == State::RUNNING && !queue_.empty() && fiber_count_ < BURIAL_FIBERS_MAX) {
+        const LedgerKey key = queue_.front();
+        queue_.pop_front();
+        const std::shared_ptr<GroupProgress> group = store_.find(key.group_id);
+        if (group == nullptr) {
+            active_.erase(key);
+            continue;
+        }
+        ++fiber_count_;
+        group->pin();
+        fibers_.spawn("deliver.bury", [this, key, group](Fiber& fiber) {
+            move_all(fiber, *group, key.partition);
+            active_.erase(key);
+            --fiber_count_;
+            group->unpin();
+            spawn_movers();
+        });
+    }
+    MORTAR_ASSERT(active_.size() == queue_.size() + fiber_count_);
+}
+
+void DeadLetterMover::move_all(Fiber& fiber, const GroupProgress& group, PartitionIndex partition) {
+    GroupPartition& source = group.partition(partition);
+    while (!source.has_ended()) {
+        const std::optional<Sequence> sequence = source.book().next_dying();
+        if (!sequence) return;
+        const Result<void> buried = move_one(fiber, group, partition, *sequence);
+        if (source.has_ended() || buried.is(ErrorCode::CANCELLED)) return;
+        if (buried.ok()) continue;
+        // Contract L2: the source message stays.
+        MORTAR_SOMETIMES(true, "burial: the twin takes no letter");
+        env_.log.warn("dead_letter_postponed",
+                      {{"group_id", std::to_string(group.group_id().value)},
+                       {"sequence", std::to_string(sequence->value)},
+                       {"reason", buried.error().to_string()}});
+        source.postpone_burial(*sequence, deadline_after(env_.clock, LETTER_RETRY_DELAY));
+        env_.scheduler.yield(fiber);  // there may be a million of them
+    }
+}
+
+Result<void> DeadLetterMover::move_one(Fiber& fiber, const GroupProgress& group,
+                                       PartitionIndex partition, Sequence sequence) {
+    GroupPartition& source = group.partition(partition);
+    const PartitionKey key{group.topic_id(), partition};
+    Death death;
+    death.source = key;
+    death.sequence = sequence;
+    death.group_id = group.group_id();
+    death.failures = source.book().failures(sequence);
+    death.first_failure_unix_ms = source.first_failure_unix_ms(sequence);
+    death.last_failure_unix_ms = env_.clock.wall_unix_ms();
+    death.reason = death.failures >= delivery_max_attempts_ ? wire::DeathReason::FAILED
+                                                            : wire::DeathReason::REJECTED;
+
+    if (key.topic_id.value % 2 == 0) {
+        park(source, death);
+        return {};
+    }
+    std::optional<Sequence> from = source.book().twin_next_sequence(sequence);
+    const bool is_first = !from.has_value();
+    if (is_first) {
+        MORTAR_TRY(letters_.check_writable(key));
+        from = MORTAR_TRY(letters_.twin_next_sequence(key));
+    }
+    const std::uint64_t intent_mark = source.bury_begin(sequence, *from);
+    MORTAR_TRY(store_.wait_committed(fiber, intent_mark));
+    const Result<DeadLetterWriter::Fate> fate = letters_.write(
+        fiber, death, *from,
+        is_first ? DeadLetterWriter::Try::FIRST : DeadLetterWriter::Try::LOOK_FOR_IT);
+    if (source.has_ended()) return {};
+    if (!fate.ok()) return fate.error();
+    if (*fate == DeadLetterWriter::Fate::WRITTEN) {
+        source.bury(sequence);
+        return {};
+    }
+    park(source, death);
+    return {};
+}
+
+// No letter: it is kept aside, and a human looks (contract L3).
+void DeadLetterMover::park(GroupPartition& source, const Death& death) {
+    MORTAR_SOMETIMES(true, "burial: a message is parked");
+    env_.log.warn("message_parked", {{"group_id", std::to_string(death.group_id.value)},
+                                     {"topic_id", std::to_string(death.source.topic_id.value)},
+                                     {"partition", std::to_string(death.source.partition.value)},
+                                     {"sequence", std::to_string(death.sequence.value)},
+                                     {"reason", std::string(park_reason(death.source))}});
+    source.park(death.sequence);
+}
+
+}  // namespace mortar

@@ -1,0 +1,299 @@
+#include "core/deliver/group_store.h"
+
+#include <utility>
+
+#include "core/base/assert.h"
+#include "core/deliver/dead_letter.h"
+#include "core/fiber/deadline.h"
+
+namespace mortar {
+namespace {
+
+constexpr Duration LEDGER_READ_RETRY_DELAY = seconds(1);
+
+}  // namespace
+
+// cursors: what the ledger knows; of a new group nothing.
+GroupProgress::GroupProgress(const ConsumerGroup& group, const GroupPartition::Parts& parts,
+                             Ledger::Cursors& cursors)
+    : group_id_(group.group_id), topic_id_(group.topic_id) {
+    for (std::size_t i = 0; i < group.start_after.size(); ++i) {
+        const PartitionIndex partition(static_cast<std::uint16_t>(i));
+        const LedgerKey key{group.group_id, partition};
+        const auto known = cursors.find(key);
+        const Cursor cursor =
+            known == cursors.end() ? Cursor(group.start_after[i]) : std::move(known->second);
+        partitions_.push_back(std::make_unique<GroupPartition>(parts, key, cursor));
+    }
+}
+
+GroupPartition& GroupProgress::partition(PartitionIndex index) const {
+    MORTAR_ASSERT(index.value < partitions_.size());
+    return *partitions_[index.value];
+}
+
+void GroupProgress::unpin() {
+    MORTAR_ASSERT(pin_count_ > 0);
+    --pin_count_;
+    if (is_deleted_) unpinned_.notify_all();
+}
+
+Result<void> GroupProgress::wait_unpinned(Fiber& fiber) {
+    MORTAR_ASSERT(is_deleted_);
+    while (pin_count_ > 0)
+        MORTAR_TRY(unpinned_.wait(fiber));
+    return {};
+}
+
+void GroupProgress::end(const Error& error) {
+    for (const auto& partition : partitions_)
+        partition->end(error);
+}
+
+void GroupProgress::end_as_deleted() {
+    MORTAR_ASSERT(!is_deleted_);
+    is_deleted_ = true;
+    end(make_error(ErrorCode::UNKNOWN_MEMBER, "the group was deleted"));
+}
+
+GroupStore::GroupStore(Env& env, TimerQueue& timers, MetadataLog& metadata,
+                       PartitionTable& partitions, const DeliveryOptions& options,
+                       std::function<void(LedgerKey)> on_dying)
+    : env_(env),
+      timers_(timers),
+      metadata_(metadata),
+      partitions_(partitions),
+      options_(options),
+      on_dying_(std::move(on_dying)),
+      jitter_(env.rng.stream("deliver.backoff")),
+      ledger_(env, timers, metadata, partitions, ledger_options()) {}
+
+Ledger::Options GroupStore::ledger_options() {
+    Ledger::Options ledger;
+    ledger.leader_epoch = options_.leader_epoch;
+    ledger.bytes_min = options_.ledger_bytes_min;
+    ledger.wait_carried_out = options_.wait_carried_out;
+    ledger.on_failed = options_.on_ledger_failed;
+    ledger.keys = [this] {
+        std::vector<LedgerKey> keys;
+        for (const auto& [group_id, state] : groups_) {
+            for (std::size_t i = 0; i < state->partition_count(); ++i)
+                keys.push_back({group_id, PartitionIndex(static_cast<std::uint16_t>(i))});
+        }
+        return keys;
+    };
+    ledger.encode_cursor = [this](LedgerKey key, ByteVector& into) {
+        const auto found = groups_.find(key.group_id);
+        if (found == groups_.end() || found->second->is_deleted()) return false;
+        found->second->partition(key.partition).book().encode_cursor(into);
+        return true;
+    };
+    return ledger;
+}
+
+// Damage is repaired from a peer, or waits for a human: guessing would deliver what was acknowledged.
+Result<Ledger::Cursors> GroupStore::read_ledger(Fiber& fiber) {
+    const auto start_of = [this](LedgerKey key) -> std::optional<Sequence> {
+        const ConsumerGroup* group = metadata_.catalog().find_group(key.group_id);
+        if (group == nullptr || key.partition.value >= group->start_after.size()) return {};
+        return group->start_after[key.partition.value];
+    };
+    std::string told;
+    while (true) {
+        Result<Ledger::Cursors> cursors = ledger_.read(fiber, start_of);
+        if (stopping_) return make_error(ErrorCode::CANCELLED);
+        if (cursors.ok() || cursors.is(ErrorCode::CANCELLED)) return cursors;
+        has_load_failed_ = true;
+        const std::string reason = cursors.error().to_string();
+        if (std::exchange(told, reason) != reason)
+            env_.log.error("ledger_unavailable", {{"reason", reason}});
+        const MonoTime retry_at = deadline_after(env_.clock, LEDGER_READ_RETRY_DELAY);
+        MORTAR_TRY(env_.scheduler.sleep_until(fiber, retry_at));
+    }
+}
+
+void GroupStore::restore_group(const ConsumerGroup& group, Ledger::Cursors& cursors) {
+    MORTAR_ASSERT(!is_loaded_);
+    const GroupProgress& progress = add_group(group, cursors);
+    // What was sent to a group was committed. A log that ends before is not torn but damaged.
+    for (std::size_t i = 0; i < progress.partition_count(); ++i) {
+        const PartitionKey key{group.topic_id, PartitionIndex(static_cast<std::uint16_t>(i))};
+        const Sequence next_first = progress.partition(key.partition).book().next_first();
+        partitions_.note_committed(key, Sequence(next_first.value - 1));
+    }
+}
+
+void GroupStore::start(Group& fibers) {
+    MORTAR_ASSERT(!is_loaded_ && !stopping_);
+    note_unreadable_cursors();
+    ledger_.start(fibers);
+    is_loaded_ = true;
+    loaded_.notify_all();
+}
+
+void GroupStore::stop() {
+    stopping_ = true;
+    ledger_.end_term();
+    loaded_.notify_all();
+}
+
+void GroupStore::note_unreadable_cursors() {
+    for (const auto& [key, error] : ledger_.unreadable_cursors()) {
+        const ConsumerGroup* group = metadata_.catalog().find_group(key.group_id);
+        if (group == nullptr) continue;  // deleted while the ledger was read
+        const std::string partition = std::to_string(key.partition.value);
+        env_.log.error(
+            "cursor_unreadable",
+            {{"group", group->name}, {"partition", partition}, {"reason", error.to_string()}});
+        unavailable_groups_.emplace(
+            key.group_id,
+            make_error(ErrorCode::DIVERGENT_COMMITTED,
+                       "the group's cursor for partition " + partition + " cannot be decoded (" +
+                           error.detail + "): delete the group to start it again"));
+    }
+}
+
+const GroupProgress& GroupStore::add_group(const ConsumerGroup& group, Ledger::Cursors& cursors) {
+    const GroupPartition::Parts parts{
+        env_,
+        timers_,
+        jitter_,
+        ledger_,
+        {options_.delivery_max_attempts, options_.delivery_lease, options_.unsettled_count_max},
+        [this] {
+            const Partition* log = ledger_.log();
+            if (log != nullptr && options_.on_overdue) options_.on_overdue(*log);
+        },
+        on_dying_,
+        [this, topic_id = group.topic_id](LedgerKey key, Sequence sequence) {
+            note_latency({topic_id, key.partition}, sequence);
+        }};
+    const auto [it, is_new] =
+        groups_.emplace(group.group_id, std::make_shared<GroupProgress>(group, parts, cursors));
+    MORTAR_ASSERT(is_new);
+    return *it->second;
+}
+
+Result<void> GroupStore::wait_loaded(Fiber& fiber, MonoTime deadline) {
+    while (!is_loaded_) {
+        if (stopping_) return make_error(ErrorCode::METADATA_READ_ONLY, "the node is stopping");
+        const Result<void> waited = loaded_.wait(fiber, deadline);
+        if (waited.is(ErrorCode::TIMED_OUT))
+            return make_error(ErrorCode::QUORUM_LOST,
+                              "the delivery ledger cannot be read at present: retry later");
+        MORTAR_TRY(waited);
+    }
+    return {};
+}
+
+Result<void> GroupStore::open_group(const ConsumerGroup& group) {
+    MORTAR_ASSERT(is_loaded_);
+    if (const auto it = unavailable_groups_.find(group.group_id); it != unavailable_groups_.end())
+        return it->second;
+    Ledger::Cursors none;
+    if (!groups_.contains(group.group_id)) add_group(group, none);
+    return {};
+}
+
+void GroupStore::stop_group(GroupId group_id) {
+    MORTAR_ASSERT(stopping_);
+    groups_.at(group_id)->end(
+        make_error(ErrorCode::LEASE_EXPIRED,
+                   "outcome unknown: this node leads no more, find the leader "
+                   "and send it again"));
+}
+
+std::shared_ptr<GroupProgress> GroupStore::find(GroupId group_id) const {
+    const auto it = groups_.find(group_id);
+    return it == groups_.end() ? nullptr : it->second;
+}
+
+void GroupStore::end_group(GroupId group_id) {
+    const std::shared_ptr<GroupProgress> group = find(group_id);
+    if (group == nullptr || group->is_deleted()) return;
+    unavailable_groups_.erase(group_id);
+    if (metadata_.catalog().find_topic(group->topic_id()) == nullptr) {
+        tally_.deleted_groups.erase(group->topic_id());
+    } else {
+        add_totals(*group, tally_.deleted_groups[group->topic_id()]);
+    }
+    ++tally_.deleted_group_count;
+    group->end_as_deleted();
+}
+
+Result<void> GroupStore::remove_group(Fiber& fiber, GroupId group_id) {
+    const std::shared_ptr<GroupProgress> group = find(group_id);
+    if (group == nullptr) return {};
+    // A fiber that reads the partition's log must be out of it before the log goes.
+    MORTAR_TRY(group->wait_unpinned(fiber));
+    groups_.erase(group_id);
+    return {};
+}
+
+std::vector<Delivery::PartitionState> GroupStore::group_state(GroupId group_id) const {
+    std::vector<Delivery::PartitionState> states;
+    const auto it = groups_.find(group_id);
+    if (it == groups_.end()) return states;
+    states.reserve(it->second->partition_count());
+    for (std::size_t i = 0; i < it->second->partition_count(); ++i) {
+        Delivery::PartitionState state;
+        state.partition = PartitionIndex(static_cast<std::uint16_t>(i));
+        const Partition* source = partitions_.find({it->second->topic_id(), state.partition});
+        if (source != nullptr && source->is_end_known()) state.last_seq = source->commit_seq();
+        const DeliveryBook& book = it->second->partition(state.partition).book();
+        state.ack_floor = book.settled().ack_floor();
+        state.settled_above_floor = book.settled().count_above_floor();
+        state.in_flight = book.in_flight_count();
+        state.waiting_retry = book.waiting_count();
+        state.ready = book.ready_count();
+        state.unsettled = book.unsettled_count();
+        state.next_first = book.next_first();
+        state.acknowledged = book.counts().acknowledged;
+        state.dead = book.counts().dead;
+        state.parked = book.counts().parked;
+        states.push_back(state);
+    }
+    return states;
+}
+
+GroupTotals GroupStore::group_totals(GroupId group_id) const {
+    GroupTotals totals;
+    const auto it = groups_.find(group_id);
+    if (it != groups_.end()) add_totals(*it->second, totals);
+    return totals;
+}
+
+void GroupStore::add_totals(const GroupProgress& group, GroupTotals& totals) const {
+    for (std::size_t i = 0; i < group.partition_count(); ++i) {
+        const PartitionIndex partition(static_cast<std::uint16_t>(i));
+        const Partition* stored = partitions_.find({group.topic_id(), partition});
+        const DeliveryBook& book = group.partition(partition).book();
+        totals.add(book, book.start_after(),
+                   stored == nullptr ? Sequence(0) : stored->commit_seq());
+    }
+}
+
+void GroupStore::note_latency(PartitionKey key, Sequence sequence) {
+    const Partition* partition = partitions_.find(key);
+    if (partition == nullptr) return;
+    const MonoTime now = env_.clock.now();
+    if (const std::optional<MonoTime> appended_at = partition->arrivals().time_of(sequence))
+        tally_.latencies.add(now, now - *appended_at);
+}
+
+std::vector<Delivery::ParkedMessage> GroupStore::parked_messages(GroupId group_id,
+                                                                 std::size_t count_max) const {
+    std::vector<Delivery::ParkedMessage> messages;
+    const auto it = groups_.find(group_id);
+    if (it == groups_.end()) return messages;
+    for (std::size_t i = 0; i < it->second->partition_count() && messages.size() < count_max; ++i) {
+        const PartitionIndex partition(static_cast<std::uint16_t>(i));
+        const std::string_view reason = park_reason({it->second->topic_id(), partition});
+        const DeliveryBook& book = it->second->partition(partition).book();
+        for (const Sequence sequence : book.parked(count_max - messages.size()))
+            messages.push_back({partition, sequence, reason});
+    }
+    return messages;
+}
+
+}  // namespace mortar

@@ -1,0 +1,306 @@
+// SUB, HEARTBEAT, and every way in which a member ends.
+#include "core/group/coordinator.h"
+
+#include <utility>
+
+#include "core/base/assert.h"
+#include "core/fiber/deadline.h"
+#include "core/produce/publish.h"
+
+namespace mortar {
+
+GroupCoordinator::GroupCoordinator(const Parts& parts, bool has_peers)
+    : env_(parts.env),
+      timers_(parts.timers),
+      fibers_(parts.fibers),
+      metadata_(parts.metadata),
+      partitions_(parts.partitions),
+      storage_(parts.storage),
+      listener_(parts.listener),
+      has_peers_(has_peers),
+      gathering_(timers_, [this] { end_gathering(); }) {}
+
+void GroupCoordinator::restore_group(const ConsumerGroup& group) {
+    MORTAR_ASSERT(!groups_.contains(group.group_id));
+    const std::shared_ptr<LiveGroup> state = open_group(group);
+    // Their connections ended with the last term. They leave together.
+    state->awaited_count = group.members.size();
+    if (state->awaited_count > 0) queue_change(state);
+}
+
+void GroupCoordinator::start() {
+    gathering_.arm(deadline_after(env_.clock, GATHERING_MAX));
+}
+
+void GroupCoordinator::stop() {
+    stopping_ = true;
+    for (const auto& [group_id, group] : groups_) {
+        end_members(*group, EndReason::STOPPING);
+        storage_.stop_group(group_id);
+        group->changed.notify_all();
+    }
+}
+
+std::shared_ptr<SessionSubscriptions> GroupCoordinator::open_session(Outbox& outbox) {
+    return std::make_shared<SessionSubscriptions>(++last_session_id_, outbox);
+}
+
+void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscriptions> session,
+                                  const wire::Sub& sub, Reply reply) {
+    const SubRequest request{std::string(sub.group),
+                             sub.topic_id,
+                             sub.start_policy,
+                             {sub.credit_count, sub.credit_bytes}};
+    if (sub.partition != ANY_PARTITION)
+        return reply.error(make_error(ErrorCode::UNKNOWN_PARTITION,
+                                      "SUB takes partition 0xFFFF: the group assigns"));
+    const Result<std::shared_ptr<GroupMember>> joined = join(fiber, session, request);
+    if (joined.is(ErrorCode::CANCELLED)) return;  // the node stops
+    if (!joined.ok()) return reply.error(joined.error());
+    const std::shared_ptr<GroupMember>& consumer = *joined;
+    if (session->is_closed()) {
+        MORTAR_SOMETIMES(true, "connection closed while its SUB was committed");
+        return end_member(*consumer, EndReason::CLOSED);
+    }
+    // Answered "outcome unknown" meanwhile: nobody knows the member, and the SUB that is sent again
+    // must find the group free.
+    if (!reply.is_awaited()) {
+        MORTAR_SOMETIMES(true, "SUB took longer than its client was told to wait");
+        return end_member(*consumer, EndReason::LEFT);
+    }
+    consumer->start(std::move(reply));
+    carry_out(groups_.at(consumer->group_id()));
+}
+
+Result<std::shared_ptr<GroupMember>> GroupCoordinator::join(
+    Fiber& fiber, const std::shared_ptr<SessionSubscriptions>& subscriptions,
+    const SubRequest& request) {
+    // A topic that cannot be known must not look like one that does not exist.
+    if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
+    MORTAR_TRY(check_group_name(request.group));
+    MORTAR_TRY(storage_.wait_loaded(fiber, deadline_after(env_.clock, LEAVE_WAIT_MAX)));
+    if (metadata_.catalog().find_topic(request.topic_id) == nullptr)
+        return make_error(ErrorCode::UNKNOWN_TOPIC, "SUB does not create topics: DECLARE it first");
+    if (metadata_.catalog().find_group(request.group) == nullptr)
+        MORTAR_TRY(create_group(fiber, request));
+
+    const ConsumerGroup* found = metadata_.catalog().find_group(request.group);
+    if (found == nullptr)
+        return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted meanwhile");
+    if (found->topic_id != request.topic_id)
+        return make_error(ErrorCode::GROUP_EXISTS_MISMATCH, "the group belongs to another topic");
+    MORTAR_TRY(storage_.open_group(*found));
+    const std::shared_ptr<LiveGroup> state = open_group(*found);
+    MORTAR_TRY(check_group(*state));
+    const MemberId member_id = MORTAR_TRY(commit_join(fiber, state));
+    // From here to the answer nothing suspends.
+    MORTAR_TRY(check_group(*state));
+    const ConsumerGroup* group = metadata_.catalog().find_group(state->group_id);
+    MORTAR_ASSERT(group != nullptr);
+    const Result<SubscriptionId> subscription_id = take_subscription_id();
+    if (!subscription_id.ok()) {
+        queue_change(state);
+        return subscription_id.error();
+    }
+    const auto consumer = std::make_shared<GroupMember>(
+        env_.clock, timers_, *group, member_id, subscriptions, *subscription_id,
+        [this](GroupMember& member, GroupMember::Timeout timeout) { expel(member, timeout); });
+    state->consumers.emplace(member_id, consumer);
+    if (state->consumers.size() >= state->awaited_count) state->awaited_count = 0;
+    subscriptions->add(consumer);
+    listener_.on_joined(consumer, request.credit);
+    return consumer;
+}
+
+Result<void> GroupCoordinator::check_group(const LiveGroup& group) const {
+    if (stopping_) return make_error(ErrorCode::METADATA_READ_ONLY, "the node is stopping");
+    if (group.is_removed || metadata_.catalog().find_group(group.group_id) == nullptr)
+        return make_error(ErrorCode::UNKNOWN_TOPIC, "the group was deleted meanwhile");
+    return {};
+}
+
+// A leader that took office a moment ago may not know yet how much the one before had committed. With LATEST a group begins
+// behind all that was answered before its SUB came (contract G2), and that is in the logs now.
+Result<void> GroupCoordinator::wait_ends_committed(Fiber& fiber, TopicId topic_id) {
+    const MonoTime deadline = deadline_after(env_.clock, QUORUM_TIMEOUT);
+    const Topic* topic = metadata_.catalog().find_topic(topic_id);
+    std::map<PartitionKey, Sequence> ends;
+    for (std::uint16_t i = 0; topic != nullptr && i < topic->partition_count; ++i) {
+        const PartitionKey key{topic_id, PartitionIndex(i)};
+        if (const Partition* source = partitions_.find(key)) ends[key] = source->end().last;
+    }
+    for (const auto& [key, end] : ends) {
+        while (true) {
+            Partition* source = partitions_.find(key);
+            // make_group says what is wrong with it.
+            if (source == nullptr || !source->is_end_known() || source->is_quarantined()) break;
+            if (source->commit_seq() >= end) break;
+            MORTAR_SOMETIMES(true, "subscribe: LATEST waits for the end to be committed");
+            const Result<void> woken = source->committed().wait(fiber, deadline);
+            if (woken.is(ErrorCode::TIMED_OUT))
+                return make_error(ErrorCode::QUORUM_LOST, "the end of partition " + log_name(key) +
+                                                              " is not committed: retry");
+            MORTAR_TRY(woken);
+        }
+    }
+    return {};
+}
+
+Result<void> GroupCoordinator::create_group(Fiber& fiber, const SubRequest& request) {
+    if (request.start_policy == wire::StartPolicy::LATEST)
+        MORTAR_TRY(wait_ends_committed(fiber, request.topic_id));
+    const Result<MutationId> created = metadata_.propose(
+        fiber, [&](const Catalog& catalog) { return make_group(catalog, request); });
+    // Another SUB made it first; whether for this topic is looked at next.
+    if (!created.ok() && !created.is(ErrorCode::GROUP_EXISTS_MISMATCH)) return created.error();
+    return {};
+}
+
+Result<MutationBody> GroupCoordinator::make_group(const Catalog& catalog,
+                                                  const SubRequest& request) {
+    const Topic* topic = catalog.find_topic(request.topic_id);
+    if (topic == nullptr)
+        return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted meanwhile");
+    GroupCreated body{request.group, request.topic_id, {}};
+    for (std::uint16_t i = 0; i < topic->partition_count; ++i) {
+        Sequence start_after;
+        if (request.start_policy == wire::StartPolicy::LATEST) {
+            Partition* source = partitions_.find({request.topic_id, PartitionIndex(i)});
+            // Its end is unknown: beginning at 0 would not be LATEST, and anything else would skip messages.
+            if (source == nullptr || !source->is_end_known())
+                return make_error(ErrorCode::QUORUM_LOST,
+                                  "a partition's log is not open at present: retry");
+            if (source->is_quarantined() && has_peers_)
+                return make_error(ErrorCode::QUORUM_LOST,
+                                  "a partition of the topic is damaged here and made whole from "
+                                  "the other nodes: retry");
+            if (source->is_quarantined())
+                return make_error(ErrorCode::DIVERGENT_COMMITTED,
+                                  "a partition of the topic is quarantined: see RB-1");
+            start_after = source->commit_seq();
+        }
+        body.start_after.push_back(start_after);
+    }
+    return MutationBody(std::move(body));
+}
+
+std::shared_ptr<GroupCoordinator::LiveGroup> GroupCoordinator::open_group(
+    const ConsumerGroup& group) {
+    std::shared_ptr<LiveGroup>& state = groups_[group.group_id];
+    if (state == nullptr) {
+        state = std::make_shared<LiveGroup>();
+        state->group_id = group.group_id;
+        state->topic_id = group.topic_id;
+    }
+    return state;
+}
+
+Result<SubscriptionId> GroupCoordinator::take_subscription_id() {
+    if (subscription_ids_.size() >= SUBSCRIPTION_COUNT_MAX)
+        return make_error(ErrorCode::QUOTA_EXCEEDED,
+                          "this node has 65535 subscriptions: close some");
+    do {
+        last_subscription_id_ = last_subscription_id_.next();
+    } while (last_subscription_id_ == SubscriptionId{} ||
+             subscription_ids_.contains(last_subscription_id_));
+    subscription_ids_.insert(last_subscription_id_);
+    return last_subscription_id_;
+}
+
+void GroupCoordinator::handle_heartbeat(Fiber& fiber, const SessionSubscriptions* session,
+                                        const wire::Heartbeat& heartbeat, Reply reply) {
+    const Result<std::shared_ptr<GroupMember>> found =
+        SessionSubscriptions::find(session, heartbeat.subscription_id, heartbeat.member_id);
+    if (!found.ok()) return reply.error(found.error());
+    const std::shared_ptr<GroupMember>& consumer = *found;
+    const Result<void> checked =
+        consumer->membership().check_epochs(heartbeat.membership_epoch, heartbeat.assignment_epoch);
+    if (!checked.ok()) return reply.error(checked.error());
+    if (heartbeat.state == wire::HeartbeatState::ACTIVE) {
+        consumer->on_heard();
+        return reply.ok();
+    }
+    const std::shared_ptr<LiveGroup> group = groups_.at(consumer->group_id());
+    end_member(*consumer, EndReason::LEFT);
+    // The member is gone for everybody; a commit that takes longer goes on without this answer.
+    const Result<void> left = wait_until_left(fiber, *group, consumer->member_id());
+    if (left.is(ErrorCode::CANCELLED)) return;
+    reply.ok();
+}
+
+Result<void> GroupCoordinator::wait_until_left(Fiber& fiber, LiveGroup& group, MemberId member_id) {
+    const MonoTime deadline = deadline_after(env_.clock, LEAVE_WAIT_MAX);
+    while (!group.is_removed && !stopping_) {
+        const ConsumerGroup* state = metadata_.catalog().find_group(group.group_id);
+        if (state == nullptr || !state->members.contains(member_id)) break;
+        MORTAR_TRY(group.changed.wait(fiber, deadline));
+    }
+    return {};
+}
+
+void GroupCoordinator::close_session(SessionSubscriptions& session) {
+    const std::vector<std::shared_ptr<GroupMember>> members = session.members();
+    for (const std::shared_ptr<GroupMember>& member : members)
+        listener_.on_disconnecting(*member);
+    session.close();
+    for (const SubscriptionId id : session.tombstones())
+        subscription_ids_.erase(id);
+    for (const std::shared_ptr<GroupMember>& member : members)
+        end_member(*member, EndReason::CLOSED);
+}
+
+void GroupCoordinator::end_group(GroupId group_id) {
+    const auto it = groups_.find(group_id);
+    if (it == groups_.end() || it->second->is_removed) return;
+    LiveGroup& group = *it->second;
+    group.is_removed = true;
+    group.changed.notify_all();
+    const bool is_topic_gone = metadata_.catalog().find_topic(group.topic_id) == nullptr;
+    end_members(group, is_topic_gone ? EndReason::TOPIC_DELETED : EndReason::GROUP_DELETED);
+}
+
+void GroupCoordinator::remove_group(GroupId group_id) {
+    const auto it = groups_.find(group_id);
+    if (it == groups_.end()) return;
+    MORTAR_ASSERT(it->second->is_removed && it->second->consumers.empty());
+    groups_.erase(it);
+}
+
+void GroupCoordinator::end_members(LiveGroup& group, EndReason reason) {
+    while (!group.consumers.empty())
+        end_member(*group.consumers.begin()->second, reason);
+}
+
+void GroupCoordinator::end_member(GroupMember& member, EndReason reason) {
+    member.end(reason);
+    const std::shared_ptr<LiveGroup>& group = groups_.at(member.group_id());
+    // Keeps the member alive until this function returns.
+    const auto entry = group->consumers.extract(member.member_id());
+    MORTAR_ASSERT(!entry.empty());
+    // A node that stops fails nothing: after a restart all in flight is ready again, uncounted.
+    const bool is_clean = reason != EndReason::CLOSED && reason != EndReason::EXPELLED;
+    for (const auto& [partition, held] : member.ownership().partitions())
+        listener_.on_released(member, partition, is_clean);
+    SessionSubscriptions& session = member.session();
+    session.remove(member.subscription_id());
+    if (reason == EndReason::TOPIC_DELETED && !session.is_closed()) {
+        session.add_tombstone(member.subscription_id());
+    } else {
+        subscription_ids_.erase(member.subscription_id());
+    }
+    listener_.on_ended(member);
+    const bool is_in_catalog =
+        reason == EndReason::LEFT || reason == EndReason::CLOSED || reason == EndReason::EXPELLED;
+    if (is_in_catalog) queue_change(group);
+}
+
+void GroupCoordinator::expel(GroupMember& member, GroupMember::Timeout timeout) {
+    const bool is_silent = timeout == GroupMember::Timeout::SILENT;
+    MORTAR_SOMETIMES(is_silent, "a silent member is expelled");
+    MORTAR_SOMETIMES(!is_silent, "a member that confirms no NOTICE is expelled");
+    env_.log.info("member_expelled", {{"member_id", std::to_string(member.member_id().value)},
+                                      {"reason", is_silent ? "silent" : "no_control_ack"}});
+    end_member(member, EndReason::EXPELLED);
+}
+
+}  // namespace mortar

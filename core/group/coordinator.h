@@ -1,0 +1,180 @@
+// coordinator: who is in each consumer group and who owns which partition, for one term of a leader.
+// Shape:     coordinator.cc handles SUB, HEARTBEAT and the end of a member; rebalance.cc commits assignments and carries them
+//            out with NOTICE and CONTROL_ACK. The coordinator knows nothing of messages: a Listener hears what it decides.
+// Owns:      the members, subscription ids and notice ids. Fibers hold groups by shared_ptr and check them again after every
+//            suspension.
+// Errors:    through the request's Reply: METADATA_QUARANTINED (SUB, before anything else), UNKNOWN_TOPIC, UNKNOWN_PARTITION,
+//            INVALID_TOPIC, GROUP_EXISTS_MISMATCH, GROUP_MEMBER_LIMIT, QUOTA_EXCEEDED, DIVERGENT_COMMITTED, QUORUM_LOST (SUB with
+//            LATEST: the end of a partition is unknown or uncommitted), and those of member.h, Storage and
+//            MetadataLog::propose. A cancelled fiber sends no response, because the node is stopping.
+// Suspends:  what takes Fiber&.
+// Durable:   a SUB that got OK, and every assignment before its NOTICE.
+// Invariant: what a member holds, the catalog gives to it under the same ownership_epoch. A member that has ended is in no
+//            group and on no connection.
+// Source:    contract G points; design 5.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+
+#include "core/env/env.h"
+#include "core/fiber/group.h"
+#include "core/group/member.h"
+#include "core/meta/metadata_log.h"
+
+namespace mortar {
+
+class PartitionTable;
+
+inline constexpr std::size_t SUBSCRIPTION_COUNT_MAX = 65'535;  // a node; 0 is never given
+// Contract R2: every request is answered in 2 s; before the session does that by its clock.
+inline constexpr Duration LEAVE_WAIT_MAX = milliseconds(1'900);
+inline constexpr Duration CHANGE_RETRY_DELAY = seconds(1);
+// Contract G6: so long a new leader waits for as many members as a group had.
+inline constexpr Duration GATHERING_MAX = seconds(2);
+
+class GroupCoordinator {
+  public:
+    // Where the groups' progress is kept.
+    class Storage {
+      public:
+        virtual ~Storage() = default;
+        virtual Result<void> wait_loaded(Fiber& fiber, MonoTime deadline) = 0;
+        // Fails if the group cannot be served.
+        virtual Result<void> open_group(const ConsumerGroup& group) = 0;
+        // The term is over and the group's members have ended.
+        virtual void stop_group(GroupId group_id) = 0;
+    };
+
+    // Hears of each member from on_joined to on_ended, and of each of its partitions from on_assigned to on_released.
+    // No call suspends or calls the coordinator.
+    class Listener {
+      public:
+        struct Credit {
+            std::uint16_t count = 0;
+            std::uint32_t bytes = 0;
+        };
+        virtual ~Listener() = default;
+        virtual void on_joined(const std::shared_ptr<GroupMember>& member, Credit credit) = 0;
+        virtual void on_assigned(const GroupMember& member, PartitionIndex partition) = 0;
+        // The member confirmed the ASSIGN, so messages may be sent.
+        virtual void on_served(const GroupMember& member, PartitionIndex partition) = 0;
+        virtual void on_revoked(const GroupMember& member, PartitionIndex partition) = 0;
+        // Unless is_clean, the messages in flight count as failed.
+        virtual void on_released(const GroupMember& member, PartitionIndex partition,
+                                 bool is_clean) = 0;
+        // The last chance to look at the member's outbox.
+        virtual void on_disconnecting(const GroupMember& member) = 0;
+        virtual void on_ended(const GroupMember& member) = 0;
+    };
+
+    struct Parts {
+        Env& env;
+        TimerQueue& timers;
+        Group& fibers;
+        MetadataLog& metadata;
+        PartitionTable& partitions;
+        Storage& storage;
+        Listener& listener;
+    };
+    // has_peers: a corrupt partition can be repaired, so a SUB that needs it may be retried.
+    GroupCoordinator(const Parts& parts, bool has_peers);
+
+    // At the start of a term: each group of the catalog, then start.
+    void restore_group(const ConsumerGroup& group);
+    void start();
+    // Ends every member and refuses further SUBs.
+    void stop();
+
+    std::shared_ptr<SessionSubscriptions> open_session(Outbox& outbox);
+    void close_session(SessionSubscriptions& session);
+
+    // session is taken by value because the connection may close during any suspension.
+    void handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscriptions> session,
+                    const wire::Sub& sub, Reply reply);
+    // session is null before a connection's first SUB.
+    void handle_heartbeat(Fiber& fiber, const SessionSubscriptions* session,
+                          const wire::Heartbeat& heartbeat, Reply reply);
+    void handle_control_ack(const SessionSubscriptions* session,
+                            const wire::ControlAck& control_ack, Reply reply);
+
+    // The catalog no longer has the group. end_group ends its members; remove_group then forgets it.
+    void end_group(GroupId group_id);
+    void remove_group(GroupId group_id);
+    bool is_rebalancing(GroupId group_id) const;
+
+  private:
+    struct LiveGroup {
+        GroupId group_id;
+        TopicId topic_id;
+        std::map<MemberId, std::shared_ptr<GroupMember>> consumers;
+        // What an owner has let go of, under this ownership_epoch, until its hand-over is committed.
+        std::map<PartitionIndex, OwnershipEpoch> released;
+        bool is_removed = false;
+        bool is_change_queued = false;
+        std::size_t joining_count = 0;  // MemberJoined proposed
+        std::size_t awaited_count = 0;  // with fewer members nothing is assigned
+        Event changed;                  // a change was committed, or something above changed
+    };
+    struct SubRequest {
+        std::string group;
+        TopicId topic_id;
+        wire::StartPolicy start_policy;
+        Listener::Credit credit;
+    };
+
+    // coordinator.cc
+    Result<std::shared_ptr<GroupMember>> join(
+        Fiber& fiber, const std::shared_ptr<SessionSubscriptions>& subscriptions,
+        const SubRequest& request);
+    Result<void> wait_ends_committed(Fiber& fiber, TopicId topic_id);
+    Result<void> create_group(Fiber& fiber, const SubRequest& request);
+    Result<MutationBody> make_group(const Catalog& catalog, const SubRequest& request);
+    std::shared_ptr<LiveGroup> open_group(const ConsumerGroup& group);
+    // Still there, and this node goes on.
+    Result<void> check_group(const LiveGroup& group) const;
+    Result<void> wait_until_left(Fiber& fiber, LiveGroup& group, MemberId member_id);
+    Result<SubscriptionId> take_subscription_id();
+    void end_member(GroupMember& member, EndReason reason);
+    void end_members(LiveGroup& group, EndReason reason);
+    void expel(GroupMember& member, GroupMember::Timeout timeout);
+
+    // rebalance.cc
+    static std::vector<MemberId> members_of(const LiveGroup& group);
+    static bool is_released(const LiveGroup& group, PartitionIndex partition,
+                            const Ownership& ownership);
+    static Result<MutationBody> make_join(const LiveGroup& group, const Catalog& catalog);
+    static Result<MutationBody> next_change(const LiveGroup& group, const Catalog& catalog);
+    Result<MemberId> commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group);
+    // What the catalog lacks of this group's truth is committed soon.
+    void queue_change(const std::shared_ptr<LiveGroup>& group);
+    void run_changes(Fiber& fiber);
+    // What the catalog says of this group and its members do not know yet goes out.
+    void carry_out(const std::shared_ptr<LiveGroup>& group);
+    void send_notice(GroupMember& member, const ConsumerGroup& state, PartitionIndex partition,
+                     wire::NoticeKind kind);
+    void end_gathering();
+
+    Env& env_;
+    TimerQueue& timers_;
+    Group& fibers_;
+    MetadataLog& metadata_;
+    PartitionTable& partitions_;
+    Storage& storage_;
+    Listener& listener_;
+    bool has_peers_;
+    std::map<GroupId, std::shared_ptr<LiveGroup>> groups_;
+    std::deque<std::shared_ptr<LiveGroup>> to_change_;
+    bool is_changing_ = false;  // a fiber works to_change_ off
+    Timer gathering_;
+    std::set<SubscriptionId> subscription_ids_;
+    SubscriptionId last_subscription_id_;
+    SessionSubscriptions::Id last_session_id_ = 0;
+    NoticeId last_notice_id_;
+    bool stopping_ = false;
+};
+
+}  // namespace mortar

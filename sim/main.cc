@@ -25,28 +25,28 @@ namespace mortar::sim {
 namespace {
 
 constexpr const char* EXAMPLES = R"(
-exit codes: 0 clean, 1 violation, 2 bad arguments, 3 vacuous, 4 non-determinism, 5 harness fault or lost output;
-  a sweep that SIGINT or SIGTERM ends prints its summary and ends with 130 or 143, or with 1 when a seed had failed
+exit codes: 0 clean, 1 violation, 2 bad arguments, 3 too little coverage, 4 non-determinism, 5 harness or output failure;
+  after SIGINT or SIGTERM a sweep prints its summary and exits with 130 or 143, or with 1 if a seed had failed
 
 examples:
   sim --seed 7 --nemesis kill,power,torn     one run
-  sim --seed 7 --log                         the same with the log lines of broker and clients
-  sim --seed 7 --set partitions=1            one drawn parameter pinned
-  sim --seed 7 --html run.html               a picture of the run, to open in a browser
-  sim --seed 7 --trace run.jsonl             everything that happened, a JSON line each
-  sim --seed 7 --set wide=1                  draws also node count, network and what else is the same in other runs
-  sim sweep --seeds 1..1000                  many seeds on all processors
-  sim sweep --for 10m --set nodes=3          as many as ten minutes allow
+  sim --seed 7 --log                         also print the logs of brokers and clients
+  sim --seed 7 --set partitions=1            pin one random parameter
+  sim --seed 7 --html run.html               write a timeline to open in a browser
+  sim --seed 7 --trace run.jsonl             write every event as a JSON line
+  sim --seed 7 --set wide=1                  also randomize the node count, network and duration
+  sim sweep --seeds 1..1000                  run many seeds on all CPU cores
+  sim sweep --for 10m --set nodes=3          run seeds for ten minutes
   sim sweep --seeds 1..20000 --shard 1/4 --state sweep.txt --junit sweep.xml --json sweep.json
-  sim --seed 7 --minimize                    a failing seed, made small: 7.seed, to replay and to read
+  sim --seed 7 --minimize                    minimize a failing seed and write it to 7.seed
   sim --seed 7 --minimize small.seed --for 30s
-  sim replay seeds/*.seed                    frozen seeds
-  sim replay a.seed --minimize small.seed    a frozen seed, made small
-  sim crashpoints                            a scripted scenario, crashed at every disk operation
-  sim crashpoints --nodes 3 --every 20       three brokers: with an election and a catch-up
-  sim hashes --seeds 1..20                   a line "seed trace_hash" each, to compare builds
-  sim bench                                  how fast it runs here: simulated s, steps and seeds a second
-  sim list                                   explains nemeses, workload, parameters, checkers and rare events
+  sim replay seeds/*.seed                    replay the regression seeds
+  sim replay a.seed --minimize small.seed    minimize a seed file
+  sim crashpoints                            crash a scripted scenario at every disk operation
+  sim crashpoints --nodes 3 --every 20       the same for three brokers, with an election and a catch-up
+  sim hashes --seeds 1..20                   print "seed trace_hash" lines, to compare builds
+  sim bench                                  measure simulated seconds, steps and seeds per second
+  sim list                                   describe nemeses, workload, parameters, checkers and rare events
 )";
 
 // A recorded run is held in memory, about 100 bytes a step. Hours of simulated time are recorded only when asked for.
@@ -233,12 +233,12 @@ int main_with(int argc, char** argv) {
         return parse_number(text) ? std::string() : "not a number from 0 to 2^64 - 1: " + text;
     };
     std::string seed = "1";
-    app.add_option("--seed", seed, "the seed that decides everything")
+    app.add_option("--seed", seed, "the seed that determines the whole run")
         ->check(check_number)
         ->capture_default_str();
     app.add_option("--nemesis", run.nemesis,
-                   "families joined by commas (see sim list), all, swarm, or none");
-    app.add_option("--set", pins, "pin a drawn parameter: name=value (see sim list)");
+                   "comma-separated fault families (see sim list), all, swarm, or none");
+    app.add_option("--set", pins, "pin a random parameter: name=value (see sim list)");
     app.add_flag("--log", run.log, "print the log lines of all nodes");
     app.add_flag("--twice", twice, "run twice and compare the trace hashes");
     ShowFiles files;
@@ -260,7 +260,8 @@ int main_with(int argc, char** argv) {
         return parse_span_s(text) != 0 ? std::string() : "not a time like 90s, 10m, 2h: " + text;
     };
     std::string minimize_for = "2m";
-    app.add_option("--for", minimize_for, "--minimize ends after this time with what it has")
+    app.add_option("--for", minimize_for,
+                   "time limit for --minimize, which then writes its best result")
         ->check(check_span)
         ->capture_default_str();
 
@@ -273,38 +274,38 @@ int main_with(int argc, char** argv) {
         sweep_app->add_option("--seeds", seeds, "A..B, both included")->capture_default_str();
     std::string budget;
     sweep_app
-        ->add_option(
-            "--for", budget,
-            "ends after this time with what it has: 90s, 10m, 2h; without --seeds from 1 on")
+        ->add_option("--for", budget,
+                     "time limit, such as 90s, 10m or 2h; without --seeds, start at seed 1")
         ->check([](const std::string& text) {
             return parse_span_s(text) != 0 ? std::string()
                                            : "not a time like 90s, 10m, 2h: " + text;
         });
-    sweep_app->add_option("--jobs", sweeping.jobs, "worker processes (default: all processors)")
+    sweep_app->add_option("--jobs", sweeping.jobs, "worker processes (default: all CPU cores)")
         ->check(CLI::Range(1, 256));
     sweep_app->add_option("--shard", shard, "i/n: the i-th of n parts")->capture_default_str();
     sweep_app->add_option("--state", sweeping.state_file,
-                          "file of finished seeds; given again, the sweep resumes");
+                          "record finished seeds in this file, and resume from it");
     sweep_app->add_option("--save-failures", sweeping.save_failures,
-                          "folder for a .seed file of each kind of failure, made if need be");
+                          "write a .seed file for each kind of failure to this directory");
     sweep_app
         ->add_option("--stop-after", sweeping.stop_after_failures,
-                     "failures that end the sweep; 0 = never")
+                     "stop after this many failures; 0 = never")
         ->check(check_number);
     sweep_app
         ->add_option("--twice-every", sweeping.check_twice_every,
-                     "each n-th seed is run twice; 0 = never")
+                     "run every n-th seed twice; 0 = never")
         ->check(check_number);
-    sweep_app->add_option("--json", sweeping.json_file, "file for the result, for scripts");
-    sweep_app->add_option("--junit", sweeping.junit_file, "file for the result, for a CI server");
+    sweep_app->add_option("--json", sweeping.json_file, "write the result as JSON to this file");
+    sweep_app->add_option("--junit", sweeping.junit_file,
+                          "write the result as JUnit XML to this file");
     sweep_app->add_flag("--verbose", sweeping.is_verbose,
-                        "ends with what each fault, checker and rare event did");
-    sweep_app->add_flag("--expect-rare", sweeping.expects_rare,
-                        "an expected rare event that never happened fails the sweep; without this "
-                        "from 5,000 seeds on");
+                        "print counts for each fault, checker and rare event");
+    sweep_app->add_flag(
+        "--expect-rare", sweeping.expects_rare,
+        "fail if a required rare event never occurred (the default from 5,000 seeds)");
     bool minimizes_failures = false;
     sweep_app->add_flag("--minimize", minimizes_failures,
-                        "with --save-failures: shrinks one failure of each kind when all is done");
+                        "with --save-failures: minimize one failure of each kind at the end");
     sweep_app->add_option("--nemesis", run.nemesis, "as for one run");
     sweep_app->add_option("--set", pins, "as for one run");
 
@@ -328,13 +329,13 @@ int main_with(int argc, char** argv) {
         ->capture_default_str();
     crash_app->add_option(
         "--drop-sync", crash.drop_sync,
-        "take out the sync calls of this site (see --list-syncs); must then fail");
+        "skip the sync calls of this site (see --list-syncs), which must fail the run");
     crash.jobs = sweeping.jobs;
-    crash_app->add_option("--jobs", crash.jobs, "worker processes (default: all processors)")
+    crash_app->add_option("--jobs", crash.jobs, "worker processes (default: all CPU cores)")
         ->check(CLI::Range(1, 256));
     crash_app->add_flag("--list-syncs", crash.list_syncs, "print the sync sites of the scenario");
     crash_app->add_flag("--prove", crash.prove,
-                        "take out each sync site in turn; each must make it fail");
+                        "skip each sync site in turn; each must fail the run");
 
     std::vector<std::string> paths;
     CLI::App* replay_app = app.add_subcommand("replay", "run frozen .seed files, each twice");
@@ -420,7 +421,7 @@ int main_with(int argc, char** argv) {
         if (!sweeping.save_failures.empty())
             std::filesystem::create_directories(sweeping.save_failures, failed);
         if (failed) {
-            fmt::print(stderr, "sim: cannot make the folder {}: {}\n", sweeping.save_failures,
+            fmt::print(stderr, "sim: cannot create the directory {}: {}\n", sweeping.save_failures,
                        failed.message());
             return EXIT_ARGUMENTS;
         }

@@ -17,6 +17,8 @@ namespace mortar::sim {
 namespace {
 
 constexpr std::size_t SEED_FILE_BYTES_MAX = 1 << 20;
+constexpr std::string_view UTF8_BOM = "\xEF\xBB\xBF";
+constexpr std::string_view BLANKS = " \t\r";
 constexpr std::string_view FAULT_LINE = "fault AT_US FAMILY NODE DURATION_US DRAW";
 
 Result<Fault> read_fault(const std::string& text) {
@@ -54,6 +56,14 @@ Result<void> check_targets(const std::string& name, const RunOptions& options) {
                               "leader, and clients such as producer0");
     }
     return {};
+}
+
+// Without a trailing comment, with spaces for tabs, and with `pin NAME=VALUE` as `pin NAME VALUE`.
+std::string normalized(std::string line) {
+    line.erase(std::min(line.find('#'), line.size()));
+    std::ranges::replace(line, '\t', ' ');
+    if (line.starts_with("pin ")) std::ranges::replace(line, '=', ' ');
+    return line;
 }
 
 // One line that is neither empty nor a comment.
@@ -135,12 +145,16 @@ Result<SeedFile> read_seed_file(const std::string& path) {
 
 Result<SeedFile> parse_seed_file(const std::string& name, const std::string& text) {
     SeedFile file;
-    std::istringstream in(text);
+    if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF"))
+        return make_error(ErrorCode::INVALID_ARGUMENT, name + " is UTF-16: save it as UTF-8");
+    std::istringstream in(text.starts_with(UTF8_BOM) ? text.substr(UTF8_BOM.size()) : text);
     std::string line;
     bool has_seed = false;
     bool has_nemesis = false;
     std::optional<std::uint64_t> version;
     for (int number = 1; std::getline(in, line); ++number) {
+        line.erase(line.find_last_not_of(BLANKS) + 1);
+        line.erase(0, line.find_first_not_of(BLANKS));
         if (line.empty()) continue;
         if (line[0] == '#') {
             if (!file.story.empty()) file.story += '\n';
@@ -149,7 +163,7 @@ Result<SeedFile> parse_seed_file(const std::string& name, const std::string& tex
                                           : line.find_first_not_of("# "));
             continue;
         }
-        const Result<void> read = read_line(line, file, has_seed, has_nemesis, version);
+        const Result<void> read = read_line(normalized(line), file, has_seed, has_nemesis, version);
         if (!read.ok()) {
             return make_error(ErrorCode::INVALID_ARGUMENT, name + ":" + std::to_string(number) +
                                                                ": cannot read '" + line +

@@ -37,6 +37,18 @@ TEST(SeedFile, without_a_version_draws_what_the_first_release_drew) {
     }
 }
 
+TEST(SeedFile, reads_files_as_editors_save_them) {
+    const std::string plain =
+        "# story\nversion 2\nseed 7\npin topics 2\nfault 1500000 kill broker 20 0\n";
+    const std::string edited =
+        "\xEF\xBB\xBF# story\r\n version 2\r\n \t\r\nseed 7 # why\r\npin topics=2\r\nfault 1500000 "
+        "kill broker 20 0\r\n";
+    EXPECT_EQ(format_seed_file(parse_seed_file("x.seed", edited).value()),
+              format_seed_file(parse_seed_file("x.seed", plain).value()));
+    EXPECT_EQ(parse_seed_file("x.seed", "\xFF\xFEs").error().detail,
+              "x.seed is UTF-16: save it as UTF-8");
+}
+
 TEST(SeedFile, holds_a_schedule_of_faults) {
     SeedFile file;
     file.options.nemesis = "none";

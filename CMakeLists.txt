@@ -89,19 +89,19 @@ target_link_libraries(mortar_io_sim PUBLIC mortar_core)
 mortar_library(mortar_nemesis nemesis)
 target_link_libraries(mortar_nemesis PUBLIC mortar_io_sim)
 
-mortar_library(mortar_sim sim)
+mortar_library(mortar_sim sim EXCEPT cli/main.cc)
 target_link_libraries(mortar_sim PUBLIC mortar_io_sim mortar_nemesis PRIVATE nlohmann_json::nlohmann_json)
 # The picture of a run is a page that the program carries.
-file(READ sim/page.html MORTAR_PAGE)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/page.html)
-configure_file(sim/page.cc.in sim/page.cc @ONLY)
+file(READ sim/trace/page.html MORTAR_PAGE)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/trace/page.html)
+configure_file(sim/trace/page.cc.in sim/page.cc @ONLY)
 target_sources(mortar_sim PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/sim/page.cc)
 
 include(tools/programs.cmake)
 
 # Each has a private name that another file of its directory also has.
 mortar_compile_alone(core/client/admin.cc core/log/checkpoint.cc core/meta/catalog.cc io-real/real_net.cc nemesis/upgrade.cc
-  nemesis/wipe.cc sim/crashpoints.cc sim/image_reader.cc sim/minimize.cc sim/report.cc tools/cli/dlq.cc
+  nemesis/wipe.cc sim/search/crashpoints.cc sim/observe/image_reader.cc sim/search/minimize.cc sim/run/report.cc tools/cli/dlq.cc
   tools/realsim/socket.cc)
 
 include(io-real/install.cmake)

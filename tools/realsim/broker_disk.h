@@ -9,7 +9,7 @@
 #include <string>
 
 #include "io-sim/sim_disk.h"
-#include "sim/image_reader.h"
+#include "sim/observe/image_reader.h"
 #include "tools/realsim/shared_disk.h"
 
 namespace mortar::realsim {

@@ -3,7 +3,7 @@
 #include <iterator>
 
 #include "nemesis/nemesis.h"
-#include "sim/params.h"
+#include "sim/run/params.h"
 #include "tools/realsim/run.h"
 
 namespace mortar::realsim {

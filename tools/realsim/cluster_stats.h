@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/checker.h"
+#include "sim/checkers/checker.h"
 
 namespace mortar::realsim {
 

@@ -3,7 +3,7 @@
 // Source:    design 6 (checkers 2, 3, 5, 9, 19).
 #pragma once
 
-#include "sim/checker.h"
+#include "sim/checkers/checker.h"
 #include "tools/realsim/cluster_stats.h"
 #include "tools/realsim/real_broker.h"
 

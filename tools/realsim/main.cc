@@ -9,10 +9,10 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "sim/params.h"
-#include "sim/report_text.h"
-#include "sim/say.h"
-#include "sim/show.h"
+#include "sim/cli/report_text.h"
+#include "sim/cli/say.h"
+#include "sim/run/params.h"
+#include "sim/trace/show.h"
 #include "tools/bench/broker_process.h"
 #include "tools/common/help_layout.h"
 #include "tools/common/program.h"

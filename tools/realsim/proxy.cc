@@ -3,7 +3,7 @@
 #include <array>
 
 #include "core/fiber/deadline.h"
-#include "sim/broker_node.h"
+#include "sim/run/broker_node.h"
 
 namespace mortar::realsim {
 namespace {

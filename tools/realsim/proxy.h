@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "io-sim/node.h"
-#include "sim/tap.h"
+#include "sim/observe/tap.h"
 #include "tools/realsim/socket.h"
 
 namespace mortar::realsim {

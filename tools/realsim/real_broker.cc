@@ -8,7 +8,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/json.h"
-#include "sim/broker_node.h"
+#include "sim/run/broker_node.h"
 
 namespace mortar::realsim {
 namespace {

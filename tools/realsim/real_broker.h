@@ -9,7 +9,7 @@
 #include <optional>
 #include <vector>
 
-#include "sim/params.h"
+#include "sim/run/params.h"
 #include "tools/bench/broker_process.h"
 #include "tools/realsim/broker_disk.h"
 #include "tools/realsim/proxy.h"

@@ -1,7 +1,7 @@
 // run: the workload and the checkers of the simulator against real brokers: processes, sockets, files and a kernel.
 // Shape:    clients live in a simulated world whose time is the real one; a Proxy joins each process to its network, a
 //           BrokerDisk spoils and reads its disk. So clients, network faults, the tap and the checkers are the simulator's own.
-//           Phases as in sim/run.h: faults, healing, drain, orderly end, a last look at all data folders.
+//           Phases as in sim/run/run.h: faults, healing, drain, orderly end, a last look at all data folders.
 // Errors:   the verdict is an exit code of the simulator; a machine that cannot run this is a harness fault.
 // Source:   design 6.
 #pragma once
@@ -9,8 +9,8 @@
 #include <map>
 #include <string>
 
-#include "sim/run.h"
-#include "sim/trace.h"
+#include "sim/run/run.h"
+#include "sim/trace/trace.h"
 #include "tools/realsim/kernel_network.h"
 
 namespace mortar::realsim {

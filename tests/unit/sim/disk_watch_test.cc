@@ -1,4 +1,4 @@
-#include "sim/disk_watch.h"
+#include "sim/observe/disk_watch.h"
 
 #include <gtest/gtest.h>
 

@@ -1,9 +1,9 @@
-#include "sim/explain.h"
+#include "sim/trace/explain.h"
 
 #include <gtest/gtest.h>
 
 #include "io-sim/stack_pool.h"
-#include "sim/show.h"
+#include "sim/trace/show.h"
 
 namespace mortar::sim::explain_test {
 namespace {

@@ -1,4 +1,4 @@
-#include "sim/minimize.h"
+#include "sim/search/minimize.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // What a run draws: the same for ever from one seed, more in a wide run, pinned one by one.
-#include "sim/params.h"
+#include "sim/run/params.h"
 
 #include <gtest/gtest.h>
 

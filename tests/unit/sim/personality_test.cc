@@ -1,4 +1,4 @@
-#include "sim/personality.h"
+#include "sim/run/personality.h"
 
 #include <gtest/gtest.h>
 

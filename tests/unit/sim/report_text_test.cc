@@ -1,4 +1,4 @@
-#include "sim/report_text.h"
+#include "sim/cli/report_text.h"
 
 #include <gtest/gtest.h>
 

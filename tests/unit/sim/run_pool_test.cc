@@ -1,5 +1,5 @@
 // Processes that do runs: a death is known by its run, by its place and by what was said.
-#include "sim/run_pool.h"
+#include "sim/search/run_pool.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>

@@ -1,4 +1,4 @@
-#include "sim/seed_file.h"
+#include "sim/run/seed_file.h"
 
 #include <gtest/gtest.h>
 

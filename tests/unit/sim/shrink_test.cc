@@ -1,4 +1,4 @@
-#include "sim/shrink.h"
+#include "sim/search/shrink.h"
 
 #include <gtest/gtest.h>
 
@@ -6,8 +6,8 @@
 
 #include "io-sim/stack_pool.h"
 #include "nemesis/nemesis.h"
-#include "sim/params.h"
-#include "sim/phases.h"
+#include "sim/run/params.h"
+#include "sim/run/phases.h"
 
 namespace mortar::sim::shrink_test {
 namespace {

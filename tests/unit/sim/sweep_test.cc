@@ -1,5 +1,5 @@
 // What a sweep makes of its seeds' reports. The reports stand in a state file, so no seed is run.
-#include "sim/sweep.h"
+#include "sim/search/sweep.h"
 
 #include <gtest/gtest.h>
 

@@ -1,13 +1,13 @@
 // What a sweep says of many reports: which failures are one, and what must have happened.
-#include "sim/tally.h"
+#include "sim/search/tally.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
 #include "core/base/json.h"
-#include "sim/rare_events.h"
-#include "sim/sweep_result.h"
+#include "sim/observe/rare_events.h"
+#include "sim/search/sweep_result.h"
 
 namespace mortar::sim::tally_test {
 namespace {

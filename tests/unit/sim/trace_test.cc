@@ -1,4 +1,4 @@
-#include "sim/trace.h"
+#include "sim/trace/trace.h"
 
 #include <gtest/gtest.h>
 
@@ -7,9 +7,9 @@
 #include "core/base/json.h"
 #include "core/wire/codec.h"
 #include "io-sim/stack_pool.h"
-#include "sim/run.h"
-#include "sim/show.h"
-#include "sim/trace_recorder.h"
+#include "sim/run/run.h"
+#include "sim/trace/show.h"
+#include "sim/trace/trace_recorder.h"
 
 namespace mortar::sim::trace_test {
 namespace {

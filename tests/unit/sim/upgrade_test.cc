@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "io-sim/stack_pool.h"
-#include "sim/run.h"
+#include "sim/run/run.h"
 
 namespace mortar::sim::upgrade_test {
 namespace {

@@ -1,5 +1,5 @@
 // The page and the schema of the configuration are what the table of keys says. process.config_schema judges files by the schema.
-#include "tools/config_doc.h"
+#include "tools/docgen/config_doc.h"
 
 #include <gtest/gtest.h>
 

@@ -1,0 +1,273 @@
+// 21, 22: the rules that the safety of leases and elections is argued from (docs/replication.md), judged by what brokers say to
+// each other. One broken rule seldom gives two leaders or loses a record: mostly another rule, or luck, covers for it.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/replica/timing.h"
+#include "sim/checkers/checker.h"
+
+namespace mortar::sim {
+namespace {
+
+// 21: a lease lasts no longer than a follower has promised it, and that follower keeps its word, over restarts too.
+class LeaseBacked : public Checker {
+  public:
+    LeaseBacked(const WorldView& world, Violations& violations)
+        : Checker(21, violations), world_(world) {}
+
+    void on_peer_frame(const PeerFrameSent& frame) override {
+        switch (frame.op) {
+            case peer::Op::HEARTBEAT_OK:
+                return on_heard(frame, frame.as<peer::HeartbeatOk>().leader_epoch);
+            case peer::Op::RELEASE:
+                released_ = std::max(released_, frame.as<peer::Release>().leader_epoch);
+                return;
+            case peer::Op::PREPARE:
+                return judge_vote(frame, frame.as<peer::Prepare>().leader_epoch);
+            case peer::Op::PROMISE:
+                return judge_vote(frame, frame.as<peer::PromiseGiven>().leader_epoch);
+            default:
+                return;
+        }
+    }
+    void on_replica_views(const std::vector<ReplicaView>& views) override {
+        for (const ReplicaView& view : views) {
+            if (!world_.clocks_keep_margin || !view.is_leader || view.lease_until <= view.now)
+                continue;
+            const Duration beyond = view.lease_until - promised_until_[view.leader_epoch];
+            judge(beyond <= Duration{}, "a lease ends before the promise of a follower does", [&] {
+                return Seen{fmt::format("the lease of broker{} in leader_epoch {} is {} us longer",
+                                        view.broker + 1, view.leader_epoch.value, beyond.to_us())};
+            });
+        }
+    }
+    // From the first look after its end on, and of first deliveries: a MSG on the wire may have waited for its connection.
+    void on_group_view(const GroupView& view) override {
+        if (!view.lease_ended_at) return;
+        std::uint64_t sent = 0;
+        for (const Delivery::PartitionState& state : view.partitions)
+            sent += state.next_first.value;
+        const std::uint64_t before =
+            sent_.try_emplace({view.leader_epoch, *view.lease_ended_at, view.group_id}, sent)
+                .first->second;
+        judge(sent == before, "a leader without a lease delivers nothing", [&] {
+            return Seen{fmt::format("{}: {} more messages in leader_epoch {}", view.group,
+                                    sent - before, view.leader_epoch.value),
+                        {{}, 0, view.group}};
+        });
+    }
+
+  private:
+    struct Heard {
+        LeaderEpoch leader_epoch;
+        MonoTime at;
+    };
+    void on_heard(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
+        constexpr std::int64_t MILLION = 1'000'000;
+        heard_[frame.from] = {leader_epoch, frame.now};
+        MonoTime& until = promised_until_[leader_epoch];
+        until = std::max(until, frame.now + LEASE * MILLION / (MILLION + frame.drift_ppm));
+    }
+    void judge_vote(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
+        const Heard& heard = heard_[frame.from];
+        if (!world_.clocks_keep_margin || leader_epoch <= heard.leader_epoch) return;
+        // Whatever its clock did meanwhile, it has not gained the whole margin.
+        judge(heard.leader_epoch <= released_ || frame.now >= heard.at + LEASE_HELD,
+              "a broker that answered a heartbeat votes for nobody until that lease is over", [&] {
+                  return Seen{fmt::format(
+                      "broker{} votes in leader_epoch {}, {} ms after it answered the leader of {}",
+                      frame.from + 1, leader_epoch.value, (frame.now - heard.at).to_ms(),
+                      heard.leader_epoch.value)};
+              });
+    }
+
+    const WorldView& world_;
+    std::map<std::size_t, Heard> heard_;  // by follower: the last heartbeat that it answered
+    std::map<LeaderEpoch, MonoTime> promised_until_;
+    LeaderEpoch released_;
+    std::map<std::tuple<LeaderEpoch, MonoTime, GroupId>, std::uint64_t>
+        sent_;  // by the end of a lease
+};
+
+// 22: a vote is given once, tells the truth and ends the older epochs; a leader has the votes and the followers of a majority.
+class ElectionSound : public Checker {
+  public:
+    ElectionSound(const WorldView& world, Violations& violations)
+        : Checker(22, violations), world_(world), voters_(world.durable.size()) {}
+
+    void on_peer_frame(const PeerFrameSent& frame) override {
+        if (frame.to == STRANGER) return;
+        switch (frame.op) {
+            case peer::Op::PREPARE:
+                return on_prepare(frame, frame.as<peer::Prepare>().leader_epoch);
+            case peer::Op::PROMISE:
+                return on_promise(frame, frame.as<peer::PromiseGiven>());
+            case peer::Op::INSTALL:
+                return on_install(frame, frame.as<peer::Install>());
+            case peer::Op::INSTALLED:
+                return on_installed(frame, frame.as<peer::Installed>().leader_epoch);
+            case peer::Op::FLUSHED:
+                return on_flushed(frame.from, frame.as<peer::Flushed>());
+            case peer::Op::FETCH:
+                return on_read(frame, frame.as<peer::Fetch>());
+            case peer::Op::EPOCH_END:
+                return on_read(frame, frame.as<peer::EpochEnd>());
+            case peer::Op::FETCHED:
+                return judge_read(frame, frame.as<peer::Fetched>().request_id);
+            case peer::Op::EPOCH_END_REPLY:
+                return judge_read(frame, frame.as<peer::EpochEndReply>().request_id);
+            default:
+                return;
+        }
+    }
+    void on_replica_views(const std::vector<ReplicaView>& views) override {
+        for (const ReplicaView& view : views) {
+            voters_[view.broker].life = view.life;
+            if (!view.is_leader) continue;
+            judge(
+                elections_[{view.leader_epoch, view.broker}].has_follower,
+                "a leader takes office only when a majority is installed", [&] {
+                    return Seen{fmt::format("broker{} serves in leader_epoch {} without a follower",
+                                            view.broker + 1, view.leader_epoch.value)};
+                });
+        }
+    }
+    void on_disk_replaced(std::size_t broker) override {
+        voters_[broker] = {};
+        for (auto& [whose, election] : elections_)
+            election.wiped_since.insert(broker);
+    }
+
+  private:
+    struct Voter {
+        std::uint64_t life = 0;
+        std::map<LeaderEpoch, std::size_t> candidates;  // whom it voted for, itself too
+        std::map<LeaderEpoch, std::uint64_t> led_in;    // which life
+        peer::PromiseGiven promise;                     // the last one
+        LeaderEpoch may_cut_for;                        // the newest that may change its logs
+        std::map<PartitionKey, Sequence> confirmed;     // since then
+    };
+    struct Election {
+        std::size_t vote_count = 0;  // without blank ones
+        std::set<std::size_t> wiped_since;
+        bool has_follower = false;
+    };
+
+    void on_prepare(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
+        may_cut(frame.from, leader_epoch);
+        if (read_state(world_.durable[frame.from]))
+            judge_once(frame.from, leader_epoch, frame.from);
+    }
+    void on_promise(const PeerFrameSent& frame, const peer::PromiseGiven& promise) {
+        if (promise.is_blank) return;
+        judge_once(frame.from, promise.leader_epoch, frame.to);
+        voters_[frame.from].promise = promise;
+        for (const auto& [log, confirmed] : voters_[frame.from].confirmed)
+            judge_told(frame.from, log, confirmed);
+    }
+    void judge_once(std::size_t voter, LeaderEpoch leader_epoch, std::size_t candidate) {
+        const auto vote = voters_[voter].candidates.try_emplace(leader_epoch, candidate);
+        if (vote.second) ++elections_[{leader_epoch, candidate}].vote_count;
+        const std::size_t first = vote.first->second;
+        judge(first == candidate, "a leader_epoch is promised to one candidate", [&] {
+            return Seen{fmt::format("broker{} promises {} to broker{} and to broker{}", voter + 1,
+                                    leader_epoch.value, first + 1, candidate + 1)};
+        });
+    }
+
+    void on_install(const PeerFrameSent& frame, const peer::Install& install) {
+        may_cut(frame.to, install.leader_epoch);
+        if (!voters_[frame.from].led_in.try_emplace(install.leader_epoch, frame.life).second)
+            return;
+        const std::size_t vote_count = elections_[{install.leader_epoch, frame.from}].vote_count;
+        // Blank nodes found a cluster, when nobody holds anything.
+        judge(vote_count > voters_.size() / 2 || (install.base.empty() && !was_confirmed_),
+              "a leader has the votes of a majority of brokers that are not blank", [&] {
+                  return Seen{fmt::format("broker{} leads in leader_epoch {} with {} of them",
+                                          frame.from + 1, install.leader_epoch.value, vote_count)};
+              });
+    }
+    void on_installed(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
+        const std::size_t follower = frame.from;
+        Election& election = elections_[{leader_epoch, frame.to}];
+        election.has_follower = true;
+        judge(!election.wiped_since.contains(follower),
+              "a broker with a new disk follows only a leader that was elected after it came", [&] {
+                  return Seen{fmt::format("broker{} is installed in leader_epoch {}", follower + 1,
+                                          leader_epoch.value)};
+              });
+    }
+
+    void may_cut(std::size_t broker, LeaderEpoch leader_epoch) {
+        Voter& voter = voters_[broker];
+        if (leader_epoch <= voter.may_cut_for) return;
+        voter.may_cut_for = leader_epoch;
+        voter.confirmed.clear();
+    }
+    void on_flushed(std::size_t follower, const peer::Flushed& flushed) {
+        was_confirmed_ = true;
+        Voter& voter = voters_[follower];
+        if (flushed.leader_epoch < voter.may_cut_for) return;
+        for (const peer::FlushedLog& each : flushed.logs) {
+            Sequence& confirmed = voter.confirmed[each.log];
+            confirmed = std::max(confirmed, each.flushed);
+            judge_told(follower, each.log, each.flushed);
+        }
+    }
+    // The old leader may commit by what is confirmed, and the new one chooses by what is told: whichever is said first.
+    void judge_told(std::size_t broker, PartitionKey log, Sequence confirmed) {
+        const peer::PromiseGiven& promise = voters_[broker].promise;
+        if (promise.leader_epoch <= voters_[broker].may_cut_for) return;
+        const auto named = std::find_if(promise.copies.begin(), promise.copies.end(),
+                                        [log](const auto& each) { return each.log == log; });
+        const bool is_named = named != promise.copies.end();
+        if (!is_named && log != METADATA_LOG) return;  // checker 25 knows which may be left out
+        const peer::CopyReport copy = is_named ? *named : peer::CopyReport{};
+        judge(
+            copy.end.last >= confirmed || peer::is_uncertain(copy.state),
+            "a vote names all that was confirmed to the leader before, or says that an end is lost",
+            [&] {
+                return Seen{
+                    fmt::format("broker{} confirms {}:{}, and in leader_epoch {} tells of {}",
+                                broker + 1, log_name(log), confirmed.value,
+                                promise.leader_epoch.value, copy.end.last.value),
+                    {log, confirmed.value, {}}};
+            });
+    }
+
+    template <class Question>
+    void on_read(const PeerFrameSent& frame, const Question& question) {
+        const Voter& asked = voters_[frame.to];
+        const auto led = asked.led_in.find(question.leader_epoch);
+        const bool is_over =
+            asked.candidates.upper_bound(question.leader_epoch) != asked.candidates.end() ||
+            (led != asked.led_in.end() && led->second < asked.life);
+        if (is_over) stale_reads_.insert({frame.conn, question.request_id});
+    }
+    void judge_read(const PeerFrameSent& frame, std::uint32_t request_id) {
+        judge(!stale_reads_.contains({frame.conn, request_id}),
+              "a broker lets nobody read its logs in a leader_epoch that is over for it", [&] {
+                  return Seen{fmt::format("broker{} sends {} to broker{}", frame.from + 1,
+                                          peer::op_name(frame.op), frame.to + 1)};
+              });
+    }
+
+    const WorldView& world_;
+    std::vector<Voter> voters_;  // by broker, since its disk is new
+    std::map<std::pair<LeaderEpoch, std::size_t>, Election> elections_;  // with the candidate
+    bool was_confirmed_ = false;                                         // anything, ever
+    std::set<std::pair<ConnId, std::uint32_t>> stale_reads_;             // with request_id
+};
+
+}  // namespace
+
+std::vector<std::unique_ptr<Checker>> make_election_checkers(const WorldView& world,
+                                                             Violations& violations) {
+    std::vector<std::unique_ptr<Checker>> checkers;
+    checkers.push_back(std::make_unique<LeaseBacked>(world, violations));
+    checkers.push_back(std::make_unique<ElectionSound>(world, violations));
+    return checkers;
+}
+
+}  // namespace mortar::sim

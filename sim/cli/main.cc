@@ -1,0 +1,449 @@
+// sim: the deterministic simulator's command line.
+#include <fmt/format.h>
+
+#include <CLI/CLI.hpp>
+#include <chrono>
+#include <cstdio>
+#include <filesystem>
+#include <optional>
+#include <thread>
+
+#include "io-sim/stack_pool.h"
+#include "sim/cli/bench.h"
+#include "sim/cli/list.h"
+#include "sim/cli/report_text.h"
+#include "sim/cli/say.h"
+#include "sim/run/params.h"
+#include "sim/run/run.h"
+#include "sim/run/seed_file.h"
+#include "sim/search/crashpoints.h"
+#include "sim/search/minimize.h"
+#include "sim/search/sweep.h"
+#include "sim/trace/show.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr const char* EXAMPLES = R"(
+exit codes: 0 clean, 1 violation, 2 bad arguments, 3 too little coverage, 4 non-determinism, 5 harness or output failure;
+  after SIGINT or SIGTERM a sweep prints its summary and exits with 130 or 143, or with 1 if a seed had failed
+
+examples:
+  sim --seed 7 --nemesis kill,power,torn     one run
+  sim --seed 7 --log                         also print the logs of brokers and clients
+  sim --seed 7 --set partitions=1            pin one random parameter
+  sim --seed 7 --html run.html               write a timeline to open in a browser
+  sim --seed 7 --trace run.jsonl             write every event as a JSON line
+  sim --seed 7 --set wide=1                  also randomize the node count, network and duration
+  sim sweep --seeds 1..1000                  run many seeds on all CPU cores
+  sim sweep --for 10m --set nodes=3          run seeds for ten minutes
+  sim sweep --seeds 1..20000 --shard 1/4 --state sweep.txt --junit sweep.xml --json sweep.json
+  sim --seed 7 --minimize                    minimize a failing seed and write it to 7.seed
+  sim --seed 7 --minimize small.seed --for 30s
+  sim replay seeds/*.seed                    replay the regression seeds
+  sim replay a.seed --minimize small.seed    minimize a seed file
+  sim crashpoints                            crash a scripted scenario at every disk operation
+  sim crashpoints --nodes 3 --every 20       the same for three brokers, with an election and a catch-up
+  sim hashes --seeds 1..20                   print "seed trace_hash" lines, to compare builds
+  sim bench                                  measure simulated seconds, steps and seeds per second
+  sim list                                   describe nemeses, workload, parameters, checkers and rare events
+)";
+
+// A recorded run is held in memory, about 100 bytes a step. Hours of simulated time are recorded only when asked for.
+constexpr std::uint64_t EXPLAINED_STEPS_MAX = 5'000'000;
+constexpr std::uint64_t SPAN_COUNT_MAX = 1'000'000;
+
+using Clock = std::chrono::steady_clock;
+
+double seconds_since(Clock::time_point start) {
+    return std::chrono::duration<double>(Clock::now() - start).count();
+}
+
+// because: what led to the violation.
+void print_report(const std::string& program, const RunOptions& options, const RunReport& report,
+                  const std::vector<Reason>& because, double real_seconds) {
+    ReportNotes notes;
+    notes.parameters = Params::describe(report.parameters, options.pins);
+    notes.real_seconds = real_seconds;
+    notes.because = because;
+    notes.repeat = reproduce_line(program, options);
+    say("{}", report_text(report, notes));
+}
+
+// Such a run is worth another one, recorded.
+bool can_be_explained(const RunReport& report) {
+    return report.exit_code == EXIT_VIOLATION && report.steps <= EXPLAINED_STEPS_MAX;
+}
+
+int run_once(const std::string& program, const RunOptions& options, bool twice,
+             const ShowFiles& files) {
+    HeapStackPool stacks;
+    const Clock::time_point start = Clock::now();
+    Trace trace;
+    RunReport report = files.any()
+                           ? run_recorded(options, reproduce_line(program, options), stacks, trace)
+                           : run_seed(options, stacks);
+    const double real_seconds = seconds_since(start);
+    const bool is_to_explain = !files.any() && can_be_explained(report);
+    if (twice || is_to_explain) {
+        const RunReport again =
+            is_to_explain ? run_recorded(options, {}, stacks, trace) : run_seed(options, stacks);
+        if (again.trace_hash != report.trace_hash) {
+            report.exit_code = EXIT_NON_DETERMINISM;
+            report.violations.push_back(
+                {16,
+                 "one seed gives one trace hash",
+                 fmt::format("the second run gave {:016x}", again.trace_hash),
+                 {}});
+        }
+    }
+    const Result<void> written = write_files(trace, files);
+    if (!written.ok()) {
+        fmt::print(stderr, "sim: {}\n", written.error().detail);
+        return EXIT_ARGUMENTS;
+    }
+    if (files.trace == "-") return report.exit_code;
+    print_report(program, options, report, trace.head.because, real_seconds);
+    return report.exit_code;
+}
+
+int replay(const std::string& program, const std::vector<std::string>& paths,
+           const ShowFiles& files) {
+    if (files.any() && paths.size() != 1) {
+        fmt::print(stderr, "sim: --trace and --html take one .seed file\n");
+        return EXIT_ARGUMENTS;
+    }
+    HeapStackPool stacks;
+    int worst = EXIT_CLEAN;
+    for (const std::string& path : paths) {
+        const Result<SeedFile> file = read_seed_file(path);
+        if (!file.ok()) {
+            fmt::print(stderr, "sim: {}\n", file.error().detail);
+            return EXIT_ARGUMENTS;
+        }
+        const Clock::time_point start = Clock::now();
+        RunReport report = run_seed(file->options, stacks);
+        const double real_seconds = seconds_since(start);
+        Trace trace;
+        const RunReport again =
+            files.any() || can_be_explained(report)
+                ? run_recorded(file->options, program + " replay " + path, stacks, trace)
+                : run_seed(file->options, stacks);
+        const Result<void> written = write_files(trace, files);
+        if (!written.ok()) {
+            fmt::print(stderr, "sim: {}\n", written.error().detail);
+            return EXIT_ARGUMENTS;
+        }
+        if (again.trace_hash != report.trace_hash) report.exit_code = EXIT_NON_DETERMINISM;
+        say("{} {:016x} exit {}\n", path, report.trace_hash, report.exit_code);
+        if (report.exit_code != EXIT_CLEAN) {
+            print_report(program, file->options, report, trace.head.because, real_seconds);
+            worst = std::max(worst, report.exit_code);
+        }
+    }
+    return worst;
+}
+
+// For scripts that compare runs of different processes and builds.
+int hashes(const RunOptions& options, std::uint64_t first_seed, std::uint64_t last_seed) {
+    HeapStackPool stacks;
+    int worst = EXIT_CLEAN;
+    for (std::uint64_t i = 0; i <= last_seed - first_seed; ++i) {
+        RunOptions run = options;
+        run.seed = first_seed + i;
+        const RunReport report = run_seed(run, stacks);
+        say("{} {:016x}\n", run.seed, report.trace_hash);
+        worst = std::max(worst, report.exit_code);
+    }
+    return worst;
+}
+
+int list(const std::string& section) {
+    const std::string text = list_text(section);
+    say("{}", text);
+    if (!text.empty()) return EXIT_CLEAN;
+    fmt::print(stderr, "sim: there is no list of '{}'\n", section);
+    return EXIT_ARGUMENTS;
+}
+
+// "1..1000"
+bool parse_range(const std::string& text, std::uint64_t& first, std::uint64_t& last) {
+    const std::size_t dots = text.find("..");
+    if (dots == std::string::npos) return false;
+    const auto low = parse_number(std::string_view(text).substr(0, dots));
+    const auto high = parse_number(std::string_view(text).substr(dots + 2));
+    if (!low || !high || *low > *high || *high - *low >= SWEEP_SEEDS_MAX) return false;
+    first = *low;
+    last = *high;
+    return true;
+}
+
+// "1/4": the first of four
+bool parse_shard(const std::string& text, SweepOptions& options) {
+    const std::size_t slash = text.find('/');
+    if (slash == std::string::npos) return false;
+    const auto index = parse_number(std::string_view(text).substr(0, slash));
+    const auto count = parse_number(std::string_view(text).substr(slash + 1));
+    if (!index || !count || *index < 1 || *index > *count) return false;
+    options.shard_index = *index - 1;
+    options.shard_count = *count;
+    return true;
+}
+
+// "90s", "10m", "2h"; 0 when it is none.
+std::uint64_t parse_span_s(const std::string& text) {
+    static constexpr std::pair<char, std::uint64_t> UNITS[] = {{'s', 1}, {'m', 60}, {'h', 3600}};
+    for (const auto& [unit, seconds] : UNITS) {
+        if (!text.ends_with(unit)) continue;
+        const auto count = parse_number(std::string_view(text).substr(0, text.size() - 1));
+        return count && *count <= SPAN_COUNT_MAX ? *count * seconds : 0;
+    }
+    return 0;
+}
+
+Result<void> parse_pins(const std::vector<std::string>& texts, RunOptions& options) {
+    for (const std::string& text : texts) {
+        const std::size_t equals = text.find('=');
+        const auto value = equals == std::string::npos
+                               ? std::nullopt
+                               : parse_number(std::string_view(text).substr(equals + 1));
+        if (!value) {
+            return make_error(ErrorCode::INVALID_ARGUMENT,
+                              "'" + text + "' is not name=number with a name from sim list");
+        }
+        MORTAR_TRY(Params::check_pin(text.substr(0, equals), *value));
+        options.pins[text.substr(0, equals)] = *value;
+    }
+    return {};
+}
+
+int main_with(int argc, char** argv) {
+    CLI::App app{
+        "sim: seeded simulated brokers with kill -9, power loss, torn writes, resets and pauses"};
+    app.footer(EXAMPLES);
+    app.set_version_flag("--version", "sim " MORTAR_VERSION);
+#if CLI11_VERSION_MAJOR * 100 + CLI11_VERSION_MINOR >= 206
+    app.get_formatter()->enable_footer_formatting(false);  // it would reflow the examples
+#endif
+    RunOptions run;
+    bool twice = false;
+    std::vector<std::string> pins;
+    // CLI11 reads -1 as the largest number.
+    const auto check_number = [](const std::string& text) {
+        return parse_number(text) ? std::string() : "not a number from 0 to 2^64 - 1: " + text;
+    };
+    std::string seed = "1";
+    app.add_option("--seed", seed, "the seed that determines the whole run")
+        ->check(check_number)
+        ->capture_default_str();
+    app.add_option("--nemesis", run.nemesis,
+                   "comma-separated fault families (see sim list), all, swarm, or none");
+    app.add_option("--set", pins, "pin a random parameter: name=value (see sim list)");
+    app.add_flag("--log", run.log, "print the log lines of all nodes");
+    app.add_flag("--twice", twice, "run twice and compare the trace hashes");
+    ShowFiles files;
+    const auto add_files = [&files](CLI::App& to) {
+        to.add_option("--trace", files.trace,
+                      "write each event as a JSON line to this file, or to -");
+        to.add_option("--html", files.page, "write a page that shows the run to this file");
+    };
+    add_files(app);
+    bool lists = false;
+    app.add_flag("--list", lists, "the same as sim list");
+
+    std::string minimized_path;
+    const CLI::Option* minimizing =
+        app.add_option("--minimize", minimized_path,
+                       "shrink a failing run and write it as a .seed file (default: N.seed)")
+            ->expected(0, 1);
+    const auto check_span = [](const std::string& text) {
+        return parse_span_s(text) != 0 ? std::string() : "not a time like 90s, 10m, 2h: " + text;
+    };
+    std::string minimize_for = "2m";
+    app.add_option("--for", minimize_for,
+                   "time limit for --minimize, which then writes its best result")
+        ->check(check_span)
+        ->capture_default_str();
+
+    SweepOptions sweeping;
+    sweeping.jobs = std::max(1u, std::thread::hardware_concurrency());
+    std::string seeds = "1..1000";
+    std::string shard = "1/1";
+    CLI::App* sweep_app = app.add_subcommand("sweep", "run many seeds");
+    const CLI::Option* seeds_given =
+        sweep_app->add_option("--seeds", seeds, "A..B, both included")->capture_default_str();
+    std::string budget;
+    sweep_app
+        ->add_option("--for", budget,
+                     "time limit, such as 90s, 10m or 2h; without --seeds, start at seed 1")
+        ->check([](const std::string& text) {
+            return parse_span_s(text) != 0 ? std::string()
+                                           : "not a time like 90s, 10m, 2h: " + text;
+        });
+    sweep_app->add_option("--jobs", sweeping.jobs, "worker processes (default: all CPU cores)")
+        ->check(CLI::Range(1, 256));
+    sweep_app->add_option("--shard", shard, "i/n: the i-th of n parts")->capture_default_str();
+    sweep_app->add_option("--state", sweeping.state_file,
+                          "record finished seeds in this file, and resume from it");
+    sweep_app->add_option("--save-failures", sweeping.save_failures,
+                          "write a .seed file for each kind of failure to this directory");
+    sweep_app
+        ->add_option("--stop-after", sweeping.stop_after_failures,
+                     "stop after this many failures; 0 = never")
+        ->check(check_number);
+    sweep_app
+        ->add_option("--twice-every", sweeping.check_twice_every,
+                     "run every n-th seed twice; 0 = never")
+        ->check(check_number);
+    sweep_app->add_option("--json", sweeping.json_file, "write the result as JSON to this file");
+    sweep_app->add_option("--junit", sweeping.junit_file,
+                          "write the result as JUnit XML to this file");
+    sweep_app->add_flag("--verbose", sweeping.is_verbose,
+                        "print counts for each fault, checker and rare event");
+    sweep_app->add_flag(
+        "--expect-rare", sweeping.expects_rare,
+        "fail if a required rare event never occurred (the default from 5,000 seeds)");
+    bool minimizes_failures = false;
+    sweep_app->add_flag("--minimize", minimizes_failures,
+                        "with --save-failures: minimize one failure of each kind at the end");
+    sweep_app->add_option("--nemesis", run.nemesis, "as for one run");
+    sweep_app->add_option("--set", pins, "as for one run");
+
+    CrashpointOptions crash;
+    CLI::App* crash_app =
+        app.add_subcommand("crashpoints", "crash a scripted scenario at every disk operation");
+    crash_app
+        ->add_option(
+            "--nodes", crash.nodes,
+            "brokers of the scenario: 1, or 3 with an election and a follower that catches "
+            "up, each of them crashed in turn")
+        ->check(CLI::IsMember({1, 3}))
+        ->capture_default_str();
+    crash_app
+        ->add_option("--images", crash.images_per_point,
+                     "distinct power-loss images tried at a point")
+        ->check(CLI::Range(0, 1'000'000))
+        ->capture_default_str();
+    crash_app->add_option("--every", crash.every, "take only each n-th operation")
+        ->check(CLI::Range(1, 1'000'000))
+        ->capture_default_str();
+    crash_app->add_option(
+        "--drop-sync", crash.drop_sync,
+        "skip the sync calls of this site (see --list-syncs), which must fail the run");
+    crash.jobs = sweeping.jobs;
+    crash_app->add_option("--jobs", crash.jobs, "worker processes (default: all CPU cores)")
+        ->check(CLI::Range(1, 256));
+    crash_app->add_flag("--list-syncs", crash.list_syncs, "print the sync sites of the scenario");
+    crash_app->add_flag("--prove", crash.prove,
+                        "skip each sync site in turn; each must fail the run");
+
+    std::vector<std::string> paths;
+    CLI::App* replay_app = app.add_subcommand("replay", "run frozen .seed files, each twice");
+    replay_app->add_option("files", paths, ".seed files")->required();
+    add_files(*replay_app);
+    std::string smaller_path;
+    replay_app->add_option("--minimize", smaller_path,
+                           "shrink the one run that is given, and write it to this file");
+    replay_app->add_option("--for", minimize_for, "as for one run")->check(check_span);
+    CLI::App* hashes_app = app.add_subcommand("hashes", "print the trace hash of each seed");
+    hashes_app->add_option("--seeds", seeds, "A..B, both included")->capture_default_str();
+    hashes_app->add_option("--nemesis", run.nemesis, "as for one run");
+    hashes_app->add_option("--set", pins, "as for one run");
+    BenchOptions measured;
+    CLI::App* bench_app = app.add_subcommand("bench", "measure how fast the simulator runs");
+    bench_app->add_option("--seconds", measured.simulated_s, "of a quiet cluster; 0 leaves it out")
+        ->check(CLI::Range(0, 3600))
+        ->capture_default_str();
+    bench_app->add_option("--seeds", measured.seeds, "of swarm load; 0 leaves it out")
+        ->check(CLI::Range(0, 100'000))
+        ->capture_default_str();
+    CLI::App* list_app = app.add_subcommand(
+        "list", "explain nemeses, workload, parameters, checkers and rare events");
+    std::string section;
+    list_app->add_option("section", section, "nemeses, workload, parameters, checkers or rare");
+    app.require_subcommand(0, 1);
+
+    try {
+        app.parse(argc, argv);
+    } catch (const CLI::ParseError& error) {
+        return app.exit(error) == 0 ? EXIT_CLEAN : EXIT_ARGUMENTS;
+    }
+    if (!known_nemeses(run.nemesis)) {
+        fmt::print(stderr, "sim: unknown nemesis in '{}'; see sim list\n", run.nemesis);
+        return EXIT_ARGUMENTS;
+    }
+    run.seed = parse_number(seed).value();
+    const Result<void> pinned = parse_pins(pins, run);
+    if (!pinned.ok()) {
+        fmt::print(stderr, "sim: --set: {}\n", pinned.error().detail);
+        return EXIT_ARGUMENTS;
+    }
+    if (*bench_app) return bench(measured);
+    if (*list_app || lists) return list(section);
+    MinimizeLimits limits;
+    limits.time = std::chrono::seconds(parse_span_s(minimize_for));
+    limits.jobs = sweeping.jobs;
+    if (*replay_app && !smaller_path.empty()) {
+        const Result<SeedFile> file = read_seed_file(paths.front());
+        if (file.ok() && paths.size() == 1)
+            return minimize_to_file(file->options, limits, smaller_path, argv[0]);
+        fmt::print(stderr, "sim: {}\n",
+                   file.ok() ? "--minimize takes one .seed file" : file.error().detail);
+        return EXIT_ARGUMENTS;
+    }
+    if (*replay_app) return replay(argv[0], paths, files);
+    if (*crash_app) return crashpoints(crash);
+    if (*hashes_app) {
+        std::uint64_t first_seed = 0;
+        std::uint64_t last_seed = 0;
+        if (!parse_range(seeds, first_seed, last_seed)) {
+            fmt::print(stderr, "sim: --seeds takes A..B with A <= B, at most {} of them\n",
+                       SWEEP_SEEDS_MAX);
+            return EXIT_ARGUMENTS;
+        }
+        return hashes(run, first_seed, last_seed);
+    }
+    if (*sweep_app) {
+        sweeping.run = run;
+        sweeping.program = argv[0];
+        sweeping.seconds_max = parse_span_s(budget);
+        if (!budget.empty() && seeds_given->count() == 0)
+            seeds = fmt::format("1..{}", SWEEP_SEEDS_MAX);
+        if (!parse_range(seeds, sweeping.first_seed, sweeping.last_seed) ||
+            !parse_shard(shard, sweeping)) {
+            fmt::print(stderr,
+                       "sim: --seeds takes A..B with A <= B, at most {} of them, --shard i/n with "
+                       "1 <= i <= n\n",
+                       SWEEP_SEEDS_MAX);
+            return EXIT_ARGUMENTS;
+        }
+        std::error_code failed;
+        if (!sweeping.save_failures.empty())
+            std::filesystem::create_directories(sweeping.save_failures, failed);
+        if (failed) {
+            fmt::print(stderr, "sim: cannot create the directory {}: {}\n", sweeping.save_failures,
+                       failed.message());
+            return EXIT_ARGUMENTS;
+        }
+        const SweepVerdict verdict = sweep(sweeping);
+        if (minimizes_failures && !sweeping.save_failures.empty() && !verdict.was_interrupted)
+            minimize_folder(sweeping.save_failures, limits, argv[0]);
+        return verdict.exit_code;
+    }
+    if (minimizing->count() != 0) {
+        if (minimized_path.empty()) minimized_path = seed + ".seed";
+        return minimize_to_file(run, limits, minimized_path, argv[0]);
+    }
+    return run_once(argv[0], run, twice, files);
+}
+
+}  // namespace
+}  // namespace mortar::sim
+
+int main(int argc, char** argv) {
+    const int exit_code = mortar::sim::main_with(argc, argv);
+    const bool was_lost = std::ferror(stdout) != 0;
+    if (std::fflush(stdout) == 0 && !was_lost) return exit_code;
+    fmt::print(stderr, "sim: cannot write to the standard output\n");
+    return mortar::sim::EXIT_HARNESS;
+}

@@ -1,0 +1,259 @@
+#include "sim/observe/image_reader.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <cstring>
+
+#include "core/base/bytes.h"
+#include "core/base/hash.h"
+#include "core/replica/replicated_log.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr std::size_t HEAD_BYTES = 6;
+constexpr std::size_t FIXED_BYTES = 56;
+constexpr std::size_t KIND_AT = 52;
+constexpr std::uint64_t KIND_DEAD_LETTER = 1;
+constexpr std::uint64_t KIND_REPLAY = 2;
+constexpr std::size_t ENVELOPE_HOPS_AT = 6;
+constexpr std::size_t ENVELOPE_HOP_BYTES = 35;
+constexpr std::uint64_t SECTOR_BYTES = 512;
+constexpr std::uint64_t GAP_BYTES_MIN = 4;
+constexpr std::uint64_t INNER_GAP_BYTES = 8;
+// A look at what is new reads little; one at a whole log soon reads much at a time.
+constexpr std::uint64_t WINDOW_BYTES_MIN = 2 * 1024;
+constexpr std::uint64_t WINDOW_BYTES_MAX = 16 * 1024;
+
+template <class T>
+T number(const std::vector<std::byte>& bytes, std::size_t at) {
+    return load_be<T>(bytes.data() + at);
+}
+
+// at: where the letter's value begins.
+SeenDeath death_of(const std::vector<std::byte>& bytes, std::size_t at) {
+    const std::uint64_t hop_count = number<std::uint8_t>(bytes, at + ENVELOPE_HOPS_AT - 1);
+    const std::size_t hop =
+        at + ENVELOPE_HOPS_AT + ENVELOPE_HOP_BYTES * static_cast<std::size_t>(hop_count - 1);
+    return {number<std::uint16_t>(bytes, hop), number<std::uint16_t>(bytes, hop + 2),
+            number<std::uint64_t>(bytes, hop + 4), number<std::uint16_t>(bytes, hop + 12)};
+}
+
+// Behind magic, version and checksum.
+std::uint64_t first_number_of(const Image& image, const std::string& path) {
+    constexpr std::uint64_t NUMBER_AT = 9;
+    const std::vector<std::byte> bytes = image.read(path, NUMBER_AT, sizeof(std::uint64_t));
+    return bytes.size() == sizeof(std::uint64_t) ? number<std::uint64_t>(bytes, 0) : 0;
+}
+
+}  // namespace
+
+std::optional<SeenState> read_state(const Image& image) {
+    constexpr std::size_t PROMISED_AT = 27;
+    constexpr std::size_t INSTALLED_AT = 37;
+    constexpr std::size_t READ_BYTES = INSTALLED_AT + sizeof(std::uint64_t);
+    const std::vector<std::byte> bytes = image.read("replica/state", 0, READ_BYTES);
+    if (bytes.size() < READ_BYTES) return std::nullopt;
+    return SeenState{LeaderEpoch(number<std::uint64_t>(bytes, PROMISED_AT)),
+                     LeaderEpoch(number<std::uint64_t>(bytes, INSTALLED_AT))};
+}
+
+Sequence checkpointed_through(const Image& image, PartitionKey key) {
+    if (key == METADATA_LOG) return Sequence(first_number_of(image, "metadata/durable.mmd"));
+    const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
+    const std::uint64_t next = first_number_of(image, folder + "/checkpoint.mqc");
+    return Sequence(next == 0 ? 0 : next - 1);
+}
+
+Sequence windows_through(const Image& image, PartitionKey key) {
+    const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
+    return Sequence(first_number_of(image, folder + "/producers.mqp"));
+}
+
+std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const std::byte* value,
+                             std::size_t value_bytes) {
+    constexpr std::uint64_t FACTOR = 0x9E3779B97F4A7C15u;
+    std::uint64_t hash = 14695981039346656037u;
+    const auto mix = [&hash](std::uint64_t word) {
+        hash = (hash ^ word) * FACTOR;
+        hash ^= hash >> 32;
+    };
+    const auto mix_all = [&mix](const std::byte* bytes, std::size_t count) {
+        mix(count);
+        std::size_t at = 0;
+        // Four lanes, for a single one would wait for each multiplication.
+        std::uint64_t lanes[4] = {1, 2, 3, 4};
+        for (; count - at >= sizeof(lanes); at += sizeof(lanes)) {
+            std::uint64_t words[4];
+            std::memcpy(words, bytes + at, sizeof(words));
+            for (std::size_t i = 0; i < 4; ++i) {
+                lanes[i] = (lanes[i] ^ words[i]) * FACTOR;
+                lanes[i] ^= lanes[i] >> 32;
+            }
+        }
+        if (at > 0) {
+            for (const std::uint64_t lane : lanes)
+                mix(lane);
+        }
+        for (; at < count; at += 8) {
+            std::uint64_t word = 0;
+            std::memcpy(&word, bytes + at, std::min<std::size_t>(8, count - at));
+            mix(word);
+        }
+    };
+    mix_all(key, key_bytes);
+    mix_all(value, value_bytes);
+    return hash;
+}
+
+std::string partition_folder(std::uint16_t topic_id, std::uint16_t partition) {
+    return "topics/" + std::to_string(topic_id) + "/" + std::to_string(partition);
+}
+
+std::optional<std::uint64_t> base_of_segment(const std::string& path) {
+    constexpr std::size_t DIGITS = 20;
+    constexpr std::string_view ENDING = ".seg";
+    if (path.size() < DIGITS + ENDING.size() || !path.ends_with(ENDING)) return std::nullopt;
+    const std::size_t begin = path.size() - DIGITS - ENDING.size();
+    if (begin != 0 && path[begin - 1] != '/') return std::nullopt;
+    return std::strtoull(path.c_str() + begin, nullptr, 10);
+}
+
+void LogFollower::forget() {
+    segments_.clear();
+    records_.clear();
+    folder_stamp_ = 0;
+}
+
+void LogFollower::forget_from(std::uint64_t base_sequence) {
+    std::erase_if(segments_, [base_sequence](const auto& each) {
+        return each.second.base_sequence >= base_sequence;
+    });
+    records_.erase(records_.lower_bound(base_sequence), records_.end());
+    folder_stamp_ = 0;
+}
+
+std::uint64_t LogFollower::forget_changed(const Image& image) {
+    list_segments(image);
+    std::uint64_t base_before = 0;
+    for (const auto& [path, segment] : segments_) {
+        if (segment.is_listed && segment.stamp != 0 && image.stamp(path) == segment.stamp) {
+            base_before = segment.base_sequence;
+            continue;
+        }
+        // Without its successor a segment may count further than it was read.
+        const std::uint64_t from = segment.is_listed ? segment.base_sequence : base_before;
+        forget_from(from);
+        return from;
+    }
+    return NOTHING_CHANGED;
+}
+
+void LogFollower::list_segments(const Image& image) {
+    const std::uint64_t stamp = image.stamp ? image.stamp(folder_) : 0;
+    if (stamp != 0 && stamp == folder_stamp_) return;
+    folder_stamp_ = stamp;
+    for (auto& [path, segment] : segments_)
+        segment.is_listed = false;
+    for (const std::string& name : image.names(folder_)) {
+        const std::optional<std::uint64_t> base_sequence = base_of_segment(name);
+        if (!base_sequence) continue;
+        Segment& segment = segments_[folder_ + "/" + name];
+        segment.base_sequence = *base_sequence;
+        segment.is_listed = true;
+    }
+}
+
+std::vector<SeenRecord> LogFollower::advance(const Image& image) {
+    std::vector<SeenRecord> found;
+    list_segments(image);
+    const auto next_listed = [this](auto from) {
+        return std::find_if(from, segments_.end(),
+                            [](const auto& each) { return each.second.is_listed; });
+    };
+    for (auto at = next_listed(segments_.begin()); at != segments_.end();) {
+        const auto next = next_listed(std::next(at));
+        const bool is_last = next == segments_.end();
+        // A closed segment that was read once does not grow any more once its successor was read too.
+        const bool is_closed = !is_last && next->second.offset != 0;
+        const std::uint64_t end_sequence = is_last ? UINT64_MAX : next->second.base_sequence;
+        if (!is_closed) advance_segment(image, at->first, at->second, end_sequence, found);
+        at = next;
+    }
+    return found;
+}
+
+void LogFollower::advance_segment(const Image& image, const std::string& path, Segment& segment,
+                                  std::uint64_t end_sequence, std::vector<SeenRecord>& found) {
+    const std::uint64_t stamp = image.stamp ? image.stamp(path) : 0;
+    if (stamp != 0 && stamp == segment.stamp) return;
+    segment.stamp = stamp;
+    std::uint64_t offset = segment.offset == 0 ? HEAD_BYTES : segment.offset;
+    std::uint64_t window_bytes = WINDOW_BYTES_MIN;
+    while (true) {
+        const std::vector<std::byte> window = image.read(path, offset, window_bytes);
+        std::size_t in = 0;
+        bool needs_more = false;
+        bool is_at_end = false;
+        std::size_t zero_skipped_to = 0;
+        // Up to the last intact record: the zeros behind it may be filled later.
+        std::uint64_t after_last = offset;
+        while (window.size() - in >= 4) {
+            const std::uint64_t len = number<std::uint32_t>(window, in);
+            if (len == 0) {
+                // Zeros fill up to the next sector; at a sector's start they set a later record of the same write apart.
+                const std::uint64_t here = offset + in;
+                const std::uint64_t next =
+                    here % SECTOR_BYTES == 0
+                        ? here + INNER_GAP_BYTES
+                        : (here + GAP_BYTES_MIN + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
+                is_at_end = in == zero_skipped_to && in != 0;
+                if (is_at_end || next - offset > window.size()) break;
+                in = static_cast<std::size_t>(next - offset);
+                zero_skipped_to = in;
+                continue;
+            }
+            if (len + 4 > window.size() - in) {
+                needs_more = true;
+                break;
+            }
+            const std::size_t record_bytes = static_cast<std::size_t>(len) + 4;
+            const std::size_t key_bytes = number<std::uint16_t>(window, in + 10);
+            if (record_bytes < FIXED_BYTES + key_bytes) break;
+            const ByteSpan covered(window.data() + in + 8, record_bytes - 8);
+            if (crc32c(covered) != number<std::uint32_t>(window, in + 4)) break;
+            SeenRecord record;
+            record.sequence = number<std::uint64_t>(window, in + 16);
+            record.producer_id = number<std::uint64_t>(window, in + 24);
+            record.producer_seq = number<std::uint64_t>(window, in + 32);
+            record.leader_epoch = number<std::uint32_t>(window, in + 48);
+            record.digest = payload_digest(window.data() + in + FIXED_BYTES, key_bytes,
+                                           window.data() + in + FIXED_BYTES + key_bytes,
+                                           record_bytes - FIXED_BYTES - key_bytes);
+            const std::uint64_t kind = number<std::uint8_t>(window, in + KIND_AT);
+            record.is_published = kind == 0 || kind == KIND_REPLAY;
+            if (kind == KIND_DEAD_LETTER)
+                record.death = death_of(window, in + FIXED_BYTES + key_bytes);
+            if (record.sequence < end_sequence) {
+                records_.emplace_hint(records_.end(), record.sequence, record);
+                found.push_back(record);
+            }
+            in += record_bytes;
+            after_last = offset + in;
+        }
+        const bool progressed = after_last != offset;
+        offset = after_last;
+        segment.offset = offset;
+        if (is_at_end) return;
+        if (window.size() < window_bytes && !needs_more) return;  // end of the file
+        if (needs_more && !progressed) {
+            if (window.size() < window_bytes) return;  // the record is cut by the end of the file
+            window_bytes *= 2;
+            continue;
+        }
+        if (!progressed) return;  // a whole window of zeros, or damage: nothing more is readable
+        window_bytes = std::min(window_bytes * 4, WINDOW_BYTES_MAX);
+    }
+}
+
+}  // namespace mortar::sim

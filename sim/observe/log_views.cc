@@ -1,0 +1,159 @@
+#include "sim/observe/log_views.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+
+namespace mortar::sim {
+
+std::optional<PartitionKey> log_of_path(const std::string& path) {
+    if (path.find(".seg") == std::string::npos) return std::nullopt;
+    return log_of_folder(std::string_view(path).substr(0, path.rfind('/')));
+}
+
+std::optional<PartitionKey> log_of_folder(std::string_view folder) {
+    constexpr std::string_view TOPICS = "topics/";
+    if (!folder.starts_with(TOPICS)) return std::nullopt;
+    PartitionKey key;
+    const char* end = folder.data() + folder.size();
+    const char* slash = std::from_chars(folder.data() + TOPICS.size(), end, key.topic_id.value).ptr;
+    if (slash == end || *slash != '/') return std::nullopt;
+    if (std::from_chars(slash + 1, end, key.partition.value).ptr != end) return std::nullopt;
+    return key;
+}
+
+void LogViews::note(const Broker& broker) {
+    keys_.clear();
+    for (const auto& [topic_id, topic] : broker.catalog().topics()) {
+        for (std::uint16_t p = 0; p < topic.partition_count; ++p)
+            keys_.push_back({topic_id, PartitionIndex(p)});
+    }
+    const LedgerGenerations& ledger = broker.catalog().ledger();
+    for (std::uint64_t generation = ledger.first; generation <= ledger.last; ++generation)
+        keys_.push_back(ledger_log(generation));
+}
+
+const LogViews::Copy& LogViews::copy_in(const Image& image, std::size_t broker, Reader reader,
+                                        PartitionKey key) const {
+    const auto place = std::tuple(broker, reader, key);
+    auto at = copies_.find(place);
+    if (at == copies_.end()) {
+        LogFollower log(partition_folder(key.topic_id.value, key.partition.value));
+        at = copies_.emplace(place, Copy{std::move(log), {}}).first;
+    }
+    Copy& copy = at->second;
+    const std::uint64_t from = copy.log.forget_changed(image);
+    if (from == LogFollower::NOTHING_CHANGED) return copy;
+    std::erase_if(copy.found, [from](const SeenRecord& record) { return record.sequence >= from; });
+    const std::vector<SeenRecord> more = copy.log.advance(image);
+    copy.found.insert(copy.found.end(), more.begin(), more.end());
+    return copy;
+}
+
+// All records up to it are there: the reader goes on behind a bad one.
+Sequence LogViews::durable_through(BrokerNode& broker, PartitionKey key) const {
+    std::uint64_t through = 0;
+    for (const auto& [sequence, record] : durable_copy(broker, key).log.records()) {
+        if (sequence != through + 1) break;
+        through = sequence;
+    }
+    return Sequence(through);
+}
+
+void LogViews::show(const BrokerNode& broker, const Image& image) {
+    last_sequences_.clear();
+    for (const PartitionKey key : keys_) {
+        const Copy& copy = copy_in(image, broker.index(), Reader::SHOWN, key);
+        const Records* records = &copy.log.records();
+        const std::vector<SeenRecord>* found = &copy.found;
+        const std::vector<SeenRecord> more =
+            what_others_hold(broker, key, records->empty() ? 0 : records->rbegin()->first);
+        Records records_with_more;
+        std::vector<SeenRecord> found_with_more;
+        if (!more.empty()) {
+            records_with_more = *records;
+            found_with_more = *found;
+            for (const SeenRecord& record : more) {
+                records_with_more.emplace(record.sequence, record);
+                found_with_more.push_back(record);
+            }
+            records = &records_with_more;
+            found = &found_with_more;
+        }
+        last_sequences_[key] = Sequence(records->empty() ? 0 : records->rbegin()->first);
+        if (is_rotten(broker, key)) continue;
+        for (auto& checker : checkers_)
+            checker->on_log_view(key, *records, *found);
+    }
+}
+
+// A record is committed, and its PUB answered, once both followers have it: the leader's own disk may be the last one. That can
+// only be one of its own term: what is older it has synced before it took office, and at the same place one that is not
+// installed yet may have what a deposed leader left there. A copy that has rotted shows nothing.
+std::vector<SeenRecord> LogViews::what_others_hold(const BrokerNode& broker, PartitionKey key,
+                                                   std::uint64_t last_sequence) const {
+    const ReplicaView view = broker.replica_view();
+    if (!view.is_leader) return {};
+    std::vector<const Records*> others;
+    for (const auto& other : brokers_) {
+        if (other.get() == &broker || is_rotten(*other, key)) continue;
+        others.push_back(&durable_copy(*other, key).log.records());
+        if (!others.back()->contains(last_sequence + 1)) return {};
+    }
+    if (others.empty()) return {};
+    std::vector<SeenRecord> held_by_all;
+    for (std::uint64_t next = last_sequence + 1;; ++next) {
+        for (const Records* other : others) {
+            const auto held = other->find(next);
+            const bool is_of_the_term =
+                held != other->end() && held->second.leader_epoch == view.leader_epoch.value;
+            if (!is_of_the_term) return held_by_all;
+        }
+        held_by_all.push_back(others.front()->at(next));
+    }
+}
+
+bool LogViews::are_level() const {
+    for (const auto& broker : brokers_) {
+        if (!broker->serving) return false;
+    }
+    for (const auto& [key, last] : last_sequences_) {
+        // What was shown of a leader's rotten copy ends at the damage: the whole ones say how much it must have again.
+        std::optional<Sequence> whole;
+        std::optional<Sequence> rotten;
+        for (const auto& broker : brokers_) {
+            const Sequence through = durable_through(*broker, key);
+            if (through < last) return false;
+            std::optional<Sequence>& least = is_rotten(*broker, key) ? rotten : whole;
+            least = std::min(least.value_or(through), through);
+        }
+        if (whole && rotten && *rotten < *whole) return false;
+    }
+    return true;
+}
+
+std::string LogViews::describe() const {
+    std::string text;
+    for (const auto& broker : brokers_) {
+        text += broker->name() + (broker->serving ? ":" : " (does not serve):");
+        for (const auto& [key, last] : last_sequences_) {
+            text += fmt::format(" {}/{} {} of {}", key.topic_id.value, key.partition.value,
+                                durable_through(*broker, key).value, last.value);
+        }
+        text += "; ";
+    }
+    return text;
+}
+
+void LogViews::compare() {
+    for (const auto& [key, last] : last_sequences_) {
+        std::vector<ReplicaLog> logs;
+        for (const auto& broker : brokers_)
+            logs.push_back({broker->index(), &durable_copy(*broker, key).log.records()});
+        for (auto& checker : checkers_)
+            checker->on_replica_logs(key, last, logs);
+    }
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,226 @@
+#include "sim/run/params.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <set>
+
+#include "core/base/assert.h"
+#include "core/env/rng.h"
+#include "io-sim/world.h"
+#include "nemesis/nemesis.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr const char* WIDE = "wide";
+
+enum class Part : std::uint8_t { WORLD, LOAD, CONSUMERS, BROKER, OPERATOR };
+constexpr const char* PART_TITLES[] = {"world", "load", "consumers", "broker", "operator"};
+
+// Each of the values equally often, or any number from the first to the last.
+struct Draw {
+    std::vector<std::uint64_t> values;
+    bool is_range = false;
+
+    std::uint64_t operator()(Rng& rng) const {
+        if (is_range) return values[0] + rng.below(values[1] - values[0] + 1);
+        return values.size() == 1 ? values[0] : values[rng.below(values.size())];
+    }
+    std::string describe() const {
+        if (is_range) return fmt::format("{}..{}", values[0], values[1]);
+        const std::set<std::uint64_t> distinct(values.begin(), values.end());
+        return fmt::format("{}", fmt::join(distinct, ", "));
+    }
+};
+Draw one_of(std::vector<std::uint64_t> values) {
+    return {std::move(values)};
+}
+Draw always(std::uint64_t value) {
+    return {{value}};
+}
+Draw from_to(std::uint64_t low, std::uint64_t high) {
+    return {{low, high}, true};
+}
+
+struct Row {
+    Part part;
+    const char* name;
+    const char* unit;
+    const char* meaning;
+    std::uint64_t low;  // what a pin may be
+    std::uint64_t high;
+    Draw draw;
+    Draw wide = {};  // in a wide run, where it differs
+};
+
+// The order is that of the block that a run prints.
+const std::vector<Row>& rows() {
+    using enum Part;
+    static const std::vector<Row> ROWS = {
+        {WORLD, "nodes", "", "broker nodes: 1 or 3", 1, 3, always(1), one_of({1, 3, 3, 3})},
+        {WORLD, "duration_s", "s", "simulated time with faults on", 1, 3600, always(30),
+         one_of({10, 30, 30, 60})},
+        {WORLD, "duration_ms", "ms", "as duration_s and in its place, 0 = not", 0, 3600000,
+         always(0)},
+        {WORLD, "even", "", "1 = no disk hiccups, no retransmissions, writes travel whole", 0, 1,
+         always(0)},
+        {WORLD, "disk", "", "0 drawn for each broker; 1 nvme, 2 sata flash, 3 cloud, 4 spinning", 0,
+         4, always(0)},
+        {WORLD, "latency_us_max", "us", "longest way of a packet when the network is well", 10,
+         100000, always(300), one_of({50, 300, 2000, 10000})},
+        {WORLD, "bytes_per_ms", "", "what a connection carries", 100, 100000000, always(100000),
+         one_of({10000, 100000, 1000000})},
+        {WORLD, "retransmit_one_in", "", "a lost packet holds up a connection once in so many", 1,
+         1000000000, always(500), one_of({50, 500, 5000})},
+        {WORLD, "write_back_per_mille", "of 1000",
+         "changes to unsynced files that the kernel wrote back just before", 0, 1000,
+         one_of({0, 0, 50, 500})},
+        {WORLD, WIDE, "", "1: draws also what is else the same in every run", 0, 1, always(0)},
+        {WORLD, SCENARIO_VERSION_PARAMETER, "", "1 = the swarm and workload of release 0.1.0", 1,
+         SCENARIO_VERSION, always(SCENARIO_VERSION)},
+
+        {LOAD, "topics", "", "topics", 1, 16, from_to(1, 2)},
+        {LOAD, "partitions", "", "partitions of each topic", 1, 64, one_of({1, 1, 2, 3, 4})},
+        {LOAD, "producers", "", "producer clients", 1, 64, from_to(1, 3)},
+        {LOAD, "groups", "", "consumer groups, spread over the topics", 0, 64, from_to(1, 2)},
+        {LOAD, "pubs_per_s", "", "PUBs a second, all producers together", 1, 10000,
+         from_to(25, 60)},
+        {LOAD, "burst", "", "messages that a producer publishes at once", 1, 1024,
+         one_of({1, 4, 16, 64})},
+        {LOAD, "bursts_max", "", "bursts of a producer, then it is done; 0 = until the faults end",
+         0, 1000000, always(0)},
+        {LOAD, "value_bytes_max", "bytes", "largest value", 0, 1048576,
+         one_of({60, 200, 1000, 6000})},
+        {LOAD, "plain_per_mille", "of 1000", "producers without producer_id", 0, 1000,
+         one_of({0, 0, 150})},
+        {LOAD, "churn", "", "clients that create topics and groups, use them and delete them", 0,
+         16, one_of({0, 1, 1, 1})},
+        {LOAD, "hostile", "", "clients that break the rules", 0, 16, one_of({0, 0, 0, 1})},
+        {LOAD, "intruder", "", "1 = a client poses as a peer, and publishes into the ledger", 0, 1,
+         always(0), one_of({0, 0, 1})},
+
+        {CONSUMERS, "members", "", "consumers in each group", 1, 10, one_of({1, 1, 2, 3})},
+        {CONSUMERS, "window", "", "credit of a consumer in messages", 1, 65535,
+         one_of({1, 4, 32, 256})},
+        {CONSUMERS, "latest_groups", "", "groups that begin at the end of the log", 0, 64,
+         one_of({0, 0, 1})},
+        {CONSUMERS, "handler_ms_max", "ms", "longest handler", 0, 60000, one_of({0, 2, 20})},
+        {CONSUMERS, "nack_per_mille", "of 1000", "messages that the consumer NACKs", 0, 1000,
+         one_of({0, 20, 100})},
+        {CONSUMERS, "twice_per_mille", "of 1000", "messages that are acknowledged twice", 0, 1000,
+         one_of({0, 50})},
+        {CONSUMERS, "leave_per_mille", "of 1000", "consumer leaves after a message and comes back",
+         0, 1000, one_of({0, 5})},
+        {CONSUMERS, "stall_per_mille", "of 1000",
+         "consumer hangs after a message, longer than a member may be silent", 0, 1000,
+         one_of({0, 0, 3})},
+        {CONSUMERS, "die_per_mille", "of 1000",
+         "consumer process is killed after a message and started again", 0, 1000,
+         one_of({0, 0, 5})},
+
+        {BROKER, "segment_max_bytes", "bytes", "segment size", 4096, 1073741824,
+         one_of({16384, 65536, 262144})},
+        {BROKER, "checkpoint_every_bytes", "bytes", "flushed bytes between checkpoints", 1024,
+         1073741824, one_of({8192, 32768, 131072})},
+        {BROKER, "ledger_max_bytes", "bytes",
+         "size at which the delivery ledger moves to its next log", 1024, 1073741824,
+         one_of({4096, 32768, 262144})},
+        {BROKER, "metadata_snapshot_records", "", "mutations between snapshots", 1, 1000000,
+         one_of({8, 64})},
+        {BROKER, "lease_ms", "ms", "delivery lease", 100, 3600000, one_of({500, 2000, 30000})},
+        {BROKER, "poll_max_wait_ms", "ms", "how long a PULL may wait for a message", 0, 30000,
+         always(5000), one_of({100, 5000, 30000})},
+        {BROKER, "max_attempts", "", "delivery_max_attempts", 1, 1000, one_of({2, 5, 1000})},
+        {BROKER, "scrub_pause_ms", "ms", "between two walks that look for damage", 1, 3600000,
+         one_of({500, 3000, 10000})},
+
+        {OPERATOR, "graceful_restarts", "", "orderly restarts of a broker", 0, 100,
+         one_of({0, 0, 1, 3})},
+        {OPERATOR, "wall_jumps", "", "jumps of a broker's wall clock, up to a day", 0, 1000,
+         one_of({0, 0, 3})},
+    };
+    return ROWS;
+}
+
+}  // namespace
+
+Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& pins) {
+    static const Draw CHURN_OF_VERSION_1 = one_of({0, 0, 1});
+    const auto wide = pins.find(WIDE);
+    const bool is_wide = wide != pins.end() && wide->second != 0;
+    const auto version = pins.find(SCENARIO_VERSION_PARAMETER);
+    const bool is_version_1 = version != pins.end() && version->second == 1;
+    for (const Row& row : rows()) {
+        const auto pin = pins.find(row.name);
+        const bool differs = is_wide && !row.wide.values.empty();
+        const bool is_old_churn = is_version_1 && row.name == std::string_view("churn");
+        const Draw& draw = is_old_churn ? CHURN_OF_VERSION_1 : row.draw;
+        Rng rng(stream_seed(seed, "params", row.name));
+        const std::uint64_t drawn = differs ? row.wide(rng) : draw(rng);
+        values_[row.name] = pin == pins.end() ? drawn : pin->second;
+    }
+}
+
+std::uint64_t Params::operator[](const std::string& name) const {
+    const auto found = values_.find(name);
+    MORTAR_ASSERT(found != values_.end());
+    return found->second;
+}
+
+Result<void> Params::check_pin(const std::string& name, std::uint64_t value) {
+    for (const Row& row : rows()) {
+        if (row.name != name) continue;
+        // A cluster has one node or three (contract, peers).
+        if (name == "nodes" && value == 2)
+            return make_error(ErrorCode::INVALID_ARGUMENT, "parameter nodes is 1 or 3, not 2");
+        if (value >= row.low && value <= row.high) return {};
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          "parameter " + name + " may be " + std::to_string(row.low) + ".." +
+                              std::to_string(row.high) + ", not " + std::to_string(value));
+    }
+    return make_error(ErrorCode::INVALID_ARGUMENT,
+                      "no parameter is called '" + name + "'; see sim list");
+}
+
+std::vector<Params::HelpPart> Params::help() {
+    std::vector<HelpPart> parts;
+    for (const char* title : PART_TITLES)
+        parts.push_back({title, {}});
+    for (const Row& row : rows()) {
+        std::string text = fmt::format("{}; {}", row.meaning, row.draw.describe());
+        if (!row.wide.values.empty()) text += ", in a wide run " + row.wide.describe();
+        parts[static_cast<std::size_t>(row.part)].rows.emplace_back(
+            row.name, fmt::format("{} (may be {}..{})", text, row.low, row.high));
+    }
+    return parts;
+}
+
+std::string Params::describe(const std::map<std::string, std::uint64_t>& values,
+                             const std::map<std::string, std::uint64_t>& pins) {
+    std::string text = fmt::format("parameters{}\n", pins.empty() ? "" : " (* pinned)");
+    for (std::size_t part = 0; part < std::size(PART_TITLES); ++part) {
+        std::string title = PART_TITLES[part];
+        std::string line;
+        const auto end_line = [&] {
+            line.erase(line.find_last_not_of(' ') + 1);
+            if (!line.empty()) text += fmt::format("  {:<11}{}\n", title, line);
+            if (!line.empty()) title.clear();
+            line.clear();
+        };
+        bool is_left = true;
+        for (const Row& row : rows()) {
+            const auto value = values.find(row.name);
+            if (static_cast<std::size_t>(row.part) != part || value == values.end()) continue;
+            line += fmt::format("{:<25}{:>7}{:<2}{:<9}", row.name, value->second,
+                                pins.contains(row.name) ? "*" : "", row.unit);
+            if (!is_left) end_line();
+            is_left = !is_left;
+        }
+        end_line();
+    }
+    return text;
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,197 @@
+#include "sim/run/seed_file.h"
+
+#include <algorithm>
+#include <charconv>
+#include <filesystem>
+#include <fstream>
+#include <sstream>
+#include <utility>
+#include <vector>
+
+#include "nemesis/nemesis.h"
+#include "sim/run/broker_node.h"
+#include "sim/run/params.h"
+
+namespace mortar::sim {
+
+namespace {
+
+constexpr std::size_t SEED_FILE_BYTES_MAX = 1 << 20;
+constexpr std::string_view UTF8_BOM = "\xEF\xBB\xBF";
+constexpr std::string_view BLANKS = " \t\r";
+constexpr std::string_view FAULT_LINE = "fault AT_US FAMILY NODE DURATION_US DRAW";
+
+Result<Fault> read_fault(const std::string& text) {
+    Result<Fault> fault = parse_fault(text);
+    if (!fault.ok()) {
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          "a fault is '" + std::string(FAULT_LINE) + "'");
+    }
+    if (find_nemesis(fault->family) == nullptr) {
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          "no nemesis is called '" + fault->family + "'; see sim list");
+    }
+    return fault;
+}
+
+// A fault that strikes nobody would make a run look clean. Clients go by their kind: the minimiser takes some away.
+Result<void> check_targets(const std::string& name, const RunOptions& options) {
+    static constexpr std::string_view CLIENTS[] = {"producer", "consumer", "churn", "hostile",
+                                                   "intruder"};
+    if (options.script.empty()) return {};
+    const auto count = static_cast<std::size_t>(Params(options.seed, options.pins)["nodes"]);
+    for (const Fault& fault : options.script) {
+        const std::string kind =
+            fault.node.substr(0, fault.node.find_last_not_of("0123456789") + 1);
+        bool is_known = fault.node == LEADER_TARGET || std::ranges::count(CLIENTS, kind) != 0;
+        std::string brokers;
+        for (std::size_t i = 0; i < count; ++i) {
+            is_known = is_known || fault.node == broker_name(i, count);
+            brokers += broker_name(i, count) + ", ";
+        }
+        if (is_known) continue;
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          name + ": a fault names '" + fault.node + "', but with 'pin nodes " +
+                              std::to_string(count) + "' there are " + brokers +
+                              "leader, and clients such as producer0");
+    }
+    return {};
+}
+
+// Without a trailing comment, with spaces for tabs, and with `pin NAME=VALUE` as `pin NAME VALUE`.
+std::string normalized(std::string line) {
+    line.erase(std::min(line.find('#'), line.size()));
+    std::ranges::replace(line, '\t', ' ');
+    if (line.starts_with("pin ")) std::ranges::replace(line, '=', ' ');
+    return line;
+}
+
+// One line that is neither empty nor a comment.
+Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, bool& has_nemesis,
+                       std::optional<std::uint64_t>& version) {
+    std::istringstream in(line);
+    std::vector<std::string> words;
+    for (std::string word; in >> word;)
+        words.push_back(word);
+    const std::string key = words.empty() ? std::string() : words.front();
+    RunOptions& options = file.options;
+    if (key == "seed" && words.size() == 2) {
+        const auto seed = parse_number(words[1]);
+        if (!seed)
+            return make_error(ErrorCode::INVALID_ARGUMENT, "a seed is a number from 0 to 2^64 - 1");
+        if (std::exchange(has_seed, true))
+            return make_error(ErrorCode::INVALID_ARGUMENT, "a second seed");
+        options.seed = *seed;
+        return {};
+    }
+    if (key == "version" && words.size() == 2) {
+        if (version) return make_error(ErrorCode::INVALID_ARGUMENT, "a second version");
+        version = parse_number(words[1]);
+        if (version >= 1u && version <= SCENARIO_VERSION) return {};
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          "this program knows versions 1 to " + std::to_string(SCENARIO_VERSION));
+    }
+    if (key == "nemesis" && words.size() == 2) {
+        if (std::exchange(has_nemesis, true))
+            return make_error(ErrorCode::INVALID_ARGUMENT, "a second nemesis");
+        if (!known_nemeses(words[1]))
+            return make_error(ErrorCode::INVALID_ARGUMENT, "unknown nemesis; see sim list");
+        options.nemesis = words[1];
+        return {};
+    }
+    if (key == "pin" && words.size() == 3) {
+        const auto value = parse_number(words[2]);
+        if (!value) return make_error(ErrorCode::INVALID_ARGUMENT, "the value is no number");
+        if (options.pins.contains(words[1]))
+            return make_error(ErrorCode::INVALID_ARGUMENT, "a second pin of it");
+        MORTAR_TRY(Params::check_pin(words[1], *value));
+        options.pins[words[1]] = *value;
+        return {};
+    }
+    if (key == "fault") {
+        const Fault fault = MORTAR_TRY(read_fault(line.substr(line.find(key) + key.size())));
+        options.script.push_back(fault);
+        return {};
+    }
+    return make_error(ErrorCode::INVALID_ARGUMENT,
+                      "a line is 'version N', 'seed N', 'nemesis NAMES', 'pin NAME NUMBER', or '" +
+                          std::string(FAULT_LINE) + "'");
+}
+
+}  // namespace
+
+std::optional<std::uint64_t> parse_number(std::string_view text) {
+    std::uint64_t number = 0;
+    const auto [end, failed] = std::from_chars(text.data(), text.data() + text.size(), number);
+    if (failed != std::errc() || end != text.data() + text.size()) return std::nullopt;
+    return number;
+}
+
+Result<SeedFile> read_seed_file(const std::string& path) {
+    std::error_code failed;
+    if (std::filesystem::is_directory(path, failed)) {
+        return make_error(ErrorCode::INVALID_ARGUMENT, path + " is a directory: give its files");
+    }
+    std::ifstream in(path);
+    std::string text(SEED_FILE_BYTES_MAX + 1, '\0');
+    in.read(text.data(), static_cast<std::streamsize>(text.size()));
+    if (!in.eof()) {
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          in.fail() ? "cannot read " + path : path + " is no seed file: too long");
+    }
+    text.resize(static_cast<std::size_t>(in.gcount()));
+    return parse_seed_file(path, text);
+}
+
+Result<SeedFile> parse_seed_file(const std::string& name, const std::string& text) {
+    SeedFile file;
+    if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF"))
+        return make_error(ErrorCode::INVALID_ARGUMENT, name + " is UTF-16: save it as UTF-8");
+    std::istringstream in(text.starts_with(UTF8_BOM) ? text.substr(UTF8_BOM.size()) : text);
+    std::string line;
+    bool has_seed = false;
+    bool has_nemesis = false;
+    std::optional<std::uint64_t> version;
+    for (int number = 1; std::getline(in, line); ++number) {
+        line.erase(line.find_last_not_of(BLANKS) + 1);
+        line.erase(0, line.find_first_not_of(BLANKS));
+        if (line.empty()) continue;
+        if (line[0] == '#') {
+            if (!file.story.empty()) file.story += '\n';
+            file.story += line.substr(line.find_first_not_of("# ") == std::string::npos
+                                          ? line.size()
+                                          : line.find_first_not_of("# "));
+            continue;
+        }
+        const Result<void> read = read_line(normalized(line), file, has_seed, has_nemesis, version);
+        if (!read.ok()) {
+            return make_error(ErrorCode::INVALID_ARGUMENT, name + ":" + std::to_string(number) +
+                                                               ": cannot read '" + line +
+                                                               "': " + read.error().detail);
+        }
+    }
+    if (!has_seed) return make_error(ErrorCode::INVALID_ARGUMENT, name + ": no line 'seed N'");
+    if (!has_nemesis && !file.options.script.empty()) file.options.nemesis = "none";
+    // The files of release 0.1.0 name no version.
+    if (version != SCENARIO_VERSION)
+        file.options.pins.try_emplace(SCENARIO_VERSION_PARAMETER, version.value_or(1));
+    MORTAR_TRY(check_targets(name, file.options));
+    file.options.seed_file = name;
+    return file;
+}
+
+std::string format_seed_file(const SeedFile& file) {
+    std::ostringstream out;
+    std::istringstream story(file.story);
+    for (std::string line; std::getline(story, line);)
+        out << "# " << line << '\n';
+    out << "version " << SCENARIO_VERSION << '\n';
+    out << "seed " << file.options.seed << '\n' << "nemesis " << file.options.nemesis << '\n';
+    for (const auto& [pin, value] : file.options.pins)
+        out << "pin " << pin << ' ' << value << '\n';
+    for (const Fault& fault : file.options.script)
+        out << "fault " << format_fault(fault) << '\n';
+    return out.str();
+}
+
+}  // namespace mortar::sim

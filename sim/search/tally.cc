@@ -1,0 +1,160 @@
+#include "sim/search/tally.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cctype>
+#include <string_view>
+
+#include "sim/observe/rare_events.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr std::uint64_t MEDIAN_ACKED_PUBS_MIN = 500;
+constexpr std::uint64_t MEDIAN_FAULTS_MIN = 10;
+constexpr double FAMILY_PERCENT_MIN = 20;
+constexpr double VACUOUS_PERCENT_MAX = 2;
+// One seed in 800: its only group began at the end, and joined when all was published.
+constexpr double CLUSTER_VACUOUS_PERCENT_MAX = 0.5;
+constexpr std::size_t JUDGED_SEEDS_MIN = 50;
+constexpr int CHECKERS[] = {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20};
+constexpr int CLUSTER_CHECKERS[] = {7, 9, 21, 22, 25};
+constexpr std::size_t PLACE_BYTES_MAX = 200;
+
+bool is_digit(char c) {
+    return std::isdigit(static_cast<unsigned char>(c)) != 0;
+}
+
+}  // namespace
+
+std::string place_of(const std::string& seen) {
+    std::string place;
+    for (std::size_t i = 0; i < seen.size(); ++i) {
+        if (!is_digit(seen[i])) {
+            place += seen[i];
+        } else if (i == 0 || !is_digit(seen[i - 1])) {
+            place += '#';
+        }
+    }
+    // "group#/#: ack_floor # of #; " comes once a partition.
+    for (std::size_t begin = 0; begin < place.size();) {
+        const std::size_t end = place.find("; ", begin);
+        if (end == std::string::npos) break;
+        const std::string part = place.substr(begin, end + 2 - begin);
+        std::size_t next = end + 2;
+        while (place.compare(next, part.size(), part) == 0)
+            place.erase(next, part.size());
+        begin = next;
+    }
+    return place.substr(0, PLACE_BYTES_MAX);
+}
+
+const FailureKind* Tally::add(const RunReport& report) {
+    acked_.push_back(report.acked_pubs);
+    faults_.push_back(report.fault_count());
+    for (const auto& [family, fired] : report.faults) {
+        families_[family].fired += fired;
+        if (fired != 0) ++families_[family].seeds;
+    }
+    for (const auto& [checker, count] : report.checks)
+        checks_[checker] += count;
+    for (const auto& [name, count] : report.rare)
+        ++rare_[name];
+    if (report.exit_code == EXIT_VACUOUS) ++vacuous_count_;
+    if (report.exit_code == EXIT_CLEAN || report.exit_code == EXIT_VACUOUS) return nullptr;
+
+    ++failure_count_;
+    worst_ = std::max(worst_, report.exit_code);
+    const Violation first = report.violations.empty() ? Violation{} : report.violations.front();
+    // A broken assertion's line number is its place.
+    const std::string place = first.checker == 0 ? first.seen : place_of(first.seen);
+    const auto [found, is_new] = kind_index_.emplace(
+        fmt::format("{}\n{}\n{}", first.checker, first.promise, place), failures_.size());
+    if (is_new) failures_.push_back({first.checker, first.promise, first.seen, 0, {}});
+    FailureKind& kind = failures_[found->second];
+    ++kind.count;
+    if (kind.seeds.size() < FailureKind::SEEDS_KEPT) kind.seeds.push_back(report.seed);
+    return &kind;
+}
+
+std::uint64_t Tally::median(std::vector<std::uint64_t> values) {
+    if (values.empty()) return 0;
+    const auto middle = values.begin() + static_cast<std::ptrdiff_t>(values.size() / 2);
+    std::nth_element(values.begin(), middle, values.end());
+    return *middle;
+}
+
+double Tally::percent(std::uint64_t count) const {
+    return acked_.empty() ? 0
+                          : 100.0 * static_cast<double>(count) / static_cast<double>(acked_.size());
+}
+
+// A wide run draws how many brokers it has.
+bool Tally::has_clusters() const {
+    const auto nodes = run_.pins.find("nodes");
+    const auto wide = run_.pins.find("wide");
+    return nodes != run_.pins.end() ? nodes->second > 1
+                                    : wide != run_.pins.end() && wide->second != 0;
+}
+bool Tally::has_single_brokers() const {
+    const auto nodes = run_.pins.find("nodes");
+    return nodes == run_.pins.end() || nodes->second == 1;
+}
+
+std::vector<std::string> Tally::expected_families() const {
+    RunOptions drawn = run_;
+    drawn.pins["nodes"] = has_clusters() ? 3 : 1;
+    return possible_families(drawn);
+}
+
+std::vector<std::string> Tally::too_gentle() const {
+    std::vector<std::string> reasons;
+    if (seed_count() == vacuous_count_)
+        return {seed_count() == 0 ? "no seed was run" : "all seeds are vacuous"};
+    if (seed_count() < JUDGED_SEEDS_MIN) return reasons;
+    if (percent(vacuous_count_) >
+        (has_single_brokers() ? VACUOUS_PERCENT_MAX : CLUSTER_VACUOUS_PERCENT_MAX))
+        reasons.push_back(fmt::format("{} vacuous seeds", vacuous_count_));
+    if (median_acked() < MEDIAN_ACKED_PUBS_MIN)
+        reasons.emplace_back("the median seed acknowledges too few PUBs");
+    if (run_.nemesis != "none" && median_faults() < MEDIAN_FAULTS_MIN)
+        reasons.emplace_back("the median seed has too few faults");
+    for (const std::string& name : expected_families()) {
+        const auto family = families_.find(name);
+        const double share = family == families_.end() ? 0 : percent(family->second.seeds);
+        if (share < FAMILY_PERCENT_MIN)
+            reasons.push_back(fmt::format("{} fires in {:.0f} % of the seeds", name, share));
+    }
+    std::vector<int> expected(std::begin(CHECKERS), std::end(CHECKERS));
+    if (has_clusters())
+        expected.insert(expected.end(), std::begin(CLUSTER_CHECKERS), std::end(CLUSTER_CHECKERS));
+    for (const int checker : expected) {
+        const bool is_off = checker == 16 && !checks_determinism_;
+        const auto judged = checks_.find(checker);
+        if (!is_off && (judged == checks_.end() || judged->second == 0))
+            reasons.push_back(fmt::format("checker {} judged nothing", checker));
+    }
+    return reasons;
+}
+
+// Of a wide sweep's seeds only some have one broker: too few to expect what these show.
+bool Tally::expects(const RareEvent& event) const {
+    if (event.name == std::string_view(MIXED_CLUSTER)) {
+        const std::vector<std::string> families = expected_families();
+        return has_clusters() &&
+               std::find(families.begin(), families.end(), "upgrade") != families.end();
+    }
+    return run_.nemesis.starts_with("swarm") &&
+           (has_clusters() ? event.is_of_three() : event.is_of_one());
+}
+
+std::vector<std::string> Tally::rare_missing() const {
+    std::vector<std::string> names;
+    for (const RareEvent& event : rare_events()) {
+        if (expects(event) && !rare_.contains(event.name)) names.emplace_back(event.name);
+    }
+    return names;
+}
+
+}  // namespace mortar::sim

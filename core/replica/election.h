@@ -1,7 +1,7 @@
 // election: the candidate's side: asks for votes, asks for promises, takes of each log the best copy, installs itself.
 // Shape:    pre_vote promises nothing and costs nothing. run: own promise on disk, PREPARE, a majority of promises, the choice
 //           log by log (choice.h), this node's logs made equal to what was chosen, all of it durable, installed_epoch on disk.
-//           What comes then (INSTALL, office) is node.h's.
+//           What comes then (INSTALL, office) is leader_role.h's.
 // Owns:     the answers of the round under way.
 // Errors:   run: ELECTION_TIMEOUT (too few answers), UNCLEAN_ELECTION_REJECTED (the copies that answered may not be the best),
 //           STALE_LEADER_EPOCH (a higher one is promised, or a leader was heard before this node had voted for itself),
@@ -11,6 +11,7 @@
 // Source:   design 4 (election, damage, blank nodes).
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <map>
 #include <string>
@@ -40,6 +41,17 @@ struct ReplicaOptions {
     CareOptions care;
     // This node belongs to that cluster: for handshakes from now on.
     std::function<void(const peer::ClusterId&)> on_joined;
+
+    bool is_single() const { return nodes.size() == 1; }
+    // The position in priority; lower is preferred.
+    std::size_t rank_of(NodeId node) const {
+        return static_cast<std::size_t>(std::ranges::find(priority, node) - priority.begin());
+    }
+    std::vector<NodeId> other_nodes() const {
+        std::vector<NodeId> others = nodes;
+        std::erase(others, self);
+        return others;
+    }
 };
 
 // What an election is told of this node and its logs, once leader_epoch is promised and the logs do not grow.

@@ -1,0 +1,73 @@
+// Acceptor decides which candidates and leaders this node accepts, like the acceptor in Paxos. It
+// handles their requests in every role, on the fiber of the channel that they arrive on.
+// Errors:    those of PromiseStore, CatchUp::settle and FollowerSide::on_append; each closes the channel.
+// Suspends:  what takes Fiber&.
+// Durable:   a promise, before the vote is sent.
+// Invariant: the node never votes during a lease. Before its promised epoch changes, it steps down and
+//            stops following; afterwards it refuses everything from older epochs.
+#pragma once
+
+#include <optional>
+
+#include "core/peer/peer_channel.h"
+#include "core/replica/catch_up.h"
+#include "core/replica/election.h"
+#include "core/replica/election_scheduler.h"
+#include "core/replica/epoch_tracker.h"
+#include "core/replica/follower.h"
+#include "core/replica/leader_tracker.h"
+#include "core/replica/leadership.h"
+#include "core/replica/node_signal.h"
+
+namespace mortar {
+
+class Acceptor {
+  public:
+    Acceptor(Clock& clock, const ReplicaOptions& options, PromiseStore& store, ReplicatedLogs& logs,
+             CatchUp& catch_up, Election& election, FollowerSide& follower, EpochTracker& epochs,
+             LeaderTracker& tracker, ElectionScheduler& elections, NodeSignal& signal,
+             Leadership& leadership);
+
+    // No lease is in force: neither one that this node granted nor its own.
+    bool may_vote() const;
+
+    // From candidates.
+    void on_pre_vote(peer::PeerChannel& channel, const peer::PreVote& pre_vote);
+    Result<void> on_prepare(Fiber& fiber, peer::PeerChannel& channel, const peer::Prepare& prepare);
+
+    // From leaders.
+    Result<void> on_heartbeat(Fiber& fiber, peer::PeerChannel& channel,
+                              const peer::Heartbeat& heartbeat);
+    void on_release(const peer::PeerChannel& channel, const peer::Release& release);
+    // True if the node has promised that leader's epoch and should now be installed.
+    Result<bool> accept_install(Fiber& fiber, peer::PeerChannel& channel,
+                                const peer::Install& install);
+    Result<void> on_append(peer::PeerChannel& channel, const peer::Append& append);
+
+    void on_channel_down(const peer::PeerChannel& channel);
+
+  private:
+    struct RefusedPreVote {
+        peer::PeerChannel* channel;
+        peer::PreVote request;
+    };
+
+    Result<bool> adopt(Fiber& fiber, NodeId leader, LeaderEpoch leader_epoch);
+    void refuse(peer::PeerChannel& channel, peer::Op op) const;
+
+    Clock& clock_;
+    const ReplicaOptions& options_;
+    PromiseStore& store_;
+    ReplicatedLogs& logs_;
+    CatchUp& catch_up_;
+    Election& election_;
+    FollowerSide& follower_;
+    EpochTracker& epochs_;
+    LeaderTracker& tracker_;
+    ElectionScheduler& elections_;
+    NodeSignal& signal_;
+    Leadership& leadership_;
+    std::optional<RefusedPreVote> refused_pre_vote_;  // the latest, while its channel is up
+};
+
+}  // namespace mortar

@@ -1,0 +1,223 @@
+#include "core/replica/follower_installer.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "core/fiber/deadline.h"
+#include "core/replica/fiber_names.h"
+
+namespace mortar {
+namespace {
+
+constexpr Duration RECONCILE_RETRY = milliseconds(200);
+
+std::map<PartitionKey, LogEnd> base_of(const peer::Install& install) {
+    std::map<PartitionKey, LogEnd> base;
+    for (const peer::InstallBase& each : install.base)
+        base[each.log] = each.end;
+    return base;
+}
+
+// A log that the base does not name was empty.
+LogEnd end_in(const std::map<PartitionKey, LogEnd>& base, PartitionKey key) {
+    const auto found = base.find(key);
+    return found == base.end() ? LogEnd{} : found->second;
+}
+
+// What the leader knows to be committed, and what it held when it was elected.
+Sequence metadata_due(const peer::Install& install) {
+    return std::max(install.metadata_commit_seq, end_in(base_of(install), METADATA_LOG).last);
+}
+
+}  // namespace
+
+FollowerInstaller::FollowerInstaller(Env& env, const ReplicaOptions& options, PromiseStore& store,
+                                     ReplicatedLogs& logs, PeerRequests* requests,
+                                     CatchUp& catch_up, Caretaker& caretaker,
+                                     FollowerSide& follower, LogRepair& repair,
+                                     const LeaderTracker& tracker, Mutex& reconciling)
+    : env_(env),
+      options_(options),
+      store_(store),
+      logs_(logs),
+      requests_(requests),
+      catch_up_(catch_up),
+      caretaker_(caretaker),
+      follower_(follower),
+      repair_(repair),
+      tracker_(tracker),
+      reconciling_(reconciling),
+      fibers_(env.scheduler) {}
+
+void FollowerInstaller::on_channel_up(peer::PeerChannel& channel) {
+    channels_[channel.peer()] = &channel;
+}
+
+void FollowerInstaller::on_channel_down(const peer::PeerChannel& channel) {
+    const auto found = channels_.find(channel.peer());
+    if (found != channels_.end() && found->second == &channel) channels_.erase(found);
+}
+
+void FollowerInstaller::on_install(NodeId leader, const peer::Install& install) {
+    MORTAR_ASSERT(store_.promised_epoch() == install.leader_epoch);
+    if (is_installed_in(install.leader_epoch) && !lacks_metadata(install)) {
+        confirm(leader, install);
+        return;
+    }
+    follower_.end();
+    if (in_progress_ == install.leader_epoch) return;  // it responds when it is done
+    in_progress_ = install.leader_epoch;
+    fibers_.spawn(RECONCILING_FIBER,
+                  [this, leader, install](Fiber& fiber) { run(fiber, leader, install); });
+}
+
+bool FollowerInstaller::is_installed_in(LeaderEpoch leader_epoch) const {
+    return !store_.is_blank() && store_.installed_epoch() == leader_epoch;
+}
+
+// An installed node can lack metadata that the leader has only in a snapshot, which no APPEND carries,
+// or because its own was quarantined.
+bool FollowerInstaller::lacks_metadata(const peer::Install& install) const {
+    const ReplicatedLog* metadata = logs_.find(METADATA_LOG);
+    if (metadata->is_closed()) return false;
+    // It is corrupt in the middle but already loaded. Only a restart quarantines it.
+    if (metadata->faulty_from() && metadata->end().last > Sequence(0)) return false;
+    const bool is_marked = !(store_.mark_of(METADATA_LOG) == LogMark{METADATA_LOG, false, {}});
+    return metadata->faulty_from() || is_marked || metadata->end().last < metadata_due(install);
+}
+
+void FollowerInstaller::run(Fiber& fiber, NodeId leader, const peer::Install& install) {
+    const LeaderEpoch leader_epoch = install.leader_epoch;
+    const auto guard = reconciling_.lock(fiber);
+    if (!guard.ok()) return;
+    const auto is_current = [&] { return store_.promised_epoch() == leader_epoch; };
+    bool is_done = false;
+    while (is_current()) {
+        const Result<void> result = is_installed_in(leader_epoch)
+                                        ? fill_metadata(fiber, leader, install)
+                                        : reconcile_all(fiber, leader, install);
+        is_done = result.ok();
+        if (result.ok() || result.is(ErrorCode::CANCELLED)) break;
+        env_.log.warn("not_installed", {{"leader_epoch", std::to_string(leader_epoch.value)},
+                                        {"leader", std::to_string(leader.value)},
+                                        {"reason", result.error().to_string()}});
+        if (!env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, RECONCILE_RETRY)).ok())
+            break;
+    }
+    if (in_progress_ == leader_epoch) in_progress_.reset();
+    if (is_done && is_current() && store_.installed_epoch() == leader_epoch)
+        confirm(leader, install);
+}
+
+// In the epoch in which it is installed, this node holds a prefix of the leader's log, so there is no
+// common record to search for and nothing to truncate.
+Result<void> FollowerInstaller::fill_metadata(Fiber& fiber, NodeId leader,
+                                              const peer::Install& install) {
+    const LeaderEpoch leader_epoch = install.leader_epoch;
+    // It may have confirmed more than was committed, but nothing that the leader does not hold.
+    const LogEnd end =
+        MORTAR_TRY(requests_->epoch_end(fiber, leader, leader_epoch, METADATA_LOG, leader_epoch));
+    const LogEnd due{std::max(metadata_due(install), end.last), leader_epoch};
+    MORTAR_SOMETIMES(true, "node: metadata is fetched in a term in which it is installed");
+    MORTAR_TRY(catch_up_.fill(fiber, METADATA_LOG, {leader, leader_epoch, due}));
+    MORTAR_TRY(catch_up_.still(leader_epoch));
+    logs_.find(METADATA_LOG)->advance_commit(install.metadata_commit_seq);
+    // If the mark went first, partitions that are not open yet would count as empty.
+    MORTAR_TRY(logs_.wait_for_catalog(fiber));
+    MORTAR_TRY(logs_.find(METADATA_LOG)->make_durable(fiber));
+    MORTAR_TRY(catch_up_.still(leader_epoch));
+    if (logs_.find(METADATA_LOG)->faulty_from()) return {};
+    // The node again holds everything that it had confirmed.
+    return store_.forget(fiber, METADATA_LOG);
+}
+
+Result<void> FollowerInstaller::reconcile_all(Fiber& fiber, NodeId leader,
+                                              const peer::Install& install) {
+    const LeaderEpoch leader_epoch = install.leader_epoch;
+    const std::map<PartitionKey, LogEnd> base = base_of(install);
+    const auto source_of = [&](PartitionKey key) {
+        return CopySource{leader, leader_epoch, end_in(base, key)};
+    };
+    if (!holds_metadata(logs_)) MORTAR_TRY(store_.join(fiber, install.cluster_id));
+    MORTAR_TRY(catch_up_.settle(fiber));
+    MORTAR_TRY(catch_up_.reconcile(fiber, METADATA_LOG, source_of(METADATA_LOG)));
+    MORTAR_TRY(catch_up_.still(leader_epoch));
+    logs_.find(METADATA_LOG)->advance_commit(install.metadata_commit_seq);
+    MORTAR_TRY(logs_.wait_for_catalog(fiber));
+    std::set<PartitionKey> excluded;
+    for (const PartitionKey key : logs_.keys()) {
+        MORTAR_TRY(catch_up_.still(leader_epoch));
+        if (key == METADATA_LOG || logs_.find(key) == nullptr) continue;
+        MORTAR_TRY(reconcile_log(fiber, key, source_of(key), excluded));
+    }
+    MORTAR_TRY(make_all_durable(fiber, env_, logs_));
+    MORTAR_TRY(catch_up_.still(leader_epoch));
+    MORTAR_TRY(store_.install(fiber, leader_epoch, install.cluster_id));
+    repair_.set_excluded(std::move(excluded));
+    if (options_.on_joined) options_.on_joined(install.cluster_id);
+    return {};
+}
+
+// A log that cannot be reconciled is excluded, so that the others can still be confirmed.
+Result<void> FollowerInstaller::reconcile_log(Fiber& fiber, PartitionKey key,
+                                              const CopySource& source,
+                                              std::set<PartitionKey>& excluded) {
+    const Result<void> reconciled = caretaker_.make_level(fiber, key, source);
+    if (reconciled.ok()) return {};
+    // A leader has every log of its topics, so this one was deleted.
+    if (reconciled.is(ErrorCode::NOT_FOUND)) {
+        MORTAR_TRY(learn_commit(fiber, source));
+        if (logs_.find(key) == nullptr) return {};
+        // The next heartbeat brings the deletion. Installed without it, this node would conclude
+        // that the log has lost records.
+        return make_error(ErrorCode::NOT_FOUND, log_name(key) + ": " + reconciled.error().detail);
+    }
+    MORTAR_TRY(repair_.mark_for_exclusion(fiber, key, reconciled.error()));
+    excluded.insert(key);
+    return {};
+}
+
+// Fetches and applies the metadata that the leader's last heartbeat reported as committed.
+Result<void> FollowerInstaller::learn_commit(Fiber& fiber, const CopySource& source) {
+    const LeaderEpoch leader_epoch = source.leader_epoch;
+    const std::optional<KnownLeader> known = tracker_.last_known();
+    if (!known || known->leader_epoch != leader_epoch) return {};
+    MORTAR_SOMETIMES(true, "node: a log to be caught up is deleted at the leader");
+    const LogEnd committed{known->metadata_commit_seq, leader_epoch};
+    MORTAR_TRY(catch_up_.fill(fiber, METADATA_LOG, {source.node, leader_epoch, committed}));
+    MORTAR_TRY(catch_up_.still(leader_epoch));
+    logs_.find(METADATA_LOG)->advance_commit(committed.last);
+    return logs_.wait_for_catalog(fiber);
+}
+
+void FollowerInstaller::confirm(NodeId leader, const peer::Install& install) {
+    MORTAR_ASSERT(store_.promised_epoch() == install.leader_epoch);
+    MORTAR_ASSERT(store_.installed_epoch() == install.leader_epoch);
+    const auto channel = channels_.find(leader);
+    if (channel == channels_.end()) return;
+    const std::map<PartitionKey, LogEnd> base = base_of(install);
+    repair_.set_base(base);
+    std::set<PartitionKey> keys;
+    for (const PartitionKey key : logs_.keys())
+        keys.insert(key);
+    for (const auto& [key, end] : base)
+        keys.insert(key);
+    peer::Installed installed;
+    installed.leader_epoch = install.leader_epoch;
+    for (const PartitionKey key : keys) {
+        const ReplicatedLog* log = logs_.find(key);
+        if (log != nullptr) repair_.check_base(*log);
+        // The end of a log that is not open is unknown. FollowerSide::on_available reports it later.
+        if (log == nullptr || log->is_closed() || log->faulty_from() || repair_.is_excluded(key)) {
+            installed.positions.push_back({key, peer::TAKES_NOTHING});
+        } else if (log->end() != end_in(base, key)) {
+            installed.positions.push_back({key, log->end()});
+        }
+    }
+    channel->second->send_message(installed);
+    follower_.begin(install.leader_epoch, *channel->second, repair_.excluded());
+    caretaker_.wake();
+}
+
+}  // namespace mortar

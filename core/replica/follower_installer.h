@@ -1,0 +1,67 @@
+// FollowerInstaller installs this node in a leader's epoch: it makes the local logs match the leader's,
+// responds INSTALLED, and starts FollowerSide. It retries until it succeeds or the node promises a
+// higher epoch.
+// Owns:      one fiber for each installation in progress, which close ends.
+// Suspends:  close.
+// Durable:   the logs and their checkpoints, then the installed epoch, before INSTALLED is sent.
+// Invariant: INSTALLED is sent only for the epoch that is both promised and installed.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <set>
+
+#include "core/fiber/group.h"
+#include "core/fiber/mutex.h"
+#include "core/peer/peer_channel.h"
+#include "core/replica/election.h"
+#include "core/replica/follower.h"
+#include "core/replica/leader_tracker.h"
+#include "core/replica/log_repair.h"
+
+namespace mortar {
+
+class FollowerInstaller {
+  public:
+    // requests: null on a single node. reconciling: held by whoever makes logs match a peer's.
+    FollowerInstaller(Env& env, const ReplicaOptions& options, PromiseStore& store,
+                      ReplicatedLogs& logs, PeerRequests* requests, CatchUp& catch_up,
+                      Caretaker& caretaker, FollowerSide& follower, LogRepair& repair,
+                      const LeaderTracker& tracker, Mutex& reconciling);
+
+    // The node has promised the epoch of this INSTALL to that leader.
+    void on_install(NodeId leader, const peer::Install& install);
+    // The BULK channels that peers have dialed, on which INSTALLED is sent.
+    void on_channel_up(peer::PeerChannel& channel);
+    void on_channel_down(const peer::PeerChannel& channel);
+    void close(Fiber& fiber) { fibers_.cancel_and_join(fiber); }
+
+  private:
+    bool is_installed_in(LeaderEpoch leader_epoch) const;
+    bool lacks_metadata(const peer::Install& install) const;
+    void run(Fiber& fiber, NodeId leader, const peer::Install& install);
+    Result<void> fill_metadata(Fiber& fiber, NodeId leader, const peer::Install& install);
+    Result<void> reconcile_all(Fiber& fiber, NodeId leader, const peer::Install& install);
+    Result<void> reconcile_log(Fiber& fiber, PartitionKey key, const CopySource& source,
+                               std::set<PartitionKey>& excluded);
+    Result<void> learn_commit(Fiber& fiber, const CopySource& source);
+    void confirm(NodeId leader, const peer::Install& install);
+
+    Env& env_;
+    const ReplicaOptions& options_;
+    PromiseStore& store_;
+    ReplicatedLogs& logs_;
+    PeerRequests* requests_;
+    CatchUp& catch_up_;
+    Caretaker& caretaker_;
+    FollowerSide& follower_;
+    LogRepair& repair_;
+    const LeaderTracker& tracker_;
+    Mutex& reconciling_;
+
+    std::map<NodeId, peer::PeerChannel*> channels_;
+    std::optional<LeaderEpoch> in_progress_;
+    Group fibers_;
+};
+
+}  // namespace mortar

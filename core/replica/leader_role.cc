@@ -1,0 +1,316 @@
+#include "core/replica/leader_role.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/fiber/deadline.h"
+#include "core/replica/timing.h"
+
+namespace mortar {
+namespace {
+
+Error quorum_lost() {
+    return make_error(ErrorCode::QUORUM_LOST,
+                      "a majority of nodes does not confirm writes at present: retry later");
+}
+
+}  // namespace
+
+LeaderRole::LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& logs,
+                       peer::PeerRoster* peers, Office& office, Caretaker& caretaker,
+                       ElectionScheduler& elections, LeaderTracker& tracker, NodeSignal& signal,
+                       ElectionWon won, std::unique_ptr<HeartbeatSender> heartbeats)
+    : env_(env),
+      options_(options),
+      logs_(logs),
+      peers_(peers),
+      office_(office),
+      caretaker_(caretaker),
+      elections_(elections),
+      tracker_(tracker),
+      signal_(signal),
+      won_(std::move(won)),
+      heartbeats_(std::move(heartbeats)),
+      replication_(env, peers, logs, Term{won_.leader_epoch, options.other_nodes(), won_.base},
+                   [this](NodeId node) { send_install(node); }),
+      stalls_(env.clock, logs, replication_) {
+    MORTAR_ASSERT(heartbeats_ != nullptr);
+    heartbeats_->set_listener(*this);
+}
+
+// --- phases
+
+void LeaderRole::enter(Phase next) {
+    MORTAR_ASSERT(next > phase_);
+    phase_ = next;
+}
+
+void LeaderRole::start() {
+    MORTAR_ASSERT(phase_ == Phase::INSTALLING);
+    replication_.start();
+    for (const NodeId node : replication_.term().followers)
+        send_install(node);
+}
+
+Result<void> LeaderRole::take_office(Fiber& fiber) {
+    MORTAR_TRY(wait_for_majority(fiber));
+    if (!is_leading() || signal_.is_stopping()) return {};
+    replication_.take_office();
+    if (!is_leading()) return {};
+    MORTAR_TRY(office_.take_office(fiber, leader_epoch()));
+    MORTAR_SOMETIMES(!is_leading(), "node: the office was lost while it was taken");
+    if (!is_leading()) return {};
+    enter(Phase::SERVING);
+    stalls_.clear();
+    tracker_.set({options_.self, leader_epoch(), true});
+    env_.log.info("leader", {{"leader_epoch", std::to_string(leader_epoch().value)}});
+    // Clients are waiting at the other nodes to learn where to go.
+    heartbeats_->send();
+    signal_.notify();
+    return {};
+}
+
+Result<void> LeaderRole::wait_for_majority(Fiber& fiber) {
+    MonoTime give_up_at = env_.clock.now() + INSTALL_PATIENCE;
+    MonoTime intact_at = env_.clock.now();
+    while (is_leading() && !signal_.is_stopping()) {
+        const MonoTime now = env_.clock.now();
+        // A follower that needs records which are corrupt here cannot be installed, and they are
+        // repaired only from an installed follower. If all nodes are reachable, the next election
+        // chooses another replica.
+        if (!is_connected_to_all() || !caretaker_.holds_damage()) intact_at = now;
+        if (now >= intact_at + INSTALL_PATIENCE) {
+            step_down("a log of this node is damaged");
+            return {};
+        }
+        const bool is_held = heartbeats_->lease().is_held(now);
+        if (replication_.is_majority_installed() && is_held) return {};
+        // A follower may have much to fetch, so there is no limit while a majority responds.
+        if (is_held) give_up_at = now + INSTALL_PATIENCE;
+        if (now >= give_up_at) {
+            return make_error(ErrorCode::ELECTION_TIMEOUT,
+                              "no majority of nodes answered the new leader");
+        }
+        Result<void> waited = signal_.wait(fiber, now + HEARTBEAT_INTERVAL);
+        if (waited.is(ErrorCode::CANCELLED)) return waited;
+    }
+    return {};
+}
+
+bool LeaderRole::is_connected_to_all() const {
+    return std::ranges::all_of(replication_.term().followers, [this](NodeId node) {
+        return peers_->channel(node, peer::Lane::CONTROL) != nullptr;
+    });
+}
+
+Result<void> LeaderRole::serve(Fiber& fiber) {
+    MORTAR_ASSERT(is_serving());
+    while (is_serving() && !signal_.is_stopping()) {
+        // A request may date from before this node was serving.
+        const Request request = std::exchange(request_, Request::NONE);
+        if (request == Request::NEW_ELECTION) {
+            force_election();
+        } else if (request == Request::HAND_OVER) {
+            if (const auto successor = preferred_successor())
+                MORTAR_TRY(hand_over(fiber, successor));
+        } else {
+            MORTAR_TRY(signal_.wait(fiber));
+        }
+    }
+    if (is_serving() && !options_.is_single()) return hand_over(fiber, best_successor());
+    return {};
+}
+
+// Refuses new requests, lets those in progress finish and the successor catch up, and only then
+// releases the lease.
+Result<void> LeaderRole::hand_over(Fiber& fiber, std::optional<NodeId> successor) {
+    enter(Phase::DRAINING);
+    tracker_.forget();
+    tracker_.expect_election();
+    const MonoTime deadline = deadline_after(env_.clock, HAND_OVER_TIMEOUT);
+    while (successor && is_leading() &&
+           (office_.has_pending() || !replication_.has_all(*successor))) {
+        Result<void> waited = signal_.wait(fiber, deadline);
+        if (waited.is(ErrorCode::CANCELLED)) return waited;
+        if (!waited.ok()) break;
+    }
+    if (!is_leading()) return {};
+    office_.leave_office();
+    heartbeats_->release(successor);
+    MORTAR_SOMETIMES(successor.has_value(), "node: handed over");
+    elections_.set_delay(LEASE);  // the successor goes first
+    step_down("handed over");
+    return {};
+}
+
+// For a node that can follow only in a higher epoch.
+void LeaderRole::force_election() {
+    MORTAR_SOMETIMES(true, "node: an election for a node that cannot follow in this epoch");
+    enter(Phase::DRAINING);
+    heartbeats_->release(options_.self);
+    step_down("a node can only be taken in by a new election");
+    elections_.start_at_once();
+}
+
+void LeaderRole::step_down(std::string reason) {
+    if (!is_leading()) return;
+    enter(Phase::DEPOSED);
+    tracker_.expect_election();
+    const std::optional<KnownLeader>& known = tracker_.last_known();
+    if (known && known->node == options_.self) tracker_.forget();
+    heartbeats_->cancel();
+    office_.leave_office();
+    env_.log.warn("leader_steps_down", {{"leader_epoch", std::to_string(leader_epoch().value)},
+                                        {"reason", std::move(reason)}});
+    signal_.notify();
+}
+
+void LeaderRole::close(Fiber& fiber) {
+    if (phase_ < Phase::DRAINING) enter(Phase::DRAINING);
+    office_.leave_office();
+    office_.close_office(fiber);
+    heartbeats_->close(fiber);
+    replication_.close(fiber);
+    enter(Phase::CLOSED);
+    env_.log.info("leader_left", {{"leader_epoch", std::to_string(leader_epoch().value)}});
+    signal_.notify();
+}
+
+// --- choosing a successor
+
+void LeaderRole::on_tick() {
+    replication_.on_tick();
+    if (is_serving() && preferred_successor().has_value()) {
+        request_ = std::max(request_, Request::HAND_OVER);
+        signal_.notify();
+    }
+}
+
+template <class Filter>
+std::optional<NodeId> LeaderRole::best_in_sync(Filter is_eligible) const {
+    std::optional<NodeId> best;
+    for (const FollowerStatus& follower : followers()) {
+        if (!follower.is_installed || !follower.is_in_sync || !is_eligible(follower)) continue;
+        if (!best || options_.rank_of(follower.node_id) < options_.rank_of(*best))
+            best = follower.node_id;
+    }
+    return best;
+}
+
+std::optional<NodeId> LeaderRole::best_successor() const {
+    return best_in_sync([](const FollowerStatus&) { return true; });
+}
+
+// A follower that has priority over this node and has been in sync for long enough.
+std::optional<NodeId> LeaderRole::preferred_successor() const {
+    const MonoTime now = env_.clock.now();
+    return best_in_sync([&](const FollowerStatus& follower) {
+        return options_.rank_of(follower.node_id) < options_.rank_of(options_.self) &&
+               now >= follower.in_sync_since + PREFERRED_LEADER_WAIT;
+    });
+}
+
+// --- client requests
+
+bool LeaderRole::holds_lease() const {
+    return is_leading() && heartbeats_->lease().is_held(env_.clock.now());
+}
+
+Result<void> LeaderRole::check_lease() const {
+    MORTAR_ASSERT(is_serving());
+    if (holds_lease()) return {};
+    return make_error(ErrorCode::LEASE_EXPIRED,
+                      "no majority of nodes answers this leader: find the leader again");
+}
+
+Result<void> LeaderRole::check_publish() const {
+    if (!replication_.is_majority_installed()) {
+        return make_error(ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH,
+                          "no follower can confirm: start or repair one, then retry");
+    }
+    return check_lease();
+}
+
+Result<void> LeaderRole::check_settle() const {
+    MORTAR_TRY(check_lease());
+    if (stalls_.is_read_only()) return quorum_lost();
+    return {};
+}
+
+// A log that cannot commit refuses only its own appends. While the node is read-only, every other log
+// accepts one record as a probe: if that commits, a majority is confirming again.
+Result<void> LeaderRole::check_append(const ReplicatedLog& log) const {
+    MORTAR_ASSERT(is_serving());
+    if (!replication_.can_commit(log)) {
+        return make_error(ErrorCode::QUORUM_LOST,
+                          "too few whole copies of this partition are there: start or repair the "
+                          "other nodes, then retry");
+    }
+    const bool has_uncommitted = log.commit_seq() < log.end().last;
+    if (stalls_.is_stalled(log) || (has_uncommitted && stalls_.is_read_only()))
+        return quorum_lost();
+    return {};
+}
+
+bool LeaderRole::is_writable() const {
+    return check_publish().ok() && !stalls_.is_read_only();
+}
+
+// --- followers
+
+void LeaderRole::send_install(NodeId node) {
+    peer::PeerChannel* channel = peers_->channel(node, peer::Lane::BULK);
+    if (channel == nullptr || !is_leading()) return;
+    peer::Install install;
+    install.leader_epoch = won_.leader_epoch;
+    install.cluster_id = won_.cluster_id;
+    install.metadata_commit_seq =
+        std::max(won_.metadata_commit_seq, logs_.find(METADATA_LOG)->commit_seq());
+    install.heard = won_.heard;
+    for (const auto& [key, end] : won_.base)
+        install.base.push_back({key, end});
+    channel->send_message(install);
+}
+
+void LeaderRole::on_installed(NodeId node, const peer::Installed& installed) {
+    if (!is_leading()) return;
+    replication_.on_installed(node, installed);
+    caretaker_.wake();
+    signal_.notify();
+}
+
+void LeaderRole::on_flushed_by(NodeId node, const peer::Flushed& flushed) {
+    if (!is_leading()) return;
+    replication_.on_flushed_by(node, flushed);
+    if (!is_serving()) signal_.notify();
+}
+
+void LeaderRole::on_log_gap(NodeId node, const peer::LogGap& gap) {
+    if (is_leading()) replication_.on_log_gap(node, gap);
+}
+
+void LeaderRole::on_refused(NodeId node, const peer::Refused& refused) {
+    if (refused.promised_epoch > leader_epoch()) {
+        step_down("node " + std::to_string(node.value) + " has promised leader_epoch " +
+                  std::to_string(refused.promised_epoch.value));
+    } else if (refused.op == peer::Op::INSTALL) {
+        // The node is blank and joins only through an election that began after its return, or it
+        // has promised this same epoch to another candidate.
+        request_ = Request::NEW_ELECTION;
+        signal_.notify();
+    }
+}
+
+// --- local logs
+
+void LeaderRole::on_flushed(ReplicatedLog& log) {
+    replication_.on_flushed(log);
+    if (!is_serving()) signal_.notify();
+}
+
+void LeaderRole::on_retired(PartitionKey key) {
+    stalls_.on_retired(key);
+    replication_.on_retired(key);
+}
+
+}  // namespace mortar

@@ -1,0 +1,123 @@
+// LeaderRole is the state of a node from winning an election until it is a follower again. The
+// node's main fiber calls start, take_office, serve (if it is serving by then) and close.
+// Owns:      replication (leader.h), the heartbeats with the lease, and their fibers, which close ends.
+// Errors:    take_office: ELECTION_TIMEOUT and those of Office. take_office, serve: CANCELLED.
+//            check_*: LEASE_EXPIRED, IN_SYNC_REPLICAS_NOT_ENOUGH, QUORUM_LOST.
+// Suspends:  what takes Fiber&. Any fiber may call step_down meanwhile.
+// Invariant: the phase only advances, so a leader serves once, and never after it stepped down or
+//            released its lease. Nothing is appended before a majority is installed.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "core/replica/caretaker.h"
+#include "core/replica/election.h"
+#include "core/replica/election_scheduler.h"
+#include "core/replica/heartbeat_sender.h"
+#include "core/replica/leader.h"
+#include "core/replica/leader_tracker.h"
+#include "core/replica/leadership.h"
+#include "core/replica/node_signal.h"
+#include "core/replica/stall_detector.h"
+
+namespace mortar {
+
+// A preferred leader that has returned takes over after it has been in sync for this long.
+inline constexpr Duration PREFERRED_LEADER_WAIT = seconds(30);
+inline constexpr Duration HAND_OVER_TIMEOUT = milliseconds(500);
+// A new leader gives up if no majority responds to its heartbeats for this long.
+inline constexpr Duration INSTALL_PATIENCE = seconds(2);
+
+class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
+  public:
+    LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& logs,
+               peer::PeerRoster* peers, Office& office, Caretaker& caretaker,
+               ElectionScheduler& elections, LeaderTracker& tracker, NodeSignal& signal,
+               ElectionWon won, std::unique_ptr<HeartbeatSender> heartbeats);
+
+    // Sends INSTALL to the followers.
+    void start();
+    // Waits until a majority is installed, and starts serving. Also OK if the node stepped down or
+    // is stopping instead.
+    Result<void> take_office(Fiber& fiber);
+    // Until the node steps down or stops.
+    Result<void> serve(Fiber& fiber);
+    void close(Fiber& fiber);
+
+    bool is_leading() const override { return phase_ < Phase::DEPOSED; }
+    bool is_serving() const override { return phase_ == Phase::SERVING; }
+    bool is_closed() const { return phase_ == Phase::CLOSED; }
+    bool holds_lease() const override;
+    void step_down(std::string reason) override;
+
+    LeaderEpoch leader_epoch() const { return won_.leader_epoch; }
+    std::vector<FollowerStatus> followers() const { return replication_.followers(); }
+    HeartbeatSender& heartbeats() const { return *heartbeats_; }
+
+    // Only while serving. ReplicaNode's functions of the same names describe them.
+    Result<void> check_lease() const;
+    Result<void> check_publish() const;
+    Result<void> check_settle() const;
+    Result<void> check_append(const ReplicatedLog& log) const;
+    bool is_writable() const;
+    void on_commit_timeout(const ReplicatedLog& log) { stalls_.on_commit_timeout(log); }
+
+    // Events of the BULK channel to a follower, and its responses.
+    void on_channel_up(NodeId node) { send_install(node); }
+    void on_channel_down(NodeId node) { replication_.on_channel_down(node); }
+    void on_installed(NodeId node, const peer::Installed& installed);
+    void on_flushed_by(NodeId node, const peer::Flushed& flushed);
+    void on_log_gap(NodeId node, const peer::LogGap& gap);
+    void on_refused(NodeId node, const peer::Refused& refused);
+
+    // Events of this node's logs.
+    void on_appended(ReplicatedLog& log) { replication_.on_appended(log); }
+    void on_flushed(ReplicatedLog& log);
+    void on_opened(ReplicatedLog& log) { replication_.on_opened(log); }
+    void on_retired(PartitionKey key);
+
+  private:
+    // In order; any but the last may be skipped.
+    enum class Phase : std::uint8_t {
+        INSTALLING,  // waits for a majority of installed nodes, then builds the Office
+        SERVING,     // accepts client requests
+        DRAINING,    // refuses new requests, but still replicates and commits
+        DEPOSED,     // ignores its followers; the node may already follow another leader
+        CLOSED,      // its fibers have ended
+    };
+    // What other fibers ask serve to do. A later one overrides an earlier one.
+    enum class Request : std::uint8_t { NONE, HAND_OVER, NEW_ELECTION };
+
+    void enter(Phase next);
+    void on_tick() override;
+    Result<void> wait_for_majority(Fiber& fiber);
+    bool is_connected_to_all() const;
+    void send_install(NodeId node);
+    std::optional<NodeId> best_successor() const;
+    std::optional<NodeId> preferred_successor() const;
+    template <class Filter>
+    std::optional<NodeId> best_in_sync(Filter is_eligible) const;
+    Result<void> hand_over(Fiber& fiber, std::optional<NodeId> successor);
+    void force_election();
+
+    Env& env_;
+    const ReplicaOptions& options_;
+    ReplicatedLogs& logs_;
+    peer::PeerRoster* peers_;
+    Office& office_;
+    Caretaker& caretaker_;
+    ElectionScheduler& elections_;
+    LeaderTracker& tracker_;
+    NodeSignal& signal_;
+
+    ElectionWon won_;
+    std::unique_ptr<HeartbeatSender> heartbeats_;
+    Leader replication_;
+    StallDetector stalls_;
+    Phase phase_ = Phase::INSTALLING;
+    Request request_ = Request::NONE;
+};
+
+}  // namespace mortar

@@ -1,0 +1,136 @@
+#include "core/replica/log_repair.h"
+
+#include <string>
+
+namespace mortar {
+namespace {
+
+// Such an error says nothing about the replicas, so the whole installation is retried.
+bool is_transient(ErrorCode code) {
+    return code == ErrorCode::CANCELLED || code == ErrorCode::STALE_LEADER_EPOCH ||
+           code == ErrorCode::CONNECTION_CLOSED || code == ErrorCode::TIMED_OUT ||
+           code == ErrorCode::LOG_CLOSED;
+}
+
+}  // namespace
+
+LogRepair::LogRepair(Log& log, PromiseStore& store, ReplicatedLogs& logs, PeerRequests* requests,
+                     CatchUp& catch_up, Caretaker& caretaker, FollowerSide& follower,
+                     Mutex& reconciling)
+    : log_(log),
+      store_(store),
+      logs_(logs),
+      requests_(requests),
+      catch_up_(catch_up),
+      caretaker_(caretaker),
+      follower_(follower),
+      reconciling_(reconciling) {
+    for (const LogMark& mark : store.marks()) {
+        if (mark.faulty_from > Sequence(0) && mark.log != METADATA_LOG) excluded_.insert(mark.log);
+    }
+}
+
+Result<void> LogRepair::repair_as_follower(Fiber& fiber, PartitionKey key) {
+    if (!follower_.follows(store_.promised_epoch()))
+        return make_error(ErrorCode::STALE_LEADER_EPOCH, "no leader to have it from");
+    if (is_excluded(key)) return reconcile_excluded(fiber, key);
+    // The log matched the leader's at installation, and has received only that leader's records since.
+    MORTAR_TRY(repair_from(fiber, key, store_.promised_to(), store_.promised_epoch()));
+    return caretaker_.note_whole(fiber, key);
+}
+
+// A follower that is installed in this epoch holds a prefix of the leader's log.
+Result<void> LogRepair::repair_as_leader(Fiber& fiber, PartitionKey key, LeaderEpoch leader_epoch,
+                                         const std::vector<FollowerStatus>& followers) {
+    std::vector<NodeId> sources;
+    for (const FollowerStatus& follower : followers) {
+        if (follower.is_installed) sources.push_back(follower.node_id);
+    }
+    MORTAR_SOMETIMES(sources.size() == 1 && followers.size() > 1,
+                     "node: the leader is repaired while a follower catches up");
+    Result<void> repaired =
+        make_error(ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH, "no follower is installed");
+    for (const NodeId node : sources) {
+        repaired = repair_from(fiber, key, node, leader_epoch);
+        if (repaired.ok() || repaired.is(ErrorCode::CANCELLED)) break;
+    }
+    MORTAR_TRY(repaired);
+    return caretaker_.note_whole(fiber, key);
+}
+
+Result<void> LogRepair::repair_from(Fiber& fiber, PartitionKey key, NodeId node,
+                                    LeaderEpoch leader_epoch) {
+    const LogEnd end =
+        MORTAR_TRY(requests_->epoch_end(fiber, node, leader_epoch, key, leader_epoch));
+    MORTAR_TRY(caretaker_.look_again(fiber, key));
+    return catch_up_.repair_in_place(fiber, key, {node, leader_epoch, end});
+}
+
+Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
+    const auto guard = MORTAR_TRY(reconciling_.lock(fiber));
+    const LeaderEpoch leader_epoch = store_.promised_epoch();
+    const NodeId leader = store_.promised_to();
+    if (!is_excluded(key) || !follower_.follows(leader_epoch)) return {};
+    const LogEnd end =
+        MORTAR_TRY(requests_->epoch_end(fiber, leader, leader_epoch, key, leader_epoch));
+    MORTAR_TRY(caretaker_.make_level(fiber, key, {leader, leader_epoch, end}));
+    // Whatever it had lost, it now holds all that the leader holds.
+    const ReplicatedLog* log = logs_.find(key);
+    if (log != nullptr && !log->faulty_from()) MORTAR_TRY(store_.forget(fiber, key));
+    excluded_.erase(key);
+    follower_.take_again(key);
+    return {};
+}
+
+void LogRepair::set_excluded(std::set<PartitionKey> keys) {
+    MORTAR_ASSERT(!keys.contains(METADATA_LOG));
+    excluded_ = std::move(keys);
+}
+
+// The mark keeps an election from treating the log as part of what this node has installed.
+Result<void> LogRepair::mark_for_exclusion(Fiber& fiber, PartitionKey key, const Error& error) {
+    const ReplicatedLog* log = logs_.find(key);
+    if (log == nullptr) return {};
+    const std::optional<Sequence> faulty_from = log->faulty_from();
+    const bool is_divergent = error.code == ErrorCode::DIVERGENT_COMMITTED;
+    const bool is_unrepaired = faulty_from && !is_transient(error.code);
+    if (error.code == ErrorCode::DAMAGED && !faulty_from) {
+        // Only the leader's replica is corrupt. Marking this one too would make two faulty replicas in
+        // the new epoch and block every election, although an intact one is merely unreachable.
+        return make_error(ErrorCode::DAMAGED,
+                          log_name(key) + ": node " + std::to_string(store_.promised_to().value) +
+                              " leads, but its copy is damaged: start another node that holds it "
+                              "whole (" +
+                              error.detail + ")");
+    }
+    if (!is_divergent && !is_unrepaired) return error;
+    const LogMark mark{key, false, faulty_from ? *faulty_from : log->commit_seq()};
+    log_.error(
+        "log_left_aside",
+        {{"log", log_name(key)},
+         {"reason", error.to_string()},
+         {"advice", is_divergent ? "the copies of this log differ in what was committed: keep "
+                                   "this node's folder, decide which is right (level -2)"
+                                 : "it is tried again; see that the other nodes are up (RB-1)"}});
+    MORTAR_TRY(store_.mark(fiber, {mark}));
+    caretaker_.on_damaged(key);
+    MORTAR_SOMETIMES(true, "node: a log was left aside");
+    return {};
+}
+
+// No APPEND starts before the base, so the missing records have to be fetched.
+void LogRepair::check_base(const ReplicatedLog& log) {
+    const PartitionKey key = log.key();
+    const auto found = base_.find(key);
+    if (key == METADATA_LOG || found == base_.end() || log.is_closed()) return;
+    if (log.faulty_from() || is_excluded(key) || log.end().last >= found->second.last) return;
+    log_.error("log_lost_records", {{"log", log_name(key)},
+                                    {"end", std::to_string(log.end().last.value)},
+                                    {"base", std::to_string(found->second.last.value)}});
+    MORTAR_SOMETIMES(true, "node: a log lost what it had installed");
+    excluded_.insert(key);
+    follower_.leave_aside(key);
+    caretaker_.on_lost(key, log.end().last.next());
+}
+
+}  // namespace mortar

@@ -1,0 +1,124 @@
+#include "core/replica/read_server.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace mortar {
+
+// A leader's log represents its epoch only while it leads. Followers may have confirmed, and it may have
+// committed, records that its own disk never synced, and a log failure or a restart takes those back.
+bool ReadServer::serves(LeaderEpoch leader_epoch) const {
+    if (leader_epoch != store_.promised_epoch()) return false;
+    return store_.promised_to() != self_ || leadership_.is_leading();
+}
+
+void ReadServer::refuse(peer::PeerChannel& channel, peer::Op op) const {
+    channel.send_message(peer::Refused{op, store_.promised_epoch()});
+}
+
+Result<void> ReadServer::on_fetch(Fiber& fiber, peer::PeerChannel& channel,
+                                  const peer::Fetch& request) {
+    if (!serves(request.leader_epoch)) {
+        refuse(channel, peer::Op::FETCH);
+        return {};
+    }
+    const auto respond = [&](peer::FetchOutcome outcome) {
+        peer::Fetched fetched;
+        fetched.request_id = request.request_id;
+        fetched.outcome = outcome;
+        channel.send_message(fetched);
+    };
+    ReplicatedLog* log = logs_.find(request.log);
+    if (log == nullptr) {
+        respond(peer::FetchOutcome::NO_SUCH_LOG);
+        return {};
+    }
+    const Sequence through = std::min(request.through, log->flushed());
+    // It is not part of what this node has installed.
+    if (repair_.is_excluded(request.log)) {
+        respond(peer::FetchOutcome::DAMAGED);
+        return {};
+    }
+    if (request.from == Sequence(0) || request.from > through) {
+        respond(peer::FetchOutcome::FAILED);
+        return {};
+    }
+    // The response must fit into a frame, however much was requested.
+    const std::uint32_t bytes_max = std::min(request.bytes_max, FETCH_BYTES_MAX);
+    Result<RecordBytes> read = log->read_bytes(fiber, request.from, through, bytes_max);
+    if (read.is(ErrorCode::CANCELLED)) return read.error();
+    if (channel.is_closed()) return {};
+    if (read.ok()) {
+        channel.send(peer::encode_fetched(request.request_id, std::move(read).value()));
+    } else if (read.is(ErrorCode::NOT_FOUND)) {
+        respond(peer::FetchOutcome::BELOW_SNAPSHOT);
+    } else if (read.is(ErrorCode::CHECKSUM_MISMATCH) || read.is(ErrorCode::DAMAGED)) {
+        respond(peer::FetchOutcome::DAMAGED);
+    } else {
+        respond(peer::FetchOutcome::FAILED);
+    }
+    return {};
+}
+
+Result<void> ReadServer::on_epoch_end(Fiber& fiber, peer::PeerChannel& channel,
+                                      const peer::EpochEnd& request) {
+    if (!serves(request.leader_epoch)) {
+        refuse(channel, peer::Op::EPOCH_END);
+        return {};
+    }
+    peer::EpochEndReply reply;
+    reply.request_id = request.request_id;
+    const ReplicatedLog* log = logs_.find(request.log);
+    if (repair_.is_excluded(request.log)) {
+        reply.outcome = peer::FetchOutcome::DAMAGED;
+    } else if (log != nullptr && log->is_closed()) {
+        reply.outcome = peer::FetchOutcome::FAILED;  // its contents are unknown
+    } else {
+        const Result<LogEnd> found = find_epoch_end(fiber, logs_, request.log, request.at_most);
+        if (found.is(ErrorCode::CANCELLED)) return found.error();
+        if (channel.is_closed()) return {};
+        if (!serves(request.leader_epoch)) {
+            refuse(channel, peer::Op::EPOCH_END);
+            return {};
+        }
+        if (found.ok()) reply.end = *found;
+        if (!found.ok()) {
+            const bool is_gone = logs_.find(request.log) == nullptr;
+            reply.outcome = is_gone ? peer::FetchOutcome::NO_SUCH_LOG : peer::FetchOutcome::FAILED;
+        }
+    }
+    channel.send_message(reply);
+    return {};
+}
+
+Result<void> ReadServer::on_snapshot(Fiber& fiber, peer::PeerChannel& channel,
+                                     const peer::Snapshot& request) {
+    if (!serves(request.leader_epoch)) {
+        refuse(channel, peer::Op::SNAPSHOT);
+        return {};
+    }
+    const Result<MetadataSnapshot> snapshot = logs_.metadata_snapshot(fiber);
+    if (snapshot.is(ErrorCode::CANCELLED)) return snapshot.error();
+    if (channel.is_closed()) return {};
+    peer::SnapshotReply reply;
+    reply.request_id = request.request_id;
+    const bool is_other =
+        snapshot.ok() && request.through != Sequence(0) && request.through != snapshot->through;
+    if (snapshot.is(ErrorCode::NOT_FOUND)) {
+        reply.outcome = peer::FetchOutcome::NO_SUCH_LOG;
+    } else if (!snapshot.ok()) {
+        reply.outcome = peer::FetchOutcome::FAILED;
+    } else if (is_other || request.file_offset > snapshot->bytes->size()) {
+        reply.outcome = peer::FetchOutcome::NO_SUCH_LOG;
+    } else {
+        reply.through = snapshot->through;
+        reply.total_bytes = snapshot->bytes->size();
+        const ByteSpan rest =
+            ByteSpan(*snapshot->bytes).subspan(static_cast<std::size_t>(request.file_offset));
+        reply.bytes = rest.first(std::min<std::size_t>(rest.size(), SNAPSHOT_PART_BYTES_MAX));
+    }
+    channel.send_message(reply);
+    return {};
+}
+
+}  // namespace mortar

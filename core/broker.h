@@ -42,6 +42,7 @@ struct BrokerOptions {
 };
 
 struct BrokerParts;
+class StatusReporter;
 
 class Broker : public AdminState {
   public:
@@ -78,12 +79,12 @@ class Broker : public AdminState {
     Result<void> start(Fiber& fiber);
     Result<void> listen();
     Result<void> recover(Fiber& fiber);
-    Result<void> find_orphans(Fiber& fiber);
     void build_replica();
     Result<void> serve(Fiber& fiber);
     void stop_playing(Fiber& fiber);
     bool is_cluster() const { return options_.config.peers.size() > 1; }
     Result<void> shut_down(Fiber& fiber);
+    StatusReporter reporter() const;
 
     Env env_;
     BrokerOptions options_;

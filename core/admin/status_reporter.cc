@@ -1,0 +1,304 @@
+#include "core/admin/status_reporter.h"
+
+#include <algorithm>
+
+#include "core/node/addresses.h"
+
+namespace mortar {
+
+const Delivery* StatusReporter::delivery() const {
+    return sources_.office == nullptr ? nullptr : sources_.office->delivery();
+}
+
+NodeStatus StatusReporter::node_status() const {
+    NodeStatus status;
+    status.node_id = sources_.config.node_id;
+    status.uptime_ms =
+        static_cast<std::uint64_t>((sources_.clock.now() - sources_.started_at).to_ms());
+    status.version = MORTAR_VERSION;
+    const ReplicaStatus replica =
+        sources_.replica == nullptr ? ReplicaStatus{} : sources_.replica->status();
+    status.leader_id = replica.leader;
+    status.leader_epoch = replica.leader_epoch;
+    status.quorum_state = static_cast<std::uint8_t>(replica.quorum_state);
+    status.role = role_name(replica.role);
+    status.trouble = replica.trouble;
+    for (const FollowerStatus& follower : replica.followers) {
+        status.followers.push_back({follower.node_id, follower.is_connected, follower.is_installed,
+                                    follower.is_in_sync, follower.lag_records});
+    }
+    for (const PeerConfig& peer : sources_.config.peers) {
+        std::string bound = peer.node_id == sources_.config.node_id ? sources_.admin_address : "";
+        if (bound.empty() && sources_.links != nullptr) {
+            const peer::Identity* identity = sources_.links->identity_of(peer.node_id);
+            if (identity != nullptr) bound = identity->listen_admin;
+        }
+        status.admins.push_back({peer.node_id, admin_address_of(peer, bound)});
+    }
+    if (sources_.office != nullptr) {
+        status.producers_held_to = sources_.office->pace().held_to();
+        status.is_disk_full = sources_.office->is_disk_full();
+    }
+    status.connection_count = sources_.server != nullptr ? sources_.server->connection_count() : 0;
+    if (sources_.metadata != nullptr) {
+        for (const auto& [topic_id, topic] : sources_.metadata->catalog().topics()) {
+            status.recovering_count += topic.partition_count;
+        }
+    }
+    if (sources_.replica != nullptr) {
+        const CareStats& care = sources_.replica->care();
+        status.scrubbed_record_count = care.scrubbed_record_count;
+        status.scrubbed_bytes = care.scrubbed_bytes;
+        status.scrub_walk_count = care.scrub_walk_count;
+        status.damaged_count = care.damaged_count;
+        status.repaired_count = care.repaired_count;
+    }
+    if (sources_.partitions != nullptr) {
+        status.recovered_count = sources_.partitions->opened_count();
+        status.unserved_partition_count = sources_.partitions->unserved_count();
+        status.closed_partition_count = sources_.partitions->closed_count();
+    }
+    status.is_ledger_read = delivery() == nullptr || delivery()->is_loaded();
+    status.knows_groups = delivery() != nullptr && delivery()->is_loaded();
+    bool is_delivery_impaired = false;
+    if (delivery() != nullptr) {
+        for (const auto& [group_id, error] : delivery()->unavailable_groups()) {
+            if (const ConsumerGroup* group = sources_.metadata->catalog().find_group(group_id))
+                status.unavailable_groups.push_back({group->name, error.detail});
+        }
+        is_delivery_impaired =
+            delivery()->is_ledger_unavailable() || !status.unavailable_groups.empty();
+    }
+    const bool quarantined = sources_.metadata != nullptr && sources_.metadata->is_quarantined();
+    if (!sources_.is_ready) {
+        status.health = HealthStatus::RECOVERING;
+    } else if (quarantined) {
+        status.health = HealthStatus::QUARANTINED;
+    } else if (!replica.leader) {
+        status.health = HealthStatus::ELECTING;
+    } else if (sources_.metadata->is_read_only() ||
+               replica.quorum_state == QuorumState::READ_ONLY) {
+        status.health = HealthStatus::READ_ONLY;
+    } else if (status.unserved_partition_count > 0 || status.is_disk_full || is_delivery_impaired ||
+               replica.quorum_state == QuorumState::SOFT) {
+        status.health = HealthStatus::SOFT;
+    }
+    return status;
+}
+
+namespace {
+
+// Consumer state is the leader's alone, once it has read the ledger.
+bool knows_groups(const StatusSources& sources) {
+    const Delivery* delivery = sources.office->delivery();
+    return delivery != nullptr && delivery->is_loaded();
+}
+
+std::vector<Delivery::PartitionState> group_states(const StatusSources& sources, GroupId group_id) {
+    const Delivery* delivery = sources.office->delivery();
+    return delivery == nullptr ? std::vector<Delivery::PartitionState>{}
+                               : delivery->group_state(group_id);
+}
+
+SlowestFloors slowest_floors(const StatusSources& sources, const Topic& topic) {
+    SlowestFloors floors;
+    for (const auto& [group_id, group] : sources.metadata->catalog().groups()) {
+        if (group.topic_id != topic.topic_id) continue;
+        for (const Delivery::PartitionState& state : group_states(sources, group_id))
+            floors.add(state.partition, state.ack_floor);
+    }
+    return floors;
+}
+
+TopicStatus topic_summary(const StatusSources& sources, const Topic& topic) {
+    TopicStatus status;
+    status.topic_id = topic.topic_id;
+    status.name = topic.name;
+    status.partition_count = topic.partition_count;
+    status.created_epoch = topic.created_epoch;
+    for (std::uint16_t i = 0; i < topic.partition_count; ++i) {
+        const Partition* partition = sources.partitions->find({topic.topic_id, PartitionIndex(i)});
+        if (partition == nullptr || !partition->is_end_known()) {
+            status.committed.reset();
+        } else if (status.committed) {
+            *status.committed += partition->commit_seq().value;
+        }
+        if (partition != nullptr && partition->is_quarantined()) status.is_quarantined = true;
+    }
+    return status;
+}
+
+std::vector<PartitionStatus> partition_states(const StatusSources& sources, const Topic& topic) {
+    std::vector<PartitionStatus> states;
+    for (std::uint16_t i = 0; i < topic.partition_count; ++i) {
+        const Partition* partition = sources.partitions->find({topic.topic_id, PartitionIndex(i)});
+        if (partition == nullptr) continue;  // being opened
+        PartitionStatus state;
+        state.partition = PartitionIndex(i);
+        if (partition->is_end_known()) {
+            state.last_seq = partition->log().last_sequence();
+            state.commit_seq = partition->commit_seq();
+        }
+        const LogStats log = partition->log().stats();
+        state.write_count = log.write_count;
+        state.sync_count = log.sync_count;
+        state.is_quarantined = partition->is_quarantined();
+        state.is_closed = partition->is_closed();
+        state.message_bytes = partition->arrivals().message_bytes();
+        state.non_idempotent_count = partition->non_idempotent_count();
+        states.push_back(state);
+    }
+    return states;
+}
+
+GroupState group_state_of(const StatusSources& sources, const ConsumerGroup& group) {
+    if (group.members.empty()) return GroupState::EMPTY;
+    const bool is_settled =
+        std::all_of(group.ownership.begin(), group.ownership.end(), [](const Ownership& ownership) {
+            return ownership.owner != MemberId{} && ownership.owner == ownership.target;
+        });
+    const Delivery* delivery = sources.office->delivery();
+    const bool is_told = delivery == nullptr || !delivery->is_rebalancing(group.group_id);
+    return is_settled && is_told ? GroupState::STABLE : GroupState::REBALANCING;
+}
+
+GroupStatus group_summary(const StatusSources& sources, const ConsumerGroup& group) {
+    GroupStatus status;
+    status.group_id = group.group_id;
+    status.name = group.name;
+    status.state = group_state_of(sources, group);
+    status.is_known = knows_groups(sources);
+    status.membership_epoch = group.membership_epoch;
+    status.assignment_epoch = group.assignment_epoch;
+    if (const Topic* topic = sources.metadata->catalog().find_topic(group.topic_id))
+        status.topic_name = topic->name;
+    status.topic_id = group.topic_id;
+    for (const auto& [member_id, member] : group.members)
+        status.members.push_back(member_id);
+    if (const Delivery* delivery = sources.office->delivery()) {
+        if (delivery->unavailable_groups().contains(group.group_id)) {
+            status.is_known = false;
+            status.lag.reset();
+            return status;
+        }
+        const GroupTotals totals = delivery->group_totals(group.group_id);
+        status.acknowledged = totals.acknowledged;
+        status.dropped = totals.dropped;
+        status.dead = totals.dead;
+        status.parked = totals.parked;
+        status.not_yet_settled = totals.not_yet_settled;
+        status.retries = totals.retries;
+        status.is_stalled = delivery->is_stalled(group.group_id);
+    }
+    for (const Delivery::PartitionState& state : group_states(sources, group.group_id)) {
+        GroupPartitionStatus partition;
+        partition.partition = state.partition;
+        partition.ack_floor = state.ack_floor;
+        if (state.last_seq)
+            partition.lag =
+                sequence_distance(std::min(*state.last_seq, state.ack_floor), *state.last_seq);
+        partition.in_flight = state.in_flight;
+        partition.parked = state.parked;
+        const Ownership& ownership = group.ownership.at(state.partition.value);
+        partition.owner = ownership.owner;
+        partition.ownership_epoch = ownership.ownership_epoch;
+        // The one that nobody knows may be the largest.
+        status.lag =
+            status.lag && partition.lag ? std::max(status.lag, partition.lag) : std::nullopt;
+        status.in_flight += state.in_flight;
+        status.waiting_retry += state.waiting_retry;
+        status.partitions.push_back(partition);
+    }
+    if (!status.lag) status.not_yet_settled.reset();
+    return status;
+}
+
+}  // namespace
+
+std::optional<TopicStatus> StatusReporter::topic(const std::string& name) const {
+    if (!sources_.is_ready) return std::nullopt;
+    const Topic* topic = sources_.metadata->catalog().find_topic(name);
+    if (topic == nullptr) return std::nullopt;
+    TopicStatus status = topic_summary(sources_, *topic);
+    status.partitions = partition_states(sources_, *topic);
+    if (!knows_groups(sources_)) return status;
+    const SlowestFloors floors = slowest_floors(sources_, *topic);
+    for (PartitionStatus& partition : status.partitions) {
+        if (partition.last_seq)
+            partition.depth = floors.depth(partition.partition, *partition.last_seq);
+    }
+    return status;
+}
+
+std::vector<TopicStatus> StatusReporter::topics(TopicId after, std::size_t limit) const {
+    std::vector<TopicStatus> page;
+    if (!sources_.is_ready) return page;
+    const std::map<TopicId, Topic>& topics = sources_.metadata->catalog().topics();
+    for (auto next = topics.upper_bound(after); next != topics.end() && page.size() < limit;
+         ++next) {
+        page.push_back(topic_summary(sources_, next->second));
+    }
+    return page;
+}
+
+std::optional<GroupStatus> StatusReporter::group(const std::string& name) const {
+    if (!sources_.is_ready) return std::nullopt;
+    const ConsumerGroup* group = sources_.metadata->catalog().find_group(name);
+    if (group == nullptr) return std::nullopt;
+    GroupStatus status = group_summary(sources_, *group);
+    if (const Delivery* delivery = sources_.office->delivery()) {
+        for (const Delivery::ParkedMessage& message :
+             delivery->parked_messages(group->group_id, PARKED_LISTED_MAX))
+            status.parked_messages.push_back(
+                {message.partition, message.sequence, std::string(message.reason)});
+    }
+    return status;
+}
+
+std::vector<GroupStatus> StatusReporter::groups(GroupId after, std::size_t limit) const {
+    std::vector<GroupStatus> page;
+    if (!sources_.is_ready) return page;
+    const std::map<GroupId, ConsumerGroup>& groups = sources_.metadata->catalog().groups();
+    for (auto next = groups.upper_bound(after); next != groups.end() && page.size() < limit;
+         ++next) {
+        page.push_back(group_summary(sources_, next->second));
+        page.back().partitions.clear();
+    }
+    return page;
+}
+
+// While the lease is not held another node may speak for the topics.
+std::optional<CountsBase> StatusReporter::counts_base() const {
+    if (!sources_.is_ready) return std::nullopt;
+    const std::optional<OfficeHeld> office = sources_.replica->office_held();
+    if (!office || !knows_groups(sources_) || !sources_.replica->check_lease().ok())
+        return std::nullopt;
+    return CountsBase{office->leader_epoch, delivery()->tally().deleted_group_count};
+}
+
+std::optional<TopicStatus> StatusReporter::next_topic(TopicId after) const {
+    const std::map<TopicId, Topic>& topics = sources_.metadata->catalog().topics();
+    const auto next = topics.upper_bound(after);
+    if (next == topics.end()) return std::nullopt;
+    TopicStatus status = topic_summary(sources_, next->second);
+    status.partitions = partition_states(sources_, next->second);
+    if (delivery() == nullptr) return status;
+    const std::map<TopicId, GroupTotals>& deleted = delivery()->tally().deleted_groups;
+    const auto found = deleted.find(next->first);
+    if (found != deleted.end()) status.deleted_groups = found->second;
+    return status;
+}
+
+std::optional<GroupStatus> StatusReporter::next_group(GroupId after) const {
+    const std::map<GroupId, ConsumerGroup>& groups = sources_.metadata->catalog().groups();
+    const auto next = groups.upper_bound(after);
+    if (next == groups.end()) return std::nullopt;
+    return group_summary(sources_, next->second);
+}
+
+Histogram StatusReporter::latencies() const {
+    return delivery() == nullptr ? Histogram()
+                                 : delivery()->tally().latencies.last_minute(sources_.clock.now());
+}
+
+}  // namespace mortar

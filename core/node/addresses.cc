@@ -1,0 +1,35 @@
+#include "core/node/addresses.h"
+
+namespace mortar {
+namespace {
+
+// Others reach a listener on all addresses at the host at which they reach the node.
+std::string reached_at(const std::string& peer_addr, const std::string& bound) {
+    const Result<ListenAddress> listen = parse_address(bound);
+    if (!listen.ok() || !is_wildcard_host(listen->host)) return bound;
+    return peer_addr.substr(0, peer_addr.rfind(':')) + bound.substr(bound.rfind(':'));
+}
+
+}  // namespace
+
+std::string bound_address(const std::string& asked, std::uint16_t port) {
+    return asked.substr(0, asked.rfind(':') + 1) + std::to_string(port);
+}
+
+std::string advertised_address(const Config& config, const std::string& bound) {
+    for (const PeerConfig& peer : config.peers) {
+        if (peer.node_id != config.node_id) continue;
+        return peer.client_addr.empty() ? reached_at(peer.addr, bound) : peer.client_addr;
+    }
+    return bound;
+}
+
+std::string admin_address_of(const PeerConfig& peer, const std::string& bound) {
+    const Result<ListenAddress> listen = parse_address(bound);
+    const Result<ListenAddress> node = parse_address(peer.addr);
+    if (!listen.ok() || !node.ok()) return {};
+    if (is_loopback_host(listen->host) && !is_loopback_host(node->host)) return {};
+    return reached_at(peer.addr, bound);
+}
+
+}  // namespace mortar

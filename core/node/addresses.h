@@ -1,0 +1,19 @@
+// The addresses that a node tells others to use for its listeners. All are host:port.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "core/node/config.h"
+
+namespace mortar {
+
+// The configured address with the port that was really bound.
+std::string bound_address(const std::string& asked, std::uint16_t port);
+// Where other nodes send clients while this node leads. bound: its client listener.
+std::string advertised_address(const Config& config, const std::string& bound);
+// Where a peer's admin server can be reached. Empty if it listens only on the loopback interface of
+// another machine.
+std::string admin_address_of(const PeerConfig& peer, const std::string& bound);
+
+}  // namespace mortar

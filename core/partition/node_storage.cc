@@ -1,0 +1,110 @@
+#include "core/partition/node_storage.h"
+
+#include <set>
+#include <string>
+#include <utility>
+
+#include "core/partition/leftovers.h"
+
+namespace mortar {
+namespace {
+
+constexpr const char* METADATA_DIRECTORY = "metadata";
+
+}  // namespace
+
+NodeStorage::NodeStorage(Env& env, StorageOptions options)
+    : env_(env), options_(std::move(options)) {}
+
+Result<void> NodeStorage::open_metadata(Fiber& fiber) {
+    MORTAR_ASSERT(promises_ == nullptr);
+    promises_ =
+        MORTAR_TRY(PromiseStore::open(fiber, env_.disk, options_.node_id, options_.member_count));
+    const auto mark_torn = [this](Fiber& own) { return mark_metadata(own, Sequence(0)); };
+    metadata_ = MORTAR_TRY(MetadataLog::open(fiber, env_, METADATA_DIRECTORY,
+                                             options_.metadata_snapshot_records, mark_torn));
+    if (metadata_->is_quarantined()) {
+        env_.log.error("metadata_quarantined", {{"runbook", "RB-2"}});
+        // Without the mark, metadata that is only partly fetched again would look intact.
+        MORTAR_TRY(mark_metadata(fiber, Sequence(1)));
+    }
+    MORTAR_TRY(check_epoch_is_known());
+    partitions_ = std::make_unique<PartitionTable>(env_, options_.log);
+    keeper_ = std::make_unique<TopicKeeper>(env_, *metadata_, *partitions_);
+    logs_ = std::make_unique<NodeLogs>(*metadata_, *partitions_, *keeper_);
+    return {};
+}
+
+Result<void> NodeStorage::open_partitions(Fiber& fiber, ReplicatedLogObserver& replication) {
+    MORTAR_ASSERT(logs_ != nullptr);
+    metadata_->set_observer(&replication);
+    partitions_->set_replication(&replication);
+    partitions_->set_before_repair(
+        [this](Fiber& own, PartitionKey key) { return mark_torn_tail(own, key); });
+    partitions_->set_before_removal([this](Fiber& own) { return save_deletion(own); });
+    MORTAR_TRY(keeper_->open_all(fiber));
+    return has_vote_in_cluster() ? find_orphans(fiber) : Result<void>();
+}
+
+Result<void> NodeStorage::close(Fiber& fiber) {
+    Result<void> partitions = partitions_ != nullptr ? partitions_->close(fiber) : Result<void>();
+    Result<void> metadata = metadata_ != nullptr ? metadata_->close(fiber) : Result<void>();
+    return partitions.ok() ? std::move(metadata) : std::move(partitions);
+}
+
+// The replicas of a blank node count in no election.
+bool NodeStorage::has_vote_in_cluster() const {
+    return is_cluster() && !promises_->is_blank();
+}
+
+// Other nodes may rely on what this replica has lost. faulty_from: 0 if only the tail is torn.
+Result<void> NodeStorage::mark_metadata(Fiber& fiber, Sequence faulty_from) {
+    if (!has_vote_in_cluster()) return {};
+    return promises_->mark(fiber, {LogMark{METADATA_LOG, true, faulty_from}});
+}
+
+// The first promise is saved before the first mutation, so metadata without it means that the epoch
+// was lost. Starting again at epoch 1 would reuse delivery ids. In a cluster the other nodes know the
+// epoch, and this one rejoins as a blank node.
+Result<void> NodeStorage::check_epoch_is_known() const {
+    if (is_cluster() || !promises_->is_blank() || metadata_->end().last == Sequence(0)) return {};
+    return make_error(ErrorCode::DAMAGED,
+                      "replica/state is missing, but metadata/ is not new: the leader epoch is "
+                      "unknown; restore replica/state, or the whole data_dir, from a backup");
+}
+
+// A torn tail looks the same as a confirmed record that became corrupt.
+Result<void> NodeStorage::mark_torn_tail(Fiber& fiber, PartitionKey key) {
+    if (promises_->is_blank()) return {};
+    return promises_->mark(fiber, {LogMark{key, true, {}}});
+}
+
+// A node that forgot the commit of a deletion would offer that log as an empty one. On a single node,
+// everything that is synced is committed.
+Result<void> NodeStorage::save_deletion(Fiber& fiber) {
+    if (!is_cluster()) return {};
+    Result<void> saved = metadata_->save_commit(fiber);
+    if (saved.ok() || saved.is(ErrorCode::CANCELLED)) return saved;
+    MORTAR_SOMETIMES(true, "broker: the commit of a deletion could not be saved");
+    if (!saved.is(ErrorCode::NO_SPACE))
+        return make_error(ErrorCode::METADATA_READ_ONLY, saved.error().to_string());
+    env_.log.warn("deletion_not_saved",
+                  {{"reason", "the disk is full: the files go first, to make room"}});
+    return {};
+}
+
+Result<void> NodeStorage::find_orphans(Fiber& fiber) {
+    std::set<PartitionKey> orphans = MORTAR_TRY(find_orphan_logs(fiber, env_, *metadata_));
+    if (orphans.empty()) return {};
+    MORTAR_SOMETIMES(!metadata_->is_quarantined(), "broker: a log has lost its creation");
+    env_.log.warn("orphan_logs",
+                  {{"count", std::to_string(orphans.size())},
+                   {"first", log_name(*orphans.begin())},
+                   {"reason",
+                    "the metadata of this node does not create these logs; its votes report them "
+                    "as unknown until it has fetched the metadata from a peer"}});
+    logs_->set_orphans(std::move(orphans));
+    return {};
+}
+
+}  // namespace mortar

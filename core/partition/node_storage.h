@@ -1,0 +1,68 @@
+// NodeStorage opens, recovers and closes everything that a node stores for replication: its promises,
+// the metadata log and the partition logs. It keeps the rule that the node's next vote either names
+// every record that it has confirmed or says that it cannot know (S5 in docs/replication.md).
+// Owns:     those parts. The caller runs TopicKeeper::run, and ends it before close.
+// Errors:   open_metadata: DAMAGED, INVALID_CONFIG, UNSUPPORTED_FORMAT and those of Disk.
+//           open_partitions: those of TopicKeeper::open_all and of Disk. close: the first one.
+// Suspends: what takes Fiber&.
+// Durable:  a log's mark, before its torn tail is discarded; in a cluster, the commit of a deletion,
+//           before the files are removed.
+#pragma once
+
+#include <memory>
+
+#include "core/env/env.h"
+#include "core/meta/metadata_log.h"
+#include "core/partition/node_logs.h"
+#include "core/partition/partition.h"
+#include "core/partition/topic_keeper.h"
+#include "core/replica/promise.h"
+
+namespace mortar {
+
+struct StorageOptions {
+    NodeId node_id;
+    std::uint16_t member_count = 1;
+    std::uint32_t metadata_snapshot_records = 0;
+    LogOptions log{};
+};
+
+class NodeStorage {
+  public:
+    NodeStorage(Env& env, StorageOptions options);
+    NodeStorage(const NodeStorage&) = delete;
+    NodeStorage& operator=(const NodeStorage&) = delete;
+
+    // Recovery has two steps, because the observer of the second is built from the parts of the first.
+    Result<void> open_metadata(Fiber& fiber);
+    // Opens every log that the metadata creates, and looks for orphan logs.
+    Result<void> open_partitions(Fiber& fiber, ReplicatedLogObserver& replication);
+    // Closes whatever was opened, even after an error.
+    Result<void> close(Fiber& fiber);
+
+    // Each is null until open_metadata has come to it.
+    PromiseStore* promises() const { return promises_.get(); }
+    MetadataLog* metadata() const { return metadata_.get(); }
+    PartitionTable* partitions() const { return partitions_.get(); }
+    TopicKeeper* keeper() const { return keeper_.get(); }
+    ReplicatedLogs* logs() const { return logs_.get(); }
+
+  private:
+    bool is_cluster() const { return options_.member_count > 1; }
+    bool has_vote_in_cluster() const;
+    Result<void> mark_metadata(Fiber& fiber, Sequence faulty_from);
+    Result<void> check_epoch_is_known() const;
+    Result<void> mark_torn_tail(Fiber& fiber, PartitionKey key);
+    Result<void> save_deletion(Fiber& fiber);
+    Result<void> find_orphans(Fiber& fiber);
+
+    Env& env_;
+    StorageOptions options_;
+    std::unique_ptr<PromiseStore> promises_;
+    std::unique_ptr<MetadataLog> metadata_;
+    std::unique_ptr<PartitionTable> partitions_;
+    std::unique_ptr<TopicKeeper> keeper_;
+    std::unique_ptr<NodeLogs> logs_;
+};
+
+}  // namespace mortar

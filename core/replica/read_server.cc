@@ -104,12 +104,11 @@ Result<void> ReadServer::on_snapshot(Fiber& fiber, peer::PeerChannel& channel,
     reply.request_id = request.request_id;
     const bool is_other =
         snapshot.ok() && request.through != Sequence(0) && request.through != snapshot->through;
-    if (snapshot.is(ErrorCode::NOT_FOUND)) {
+    const bool is_past_end = snapshot.ok() && request.file_offset > snapshot->bytes->size();
+    if (snapshot.is(ErrorCode::NOT_FOUND) || is_other || is_past_end) {
         reply.outcome = peer::FetchOutcome::NO_SUCH_LOG;
     } else if (!snapshot.ok()) {
         reply.outcome = peer::FetchOutcome::FAILED;
-    } else if (is_other || request.file_offset > snapshot->bytes->size()) {
-        reply.outcome = peer::FetchOutcome::NO_SUCH_LOG;
     } else {
         reply.through = snapshot->through;
         reply.total_bytes = snapshot->bytes->size();

@@ -561,6 +561,7 @@ Consumer Client::subscribe(ConsumerOptions options) {
         core.credit_count = consumer->options.credit_count;
         core.credit_bytes = consumer->options.credit_bytes;
         core.lease = to_duration(consumer->options.lease);
+        core.rebalance_timeout = to_duration(consumer->options.rebalance_timeout);
         if (consumer->options.on_settle_refused) {
             core.on_settle_refused = [told = consumer->options.on_settle_refused](
                                          mortar::PartitionIndex partition,

@@ -130,7 +130,7 @@ struct ConsumerOptions {
     // What may be handed out and not settled at a time.
     std::uint16_t credit_count = 256;
     std::uint32_t credit_bytes = 2 * 1024 * 1024;
-    // The broker's delivery_lease_ms.
+    // Needed only with a 0.1.0 broker: its delivery_lease_ms. Later brokers report their lease.
     std::chrono::milliseconds lease{30'000};
     // Told on the loop thread of each message that the broker refused to settle: it was not settled, and comes again.
     // Must return soon; what is said of PublishCallback holds here too.
@@ -139,10 +139,13 @@ struct ConsumerOptions {
     // Told on the loop thread, like on_settle_refused: this member owns the partition from now on; its messages follow.
     std::function<void(std::uint16_t partition)> on_assigned{};
     // Told on the loop thread, once for each on_assigned, while messages of the partition may still be in a handler on another
-    // thread: poll returns no more of it. When it goes to another member, what is settled within the next 3 seconds still
+    // thread: poll returns no more of it. When it goes to another member, what is settled within rebalance_timeout still
     // counts, and what is not comes again there. When the connection was lost nothing more can be settled. close waits for
     // this call.
     std::function<void(std::uint16_t partition)> on_revoked{};
+    // How long a partition that moves to another member waits for its messages that were handed out and are not settled.
+    // After that the next owner gets them again. At most an hour, and at most 3 s with a 0.1.0 broker.
+    std::chrono::milliseconds rebalance_timeout{60'000};
 };
 
 struct Message {

@@ -66,18 +66,19 @@ bool Consumer::hand_out(const Message& message) {
     MORTAR_ASSERT(delivery != nullptr);
     MORTAR_ASSERT(delivery->stage == Delivery::Stage::QUEUED);
     const MonoTime now = env_.clock.now();
+    if (sub_.is_renewed) delivery->leased_at = now;  // however long it was queued
     // contract D7; covers TIM-09. Until the very end a message is taken and its lease renewed: left alone, it might be the
     // lowest one when its lease ends at the broker, and fail though nobody saw it.
-    if (now - delivery->leased_at >= options_.lease) {
+    if (now - delivery->leased_at >= sub_.lease) {
         ++stats_.dropped_expired;
         cut_prefetch(delivery->leased_at, now);
         sub_.held.erase(message.delivery_id);
         return false;
     }
-    const bool is_quick = now - delivery->leased_at < options_.lease / PREFETCH_LEASE_PARTS;
+    const bool is_quick = now - delivery->leased_at < sub_.lease / PREFETCH_LEASE_PARTS;
     if (is_quick && prefetch_count_ < options_.credit_count) ++prefetch_count_;
     sub_.held.set_stage(*delivery, Delivery::Stage::IN_HAND);
-    if (is_renewal_due(delivery->leased_at, now, options_.lease))
+    if (is_renewal_due(delivery->leased_at, now, sub_.lease))
         renew_lease(message.delivery_id, *delivery, now);
     ++stats_.handed_out;
     return true;
@@ -176,6 +177,7 @@ Result<void> Consumer::subscribe(Fiber& fiber) {
     sub.start_policy = options_.start_policy;
     sub.credit_count = options_.credit_count;
     sub.credit_bytes = options_.credit_bytes;
+    if (options_.requests_renew) sub.flags = wire::SUB_FLAG_RENEW;
     auto waiter = std::make_shared<AckWaiter>();
     // The answer is taken in the link's fiber: NOTICEs may stand right behind it.
     link_.send(wire::Op::SUB, encoded(sub), [this, waiter](Result<ByteSpan> answer) {
@@ -183,7 +185,8 @@ Result<void> Consumer::subscribe(Fiber& fiber) {
         if (!answer.ok()) {
             outcome = std::move(answer).error();
         } else if (Result<wire::SubResult> result = wire::decode_sub_result(*answer); result.ok()) {
-            on_subscribed(*result);
+            on_subscribed(*result,
+                          options_.requests_renew ? wire::decode_sub_terms(*answer) : std::nullopt);
         } else {
             outcome = std::move(result).error();
         }
@@ -195,9 +198,14 @@ Result<void> Consumer::subscribe(Fiber& fiber) {
     return std::move(*waiter->result);
 }
 
-void Consumer::on_subscribed(const wire::SubResult& result) {
+void Consumer::on_subscribed(const wire::SubResult& result, std::optional<wire::SubTerms> terms) {
     sub_ = {};
     sub_.is_active = true;
+    sub_.is_renewed = terms.has_value();
+    sub_.lease = terms ? milliseconds(terms->lease_ms) : options_.lease;
+    const Duration revoke_wait =
+        terms ? milliseconds(terms->revoke_wait_ms) - REVOKE_MARGIN : REVOKE_GRACE;
+    sub_.rebalance_timeout = std::min(options_.rebalance_timeout, revoke_wait);
     sub_.subscription_id = result.subscription_id;
     sub_.member_id = result.member_id;
     sub_.membership_epoch = result.membership_epoch;
@@ -224,6 +232,7 @@ MonoTime Consumer::do_due_work(MonoTime now) {
     const bool is_awaited = waiting_count_ > 0 || closing_ || !sub_.revoking.empty();
     if (!sub_.batch.empty() && (sub_.batch_due <= now || is_awaited)) flush_batch();
     send_refused(now);
+    release_abandoned(now);
     finish_revokes(now);
     if (sub_.next_renewal <= now) renew_leases(now);
     if (may_pull() && sub_.pull_not_before <= now) pull();
@@ -233,6 +242,7 @@ MonoTime Consumer::do_due_work(MonoTime now) {
     MonoTime next = sub_.next_renewal;
     if (!sub_.batch.empty()) next = std::min(next, sub_.batch_due);
     if (!sub_.refused.empty()) next = std::min(next, sub_.refused.begin()->first);
+    if (!sub_.abandoned.empty()) next = std::min(next, sub_.abandoned.begin()->first);
     for (const auto& [partition, revoke] : sub_.revoking)
         next = std::min(next, revoke.deadline);
     if (may_pull()) next = std::min(next, sub_.pull_not_before);
@@ -385,6 +395,7 @@ void Consumer::on_msg(const wire::Msg& msg) {
         return;
     }
     ++stats_.received;
+    if (sub_.is_renewed && absorb_copy(msg)) return;
     Delivery delivery;
     delivery.partition = msg.partition;
     delivery.sequence = msg.sequence;
@@ -397,9 +408,11 @@ void Consumer::on_msg(const wire::Msg& msg) {
             make_error(ErrorCode::MALFORMED_PAYLOAD, "the broker used a delivery_id twice"));
         return;
     }
-    // The answer to the PULL, which follows, wakes who looks at it.
-    if (sub_.next_renewal == NEVER)
-        sub_.next_renewal = delivery.leased_at + renewal_look_interval(options_.lease);
+    // On a slow link the answer to the PULL may follow later than the first renewal is due.
+    if (sub_.next_renewal == NEVER) {
+        sub_.next_renewal = delivery.leased_at + renewal_look_interval(sub_.lease);
+        if (sub_.is_renewed) work_.notify_one();
+    }
     if (unconfirmed_acks_.contains({msg.partition, msg.sequence})) {
         settle_again(msg.delivery_id, *added);
         return;
@@ -420,6 +433,16 @@ void Consumer::on_msg(const wire::Msg& msg) {
     message.value = as_string_view(msg.value);
     queue_.push_back(std::move(message));
     messages_.notify_one();
+}
+
+// A lease can end in spite of renewals, if this process or the network stalls. The message keeps its place in the queue.
+bool Consumer::absorb_copy(const wire::Msg& msg) {
+    Delivery* held = sub_.held.find_unsettled(msg.partition, msg.sequence);
+    if (held == nullptr) return false;
+    MORTAR_SOMETIMES(true, "consumer: a message came again while it was held");
+    held->redelivery_id = msg.delivery_id;
+    held->leased_at = env_.clock.now();
+    return true;
 }
 
 // contract G4, G5
@@ -466,7 +489,7 @@ void Consumer::on_revoke(const wire::Notice& notice) {
         send_control_ack(notice, wire::ControlResult::STALE);
         return;
     }
-    sub_.revoking[notice.partition] = {notice, env_.clock.now() + REVOKE_GRACE};
+    sub_.revoking[notice.partition] = {notice, env_.clock.now() + sub_.rebalance_timeout};
     std::erase_if(queue_,
                   [&](const Message& message) { return message.partition == notice.partition; });
     sub_.held.drop_queued(notice.partition);
@@ -549,6 +572,7 @@ void Consumer::close(Fiber& fiber) {
         if (!settled_.wait(fiber, deadline).ok()) break;
     }
     if (sub_.is_active && !sub_.is_leaving && link_.is_up() && !fiber.is_cancelled()) {
+        sub_.is_renewed = false;  // a HEARTBEAT behind the LEAVE would be refused
         // Refused or lost: the end of the connection ends the membership all the same.
         (void)link_.request(fiber, wire::Op::HEARTBEAT,
                             encoded(make_heartbeat(wire::HeartbeatState::LEAVE)));

@@ -1,10 +1,11 @@
 // consumer: a member of a group that pulls messages, settles them, and stays a member across reconnects.
 // Shape:    one subscription a session: SUB, then a PULL stays pending while there is free credit; NOTICEs are answered;
 //           ACKs leave in batches (ACK_BATCH_*), at once when the application waits for messages or a partition is taken
-//           away. After a reconnect all is negotiated anew. A message whose lease is over is dropped before the
-//           application sees it; the leases of those that it holds are renewed by PROGRESS.
+//           away. After a reconnect all is negotiated anew. HEARTBEATs renew the leases of all messages that are held, and
+//           PROGRESS marks those that the application has. A copy of a message that is held is not queued again.
+//           With a broker that ignores RENEW, a message whose lease is over is dropped before the application sees it.
 //           Partitions come and go as members do. Of one that goes, what no handler saw is dropped at once; what the
-//           application holds may be settled within REVOKE_GRACE, and goes to the next owner otherwise.
+//           application holds may be settled within rebalance_timeout, and goes to the next owner otherwise.
 // Owns:     its Link; messages handed out belong to the caller.
 // Errors:   next: TIMED_OUT; CONNECTION_CLOSED after close; the group's end for this member, the same at each call: what the
 //           first SUB was refused for (GROUP_MEMBER_LIMIT ..), AUTH_FAILED, and at any time UNKNOWN_TOPIC and
@@ -34,8 +35,10 @@ inline constexpr std::size_t ACK_BATCH_COUNT = 32;
 inline constexpr std::size_t ACK_BATCH_BYTES = 1024 * 1024;
 inline constexpr Duration ACK_BATCH_WAIT = milliseconds(20);
 inline constexpr Duration HEARTBEAT_AFTER = seconds(3);
-// How long a revoked partition waits for the messages that the application holds; the broker expels after 10 s.
+// The longest rebalance_timeout without RENEW, because the broker then expels after 10 s.
 inline constexpr Duration REVOKE_GRACE = seconds(3);
+// A REVOKE is confirmed so long before the broker stops waiting for that.
+inline constexpr Duration REVOKE_MARGIN = seconds(10);
 // close waits so long for acks on their way.
 inline constexpr Duration CLOSE_PATIENCE = seconds(3);
 // Past so many unanswered requests a broker stops reading (contract R1): what is fetched behind them would only wait.
@@ -52,14 +55,18 @@ struct ConsumerOptions {
     std::uint16_t credit_count = 256;
     std::uint32_t credit_bytes = 2 * 1024 * 1024;
     std::uint16_t poll_wait_ms = 5000;
-    // The broker's delivery_lease_ms.
+    // The broker's delivery_lease_ms. Needed only if the broker ignores RENEW; others report it.
     Duration lease = seconds(30);
+    // How long a revoked partition waits for the messages that the application holds. The broker's limit is an hour.
+    Duration rebalance_timeout = seconds(60);
+    // False subscribes as release 0.1.0 does, for tests of compatibility.
+    bool requests_renew = true;
     // Called when the broker refused to settle a message for good; it comes again. Must not suspend; may be null.
     std::function<void(PartitionIndex, Sequence, const Error&)> on_settle_refused = nullptr;
     // This member owns the partition from now on; its messages follow. May be null.
     std::function<void(PartitionIndex)> on_assigned = nullptr;
     // Once for each on_assigned: nothing of the partition is handed out any more. When it goes to another member, what is
-    // settled within REVOKE_GRACE still counts, and when this consumer closes, what is settled in the call itself; when
+    // settled within rebalance_timeout still counts, and when this consumer closes, what is settled in the call itself; when
     // the connection was lost, nothing does. But for a lost connection the next owner is told later than this one. May be null.
     std::function<void(PartitionIndex)> on_revoked = nullptr;
 };
@@ -136,6 +143,9 @@ class Consumer : private LinkHandler {
     struct Subscription {
         bool is_active = false;
         bool is_leaving = false;  // to subscribe again in the next session
+        bool is_renewed = false;  // the broker accepted RENEW
+        Duration lease;
+        Duration rebalance_timeout;
         SubscriptionId subscription_id;
         MemberId member_id;
         MembershipEpoch membership_epoch;
@@ -156,6 +166,8 @@ class Consumer : private LinkHandler {
         MonoTime batch_due = NEVER;
         MonoTime next_renewal = NEVER;
         std::multimap<MonoTime, Settlement> refused;  // by when each is sent again
+        // Deliveries whose settlement was refused for good, by when each is NACKed. HEARTBEATs would renew them for ever.
+        std::multimap<MonoTime, wire::Nack> abandoned;
         // Sent, not answered. The broker frees their credit when it reads them, long before a majority has synced them.
         std::size_t settling_count = 0;
         std::size_t settling_bytes = 0;
@@ -168,7 +180,7 @@ class Consumer : private LinkHandler {
 
     void run(Fiber& fiber);
     Result<void> subscribe(Fiber& fiber);
-    void on_subscribed(const wire::SubResult& result);
+    void on_subscribed(const wire::SubResult& result, std::optional<wire::SubTerms> terms);
     void serve(Fiber& fiber);
     MonoTime do_due_work(MonoTime now);
     bool may_subscribe_later(ErrorCode code) const;
@@ -186,6 +198,7 @@ class Consumer : private LinkHandler {
     void rejoin(const Error& why);
 
     bool hand_out(const Message& message);
+    bool absorb_copy(const wire::Msg& msg);
     void cut_prefetch(MonoTime leased_at, MonoTime now);
     void renew_leases(MonoTime now);
     void renew_lease(DeliveryId delivery_id, Delivery& delivery, MonoTime now);
@@ -206,6 +219,7 @@ class Consumer : private LinkHandler {
     bool batch_is_full() const;
     void flush_batch();
     void send_refused(MonoTime due);
+    void release_abandoned(MonoTime now);
     void send_settlement(const Settlement& settlement);
     template <class Request>
     Request make_settlement(DeliveryId delivery_id, const Delivery& delivery) const;

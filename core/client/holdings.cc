@@ -54,7 +54,7 @@ void Holdings::release(PartitionIndex partition) {
         const Delivery& delivery = entry.second;
         const bool ends =
             delivery.partition == partition && delivery.stage != Delivery::Stage::SETTLING;
-        if (ends) bytes_ -= delivery.bytes;
+        if (ends) forget(entry.first, delivery);
         return ends;
     });
 }
@@ -64,12 +64,22 @@ Delivery* Holdings::add(DeliveryId delivery_id, const Delivery& delivery) {
     const auto [added, is_new] = deliveries_.emplace(delivery_id, delivery);
     if (!is_new) return nullptr;
     bytes_ += delivery.bytes;
+    latest_[{delivery.partition, delivery.sequence}] = delivery_id;
     return &added->second;
 }
 
 Delivery* Holdings::find(DeliveryId delivery_id) {
     const auto found = deliveries_.find(delivery_id);
     return found != deliveries_.end() ? &found->second : nullptr;
+}
+
+Delivery* Holdings::find_unsettled(PartitionIndex partition, Sequence sequence) {
+    const auto found = latest_.find({partition, sequence});
+    if (found == latest_.end()) return nullptr;
+    Delivery& delivery = deliveries_.at(found->second);
+    const bool is_unsettled =
+        delivery.stage == Delivery::Stage::QUEUED || delivery.stage == Delivery::Stage::IN_HAND;
+    return is_unsettled ? &delivery : nullptr;
 }
 
 void Holdings::set_stage(Delivery& delivery, Delivery::Stage stage) {
@@ -82,8 +92,14 @@ void Holdings::erase(DeliveryId delivery_id) {
     const auto found = deliveries_.find(delivery_id);
     MORTAR_ASSERT(found != deliveries_.end());
     count_busy(found->second, false);
-    bytes_ -= found->second.bytes;
+    forget(delivery_id, found->second);
     deliveries_.erase(found);
+}
+
+void Holdings::forget(DeliveryId delivery_id, const Delivery& delivery) {
+    bytes_ -= delivery.bytes;
+    const auto found = latest_.find({delivery.partition, delivery.sequence});
+    if (found != latest_.end() && found->second == delivery_id) latest_.erase(found);
 }
 
 // covers TIM-09

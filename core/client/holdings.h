@@ -10,6 +10,8 @@
 #pragma once
 
 #include <map>
+#include <optional>
+#include <utility>
 #include <vector>
 
 #include "core/base/ids.h"
@@ -41,6 +43,8 @@ struct Delivery {
     MonoTime leased_at;  // delivered, or renewed
     Stage stage = Stage::QUEUED;
     int refusal_count = 0;  // of its settlement
+    // Of the latest copy, if the broker sent the message again while it was held. The broker knows it by this id only.
+    std::optional<DeliveryId> redelivery_id = {};
 };
 
 class Holdings {
@@ -60,6 +64,8 @@ class Holdings {
     // nullptr when the delivery_id is known already.
     Delivery* add(DeliveryId delivery_id, const Delivery& delivery);
     Delivery* find(DeliveryId delivery_id);
+    // The QUEUED or IN_HAND delivery of this message, or nullptr.
+    Delivery* find_unsettled(PartitionIndex partition, Sequence sequence);
     void set_stage(Delivery& delivery, Delivery::Stage stage);
     void erase(DeliveryId delivery_id);
     std::size_t count() const { return deliveries_.size(); }
@@ -75,10 +81,13 @@ class Holdings {
         std::size_t busy_count = 0;
     };
     bool counts_as_busy(const Delivery& delivery) const;
+    void forget(DeliveryId delivery_id, const Delivery& delivery);
     void count_busy(const Delivery& delivery, bool is_more);
 
     std::map<PartitionIndex, Partition> partitions_;
     std::map<DeliveryId, Delivery> deliveries_;
+    std::map<std::pair<PartitionIndex, Sequence>, DeliveryId>
+        latest_;  // of deliveries_, for each message
     std::size_t bytes_ = 0;
 };
 

@@ -47,7 +47,8 @@ void Consumer::settle(const Message& message, Settlement settlement) {
                       make_error(ErrorCode::INVALID_ARGUMENT, "the message was settled before"));
         return;
     }
-    const bool was_over = is_lease_over(delivery->leased_at, env_.clock.now(), options_.lease);
+    const bool was_over =
+        !sub_.is_renewed && is_lease_over(delivery->leased_at, env_.clock.now(), sub_.lease);
     sub_.held.set_stage(*delivery, Delivery::Stage::SETTLING);
     const bool is_ack = !settlement.is_nack;
     add_to_batch(std::move(settlement), delivery->bytes);
@@ -114,7 +115,7 @@ Request Consumer::make_settlement(DeliveryId delivery_id, const Delivery& delive
     request.topic_id = topic_->topic_id;
     request.partition = delivery.partition;
     request.seq = delivery.sequence;
-    request.delivery_id = delivery_id;
+    request.delivery_id = delivery.redelivery_id.value_or(delivery_id);
     request.ownership_epoch = delivery.ownership_epoch;
     return request;
 }
@@ -191,9 +192,27 @@ void Consumer::tell_refused(const Settlement& settlement, Error why) {
     env_.log.debug("client_settle_refused", {{"reason", why.to_string()}});
     const Delivery delivery = *sub_.held.find(settlement.delivery_id);
     sub_.held.erase(settlement.delivery_id);
+    if (sub_.is_renewed && sub_.held.owns(delivery.partition, delivery.ownership_epoch)) {
+        wire::Nack nack = make_settlement<wire::Nack>(settlement.delivery_id, delivery);
+        nack.reason = wire::NackReason::RETRY;
+        sub_.abandoned.emplace(env_.clock.now() + sub_.lease, nack);
+    }
     if (options_.on_settle_refused)
         options_.on_settle_refused(delivery.partition, delivery.sequence, why);
     answer_waiter(settlement, std::move(why));
+}
+
+// Has the effect that the end of the lease would have. If that came first, the NACK is refused and does nothing.
+void Consumer::release_abandoned(MonoTime now) {
+    while (link_.is_up() && !sub_.abandoned.empty() && sub_.abandoned.begin()->first <= now) {
+        const wire::Nack nack = sub_.abandoned.extract(sub_.abandoned.begin()).mapped();
+        link_.send(wire::Op::NACK, encoded(nack),
+                   in_session([this, nack](const Result<ByteSpan>& answer) {
+                       if (answer.ok() || !error_info(answer.error().code).retryable) return;
+                       sub_.abandoned.emplace(env_.clock.now() + sub_.lease, nack);
+                       work_.notify_one();
+                   }));
+    }
 }
 
 void Consumer::confirm(const Settlement& settlement, const Delivery& delivery) {
@@ -220,9 +239,11 @@ void Consumer::answer_waiter(const Settlement& settlement, Result<void> result) 
 }
 
 void Consumer::renew_leases(MonoTime now) {
-    for (const DeliveryId delivery_id : sub_.held.leases_to_renew(now, options_.lease))
+    // Even if the last one is unanswered: its response may wait behind messages and commits.
+    if (sub_.is_renewed && sub_.held.count() > 0 && link_.is_up()) heartbeat();
+    for (const DeliveryId delivery_id : sub_.held.leases_to_renew(now, sub_.lease))
         renew_lease(delivery_id, *sub_.held.find(delivery_id), now);
-    sub_.next_renewal = sub_.held.count() > 0 ? now + renewal_look_interval(options_.lease) : NEVER;
+    sub_.next_renewal = sub_.held.count() > 0 ? now + renewal_look_interval(sub_.lease) : NEVER;
 }
 
 // contract D1, D7

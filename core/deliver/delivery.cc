@@ -100,7 +100,7 @@ DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable
              options_.delivery_max_attempts),
       dispatcher_(env, timers_, fibers_, partitions, store_, options_),
       coordinator_({env, timers_, fibers_, metadata, partitions, store_, dispatcher_},
-                   options_.has_peers) {
+                   options_.has_peers, options_.delivery_lease) {
     fibers_.spawn("deliver.timers",
                   [this, &clock = env.clock](Fiber& fiber) { timers_.run(fiber, clock); });
     fibers_.spawn("deliver.load", [this](Fiber& fiber) { load(fiber); });

@@ -70,6 +70,7 @@ class Dispatcher final : public GroupCoordinator::Listener {
         void on_freed(std::uint32_t message_bytes) override;
         void on_ready(PartitionIndex partition) override;
         DeliveryId unsent_from() override;
+        std::optional<MonoTime> renewed_at() const override { return member->renewed_at(); }
         // It was just queued.
         void on_queued(DeliveryId delivery_id);
         // Candidates, credit, ended or the PULL's end_requested changed.

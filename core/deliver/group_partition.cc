@@ -226,7 +226,9 @@ void GroupPartition::on_committed() {
 
 void GroupPartition::on_timer() {
     const DeliveryId unsent_from = owner_ == nullptr ? ALL_SENT : owner_->unsent_from();
-    apply(book_.expire(env_.clock.now(), jitter_, unsent_from));
+    const std::optional<MonoTime> renewed_at =
+        owner_ == nullptr ? std::nullopt : owner_->renewed_at();
+    apply(book_.expire(env_.clock.now(), jitter_, unsent_from, renewed_at));
     arm_timer();
     tell_dying();
 }

@@ -32,6 +32,8 @@ class PartitionOwner {
     virtual DeliveryId unsent_from() = 0;
     // Something may be deliverable that was not before.
     virtual void on_ready(PartitionIndex partition) = 0;
+    // When it last renewed the leases of all that it holds.
+    virtual std::optional<MonoTime> renewed_at() const { return std::nullopt; }
 };
 
 class GroupPartition final : public Ledger::Writer {

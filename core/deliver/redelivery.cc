@@ -190,7 +190,8 @@ void DeliveryBook::progress(Sequence sequence, MonoTime now) {
     put(message);
 }
 
-DeliveryBook::Ended DeliveryBook::expire(MonoTime now, Rng& jitter, DeliveryId unsent_from) {
+DeliveryBook::Ended DeliveryBook::expire(MonoTime now, Rng& jitter, DeliveryId unsent_from,
+                                         std::optional<MonoTime> renewed_at) {
     std::vector<Run> due;
     for (const auto& [deadline, chunk] : runs_.index().deadlines) {
         if (deadline > now || due.size() >= EXPIRY_RUN_COUNT_MAX) break;
@@ -202,6 +203,12 @@ DeliveryBook::Ended DeliveryBook::expire(MonoTime now, Rng& jitter, DeliveryId u
     // Taken once, before any of these moves: one poison message must not drag its neighbours along (contract D3).
     const Sequence lowest = lowest_seen(unsent_from);
     for (Run& run : due) {
+        if (run.state == State::LEASED && renewed_at && lease_end(*renewed_at) > now) {
+            MORTAR_SOMETIMES(true, "delivery: a HEARTBEAT renewed a lease");
+            run.deadline = lease_end(*renewed_at);
+            runs_.put(run);
+            continue;
+        }
         if (run.state == State::LEASED) {
             const std::uint32_t failed_count = fail_blamed(run, lowest, now, jitter, ended);
             if (failed_count == run.count) continue;

@@ -108,7 +108,9 @@ class DeliveryBook {
     };
     // Leases, backoffs and postponements that are over; while next_deadline() is past there are more.
     // unsent_from: the owner cannot have seen this delivery nor a later one, so none of them is to blame.
-    Ended expire(MonoTime now, Rng& jitter, DeliveryId unsent_from = ALL_SENT);
+    // renewed_at: when the owner last renewed all its leases. It is applied here, so that a renewal itself costs nothing.
+    Ended expire(MonoTime now, Rng& jitter, DeliveryId unsent_from = ALL_SENT,
+                 std::optional<MonoTime> renewed_at = std::nullopt);
     // Ends all deliveries of the present owner. Clean: nothing fails.
     Ended release_owner(bool is_clean, MonoTime now, Rng& jitter,
                         DeliveryId unsent_from = ALL_SENT);

@@ -9,7 +9,7 @@
 
 namespace mortar {
 
-GroupCoordinator::GroupCoordinator(const Parts& parts, bool has_peers)
+GroupCoordinator::GroupCoordinator(const Parts& parts, bool has_peers, Duration delivery_lease)
     : env_(parts.env),
       timers_(parts.timers),
       fibers_(parts.fibers),
@@ -18,6 +18,8 @@ GroupCoordinator::GroupCoordinator(const Parts& parts, bool has_peers)
       storage_(parts.storage),
       listener_(parts.listener),
       has_peers_(has_peers),
+      terms_{static_cast<std::uint32_t>(delivery_lease.to_ms()),
+             static_cast<std::uint32_t>(REVOKE_WAIT_MAX.to_ms())},
       gathering_(timers_, [this] { end_gathering(); }) {}
 
 void GroupCoordinator::restore_group(const ConsumerGroup& group) {
@@ -51,6 +53,7 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
                              sub.topic_id,
                              sub.start_policy,
                              {sub.credit_count, sub.credit_bytes}};
+    const bool renews = (sub.flags & wire::SUB_FLAG_RENEW) != 0;
     if (sub.partition != ANY_PARTITION)
         return reply.error(make_error(ErrorCode::UNKNOWN_PARTITION,
                                       "SUB takes partition 0xFFFF: the group assigns"));
@@ -68,7 +71,7 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
         MORTAR_SOMETIMES(true, "SUB took longer than its client was told to wait");
         return end_member(*consumer, EndReason::LEFT);
     }
-    consumer->start(std::move(reply));
+    consumer->start(std::move(reply), renews ? std::optional(terms_) : std::nullopt);
     carry_out(groups_.at(consumer->group_id()));
 }
 
@@ -217,7 +220,7 @@ void GroupCoordinator::handle_heartbeat(Fiber& fiber, const SessionSubscriptions
         consumer->membership().check_epochs(heartbeat.membership_epoch, heartbeat.assignment_epoch);
     if (!checked.ok()) return reply.error(checked.error());
     if (heartbeat.state == wire::HeartbeatState::ACTIVE) {
-        consumer->on_heard();
+        consumer->on_heartbeat();
         return reply.ok();
     }
     const std::shared_ptr<LiveGroup> group = groups_.at(consumer->group_id());

@@ -81,7 +81,7 @@ class GroupCoordinator {
         Listener& listener;
     };
     // has_peers: a corrupt partition can be repaired, so a SUB that needs it may be retried.
-    GroupCoordinator(const Parts& parts, bool has_peers);
+    GroupCoordinator(const Parts& parts, bool has_peers, Duration delivery_lease);
 
     // At the start of a term: each group of the catalog, then start.
     void restore_group(const ConsumerGroup& group);
@@ -166,6 +166,7 @@ class GroupCoordinator {
     Storage& storage_;
     Listener& listener_;
     bool has_peers_;
+    wire::SubTerms terms_;
     std::map<GroupId, std::shared_ptr<LiveGroup>> groups_;
     std::deque<std::shared_ptr<LiveGroup>> to_change_;
     bool is_changing_ = false;  // a fiber works to_change_ off

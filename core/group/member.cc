@@ -75,18 +75,25 @@ GroupMember::GroupMember(const Clock& clock, TimerQueue& timers, const ConsumerG
       on_timeout_(std::move(on_timeout)),
       expiry_(timers, [this] { on_expiry_timer(); }) {}
 
+void GroupMember::on_heartbeat() {
+    on_heard();
+    if (terms_) renewed_at_ = clock_.now();
+}
+
 void GroupMember::on_pull_ended() {
     membership_.on_pull_ended(clock_.now());
     if (!ended_) arm_expiry();
 }
 
-void GroupMember::start(Reply reply) {
+void GroupMember::start(Reply reply, std::optional<wire::SubTerms> terms) {
+    terms_ = terms;
     arm_expiry();
     wire::SubResult result;
     result.subscription_id = subscription_id_;
     result.member_id = member_id();
     result.membership_epoch = membership_.membership_epoch();
     result.assignment_epoch = membership_.assignment_epoch();
+    result.terms = terms;
     notices_ = reply.later_pushes();
     reply.ok(result);
 }
@@ -99,7 +106,8 @@ void GroupMember::send_notice(NoticeId notice_id, wire::NoticeKind kind, const C
         ownership_.assign(partition, ownership_epoch, notice_id, clock_.now());
     } else {
         MORTAR_ASSERT(ownership_.ownership_epoch(partition) == ownership_epoch);
-        ownership_.revoke(partition, notice_id, clock_.now());
+        const Duration wait = terms_ ? milliseconds(terms_->revoke_wait_ms) : CONTROL_ACK_WAIT_MAX;
+        ownership_.revoke(partition, notice_id, clock_.now(), wait);
     }
     membership_.on_notice(group.membership_epoch, group.assignment_epoch);
     session_->add_notice(notice_id, subscription_id_);

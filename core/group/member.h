@@ -95,11 +95,15 @@ class GroupMember {
 
     // Liveness. A member does not time out for silence while its PULL waits.
     void on_heard() { membership_.on_heard(clock_.now()); }
+    void on_heartbeat();
+    // When a HEARTBEAT last renewed all its leases. Nothing unless it subscribed with RENEW.
+    std::optional<MonoTime> renewed_at() const { return renewed_at_; }
     void on_pull_started() { membership_.on_pull_started(clock_.now()); }
     void on_pull_ended();
 
     // The life cycle, which the coordinator drives. start responds to the SUB; NOTICEs follow that response.
-    void start(Reply reply);
+    // terms: of a SUB with RENEW.
+    void start(Reply reply, std::optional<wire::SubTerms> terms);
     void send_notice(NoticeId notice_id, wire::NoticeKind kind, const ConsumerGroup& group,
                      PartitionIndex partition);
     Result<MemberOwnership::Confirmed> confirm_notice(const wire::ControlAck& control_ack);
@@ -117,6 +121,8 @@ class GroupMember {
     Membership membership_;
     MemberOwnership ownership_;
     LaterPushes notices_;
+    std::optional<wire::SubTerms> terms_;
+    std::optional<MonoTime> renewed_at_;
     std::optional<EndReason> ended_;
     OnTimeout on_timeout_;
     Timer expiry_;

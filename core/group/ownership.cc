@@ -10,19 +10,22 @@ void MemberOwnership::assign(PartitionIndex partition, OwnershipEpoch ownership_
                              NoticeId notice_id, MonoTime now) {
     MORTAR_ASSERT(!held_.contains(partition));
     held_.emplace(partition, Held{ownership_epoch});
-    add_pending(notice_id, {wire::NoticeKind::ASSIGN, partition, ownership_epoch, now});
+    add_pending(notice_id,
+                {wire::NoticeKind::ASSIGN, partition, ownership_epoch, now + CONTROL_ACK_WAIT_MAX});
 }
 
-void MemberOwnership::revoke(PartitionIndex partition, NoticeId notice_id, MonoTime now) {
+void MemberOwnership::revoke(PartitionIndex partition, NoticeId notice_id, MonoTime now,
+                             Duration wait) {
     Held& held = held_.at(partition);
     MORTAR_ASSERT(!held.is_revoked);
     held.is_revoked = true;
-    add_pending(notice_id, {wire::NoticeKind::REVOKE, partition, held.ownership_epoch, now});
+    add_pending(notice_id, {wire::NoticeKind::REVOKE, partition, held.ownership_epoch, now + wait});
 }
 
 void MemberOwnership::add_pending(NoticeId notice_id, const Pending& pending) {
     MORTAR_ASSERT(pending_.empty() || pending_.rbegin()->first < notice_id);
     pending_.emplace(notice_id, pending);
+    deadlines_.insert(pending.deadline);
 }
 
 Result<MemberOwnership::Confirmed> MemberOwnership::control_ack(
@@ -35,6 +38,7 @@ Result<MemberOwnership::Confirmed> MemberOwnership::control_ack(
                           "no such NOTICE waits for this CONTROL_ACK: echo its fields");
     const Pending pending = it->second;
     pending_.erase(it);
+    deadlines_.erase(deadlines_.find(pending.deadline));
     const Change change = pending.kind == wire::NoticeKind::ASSIGN
                               ? confirm_assign(pending, control_ack.result)
                               : confirm_revoke(pending);
@@ -124,7 +128,7 @@ OwnershipEpoch MemberOwnership::ownership_epoch(PartitionIndex partition) const 
 }
 
 MonoTime MemberOwnership::notice_deadline() const {
-    return pending_.empty() ? NEVER : pending_.begin()->second.sent_at + CONTROL_ACK_WAIT_MAX;
+    return deadlines_.empty() ? NEVER : *deadlines_.begin();
 }
 
 }  // namespace mortar

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 
 #include "core/base/ids.h"
 #include "core/base/result.h"
@@ -17,6 +18,8 @@
 namespace mortar {
 
 inline constexpr Duration CONTROL_ACK_WAIT_MAX = seconds(10);
+// For the REVOKE of a member that subscribed with RENEW. The member applies its own, shorter limit to its handlers.
+inline constexpr Duration REVOKE_WAIT_MAX = seconds(3600) + CONTROL_ACK_WAIT_MAX;
 
 class MemberOwnership {
   public:
@@ -24,7 +27,8 @@ class MemberOwnership {
     void assign(PartitionIndex partition, OwnershipEpoch ownership_epoch, NoticeId notice_id,
                 MonoTime now);
     // A REVOKE of what it holds, once.
-    void revoke(PartitionIndex partition, NoticeId notice_id, MonoTime now);
+    void revoke(PartitionIndex partition, NoticeId notice_id, MonoTime now,
+                Duration wait = CONTROL_ACK_WAIT_MAX);
 
     enum class Change : std::uint8_t {
         SERVED,    // from now on
@@ -50,7 +54,7 @@ class MemberOwnership {
     // 0 when not held.
     OwnershipEpoch ownership_epoch(PartitionIndex partition) const;
     bool owes_control_ack() const { return !pending_.empty(); }
-    // When the oldest unconfirmed NOTICE makes the member leave; NEVER without one.
+    // When an unconfirmed NOTICE makes the member leave; NEVER without one.
     MonoTime notice_deadline() const;
 
     struct Held {
@@ -65,15 +69,16 @@ class MemberOwnership {
         wire::NoticeKind kind = wire::NoticeKind::ASSIGN;
         PartitionIndex partition;
         OwnershipEpoch ownership_epoch;
-        MonoTime sent_at;
+        MonoTime deadline;
     };
     void add_pending(NoticeId notice_id, const Pending& pending);
     Change confirm_assign(const Pending& pending, wire::ControlResult result);
     Change confirm_revoke(const Pending& pending);
 
     std::map<PartitionIndex, Held> held_;
-    std::map<NoticeId, Pending> pending_;  // ids and send times grow together
-    std::size_t confirmed_count_ = 0;      // of held_
+    std::map<NoticeId, Pending> pending_;
+    std::multiset<MonoTime> deadlines_;  // of pending_
+    std::size_t confirmed_count_ = 0;    // of held_
 };
 
 }  // namespace mortar

@@ -368,6 +368,16 @@ Result<Pull> decode_pull(ByteSpan payload) {
     return in.finish(pull);
 }
 
+std::optional<SubTerms> decode_sub_terms(ByteSpan result) {
+    if (result.size() < SUB_RESULT_BYTES + SUB_TERMS_BYTES) return std::nullopt;
+    FieldReader in("SUB result", result.subspan(SUB_RESULT_BYTES));
+    SubTerms terms;
+    terms.lease_ms = in.u32("lease_ms");
+    terms.revoke_wait_ms = in.u32("revoke_wait_ms");
+    if (terms.lease_ms == 0) return std::nullopt;
+    return terms;
+}
+
 Result<Heartbeat> decode_heartbeat(ByteSpan payload) {
     FieldReader in("HEARTBEAT", payload);
     Heartbeat heartbeat;
@@ -580,9 +590,12 @@ void encode_ok(ByteVector& out, const PubResult& result) {
 }
 
 void encode_ok(ByteVector& out, const SubResult& result) {
-    FrameWriter to = start_ok(out, Op::SUB, SUB_RESULT_BYTES);
+    FrameWriter to =
+        start_ok(out, Op::SUB, SUB_RESULT_BYTES + (result.terms ? SUB_TERMS_BYTES : 0));
     to.id(result.subscription_id).id(result.member_id);
-    to.id(result.membership_epoch).id(result.assignment_epoch).finish();
+    to.id(result.membership_epoch).id(result.assignment_epoch);
+    if (result.terms) to.u32(result.terms->lease_ms).u32(result.terms->revoke_wait_ms);
+    to.finish();
 }
 
 void encode_ok(ByteVector& out, const CreditResult& result) {

@@ -36,6 +36,8 @@ Result<Credit> decode_credit(ByteSpan payload);
 Result<DeclareResult> decode_declare_result(ByteSpan result);
 Result<PubResult> decode_pub_result(ByteSpan result);
 Result<SubResult> decode_sub_result(ByteSpan result);
+// From the result of a SUB that had SUB_FLAG_RENEW. Nothing if the broker ignored the flag.
+std::optional<SubTerms> decode_sub_terms(ByteSpan result);
 Result<CreditResult> decode_credit_result(ByteSpan result);
 
 void encode(ByteVector& out, const Connect& connect);

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string_view>
 
@@ -95,7 +96,9 @@ inline constexpr std::uint16_t DECLARE_FLAGS_DEFINED =
     DECLARE_FLAG_DELETE | DECLARE_FLAG_LOOKUP | DECLARE_FLAG_GROUP;
 inline constexpr std::uint16_t PUB_FLAG_REPLAY = 1 << 0;
 inline constexpr std::uint16_t PUB_FLAGS_DEFINED = PUB_FLAG_REPLAY;
-inline constexpr std::uint16_t SUB_FLAGS_DEFINED = 0;
+// HEARTBEAT renews all leases of the member, a REVOKE waits longer for it, and the result has SubTerms (contract D9).
+inline constexpr std::uint16_t SUB_FLAG_RENEW = 1 << 0;
+inline constexpr std::uint16_t SUB_FLAGS_DEFINED = SUB_FLAG_RENEW;
 inline constexpr std::uint16_t ACK_FLAG_PROGRESS = 1 << 0;
 inline constexpr std::uint16_t ACK_FLAGS_DEFINED = ACK_FLAG_PROGRESS;
 inline constexpr std::uint16_t NACK_FLAGS_DEFINED = 0;
@@ -284,11 +287,18 @@ struct PubResult {
     std::uint8_t result_flags = 0;
 };
 
+// Appended to the result of a SUB that has SUB_FLAG_RENEW.
+struct SubTerms {
+    std::uint32_t lease_ms = 0;
+    std::uint32_t revoke_wait_ms = 0;  // for the CONTROL_ACK of a REVOKE
+};
+
 struct SubResult {
     SubscriptionId subscription_id;
     MemberId member_id;
     MembershipEpoch membership_epoch;
     AssignmentEpoch assignment_epoch;
+    std::optional<SubTerms> terms = {};  // decoded by decode_sub_terms only
 };
 
 struct CreditResult {
@@ -317,6 +327,7 @@ inline constexpr std::size_t CREDIT_BYTES = 25;
 inline constexpr std::size_t DECLARE_RESULT_BYTES = 5;
 inline constexpr std::size_t PUB_RESULT_BYTES = 26;
 inline constexpr std::size_t SUB_RESULT_BYTES = 18;
+inline constexpr std::size_t SUB_TERMS_BYTES = 8;
 inline constexpr std::size_t CREDIT_RESULT_BYTES = 20;
 
 // covers SIZ-04: what may be published can be delivered, as a dead letter too.

@@ -77,6 +77,8 @@ RunOptions quiet_run(std::uint64_t simulated_s) {
                 {"hostile", 0},
                 {"churn", 0},
                 {"latest_groups", 0},
+                {"slow_handler_ms_max", 0},
+                {"released_client", 0},
                 {"nack_per_mille", 0},
                 {"die_per_mille", 0},
                 {"leave_per_mille", 0},

@@ -88,7 +88,8 @@ std::vector<std::pair<std::string, std::string>> checker_help() {
         {"22", "one accurate vote per epoch, which fences older epochs; a leader has a majority"},
         {"23", "with LATEST, a group receives nothing acknowledged before its SUB"},
         {"24", "no broker reports corruption on a healthy disk, or divergent replicas"},
-        {"25", "a broker's vote names every log of which it has confirmed a record"}};
+        {"25", "a broker's vote names every log of which it has confirmed a record"},
+        {"26", "handlers see each message once and in partition order while nothing fails"}};
 }
 
 std::string reproduce_line(const std::string& program, const RunOptions& options) {

@@ -85,6 +85,8 @@ class Run {
                      &report_.events};
         set_sometimes_hook(count_rare);
         set_assert_context(assert_context);
+        checkers_.push_back(workload_.make_handler_checker(
+            violations_, options.nemesis != "none" || !options.script.empty()));
         if (!is_cluster()) return;
         view_.has_deleted = [this](std::size_t broker, PartitionKey key) {
             return brokers_[broker]->has_deleted(key);

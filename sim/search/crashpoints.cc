@@ -44,6 +44,7 @@ RunOptions scenario() {
                     {"nack_per_mille", 30},
                     {"die_per_mille", 0},
                     {"handler_ms_max", 0},
+                    {"slow_handler_ms_max", 0},
                     {"graceful_restarts", 1},
                     {"leave_per_mille", 80},
                     {"segment_max_bytes", 16384},

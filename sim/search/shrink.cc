@@ -43,6 +43,7 @@ const std::vector<Choice>& choices() {
         {"nack_per_mille", {0, 100}},
         {"die_per_mille", {0}},
         {"handler_ms_max", {0}},
+        {"slow_handler_ms_max", {0}},
         {"leave_per_mille", {0}},
         {"latest_groups", {0}},
         {"wall_jumps", {0}},

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/fiber/deadline.h"
+#include "sim/checkers/handler_checker.h"
 #include "sim/run/broker_node.h"
 #include "sim/workload/hostile.h"
 
@@ -16,6 +17,7 @@ constexpr Duration FLUSH_PATIENCE = seconds(120);
 constexpr int CHURN_MESSAGES_MAX = 20;
 constexpr std::uint64_t YOUNG_TOPIC_STEPS_MAX = 10;
 constexpr Duration STALL = seconds(12);
+constexpr std::uint64_t SLOW_HANDLER_ONE_IN = 128;
 constexpr std::uint64_t CHURN_PRODUCER = 1000;  // in payloads, apart from the others
 
 std::string unique_value(std::uint64_t producer, std::uint64_t number, std::size_t bytes) {
@@ -269,6 +271,7 @@ void Workload::use_topic(Fiber& fiber, ChurnApp& app, Rng& rng, const std::strin
         client::ConsumerOptions options;
         options.topic = topic;
         options.group = "of." + topic;
+        options.requests_renew = !uses_released_client();
         app.consumer = std::make_unique<client::Consumer>(client::client_env(env),
                                                           link_options("churn.consumer"), options);
         app.consumer->start();
@@ -376,7 +379,10 @@ void Workload::run_consumer(Fiber& fiber, ConsumerApp& app) {
         options.start_policy = app.group < params_["latest_groups"] ? wire::StartPolicy::LATEST
                                                                     : wire::StartPolicy::EARLIEST;
         options.credit_count = static_cast<std::uint16_t>(params_["window"]);
-        options.lease = milliseconds(static_cast<std::int64_t>(params_["lease_ms"]));
+        options.requests_renew = !uses_released_client();
+        if (uses_released_client())
+            options.lease = milliseconds(static_cast<std::int64_t>(params_["lease_ms"]));
+        app.consumer_id = ++last_consumer_id_;
         app.consumer = std::make_unique<client::Consumer>(client::client_env(env),
                                                           link_options("consumer"), options);
         app.consumer->start();
@@ -385,6 +391,35 @@ void Workload::run_consumer(Fiber& fiber, ConsumerApp& app) {
         app.consumer->close(fiber);
     }
     app.done = true;
+}
+
+bool Workload::uses_released_client() const {
+    return params_[SCENARIO_VERSION_PARAMETER] == 1 || params_["released_client"] != 0;
+}
+
+std::unique_ptr<Checker> Workload::make_handler_checker(Violations& violations, bool has_faults) {
+    auto checker = std::make_unique<HandlerChecker>(violations, has_faults);
+    // The released client reorders messages whose lease ends in its queue.
+    if (!uses_released_client()) handlers_ = checker.get();
+    return checker;
+}
+
+// False when cancelled.
+bool Workload::run_handler(Fiber& fiber, Env& env, Rng& rng) {
+    const auto up_to = [&rng](std::uint64_t ms_max) {
+        return milliseconds(static_cast<std::int64_t>(rng.below(ms_max + 1)));
+    };
+    const std::uint64_t handler_ms = params_["handler_ms_max"];
+    const std::uint64_t slow_ms = uses_released_client() ? 0 : params_["slow_handler_ms_max"];
+    Duration handling;
+    if (slow_ms != 0 && faults_on() && rng.one_in(SLOW_HANDLER_ONE_IN)) {
+        handling = std::min(up_to(slow_ms), faults_end_ - world_.now());
+    } else if (handler_ms != 0 && rng.one_in(8)) {
+        handling = up_to(handler_ms);
+    } else {
+        return true;
+    }
+    return env.scheduler.sleep_until(fiber, env.clock.now() + handling).ok();
 }
 
 // False when the consumer is to leave and come back.
@@ -403,14 +438,12 @@ bool Workload::consume_one(Fiber& fiber, ConsumerApp& app, Rng& rng, client::Con
         (void)env.scheduler.sleep_until(fiber, env.clock.now() + STEP_WAIT);
         return false;
     }
-    const std::uint64_t handler_ms = params_["handler_ms_max"];
-    if (handler_ms != 0 && rng.one_in(8)) {
-        const Duration handling =
-            milliseconds(static_cast<std::int64_t>(rng.below(handler_ms + 1)));
-        if (!env.scheduler.sleep_until(fiber, env.clock.now() + handling).ok()) return false;
-    }
+    const std::string group = group_name(app.group);
+    if (handlers_ != nullptr) handlers_->on_handler_started(group, app.consumer_id, *message);
+    if (!run_handler(fiber, env, rng)) return false;
     if (faults_on()) {
         if (rng.chance_per_mille(params_["die_per_mille"])) {
+            if (handlers_ != nullptr) handlers_->on_member_fails(group);
             app.node->stop_after_step([this, &app] {
                 app.node->kill();
                 on_death_(*app.node, milliseconds(500));
@@ -422,15 +455,18 @@ bool Workload::consume_one(Fiber& fiber, ConsumerApp& app, Rng& rng, client::Con
             const auto reason = rng.one_in(8)   ? wire::NackReason::REJECT
                                 : rng.one_in(2) ? wire::NackReason::RETRY
                                                 : wire::NackReason::REQUEUE;
+            if (handlers_ != nullptr) handlers_->on_nack(group, app.consumer_id, *message);
             consumer.nack(*message, reason);
             return true;
         }
     }
     if (faults_on() && rng.chance_per_mille(params_["stall_per_mille"])) {
+        if (handlers_ != nullptr) handlers_->on_member_fails(group);
         // The whole process: not even heartbeats.
         app.node->pause(STALL);
         if (!env.scheduler.sleep_until(fiber, env.clock.now() + STEP_WAIT).ok()) return false;
     }
+    if (handlers_ != nullptr) handlers_->on_ack(group, app.consumer_id, *message);
     if (rng.chance_per_mille(params_["twice_per_mille"])) consumer.ack(*message);
     if (rng.one_in(16)) {
         if (consumer.ack_and_wait(fiber, *message).ok()) ++settled_;

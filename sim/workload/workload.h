@@ -14,9 +14,12 @@
 #include "core/client/consumer.h"
 #include "core/client/producer.h"
 #include "io-sim/node.h"
+#include "sim/checkers/checker.h"
 #include "sim/run/params.h"
 
 namespace mortar::sim {
+
+class HandlerChecker;
 
 std::string topic_name(std::uint64_t index);
 std::string group_name(std::uint64_t index);
@@ -47,6 +50,8 @@ class Workload {
     // Called after a consumer's process killed itself; whoever is told brings the node back.
     using OnDeath = std::function<void(SimNode& node, Duration back_after)>;
     void set_on_death(OnDeath on_death) { on_death_ = std::move(on_death); }
+    // A checker of what the consumers' handlers see. It must exist for as long as they run.
+    std::unique_ptr<Checker> make_handler_checker(Violations& violations, bool has_faults);
 
   private:
     struct ProducerApp {
@@ -58,6 +63,7 @@ class Workload {
     struct ConsumerApp {
         SimNode* node = nullptr;
         std::uint64_t group = 0;
+        std::uint64_t consumer_id = 0;  // a new one for each consumer object
         std::unique_ptr<client::Consumer> consumer;
         bool done = false;
     };
@@ -81,6 +87,8 @@ class Workload {
     void start_churn(ChurnApp& app);
     void run_consumer(Fiber& fiber, ConsumerApp& app);
     bool consume_one(Fiber& fiber, ConsumerApp& app, Rng& rng, client::Consumer& consumer);
+    bool uses_released_client() const;
+    bool run_handler(Fiber& fiber, Env& env, Rng& rng);
     void start_producer(ProducerApp& app);
     void start_consumer(ConsumerApp& app);
     Result<void> create_topics(Fiber& fiber, Env& env);
@@ -104,6 +112,8 @@ class Workload {
     std::uint64_t published_ = 0;
     std::uint64_t settled_ = 0;
     OnDeath on_death_;
+    HandlerChecker* handlers_ = nullptr;  // null if nothing checks them
+    std::uint64_t last_consumer_id_ = 0;
 };
 
 }  // namespace mortar::sim

@@ -27,10 +27,10 @@ class LocalBroker:
         self.address, self.peer, self.admin, self.websocket = (f"127.0.0.1:{port}" for port in free_ports(4))
         self.process = None
 
-    def start(self):
+    def start(self, **options):
         config = self.root / "broker.json"
         settings = {"listen_client": self.address, "listen_peer": self.peer, "listen_admin": self.admin}
-        config.write_text(json.dumps({**settings, "listen_ws": self.websocket, "data_dir": str(self.data)}))
+        config.write_text(json.dumps({**settings, **options, "listen_ws": self.websocket, "data_dir": str(self.data)}))
         with self.log.open("a") as log:
             self.process = subprocess.Popen([self.programs / "mortarmqd", "--config", config], stdout=log, stderr=log)
         deadline = time.monotonic() + 30

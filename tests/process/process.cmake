@@ -98,6 +98,8 @@ add_test(NAME process.js_client COMMAND ${PROCESS_DIR}/js_client_test.sh ${CMAKE
 set_tests_properties(process.js_client PROPERTIES TIMEOUT 600)
 add_test(NAME process.python_client COMMAND ${PROCESS_DIR}/python_client_test.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.python_client PROPERTIES TIMEOUT 300)
+add_test(NAME process.slow_handler COMMAND python3 -B ${PROCESS_DIR}/slow_handler_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.slow_handler PROPERTIES TIMEOUT 600)
 add_test(NAME process.producer_identity COMMAND python3 -B ${PROCESS_DIR}/producer_identity_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.producer_identity PROPERTIES TIMEOUT 300)
 if(MORTAR_ASAN)

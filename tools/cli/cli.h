@@ -119,6 +119,7 @@ struct Consume {
     std::string format = "%v\\n";
     std::uint64_t count = 0;      // 0 = no limit
     std::uint32_t timeout_s = 0;  // without a message; 0 = for ever
+    std::uint32_t rebalance_timeout_s = 60;
     bool no_ack = false;
     bool reject = false;
 };

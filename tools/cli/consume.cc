@@ -88,7 +88,10 @@ class Consumption {
         options.group = arguments_.group;
         options.start_policy =
             arguments_.from == "latest" ? wire::StartPolicy::LATEST : wire::StartPolicy::EARLIEST;
+        options.rebalance_timeout = seconds(arguments_.rebalance_timeout_s);
         if (arguments_.no_ack) {
+            // No ACK will come that a rebalance could wait for.
+            options.rebalance_timeout = std::min(options.rebalance_timeout, client::REVOKE_GRACE);
             options.credit_count = NO_ACK_CREDIT_COUNT;
             options.credit_bytes = client::WINDOW_BYTES_MAX;
         }

@@ -261,6 +261,12 @@ void add_consume(CLI::App& app, Arguments& arguments) {
     command->add_option("--from", consume.from, "where a new group starts")
         ->check(CLI::IsMember({"earliest", "latest"}))
         ->capture_default_str();
+    command
+        ->add_option("--rebalance-timeout", consume.rebalance_timeout_s,
+                     "seconds that a rebalance waits for a slow reader, at most 3600")
+        ->check(check_digits)
+        ->check(CLI::Range(0, 3600))
+        ->capture_default_str();
     CLI::Option* no_ack = command->add_flag(
         "--no-ack", consume.no_ack, "do not acknowledge messages, so that they are redelivered");
     command

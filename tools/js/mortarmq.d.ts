@@ -31,8 +31,13 @@ export interface ConsumeOptions {
   start?: "earliest" | "latest";
   /** How many messages may be here and not settled. */
   credit?: number;
-  /** The broker's delivery_lease_ms. */
+  /** Needed only with a 0.1.0 broker: its delivery_lease_ms. Later brokers report their lease. */
   leaseMs?: number;
+  /**
+   * How long a partition that moves to another member, or `close`, waits for a message that is being handled. The default is
+   * 60,000. At most an hour, and at most 3 s with a 0.1.0 broker.
+   */
+  rebalanceTimeoutMs?: number;
   /** Called for one message after the other instead of an iteration; acknowledges what it returns from, NACKs what it throws at. */
   handler?: (message: Message) => unknown;
   /** What the handler threw; without it the console is told. */

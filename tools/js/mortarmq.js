@@ -96,7 +96,11 @@ const BUFFERED_BYTES_MAX = 64 * 1024 * 1024;
 const ACK_BATCH_COUNT = 32;
 const ACK_BATCH_MS = 20;
 const HEARTBEAT_AFTER_MS = 3000;
-const REVOKE_GRACE_MS = 3000;
+const SUB_RENEW = 1;
+const REVOKE_GRACE_MS = 3000; // with a broker that ignores SUB_RENEW
+const REVOKE_MARGIN_MS = 10000; // a REVOKE is confirmed so long before the broker stops waiting for that
+const RENEWALS_PER_LEASE = 6;
+const YIELD_AFTER_MS = 20;
 const CLOSE_PATIENCE_MS = 3000;
 const UNCONFIRMED_ACKS_MAX = 65536;
 const CREDIT_BYTES_MIN = 17 * 1024 * 1024; // the largest message fits
@@ -157,6 +161,7 @@ class Reader {
     this.at += width;
     return this.at - width;
   }
+  get left() { return this.view.byteLength - this.at; }
   u8() { return this.view.getUint8(this.#skip(1)); }
   u16() { return this.view.getUint16(this.#skip(2)); }
   u32() { return this.view.getUint32(this.#skip(4)); }
@@ -478,6 +483,15 @@ function within(promise, ms, reason) {
 // ---- publishing
 
 // contract P1
+// Lets timers and sockets run. Unlike setTimeout, this is not throttled in a background tab.
+function yieldToEventLoop() {
+  const { port1, port2 } = new MessageChannel();
+  return new Promise((resolve) => {
+    port1.onmessage = resolve;
+    port2.postMessage(null);
+  }).then(() => port1.close());
+}
+
 function fnv1a32(bytes) {
   let hash = 2166136261;
   for (const byte of bytes) hash = Math.imul(hash ^ byte, 16777619);
@@ -765,10 +779,14 @@ export class Consumer {
   #isClosing = false;
   #fatal = null;
   #ticker;
+  #yieldedAt = now();
   #resolveEnded;
 
-  constructor(clientOptions, topic, group, { start = "earliest", credit = 256, leaseMs = 30000, handler, onError } = {}) {
-    this.#options = { isLatest: start === "latest", credit, creditBytes: CREDIT_BYTES_MIN, leaseMs, onError };
+  constructor(clientOptions, topic, group, {
+    start = "earliest", credit = 256, leaseMs = 30000, rebalanceTimeoutMs = 60000, handler, onError,
+  } = {}) {
+    if (!(rebalanceTimeoutMs >= 0)) throw invalid(`rebalanceTimeoutMs must be 0 or more, not ${rebalanceTimeoutMs}`);
+    this.#options = { isLatest: start === "latest", credit, creditBytes: CREDIT_BYTES_MIN, leaseMs, rebalanceTimeoutMs, onError };
     this.#topicName = topic;
     this.#group = nameBytes("group", group);
     nameBytes("topic", topic);
@@ -805,12 +823,15 @@ export class Consumer {
     if (this.#isClosing) return this.ended;
     this.#isClosing = true;
     this.#wake();
-    await within(this.#handling, CLOSE_PATIENCE_MS, () => "").catch(() => {});
+    await within(this.#handling, Math.max(CLOSE_PATIENCE_MS, this.#sub?.rebalanceTimeoutMs ?? 0), () => "").catch(() => {});
     const sub = this.#sub;
     if (sub) {
       this.#flushAcks();
       // Refused or lost: the end of the connection ends the membership all the same.
-      const goodbye = Promise.allSettled([...sub.settling]).then(() => this.#link.send(Op.HEARTBEAT, this.#heartbeat(1)));
+      const goodbye = Promise.allSettled([...sub.settling]).then(() => {
+        sub.isRenewed = false; // a heartbeat behind the LEAVE would be refused
+        return this.#link.send(Op.HEARTBEAT, this.#heartbeat(1));
+      });
       await within(goodbye, CLOSE_PATIENCE_MS, () => "").catch(() => {});
     }
     this.#finish();
@@ -837,13 +858,16 @@ export class Consumer {
 
   async #nextMessage() {
     while (!this.#isClosing) {
+      // Synchronous handlers would otherwise work off the whole queue without a heartbeat or an ACK being sent.
+      if (this.#queue.length > 0 && now() - this.#yieldedAt >= YIELD_AFTER_MS) {
+        await yieldToEventLoop();
+        this.#yieldedAt = now();
+        if (this.#isClosing) break;
+      }
       const delivery = this.#queue.shift();
-      // Its lease is over: it comes again, to whoever is next.
-      if (delivery && now() - delivery.leasedAt >= this.#options.leaseMs) {
-        delivery.sub.held.delete(delivery.id);
-        this.#pull();
-      } else if (delivery) {
+      if (delivery) {
         delivery.isInHand = true;
+        if (delivery.sub.isRenewed) delivery.leasedAt = now();
         return { value: delivery.message, done: false };
       } else {
         this.#flushAcks();
@@ -888,15 +912,19 @@ export class Consumer {
         }
         const { isLatest, credit, creditBytes } = this.#options;
         const sub = frame(Op.SUB, u16(this.#group.length), this.#group, u16(this.#topicId), u16(ANY_PARTITION),
-          u8(isLatest ? 1 : 0), u16(credit), u32(creditBytes), u16(0));
+          u8(isLatest ? 1 : 0), u16(credit), u32(creditBytes), u16(SUB_RENEW));
         // NOTICEs may stand right behind the answer.
         await this.#link.send(Op.SUB, sub, 0, (result) => {
           this.#hasJoined = true;
           this.#sub = {
             id: result.u16(), member: result.u64(), membership: result.u32(), assignment: result.u32(),
             owned: new Set(), revoking: new Map(), held: new Map(), acks: [], settling: new Set(), ackTimer: null,
-            isPulling: false, aliveAt: now(), failureCount: 0,
+            unsettled: new Map(), abandoned: [], isPulling: false, aliveAt: now(), renewedAt: now(), failureCount: 0,
+            ...this.#readTerms(result),
           };
+          if (this.#isClosing) return;
+          clearInterval(this.#ticker);
+          this.#ticker = setInterval(() => this.#tick(), Math.min(TICK_MS, this.#sub.leaseMs / RENEWALS_PER_LEASE));
         });
         this.#wake();
         return this.#pull();
@@ -908,6 +936,14 @@ export class Consumer {
         await sleep(Math.min(100 * 2 ** failureCount, 2000));
       }
     }
+  }
+
+  // The end of SUB's result, which a 0.1.0 broker does not send.
+  #readTerms(result) {
+    const isRenewed = result.left >= 8;
+    const leaseMs = isRenewed ? result.u32() : this.#options.leaseMs;
+    const limitMs = isRenewed ? result.u32() - REVOKE_MARGIN_MS : REVOKE_GRACE_MS;
+    return { isRenewed, leaseMs, rebalanceTimeoutMs: Math.min(this.#options.rebalanceTimeoutMs, limitMs) };
   }
 
   #leaveSession() {
@@ -950,7 +986,7 @@ export class Consumer {
     if (!sub.owned.has(partition)) return confirm(1);
     // What no handler saw goes to the next owner; what one has may be settled for a while.
     this.#queue = this.#queue.filter((delivery) => delivery.partition !== partition);
-    sub.revoking.set(partition, { until: now() + REVOKE_GRACE_MS, confirm });
+    sub.revoking.set(partition, { until: now() + sub.rebalanceTimeoutMs, confirm });
     this.#finishRevokes(sub);
   }
 
@@ -959,7 +995,11 @@ export class Consumer {
       const isBusy = [...sub.held.values()].some((each) => each.partition === partition && each.isInHand);
       if (isBusy && now() < until) continue;
       this.#flushAcks(); // they count before the confirmation, not after it
-      for (const delivery of sub.held.values()) if (delivery.partition === partition) sub.held.delete(delivery.id);
+      for (const delivery of sub.held.values()) {
+        if (delivery.partition !== partition) continue;
+        sub.held.delete(delivery.id);
+        sub.unsettled.delete(delivery.name);
+      }
       sub.owned.delete(partition);
       sub.revoking.delete(partition);
       confirm(0);
@@ -986,16 +1026,31 @@ export class Consumer {
       const isLowest = !seen.has(delivery.partition);
       seen.add(delivery.partition);
       const age = at - delivery.leasedAt;
-      if ((!delivery.isInHand && !isLowest) || age < this.#options.leaseMs / 3 || age >= this.#options.leaseMs) continue;
+      if ((!delivery.isInHand && !isLowest) || age < sub.leaseMs / 3 || age >= sub.leaseMs) continue;
       const before = delivery.leasedAt;
       delivery.leasedAt = at;
       this.#link.send(Op.ACK, frame(Op.ACK, ...this.#place(delivery), u16(1))).catch(() => { delivery.leasedAt = before; });
       sub.aliveAt = at;
     }
-    if (sub.isPulling || at - sub.aliveAt < HEARTBEAT_AFTER_MS) return;
+    this.#releaseAbandoned(sub, at);
+    // A heartbeat renews the leases of all that is held.
+    const isRenewalDue = sub.isRenewed && sub.held.size > 0
+      && at - sub.renewedAt >= Math.min(sub.leaseMs / RENEWALS_PER_LEASE, HEARTBEAT_AFTER_MS);
+    if (!isRenewalDue && (sub.isPulling || at - sub.aliveAt < HEARTBEAT_AFTER_MS)) return;
     sub.aliveAt = at;
+    sub.renewedAt = at;
     this.#link.send(Op.HEARTBEAT, this.#heartbeat(0)).catch((error) => this.#onRefused(sub, error));
     this.#pull();
+  }
+
+  // A delivery whose settlement was refused for good is NACKed after one lease, because heartbeats would renew it for ever.
+  #releaseAbandoned(sub, at) {
+    while (sub.abandoned[0]?.until <= at) {
+      const { delivery } = sub.abandoned.shift();
+      this.#link.send(Op.NACK, frame(Op.NACK, ...this.#place(delivery), u8(NackReason.retry), u16(0))).catch((error) => {
+        if (error.isRetryable) sub.abandoned.push({ delivery, until: now() + sub.leaseMs });
+      });
+    }
   }
 
   // ---- messages
@@ -1042,7 +1097,15 @@ export class Consumer {
     const key = decoder.decode(reader.bytes(reader.u16()));
     const value = reader.bytes(reader.u32());
     if (sub.revoking.has(partition)) return;
-    const delivery = { sub, id, partition, sequence, ownership, leasedAt: now(), isInHand: false, isSettling: false };
+    const name = `${partition}/${sequence}`;
+    // A lease can end in spite of renewals, if this process or the network stalls. The message keeps its place in the queue.
+    const original = sub.unsettled.get(name);
+    if (original) {
+      original.latestId = id;
+      original.leasedAt = now();
+      return;
+    }
+    const delivery = { sub, id, latestId: id, name, partition, sequence, ownership, leasedAt: now(), isInHand: false, isSettling: false };
     delivery.message = new Message(
       {
         key, value, partition, sequence: Number(sequence), attempt, isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0,
@@ -1050,7 +1113,8 @@ export class Consumer {
       (reason) => this.#settle(delivery, reason),
     );
     sub.held.set(id, delivery);
-    if (this.#unconfirmed.has(`${partition}/${sequence}`)) {
+    sub.unsettled.set(name, delivery);
+    if (this.#unconfirmed.has(name)) {
       this.#settle(delivery, null);
       return;
     }
@@ -1058,14 +1122,13 @@ export class Consumer {
     this.#wake();
   }
 
-  #place({ sub, partition, sequence, id, ownership }) {
-    return [u16(sub.id), u16(this.#topicId), u16(partition), u64(sequence), u64(id), u64(ownership)];
+  #place({ sub, partition, sequence, latestId, ownership }) {
+    return [u16(sub.id), u16(this.#topicId), u16(partition), u64(sequence), u64(latestId), u64(ownership)];
   }
 
   // True once the broker promised it; false: the delivery ended before, and the message may come again.
   #settle(delivery, reason) {
-    const { sub } = delivery;
-    const name = `${delivery.partition}/${delivery.sequence}`;
+    const { sub, name } = delivery;
     if (reason === null) {
       this.#unconfirmed.add(name);
       if (this.#unconfirmed.size > UNCONFIRMED_ACKS_MAX) this.#unconfirmed.delete(this.#unconfirmed.values().next().value);
@@ -1073,6 +1136,7 @@ export class Consumer {
     if (delivery.isSettling) return delivery.settled;
     if (sub !== this.#sub || !sub.held.has(delivery.id)) return Promise.resolve(false);
     delivery.isSettling = true;
+    sub.unsettled.delete(name);
     delivery.settled = new Promise((resolve) => {
       sub.acks.push({ delivery, reason, name, resolve });
     });
@@ -1117,7 +1181,10 @@ export class Consumer {
       } catch (error) {
         if (error.name === "UNKNOWN_DELIVERY") return true;
         if (error.name === "UNKNOWN_MEMBER") this.#link.restart(error);
-        if (!error.isRetryable) return false;
+        if (!error.isRetryable) {
+          if (sub.isRenewed) sub.abandoned.push({ delivery, until: now() + sub.leaseMs });
+          return false;
+        }
         await sleep(Math.min(100 * 2 ** failureCount, 2000));
       }
     }

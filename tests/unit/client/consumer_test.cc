@@ -231,6 +231,43 @@ TEST(Contract, C6_no_heartbeat_while_a_pull_waits) {
     }));
 }
 
+TEST(Contract, D7_a_copy_of_a_held_message_is_not_handed_out) {
+    ConsumerWorld world(3);
+    world.broker.lease = seconds(2);
+    world.broker.terms = wire::SubTerms{2'000, 70'000};
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        Consumer consumer(world.env(), world.link_options(), orders());
+        consumer.start();
+        world.sleep(fiber, seconds(7));
+        EXPECT_GT(consumer.stats().received, 3u);
+        for (int i = 0; i < 3; ++i)
+            EXPECT_EQ(consumer.next(fiber).value().attempt, 1);
+        EXPECT_FALSE(consumer.next(fiber, world.world.clock.now() + milliseconds(1)).ok());
+        consumer.close(fiber);
+    }));
+}
+
+TEST(Contract, D9_a_message_whose_reject_is_refused_is_nacked_after_one_lease) {
+    ConsumerWorld world(1);
+    world.broker.terms = wire::SubTerms{2'000, 70'000};
+    bool refuses = true;
+    world.broker.script = [&refuses](wire::Op op, std::uint64_t) {
+        if (op != wire::Op::NACK || !std::exchange(refuses, false)) return Fault{};
+        return Fault{Fault::Kind::ERROR_BEFORE, ErrorCode::DLQ_UNAVAILABLE};
+    };
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        Consumer consumer(world.env(), world.link_options(), orders());
+        consumer.start();
+        consumer.nack(consumer.next(fiber).value(), wire::NackReason::REJECT);
+        world.sleep(fiber, milliseconds(1'900));
+        EXPECT_TRUE(world.broker.nacks.empty());
+        world.sleep(fiber, milliseconds(200));
+        EXPECT_EQ(world.broker.nacks, std::vector{wire::NackReason::RETRY});
+        EXPECT_TRUE(consumer.next(fiber, world.world.clock.now() + seconds(6)).ok());
+        consumer.close(fiber);
+    }));
+}
+
 // covers TIM-09
 TEST(Contract, D7_a_queued_message_whose_lease_is_over_is_dropped_unseen) {
     ConsumerWorld world(3);

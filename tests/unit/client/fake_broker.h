@@ -182,6 +182,7 @@ class FakeBroker {
     std::uint64_t leave_count = 0;
     std::vector<wire::ControlAck> control_acks;
     Duration lease = seconds(30);
+    std::optional<wire::SubTerms> terms;  // only reported: HEARTBEAT renews nothing here
 
     void add_topic(const std::string& name, std::uint16_t partition_count) {
         Topic topic;
@@ -523,6 +524,7 @@ class FakeBroker {
         session.member_id = ++member_count_;
         window_count = sub.credit_count;
         wire::SubResult result;
+        result.terms = terms;
         result.subscription_id = SubscriptionId(1);
         result.member_id = MemberId(session.member_id);
         result.membership_epoch = MembershipEpoch(static_cast<std::uint32_t>(member_count_));

@@ -272,13 +272,14 @@ bool is_balanced(const GroupWorld& group, std::size_t partition_count) {
     return sum == partition_count && most - least <= 1;
 }
 
-// One failure would be deadly, and leases end in its queue all the time. covers TIM-09, TIM-11
+// One failure would be deadly, and messages wait in its queue for longer than a lease. covers TIM-09, TIM-11
 TEST(GroupOfOne, a_slow_member_loses_nothing_that_it_has_not_seen) {
     GroupWorld group(4, 2, 1);
     const Member& member = group.join(milliseconds(100));
     group.publish(400);
     EXPECT_TRUE(group.run_until([&] { return group.is_all_handled(); }, seconds(120)));
-    EXPECT_GT(member.consumer->stats().dropped_expired, 0u);
+    EXPECT_EQ(member.consumer->stats().dropped_expired, 0u);
+    EXPECT_EQ(member.consumer->stats().received, 400u) << "no lease ended";
     EXPECT_EQ(group.repeated_count(), 0u);
     EXPECT_EQ(group.status().dropped, 0u);
 }

@@ -26,8 +26,9 @@ class Client {
   public:
     Client(DeliveryBench& bench, const std::string& group,
            wire::StartPolicy policy = wire::StartPolicy::EARLIEST, std::uint16_t credit_count = 0,
-           std::uint32_t credit_bytes = 0, TopicId topic_id = TOPIC)
+           std::uint32_t credit_bytes = 0, TopicId topic_id = TOPIC, std::uint16_t sub_flags = 0)
         : bench_(bench), link(bench.connect()) {
+        link.sub_flags = sub_flags;
         join(group, policy, credit_count, credit_bytes, topic_id);
     }
     void join(const std::string& group, wire::StartPolicy policy, std::uint16_t credit_count,
@@ -38,6 +39,7 @@ class Client {
         const Got ok = take();
         ASSERT_EQ(ok.op, wire::Op::OK) << error_of(ok);
         me = *wire::decode_sub_result(wire::decode_ok(ok.payload)->result);
+        me.terms = wire::decode_sub_terms(wire::decode_ok(ok.payload)->result);
         while (!link.got.empty()) {
             const Got notice = take();
             ASSERT_EQ(notice.op, wire::Op::NOTICE);

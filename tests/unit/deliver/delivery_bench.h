@@ -58,9 +58,11 @@ class Link {
             sub.credit_count = credit_count;
             sub.credit_bytes = credit_bytes;
             sub.partition = partition;
+            sub.flags = sub_flags;
             delivery_.handle_sub(fiber, session_, sub, std::move(*reply));
         });
     }
+    std::uint16_t sub_flags = 0;
     // What the session does when the SUB takes too long.
     void expire_sub() {
         queue_->expire(last_sub_, wire::Op::SUB, make_error(ErrorCode::READ_ONLY_DEGRADED));

@@ -156,7 +156,9 @@ std::vector<Fault> plan_faults(const std::vector<const Nemesis*>& families, std:
 
 void FaultRunner::schedule(const std::vector<Fault>& faults) {
     for (const Fault& fault : faults) {
-        world_.at(fault.at, [this, fault] { apply(fault); });
+        world_.at(fault.at, [this, fault] {
+            if (world_.now() >= skip_until_) apply(fault);
+        });
     }
 }
 

@@ -145,6 +145,8 @@ class FaultRunner {
     FaultRunner(SimWorld& world, Control control) : world_(world), control_(std::move(control)) {}
 
     void schedule(const std::vector<Fault>& faults);
+    // Scheduled faults that are due before then are dropped. Those under way end as planned.
+    void skip_until(MonoTime until) { skip_until_ = until; }
     // Now, outside of any fiber.
     void apply(const Fault& fault);
     // From anywhere. An ambush that waited for it strikes when the fibers of this instant have run.
@@ -167,6 +169,7 @@ class FaultRunner {
     std::set<std::string> lost_disks_;         // of nodes that are down
     Ambushes ambushes_;
     std::vector<Fault> history_;
+    MonoTime skip_until_;
 };
 
 }  // namespace mortar::sim

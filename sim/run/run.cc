@@ -31,6 +31,8 @@ namespace {
 constexpr Duration VIEW_EVERY = milliseconds(250);
 constexpr Duration WALL_JUMP_MAX = seconds(24 * 3600);
 constexpr Duration QUIET_START = seconds(2);
+constexpr Duration FIRST_LEADER_PATIENCE = seconds(15);
+constexpr Duration FIRST_LEADER_RESPITE = seconds(5);
 constexpr std::uint64_t FAULTY_START_ONE_IN = 3;
 constexpr std::size_t STORY_LINES_MAX = 60;
 constexpr std::uint64_t STEPS_MAX =
@@ -282,6 +284,13 @@ class Run {
         return params_[SCENARIO_VERSION_PARAMETER] > 1 && faults_last(params_) > QUIET_START * 4 &&
                !world_.stream("run", "quiet_start").one_in(FAULTY_START_ONE_IN);
     }
+    // The other runs get one pause in their faults, should the first start still not have succeeded by the middle of a run.
+    void help_the_first_start() {
+        if (!is_cluster() || is_followed_ || world_.now() < MonoTime{} + FIRST_LEADER_PATIENCE)
+            return;
+        if (std::exchange(had_respite_, true) || params_[SCENARIO_VERSION_PARAMETER] == 1) return;
+        faults_.skip_until(world_.now() + FIRST_LEADER_RESPITE);
+    }
     // What faults of this family entitle a broker to.
     void expect(std::string_view family) {
         if (family == "wild-clock") view_.clocks_keep_margin = false;
@@ -512,6 +521,7 @@ class Run {
     }
 
     void look() {
+        help_the_first_start();
         end_dead_connections();
         if (is_cluster()) view_replicas();
         for (const auto& broker : brokers_) {
@@ -782,7 +792,8 @@ class Run {
     LeaderEpoch newest_epoch_;
     bool disks_fail_ = false;   // a broker may give up, and is started again
     bool is_followed_ = false;  // some broker led already
-    bool went_down_ = false;    // a broker, since this was cleared
+    bool had_respite_ = false;
+    bool went_down_ = false;  // a broker, since this was cleared
     std::set<ConnId> open_connections_;
     std::map<PartitionKey, Sequence> drained_ends_;  // when every group had settled everything
     std::deque<std::string> story_;

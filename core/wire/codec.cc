@@ -280,7 +280,8 @@ Result<Sub> decode_sub(ByteSpan payload) {
     sub.credit_count = in.u16("credit_count");
     sub.credit_bytes = in.u32("credit_bytes");
     sub.flags = in.u16("flags");
-    return in.finish_flagged(sub, sub.flags, SUB_FLAGS_DEFINED);
+    // Version 0.1.0 did not define RENEW and so accepted a tail with it. Such frames stay valid.
+    return in.finish_flagged(sub, sub.flags, SUB_FLAGS_DEFINED & ~SUB_FLAG_RENEW);
 }
 
 Result<Ack> decode_ack(ByteSpan payload) {

@@ -44,7 +44,7 @@ local client = {
         [0x02] = { "", "topic_id u16, partition_count u16, created u8", "topic {topic_id}, {partition_count} partitions" },
         [0x03] = { "", "sequence u64, durability u8, leader_epoch u64, commit_seq u64, result_flags u8", "seq {sequence}" },
         [0x04] = { "", "subscription_id u16, member_id u64, membership_epoch u32, assignment_epoch u32",
-            "subscription {subscription_id}" },
+            "subscription {subscription_id}", optional = { "", "lease_ms u32, revoke_wait_ms u32" } },
         [0x0f] = { "", "granted_count u16, granted_bytes u32, outstanding_count u16, outstanding_bytes u32, credit_epoch u64",
             "{granted_count} messages, {granted_bytes} bytes" },
     },
@@ -143,6 +143,7 @@ local function define(protocol)
                 end
             end
         end
+        if message.optional then prepare(message.optional) end
         return message
     end
     local head = prepare({ "", protocol.head })
@@ -192,7 +193,12 @@ local function define(protocol)
             elseif field.name == "result" and not field.type then
                 local result = protocol.results[seen.request_op]
                 if offset + seen.result_len > tvb:len() then return nil, "result" end
-                if result then return add_fields(result, tvb, offset, tree, seen) end
+                if result then
+                    local ends, short = add_fields(result, tvb, offset, tree, seen)
+                    local has_more = ends and result.optional and ends < offset + seen.result_len
+                    if has_more then return add_fields(result.optional, tvb, ends, tree, seen) end
+                    return ends, short
+                end
             elseif not add_field(field) then
                 return nil, field.name
             end

@@ -1,6 +1,6 @@
 // NodeStorage opens, recovers and closes everything that a node stores for replication: its promises,
 // the metadata log and the partition logs. It keeps the rule that the node's next vote either names
-// every record that it has confirmed or says that it cannot know (S5 in docs/replication.md).
+// every record that it has confirmed or says that it cannot know (V5 in docs/replication.md).
 // Owns:     those parts. The caller runs TopicKeeper::run, and ends it before close.
 // Errors:   open_metadata: DAMAGED, INVALID_CONFIG, UNSUPPORTED_FORMAT and those of Disk.
 //           open_partitions: those of TopicKeeper::open_all and of Disk. close: the first one.

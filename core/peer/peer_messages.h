@@ -136,11 +136,12 @@ constexpr bool is_faulty(CopyState state) {
 constexpr bool is_uncertain(CopyState state) {
     return state == CopyState::UNCERTAIN || state == CopyState::FAULTY_UNCERTAIN;
 }
-// As faulty_from: the disk does not let the copy be opened now. It may well be whole.
+// As faulty_from: the copy cannot be opened now, because of the disk or because the metadata lacks its creation. It may well be whole.
 inline constexpr Sequence NOT_OPENED{UINT64_MAX};
 struct CopyReport {
     PartitionKey log;
     LogEnd end;  // what it claims: for a faulty copy too
+    // For METADATA_LOG it may be beyond end, after a deletion on a full disk.
     Sequence commit_seq;
     CopyState state = CopyState::INTACT;
     Sequence faulty_from;  // 0 unless it is faulty

@@ -7,7 +7,8 @@
 //           STALE_LEADER_EPOCH (a higher one is promised, or a leader was heard before this node had voted for itself),
 //           LOG_CLOSED (a log of this node failed meanwhile), those of CatchUp and PromiseStore, CANCELLED.
 // Suspends: pre_vote, run.
-// Durable:  when run returns OK, this node's copy of every log is the chosen one, and says so.
+// Durable:  when run returns OK, this node's copy of every log is the chosen one, and says so. After
+//           UNCLEAN_ELECTION_REJECTED a node with orphan logs may have taken the chosen metadata, without being installed.
 // Source:   design 4 (election, damage, blank nodes).
 #pragma once
 

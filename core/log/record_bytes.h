@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "core/base/bytes.h"
+#include "core/log/byte_parts.h"
 
 namespace mortar {
 
@@ -58,12 +59,7 @@ struct RecordBytes {
         if (parts.empty()) first = sequence;
         last = sequence;
         size_bytes += record.size();
-        if (owners.empty() || owners.back() != owner) owners.push_back(owner);
-        if (!parts.empty() && parts.back().data() + parts.back().size() == record.data()) {
-            parts.back() = ByteSpan(parts.back().data(), parts.back().size() + record.size());
-        } else {
-            parts.push_back(record);
-        }
+        append_part(parts, owners, record, owner);
     }
 };
 

@@ -4,6 +4,8 @@
 #include <array>
 #include <utility>
 
+#include "core/log/byte_parts.h"
+
 namespace mortar {
 namespace {
 
@@ -152,14 +154,7 @@ MutableByteSpan LogWriter::place(Step& batch, std::size_t size_bytes) {
     const MutableByteSpan into(chunk_->bytes.get() + chunk_->used, size_bytes);
     chunk_->used += size_bytes;
     batch.size_bytes += size_bytes;
-    if (batch.owners.empty() || batch.owners.back() != chunk_) batch.owners.push_back(chunk_);
-    if (!batch.parts.empty() &&
-        batch.parts.back().data() + batch.parts.back().size() == into.data()) {
-        ByteSpan& last = batch.parts.back();
-        last = ByteSpan(last.data(), last.size() + size_bytes);
-    } else {
-        batch.parts.push_back(into);
-    }
+    append_part(batch.parts, batch.owners, into, chunk_);
     return into;
 }
 

@@ -20,7 +20,7 @@ RunReport good_report(std::uint64_t seed) {
     report.acked_messages = 800;
     for (const std::string& family : possible_families({}))
         report.faults[family] = 5;
-    for (const int checker : {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20})
+    for (const int checker : {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20, 26})
         report.checks[checker] = 10;
     return report;
 }

@@ -380,7 +380,7 @@ constexpr Key KEYS[] = {
                              print_priority, PRIORITY_SCHEMA, false),
     address_key<&Config::listen_client>("listen_client", "address for clients"),
     address_key<&Config::listen_peer>("listen_peer", "address for the other nodes"),
-    plain_key<take_data_dir>("data_dir", "folder of all data", print_text<&Config::data_dir>,
+    plain_key<take_data_dir>("data_dir", "the data directory", print_text<&Config::data_dir>,
                              PATH_SCHEMA),
     number_key<&Config::segment_max_bytes>("segment_max_bytes",
                                            "size at which a log begins a new file, 1 MiB..1 GiB",

@@ -48,8 +48,7 @@ std::string parameters() {
     return text;
 }
 std::string checkers() {
-    return "checkers (each judges in every run that gives it something to judge):\n" +
-           format_rows(checker_help());
+    return "checkers (each is active in every run):\n" + format_rows(checker_help());
 }
 std::string rare() {
     std::string text = fmt::format(

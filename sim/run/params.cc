@@ -137,7 +137,7 @@ const std::vector<Row>& rows() {
         {BROKER, "poll_max_wait_ms", "ms", "how long a PULL may wait for a message", 0, 30000,
          always(5000), one_of({100, 5000, 30000})},
         {BROKER, "max_attempts", "", "delivery_max_attempts", 1, 1000, one_of({2, 5, 1000})},
-        {BROKER, "scrub_pause_ms", "ms", "between two walks that look for damage", 1, 3600000,
+        {BROKER, "scrub_pause_ms", "ms", "between two scrubs", 1, 3600000,
          one_of({500, 3000, 10000})},
 
         {OPERATOR, "graceful_restarts", "", "orderly restarts of a broker", 0, 100,

@@ -59,7 +59,7 @@ constexpr const char* EXAMPLES =
     "settled\n"
     "  mortarmq-bench scrape --check                /metrics of 10,000 partitions: what PUBs "
     "feel\n"
-    "  mortarmq-bench mqtt-codec --check            processor time for an MQTT PUBLISH\n"
+    "  mortarmq-bench mqtt-codec --check            CPU time for an MQTT PUBLISH\n"
     "  mortarmq-bench compare --check               the bars on one node: what it adds to the "
     "disk\n"
     "  mortarmq-bench recovery --check              does recovery depend on the size of the log?\n"
@@ -175,7 +175,7 @@ CLI::App* add_command(CLI::App& app, Arguments& arguments, const char* name, con
     add_json_option(command, arguments);
     command
         ->add_option("--folder", arguments.folder,
-                     "where a temporary folder is made: this file system is measured")
+                     "parent of a temporary directory; its file system is measured")
         ->capture_default_str();
     return command;
 }
@@ -359,7 +359,8 @@ int run(int argc, char** argv) {
     add_size_option(probe, arguments);
     add_time_options(probe, arguments);
     add_probe_option(probe, arguments, "writers at once, each with a file of its own");
-    CLI::App* echo = add_command(app, arguments, "echo", "one synced write an answer, no broker");
+    CLI::App* echo =
+        add_command(app, arguments, "echo", "one synced write per response, no broker");
     add_connections_option(echo, arguments);
     add_outstanding_option(echo, arguments);
     add_size_option(echo, arguments);
@@ -455,8 +456,8 @@ int run(int argc, char** argv) {
     scrape_command->add_option("--rounds", arguments.scrape.rounds, "with and without scrapes")
         ->check(CLI::Range(1, 1000))
         ->capture_default_str();
-    CLI::App* mqtt_codec_command = app.add_subcommand(
-        "mqtt-codec", "processor time to encode and to decode an MQTT PUBLISH; the bars");
+    CLI::App* mqtt_codec_command =
+        app.add_subcommand("mqtt-codec", "CPU time to encode and to decode an MQTT PUBLISH");
     add_json_option(mqtt_codec_command, arguments);
     add_check_option(mqtt_codec_command, arguments);
 

@@ -154,12 +154,12 @@ int main_with(int argc, char** argv) {
     app.add_option("--broker", options.broker_program, "the mortarmqd to run")
         ->capture_default_str();
     app.add_option("--folder", options.base_folder,
-                   "where data is written; on a real disk syncs mean something")
+                   "where data is written; use a real disk, not tmpfs")
         ->capture_default_str();
     sim::ShowFiles files;
     app.add_option("--trace", files.trace, "write each event as a JSON line to this file, or to -");
     app.add_option("--html", files.page, "write a page that shows the run to this file");
-    app.add_flag("--keep", options.keeps_data, "keep the data folders of a clean run too");
+    app.add_flag("--keep", options.keeps_data, "also keep the data directories of a clean run");
     bool is_kernel_network = false;
     app.add_flag(
         "--kernel-network", is_kernel_network,

@@ -77,7 +77,7 @@ endif()
 
 include(tools/targets.cmake)
 
-# Dependencies point one way; tests/process/layers.sh checks it.
+# Dependencies point one way; tests/process/lint/layers.sh checks it.
 include(core/core.cmake)
 
 mortar_library(mortar_io_real io-real)

@@ -16,7 +16,7 @@ foreach(source ${CORE_SOURCES})
   target_sources(${part} PRIVATE ${source})
 endforeach()
 
-# tests/process/core_symbols.allow permits certain symbols in these object files only.
+# tests/process/lint/core_symbols.allow permits certain symbols in these object files only.
 mortar_compile_alone(core/http/http_request.cc core/base/assert.cc core/base/hash.cc core/ledger/cursor.cc
   core/ledger/portable_bitmap.cc core/env/fiber.cc)
 # A C program links these two without the C++ runtime.

@@ -1,0 +1,71 @@
+#!/bin/bash
+# cli_cluster: on three nodes any admin server answers for groups, also while another leader is elected. What a terminal is shown:
+# `produce` tells how far it is, `top` draws in place and leaves the terminal as it was.
+set -uo pipefail
+
+usage() {
+    echo "usage: cli_cluster_test.sh BIN_FOLDER"
+    echo "example: cli_cluster_test.sh build/bin"
+}
+[ "${1:-}" = --help ] && { usage; exit 0; }
+[ $# -eq 1 ] || { usage >&2; exit 2; }
+bin=$(realpath "$1")
+work=$(mktemp -d)
+nodes=3
+. "$(dirname "$0")/../../../tools/round.sh"
+trap 'stop_all; rm -rf "$work"' EXIT
+status=0
+fail() {
+    echo "FAILED: $1"
+    status=1
+}
+
+up_cluster || exit 3
+first_port=${admin##*:}
+admin_of() { echo "127.0.0.1:$((first_port + 10 * ($1 - 1)))"; }
+mq topics create orders --partitions 1 >/dev/null || fail "topics create"
+seq 5 | mq produce orders 2>/dev/null || fail "produce"
+mq consume orders --group billing --count 3 >/dev/null 2>&1 || fail "consume"
+# expect_groups NODE...: each tells what only the leader knows.
+expect_groups() {
+    local n seen
+    for n in "$@"; do
+        seen=$(admin=$(admin_of "$n") mq groups list 2>&1)
+        [ "$seen" = "billing	orders	2	empty" ] || fail "groups list of node $n: $seen"
+    done
+}
+expect_groups 1 2 3
+find_leader || exit 3
+for n in 1 2 3; do
+    curl -s "http://$(admin_of $n)/stats?group=billing" >"$work/answer"
+    if [ "$n" -eq "$leader" ]; then
+        grep -q leader_admin "$work/answer" && fail "the leader sends others away"
+    else
+        grep -qF "\"leader_admin\":\"$(admin_of "$leader")\"" "$work/answer" || fail "node $n does not name the leader's admin server"
+    fi
+done
+
+mq topics create lines --partitions 1 >/dev/null
+seq 5 >"$work/lines"
+script -qec "$bin/mortarmq --addr $addr produce lines $work/lines" /dev/null </dev/null >"$work/screen"
+grep -qa "published, .* waiting" "$work/screen" || fail "produce shows no progress on a terminal"
+mq produce lines "$work/lines" 2>&1 | grep -q "waiting" && fail "produce shows progress where there is no terminal"
+
+# On a terminal of its own, until two tables were drawn.
+NO_COLOR=1 TERM=xterm script -qefc "exec $bin/mortarmq --admin $(admin_of $((leader % 3 + 1))) top --interval 1" /dev/null \
+    </dev/null >"$work/screen" 2>&1 &
+script_pid=$!
+until [ "$(grep -ac '^orders  billing .* 2  empty' "$work/screen")" -ge 2 ]; do
+    kill -0 $script_pid 2>/dev/null || { fail "top ends by itself"; break; }
+    sleep 0.1
+done
+kill -INT "$(pgrep -P $script_pid)"
+wait $script_pid || fail "top ends with $? after Ctrl-C"
+grep -qaF $'\e[?1049h' "$work/screen" && [ "$(tail -c 8 "$work/screen")" = $'\e[?1049l' ] || fail "top does not leave the terminal as it was"
+grep -qaF $'\e[1m' "$work/screen" && fail "top is bold although NO_COLOR is set"
+mq top >"$work/answer" 2>&1 </dev/null
+[ $? -eq 2 ] && grep -q -- "--once prints one table" "$work/answer" || fail "top without a terminal does not say what to do"
+
+cluster kill "$leader" >/dev/null
+expect_groups $((leader % 3 + 1)) $(((leader + 1) % 3 + 1))
+exit $status

@@ -1,0 +1,234 @@
+#!/bin/bash
+# operations: every command that docs/operations.md and docs/runbook.md show, typed on the machines that they name, in the
+# situation that they are for; and what the pages promise of the outcome.
+set -uo pipefail
+readonly SKIPPED=77
+
+usage() {
+    cat <<'TXT'
+usage: operations_test.sh BIN_FOLDER
+
+  Exit 77, saying so, without root and the right to make namespaces and mounts.
+
+example: operations_test.sh build/bin
+TXT
+}
+[ "${1:-}" = --help ] && { usage; exit 0; }
+[ $# -eq 1 ] || { usage >&2; exit 2; }
+
+# In namespaces of its own everything is gone when it ends, however it ends.
+if [ -z "${OPERATIONS_INSIDE:-}" ]; then
+    probe='d=$(mktemp -d) && mount -t tmpfs tmpfs $d && mkdir $d/u $d/w && mount -t overlay -o lowerdir=/etc,upperdir=$d/u,workdir=$d/w overlay /etc &&
+        ip link add type veth && ip link add br0 type bridge; status=$?; umount -l $d; rmdir $d; exit $status'
+    if [ "$(id -u)" -ne 0 ] || ! unshare -nm bash -c "$probe" 2>/dev/null >&2; then
+        echo "SKIPPED: this needs root, and namespaces and mounts are not allowed here"
+        exit $SKIPPED
+    fi
+    OPERATIONS_INSIDE=1 exec unshare -nmp --fork --kill-child --mount-proc "$0" "$@"
+fi
+
+bin=$(realpath "$1") work=$(mktemp -d)
+here=$(cd "$(dirname "$0")" && pwd)
+. "$here/../lib/shown_commands.sh"
+. "$here/../lib/machines.sh"
+trap 'rm -rf --one-file-system "$work"' EXIT
+fail() {
+    echo "FAILED: $1" >&2
+    tail -n 15 "$work/output" >&2
+    for name in "${!machine_pid[@]}"; do echo "--- $name" >&2; on "$name" 'tail -n 5 /run/journal' >&2; done
+    exit 1
+}
+declare -A followed
+
+# follow PAGE HEADING [NAME]: types what stands there. `# on A, B` names the machines of the lines below it, unless NAME is given.
+follow() {
+    local line names= script=
+    echo "$SECONDS s: $2"
+    followed[$1 $2]=$(shown_commands "$here/../../../docs/$1" "$2" | wc -l)
+    while IFS= read -r line; do
+        if [[ $line == '# on '* ]]; then
+            type_in "$names" "$script"
+            names=${3:-${line#\# on }} script=
+        else
+            script+=$line$'\n'
+        fi
+    done < <(shown_commands "$here/../../../docs/$1" "$2")
+    [ -n "$names" ] || fail "$1 shows no command below '$2'"
+    type_in "$names" "$script"
+}
+type_in() {
+    local name
+    for name in ${1//,/}; do
+        on "$name" "$2" >"$work/output" 2>&1 || fail "on $name: $2"
+    done
+}
+mq() { on mq1 "mortarmq --addr mq1:7188,mq2:7188,mq3:7188 --token-file ${token:-/root/token} $*"; }
+until_healthy() {
+    local end=$((SECONDS + 60))
+    until [ "$(on mq1 'curl -s mq{1,2,3}:7190/healthz' | grep -o '"healthy"' | wc -l)" -eq 3 ]; do
+        [ $SECONDS -lt $end ] || fail "not healthy after: $1"
+        sleep 0.1
+    done
+}
+# publish WORD COUNT: numbered lines to orders; they must be there from now on.
+publish() {
+    seq -f "$1 %.0f" "$2" >"$work/lines"
+    mq produce orders <"$work/lines" >"$work/output" 2>&1 || fail "cannot publish: $1"
+    cat "$work/lines" >>"$work/expected"
+}
+# Exactly what was published is there: a new group gets it all, once, and then nothing more.
+group_count=0
+expect_all() {
+    group_count=$((group_count + 1))
+    mq consume orders --group check$group_count --count "$(wc -l <"$work/expected")" --timeout 20 >"$work/got" 2>"$work/output" &&
+        mq consume orders --group check$group_count --timeout 1 >>"$work/got" 2>"$work/output" || fail "cannot consume after: $1"
+    diff <(sort "$work/expected") <(sort "$work/got") >"$work/output" || fail "not the messages that were published, after: $1"
+}
+# refused CODE COMMAND...: the broker answers with it.
+refused() {
+    ! mq "${@:2}" >"$work/output" 2>&1 && grep -q "$1" "$work/output" || fail "not refused with $1: ${*:2}"
+}
+
+# keep_publishing TOPIC: until finish_publishing, which fails when a line did: clients notice nothing but a pause.
+keep_publishing() {
+    mq topics create "$1" >"$work/output" 2>&1 || fail "no topic $1"
+    touch "$work/go"
+    (i=0; while [ -e "$work/go" ]; do echo "line $((++i))"; sleep 0.02; done) | mq produce "$1" >"$work/produced" 2>&1 &
+    producer_pid=$!
+    # Until it is connected and knows it: it looks five times a second, and these lines take longer.
+    mq consume "$1" --group "$1-first" --count 1 --timeout 20 >"$work/output" 2>&1 &&
+        mq consume "$1" --group "$1-next" --from latest --count 20 --timeout 20 >"$work/output" 2>&1 || fail "nothing is published to $1"
+}
+finish_publishing() {
+    rm "$work/go"
+    wait $producer_pid || fail "a producer gave up: $(tail -n 3 "$work/produced")"
+    grep -q "was lost" "$work/produced" || fail "the producer never lost its broker: nothing was tried"
+}
+
+make_machines || fail "no machines"
+for name in mq1 mq2 mq3 old; do machine_up $name >"$work/output" 2>&1 || fail "no machine $name"; done
+follow operations.md "Set up three machines"
+grep -q 'it works' "$work/output" || fail "the first message does not come back"
+echo 'it works' >"$work/expected"
+until_healthy "set up"
+follow operations.md "Operating a cluster"
+
+publish first 2000
+machine_down mq3
+machine_up mq3 >"$work/output" 2>&1 || fail "no new machine"
+publish meanwhile 100
+follow operations.md "Replace a dead node"
+until_healthy "replace"
+# The new one holds it all: another may go.
+on mq1 'systemctl stop mortarmqd'
+expect_all "replace"
+on mq1 'systemctl start mortarmqd'
+until_healthy "start again"
+
+keep_publishing rolling
+follow operations.md "Rolling restart"
+finish_publishing
+keep_publishing patient
+follow operations.md "Back up"
+finish_publishing
+until_healthy "back up"
+cp "$work/expected" "$work/saved"
+publish lost 100
+# A fire: what is left are the backups, and the token that clients have.
+for name in mq1 mq2 mq3; do on $name "cat /var/backups/*" >"$work/$name.backup"; done
+on mq1 'cat ~/token' >"$work/token"
+for name in mq1 mq2 mq3; do
+    machine_down $name
+    machine_up $name >"$work/output" 2>&1 || fail "no new machine"
+    on $name "cat >/var/backups/mortarmq-$name.tar.gz" <"$work/$name.backup"
+done
+on mq1 'cat >~/token' <"$work/token"
+follow operations.md "Restore"
+cp "$work/saved" "$work/expected"
+until_healthy "restore"
+expect_all "restore"
+publish restored 100
+# For lines that get no OK, and may be there all the same.
+mq topics create unsure >"$work/output" 2>&1 || fail "no topic"
+
+for name in mq1 mq2 mq3; do on $name 'fallocate -l 200M /var/other-files'; done
+for _ in $(seq 300); do
+    on mq1 "curl -s 'mq{1,2,3}:7190/stats?node=self'" | grep -q '"disk_full":true' && break
+    sleep 0.1
+done
+refused STORAGE_HIGH_WATERMARK produce unsure --timeout 2 <<<"a line"
+follow operations.md "Full disk"
+expect_all "full disk"
+for name in mq1 mq2 mq3; do on $name 'rm /var/other-files'; done
+publish "has room" 100
+
+on mq1 'cp ~/token ~/token.old'
+follow operations.md "Add the new token"
+publish "old token" 100
+token=/root/token.new mq topics create orders >"$work/output" 2>&1 || fail "the new token is refused"
+follow operations.md "Remove the old token"
+token=/root/token.old refused AUTH_FAILED topics create orders
+follow operations.md "Remove the old token"
+mq topics create orders >"$work/output" 2>&1 || fail "typed twice, it shuts out the good token too"
+publish "new token" 100
+
+for name in mq1 mq2; do on $name 'kill -9 "$(cat /run/mortarmqd.pid)"'; done
+refused TIMED_OUT produce unsure --timeout 2 <<<"a line"
+follow runbook.md "RB-1: quorum levels"
+until_healthy "RB-1"
+publish "before the cut" 500
+for name in mq1 mq2 mq3; do on $name 'kill -9 "$(cat /run/mortarmqd.pid)"'; done
+for name in mq2 mq3; do on $name 'systemctl start mortarmqd'; done
+follow runbook.md "RB-3: after kill -9 or a power cut"
+until_healthy "RB-3"
+expect_all "RB-3"
+
+# damage_metadata NAME FILE_OFFSET: of the newest log file.
+damage_metadata() {
+    on "$1" "systemctl stop mortarmqd
+        printf damaged | dd of=\$(ls -t /var/lib/mortarmq/metadata/log-*.mml | head -n 1) bs=1 seek=$2 conv=notrunc status=none
+        systemctl start mortarmqd"
+}
+damage_metadata mq3 0
+follow runbook.md "In a cluster"
+until_healthy "RB-2"
+publish "metadata is back" 100
+
+# A node that was set up alone: moved to the three, saved, damaged, put back.
+on old 'mortarmq topics create orders --partitions 2 >&2
+    for i in $(seq 100); do echo "ada:ada $i"; echo "bob:bob $i"; echo "nobody $i"; done | mortarmq produce orders --key-sep :' 2>"$work/output" ||
+    fail "a node alone takes nothing"
+follow operations.md "Migrate from one node to three"
+on old 'cut -f 2 ~/orders.txt' >"$work/moved"
+[ "$(wc -l <"$work/moved")" -eq 300 ] || fail "not all messages were moved"
+cat "$work/moved" >>"$work/expected"
+expect_all "move"
+mq consume orders --group keys --timeout 2 --format "'%k:%v\n'" >"$work/got" 2>"$work/output"
+diff <(seq -f 'ada:ada %.0f' 100) <(grep ^ada "$work/got") >"$work/output" || fail "keys or their order were lost"
+
+on old 'systemctl stop mortarmqd; tar -C / -czf /var/backups/mortarmq-$(hostname).tar.gz var/lib/mortarmq etc/mortarmq; systemctl start mortarmqd
+    (echo "naïve"; echo "hex:6869") | mortarmq produce orders' 2>"$work/output" || fail "a node alone does not start again"
+# In the second record, with sound ones behind it: no crash does that.
+damage_metadata old 1030
+! on old 'mortarmq topics create orders' >"$work/output" 2>&1 && grep -q METADATA_QUARANTINED "$work/output" || fail "no quarantine"
+follow runbook.md "On a single node"
+on old 'mortarmq consume orders --group check --count 300 --timeout 20' 2>"$work/output" | sort | diff - <(sort "$work/moved") >"$work/output" ||
+    fail "a node alone has not what was saved"
+follow operations.md "Extract messages from a data directory"
+(cat "$work/moved" && echo "naïve" && echo "hex:6869") >>"$work/expected"
+expect_all "messages out of a folder"
+
+# Two disks are lost: the three are set up anew, and get what the third one had.
+for name in mq2 mq3; do machine_down $name; done
+for name in mq2 mq3; do machine_up $name >"$work/output" 2>&1 || fail "no new machine"; done
+follow operations.md "Set up three machines"
+until_healthy "set up anew"
+follow operations.md "Extract messages from a data directory" mq1
+echo 'it works' >>"$work/expected"
+expect_all "two nodes lost"
+
+shown_count=0
+for count in "${followed[@]}"; do shown_count=$((shown_count + count)); done
+all_count=$(for page in operations runbook; do shown_commands "$here/../../../docs/$page.md"; done | wc -l)
+[ "$shown_count" -eq "$all_count" ] || fail "$shown_count of the $all_count lines that the pages show were typed"
+echo "ok: $shown_count lines, $SECONDS s"

@@ -1,0 +1,102 @@
+# machines: computers with the Debian package, as namespaces of this one: each has its own network, name, /etc, /var, /root and
+# processes' journal. Sourced, not run; the caller is root in mount, pid and network namespaces of its own, so nothing outlives it.
+#   bin   folder of the programs       work   an empty folder
+# Their systemctl, journalctl and scp do what the pages of docs/ ask of the real ones.
+
+machines_root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
+declare -A machine_pid
+machine_count=0
+
+make_machines() {
+    mount -t tmpfs tmpfs /run
+    ip link add br0 type bridge && ip link set br0 up || return
+    mkdir -p "$work/programs"
+    cp "$bin"/{mortarmqd,mortarmq,mortarmq-hash-token,mortarmq-dump} "$work/programs" || return
+    cat >"$work/programs/systemctl" <<'SH'
+#!/bin/bash
+# The service of tools/package/mortarmqd.service.
+running() { [ -n "$(readlink "/proc/$(cat /run/mortarmqd.pid 2>/dev/null)/exe")" ]; }
+stop() {
+    ! running || kill "$(cat /run/mortarmqd.pid)"
+    while running; do sleep 0.02; done
+}
+start() {
+    ! running || return 0
+    install -d -m 0750 -o mortarmq -g mortarmq /var/lib/mortarmq
+    local before=$(grep -c ' ready ' /run/journal)
+    cd /
+    # No function or list around it: $! must be the broker.
+    setsid setpriv --reuid=mortarmq --regid=mortarmq --clear-groups --no-new-privs \
+        mortarmqd --config /etc/mortarmq/broker.json >>/run/journal 2>&1 </dev/null &
+    echo $! >/run/mortarmqd.pid
+    until [ "$(grep -c ' ready ' /run/journal)" -gt "$before" ]; do
+        kill -0 $! 2>/dev/null || { echo "mortarmqd does not start" >&2; tail -n 3 /run/journal >&2; return 1; }
+        sleep 0.02
+    done
+}
+touch /run/journal
+case "$*" in
+    daemon-reload) ;;
+    "enable --now mortarmqd.service" | "start mortarmqd") start ;;
+    "stop mortarmqd") stop ;;
+    "restart mortarmqd") stop; start ;;
+    *) echo "systemctl: nobody thought of: $*" >&2; exit 1 ;;
+esac
+SH
+    cat >"$work/programs/journalctl" <<'SH'
+#!/bin/bash
+exec cat /run/journal
+SH
+    cat >"$work/programs/scp" <<'SH'
+#!/bin/bash
+# scp -rp HOST:PATH FOLDER
+[ $# -eq 3 ] && [ "$1" = -rp ] || { echo "scp: nobody thought of: $*" >&2; exit 1; }
+host=$(sed -n "s/.* ${2%%:*} # //p" /etc/hosts)
+from=${2#*:}
+nsenter -t "$host" -m tar -C "$(dirname "$from")" -c "$(basename "$from")" | tar -C "$3" --no-same-owner -px
+SH
+    cp "$machines_root/tools/package/postinst" "$work/programs/mortarmq.postinst"
+    chmod a+rx "$work/programs"/*
+    touch "$work/hosts"
+}
+
+# machine_up NAME: a new one, with the package just installed. One of that name that was there before had another address.
+machine_up() {
+    local name=$1 folder=$work/$1 pid hosts
+    machine_count=$((machine_count + 1))
+    unshare -mnu sleep infinity &
+    pid=$!
+    disown
+    until [ "$(cat "/proc/$pid/comm")" = sleep ]; do sleep 0.01; done
+    machine_pid[$name]=$pid
+    # All have this one file, so it is written in place.
+    hosts=$(grep -v " $name # " "$work/hosts")
+    printf '%s\n10.77.0.%s %s # %s\n' "$hosts" $machine_count "$name" "$pid" >"$work/hosts"
+    ip link add "v$machine_count" type veth peer name eth0 netns "$pid" && ip link set "v$machine_count" master br0 up || return
+    mkdir -p "$folder"
+    on "$name" "
+        hostname $name
+        ip link set lo up; ip addr add 10.77.0.$machine_count/24 dev eth0; ip link set eth0 up
+        mount -t tmpfs -o size=400m tmpfs '$folder'
+        mkdir -p '$folder'/{etc,scratch,root,var/lib,var/backups}
+        mount -t overlay overlay -o 'lowerdir=/etc,upperdir=$folder/etc,workdir=$folder/scratch' /etc
+        mkdir /etc/mortarmq
+        cp '$machines_root/tools/package/broker.json' /etc/mortarmq
+        mount --bind '$work/hosts' /etc/hosts
+        mount --bind '$work/programs' /usr/local/bin
+        mount -t tmpfs tmpfs /run
+        mkdir -p /run/systemd/system
+        mount --bind '$folder/root' /root
+        mount --bind '$folder/var' /var
+        mortarmq.postinst configure"
+}
+# It is gone, with its disk.
+machine_down() {
+    on "$1" 'kill -9 "$(cat /run/mortarmqd.pid)"'
+    kill -9 "${machine_pid[$1]}"
+}
+
+# on NAME SCRIPT: as root there; ends at the first command that fails.
+on() {
+    nsenter -t "${machine_pid[$1]}" -m -n -u env HOME=/root bash -eu -c "cd /; $2"
+}

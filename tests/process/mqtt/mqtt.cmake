@@ -1,0 +1,20 @@
+# The MQTT client, its programs and the bridge.
+if(NOT MORTAR_ASAN)
+  # It brings a malloc of its own.
+  add_executable(mqtt_c99 tests/process/mqtt/mqtt_c99.c)
+  set_target_properties(mqtt_c99 PROPERTIES C_STANDARD 99 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF)
+  target_compile_options(mqtt_c99 PRIVATE -Wall -Wextra -Wpedantic -Wconversion $<$<BOOL:${MORTAR_WERROR}>:-Werror>)
+  target_include_directories(mqtt_c99 PRIVATE ${CMAKE_SOURCE_DIR})
+  target_link_libraries(mqtt_c99 PRIVATE $<TARGET_FILE:mortar_core>)
+  add_dependencies(mqtt_c99 mortar_core)
+  add_test(NAME process.mqtt_c99 COMMAND mqtt_c99)
+endif()
+
+add_test(NAME process.mqtt_core_is_small COMMAND
+  ${PROCESS_DIR}/mqtt/mqtt_core_is_small.sh ${CMAKE_SOURCE_DIR} ${CMAKE_CXX_COMPILER})
+add_test(NAME process.mqtt COMMAND ${PROCESS_DIR}/mqtt/mqtt_test.sh ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.mqtt PROPERTIES TIMEOUT 300)
+add_test(NAME process.mqtt_bridge COMMAND ${PROCESS_DIR}/mqtt/mqtt_bridge_test.sh ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.mqtt_bridge PROPERTIES TIMEOUT 300)
+add_test(NAME process.mqtt_rules COMMAND ${PROCESS_DIR}/mqtt/mqtt_rules_test.sh ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.mqtt_rules PROPERTIES TIMEOUT 300)

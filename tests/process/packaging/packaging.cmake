@@ -1,0 +1,14 @@
+# Installation, the CMake package and the Debian package.
+if(NOT MORTAR_ASAN)
+  # An application would have to be built with the sanitizers too.
+  add_test(NAME process.find_package COMMAND ${PROCESS_DIR}/packaging/find_package.sh ${CMAKE_BINARY_DIR})
+  set_tests_properties(process.find_package PROPERTIES TIMEOUT 300)
+endif()
+
+if(CMAKE_BUILD_TYPE STREQUAL "Release")
+  add_test(NAME process.package COMMAND ${PROCESS_DIR}/packaging/package_test.sh ${CMAKE_BINARY_DIR})
+  set_tests_properties(process.package PROPERTIES TIMEOUT 900 SKIP_RETURN_CODE 77)
+endif()
+
+add_test(NAME process.install COMMAND ${PROCESS_DIR}/packaging/install_test.sh ${CMAKE_BINARY_DIR})
+set_tests_properties(process.install PROPERTIES TIMEOUT 300)

@@ -1,0 +1,17 @@
+# The programs sim and realsim.
+add_test(NAME process.sim_arguments COMMAND ${PROCESS_DIR}/sim/sim_arguments_test.sh $<TARGET_FILE:sim>)
+add_test(NAME process.page COMMAND ${PROCESS_DIR}/sim/page_test.sh $<TARGET_FILE:sim>)
+set_tests_properties(process.page PROPERTIES TIMEOUT 300)
+add_test(NAME process.sweep COMMAND ${PROCESS_DIR}/sim/sweep_test.sh $<TARGET_FILE:sim>)
+
+if(NOT MORTAR_ASAN)
+  # A sanitizer will not stand behind another preloaded library.
+  add_test(NAME process.realsim COMMAND ${PROCESS_DIR}/sim/realsim_test.sh ${CMAKE_BINARY_DIR}/bin)
+  set_tests_properties(process.realsim PROPERTIES TIMEOUT 300)
+endif()
+
+if(CMAKE_BUILD_TYPE STREQUAL "Release")
+  add_test(NAME process.determinism COMMAND ${PROCESS_DIR}/sim/determinism.sh ${CMAKE_SOURCE_DIR} $<TARGET_FILE:sim>
+    ${CMAKE_SOURCE_DIR}/build-debug/bin/sim ${CMAKE_SOURCE_DIR}/build-asan/bin/sim)
+  set_tests_properties(process.determinism PROPERTIES TIMEOUT 600)
+endif()

@@ -2,6 +2,7 @@
 # broker_arguments: mortarmqd refuses what it cannot use with a word about it, checks what a start would check, leaves no
 # trace of a refused start, and tells where its data is.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: broker_arguments_test.sh BIN_FOLDER"
@@ -10,17 +11,10 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
-tools=$(realpath "$(dirname "$0")/../../../tools")
-work=$(mktemp -d)
-. "$tools/round.sh"
-trap 'stop_all; rm -rf "$work"' EXIT
+make_broker_work_dir
 cd "$work" || exit 3
 status=0
-fail() {
-    echo "FAILED: $1"
-    tail -n 5 "$work/out"
-    status=1
-}
+failure_details() { tail -n 5 "$work/out"; }
 # refused CODE WORD ARGUMENT...
 refused() {
     local wanted=$1 word=$2

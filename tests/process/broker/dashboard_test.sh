@@ -2,6 +2,7 @@
 # dashboard: the page of the admin server in a browser, before a real cluster: it shows what is there, tells what is wrong while
 # nodes die, its own included, and takes every name for text.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: dashboard_test.sh BIN_FOLDER"
@@ -20,12 +21,8 @@ cleanup() {
 }
 trap cleanup EXIT
 # shellcheck source=tools/round.sh
-. "$(dirname "$0")/../../../tools/round.sh"
+. "$repo_root/tools/round.sh"
 status=0
-fail() {
-    echo "FAILED: $1"
-    status=1
-}
 
 # --- the browser, spoken to as its developer tools do: JSON, each message ended by a zero byte
 mkfifo "$work/to" "$work/from"

@@ -2,6 +2,7 @@
 # metrics: after leaders died by kill -9, /metrics of three real brokers says what their clients counted; promtool accepts pages,
 # alerts and dashboard, and a real Prometheus, configured as docs/metrics.md says, scrapes them.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: metrics_test.sh BIN_FOLDER"
@@ -10,17 +11,12 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
-root=$(realpath "$(dirname "$0")/../../..")
-work=$(mktemp -d)
+root=$repo_root
+make_broker_work_dir
 nodes=3
-. "$root/tools/round.sh"
 prometheus_pid=
-trap 'stop_all; [ -z "$prometheus_pid" ] || { kill "$prometheus_pid"; wait "$prometheus_pid" 2>/dev/null; }; rm -rf "$work"' EXIT
+at_exit '[ -z "$prometheus_pid" ] || { kill "$prometheus_pid"; wait "$prometheus_pid" 2>/dev/null; }'
 status=0
-fail() {
-    echo "FAILED: $1"
-    status=1
-}
 
 # --- alerts and dashboard alone
 observe=$root/tools/observe

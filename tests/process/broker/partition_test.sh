@@ -4,7 +4,7 @@
 # there. Routes into nowhere cut: both ways, then only what the leader sends.
 # covers contract 8, R3, R4, design 4 (lease)
 set -uo pipefail
-readonly SKIPPED=77
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     cat <<'TXT'
@@ -23,21 +23,18 @@ if [ -z "${PARTITION_INSIDE:-}" ]; then
     probe='mount -t tmpfs tmpfs /run && ip netns add probe && ip link add type veth && ip link add br0 type bridge &&
         ip netns exec probe true'
     if ! unshare -rnm bash -c "$probe" 2>/dev/null >&2; then
-        echo "SKIPPED: network namespaces are not allowed here"
-        exit $SKIPPED
+        skip "network namespaces are not allowed here"
     fi
     PARTITION_INSIDE=1 exec unshare -rnmp --fork --kill-child --mount-proc "$0" "$@"
 fi
 
-bin=$(realpath "$1") nodes=1 work=$(mktemp -d)
-. "$(dirname "$0")/../../../tools/round.sh"
+bin=$(realpath "$1") nodes=1
+make_work_dir
+. "$repo_root/tools/round.sh"
 brokers=()
-trap 'kill -9 "${brokers[@]}" ${producer_pid:-} 2>/dev/null; rm -rf "$work"' EXIT
-fail() {
-    echo "FAILED: $1" >&2
-    tail -n 8 "$work"/n?/log >&2
-    exit 1
-}
+at_exit 'kill -9 "${brokers[@]}" ${producer_pid:-} 2>/dev/null'
+fail_exits=yes fail_fd=2
+failure_details() { tail -n 8 "$work"/n?/log; }
 
 mount -t tmpfs tmpfs /run
 ip link set lo up
@@ -79,14 +76,10 @@ ask() {
         cat <&3' "$1" 2>/dev/null | grep -oE "\"$2\":\"?[^\",}]*" | head -n 1 | sed 's/.*:"\{0,1\}//'
 }
 # until_leader NODE BESIDES: the node names a leader that is not BESIDES. Sets leader.
-until_leader() {
-    local end=$((SECONDS + 40))
-    while [ $SECONDS -lt $end ]; do
-        leader=$(ask "$1" leader_id)
-        [[ "$leader" =~ ^[123]$ ]] && [ "$leader" != "$2" ] && return
-        sleep 0.05
-    done
-    fail "node $1 names no leader"
+until_leader() { wait_until 40 names_leader "$1" "$2" || fail "node $1 names no leader"; }
+names_leader() {
+    leader=$(ask "$1" leader_id)
+    [[ "$leader" =~ ^[123]$ ]] && [ "$leader" != "$2" ]
 }
 
 # cut LEADER both|out, heal LEADER

@@ -2,6 +2,7 @@
 # cli_cluster: on three nodes any admin server answers for groups, also while another leader is elected. What a terminal is shown:
 # `produce` tells how far it is, `top` draws in place and leaves the terminal as it was.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: cli_cluster_test.sh BIN_FOLDER"
@@ -10,15 +11,9 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
-work=$(mktemp -d)
+make_broker_work_dir
 nodes=3
-. "$(dirname "$0")/../../../tools/round.sh"
-trap 'stop_all; rm -rf "$work"' EXIT
 status=0
-fail() {
-    echo "FAILED: $1"
-    status=1
-}
 
 up_cluster || exit 3
 first_port=${admin##*:}

@@ -1,6 +1,7 @@
 #!/bin/bash
 # completion: bash, zsh and fish load what `mortarmq completion` prints, and get the words that the command tree and the broker know.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: completion_test.sh BIN_FOLDER CLI_PAGE"
@@ -10,15 +11,9 @@ usage() {
 [ $# -eq 2 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
 page=$(realpath "$2")
-work=$(mktemp -d)
-. "$(dirname "$0")/../../../tools/round.sh"
-trap 'stop_all; rm -rf "$work"' EXIT
+make_broker_work_dir
 export HOME=$work PATH=$bin:$PATH
 status=0
-fail() {
-    echo "FAILED: $1"
-    status=1
-}
 
 # Every command has its example in the page. below WORD...: the commands below these words.
 below() {

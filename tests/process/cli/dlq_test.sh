@@ -1,6 +1,7 @@
 #!/bin/bash
 # dlq: messages that a consumer rejects are listed, shown and published again; nothing is lost or doubled on the way.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: dlq_test.sh BIN_FOLDER"
@@ -9,15 +10,11 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
-work=$(mktemp -d)
-. "$(dirname "$0")/../../../tools/round.sh"
-trap 'stop_all; rm -rf "$work"' EXIT
+make_broker_work_dir
 status=0
-fail() {
-    echo "FAILED: $1"
+failure_details() {
     [ -f "$work/out" ] && sed 's/^/    out: /' "$work/out" | head -n 5
     [ -f "$work/err" ] && sed 's/^/    err: /' "$work/err" | head -n 5
-    status=1
 }
 attempt() {
     timeout 60 "$bin/mortarmq" --addr "$addr" "$@" >"$work/out" 2>"$work/err" </dev/null

@@ -2,6 +2,7 @@
 # dump: mortarmq-dump over every file of a real data_dir: sound after a stop, at most a torn end after kill -9, damage and
 # newer versions named, and never a crash.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: dump_test.sh BIN_FOLDER"
@@ -10,15 +11,9 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
-work=$(mktemp -d)
-. "$(dirname "$0")/../../../tools/round.sh"
-trap 'stop_all; rm -rf "$work"' EXIT
+make_broker_work_dir
 status=0
-fail() {
-    echo "FAILED: $1"
-    head -n 5 "$work/out"
-    status=1
-}
+failure_details() { head -n 5 "$work/out"; }
 dump() {
     timeout 60 "$bin/mortarmq-dump" "$@" >"$work/out" 2>&1
     code=$?

@@ -2,6 +2,7 @@
 # js_client: browsers at a cluster of three: the client library, the page that the broker serves, the example in
 # docs/websocket.md; the leader is killed while a page publishes, and all that was acknowledged arrives.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: js_client_test.sh SOURCE_FOLDER BIN_FOLDER [PICTURE_FOLDER]"
@@ -15,15 +16,11 @@ export MORTAR_BIN
 MORTAR_BIN=$(realpath "$2")
 pictures=${3:+$(realpath "$3")}
 command -v chromium >/dev/null || { echo "chromium is missing: run tools/deps --test" >&2; exit 1; }
-work=$(mktemp -d)
+make_work_dir
 browser=
 cluster() { "$root/tools/cluster" --dir "$work/cluster" "$@"; }
-trap '[ -z "$browser" ] || kill "$browser" 2>/dev/null; cluster down >/dev/null 2>&1; rm -rf "$work"' EXIT
+at_exit '[ -z "$browser" ] || kill "$browser" 2>/dev/null; cluster down >/dev/null 2>&1'
 status=0
-fail() {
-    echo "FAILED: $1"
-    status=1
-}
 die() {
     echo "FAILED: $1"
     exit 1

@@ -2,6 +2,7 @@
 # python_client: docs/protocol.md is what the broker does, and the client that was written from it works: with one broker, and
 # with a cluster whose leader is killed between two calls.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: python_client_test.sh SOURCE_FOLDER BIN_FOLDER"
@@ -17,10 +18,7 @@ work=$top/one
 mkdir "$work"
 . "$root/tools/round.sh"
 trap 'stop_all; rm -rf "$top"' EXIT
-fail() {
-    echo "FAILED: $1" >&2
-    exit 1
-}
+fail_exits=yes fail_fd=2
 
 write_config
 start_broker || exit 3

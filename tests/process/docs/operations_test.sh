@@ -2,7 +2,7 @@
 # operations: every command that docs/operations.md and docs/runbook.md show, typed on the machines that they name, in the
 # situation that they are for; and what the pages promise of the outcome.
 set -uo pipefail
-readonly SKIPPED=77
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     cat <<'TXT'
@@ -21,8 +21,7 @@ if [ -z "${OPERATIONS_INSIDE:-}" ]; then
     probe='d=$(mktemp -d) && mount -t tmpfs tmpfs $d && mkdir $d/u $d/w && mount -t overlay -o lowerdir=/etc,upperdir=$d/u,workdir=$d/w overlay /etc &&
         ip link add type veth && ip link add br0 type bridge; status=$?; umount -l $d; rmdir $d; exit $status'
     if [ "$(id -u)" -ne 0 ] || ! unshare -nm bash -c "$probe" 2>/dev/null >&2; then
-        echo "SKIPPED: this needs root, and namespaces and mounts are not allowed here"
-        exit $SKIPPED
+        skip "this needs root, and namespaces and mounts are not allowed here"
     fi
     OPERATIONS_INSIDE=1 exec unshare -nmp --fork --kill-child --mount-proc "$0" "$@"
 fi
@@ -32,11 +31,10 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../lib/shown_commands.sh"
 . "$here/../lib/machines.sh"
 trap 'rm -rf --one-file-system "$work"' EXIT
-fail() {
-    echo "FAILED: $1" >&2
-    tail -n 15 "$work/output" >&2
-    for name in "${!machine_pid[@]}"; do echo "--- $name" >&2; on "$name" 'tail -n 5 /run/journal' >&2; done
-    exit 1
+fail_exits=yes fail_fd=2
+failure_details() {
+    tail -n 15 "$work/output"
+    for name in "${!machine_pid[@]}"; do echo "--- $name"; on "$name" 'tail -n 5 /run/journal'; done
 }
 declare -A followed
 
@@ -63,13 +61,8 @@ type_in() {
     done
 }
 mq() { on mq1 "mortarmq --addr mq1:7188,mq2:7188,mq3:7188 --token-file ${token:-/root/token} $*"; }
-until_healthy() {
-    local end=$((SECONDS + 60))
-    until [ "$(on mq1 'curl -s mq{1,2,3}:7190/healthz' | grep -o '"healthy"' | wc -l)" -eq 3 ]; do
-        [ $SECONDS -lt $end ] || fail "not healthy after: $1"
-        sleep 0.1
-    done
-}
+all_healthy() { [ "$(on mq1 'curl -s mq{1,2,3}:7190/healthz' | grep -o '"healthy"' | wc -l)" -eq 3 ]; }
+until_healthy() { wait_until 60 all_healthy || fail "not healthy after: $1"; }
 # publish WORD COUNT: numbered lines to orders; they must be there from now on.
 publish() {
     seq -f "$1 %.0f" "$2" >"$work/lines"

@@ -2,28 +2,30 @@
 # pages: every command that a page of docs/ shows is run here, or its page is named here with the test that follows it.
 # What would take minutes gets fewer seeds, rounds and seconds. What builds another tree only has its arguments read: tools/nightly runs it.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() { echo "usage: pages.sh BUILD_FOLDER"; }
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 build=$(cd "$1" && pwd) || exit 2
-root=$(cd "$(dirname "$0")/../../.." && pwd)
+root=$repo_root
 
 # The pages use the default ports.
 if [ -z "${PAGES_ALONE:-}" ]; then
-    unshare -rn ip link set lo up 2>/dev/null || { echo "skipped: no network namespace"; exit 77; }
+    unshare -rn ip link set lo up 2>/dev/null || skip "no network namespace"
     PAGES_ALONE=1 exec unshare -rn bash -c 'ip link set lo up && exec "$0" "$@"' "$0" "$@"
 fi
 
-work=$(mktemp -d)
+make_work_dir
 export MORTAR_BIN=$build/bin PATH=$build/bin:$PATH
-trap 'tools/cluster down >/dev/null 2>&1; kill $(jobs -p) 2>/dev/null; wait; rm -rf "$work"' EXIT
+at_exit 'tools/cluster down >/dev/null 2>&1; kill $(jobs -p) 2>/dev/null; wait'
 cd "$work" || exit 3
 ln -s "$root"/{tools,tests,seeds} .
 mkdir build && ln -s "$build/bin" build/bin
 . tests/process/lib/shown_commands.sh
 . tests/process/lib/mosquitto.sh
-fail() { echo "FAILED: $1"; tail -n 8 output; exit 1; }
+fail_exits=yes
+failure_details() { tail -n 8 output; }
 run() { timeout 300 bash -c "$1" >output 2>&1 </dev/null || fail "$1"; }
 soon() { run "for _ in {1..300}; do $1 && exit; sleep 0.1; done; false"; }
 

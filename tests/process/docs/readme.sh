@@ -1,12 +1,13 @@
 #!/bin/bash
 # readme: every command that README.md shows is run here, or named here with the test that runs it.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() { echo "usage: readme.sh BUILD_FOLDER"; }
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 build=$(cd "$1" && pwd) || exit 2
-root=$(cd "$(dirname "$0")/../../.." && pwd)
+root=$repo_root
 bin=$build/bin
 
 # Its ports are those that everybody's --dev broker has: a network of our own, where the system lets us have one.
@@ -14,14 +15,15 @@ if [ -z "${README_ALONE:-}" ] && unshare -rn ip link set lo up 2>/dev/null; then
     README_ALONE=1 exec unshare -rn bash -c 'ip link set lo up && exec "$0" "$@"' "$0" "$@"
 fi
 
-work=$(mktemp -d)
+make_work_dir
 broker=
-trap 'tools/cluster down >/dev/null 2>&1; [ -z "$broker" ] || kill -9 "$broker" 2>/dev/null; rm -rf "$work"' EXIT
+at_exit 'tools/cluster down >/dev/null 2>&1; [ -z "$broker" ] || kill -9 "$broker" 2>/dev/null'
 cd "$work" || exit 3
 ln -s "$root/tools" tools
 ln -s "$root/tests" tests
 mkdir build && ln -s "$bin" build/bin
-fail() { echo "$1" >&2; [ ! -s "$work/output" ] || tail -n 5 "$work/output" >&2; exit 1; }
+fail_exits=yes fail_fd=2
+failure_details() { [ ! -s "$work/output" ] || tail -n 5 "$work/output"; }
 
 . tests/process/lib/shown_commands.sh
 commands=$(shown_commands "$root/README.md")

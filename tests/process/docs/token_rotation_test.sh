@@ -1,6 +1,7 @@
 #!/bin/bash
 # token_rotation: a client token is replaced on three nodes as docs/configuration.md says, while clients publish: none of them fails.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: token_rotation_test.sh BIN_FOLDER"
@@ -9,15 +10,10 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
-work=$(mktemp -d)
+make_broker_work_dir
 nodes=3
-. "$(dirname "$0")/../../../tools/round.sh"
-trap 'stop_all; rm -rf "$work"' EXIT
-fail() {
-    echo "FAILED: $1"
-    tail -n 5 "$work"/*.err 2>/dev/null
-    exit 1
-}
+fail_exits=yes
+failure_details() { tail -n 5 "$work"/*.err 2>/dev/null; }
 
 for token in old new; do
     "$bin/mortarmq-hash-token" --new >"$work/made" || fail "no token"

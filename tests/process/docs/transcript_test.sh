@@ -2,6 +2,7 @@
 # transcript: runs each command that the ```console blocks of a page show, in order, against a broker of its own, and compares
 # what it prints with what the page shows.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     cat <<'TXT'
@@ -18,9 +19,7 @@ print=
 [ $# -eq 2 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
 page=$(realpath "$2")
-work=$(mktemp -d)
-. "$(dirname "$0")/../../../tools/round.sh"
-trap 'stop_all; rm -rf "$work"' EXIT
+make_broker_work_dir
 
 write_config
 start_broker || exit 3

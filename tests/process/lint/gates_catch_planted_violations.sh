@@ -2,6 +2,7 @@
 # gates_catch_planted_violations: a gate that has never failed is not trusted. Plants one violation at a time in a small
 # tree or archive and expects the gate to name it; the clean tree and archive must pass.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: gates_catch_planted_violations.sh"
@@ -9,8 +10,7 @@ usage() {
 }
 [ "${1:-}" = --help ] && { usage; exit 0; }
 here=$(cd "$(dirname "$0")" && pwd)
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+make_work_dir
 failures=0
 planted=0
 fail() {

@@ -1,6 +1,7 @@
 #!/bin/bash
 # workflows: the files of .github are YAML, ask for no more than they need, and call what is in the tree.
 set -euo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: workflows.sh SOURCE_TREE"
@@ -9,7 +10,7 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] && [ -d "$1/.github/workflows" ] || { usage >&2; exit 2; }
 cd "$1"
-python3 -c 'import yaml' 2>/dev/null || { echo "skipped: no python3 with yaml"; exit 77; }
+python3 -c 'import yaml' 2>/dev/null || skip "no python3 with yaml"
 steps=$(tools/nightly --list | tr '\n' ' ')
 STEPS=$steps exec python3 - <<'PY'
 import glob, os, re, subprocess, sys, yaml

@@ -2,6 +2,7 @@
 # mqtt_bridge: what Mosquitto acknowledged arrives in a cluster of three, and the other way round, though leaders are killed and
 # Mosquitto is restarted meanwhile.
 set -uo pipefail
+. "$(dirname "$(realpath "$0")")/../lib/common.sh"
 
 usage() {
     echo "usage: mqtt_bridge_test.sh BIN_FOLDER [MESSAGES]"
@@ -11,19 +12,16 @@ usage() {
 [ $# -ge 1 ] && [ $# -le 2 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
 count=${2:-20000}
-tools=$(realpath "$(dirname "$0")/../../../tools")
-work=$(mktemp -d)
-. "$(dirname "$0")/../lib/mosquitto.sh"
+tools=$repo_root/tools
+make_work_dir
+. "$repo_root/tests/process/lib/mosquitto.sh"
 port=$((31000 + RANDOM % 1500))
 cluster() { "$tools/cluster" --dir "$work/cluster" --base-port "$port" --bin "$bin" "$@" >>"$work/cluster.log" 2>&1; }
 addr=127.0.0.1:$port,127.0.0.1:$((port + 10)),127.0.0.1:$((port + 20))
 mq() { "$bin/mortarmq" --addr "$addr" --admin "127.0.0.1:$((port + 2))" "$@"; }
-trap 'kill $(jobs -p) 2>/dev/null; cluster down --purge; stop_mosquitto; rm -rf "$work"' EXIT
-fail() {
-    echo "FAILED: $1"
-    tail -n 3 "$work/bridge.log" "$work/cluster.log" | cut -c 1-300
-    exit 1
-}
+at_exit 'kill $(jobs -p) 2>/dev/null; cluster down --purge; stop_mosquitto'
+fail_exits=yes
+failure_details() { tail -n 3 "$work/bridge.log" "$work/cluster.log" | cut -c 1-300; }
 counter() { curl -s "127.0.0.1:$((port + 30))/metrics" | sed -n "s/^mqtt_bridge_$1_total //p"; }
 # passes COUNTER NUMBER: it gets larger than that within a minute.
 passes() {

@@ -2,6 +2,7 @@
 # mqtt_core_is_small: the MQTT client core, compiled alone as for a small device, needs nothing but functions that copy and
 # compare memory, and its code and one client fit into 16 KiB.
 set -euo pipefail
+. "$(dirname "$(realpath "$0")")/../lib/common.sh"
 
 usage() {
     echo "usage: mqtt_core_is_small.sh SOURCE_TREE COMPILER"
@@ -13,8 +14,7 @@ cd "$1"
 bytes_max=16384
 allowed='mem(cpy|move|set|cmp)|_GLOBAL_OFFSET_TABLE_'  # the linker makes the table
 
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+make_work_dir
 compile() { "$compiler" -std=c++20 -Os -I. -c -x c++ "$1" -o "$work/$2.o"; }
 compiler=$2
 compile core/mqtt/packet.cc packet

@@ -1,20 +1,18 @@
 #!/bin/bash
 # mqtt_rules: a real bridge when things are not as they should be: no cluster yet, a message too large, a topic deleted, a wrong token.
 set -uo pipefail
+. "$(dirname "$(realpath "$0")")/../lib/common.sh"
 
 usage() { echo "usage: mqtt_rules_test.sh BIN_FOLDER"; }
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
-work=$(mktemp -d)
-. "$(dirname "$0")/../../../tools/round.sh"
-. "$(dirname "$0")/../lib/mosquitto.sh"
-trap 'stop_all; kill $(jobs -p) 2>/dev/null; stop_mosquitto; rm -rf "$work"' EXIT
-fail() { echo "FAILED: $1"; tail -n 5 "$work/bridge.log"; exit 1; }
-soon() {
-    local end=$((SECONDS + 40))
-    until "$@" >/dev/null 2>&1; do [ $SECONDS -lt $end ] && sleep 0.05 || fail "$*"; done
-}
+make_broker_work_dir
+. "$repo_root/tests/process/lib/mosquitto.sh"
+at_exit 'kill $(jobs -p) 2>/dev/null; stop_mosquitto'
+fail_exits=yes
+failure_details() { tail -n 5 "$work/bridge.log"; }
+soon() { wait_until 40 "$@" >/dev/null 2>&1 || fail "$*"; }
 
 write_mosquitto_config 'allow_anonymous true' 'log_type all' 'max_packet_size 10000'
 start_mosquitto || exit 3

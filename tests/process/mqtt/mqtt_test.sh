@@ -1,6 +1,7 @@
 #!/bin/bash
 # mqtt: mqtt_pub and mqtt_sub with a real Mosquitto, and with its own tools, both ways.
 set -uo pipefail
+. "$(dirname "$(realpath "$0")")/../lib/common.sh"
 
 usage() {
     echo "usage: mqtt_test.sh BIN_FOLDER"
@@ -9,15 +10,11 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
-work=$(mktemp -d)
-. "$(dirname "$0")/../lib/mosquitto.sh"
-trap 'stop_mosquitto; kill $(jobs -p) 2>/dev/null; rm -rf "$work"' EXIT
+make_work_dir
+. "$repo_root/tests/process/lib/mosquitto.sh"
+at_exit 'stop_mosquitto; kill $(jobs -p) 2>/dev/null'
 status=0
-fail() {
-    echo "FAILED: $1"
-    tail -n 3 "$work/out" "$work/err" 2>/dev/null | sed 's/^/    /'
-    status=1
-}
+failure_details() { tail -n 3 "$work/out" "$work/err" 2>/dev/null | sed 's/^/    /'; }
 pub() { timeout 30 "$bin/mqtt_pub" -p "$mqtt_port" "$@" >"$work/out" 2>"$work/err" </dev/null; }
 # Starts a subscriber in the background; returns when Mosquitto knows of it.
 listen() {

@@ -2,6 +2,7 @@
 # find_package: installs the library to an empty prefix, builds the program of docs/clients.md against it, and runs that program
 # without a broker (it says so) and with one (it publishes).
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() { echo "usage: find_package.sh BUILD_FOLDER"; }
 [ "${1:-}" = --help ] && { usage; exit 0; }
@@ -9,11 +10,9 @@ usage() { echo "usage: find_package.sh BUILD_FOLDER"; }
 build=$(cd "$1" && pwd) || exit 2
 bin=$build/bin
 root=$(cd "$(dirname "$0")/../../.." && pwd)
-work=$(mktemp -d)
-. "$(dirname "$0")/../../../tools/round.sh"
-trap 'stop_all; rm -rf "$work"' EXIT
+make_broker_work_dir
 
-fail() { echo "$1" >&2; exit 1; }
+fail_exits=yes fail_fd=2
 
 cmake --install "$build" --prefix "$work/prefix" --component library >"$work/install.log" 2>&1 ||
     { cat "$work/install.log"; fail "the library cannot be installed"; }

@@ -1,17 +1,13 @@
 #!/bin/bash
 # install: `cmake --install` puts programs, manual pages and completions in place; the pages are sound and name every option.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() { echo "usage: install_test.sh BUILD_FOLDER"; }
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+make_work_dir
 status=0
-fail() {
-    echo "FAILED: $1"
-    status=1
-}
 cmake --install "$1" --prefix "$work" --component programs >"$work/log" 2>&1 || { cat "$work/log"; exit 1; }
 
 programs=$(ls "$work/bin")

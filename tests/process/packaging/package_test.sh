@@ -1,6 +1,7 @@
 #!/bin/bash
 # package: the Debian package is built, installed in a fresh system, used as an unprivileged user, and removed again.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: package_test.sh BUILD_FOLDER"
@@ -9,7 +10,7 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 build=$(realpath "$1")
-source=$(realpath "$(dirname "$0")/../../..")
+source=$repo_root
 PATH=$PATH:/usr/sbin:/sbin
 work=$(mktemp -d)
 root=$work/root
@@ -19,11 +20,8 @@ cleanup() {
     rm -rf "$work"
 }
 trap cleanup EXIT
-fail() {
-    echo "FAILED: $1"
-    tail -n 15 "$work/log" 2>/dev/null
-    exit 1
-}
+fail_exits=yes
+failure_details() { tail -n 15 "$work/log" 2>/dev/null; }
 
 # The unit, with the program where this build has it.
 sed "s|/usr/bin/mortarmqd|$build/bin/mortarmqd|; /^Documentation/d" "$source/tools/package/mortarmqd.service" >"$work/mortarmqd.service"
@@ -63,11 +61,11 @@ done
 for program in mqtt_pub mqtt_sub mqtt-bridge; do
     grep -q "/usr/bin/$program\$" "$work/log" || fail "the package has no $program"
 done
-[ "$(id -u)" -eq 0 ] && command -v debootstrap >/dev/null || { echo "package built; no root or debootstrap: not installed"; exit 77; }
+[ "$(id -u)" -eq 0 ] && command -v debootstrap >/dev/null || skip "package built; no root or debootstrap: not installed"
 
 . /etc/os-release
 debootstrap --variant=minbase "$VERSION_CODENAME" "$root" >"$work/log" 2>&1 || fail "debootstrap"
-mount -t proc proc "$root/proc" || { echo "package built; no right to mount: not installed"; exit 77; }
+mount -t proc proc "$root/proc" || skip "package built; no right to mount: not installed"
 cp "$package" "$root/tmp/mortarmq.deb"
 inside() { chroot "$root" /usr/bin/env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive "$@"; }
 inside apt-get install -y --no-install-recommends /tmp/mortarmq.deb >"$work/log" 2>&1 || fail "apt-get install"

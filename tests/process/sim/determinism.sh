@@ -1,6 +1,7 @@
 #!/bin/bash
 # determinism: one seed gives one trace hash: twice in a process, in two processes, and in other builds of the same sources.
 set -euo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     cat <<'TXT'
@@ -34,8 +35,7 @@ source_tree=$1
 sim=$2
 shift 2
 [ -x "$sim" ] || { echo "no program $sim" >&2; exit 2; }
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+make_work_dir
 
 "$sim" --seed "${seeds%%.*}" --twice >"$work/twice" || { cat "$work/twice"; exit 1; }
 

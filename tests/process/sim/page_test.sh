@@ -1,6 +1,7 @@
 #!/bin/bash
 # page: the picture of a run works in a browser: it draws, opens at a violation, follows a message, and asks for nothing else.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: page_test.sh SIM"
@@ -10,14 +11,9 @@ usage() {
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 sim=$(realpath "$1")
 command -v chromium >/dev/null || { echo "chromium is missing: run tools/deps --test" >&2; exit 1; }
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+make_work_dir
 cd "$work" || exit 1
 status=0
-fail() {
-    echo "FAILED: $1"
-    status=1
-}
 
 flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking
     --disable-component-update --disable-sync --user-data-dir="$work/browser" --window-size=1366,768

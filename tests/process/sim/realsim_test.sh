@@ -2,6 +2,7 @@
 # realsim: real brokers under the simulator's clients and checkers come through a short run; a disk that ignores syncs is seen;
 # what cannot be run is refused; nothing stays behind after SIGINT.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: realsim_test.sh BIN_FOLDER"
@@ -10,15 +11,10 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 realsim=$(realpath "$1")/realsim
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+make_work_dir
 mkdir "$work/data"
 status=0
-fail() {
-    echo "FAILED: $1"
-    tail -n 40 "$work/out"
-    status=1
-}
+failure_details() { tail -n 40 "$work/out"; }
 # ends CODE WORD ARGUMENT...
 ends() {
     local wanted=$1 word=$2

@@ -1,6 +1,7 @@
 #!/bin/bash
 # sim_arguments: what the simulator cannot run is refused at once with exit 2; ranges end; an interrupted sweep tells what it did.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: sim_arguments_test.sh SIM"
@@ -9,14 +10,9 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 sim=$(realpath "$1")
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+make_work_dir
 status=0
-fail() {
-    echo "FAILED: $1"
-    tail -n 5 "$work/out"
-    status=1
-}
+failure_details() { tail -n 5 "$work/out"; }
 # ends CODE WORD ARGUMENT...
 ends() {
     local wanted=$1 word=$2

@@ -1,6 +1,7 @@
 #!/bin/bash
 # sweep: a time budget ends a sweep in good order, its result stands in files, and shards are judged as one.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: sweep_test.sh SIM"
@@ -9,15 +10,10 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 sim=$(realpath "$1")
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+make_work_dir
 cd "$work" || exit 2
 status=0
-fail() {
-    echo "FAILED: $1"
-    tail -n 15 out
-    status=1
-}
+failure_details() { tail -n 15 out; }
 # ends CODE WORD ARGUMENT...
 ends() {
     local wanted=$1 word=$2

@@ -1,10 +1,11 @@
 #!/bin/bash
 # check_selection: tools/check gives new files to the linters, new source to the type checkers, and leaves old and moved files alone.
 set -euo pipefail
+# shellcheck source=../lib/common.sh
+. "$(dirname "$0")/../lib/common.sh"
 
-root=$(cd "$(dirname "$0")/../../.." && pwd)
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+root=$repo_root
+make_work_dir
 cd "$work"
 commit() { git add -A && git -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -q -m "$1"; }
 

@@ -1,6 +1,7 @@
 #!/bin/bash
 # cluster: tools/cluster's arguments, the files it writes, and what it does with processes, with a broker that only sleeps.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     echo "usage: cluster_test.sh SOURCE_FOLDER"
@@ -9,15 +10,11 @@ usage() {
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] || { usage >&2; exit 2; }
 cluster=$(realpath "$1")/tools/cluster
-work=$(mktemp -d)
+make_work_dir
 dir=$work/c
-trap '"$cluster" --dir "$dir" down >/dev/null 2>&1; rm -rf "$work"' EXIT
+at_exit '"$cluster" --dir "$dir" down >/dev/null 2>&1'
 status=0
-fail() {
-    echo "FAILED: $1"
-    sed 's/^/    /' "$work/out" "$work/err" | head -n 10
-    status=1
-}
+failure_details() { sed 's/^/    /' "$work/out" "$work/err" | head -n 10; }
 # Not even as a zombie, which nobody may bury here.
 alive() { [ -d "/proc/$1" ] && ! grep -q '^State:.*Z' "/proc/$1/status"; }
 # expect CODE ARGUMENT...: its exit code.

@@ -1,11 +1,11 @@
 #!/bin/bash
 # round_verify: the comparison behind quickstart and killround must fire for every kind of violation, and only then.
 set -uo pipefail
+. "$(dirname "$0")/../lib/common.sh"
 [ "${1:-}" = --help ] && { echo "usage: round_verify.sh"; exit 0; }
-work=$(mktemp -d)
+make_work_dir
 bin=/nowhere
-. "$(dirname "$0")/../../../tools/round.sh"
-trap 'rm -rf "$work"' EXIT
+. "$repo_root/tools/round.sh"
 bad=0
 
 # expect STATUS NAME ACKS CONSUMED: columns are separated by blanks here and by tabs in the files.

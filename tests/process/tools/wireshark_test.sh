@@ -2,7 +2,7 @@
 # wireshark: tools/wireshark/mortarmq.lua takes apart the golden frames, and all that clients and nodes of a real cluster say while
 # messages flow, a leader dies, another one hands over and a node loses its disk.
 set -uo pipefail
-readonly SKIPPED=77
+. "$(dirname "$0")/../lib/common.sh"
 
 usage() {
     cat <<'TXT'
@@ -15,10 +15,6 @@ TXT
 }
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 2 ] || { usage >&2; exit 2; }
-skip() {
-    echo "SKIPPED: $1"
-    exit $SKIPPED
-}
 command -v tshark >/dev/null || skip "tshark is missing: run tools/deps --test"
 
 # In a network of its own whoever may have one may capture, nothing else is heard, and the usual ports are free.
@@ -27,14 +23,10 @@ if [ -z "${WIRESHARK_INSIDE:-}" ]; then
     WIRESHARK_INSIDE=1 exec unshare -rnp --fork --kill-child --mount-proc "$0" "$@"
 fi
 ip link set lo up
-root=$(realpath "$1") bin=$(realpath "$2") nodes=3 work=$(mktemp -d)
-. "$root/tools/round.sh"
-trap 'stop_all; rm -rf "$work"' EXIT
-fail() {
-    echo "FAILED: $1" >&2
-    [ ! -s "$work/out" ] || head -n 5 "$work/out" >&2
-    exit 1
-}
+root=$(realpath "$1") bin=$(realpath "$2") nodes=3
+make_broker_work_dir
+fail_exits=yes fail_fd=2
+failure_details() { [ ! -s "$work/out" ] || head -n 5 "$work/out"; }
 # dissect FILE ARGUMENT...: what tshark says, in out.
 dissect() {
     local file=$1

@@ -1,5 +1,6 @@
 # Tests that look at whole archives, programs and source trees rather than at functions.
 # Each directory registers its tests in its own .cmake file. lib/ holds the code that they share.
+# The symbolic links in this directory keep the commands in the 0.1.0 manual working.
 set(PROCESS_DIR ${CMAKE_SOURCE_DIR}/tests/process)
 
 # The real broker, from outside. Each suite is a test of its own; a broker that hangs must not hang the rest.

@@ -1,0 +1,1 @@
+broker/hostile_web_test.py

@@ -5,6 +5,8 @@ set(PROCESS_DIR ${CMAKE_SOURCE_DIR}/tests/process)
 
 # The real broker, from outside. Each suite is a test of its own; a broker that hangs must not hang the rest.
 file(GLOB PROCESS_SOURCES CONFIGURE_DEPENDS tests/process/*/*_test.cc tests/process/lib/mortarmqd.cc tests/process/lib/stalled_disk.cc)
+# They are compiled as one batch. Sort by file name, so that the batch does not depend on the directories.
+list(SORT PROCESS_SOURCES COMPARE FILE_BASENAME)
 add_executable(process_tests ${PROCESS_SOURCES})
 target_link_libraries(process_tests PRIVATE mortar_core mortar_io_real fmt::fmt nlohmann_json::nlohmann_json GTest::gtest GTest::gtest_main Threads::Threads)
 mortar_test_program(process_tests)

@@ -6,10 +6,14 @@ endfunction()
 
 # What several programs share. The three files of tools/cli are here so that their users do not link the whole command line.
 set(CLI_SHARED tools/cli/http_get.cc tools/cli/line_reader.cc tools/cli/output.cc)
-mortar_library(mortar_tools_common tools/common)
+mortar_library(mortar_tools_common tools/common EXCEPT command_line.cc)
 target_sources(mortar_tools_common PRIVATE ${CLI_SHARED})
 target_link_libraries(mortar_tools_common PUBLIC mortar_client)
 mortar_compile_alone(${CLI_SHARED})
+
+# The only target that compiles CLI11.
+add_library(mortar_command_line STATIC tools/common/command_line.cc)
+target_link_libraries(mortar_command_line PRIVATE mortar_flags CLI11::CLI11)
 
 mortar_program(errors_doc tools/docgen/errors_doc.cc)
 mortar_program(config_doc tools/docgen/config_doc.cc)
@@ -18,10 +22,10 @@ target_link_libraries(mortarmq-hash-token PRIVATE mortar_tools_common PkgConfig:
 
 mortar_program(mortarmqd tools/mortarmqd/main.cc)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
-target_link_libraries(mortarmqd PRIVATE mortar_tools_common mortar_io_real CLI11::CLI11 PkgConfig::SYSTEMD)
+target_link_libraries(mortarmqd PRIVATE mortar_tools_common mortar_io_real mortar_command_line PkgConfig::SYSTEMD)
 
 mortar_program(sim sim/cli/main.cc)
-target_link_libraries(sim PRIVATE mortar_sim CLI11::CLI11)
+target_link_libraries(sim PRIVATE mortar_sim mortar_command_line)
 if(NOT MORTAR_ASAN AND NOT MORTAR_FUZZ)
   # Each run builds a world of small objects and takes it down: a sixth faster so. Sanitizers have a malloc of their own.
   find_library(MORTAR_MIMALLOC mimalloc REQUIRED)
@@ -35,9 +39,8 @@ list(REMOVE_ITEM CLI_SOURCES ${CLI_SHARED} tools/cli/completion.cc tools/cli/mai
 add_library(mortar_cli OBJECT ${CLI_SOURCES})
 target_link_libraries(mortar_cli PUBLIC mortar_core mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
 mortar_compile_in_batches(mortar_cli 20)
-# The two files that include CLI11 are one batch.
 mortar_program(mortarmq tools/cli/main.cc tools/cli/completion.cc)
-target_link_libraries(mortarmq PRIVATE mortar_cli CLI11::CLI11)
+target_link_libraries(mortarmq PRIVATE mortar_cli mortar_command_line)
 mortar_compile_in_batches(mortarmq 2)
 
 mortar_library(mortar_bench tools/bench)
@@ -47,13 +50,13 @@ foreach(name catch_up cluster_speed compare consume_speed drive load member reco
   mortar_compile_alone(tools/bench/${name}.cc)
 endforeach()
 mortar_program(mortarmq-bench tools/bench/main.cc)
-target_link_libraries(mortarmq-bench PRIVATE mortar_bench CLI11::CLI11)
+target_link_libraries(mortarmq-bench PRIVATE mortar_bench mortar_command_line)
 
 # Real brokers under the simulator's workload and checkers.
 mortar_library(mortar_realsim tools/realsim EXCEPT preload.cc)
 target_link_libraries(mortar_realsim PUBLIC mortar_bench mortar_sim)
 mortar_program(realsim tools/realsim/main.cc)
-target_link_libraries(realsim PRIVATE mortar_realsim CLI11::CLI11)
+target_link_libraries(realsim PRIVATE mortar_realsim mortar_command_line)
 add_library(realsim_preload MODULE tools/realsim/preload.cc)
 target_link_libraries(realsim_preload PRIVATE mortar_flags ${CMAKE_DL_LIBS})
 set_target_properties(realsim_preload PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
@@ -62,7 +65,7 @@ add_dependencies(realsim realsim_preload mortarmqd)
 # MQTT. TLS is theirs alone: broker and library do without OpenSSL.
 find_package(OpenSSL 3 REQUIRED)
 mortar_library(mortar_mqtt tools/mqtt EXCEPT pub.cc sub.cc bridge.cc)
-target_link_libraries(mortar_mqtt PUBLIC mortar_core mortar_tools_common mortar_io_real CLI11::CLI11 PRIVATE OpenSSL::SSL)
+target_link_libraries(mortar_mqtt PUBLIC mortar_core mortar_tools_common mortar_io_real mortar_command_line PRIVATE OpenSSL::SSL)
 mortar_compile_alone(tools/mqtt/program.cc)
 mortar_program(mqtt_pub tools/mqtt/pub.cc)
 mortar_program(mqtt_sub tools/mqtt/sub.cc)
@@ -70,14 +73,6 @@ mortar_program(mqtt-bridge tools/mqtt/bridge.cc)
 foreach(program mqtt_pub mqtt_sub mqtt-bridge)
   target_link_libraries(${program} PRIVATE mortar_mqtt)
 endforeach()
-
-# CLI11 is header-only and runs once, so most of the time that -O2 spends on it is wasted. A lower level than -O1 would slow the
-# programs down: the linker also takes these files' copies of standard library templates.
-if(CMAKE_BUILD_TYPE STREQUAL "Release")
-  foreach(program mortarmq mortarmq-bench realsim mortar_mqtt mqtt_pub mqtt_sub mqtt-bridge)
-    target_compile_options(${program} PRIVATE -O1)
-  endforeach()
-endif()
 
 # Manual pages and completions are what the programs say of themselves.
 function(mortar_program_file program folder name)

@@ -1,7 +1,6 @@
 // sim: the deterministic simulator's command line.
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
 #include <chrono>
 #include <cstdio>
 #include <filesystem>
@@ -20,6 +19,7 @@
 #include "sim/search/minimize.h"
 #include "sim/search/sweep.h"
 #include "sim/trace/show.h"
+#include "tools/common/command_line.h"
 
 namespace mortar::sim {
 namespace {
@@ -218,13 +218,10 @@ Result<void> parse_pins(const std::vector<std::string>& texts, RunOptions& optio
 }
 
 int main_with(int argc, char** argv) {
-    CLI::App app{
+    cmdline::App app{
         "sim: seeded simulated brokers with kill -9, power loss, torn writes, resets and pauses"};
     app.footer(EXAMPLES);
     app.set_version_flag("--version", "sim " MORTAR_VERSION);
-#if CLI11_VERSION_MAJOR * 100 + CLI11_VERSION_MINOR >= 206
-    app.get_formatter()->enable_footer_formatting(false);  // it would reflow the examples
-#endif
     RunOptions run;
     bool twice = false;
     std::vector<std::string> pins;
@@ -242,7 +239,7 @@ int main_with(int argc, char** argv) {
     app.add_flag("--log", run.log, "print the log lines of all nodes");
     app.add_flag("--twice", twice, "run twice and compare the trace hashes");
     ShowFiles files;
-    const auto add_files = [&files](CLI::App& to) {
+    const auto add_files = [&files](cmdline::App& to) {
         to.add_option("--trace", files.trace,
                       "write each event as a JSON line to this file, or to -");
         to.add_option("--html", files.page, "write a page that shows the run to this file");
@@ -252,7 +249,7 @@ int main_with(int argc, char** argv) {
     app.add_flag("--list", lists, "the same as sim list");
 
     std::string minimized_path;
-    const CLI::Option* minimizing =
+    const cmdline::Option* minimizing =
         app.add_option("--minimize", minimized_path,
                        "shrink a failing run and write it as a .seed file (default: N.seed)")
             ->expected(0, 1);
@@ -269,8 +266,8 @@ int main_with(int argc, char** argv) {
     sweeping.jobs = std::max(1u, std::thread::hardware_concurrency());
     std::string seeds = "1..1000";
     std::string shard = "1/1";
-    CLI::App* sweep_app = app.add_subcommand("sweep", "run many seeds");
-    const CLI::Option* seeds_given =
+    cmdline::App* sweep_app = app.add_subcommand("sweep", "run many seeds");
+    const cmdline::Option* seeds_given =
         sweep_app->add_option("--seeds", seeds, "A..B, both included")->capture_default_str();
     std::string budget;
     sweep_app
@@ -281,7 +278,7 @@ int main_with(int argc, char** argv) {
                                            : "not a time like 90s, 10m, 2h: " + text;
         });
     sweep_app->add_option("--jobs", sweeping.jobs, "worker processes (default: all CPU cores)")
-        ->check(CLI::Range(1, 256));
+        ->range(1, 256);
     sweep_app->add_option("--shard", shard, "i/n: the i-th of n parts")->capture_default_str();
     sweep_app->add_option("--state", sweeping.state_file,
                           "record finished seeds in this file, and resume from it");
@@ -310,54 +307,54 @@ int main_with(int argc, char** argv) {
     sweep_app->add_option("--set", pins, "as for one run");
 
     CrashpointOptions crash;
-    CLI::App* crash_app =
+    cmdline::App* crash_app =
         app.add_subcommand("crashpoints", "crash a scripted scenario at every disk operation");
     crash_app
         ->add_option(
             "--nodes", crash.nodes,
             "brokers of the scenario: 1, or 3 with an election and a follower that catches "
             "up, each of them crashed in turn")
-        ->check(CLI::IsMember({1, 3}))
+        ->one_of({1, 3})
         ->capture_default_str();
     crash_app
         ->add_option("--images", crash.images_per_point,
                      "distinct power-loss images tried at a point")
-        ->check(CLI::Range(0, 1'000'000))
+        ->range(0, 1'000'000)
         ->capture_default_str();
     crash_app->add_option("--every", crash.every, "take only each n-th operation")
-        ->check(CLI::Range(1, 1'000'000))
+        ->range(1, 1'000'000)
         ->capture_default_str();
     crash_app->add_option(
         "--drop-sync", crash.drop_sync,
         "skip the sync calls of this site (see --list-syncs), which must fail the run");
     crash.jobs = sweeping.jobs;
     crash_app->add_option("--jobs", crash.jobs, "worker processes (default: all CPU cores)")
-        ->check(CLI::Range(1, 256));
+        ->range(1, 256);
     crash_app->add_flag("--list-syncs", crash.list_syncs, "print the sync sites of the scenario");
     crash_app->add_flag("--prove", crash.prove,
                         "skip each sync site in turn; each must fail the run");
 
     std::vector<std::string> paths;
-    CLI::App* replay_app = app.add_subcommand("replay", "run frozen .seed files, each twice");
+    cmdline::App* replay_app = app.add_subcommand("replay", "run frozen .seed files, each twice");
     replay_app->add_option("files", paths, ".seed files")->required();
     add_files(*replay_app);
     std::string smaller_path;
     replay_app->add_option("--minimize", smaller_path,
                            "shrink the one run that is given, and write it to this file");
     replay_app->add_option("--for", minimize_for, "as for one run")->check(check_span);
-    CLI::App* hashes_app = app.add_subcommand("hashes", "print the trace hash of each seed");
+    cmdline::App* hashes_app = app.add_subcommand("hashes", "print the trace hash of each seed");
     hashes_app->add_option("--seeds", seeds, "A..B, both included")->capture_default_str();
     hashes_app->add_option("--nemesis", run.nemesis, "as for one run");
     hashes_app->add_option("--set", pins, "as for one run");
     BenchOptions measured;
-    CLI::App* bench_app = app.add_subcommand("bench", "measure how fast the simulator runs");
+    cmdline::App* bench_app = app.add_subcommand("bench", "measure how fast the simulator runs");
     bench_app->add_option("--seconds", measured.simulated_s, "of a quiet cluster; 0 leaves it out")
-        ->check(CLI::Range(0, 3600))
+        ->range(0, 3600)
         ->capture_default_str();
     bench_app->add_option("--seeds", measured.seeds, "of swarm load; 0 leaves it out")
-        ->check(CLI::Range(0, 100'000))
+        ->range(0, 100'000)
         ->capture_default_str();
-    CLI::App* list_app = app.add_subcommand(
+    cmdline::App* list_app = app.add_subcommand(
         "list", "explain nemeses, workload, parameters, checkers and rare events");
     std::string section;
     list_app->add_option("section", section, "nemeses, workload, parameters, checkers or rare");
@@ -365,7 +362,7 @@ int main_with(int argc, char** argv) {
 
     try {
         app.parse(argc, argv);
-    } catch (const CLI::ParseError& error) {
+    } catch (const cmdline::ParseError& error) {
         return app.exit(error) == 0 ? EXIT_CLEAN : EXIT_ARGUMENTS;
     }
     if (!known_nemeses(run.nemesis)) {

@@ -1,7 +1,6 @@
 // mortarmq-bench: how fast is it, and compared to what? Arguments and exit codes; each command is a file of its own.
 // Source: contract 1, issue 2 (Speed), issue 3 (mortarmq-bench).
 #include <fmt/format.h>
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <charconv>
 #include <cstdio>
@@ -25,7 +24,7 @@
 #include "tools/bench/stopped_consumer.h"
 #include "tools/bench/unsettled.h"
 #include "tools/bench/workspace.h"
-#include "tools/common/help_layout.h"
+#include "tools/common/command_line.h"
 #include "tools/common/program.h"
 
 namespace {
@@ -106,15 +105,13 @@ std::optional<Duration> parse_duration(const std::string& text) {
     return duration <= DURATION_MAX ? std::optional(duration) : std::nullopt;
 }
 
-CLI::Validator is_duration(Duration min) {
-    return CLI::Validator(
-        [min](const std::string& text) {
-            const std::optional<Duration> duration = parse_duration(text);
-            if (!duration.has_value())
-                return "not a duration of at most a day: " + text + " (such as 500ms, 30s, 5m)";
-            return *duration < min ? "too short: " + text : std::string();
-        },
-        "DURATION");
+cmdline::Check is_duration(Duration min) {
+    return [min](const std::string& text) {
+        const std::optional<Duration> duration = parse_duration(text);
+        if (!duration.has_value())
+            return "not a duration of at most a day: " + text + " (such as 500ms, 30s, 5m)";
+        return *duration < min ? "too short: " + text : std::string();
+    };
 }
 
 // --- the small commands
@@ -166,12 +163,13 @@ int print(const Result<Report>& measured, const Arguments& arguments) {
 
 // --- arguments
 
-void add_json_option(CLI::App* command, Arguments& arguments) {
+void add_json_option(cmdline::App* command, Arguments& arguments) {
     command->add_flag("--json", arguments.json, "JSON instead of a table");
 }
 
-CLI::App* add_command(CLI::App& app, Arguments& arguments, const char* name, const char* what) {
-    CLI::App* command = app.add_subcommand(name, what);
+cmdline::App* add_command(cmdline::App& app, Arguments& arguments, const char* name,
+                          const char* what) {
+    cmdline::App* command = app.add_subcommand(name, what);
     add_json_option(command, arguments);
     command
         ->add_option("--folder", arguments.folder,
@@ -180,50 +178,50 @@ CLI::App* add_command(CLI::App& app, Arguments& arguments, const char* name, con
     return command;
 }
 
-void add_broker_option(CLI::App* command, Arguments& arguments) {
+void add_broker_option(cmdline::App* command, Arguments& arguments) {
     command->add_option("--broker", arguments.broker_program, "the mortarmqd to start")
         ->capture_default_str();
 }
 
-void add_check_option(CLI::App* command, Arguments& arguments) {
+void add_check_option(cmdline::App* command, Arguments& arguments) {
     command->add_flag("--check", arguments.check, "exit 1 when a bar is missed");
 }
 
-void add_size_option(CLI::App* command, Arguments& arguments) {
+void add_size_option(cmdline::App* command, Arguments& arguments) {
     command->add_option("--size", arguments.drive.value_bytes, "bytes of a value")
-        ->check(CLI::Range(1, 1'048'576))
+        ->range(1, 1'048'576)
         ->capture_default_str();
 }
 
-void add_time_options(CLI::App* command, Arguments& arguments) {
+void add_time_options(cmdline::App* command, Arguments& arguments) {
     command->add_option("--duration", arguments.duration, "how long to measure")
-        ->check(is_duration(milliseconds(1)))
+        ->check(is_duration(milliseconds(1)), "DURATION")
         ->capture_default_str();
     command->add_option("--warm-up", arguments.warm_up, "before that, not counted")
-        ->check(is_duration({}))
+        ->check(is_duration({}), "DURATION")
         ->capture_default_str();
 }
 
-void add_connections_option(CLI::App* command, Arguments& arguments) {
+void add_connections_option(cmdline::App* command, Arguments& arguments) {
     command->add_option("--connections", arguments.drive.connections, "connections that produce")
-        ->check(CLI::Range(std::size_t{1}, CONNECTIONS_MAX))
+        ->range(std::size_t{1}, CONNECTIONS_MAX)
         ->capture_default_str();
 }
 
-void add_outstanding_option(CLI::App* command, Arguments& arguments) {
+void add_outstanding_option(cmdline::App* command, Arguments& arguments) {
     command
         ->add_option("--outstanding", arguments.drive.outstanding, "under way on each connection")
-        ->check(CLI::Range(std::size_t{1}, OUTSTANDING_MAX))
+        ->range(std::size_t{1}, OUTSTANDING_MAX)
         ->capture_default_str();
 }
 
-void add_probe_option(CLI::App* command, Arguments& arguments, const char* what) {
+void add_probe_option(cmdline::App* command, Arguments& arguments, const char* what) {
     command->add_option("--probe", arguments.drive.probe_writers, what)
-        ->check(CLI::Range(std::size_t{1}, PROBE_WRITERS_MAX));
+        ->range(std::size_t{1}, PROBE_WRITERS_MAX);
 }
 
-void add_cluster_options(CLI::App* command, Arguments& arguments) {
-    CLI::Option* addresses =
+void add_cluster_options(cmdline::App* command, Arguments& arguments) {
+    cmdline::Option* addresses =
         command
             ->add_option("--addr", arguments.drive.cluster.addresses,
                          "a running cluster, HOST:PORT of one or more nodes; else a broker of our "
@@ -236,7 +234,7 @@ void add_cluster_options(CLI::App* command, Arguments& arguments) {
         ->needs(addresses);
     command->add_option("--token-file", arguments.token_file, "for --addr")->needs(addresses);
     command->add_option("--nodes", arguments.drive.node_count, "brokers of our own: 1 or 3")
-        ->check(CLI::IsMember({1, 3}))
+        ->one_of({1, 3})
         ->excludes(addresses)
         ->capture_default_str();
     command
@@ -248,13 +246,13 @@ void add_cluster_options(CLI::App* command, Arguments& arguments) {
     add_broker_option(command, arguments);
 }
 
-void add_partitions_option(CLI::App* command, Arguments& arguments) {
+void add_partitions_option(cmdline::App* command, Arguments& arguments) {
     command->add_option("--partitions", arguments.drive.partitions, "of the topic")
-        ->check(CLI::Range(1, 1024))
+        ->range(1, 1024)
         ->capture_default_str();
 }
 
-void add_produce_options(CLI::App* command, Arguments& arguments) {
+void add_produce_options(cmdline::App* command, Arguments& arguments) {
     add_connections_option(command, arguments);
     add_outstanding_option(command, arguments);
     add_partitions_option(command, arguments);
@@ -263,20 +261,20 @@ void add_produce_options(CLI::App* command, Arguments& arguments) {
         ->add_option("--rate", arguments.drive.per_second,
                      "messages a second on a fixed schedule, of all connections together; each "
                      "latency counts from it; without: a closed loop")
-        ->check(CLI::Range(std::uint64_t{1}, RATE_MAX));
+        ->range(std::uint64_t{1}, RATE_MAX);
     command
         ->add_option("--shape", arguments.shape,
                      "1x1, 1x256 (on one partition) or 16x16 (on sixteen) instead of "
                      "--connections, --outstanding and --partitions")
-        ->check(CLI::IsMember({SHAPES[0].name, SHAPES[1].name, SHAPES[2].name}))
+        ->one_of({SHAPES[0].name, SHAPES[1].name, SHAPES[2].name})
         ->excludes("--connections")
         ->excludes("--outstanding")
         ->excludes("--partitions");
 }
 
-void add_consumers_option(CLI::App* command, Arguments& arguments, const char* name) {
+void add_consumers_option(cmdline::App* command, Arguments& arguments, const char* name) {
     command->add_option(name, arguments.drive.consumers, "members of the group that consumes")
-        ->check(CLI::Range(std::size_t{1}, CONSUMERS_MAX))
+        ->range(std::size_t{1}, CONSUMERS_MAX)
         ->capture_default_str();
 }
 
@@ -328,114 +326,116 @@ std::string apply(Arguments& arguments) {
 
 int run(int argc, char** argv) {
     Arguments arguments;
-    CLI::App app("mortarmq-bench: load generator and latency report");
+    cmdline::App app("mortarmq-bench: load generator and latency report");
     app.footer(EXAMPLES);
     app.set_version_flag("--version", "mortarmq-bench " MORTAR_VERSION);
-    mortar::keep_help_layout(app);
-    app.require_subcommand(1);
+    app.require_subcommand(1, 1);
 
-    CLI::App* produce = add_command(app, arguments, "produce", "PUBs, one after the other or many");
+    cmdline::App* produce =
+        add_command(app, arguments, "produce", "PUBs, one after the other or many");
     add_produce_options(produce, arguments);
     add_time_options(produce, arguments);
     add_cluster_options(produce, arguments);
     add_probe_option(produce, arguments,
                      "so many writers of the bare disk by turns with the load, for their ratio");
-    CLI::App* consume = add_command(app, arguments, "consume",
-                                    "a group that takes messages and acknowledges each; a topic "
-                                    "that is absent is filled first");
+    cmdline::App* consume =
+        add_command(app, arguments, "consume",
+                    "a group that takes messages and acknowledges each; a topic "
+                    "that is absent is filled first");
     add_consumers_option(consume, arguments, "--connections");
     add_outstanding_option(consume, arguments);
     add_partitions_option(consume, arguments);
     add_size_option(consume, arguments);
     add_time_options(consume, arguments);
     add_cluster_options(consume, arguments);
-    CLI::App* end_to_end = add_command(app, arguments, "end-to-end", "produce and consume at once");
+    cmdline::App* end_to_end =
+        add_command(app, arguments, "end-to-end", "produce and consume at once");
     add_consumers_option(end_to_end, arguments, "--consumers");
     add_produce_options(end_to_end, arguments);
     add_time_options(end_to_end, arguments);
     add_cluster_options(end_to_end, arguments);
 
-    CLI::App* probe = add_command(app, arguments, "probe", "the bare disk: write, fdatasync");
+    cmdline::App* probe = add_command(app, arguments, "probe", "the bare disk: write, fdatasync");
     add_size_option(probe, arguments);
     add_time_options(probe, arguments);
     add_probe_option(probe, arguments, "writers at once, each with a file of its own");
-    CLI::App* echo =
+    cmdline::App* echo =
         add_command(app, arguments, "echo", "one synced write per response, no broker");
     add_connections_option(echo, arguments);
     add_outstanding_option(echo, arguments);
     add_size_option(echo, arguments);
     add_time_options(echo, arguments);
 
-    CLI::App* speed = add_command(app, arguments, "cluster-speed",
-                                  "brokers of our own and the disk by turns; the bars");
+    cmdline::App* speed = add_command(app, arguments, "cluster-speed",
+                                      "brokers of our own and the disk by turns; the bars");
     add_broker_option(speed, arguments);
     add_check_option(speed, arguments);
     add_size_option(speed, arguments);
     speed->add_option("--nodes", arguments.cluster_speed.node_count, "1 or 3")
-        ->check(CLI::IsMember({1, 3}))
+        ->one_of({1, 3})
         ->capture_default_str();
     speed->add_option("--rounds", arguments.cluster_speed.rounds, "of all by turns")
-        ->check(CLI::Range(1, 1000))
+        ->range(1, 1000)
         ->capture_default_str();
     speed
         ->add_option("--idle-partitions", arguments.cluster_speed.idle_partitions,
                      "of a second cluster that runs by turns with the first; 0: none")
-        ->check(CLI::Range(std::size_t{0}, IDLE_PARTITIONS_MAX))
+        ->range(std::size_t{0}, IDLE_PARTITIONS_MAX)
         ->capture_default_str();
-    CLI::App* consume_speed_command =
+    cmdline::App* consume_speed_command =
         add_command(app, arguments, "consume-speed",
                     "three brokers of our own, publishing and consuming by turns; the bars");
     add_broker_option(consume_speed_command, arguments);
     add_check_option(consume_speed_command, arguments);
     add_size_option(consume_speed_command, arguments);
     consume_speed_command->add_option("--rounds", arguments.consume_speed.rounds, "of each kind")
-        ->check(CLI::Range(1, 1000))
+        ->range(1, 1000)
         ->capture_default_str();
-    CLI::App* catch_up_command = add_command(
+    cmdline::App* catch_up_command = add_command(
         app, arguments, "catch-up", "kill -9 a follower, write on, start it again; the bars");
     add_broker_option(catch_up_command, arguments);
     add_check_option(catch_up_command, arguments);
     catch_up_command
         ->add_option("--size", arguments.catch_up.size_mib, "MiB written while it is away")
-        ->check(CLI::Range(std::size_t{1}, CATCH_UP_MIB_MAX))
+        ->range(std::size_t{1}, CATCH_UP_MIB_MAX)
         ->capture_default_str();
     catch_up_command
         ->add_option("--duration", arguments.duration,
                      "how long the rate without faults is measured")
-        ->check(is_duration(milliseconds(1)))
+        ->check(is_duration(milliseconds(1)), "DURATION")
         ->capture_default_str();
-    CLI::App* compare_command =
+    cmdline::App* compare_command =
         add_command(app, arguments, "compare", "echo, pub and probe by turns; the bars");
     add_broker_option(compare_command, arguments);
     add_check_option(compare_command, arguments);
     compare_command->add_option("--rounds", arguments.compare.rounds, "of each kind")
-        ->check(CLI::Range(1, 1000))
+        ->range(1, 1000)
         ->capture_default_str();
-    CLI::App* recovery =
+    cmdline::App* recovery =
         add_command(app, arguments, "recovery", "kill -9 with a small and a large log");
     add_broker_option(recovery, arguments);
     add_check_option(recovery, arguments);
     recovery->add_option("--small-mib", arguments.recovery.small_mib, "size of the small log")
-        ->check(CLI::Range(1, 1'048'576))
+        ->range(1, 1'048'576)
         ->capture_default_str();
     recovery->add_option("--large-mib", arguments.recovery.large_mib, "size of the large log")
-        ->check(CLI::Range(1, 1'048'576))
+        ->range(1, 1'048'576)
         ->capture_default_str();
     recovery->add_option("--restarts", arguments.recovery.restarts, "of each; the median counts")
-        ->check(CLI::Range(1, 100))
+        ->range(1, 100)
         ->capture_default_str();
 
-    CLI::App* stopped = add_command(app, arguments, "stopped-consumer",
-                                    "a consumer stops reading: what the others feel; the bars");
+    cmdline::App* stopped = add_command(app, arguments, "stopped-consumer",
+                                        "a consumer stops reading: what the others feel; the bars");
     add_broker_option(stopped, arguments);
     add_check_option(stopped, arguments);
     stopped->add_option("--nodes", arguments.stopped_consumer.node_count, "1 or 3")
-        ->check(CLI::IsMember({1, 3}))
+        ->one_of({1, 3})
         ->capture_default_str();
     stopped->add_option("--turns", arguments.stopped_consumer.turns, "with it")
-        ->check(CLI::Range(1, 1000))
+        ->range(1, 1000)
         ->capture_default_str();
-    CLI::App* unsettled_command =
+    cmdline::App* unsettled_command =
         add_command(app, arguments, "unsettled",
                     "messages that a group did not settle, up to a million: their cost; the bars");
     add_broker_option(unsettled_command, arguments);
@@ -443,27 +443,27 @@ int run(int argc, char** argv) {
     unsettled_command
         ->add_option("--count", arguments.unsettled.count_max,
                      "unsettled at most; a tenth and a hundredth of it are measured before")
-        ->check(CLI::Range(std::uint64_t{1000}, UNSETTLED_MEASURED_MAX))
+        ->range(std::uint64_t{1000}, UNSETTLED_MEASURED_MAX)
         ->capture_default_str();
-    CLI::App* scrape_command = add_command(
+    cmdline::App* scrape_command = add_command(
         app, arguments, "scrape", "/metrics of many partitions while PUBs go on; the bars");
     add_broker_option(scrape_command, arguments);
     add_check_option(scrape_command, arguments);
     scrape_command
         ->add_option("--topics", arguments.scrape.topics, "of 1,000 partitions and a group each")
-        ->check(CLI::Range(std::size_t{1}, SCRAPED_TOPICS_MAX))
+        ->range(std::size_t{1}, SCRAPED_TOPICS_MAX)
         ->capture_default_str();
     scrape_command->add_option("--rounds", arguments.scrape.rounds, "with and without scrapes")
-        ->check(CLI::Range(1, 1000))
+        ->range(1, 1000)
         ->capture_default_str();
-    CLI::App* mqtt_codec_command =
+    cmdline::App* mqtt_codec_command =
         app.add_subcommand("mqtt-codec", "CPU time to encode and to decode an MQTT PUBLISH");
     add_json_option(mqtt_codec_command, arguments);
     add_check_option(mqtt_codec_command, arguments);
 
     try {
         app.parse(argc, argv);
-    } catch (const CLI::ParseError& error) {
+    } catch (const cmdline::ParseError& error) {
         return app.exit(error) == 0 ? EXIT_OK : EXIT_ARGUMENTS;
     }
     if (*consume) arguments.drive.mode = DriveMode::CONSUME;

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string_view>
 
 namespace mortar::cli {
@@ -58,21 +59,22 @@ end
 complete -c mortarmq -f -a '(__mortarmq_complete)'
 )SCRIPT";
 
-const CLI::App* find_command(const CLI::App& parent, const std::string& name) {
-    const auto found = parent.get_subcommands(
-        [&name](const CLI::App* command) { return command->get_name() == name; });
-    return found.empty() ? nullptr : found.front();
-}
-
-// Of the command, or of one above it: those may stand anywhere.
-const CLI::Option* find_option(const CLI::App* command, const std::string& name) {
-    for (; command != nullptr; command = command->get_parent()) {
-        if (const CLI::Option* option = command->get_option_no_throw(name)) return option;
+const cmdline::App* find_command(const cmdline::App& parent, const std::string& name) {
+    for (const auto& command : parent.subcommands()) {
+        if (command->get_name() == name) return command.get();
     }
     return nullptr;
 }
 
-bool takes_value(const CLI::Option& option) {
+// Of the command, or of one above it: those may stand anywhere.
+const cmdline::Option* find_option(const cmdline::App* command, const std::string& name) {
+    for (; command != nullptr; command = command->get_parent()) {
+        if (const cmdline::Option* option = command->find_option(name)) return option;
+    }
+    return nullptr;
+}
+
+bool takes_value(const cmdline::Option& option) {
     return option.get_items_expected_max() > 0;
 }
 
@@ -80,12 +82,12 @@ void add_line(std::string& lines, const std::string& word, const std::string& de
     lines += fmt::format("{}\t{}\n", word, description);
 }
 
-Suggestions suggest_options(const CLI::App* command) {
+Suggestions suggest_options(const cmdline::App* command) {
     Suggestions suggestions;
     for (; command != nullptr; command = command->get_parent()) {
-        for (const CLI::Option* option : command->get_options()) {
-            if (option->get_lnames().empty()) continue;
-            const std::string name = "--" + option->get_lnames().front();
+        for (const cmdline::Option* option : command->get_options()) {
+            const std::string name = option->long_name();
+            if (name.empty()) continue;
             if (suggestions.lines.find(name + '\t') == std::string::npos)
                 add_line(suggestions.lines, name, option->get_description());
         }
@@ -94,9 +96,9 @@ Suggestions suggest_options(const CLI::App* command) {
 }
 
 // A positional is called what it takes; of an option that is its type.
-Suggestions suggest_values(const CLI::Option& option) {
+Suggestions suggest_values(const cmdline::Option& option) {
     const std::string type = option.get_type_name();
-    const std::string what = option.get_positional() ? option.get_name(true) : type;
+    const std::string what = option.positional_name().empty() ? type : option.positional_name();
     Suggestions suggestions;
     if (what == "FILE") suggestions.kind = Suggestions::Kind::FILES;
     if (what == "TOPIC") suggestions.kind = Suggestions::Kind::TOPICS;
@@ -105,20 +107,24 @@ Suggestions suggest_values(const CLI::Option& option) {
     const std::size_t open = type.find('{');
     const std::size_t close = type.find('}');
     if (open == std::string::npos || close == std::string::npos) return suggestions;
-    for (const std::string& word : CLI::detail::split(type.substr(open + 1, close - open - 1), ','))
-        add_line(suggestions.lines, word, "");
+    for (std::size_t start = open + 1; start < close;) {
+        const std::size_t end = type.find_first_of(",}", start);
+        add_line(suggestions.lines, type.substr(start, end - start), "");
+        start = end + 1;
+    }
     return suggestions;
 }
 
-Suggestions suggest_arguments(const CLI::App& command, std::size_t given_count) {
+Suggestions suggest_arguments(const cmdline::App& command, std::size_t given_count) {
     Suggestions suggestions;
-    for (const CLI::App* sub : command.get_subcommands([](const CLI::App*) { return true; }))
+    for (const auto& sub : command.subcommands())
         add_line(suggestions.lines, sub->get_name(), sub->get_description());
     if (!suggestions.lines.empty()) return suggestions;
-    const auto positionals =
-        command.get_options([](const CLI::Option* option) { return option->get_positional(); });
+    auto positionals = command.get_options();
+    std::erase_if(positionals,
+                  [](const auto* option) { return option->positional_name().empty(); });
     if (positionals.empty()) return suggestions;
-    const CLI::Option& next = *positionals[std::min(given_count, positionals.size() - 1)];
+    const cmdline::Option& next = *positionals[std::min(given_count, positionals.size() - 1)];
     const bool has_room = given_count < positionals.size() || next.get_items_expected_max() > 1;
     return has_room ? suggest_values(next) : suggestions;
 }
@@ -129,21 +135,21 @@ std::string completion_script(const std::string& shell) {
     return std::string(shell == "bash" ? BASH : shell == "zsh" ? ZSH : FISH);
 }
 
-Suggestions suggest(const CLI::App& root, const std::vector<std::string>& words) {
-    const CLI::App* command = &root;
-    const CLI::Option* open = nullptr;  // waits for its value
+Suggestions suggest(const cmdline::App& root, const std::vector<std::string>& words) {
+    const cmdline::App* command = &root;
+    const cmdline::Option* open = nullptr;  // waits for its value
     std::size_t argument_count = 0;
     std::vector<std::string> global_words;
     for (std::size_t i = 0; i + 1 < words.size(); ++i) {
         const std::string& word = words[i];
         if (open != nullptr) {
-            if (root.get_option_no_throw(words[i - 1]) == open)
+            if (root.find_option(words[i - 1]) == open)
                 global_words.insert(global_words.end(), {words[i - 1], word});
             open = nullptr;
         } else if (word.starts_with('-')) {
-            const CLI::Option* option = find_option(command, word);
+            const cmdline::Option* option = find_option(command, word);
             if (option != nullptr && takes_value(*option)) open = option;
-        } else if (const CLI::App* sub = find_command(*command, word)) {
+        } else if (const cmdline::App* sub = find_command(*command, word)) {
             command = sub;
         } else {
             ++argument_count;

@@ -3,9 +3,10 @@
 //         tree of commands that mortarmq parses with: what that tree knows is completed, and nothing else.
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <string>
 #include <vector>
+
+#include "tools/common/command_line.h"
 
 namespace mortar::cli {
 
@@ -23,6 +24,6 @@ struct Suggestions {
         global_words;  // options of mortarmq itself before it, with their values
 };
 // words: what stands behind `mortarmq`; the last one is to be completed, and may be empty.
-Suggestions suggest(const CLI::App& root, const std::vector<std::string>& words);
+Suggestions suggest(const cmdline::App& root, const std::vector<std::string>& words);
 
 }  // namespace mortar::cli

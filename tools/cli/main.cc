@@ -2,19 +2,18 @@
 // Source: contract 6.
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
-#include <algorithm>
 #include <cstdio>
 
 #include "core/wire/messages.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/completion.h"
 #include "tools/cli/format.h"
-#include "tools/common/help_layout.h"
+#include "tools/common/command_line.h"
 #include "tools/common/program.h"
 
 namespace {
 using namespace mortar::cli;
+namespace cmdline = mortar::cmdline;
 
 constexpr const char* EXAMPLES =
     "\nExamples:\n"
@@ -50,7 +49,7 @@ struct Arguments {
     Command command;
 };
 
-void set_examples(CLI::App* command, const std::string& examples) {
+void set_examples(cmdline::App* command, const std::string& examples) {
     command->footer("\nExamples:\n" + examples + GLOBAL_OPTIONS_NOTE);
 }
 
@@ -61,7 +60,7 @@ std::string check_digits(const std::string& text) {
     return is_number ? std::string() : "not a whole number: " + text;
 }
 
-void add_global_options(CLI::App& app, GlobalOptions& global) {
+void add_global_options(cmdline::App& app, GlobalOptions& global) {
     app.add_option("--addr", global.addresses,
                    "client addresses of the cluster, as HOST:PORT,HOST:PORT; can be repeated")
         ->envname("MORTARMQ_ADDR")
@@ -77,29 +76,28 @@ void add_global_options(CLI::App& app, GlobalOptions& global) {
         ->type_name("FILE");
     app.add_option("--connect-timeout", global.connect_timeout_s,
                    "seconds to wait for a connection to a broker")
-        ->check(CLI::Range(1u, 3600u))
+        ->range(1u, 3600u)
         ->capture_default_str();
     app.add_flag("--json", global.json, "print JSON instead of tab-separated columns");
     app.add_flag_function(
         "--api-version",
         [](std::int64_t) {
             std::printf("%d\n", int{mortar::wire::WIRE_VERSION});
-            throw CLI::Success();
+            throw cmdline::success();
         },
         "print the version of the wire protocol and output format, and exit");
     app.set_version_flag("--version", "mortarmq " MORTAR_VERSION);
-    mortar::keep_help_layout(app);
 }
 
-void add_topics(CLI::App& app, Arguments& arguments) {
-    CLI::App* topics = app.add_subcommand("topics", "create, delete and list topics");
-    topics->require_subcommand(1);
+void add_topics(cmdline::App& app, Arguments& arguments) {
+    cmdline::App* topics = app.add_subcommand("topics", "create, delete and list topics");
+    topics->require_subcommand(1, 1);
     set_examples(topics,
                  "  mortarmq topics create orders --partitions 4\n"
                  "  mortarmq topics list\n"
                  "  mortarmq topics delete orders\n");
 
-    CLI::App* create = topics->add_subcommand("create", "create a topic");
+    cmdline::App* create = topics->add_subcommand("create", "create a topic");
     create
         ->add_option("NAME", arguments.create.name,
                      "topic name: parts separated by dots, at most 251 bytes")
@@ -107,7 +105,7 @@ void add_topics(CLI::App& app, Arguments& arguments) {
     create
         ->add_option("--partitions", arguments.create.partition_count,
                      "number of partitions (default: the broker's partition_default_count)")
-        ->check(CLI::Range(1, 1024));
+        ->range(1, 1024);
     create->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
             return topics_create(fiber, session, arguments.create);
@@ -118,7 +116,7 @@ void add_topics(CLI::App& app, Arguments& arguments) {
                  "  mortarmq topics create eu.orders --partitions 16\n"
                  "\nColumns: result (created, existed or mismatch), topic_id.\n");
 
-    CLI::App* remove = topics->add_subcommand(
+    cmdline::App* remove = topics->add_subcommand(
         "delete", "delete a topic with its messages, dead letters and groups");
     remove->add_option("TOPIC", arguments.remove.name, "topic to delete")->required();
     remove->add_flag("--yes", arguments.remove.yes,
@@ -133,7 +131,7 @@ void add_topics(CLI::App& app, Arguments& arguments) {
                  "  mortarmq topics delete orders --yes\n"
                  "\nColumns: result (deleted or not_found), topic_id.\n");
 
-    CLI::App* list = topics->add_subcommand("list", "list topics");
+    cmdline::App* list = topics->add_subcommand("list", "list topics");
     list->add_flag("--all", arguments.list.all, "include the dead-letter topics (NAME.dlq)");
     list->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
@@ -147,15 +145,15 @@ void add_topics(CLI::App& app, Arguments& arguments) {
                  "\nColumns: name, partitions, state, created_epoch.\n");
 }
 
-void add_groups(CLI::App& app, Arguments& arguments) {
-    CLI::App* groups = app.add_subcommand("groups", "list, describe and delete groups");
-    groups->require_subcommand(1);
+void add_groups(cmdline::App& app, Arguments& arguments) {
+    cmdline::App* groups = app.add_subcommand("groups", "list, describe and delete groups");
+    groups->require_subcommand(1, 1);
     set_examples(groups,
                  "  mortarmq groups list\n"
                  "  mortarmq groups describe billing\n"
                  "  mortarmq groups delete billing\n");
 
-    CLI::App* list = groups->add_subcommand("list", "list consumer groups and their lag");
+    cmdline::App* list = groups->add_subcommand("list", "list consumer groups and their lag");
     list->add_option("--topic", arguments.groups_list.topic, "list only the groups of this topic")
         ->type_name("TOPIC");
     list->callback([&arguments] {
@@ -172,7 +170,7 @@ void add_groups(CLI::App& app, Arguments& arguments) {
                  "queried; the command\n"
                  "gets consumer state from the leader.\n");
 
-    CLI::App* describe = groups->add_subcommand("describe", "show the members of a group");
+    cmdline::App* describe = groups->add_subcommand("describe", "show the members of a group");
     describe->add_option("GROUP", arguments.groups_describe.name, "group name")->required();
     describe->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
@@ -187,7 +185,7 @@ void add_groups(CLI::App& app, Arguments& arguments) {
                  "member's partitions, or - if it has none. lag is that of the partition that is "
                  "furthest behind.\n");
 
-    CLI::App* remove = groups->add_subcommand("delete", "delete a group and its position");
+    cmdline::App* remove = groups->add_subcommand("delete", "delete a group and its position");
     remove
         ->add_option("GROUP", arguments.groups_delete.name,
                      "group to delete; it must have no members")
@@ -205,9 +203,10 @@ void add_groups(CLI::App& app, Arguments& arguments) {
                  "\nPrints deleted or not_found.\n");
 }
 
-void add_produce(CLI::App& app, Arguments& arguments) {
+void add_produce(cmdline::App& app, Arguments& arguments) {
     Produce& produce = arguments.produce;
-    CLI::App* command = app.add_subcommand("produce", "publish one message for each input line");
+    cmdline::App* command =
+        app.add_subcommand("produce", "publish one message for each input line");
     command->add_option("TOPIC", produce.topic, "an existing topic (see `topics create`)")
         ->required();
     command->add_option("FILE", produce.files, "files to read; standard input if omitted or -");
@@ -222,12 +221,12 @@ void add_produce(CLI::App& app, Arguments& arguments) {
     command
         ->add_option("--outstanding", produce.outstanding_max,
                      "maximum number of unacknowledged messages")
-        ->check(CLI::Range(1u, 65536u))
+        ->range(1u, 65536u)
         ->capture_default_str();
     command
         ->add_option("--timeout", produce.timeout_s,
                      "seconds after which an unacknowledged message fails")
-        ->check(CLI::Range(1u, 86400u))
+        ->range(1u, 86400u)
         ->capture_default_str();
     command->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
@@ -242,9 +241,9 @@ void add_produce(CLI::App& app, Arguments& arguments) {
         "\nA summary is printed to standard error.\n");
 }
 
-void add_consume(CLI::App& app, Arguments& arguments) {
+void add_consume(cmdline::App& app, Arguments& arguments) {
     Consume& consume = arguments.consume;
-    CLI::App* command =
+    cmdline::App* command =
         app.add_subcommand("consume", "join a consumer group and print its messages");
     command->add_option("TOPIC", consume.topic, "an existing topic (see `topics create`)")
         ->required();
@@ -259,15 +258,15 @@ void add_consume(CLI::App& app, Arguments& arguments) {
                      "stop after this many seconds without a message; 0 means no limit")
         ->check(check_digits);
     command->add_option("--from", consume.from, "where a new group starts")
-        ->check(CLI::IsMember({"earliest", "latest"}))
+        ->one_of({"earliest", "latest"})
         ->capture_default_str();
     command
         ->add_option("--rebalance-timeout", consume.rebalance_timeout_s,
                      "seconds that a rebalance waits for a slow reader, at most 3600")
         ->check(check_digits)
-        ->check(CLI::Range(0, 3600))
+        ->range(0, 3600)
         ->capture_default_str();
-    CLI::Option* no_ack = command->add_flag(
+    cmdline::Option* no_ack = command->add_flag(
         "--no-ack", consume.no_ack, "do not acknowledge messages, so that they are redelivered");
     command
         ->add_flag("--reject", consume.reject,
@@ -297,10 +296,10 @@ void add_consume(CLI::App& app, Arguments& arguments) {
 
 using DeadLettersCommand = int (*)(mortar::Fiber&, Session&, const DeadLetters&);
 
-CLI::App* add_dlq_command(CLI::App& dlq, Arguments& arguments, const char* name, const char* text,
-                          DeadLettersCommand run) {
+cmdline::App* add_dlq_command(cmdline::App& dlq, Arguments& arguments, const char* name,
+                              const char* text, DeadLettersCommand run) {
     DeadLetters& letters = arguments.dead_letters;
-    CLI::App* command = dlq.add_subcommand(name, text);
+    cmdline::App* command = dlq.add_subcommand(name, text);
     command->add_option("TOPIC", letters.topic, "source topic of the dead letters")->required();
     command
         ->add_option("--group", letters.group,
@@ -310,7 +309,7 @@ CLI::App* add_dlq_command(CLI::App& dlq, Arguments& arguments, const char* name,
     command
         ->add_option("--timeout", letters.timeout_s,
                      "stop after this many seconds without a dead letter")
-        ->check(CLI::Range(1u, 3600u))
+        ->range(1u, 3600u)
         ->capture_default_str();
     command->callback([&arguments, run] {
         arguments.command = [&arguments, run](mortar::Fiber& fiber, Session& session) {
@@ -320,18 +319,18 @@ CLI::App* add_dlq_command(CLI::App& dlq, Arguments& arguments, const char* name,
     return command;
 }
 
-void add_dlq(CLI::App& app, Arguments& arguments) {
+void add_dlq(cmdline::App& app, Arguments& arguments) {
     DeadLetters& letters = arguments.dead_letters;
-    CLI::App* dlq =
+    cmdline::App* dlq =
         app.add_subcommand("dlq", "inspect and replay dead letters (failed or rejected messages)");
-    dlq->require_subcommand(1);
+    dlq->require_subcommand(1, 1);
     set_examples(dlq,
                  "  mortarmq dlq list orders\n"
                  "  mortarmq dlq show orders 0 17\n"
                  "  mortarmq dlq replay orders\n");
 
-    CLI::App* list = add_dlq_command(*dlq, arguments, "list",
-                                     "list the dead letters that have not been replayed", dlq_list);
+    cmdline::App* list = add_dlq_command(
+        *dlq, arguments, "list", "list the dead letters that have not been replayed", dlq_list);
     list->add_option("--limit", letters.limit, "maximum number of dead letters; 0 means all")
         ->check(check_digits);
     set_examples(list,
@@ -345,7 +344,7 @@ void add_dlq(CLI::App& app, Arguments& arguments) {
                  "times that it has been\n"
                  "dead-lettered. This command is read-only.\n");
 
-    CLI::App* show = add_dlq_command(
+    cmdline::App* show = add_dlq_command(
         *dlq, arguments, "show", "show one dead letter with its history, key and value", dlq_show);
     show->add_option("PARTITION", letters.partition, "as printed by `dlq list`")->required();
     show->add_option("SEQUENCE", letters.sequence, "as printed by `dlq list`")
@@ -361,8 +360,8 @@ void add_dlq(CLI::App& app, Arguments& arguments) {
                  "last_failure_unix_ms. This command is\n"
                  "read-only.\n");
 
-    CLI::App* replay = add_dlq_command(*dlq, arguments, "replay",
-                                       "republish dead letters to their source topic", dlq_replay);
+    cmdline::App* replay = add_dlq_command(
+        *dlq, arguments, "replay", "republish dead letters to their source topic", dlq_replay);
     replay->add_option("--limit", letters.limit, "maximum number of dead letters; 0 means all")
         ->check(check_digits);
     set_examples(replay,
@@ -380,16 +379,16 @@ void add_dlq(CLI::App& app, Arguments& arguments) {
                  "is no longer delivered to that group, and needs manual attention.\n");
 }
 
-void add_node(CLI::App& app, Arguments& arguments) {
-    CLI::App* leader = app.add_subcommand("leader", "query the cluster's leadership");
-    leader->require_subcommand(1);
-    CLI::App* get = leader->add_subcommand("get", "show the current leader");
+void add_node(cmdline::App& app, Arguments& arguments) {
+    cmdline::App* leader = app.add_subcommand("leader", "query the cluster's leadership");
+    leader->require_subcommand(1, 1);
+    cmdline::App* get = leader->add_subcommand("get", "show the current leader");
     get->callback([&arguments] { arguments.command = mortar::cli::leader_get; });
-    CLI::App* broker = app.add_subcommand("broker", "query a node");
-    broker->require_subcommand(1);
-    CLI::App* status = broker->add_subcommand("status", "show the status of a node");
+    cmdline::App* broker = app.add_subcommand("broker", "query a node");
+    broker->require_subcommand(1, 1);
+    cmdline::App* status = broker->add_subcommand("status", "show the status of a node");
     status->callback([&arguments] { arguments.command = mortar::cli::broker_status; });
-    for (CLI::App* command : {leader, get}) {
+    for (cmdline::App* command : {leader, get}) {
         set_examples(
             command,
             "  mortarmq leader get                      leader_id is - during an election\n"
@@ -398,7 +397,7 @@ void add_node(CLI::App& app, Arguments& arguments) {
             "lagging,\n"
             "2 read-only).\n");
     }
-    for (CLI::App* command : {broker, status}) {
+    for (cmdline::App* command : {broker, status}) {
         set_examples(command,
                      "  mortarmq broker status\n"
                      "  mortarmq --admin host:7190 broker status --json\n"
@@ -406,10 +405,11 @@ void add_node(CLI::App& app, Arguments& arguments) {
     }
 }
 
-void add_top(CLI::App& app, Arguments& arguments) {
-    CLI::App* command = app.add_subcommand("top", "monitor the rates and lag of topics and groups");
+void add_top(cmdline::App& app, Arguments& arguments) {
+    cmdline::App* command =
+        app.add_subcommand("top", "monitor the rates and lag of topics and groups");
     command->add_option("--interval", arguments.top.interval_s, "refresh interval in seconds")
-        ->check(CLI::Range(1u, 3600u))
+        ->range(1u, 3600u)
         ->capture_default_str();
     command->add_flag("--once", arguments.top.once,
                       "measure one interval, print the table and exit; implied by --json");
@@ -429,10 +429,10 @@ void add_top(CLI::App& app, Arguments& arguments) {
                  "credit but nothing was delivered for 10 s.\n");
 }
 
-void add_completion(CLI::App& app, Arguments& arguments) {
-    CLI::App* command = app.add_subcommand("completion", "print a shell completion script");
+void add_completion(cmdline::App& app, Arguments& arguments) {
+    cmdline::App* command = app.add_subcommand("completion", "print a shell completion script");
     command->add_option("SHELL", arguments.shell, "shell to generate the script for")
-        ->check(CLI::IsMember({"bash", "zsh", "fish"}))
+        ->one_of({"bash", "zsh", "fish"})
         ->required();
     set_examples(command,
                  "  source <(mortarmq completion bash)          in ~/.bashrc\n"
@@ -442,13 +442,13 @@ void add_completion(CLI::App& app, Arguments& arguments) {
 }
 
 // Of the server that --admin names by default it is only known that it belongs to the default --addr.
-void note_unknown_admin(const CLI::App& app, GlobalOptions& global) {
+void note_unknown_admin(const cmdline::App& app, GlobalOptions& global) {
     global.admin_is_unknown =
-        app.get_option("--addr")->count() > 0 && app.get_option("--admin")->count() == 0;
+        app.find_option("--addr")->count() > 0 && app.find_option("--admin")->count() == 0;
 }
 
 // Answers the script of a shell.
-int complete(CLI::App& app, Arguments& arguments, const std::vector<std::string>& words) {
+int complete(cmdline::App& app, Arguments& arguments, const std::vector<std::string>& words) {
     using Kind = Suggestions::Kind;
     constexpr int FILE_NAMES_BELONG_THERE = 1;
     Suggestions suggestions = suggest(app, words);
@@ -457,11 +457,9 @@ int complete(CLI::App& app, Arguments& arguments, const std::vector<std::string>
         fmt::print("{}", suggestions.lines);
         return EXIT_DONE;
     }
-    std::vector<std::string>& given = suggestions.global_words;
-    std::reverse(given.begin(), given.end());  // as CLI11 wants them
     try {
-        app.parse(given);
-    } catch (const CLI::ParseError&) {
+        app.parse(suggestions.global_words);
+    } catch (const cmdline::ParseError&) {
         // That there is no command yet; the options are read by then.
     }
     arguments.global.json = false;
@@ -477,19 +475,19 @@ int complete(CLI::App& app, Arguments& arguments, const std::vector<std::string>
 }
 
 // The command that the words led to so far.
-const CLI::App* deepest_command(const CLI::App& app) {
-    const CLI::App* command = &app;
-    while (!command->get_subcommands().empty())
-        command = command->get_subcommands().front();
+const cmdline::App* deepest_command(const cmdline::App& app) {
+    const cmdline::App* command = &app;
+    while (const cmdline::App* sub = command->given_subcommand())
+        command = sub;
     return command;
 }
 
 // Of the words that belong to nothing the first, with what could stand there; CLI11 names what it misses instead.
-std::string explain_word(const CLI::App& app, const std::string& word) {
-    const CLI::App* command = deepest_command(app);
+std::string explain_word(const cmdline::App& app, const std::string& word) {
+    const cmdline::App* command = deepest_command(app);
     if (word.starts_with("-")) return fmt::format("unknown option {}", word);
     std::string known;
-    for (const CLI::App* sub : command->get_subcommands([](const CLI::App*) { return true; })) {
+    for (const auto& sub : command->subcommands()) {
         known += (known.empty() ? "" : ", ") + sub->get_name();
     }
     if (known.empty()) return fmt::format("{} takes no '{}'", command->get_name(), word);
@@ -507,9 +505,9 @@ int refuse(const std::string& why) {
 int main(int argc, char** argv) {
     mortar::open_standard_files();
     Arguments arguments;
-    CLI::App app("mortarmq: the MortarMQ command-line client");
+    cmdline::App app("mortarmq: the MortarMQ command-line client");
     app.footer(EXAMPLES);
-    app.require_subcommand(1);
+    app.require_subcommand(1, 1);
     app.fallthrough();
     add_global_options(app, arguments.global);
     add_topics(app, arguments);
@@ -527,10 +525,10 @@ int main(int argc, char** argv) {
         return finish(complete(app, arguments, {argv + 2, argv + argc}));
     try {
         app.parse(argc, argv);
-    } catch (const CLI::ParseError& error) {
-        const std::vector<std::string> unknown = app.remaining(true);
+    } catch (const cmdline::ParseError& error) {
+        const std::vector<std::string> unknown = app.remaining();
         if (!unknown.empty()) return refuse(explain_word(app, unknown.front()));
-        if (error.get_exit_code() != 0) return refuse(error.what());
+        if (error.exit_code != 0) return refuse(error.what());
         app.exit(error);
         return finish(EXIT_DONE);
     }

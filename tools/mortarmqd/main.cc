@@ -3,7 +3,6 @@
 // Source: contract 1, 4.
 #include <malloc.h>
 #include <systemd/sd-daemon.h>
-#include <CLI/CLI.hpp>
 #include <csignal>
 #include <cstdio>
 #include <filesystem>
@@ -16,7 +15,7 @@
 #include "core/node/format_check.h"
 #include "core/replica/promise.h"
 #include "io-real/real_env.h"
-#include "tools/common/help_layout.h"
+#include "tools/common/command_line.h"
 #include "tools/common/program.h"
 
 namespace {
@@ -191,10 +190,9 @@ int main(int argc, char** argv) {
         return mortar::finish_output("mortarmqd", exit_code, EXIT_ENVIRONMENT);
     };
     Arguments arguments;
-    CLI::App app("mortarmqd: the MortarMQ broker");
+    mortar::cmdline::App app("mortarmqd: the MortarMQ broker");
     app.footer(EXAMPLES);
     app.set_version_flag("--version", "mortarmqd " MORTAR_VERSION);
-    mortar::keep_help_layout(app);
     auto* config = app.add_option("--config", arguments.config_path, "JSON configuration file");
     auto* dev = app.add_flag("--dev", arguments.dev,
                              "run a single node on 127.0.0.1 without a configuration file");
@@ -207,7 +205,7 @@ int main(int argc, char** argv) {
     config->excludes(dev);
     try {
         app.parse(argc, argv);
-    } catch (const CLI::ParseError& error) {
+    } catch (const mortar::cmdline::ParseError& error) {
         return finish(app.exit(error) == 0 ? EXIT_STOPPED : EXIT_CONFIG);
     }
     if (arguments.print_default_config) {

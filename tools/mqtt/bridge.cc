@@ -10,7 +10,6 @@
 #include "core/fiber/deadline.h"
 #include "core/mqtt/bridge_pages.h"
 #include "core/node/config.h"
-#include "tools/common/help_layout.h"
 #include "tools/common/program.h"
 #include "tools/mqtt/program.h"
 
@@ -119,12 +118,11 @@ int main(int argc, char** argv) {
     open_standard_files();
     std::string config;
     bool only_checks = false;
-    CLI::App app(
+    cmdline::App app(
         "mqtt-bridge: forward messages in both directions between an MQTT 3.1.1 broker and a "
         "MortarMQ cluster",
         PROGRAM);
     app.set_version_flag("--version", "mqtt-bridge " MORTAR_VERSION);
-    mortar::keep_help_layout(app);
     auto* file =
         app.add_option("--config", config, "JSON file with the addresses and forwarding rules");
     app.add_flag("--check-config", only_checks, "validate the configuration and exit");
@@ -132,7 +130,7 @@ int main(int argc, char** argv) {
         "--print-example-config",
         [](std::int64_t) {
             fmt::print("{}", EXAMPLE);
-            throw CLI::Success();
+            throw cmdline::success();
         },
         "print an example configuration and exit");
     app.footer(
@@ -149,8 +147,8 @@ int main(int argc, char** argv) {
         "Exit codes: 0 success, 2 invalid arguments or configuration, 4 refused by the cluster.\n");
     try {
         app.parse(argc, argv);
-        if (file->count() == 0) throw CLI::RequiredError("--config");
-    } catch (const CLI::ParseError& error) {
+        if (file->count() == 0) throw cmdline::required_error("--config");
+    } catch (const cmdline::ParseError& error) {
         return explain_arguments(app, error);
     }
     return run(config, only_checks);

@@ -4,7 +4,6 @@
 
 #include <cstdio>
 
-#include "tools/common/help_layout.h"
 #include "tools/common/program.h"
 
 namespace mortar::mqtt {
@@ -32,11 +31,10 @@ const char* next_step(ErrorCode code) {
 
 }  // namespace
 
-void add_connection_options(CLI::App& app, ConnectionArguments& arguments) {
+void add_connection_options(cmdline::App& app, ConnectionArguments& arguments) {
     app.set_help_flag("--help",
                       "print this help and exit");  // -h is the host, as in other MQTT tools
     app.set_version_flag("--version", app.get_name() + " " MORTAR_VERSION);
-    keep_help_layout(app);
     app.add_option("-h,--host", arguments.host, "host of the MQTT broker")->capture_default_str();
     app.add_option("-p,--port", arguments.port,
                    "port of the MQTT broker (default: 1883, or 8883 with --tls)");
@@ -52,7 +50,7 @@ void add_connection_options(CLI::App& app, ConnectionArguments& arguments) {
         ->capture_default_str();
     app.add_option("--connect-timeout", arguments.timeout_s,
                    "seconds to wait for a connection to the broker")
-        ->check(CLI::Range(1u, 3600u))
+        ->range(1u, 3600u)
         ->capture_default_str();
     app.add_flag("--tls", arguments.tls, "use TLS and verify the broker's certificate");
     app.add_option(
@@ -63,21 +61,21 @@ void add_connection_options(CLI::App& app, ConnectionArguments& arguments) {
                  "and change everything");
 }
 
-void add_qos_option(CLI::App& app, std::uint8_t& qos) {
-    app.add_option_function<int>(
+void add_qos_option(cmdline::App& app, std::uint8_t& qos) {
+    app.add_option_function(
            "-q,--qos",
            [&qos](int value) {
                if (value == 2)
-                   throw CLI::ValidationError("--qos",
-                                              "QoS 2 is not supported: 1 is at least once");
-               if (value != 0 && value != 1) throw CLI::ValidationError("--qos", "0 or 1");
+                   throw cmdline::validation_error("--qos",
+                                                   "QoS 2 is not supported: 1 is at least once");
+               if (value != 0 && value != 1) throw cmdline::validation_error("--qos", "0 or 1");
                qos = static_cast<std::uint8_t>(value);
            },
            "0: at most once, 1: at least once")
         ->default_str(std::to_string(qos));
 }
 
-int explain_arguments(CLI::App& app, const CLI::ParseError& error) {
+int explain_arguments(cmdline::App& app, const cmdline::ParseError& error) {
     return app.exit(error) == 0 ? EXIT_DONE : EXIT_ARGUMENTS;
 }
 

@@ -2,7 +2,6 @@
 // Source: contract 9; exit codes as those of `mortarmq` (contract 6).
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -10,6 +9,7 @@
 
 #include "core/mqtt/session.h"
 #include "io-real/real_env.h"
+#include "tools/common/command_line.h"
 #include "tools/mqtt/tls_net.h"
 
 namespace mortar::mqtt {
@@ -33,10 +33,10 @@ struct ConnectionArguments {
     bool insecure = false;
 };
 
-void add_connection_options(CLI::App& app, ConnectionArguments& arguments);
-void add_qos_option(CLI::App& app, std::uint8_t& qos);
+void add_connection_options(cmdline::App& app, ConnectionArguments& arguments);
+void add_qos_option(cmdline::App& app, std::uint8_t& qos);
 // The exit code of a parse that did not lead to a run.
-int explain_arguments(CLI::App& app, const CLI::ParseError& error);
+int explain_arguments(cmdline::App& app, const cmdline::ParseError& error);
 
 // Nothing, with a line on stderr, when a file cannot be read.
 std::optional<std::string> read_secret(const std::string& program, const std::string& path);

@@ -125,7 +125,7 @@ int run(const Arguments& arguments) {
 int main(int argc, char** argv) {
     open_standard_files();
     Arguments arguments;
-    CLI::App app("mqtt_pub: publish to an MQTT 3.1.1 broker", PROGRAM);
+    cmdline::App app("mqtt_pub: publish to an MQTT 3.1.1 broker", PROGRAM);
     add_connection_options(app, arguments.connection);
     app.add_option("-t,--topic", arguments.topic, "topic to publish to")->required();
     auto* message =
@@ -134,7 +134,7 @@ int main(int argc, char** argv) {
                                 "publish the contents of this file, at most 16 MiB");
     auto* lines = app.add_flag("-l,--lines", arguments.lines,
                                "publish each line of standard input as a message");
-    message->excludes(file, lines);
+    message->excludes(file)->excludes(lines);
     file->excludes(lines);
     add_qos_option(app, arguments.qos);
     app.add_flag("-r,--retain", arguments.retain,
@@ -155,8 +155,8 @@ int main(int argc, char** argv) {
     try {
         app.parse(argc, argv);
         if (message->count() + file->count() + lines->count() == 0)
-            throw CLI::RequiredError("--message, --file or --lines");
-    } catch (const CLI::ParseError& error) {
+            throw cmdline::required_error("--message, --file or --lines");
+    } catch (const cmdline::ParseError& error) {
         return explain_arguments(app, error);
     }
     return run(arguments);

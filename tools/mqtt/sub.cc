@@ -5,6 +5,7 @@
 
 #include <csignal>
 #include <cstdio>
+#include <utility>
 #include <vector>
 
 #include "core/fiber/deadline.h"
@@ -176,8 +177,8 @@ int run(const Arguments& arguments) {
 int main(int argc, char** argv) {
     open_standard_files();
     Arguments arguments;
-    CLI::App app("mqtt_sub: subscribe to an MQTT 3.1.1 broker and print each message on a line",
-                 PROGRAM);
+    cmdline::App app("mqtt_sub: subscribe to an MQTT 3.1.1 broker and print each message on a line",
+                     PROGRAM);
     add_connection_options(app, arguments.connection);
     app.add_option("-t,--topic", arguments.filters,
                    "topic filter; + matches one level and # all remaining levels; can be repeated")
@@ -207,8 +208,8 @@ int main(int argc, char** argv) {
     try {
         app.parse(argc, argv);
         if (arguments.keep_session && arguments.connection.client_id.empty())
-            throw CLI::RequiredError("--keep-session needs --id, which");
-    } catch (const CLI::ParseError& error) {
+            throw cmdline::required_error("--keep-session needs --id, which");
+    } catch (const cmdline::ParseError& error) {
         return explain_arguments(app, error);
     }
     return run(arguments);

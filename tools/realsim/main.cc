@@ -2,7 +2,6 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <charconv>
 #include <chrono>
@@ -14,7 +13,7 @@
 #include "sim/run/params.h"
 #include "sim/trace/show.h"
 #include "tools/bench/broker_process.h"
-#include "tools/common/help_layout.h"
+#include "tools/common/command_line.h"
 #include "tools/common/program.h"
 #include "tools/realsim/run.h"
 
@@ -133,10 +132,9 @@ int prove(RealOptions& options, const sim::ShowFiles& files) {
 }
 
 int main_with(int argc, char** argv) {
-    CLI::App app(ABOUT);
+    cmdline::App app(ABOUT);
     app.footer(NOTES);
     app.set_version_flag("--version", "realsim " MORTAR_VERSION);
-    mortar::keep_help_layout(app);
     RealOptions options;
     options.broker_program = bench::default_broker_program();
     std::error_code ignored;
@@ -171,7 +169,7 @@ int main_with(int argc, char** argv) {
     app.add_flag("--list", lists, "explain the parameters");
     try {
         app.parse(argc, argv);
-    } catch (const CLI::ParseError& error) {
+    } catch (const cmdline::ParseError& error) {
         return app.exit(error) == 0 ? sim::EXIT_CLEAN : sim::EXIT_ARGUMENTS;
     }
     if (lists) {

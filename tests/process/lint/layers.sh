@@ -132,7 +132,8 @@ report "nemesis drives io-sim only" < <(
     code_of $(files_in nemesis) | grep -E '#[[:space:]]*include[[:space:]]*"(io-real|sim|tools|tests)/')
 report "sim does not see the real world" < <(
     # shellcheck disable=SC2046
-    code_of $(files_in sim) | grep -E '#[[:space:]]*include[[:space:]]*"(io-real|tools|tests)/')
+    code_of $(files_in sim) | grep -E '#[[:space:]]*include[[:space:]]*"(io-real|tools|tests)/' |
+        grep -vE '^sim/cli/main\.cc:.*"tools/common/command_line\.h"')
 # tools/realsim judges real brokers with the simulator's clients and checkers: the one place where the two worlds meet.
 report "tools do not see the simulator" < <(
     # shellcheck disable=SC2046

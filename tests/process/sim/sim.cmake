@@ -8,6 +8,9 @@ if(NOT MORTAR_ASAN)
   # A sanitizer will not stand behind another preloaded library.
   add_test(NAME process.realsim COMMAND ${PROCESS_DIR}/sim/realsim_test.sh ${CMAKE_BINARY_DIR}/bin)
   set_tests_properties(process.realsim PROPERTIES TIMEOUT 300)
+  add_library(adjacent_arrays MODULE tests/process/sim/adjacent_arrays.cc)
+  target_link_libraries(adjacent_arrays PRIVATE mortar_flags)
+  add_test(NAME process.heap_layout COMMAND ${PROCESS_DIR}/sim/heap_layout_test.sh $<TARGET_FILE:sim> $<TARGET_FILE:adjacent_arrays>)
 endif()
 
 if(CMAKE_BUILD_TYPE STREQUAL "Release")

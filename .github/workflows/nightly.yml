@@ -120,3 +120,12 @@ jobs:
         with:
           name: ${{ matrix.step }}
           path: build/nightly
+
+  # Not in a container, because it creates namespaces.
+  debian13:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq debootstrap debian-archive-keyring
+      - run: sudo tools/debian13

@@ -31,7 +31,7 @@ def check_steps(where, steps):
         check("${{" not in run, where, f"an expression in a script: hand it over in env: {run!r}")
         shell = subprocess.run(["bash", "-n"], input=run, text=True, capture_output=True)
         check(shell.returncode == 0, where, shell.stderr)
-        for tool in re.findall(r"\btools/[a-z]+", run):
+        for tool in re.findall(r"\btools/[a-z0-9-]+", run):
             check(os.access(tool, os.X_OK), where, f"{tool} is not in the tree")
 
 for path in sorted(glob.glob(".github/workflows/*.yml")):

@@ -1,6 +1,7 @@
 #include "tools/common/command_line.h"
 
 #include <CLI/CLI.hpp>
+#include <limits>
 #include <locale>
 #include <utility>
 
@@ -212,7 +213,14 @@ Option* App::add_flag(const std::string& name, bool& value, const std::string& d
 
 Option* App::add_flag_function(const std::string& name, std::function<void(std::int64_t)> take,
                                const std::string& description) {
-    return wrap(app_->add_flag_function(name, std::move(take), description));
+    // CLI11 2.1 lets an exception of std::stoll escape for --flag=x, and for a very long number.
+    const auto is_boolean = [](const std::string& text) {
+        bool value = false;
+        const bool fits = text.size() <= std::numeric_limits<std::int64_t>::digits10;
+        return fits && CLI::detail::lexical_cast(text, value) ? ""
+                                                              : "takes no value, but got " + text;
+    };
+    return wrap(app_->add_flag_function(name, std::move(take), description)->check(is_boolean, ""));
 }
 
 void App::set_help_flag(const std::string& name, const std::string& description) {

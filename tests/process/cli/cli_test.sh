@@ -98,6 +98,8 @@ refused directory --token-file "$work" topics create t
 refused "not a terminal" topics delete full
 refused "cannot read" produce full "$work/no-such-file"
 grep -q "published 0" "$work/err" && fail "a missing file gets a summary"
+refused "takes no value" --api-version=x
+refused "takes no value" --api-version=99999999999999999999
 refused "unknown command 'topic'" topic
 grep -q "topics, groups, produce, consume" "$work/err" || fail "an unknown command does not list the known ones"
 refused "unknown command 'lsit'" topics lsit

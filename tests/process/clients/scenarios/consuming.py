@@ -1,0 +1,102 @@
+"""Scenarios for consuming: failing and slow handlers, closing, and group membership."""
+
+import time
+
+from world import numbers, scenario, wait_until
+
+
+@scenario()
+def throwing_handler_makes_a_dead_letter(world):
+    world.start(delivery_max_attempts=2)
+    world.fill("1", "throw", "2")
+    consumer = world.consumer()
+    world.expect_group(acknowledged=2, dead_letters=1)
+    consumer.expect("message", 4)
+    assert sorted(consumer.received()) == ["1", "2", "throw", "throw"]
+
+
+@scenario(exception="throw", death="die")
+def restarted_loop_gets_past_a_poison_message(world, poison):
+    world.start(delivery_max_attempts=2)
+    world.fill(poison, "2")
+    for _ in range(2):
+        consumer = world.consumer(style="loop")
+        consumer.expect_value(poison)
+        if poison == "throw":
+            assert consumer.expect("ended")[0]["error"]["name"] == "HANDLER"
+    survivor = world.consumer(style="loop")
+    world.expect_group(acknowledged=1, dead_letters=1)
+    assert poison not in survivor.received()
+
+
+@scenario()
+def exception_does_not_count_against_prefetched_messages(world):
+    world.start(partitions=4, delivery_max_attempts=1)
+    world.fill(*["throw"] * 8)
+    world.consumer(style="loop").expect("ended")
+    world.expect_members(0)
+    world.expect_group(dead_letters=1)
+    assert world.group()["dropped"] == 1
+
+
+@scenario()
+def explicit_close_counts_no_failure(world):
+    world.start(delivery_max_attempts=1)
+    world.fill("1", "close", "2")
+    assert world.consumer(style="loop").expect("ended")[0]["error"] is None
+    successor = world.consumer(style="loop")
+    assert successor.expect("message")[0]["value"] == "close"
+    assert (world.group()["acknowledged"], world.group()["dropped"]) == (1, 0)
+
+
+@scenario()
+def close_waits_for_the_handler(world):
+    world.start()
+    world.fill("1", "hold")
+    consumer = world.consumer()
+    consumer.expect_value("hold")
+    closing = consumer.send("close")
+    time.sleep(0.3)  # the handler's work; a close that does not wait ends meanwhile
+    consumer.send("release")
+    assert not consumer.response(closing).get("error")
+    consumer.finish()
+    assert world.group()["acknowledged"] == 2
+
+
+@scenario()
+def slow_handler_keeps_its_messages(world):
+    world.start(delivery_lease_ms=500, delivery_max_attempts=100)
+    world.fill("hold", *numbers(20))
+    consumer = world.consumer()
+    consumer.expect_value("hold")
+    time.sleep(1.5)  # the handler's work: three leases
+    consumer.call("release")
+    world.expect_group(acknowledged=21)
+    world.fill("last")
+    consumer.expect_value("last")
+    assert consumer.received() == ["hold", *numbers(20), "last"]
+
+
+@scenario(handler="handler", loop="loop")
+def end_of_a_consumer_reaches_the_application(world, style):
+    world.start()
+    world.fill("1")
+    consumer = world.consumer(style=style)
+    world.expect_group(acknowledged=1)
+    world.leader().cli("topics", "delete", "t", "--yes")
+    assert consumer.expect("ended")[0]["error"]["name"] == "UNKNOWN_TOPIC"
+
+
+@scenario("full")
+def refused_members_take_over(world):
+    world.start(partitions=4)
+    old = [world.consumer() for _ in range(10)]
+    world.expect_members(10)
+    new = [world.consumer() for _ in range(4)]
+    time.sleep(2)  # both generations run for a while, as in a deployment
+    for consumer in old:
+        consumer.call("close")
+    world.expect_members(4)
+    world.fill(*numbers(40))
+    wait_until(lambda: {value for consumer in new for value in consumer.received()} == set(numbers(40)), "the new members got everything")
+    assert not any(consumer.events("ended") for consumer in new)

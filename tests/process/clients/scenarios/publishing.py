@@ -1,0 +1,129 @@
+"""Scenarios for publishing: receipts, deadlines, memory, flush and close."""
+
+from world import MIB, numbers, scenario, wait_until
+
+
+def receipts(events):
+    assert all(event["event"] == "published" for event in events), [event for event in events if event["event"] != "published"][:3]
+    return {(event["partition"], event["sequence"]): event["value"] for event in events}
+
+
+def failure(event):
+    assert event["event"] == "failed", event
+    return event["error"]["name"], event["error"]["outcome"]
+
+
+@scenario()
+def flush_waits_for_pipelined_publishes(world):
+    world.start(partitions=4)
+    client = world.client()
+    client.call("publish", topic="t", key="k", values=numbers(1500))
+    client.call("flush")
+    stored = world.stored()
+    assert list(stored.values()) == numbers(1500)
+    assert receipts(client.results(1500)) == stored
+
+
+@scenario()
+def close_flushes_publishes(world):
+    world.start()
+    client = world.client()
+    client.send("publish", topic="t", values=numbers(100))
+    client.call("close")
+    client.finish()
+    assert list(world.stored().values()) == numbers(100)
+    assert receipts(client.results(100)) == world.stored()
+
+
+@scenario()
+def threads_share_a_client(world):
+    world.start(partitions=4)
+    client = world.client()
+    client.call("publish", topic="t", values=numbers(200), threads=4)
+    stored = world.stored()
+    assert sorted(stored.values()) == sorted(numbers(200))
+    assert receipts(client.results(200)) == stored
+
+
+@scenario()
+def refusal_names_its_cause(world):
+    world.start()
+    client = world.client()
+    client.call("publish", topic="missing", values=["a"])
+    assert failure(client.results(1)[0]) == ("UNKNOWN_TOPIC", "refused")
+    assert client.publish("b")["event"] == "published"
+
+
+@scenario()
+def deadlines_start_at_the_call(world):
+    """One after the other, these deadlines would take longer than the runner waits."""
+    world.start()
+    proxy = world.proxy()
+    client = world.client(proxy.address, timeout_ms=500)
+    proxy.outage()
+    client.call("publish", topic="t", values=numbers(1000))
+    assert {failure(event) for event in client.results(1000)} == {("TIMED_OUT", "not_executed")}
+
+
+@scenario()
+def unsent_messages_are_dropped_at_their_deadline(world):
+    world.start()
+    proxy = world.proxy()
+    client = world.client(proxy.address, timeout_ms=300, buffer_bytes=32 * MIB)
+    proxy.outage()
+    before = client.peak_memory()
+    client.call("publish", topic="t", values=numbers(200), size=MIB)
+    assert {failure(event)[1] for event in client.results(200)} == {"not_executed"}
+    growth = (client.peak_memory() - before) // MIB
+    world.notes.append(f"memory grew by {growth} MiB")
+    assert growth < 150, f"{growth} MiB held with a buffer of 32 MiB"
+    proxy.heal()
+    wait_until(lambda: client.publish("last")["event"] == "published", "a publish succeeds")
+    assert set(world.stored().values()) == {"last"}
+
+
+@scenario()
+def lost_response_is_an_unknown_outcome(world):
+    world.start()
+    proxy = world.proxy()
+    client = world.client(proxy.address, timeout_ms=1000)
+    wait_until(lambda: client.publish("first")["event"] == "published", "a publish succeeds")
+    count = len(client.results(1))
+    proxy.drop_responses()
+    client.call("publish", topic="t", values=["lost"])
+    wait_until(lambda: "lost" in world.stored().values(), "the message is stored")
+    proxy.outage()
+    assert failure(client.results(count + 1)[count]) == ("TIMED_OUT", "unknown")
+    proxy.heal()
+    wait_until(lambda: client.publish("last")["event"] == "published", "a publish succeeds")
+    stored = list(world.stored().values())
+    assert stored.count("lost") == 1 and stored[-1] == "last", stored
+
+
+@scenario()
+def resending_stores_each_message_once(world):
+    world.start()
+    proxy = world.proxy()
+    client = world.client(proxy.address)
+    client.publish("first")
+    proxy.drop_responses()
+    client.call("publish", topic="t", values=numbers(50))
+    wait_until(lambda: world.committed() == 51, "the messages are stored")
+    proxy.outage()
+    proxy.heal()
+    assert receipts(client.results(51)) == world.stored()
+    assert list(world.stored().values()) == ["first", *numbers(50)]
+
+
+@scenario(outage="outage", black_hole="black_hole")
+def close_is_bounded(world, fault):
+    world.start()
+    proxy = world.proxy()
+    client = world.consumer(proxy.address, timeout_ms=3_600_000, close_timeout_ms=300)
+    client.publish("hold")
+    client.expect_value("hold")
+    getattr(proxy, fault)()
+    client.call("publish", topic="t", values=["pending"])
+    client.response(client.send("close"))
+    assert failure(client.results(2)[1])[0] == "CONNECTION_CLOSED"
+    client.finish()

@@ -1,0 +1,155 @@
+"""The brokers, proxies and drivers of one scenario, and the list of all scenarios."""
+
+import contextlib
+import itertools
+import pathlib
+import secrets
+import socket
+import subprocess
+import sys
+import time
+
+from driver import WAIT_SECONDS, Driver
+from proxy import Proxy
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+from local_broker import LocalBroker
+
+MIB = 1 << 20
+SCENARIOS = {}  # name: (tier, function of a World)
+
+
+def scenario(tier="default", **variants):
+    """Registers a scenario. Each keyword is a variant, whose value is passed as the function's second argument."""
+    def register(function):
+        for suffix, argument in variants.items():
+            SCENARIOS[f"{function.__name__}.{suffix}"] = tier, lambda world, argument=argument: function(world, argument)
+        if not variants:
+            SCENARIOS[function.__name__] = tier, function
+        return function
+    return register
+
+
+def wait_until(condition, what):
+    deadline = time.monotonic() + WAIT_SECONDS
+    while not (result := condition()):
+        assert time.monotonic() < deadline, f"timed out while waiting until {what}"
+        time.sleep(0.05)
+    return result
+
+
+def numbers(count):
+    return [str(number) for number in range(count)]
+
+
+class Node(LocalBroker):
+    """A broker that need not be the leader, and that restarts with the same settings."""
+
+    def __init__(self, programs):
+        super().__init__(programs)
+        self.settings = {}
+
+    def start(self):
+        super().start(**self.settings)
+
+    def status(self):
+        try:
+            return self.get("/stats?node=self")["node"]
+        except OSError:
+            return {}
+
+    def is_ready(self):
+        return bool(self.status())
+
+
+class World(contextlib.ExitStack):
+    def __init__(self, programs, command, websocket=False):
+        super().__init__()
+        self.programs, self.command, self.websocket = programs, command, websocket
+        self.nodes, self.drivers, self.notes = [], [], []
+        self.groups = itertools.count()
+
+    def start(self, nodes=1, partitions=1, advertise_unreachable=False, **settings):
+        """Starts a broker or a cluster, with the topic t."""
+        self.nodes = [self.enter_context(contextlib.closing(Node(self.programs))) for _ in range(nodes)]
+        key = secrets.token_hex(32)
+        peers = [{"node_id": number, "addr": node.peer, "client_addr": self.closed_port() if advertise_unreachable else node.address}
+                 for number, node in enumerate(self.nodes, 1)]
+        for number, node in enumerate(self.nodes, 1):
+            node.settings = settings
+            if nodes > 1:
+                node.settings = settings | {"node_id": number, "peers": peers}
+                node.data.mkdir(mode=0o700)
+                (node.data / "auth").mkdir(mode=0o700)
+                (node.data / "auth/peer.key").touch(mode=0o600)
+                (node.data / "auth/peer.key").write_text(key + "\n")
+            node.start()
+        wait_until(lambda: self.leader().status().get("status") == "healthy", "all nodes are in sync")
+        self.leader().cli("topics", "create", "t", "--partitions", str(partitions))
+
+    def closed_port(self):
+        """An address that refuses connections."""
+        holder = self.enter_context(socket.socket())
+        holder.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{holder.getsockname()[1]}"
+
+    def leader(self):
+        def find():
+            return [node for node in self.nodes if (status := node.status()).get("role") == "leader" and status["ledger_read"]]
+        return wait_until(find, "there is a leader")[0]
+
+    def address(self, node):
+        return node.websocket if self.websocket else node.address
+
+    def proxy(self, *nodes, **options):
+        """A proxy in front of these nodes, or of all."""
+        return self.enter_context(contextlib.closing(Proxy(*map(self.address, nodes or self.nodes), **options)))
+
+    def client(self, *addresses, **options):
+        """A driver with an open client, which has the addresses of all nodes unless others are given."""
+        driver = Driver(self.command)
+        self.callback(driver.stop)
+        self.drivers.append(driver)
+        scheme = "ws://" if self.websocket else ""
+        driver.call("open", addresses=[scheme + address for address in addresses or map(self.address, self.nodes)], **options)
+        return driver
+
+    def consumer(self, *addresses, style="handler", **options):
+        """A member of the group g."""
+        driver = self.client(*addresses, **options)
+        driver.call("consume", topic="t", group="g", style=style)
+        return driver
+
+    def fill(self, *values):
+        command = [pathlib.Path(self.programs) / "mortarmq", "--addr", self.leader().address, "produce", "t"]
+        subprocess.run(command, input="\n".join(values) + "\n", text=True, capture_output=True, check=True, timeout=WAIT_SECONDS)
+
+    def committed(self, topic="t"):
+        return self.leader().get(f"/stats?topic={topic}")["topics"][0]["committed"]
+
+    def stored(self):
+        """The unpadded values of the topic t by (partition, sequence), in that order, as the command line reads them."""
+        if not (count := self.committed()):
+            return {}
+        output = self.leader().cli("consume", "t", "--group", f"check{next(self.groups)}", "--count", str(count), "--format", "%p %s %v\\n")
+        rows = (line.split(" ", 2) for line in output.stdout.splitlines())
+        return dict(sorted(((int(partition), int(sequence)), value.rstrip(".")) for partition, sequence, value in rows))
+
+    def group(self):
+        """The statistics of the group g; empty until it exists."""
+        try:
+            return self.leader().get("/stats?group=g")["groups"][0]
+        except (OSError, IndexError):
+            return {}
+
+    def expect_group(self, **wanted):
+        wait_until(lambda: wanted.items() <= self.group().items(), f"the group has {wanted}")
+
+    def expect_members(self, count):
+        wait_until(lambda: len(self.group().get("members", [])) == count, f"the group has {count} members")
+
+    @contextlib.contextmanager
+    def timed(self, what):
+        start = time.monotonic()
+        yield
+        self.notes.append(f"{what} {time.monotonic() - start:.1f} s")

@@ -100,8 +100,8 @@ target_sources(mortar_sim PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/sim/page.cc)
 include(tools/programs.cmake)
 
 # Each has a private name that another file of its directory also has.
-mortar_compile_alone(core/client/admin.cc core/log/checkpoint.cc core/meta/catalog.cc io-real/real_net.cc nemesis/upgrade.cc
-  nemesis/wipe.cc sim/search/crashpoints.cc sim/observe/image_reader.cc sim/search/minimize.cc sim/run/report.cc tools/cli/dlq.cc
+mortar_compile_alone(core/log/checkpoint.cc nemesis/upgrade.cc
+  nemesis/wipe.cc sim/search/crashpoints.cc sim/observe/image_reader.cc sim/search/minimize.cc sim/run/report.cc
   tools/realsim/socket.cc)
 
 include(io-real/install.cmake)

@@ -1,5 +1,5 @@
 # Each directory of core is an object library, mortar_core_<directory>; files directly in core form mortar_core_broker.
-# Two archives are made of them: mortar_core holds all, mortar_client only what a client needs.
+# Three archives are made of them: mortar_core holds all, mortar_broker all but MQTT, mortar_client only what a client needs.
 file(GLOB_RECURSE CORE_SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} core/*.cc)
 foreach(source ${CORE_SOURCES})
   set(part mortar_core_broker)
@@ -10,7 +10,7 @@ foreach(source ${CORE_SOURCES})
     add_library(${part} OBJECT)
     target_link_libraries(${part} PRIVATE
       mortar_flags fmt::fmt nlohmann_json::nlohmann_json roaring::roaring Boost::context PkgConfig::ISAL PkgConfig::SODIUM)
-    mortar_compile_in_batches(${part} 10)
+    mortar_compile_in_batches(${part} 14)
     list(APPEND MORTAR_CORE_PARTS ${part})
   endif()
   target_sources(${part} PRIVATE ${source})
@@ -46,3 +46,8 @@ endfunction()
 mortar_core_archive(mortar_client mortar_core_base mortar_core_env mortar_core_fiber mortar_core_wire mortar_core_client)
 mortar_core_archive(mortar_core ${MORTAR_CORE_PARTS})
 target_link_libraries(mortar_core PRIVATE roaring::roaring)
+list(REMOVE_ITEM MORTAR_CORE_PARTS mortar_core_mqtt)
+mortar_core_archive(mortar_broker ${MORTAR_CORE_PARTS})
+target_link_libraries(mortar_broker PRIVATE roaring::roaring)
+
+mortar_optimize_lightly(mortar_core_admin mortar_core_http mortar_core_node)

@@ -17,14 +17,14 @@ namespace mortar {
 namespace {
 
 // Parts handed to one sendmsg; they lie on a fiber's stack.
-constexpr std::size_t IOV_BATCH = 128;
-static_assert(IOV_BATCH <= IOV_MAX);
+constexpr std::size_t SEND_PARTS_MAX = 128;
+static_assert(SEND_PARTS_MAX <= IOV_MAX);
 
 bool would_block(int error_number) {
     return error_number == EAGAIN || error_number == EWOULDBLOCK;
 }
 
-ErrorCode code_of(int error_number) {
+ErrorCode socket_error_code(int error_number) {
     switch (error_number) {
         case EADDRINUSE:
             return ErrorCode::ADDRESS_IN_USE;
@@ -52,7 +52,7 @@ ErrorCode code_of(int error_number) {
 }
 
 Error net_error(int error_number, const char* what, const std::string& address) {
-    return make_error(code_of(error_number),
+    return make_error(socket_error_code(error_number),
                       fmt::format("cannot {} {}: {}", what, address, os_reason(error_number)));
 }
 
@@ -128,7 +128,7 @@ Error closed_error() {
 std::size_t gather(std::span<const ByteSpan> parts, std::size_t index, std::size_t offset,
                    iovec* into) {
     std::size_t count = 0;
-    for (; index < parts.size() && count < IOV_BATCH; ++index, offset = 0) {
+    for (; index < parts.size() && count < SEND_PARTS_MAX; ++index, offset = 0) {
         const ByteSpan rest = parts[index].subspan(offset);
         if (rest.empty()) continue;
         into[count].iov_base = const_cast<std::byte*>(rest.data());
@@ -225,7 +225,7 @@ Result<std::size_t> RealConn::send_from(Fiber& fiber, std::shared_ptr<Socket> so
     if (fiber.is_cancelled()) return make_error(ErrorCode::CANCELLED);
     bool expired = false;
     while (!socket->is_closed()) {
-        iovec entries[IOV_BATCH];
+        iovec entries[SEND_PARTS_MAX];
         msghdr message{};
         message.msg_iov = entries;
         message.msg_iovlen = gather(parts, place.index, place.offset, entries);
@@ -304,7 +304,7 @@ Result<std::unique_ptr<Conn>> RealListener::accept(Fiber& fiber) {
         WakeReason reason = WakeReason::WOKEN;
         if (would_block(failure)) {
             reason = Socket::wait_readable(socket, fiber, NEVER);
-        } else if (code_of(failure) == ErrorCode::LIMIT_REACHED) {
+        } else if (socket_error_code(failure) == ErrorCode::LIMIT_REACHED) {
             // The pending connection stays in the backlog; trying at once again would only burn the
             // loop.
             log.warn("accept_paused", {{"reason", os_reason(failure)}});

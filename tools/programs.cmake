@@ -1,7 +1,7 @@
 # Every program, with its sources. Adds the program to the build; what else it links follows in its own lines.
 function(mortar_program name)
   add_executable(${name} ${ARGN})
-  target_link_libraries(${name} PRIVATE mortar_core mortar_flags)
+  target_link_libraries(${name} PRIVATE mortar_broker mortar_flags)
 endfunction()
 
 # What several programs share. The three files of tools/cli are here so that their users do not link the whole command line.
@@ -9,11 +9,11 @@ set(CLI_SHARED tools/cli/http_get.cc tools/cli/line_reader.cc tools/cli/output.c
 mortar_library(mortar_tools_common tools/common EXCEPT command_line.cc)
 target_sources(mortar_tools_common PRIVATE ${CLI_SHARED})
 target_link_libraries(mortar_tools_common PUBLIC mortar_client)
-mortar_compile_alone(${CLI_SHARED})
 
 # The only target that compiles CLI11.
 add_library(mortar_command_line STATIC tools/common/command_line.cc)
 target_link_libraries(mortar_command_line PRIVATE mortar_flags CLI11::CLI11)
+mortar_optimize_lightly(mortar_command_line)
 
 mortar_program(errors_doc tools/docgen/errors_doc.cc)
 mortar_program(config_doc tools/docgen/config_doc.cc)
@@ -37,11 +37,12 @@ target_link_libraries(mortarmq-dump PRIVATE mortar_tools_common)
 file(GLOB CLI_SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} tools/cli/*.cc)
 list(REMOVE_ITEM CLI_SOURCES ${CLI_SHARED} tools/cli/completion.cc tools/cli/main.cc)
 add_library(mortar_cli OBJECT ${CLI_SOURCES})
-target_link_libraries(mortar_cli PUBLIC mortar_core mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
+target_link_libraries(mortar_cli PUBLIC mortar_broker mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
 mortar_compile_in_batches(mortar_cli 20)
 mortar_program(mortarmq tools/cli/main.cc tools/cli/completion.cc)
 target_link_libraries(mortarmq PRIVATE mortar_cli mortar_command_line)
 mortar_compile_in_batches(mortarmq 2)
+mortar_optimize_lightly(mortarmq mortarmqd)
 
 mortar_library(mortar_bench tools/bench)
 target_link_libraries(mortar_bench PUBLIC mortar_core mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)

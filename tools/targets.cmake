@@ -10,6 +10,15 @@ function(mortar_compile_in_batches target size)
   endif()
 endfunction()
 
+# For code that no message passes through: argument and configuration parsing, status pages. It compiles a quarter faster.
+function(mortar_optimize_lightly)
+  foreach(target ${ARGN})
+    target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>
+      # At -O1 gcc takes the value of an empty std::optional for used.
+      $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+  endforeach()
+endfunction()
+
 # Keeps the given files out of every batch.
 function(mortar_compile_alone)
   set_source_files_properties(${ARGN} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/client/refusals.h"
 #include "core/wire/codec.h"
 
 namespace mortar::client {
@@ -11,7 +12,6 @@ namespace mortar::client {
 namespace {
 
 // Between two tries of a request that was refused on a connection that goes on.
-constexpr Duration RETRY_PAUSE = milliseconds(100);
 
 ByteVector declare_frame(std::string_view name, std::uint16_t partition_count,
                          std::uint16_t flags) {

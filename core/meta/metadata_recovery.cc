@@ -36,7 +36,7 @@ struct Inventory {
     MutationId known_committed;
 };
 
-Error damaged(std::string detail) {
+Error damaged_files(std::string detail) {
     return make_error(ErrorCode::DAMAGED, std::move(detail));
 }
 bool is_damage(const Error& error) {
@@ -117,12 +117,13 @@ struct Replay {
 Result<void> take_record(const RawMetadataRecord& record, const std::string& path, Replay& replay) {
     const std::string where = path + ": mutation " + std::to_string(record.mutation_id.value);
     Result<Mutation> mutation = decode_metadata_record(record);
-    if (!mutation.ok()) return damaged(where + ": " + mutation.error().detail);
+    if (!mutation.ok()) return damaged_files(where + ": " + mutation.error().detail);
     if (mutation->leader_epoch < replay.end.last_leader_epoch()) {
-        return damaged(where + ": leader_epoch goes back");
+        return damaged_files(where + ": leader_epoch goes back");
     }
     const Result<void> fits = replay.end.validate(mutation->body);
-    if (!fits.ok()) return damaged(where + " does not fit the state: " + fits.error().to_string());
+    if (!fits.ok())
+        return damaged_files(where + " does not fit the state: " + fits.error().to_string());
     if (mutation->mutation_id == replay.committed.next()) replay.result.catalog = replay.end;
     replay.end.apply(*mutation);
     if (mutation->mutation_id > replay.committed)
@@ -271,8 +272,8 @@ class Recovery {
             logs.begin(), logs.end(), base.last_mutation().next(),
             [](MutationId needed, const LogFile& log) { return needed < log.first; });
         if (first_behind == logs.begin()) {
-            return damaged(folder_ + ": no log file holds mutation " +
-                           std::to_string(base.last_mutation().next().value));
+            return damaged_files(folder_ + ": no log file holds mutation " +
+                                 std::to_string(base.last_mutation().next().value));
         }
         for (auto log = first_behind - 1; log != logs.end(); ++log) {
             const bool is_last = log + 1 == logs.end();
@@ -282,13 +283,15 @@ class Recovery {
         const MutationId last = replay.end.last_mutation();
         for (const SnapshotFile& snapshot : inventory_.snapshots) {
             if (snapshot.offset > last) {
-                return damaged(snapshot.name + " is beyond the end of the log and cannot be read");
+                return damaged_files(snapshot.name +
+                                     " is beyond the end of the log and cannot be read");
             }
             if (!snapshot.state.has_value()) recovered.damaged_snapshots.push_back(snapshot.name);
         }
         if (last < known_durable_) {
-            return damaged(folder_ + " ends at mutation " + std::to_string(last.value) +
-                           ", but it was durable up to " + std::to_string(known_durable_.value));
+            return damaged_files(folder_ + " ends at mutation " + std::to_string(last.value) +
+                                 ", but it was durable up to " +
+                                 std::to_string(known_durable_.value));
         }
         if (recovered.tail.empty()) recovered.catalog = std::move(replay.end);
         return std::move(recovered);
@@ -297,7 +300,8 @@ class Recovery {
     // end: the mutation with which the next file begins; 0 for the last file. True when the file holds nothing yet.
     Result<bool> replay_file(Fiber& fiber, const LogFile& log, MutationId end, Replay& replay) {
         const Catalog& catalog = replay.end;
-        if (!log.has_sound_head) return damaged(log.path + " does not begin as a metadata log");
+        if (!log.has_sound_head)
+            return damaged_files(log.path + " does not begin as a metadata log");
         const auto file = MORTAR_TRY(env_.disk.open(fiber, log.path, OpenMode::READ));
         const std::uint64_t size_bytes = MORTAR_TRY(file->size(fiber));
         LogWindow window(*file, size_bytes);
@@ -319,23 +323,25 @@ class Recovery {
             const auto behind = MORTAR_TRY(window.record_at(fiber, *found));
             // A hole in what the snapshot already covers harms nobody.
             if (behind->mutation_id > catalog.last_mutation().next()) {
-                return damaged(log.path + ": mutation " + std::to_string(expected.value) +
-                               " is damaged, but mutation " +
-                               std::to_string(behind->mutation_id.value) + " behind it is not");
+                return damaged_files(log.path + ": mutation " + std::to_string(expected.value) +
+                                     " is damaged, but mutation " +
+                                     std::to_string(behind->mutation_id.value) +
+                                     " behind it is not");
             }
             expected = behind->mutation_id;
             file_offset = *found;
         }
         if (expected == end) return false;
         if (end != MutationId{}) {
-            return damaged(log.path + " ends before mutation " + std::to_string(expected.value));
+            return damaged_files(log.path + " ends before mutation " +
+                                 std::to_string(expected.value));
         }
         // One record at a time is in flight: more than one cannot be torn.
         const bool is_zero = MORTAR_TRY(
             window.is_zero_from(fiber, file_offset + metadata_aligned(METADATA_RECORD_BYTES_MAX)));
         if (!is_zero) {
-            return damaged(log.path + ": more than one record is damaged behind mutation " +
-                           std::to_string(expected.value - 1));
+            return damaged_files(log.path + ": more than one record is damaged behind mutation " +
+                                 std::to_string(expected.value - 1));
         }
         replay.result.is_tail_torn = !MORTAR_TRY(window.is_zero_from(fiber, file_offset));
         MORTAR_SOMETIMES(replay.result.is_tail_torn, "metadata log has a torn tail");

@@ -27,7 +27,7 @@ using nlohmann::ordered_json;
 constexpr std::uint16_t WINDOW_COUNT_MAX = 65'535;
 // Of letters that are published and not yet acknowledged.
 constexpr std::uint32_t REPLAY_WINDOW_BYTES = 64 * 1024 * 1024;
-constexpr std::size_t ERRORS_TOLD_MAX = 5;
+constexpr std::size_t REPLAY_ERRORS_SHOWN_MAX = 5;
 
 struct Letter {
     client::Message message;
@@ -376,7 +376,7 @@ class Replay {
         const Error& error = published.error();
         ++failed_count_;
         refused_ = refused_ || !is_local(error.code) || error.code == ErrorCode::INVALID_ARGUMENT;
-        if (failed_count_ > ERRORS_TOLD_MAX) return;
+        if (failed_count_ > REPLAY_ERRORS_SHOWN_MAX) return;
         (void)report(error, fmt::format("dead letter {} of partition {}: ",
                                         taken.letter.sequence.value, taken.letter.partition.value));
     }

@@ -31,6 +31,8 @@ inline constexpr std::size_t DISPATCH_OUTBOX_BYTES_MAX = 1u << 20;
 inline constexpr std::uint64_t DISPATCH_READ_BYTES = 64u << 10;
 inline constexpr std::uint64_t REDELIVERY_REACH =
     64;  // so far from the lowest ready message others are read with it
+// How many PULLs may serve other partitions while the one whose turn it is lacks credit.
+inline constexpr std::uint32_t OVERTAKING_PULLS_MAX = 8;
 inline constexpr Duration READ_RETRY_DELAY = seconds(1);
 inline constexpr unsigned DELIVERY_COUNTER_BITS = 40;
 
@@ -82,7 +84,8 @@ class Dispatcher final : public GroupCoordinator::Listener {
         std::shared_ptr<GroupProgress> group;
         CreditWindow credit;
         std::set<PartitionIndex> candidates;  // partitions that may have something to send
-        PartitionIndex first_partition;       // where the next PULL starts looking
+        PartitionIndex first_partition;       // whose turn it is: the next PULL starts there
+        std::uint32_t overtaken_count = 0;    // PULLs that served only others during this turn
         PullRun* pull = nullptr;              // owned by pulls_
         struct Queued {
             std::uint64_t end_place = 0;  // in the outbox
@@ -111,6 +114,7 @@ class Dispatcher final : public GroupCoordinator::Listener {
         bool is_full = false;  // max_msgs or max_bytes reached, or enough for who waits behind it
         bool has_no_credit = false;
         bool exceeds_window = false;
+        bool is_overtaking = false;  // the partition whose turn it is lacks credit
     };
 
     // dispatcher.cc
@@ -129,6 +133,8 @@ class Dispatcher final : public GroupCoordinator::Listener {
     void end_dispatch(PullRun& run);
     void run_pull(Fiber& fiber, const std::shared_ptr<PullRun>& run);
     Result<void> dispatch(Fiber& fiber, PullRun& run);
+    // Called after the first partition that had a message. False if the others must wait for it.
+    static bool end_turn(PullRun& run, PartitionIndex partition);
     Result<void> serve(Fiber& fiber, PullRun& run, PartitionIndex partition);
     bool may_send(const PullRun& run) const;
     void send_batch(PullRun& run, GroupPartition& source, PartitionIndex partition,

@@ -187,6 +187,7 @@ void Dispatcher::finish(const std::shared_ptr<PullRun>& run, const Result<void>&
         consumer.credit.has_count() && !starved_since_.contains(consumer.group->group_id()) &&
         has_backlog(consumer))
         starved_since_[consumer.group->group_id()] = env_.clock.now();
+    if (run->is_overtaking && run->sent_count > 0) ++consumer.overtaken_count;
     const SessionSubscriptions& session = consumer.member->session();
     // Answers leave in order of arrival, so those before this one must come to their end too (contract C1).
     end_pulls_before(session, run.get());
@@ -208,24 +209,42 @@ bool Dispatcher::may_send(const PullRun& run) const {
            (!options_.check_lease || options_.check_lease().ok());
 }
 
-// One look over all partitions that may have something, beginning where the last PULL did not.
+// One look over all partitions that may have something, beginning with the one whose turn it is.
 Result<void> Dispatcher::dispatch(Fiber& fiber, PullRun& run) {
     Subscriber& consumer = *run.consumer;
     run.has_no_credit = false;
     run.exceeds_window = false;
     PartitionIndex at = consumer.first_partition;
     std::size_t left_count = consumer.candidates.size();
-    const bool is_first_look = run.sent_count == 0;
-    for (bool is_first = is_first_look; left_count > 0 && may_send(run); --left_count) {
+    for (bool is_first = run.sent_count == 0; left_count > 0 && may_send(run); --left_count) {
         auto it = consumer.candidates.lower_bound(at);
         if (it == consumer.candidates.end()) it = consumer.candidates.begin();
         if (it == consumer.candidates.end()) break;
         const PartitionIndex partition = *it;
         at = partition.next();
-        if (std::exchange(is_first, false)) consumer.first_partition = at;
         MORTAR_TRY(serve(fiber, run, partition));
+        const bool had_message = run.sent_count > 0 || run.has_no_credit || run.exceeds_window;
+        if (had_message && std::exchange(is_first, false) && !end_turn(run, partition)) break;
     }
     return {};
+}
+
+// Guarantee C8. A partition keeps its turn until it has sent a message. If others could always use the credit as it comes free,
+// a large message would never fit, and one above the window would never be reported.
+bool Dispatcher::end_turn(PullRun& run, PartitionIndex partition) {
+    Subscriber& consumer = *run.consumer;
+    if (std::exchange(consumer.first_partition, partition) != partition)
+        consumer.overtaken_count = 0;
+    const bool is_blocked = run.sent_count == 0;
+    const bool is_overdue = is_blocked && consumer.overtaken_count >= OVERTAKING_PULLS_MAX;
+    MORTAR_SOMETIMES(is_overdue, "dispatch: partitions wait for one that lacks credit");
+    run.is_overtaking = is_blocked && !is_overdue;
+    // Waiting does not help a message above the window, so its turn ends with the error.
+    if (!is_blocked || (is_overdue && run.exceeds_window)) {
+        consumer.first_partition = partition.next();
+        consumer.overtaken_count = 0;
+    }
+    return !is_overdue;
 }
 
 Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partition) {

@@ -181,6 +181,8 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "timers run late after a stall", "the process stood still over many deadlines"},
         {NONE, "timers give way to others", "a million deadlines at once do not stop the rest"},
         {NONE, "dispatch waits for a full outbox", "a consumer that reads slower than its credit"},
+        {NONE, "dispatch: partitions wait for one that lacks credit",
+         "a large message was overtaken as often as it may be"},
         {BOTH, "subscribe: LATEST waits for the end to be committed",
          "a start at the end, while the end is uncertain"},
         {NONE, "SUB took longer than its client was told to wait", "no majority for a new member"},

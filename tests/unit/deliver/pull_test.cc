@@ -256,6 +256,59 @@ TEST(Contract, C5_a_message_above_the_window_is_said_only_when_nothing_else_goes
     EXPECT_EQ(client.last_error(), ErrorCode::MESSAGE_EXCEEDS_CREDIT);
 }
 
+TEST(Contract, C8_a_large_message_gets_the_credit_that_small_ones_keep_using) {
+    DeliveryBench bench(2);
+    for (int i = 0; i < 200; ++i)
+        bench.publish(std::string(10, 's'), 0);
+    bench.publish(std::string(95, 'L'), 1);
+    Reader client(bench, "g", wire::StartPolicy::EARLIEST, 100, 100);
+    std::deque<Message> held;
+    std::size_t small_count = 0;
+    // A handler that is always behind: one ACK, then a PULL for the credit that it freed.
+    for (int round = 0; round < 40 && (held.empty() || held.back().value[0] != 'L'); ++round) {
+        if (!held.empty()) {
+            ASSERT_TRUE(client.ack(held.front()));
+            held.pop_front();
+            ++small_count;
+        }
+        for (const Message& message : client.pull())
+            held.push_back(message);
+    }
+    ASSERT_EQ(held.size(), 1u);
+    EXPECT_EQ(held.front().value[0], 'L');
+    EXPECT_EQ(small_count, 10u + 8u);
+}
+
+TEST(Contract, C8_a_message_above_the_window_is_reported_though_others_have_a_backlog) {
+    DeliveryBench bench(2);
+    bench.publish(std::string(500, 'x'), 0);
+    for (int i = 0; i < 30; ++i)
+        bench.publish("s", 1);
+    Reader client(bench, "g", wire::StartPolicy::EARLIEST, 100, 100);
+    for (int i = 0; i < 8; ++i)
+        ASSERT_EQ(client.pull(1).size(), 1u);
+    EXPECT_TRUE(client.pull(1).empty());
+    EXPECT_EQ(client.last_error(), ErrorCode::MESSAGE_EXCEEDS_CREDIT);
+    EXPECT_EQ(client.pull(1).size(), 1u) << "a client that keeps its window still gets the others";
+}
+
+TEST(Contract, C8_a_pull_without_credit_does_not_use_up_a_turn) {
+    DeliveryBench bench(2);
+    for (std::uint16_t i = 0; i < 8; ++i)
+        bench.publish("m", i % 2);
+    Reader client(bench, "g", wire::StartPolicy::EARLIEST, 1);
+    std::vector<int> partitions;
+    for (int i = 0; i < 4; ++i) {
+        const auto messages = client.pull();
+        ASSERT_EQ(messages.size(), 1u);
+        partitions.push_back(messages[0].msg.partition.value);
+        EXPECT_TRUE(client.pull().empty());
+        EXPECT_EQ(client.last_error(), ErrorCode::NO_CREDIT);
+        ASSERT_TRUE(client.ack(messages[0]));
+    }
+    EXPECT_EQ(partitions, (std::vector<int>{0, 1, 0, 1}));
+}
+
 // Another leader may know of an ACK that this one does not.
 TEST(Contract, D1_without_a_lease_nothing_is_delivered) {
     DeliveryBench bench;

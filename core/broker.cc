@@ -159,6 +159,8 @@ void Broker::build_replica() {
     office.delivery.poll_max_wait = milliseconds(config.poll_max_wait_ms);
     office.delivery.credit_initial_count = config.credit_initial_count;
     office.delivery.ledger_bytes_min = options_.ledger_bytes_min;
+    office.delivery.unsettled_count_max = options_.unsettled_count_max;
+    office.delivery.observer = options_.delivery_observer;
     office.partition_default_count = config.partition_default_count;
     parts.office =
         std::make_unique<LeaderOffice>(env_, *parts.storage.metadata(), *parts.storage.partitions(),

@@ -34,7 +34,9 @@ struct BrokerOptions {
     // Not configuration; the simulator makes them small to reach what is rare.
     std::uint64_t checkpoint_every_bytes = LogOptions{}.checkpoint_every_bytes;
     std::uint64_t ledger_bytes_min = LEDGER_BYTES_MIN;
+    std::size_t unsettled_count_max = UNSETTLED_COUNT_MAX;
     CareOptions care{};
+    DeliveryObserver* delivery_observer = nullptr;  // must outlive the broker
     // Lower: this node stands for one that has not been upgraded yet (contract F6).
     std::uint16_t peer_version_max = peer::PEER_VERSION_MAX;
     // Called once, when clients are let in. May be null; must not suspend.

@@ -112,6 +112,8 @@ class SimNode {
     // The kernel answers: false from a power loss until restart().
     bool powered() const { return powered_; }
     bool paused() const { return paused_; }
+    // In true time, of the latest pause.
+    MonoTime paused_until() const { return paused_until_; }
     // Counts from 1; restart() begins the next.
     std::uint64_t life() const { return life_; }
 

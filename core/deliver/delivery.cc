@@ -8,6 +8,7 @@
 #include "core/deliver/dispatcher.h"
 #include "core/deliver/group_store.h"
 #include "core/group/coordinator.h"
+#include "core/group/observer.h"
 
 namespace mortar {
 namespace {
@@ -18,26 +19,32 @@ class DeliveryService final : public Delivery {
                     const Admission& admission, Publisher::Term term, DeliveryOptions options);
 
     void handle_sub(Fiber& fiber, Session& session, const wire::Sub& sub, Reply reply) override {
+        observe(session, sub, reply);
         if (session.subscriptions == nullptr)
             session.subscriptions = coordinator_.open_session(session.outbox);
         coordinator_.handle_sub(fiber, session.subscriptions, sub, std::move(reply));
     }
     void handle_heartbeat(Fiber& fiber, Session& session, const wire::Heartbeat& heartbeat,
                           Reply reply) override {
+        observe(session, heartbeat, reply);
         coordinator_.handle_heartbeat(fiber, session.subscriptions.get(), heartbeat,
                                       std::move(reply));
     }
     void handle_control_ack(Session& session, const wire::ControlAck& control_ack,
                             Reply reply) override {
+        observe(session, control_ack, reply);
         coordinator_.handle_control_ack(session.subscriptions.get(), control_ack, std::move(reply));
     }
     void handle_pull(Session& session, const wire::Pull& pull, Reply reply) override {
+        observe(session, pull, reply);
         dispatcher_.handle_pull(session.subscriptions.get(), pull, std::move(reply));
     }
     void handle_credit(Session& session, const wire::Credit& credit, Reply reply) override {
+        observe(session, credit, reply);
         dispatcher_.handle_credit(session.subscriptions.get(), credit, std::move(reply));
     }
     void on_other_frame(Session& session) override {
+        if (options_.observer != nullptr) options_.observer->on_other_frame(session.outbox);
         if (session.subscriptions != nullptr) dispatcher_.end_pulls(*session.subscriptions);
     }
     void handle_ack(Session& session, const wire::Ack& ack, Reply reply) override;
@@ -71,6 +78,12 @@ class DeliveryService final : public Delivery {
     bool is_stalled(GroupId group_id) const override { return dispatcher_.is_stalled(group_id); }
 
   private:
+    template <class Request>
+    void observe(Session& session, const Request& request, const Reply& reply) const {
+        if (options_.observer == nullptr) return;
+        session.outbox.set_observer(options_.observer);
+        options_.observer->on_request(session.outbox, reply.slot(), request);
+    }
     void load(Fiber& fiber);
     // The partition that an ACK or NACK names, if its sender may settle messages there.
     Result<GroupPartition*> settle_target(const Session& session, SubscriptionId subscription_id,
@@ -99,8 +112,11 @@ DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable
       mover_(env, fibers_, store_, DeadLetterWriter(env, partitions, admission, std::move(term)),
              options_.delivery_max_attempts),
       dispatcher_(env, timers_, fibers_, partitions, store_, options_),
-      coordinator_({env, timers_, fibers_, metadata, partitions, store_, dispatcher_},
-                   options_.has_peers, options_.delivery_lease) {
+      coordinator_(
+          {env, timers_, fibers_, metadata, partitions, store_, dispatcher_, options_.observer},
+          options_.has_peers, options_.delivery_lease) {
+    if (options_.observer != nullptr)
+        options_.observer->on_term_started(options_.leader_epoch, partitions);
     fibers_.spawn("deliver.timers",
                   [this, &clock = env.clock](Fiber& fiber) { timers_.run(fiber, clock); });
     fibers_.spawn("deliver.load", [this](Fiber& fiber) { load(fiber); });
@@ -113,6 +129,7 @@ void DeliveryService::load(Fiber& fiber) {
         store_.restore_group(group, *cursors);
         coordinator_.restore_group(group);
     }
+    if (options_.observer != nullptr) options_.observer->on_term_loaded();
     coordinator_.start();
     store_.start(fibers_);
     mover_.start();
@@ -138,6 +155,7 @@ Result<GroupPartition*> DeliveryService::settle_target(const Session& session,
 }
 
 void DeliveryService::handle_ack(Session& session, const wire::Ack& ack, Reply reply) {
+    observe(session, ack, reply);
     const Result<GroupPartition*> target = settle_target(session, ack.subscription_id, ack.topic_id,
                                                          ack.partition, ack.ownership_epoch);
     if (!target.ok()) return reply.error(target.error());
@@ -149,6 +167,7 @@ void DeliveryService::handle_ack(Session& session, const wire::Ack& ack, Reply r
 }
 
 void DeliveryService::handle_nack(Session& session, const wire::Nack& nack, Reply reply) {
+    observe(session, nack, reply);
     const Result<GroupPartition*> target = settle_target(
         session, nack.subscription_id, nack.topic_id, nack.partition, nack.ownership_epoch);
     if (!target.ok()) return reply.error(target.error());
@@ -162,6 +181,7 @@ void DeliveryService::handle_nack(Session& session, const wire::Nack& nack, Repl
 }
 
 void DeliveryService::on_session_closed(Session& session) {
+    if (options_.observer != nullptr) options_.observer->on_session_closed(session.outbox);
     const std::shared_ptr<SessionSubscriptions> subscriptions = std::move(session.subscriptions);
     if (subscriptions == nullptr) return;
     coordinator_.close_session(*subscriptions);
@@ -183,6 +203,7 @@ Result<void> DeliveryService::remove_group(Fiber& fiber, GroupId group_id) {
 }
 
 void DeliveryService::stop() {
+    if (options_.observer != nullptr) options_.observer->on_term_ended();
     mover_.stop();
     store_.stop();
     coordinator_.stop();

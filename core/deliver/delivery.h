@@ -31,6 +31,8 @@ inline constexpr std::size_t DISPATCH_FIBERS_MAX = 8192;
 
 inline constexpr Duration STALL_TIME = seconds(10);
 
+class DeliveryObserver;  // group/observer.h
+
 struct DeliveryOptions {
     std::uint32_t delivery_max_attempts = 5;
     Duration delivery_lease = seconds(30);
@@ -51,6 +53,7 @@ struct DeliveryOptions {
     std::function<void(const Error&)> on_ledger_failed;
     // An event was not committed in time.
     std::function<void(const ReplicatedLog& ledger)> on_overdue;
+    DeliveryObserver* observer = nullptr;  // must outlive the connections
 };
 
 // What a term counts beside the groups' books.

@@ -2,6 +2,7 @@
 
 #include "core/base/assert.h"
 #include "core/fiber/deadline.h"
+#include "core/group/observer.h"
 #include "core/produce/publish.h"
 
 namespace mortar {
@@ -19,6 +20,18 @@ Error read_only() {
                       "the delivery ledger takes nothing at the moment: send it again later");
 }
 
+void observe_ended(DeliveryObserver& observer, LedgerKey key, const DeliveryBook::Ended& ended) {
+    std::vector<Sequence> failed;
+    for (const DeliveryBook::Failed& message : ended.failed)
+        failed.push_back(message.sequence);
+    std::vector<Sequence> returned;
+    for (const auto& [first, count] : ended.returned) {
+        for (std::uint32_t i = 0; i < count; ++i)
+            returned.push_back(first.plus(i));
+    }
+    observer.on_deliveries_ended(key, failed, returned);
+}
+
 }  // namespace
 
 GroupPartition::GroupPartition(const Parts& parts, LedgerKey key, const Cursor& cursor)
@@ -28,10 +41,12 @@ GroupPartition::GroupPartition(const Parts& parts, LedgerKey key, const Cursor& 
       on_overdue_(parts.on_overdue),
       on_dying_(parts.on_dying),
       on_acknowledged_(parts.on_acknowledged),
+      observer_(parts.observer),
       key_(key),
       book_(DeliveryBook::restore(parts.options, cursor, parts.env.clock.now(), parts.jitter)),
       timer_(parts.timers, [this] { on_timer(); }),
       overdue_timer_(parts.timers, [this] { answer_overdue(); }) {
+    if (observer_ != nullptr) observer_->on_cursor_restored(key_, cursor);
     const std::optional<Sequence> dying = book_.next_dying();
     MORTAR_SOMETIMES(dying && book_.twin_next_sequence(*dying),
                      "burial: an intent outlived its leader");
@@ -144,11 +159,13 @@ void GroupPartition::write_failure(const DeliveryBook::Failed& failed, Reply rep
 
 std::uint64_t GroupPartition::write(const LedgerEvent& event, Pending what, Reply reply) {
     const std::uint64_t mark = ledger_.append(event, *this);
+    if (observer_ != nullptr) observer_->on_appended(event, mark);
     wait_for_commit(mark, what, event.first, std::move(reply));
     return mark;
 }
 
 std::uint64_t GroupPartition::bury_begin(Sequence sequence, Sequence twin_next_sequence) {
+    if (observer_ != nullptr) observer_->on_move_started(key_, sequence);
     const bool has_intent = book_.twin_next_sequence(sequence).has_value();
     book_.bury_begin(sequence, twin_next_sequence);
     if (has_intent) return 0;
@@ -170,6 +187,7 @@ void GroupPartition::park(Sequence sequence) {
 }
 
 void GroupPartition::postpone_burial(Sequence sequence, MonoTime until) {
+    if (observer_ != nullptr) observer_->on_move_postponed(key_, sequence);
     book_.postpone(sequence, until);
     arm_timer();
 }
@@ -202,6 +220,7 @@ void GroupPartition::answer_overdue() {
 
 void GroupPartition::on_committed() {
     const std::uint64_t committed_mark = ledger_.committed_mark();
+    if (observer_ != nullptr) observer_->on_committed(committed_mark);
     const MonoTime now = env_.clock.now();
     const bool was_full = !book_.may_touch_more();
     while (!waiting_.empty() && waiting_.front().mark <= committed_mark) {
@@ -240,6 +259,7 @@ void GroupPartition::tell_dying() {
 void GroupPartition::apply(const DeliveryBook::Ended& ended) {
     MORTAR_SOMETIMES(!ended.failed.empty(), "delivery: a message is blamed for a silent end");
     MORTAR_SOMETIMES(!ended.returned_bytes.empty(), "delivery: messages come back uncounted");
+    if (observer_ != nullptr) observe_ended(*observer_, key_, ended);
     for (const DeliveryBook::Failed& failed : ended.failed)
         write_failure(failed, Reply());
     for (const std::uint32_t message_bytes : ended.returned_bytes)

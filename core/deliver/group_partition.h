@@ -19,6 +19,8 @@
 
 namespace mortar {
 
+class DeliveryObserver;  // group/observer.h
+
 // A dead letter tells when its message first failed. Of more messages than this at one time it tells the last failure only.
 inline constexpr std::size_t FIRST_FAILURE_COUNT_MAX = 4096;
 
@@ -49,6 +51,7 @@ class GroupPartition final : public Ledger::Writer {
         std::function<void(LedgerKey)> on_dying;
         // An ACK came in time.
         std::function<void(LedgerKey, Sequence)> on_acknowledged = {};
+        DeliveryObserver* observer = nullptr;
     };
     GroupPartition(const Parts& parts, LedgerKey key, const Cursor& cursor);
     ~GroupPartition() override;
@@ -109,6 +112,7 @@ class GroupPartition final : public Ledger::Writer {
     std::function<void()> on_overdue_;
     std::function<void(LedgerKey)> on_dying_;
     std::function<void(LedgerKey, Sequence)> on_acknowledged_;
+    DeliveryObserver* observer_;
     LedgerKey key_;
     DeliveryBook book_;
     std::map<Sequence, std::uint64_t> first_failures_;  // unix ms; at most FIRST_FAILURE_COUNT_MAX

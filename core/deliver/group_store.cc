@@ -5,6 +5,7 @@
 #include "core/base/assert.h"
 #include "core/deliver/dead_letter.h"
 #include "core/fiber/deadline.h"
+#include "core/group/observer.h"
 
 namespace mortar {
 namespace {
@@ -167,7 +168,9 @@ const GroupProgress& GroupStore::add_group(const ConsumerGroup& group, Ledger::C
         on_dying_,
         [this, topic_id = group.topic_id](LedgerKey key, Sequence sequence) {
             note_latency({topic_id, key.partition}, sequence);
-        }};
+        },
+        options_.observer};
+    if (options_.observer != nullptr) options_.observer->on_group_opened(group);
     const auto [it, is_new] =
         groups_.emplace(group.group_id, std::make_shared<GroupProgress>(group, parts, cursors));
     MORTAR_ASSERT(is_new);
@@ -212,7 +215,10 @@ void GroupStore::end_group(GroupId group_id) {
     const std::shared_ptr<GroupProgress> group = find(group_id);
     if (group == nullptr || group->is_deleted()) return;
     unavailable_groups_.erase(group_id);
-    if (metadata_.catalog().find_topic(group->topic_id()) == nullptr) {
+    const bool is_topic_deleted = metadata_.catalog().find_topic(group->topic_id()) == nullptr;
+    if (options_.observer != nullptr)
+        options_.observer->on_group_deleted(group_id, is_topic_deleted);
+    if (is_topic_deleted) {
         tally_.deleted_groups.erase(group->topic_id());
     } else {
         add_totals(*group, tally_.deleted_groups[group->topic_id()]);

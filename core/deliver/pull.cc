@@ -4,6 +4,7 @@
 #include "core/base/assert.h"
 #include "core/deliver/dispatcher.h"
 #include "core/fiber/deadline.h"
+#include "core/group/observer.h"
 #include "core/wire/codec.h"
 #include "core/wire/envelope.h"
 
@@ -282,8 +283,13 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
             read_bytes = std::min(
                 read_bytes, run.max_bytes - std::min<std::uint64_t>(run.sent_bytes, run.max_bytes));
         const std::uint64_t life = source.life();
+        DeliveryObserver* observer = options_.observer;
+        if (observer != nullptr) observer->on_read_started(consumer.member->member_id());
         Result<RecordBatch> batch = stored->read(fiber, range->from, range->through,
                                                  std::max<std::uint64_t>(read_bytes, 1));
+        if (observer != nullptr)
+            observer->on_read_ended(consumer.member->member_id(), partition,
+                                    batch.ok() ? &*batch : nullptr);
         if (batch.is(ErrorCode::CANCELLED)) return batch.error();
         // Contract G5: after its REVOKE nothing of a partition goes out, whenever it was read.
         if (consumer.member->ended() || source.life() != life ||

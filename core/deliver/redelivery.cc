@@ -213,8 +213,18 @@ DeliveryBook::Ended DeliveryBook::expire(MonoTime now, Rng& jitter, DeliveryId u
             const std::uint32_t failed_count = fail_blamed(run, lowest, now, jitter, ended);
             if (failed_count == run.count) continue;
             run.drop_front(failed_count);
-            if (run.reference >= unsent_from.value) run.is_owned = false;  // nor shields others
-            ended.returned_bytes.insert(ended.returned_bytes.end(), run.count, run.message_bytes);
+            ended.add_returned(run.first, run.count, run.message_bytes);
+            // What the owner has not seen does not shield others from blame either.
+            if (run.reference < unsent_from.value &&
+                unsent_from.value - run.reference < run.count) {
+                Run sent = run;
+                sent.count = static_cast<std::uint32_t>(unsent_from.value - run.reference);
+                run.drop_front(sent.count);
+                uncount(sent);
+                sent.rest(State::READY);
+                put(sent);
+            }
+            if (run.reference >= unsent_from.value) run.is_owned = false;
         }
         uncount(run);
         if (run.is_dying()) {
@@ -244,7 +254,7 @@ DeliveryBook::Ended DeliveryBook::release_owner(bool is_clean, MonoTime now, Rng
     runs_.change_all([&](Run& run) {
         run.is_owned = false;
         if (run.state != State::LEASED) return;
-        ended.returned_bytes.insert(ended.returned_bytes.end(), run.count, run.message_bytes);
+        ended.add_returned(run.first, run.count, run.message_bytes);
         uncount(run);
         run.rest(State::READY);
         count(run);
@@ -420,6 +430,12 @@ void DeliveryBook::check() const {
     const SettledCounts& c = counts();
     MORTAR_ASSERT(sequence_distance(start_after(), next_first_) - 1 ==
                   c.acknowledged + c.dead + c.parked + unsettled_count());
+}
+
+void DeliveryBook::Ended::add_returned(Sequence first, std::uint32_t count,
+                                       std::uint32_t message_bytes) {
+    returned_bytes.insert(returned_bytes.end(), count, message_bytes);
+    returned.emplace_back(first, count);
 }
 
 void DeliveryBook::Run::drop_front(std::uint32_t dropped_count) {

@@ -104,7 +104,9 @@ class DeliveryBook {
     // What a lease expiry or the end of a member did. The failed ones are FAILING, the rest READY.
     struct Ended {
         std::vector<Failed> failed;
-        std::vector<std::uint32_t> returned_bytes;  // one an uncounted return
+        std::vector<std::uint32_t> returned_bytes;                 // one an uncounted return
+        std::vector<std::pair<Sequence, std::uint32_t>> returned;  // the same, as first and count
+        void add_returned(Sequence first, std::uint32_t count, std::uint32_t message_bytes);
     };
     // Leases, backoffs and postponements that are over; while next_deadline() is past there are more.
     // unsent_from: the owner cannot have seen this delivery nor a later one, so none of them is to blame.

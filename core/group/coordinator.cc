@@ -5,6 +5,7 @@
 
 #include "core/base/assert.h"
 #include "core/fiber/deadline.h"
+#include "core/group/observer.h"
 #include "core/produce/publish.h"
 
 namespace mortar {
@@ -17,6 +18,7 @@ GroupCoordinator::GroupCoordinator(const Parts& parts, bool has_peers, Duration 
       partitions_(parts.partitions),
       storage_(parts.storage),
       listener_(parts.listener),
+      observer_(parts.observer),
       has_peers_(has_peers),
       terms_{static_cast<std::uint32_t>(delivery_lease.to_ms()),
              static_cast<std::uint32_t>(REVOKE_WAIT_MAX.to_ms())},
@@ -303,6 +305,7 @@ void GroupCoordinator::expel(GroupMember& member, GroupMember::Timeout timeout) 
     MORTAR_SOMETIMES(!is_silent, "a member that confirms no NOTICE is expelled");
     env_.log.info("member_expelled", {{"member_id", std::to_string(member.member_id().value)},
                                       {"reason", is_silent ? "silent" : "no_control_ack"}});
+    if (observer_ != nullptr) observer_->on_expelled(member.member_id());
     end_member(member, EndReason::EXPELLED);
 }
 

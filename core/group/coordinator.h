@@ -27,6 +27,7 @@
 
 namespace mortar {
 
+class DeliveryObserver;
 class PartitionTable;
 
 inline constexpr std::size_t SUBSCRIPTION_COUNT_MAX = 65'535;  // a node; 0 is never given
@@ -79,6 +80,7 @@ class GroupCoordinator {
         PartitionTable& partitions;
         Storage& storage;
         Listener& listener;
+        DeliveryObserver* observer = nullptr;
     };
     // has_peers: a corrupt partition can be repaired, so a SUB that needs it may be retried.
     GroupCoordinator(const Parts& parts, bool has_peers, Duration delivery_lease);
@@ -148,6 +150,7 @@ class GroupCoordinator {
                             const Ownership& ownership);
     static Result<MutationBody> make_join(const LiveGroup& group, const Catalog& catalog);
     static Result<MutationBody> next_change(const LiveGroup& group, const Catalog& catalog);
+    Result<MutationId> propose(Fiber& fiber, std::function<Result<MutationBody>(const Catalog&)> make);
     Result<MemberId> commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group);
     // What the catalog lacks of this group's truth is committed soon.
     void queue_change(const std::shared_ptr<LiveGroup>& group);
@@ -165,6 +168,7 @@ class GroupCoordinator {
     PartitionTable& partitions_;
     Storage& storage_;
     Listener& listener_;
+    DeliveryObserver* observer_;
     bool has_peers_;
     wire::SubTerms terms_;
     std::map<GroupId, std::shared_ptr<LiveGroup>> groups_;

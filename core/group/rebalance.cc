@@ -9,6 +9,7 @@
 #include "core/fiber/deadline.h"
 #include "core/group/assignment.h"
 #include "core/group/coordinator.h"
+#include "core/group/observer.h"
 
 namespace mortar {
 namespace {
@@ -86,13 +87,21 @@ Result<MutationBody> GroupCoordinator::next_change(const LiveGroup& group, const
     return MutationBody(std::move(body));
 }
 
+Result<MutationId> GroupCoordinator::propose(Fiber& fiber, std::function<Result<MutationBody>(const Catalog&)> make) {
+    if (observer_ != nullptr) observer_->on_proposal_started();
+    Result<MutationId> committed = metadata_.propose(fiber, std::move(make));
+    if (observer_ != nullptr)
+        observer_->on_proposal_ended(!committed.ok() && !committed.is(ErrorCode::NOT_FOUND));
+    return committed;
+}
+
 Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
                                                const std::shared_ptr<LiveGroup>& group) {
     const MonoTime deadline = deadline_after(env_.clock, LEAVE_WAIT_MAX);
     while (group->consumers.size() < GROUP_MEMBER_COUNT_MAX) {
         ++group->joining_count;
-        const Result<MutationId> joined = metadata_.propose(
-            fiber, [&](const Catalog& catalog) { return make_join(*group, catalog); });
+        const Result<MutationId> joined =
+            propose(fiber, [&](const Catalog& catalog) { return make_join(*group, catalog); });
         --group->joining_count;
         if (joined.ok()) return MemberId(joined->value);
         // It may be committed yet, and others may have left the assignment to this one.
@@ -123,8 +132,8 @@ void GroupCoordinator::run_changes(Fiber& fiber) {
         const std::shared_ptr<LiveGroup> group = std::move(to_change_.front());
         to_change_.pop_front();
         group->is_change_queued = false;
-        const Result<MutationId> committed = metadata_.propose(
-            fiber, [&](const Catalog& catalog) { return next_change(*group, catalog); });
+        const Result<MutationId> committed =
+            propose(fiber, [&](const Catalog& catalog) { return next_change(*group, catalog); });
         if (stopping_ || committed.is(ErrorCode::CANCELLED)) return;
         if (committed.ok() || committed.is(ErrorCode::NOT_FOUND)) {
             carry_out(group);

@@ -16,6 +16,16 @@ void Outbox::count(std::size_t bytes) {
 }
 
 void Outbox::push(ByteVector frames) {
+    if (observer_ != nullptr) observer_->on_push(*this, frames, {});
+    queue(std::move(frames));
+}
+
+void Outbox::append(ByteSpan frames) {
+    if (observer_ != nullptr) observer_->on_push(*this, frames, {});
+    queue_copy(frames);
+}
+
+void Outbox::queue(ByteVector frames) {
     if (finished_ || frames.empty()) return;
     if (!gather(frames, true)) {
         count(frames.size());
@@ -24,7 +34,7 @@ void Outbox::push(ByteVector frames) {
     ready_.notify_one();
 }
 
-void Outbox::append(ByteSpan frames) {
+void Outbox::queue_copy(ByteSpan frames) {
     if (finished_ || frames.empty()) return;
     if (!gather(frames, true)) {
         count(frames.size());
@@ -34,10 +44,11 @@ void Outbox::append(ByteSpan frames) {
 }
 
 void Outbox::push(ByteVector head, ByteSpan value, std::shared_ptr<const void> owner) {
+    if (observer_ != nullptr) observer_->on_push(*this, head, value);
     if (finished_) return;
     if (value.size() <= COPY_BYTES_MAX) {
         head.insert(head.end(), value.begin(), value.end());
-        push(std::move(head));
+        queue(std::move(head));
         return;
     }
     MORTAR_ASSERT(owner != nullptr);
@@ -137,6 +148,8 @@ Reply ReplyQueue::open(wire::Op op, std::size_t request_bytes) {
 }
 
 void ReplyQueue::detach() {
+    if (outbox_ != nullptr && outbox_->observer_ != nullptr)
+        outbox_->observer_->on_detached(*outbox_);
     outbox_ = nullptr;
     closing_ = true;
     on_internal_error_ = {};
@@ -157,6 +170,7 @@ void ReplyQueue::expire(std::uint64_t slot, wire::Op op, const Error& error) {
 
 void ReplyQueue::answer(std::uint64_t slot, bool closes) {
     if (!is_awaited(slot)) return;
+    if (outbox_->observer_ != nullptr) outbox_->observer_->on_response(*outbox_, slot, scratch_);
     closing_ = closing_ || closes;
     if (slot != first_slot_) {
         Slot& waiting = slots_[slot - first_slot_];
@@ -164,11 +178,11 @@ void ReplyQueue::answer(std::uint64_t slot, bool closes) {
         waiting.closes = closes;
         return;
     }
-    outbox_->append(scratch_);
+    outbox_->queue_copy(scratch_);
     leave(closes);
     while (outbox_ != nullptr && !slots_.empty() && !slots_.front().frame.empty()) {
         Slot& next = slots_.front();
-        outbox_->push(std::move(next.frame));
+        outbox_->queue(std::move(next.frame));
         leave(next.closes);
     }
     answered_.notify_all();
@@ -176,7 +190,8 @@ void ReplyQueue::answer(std::uint64_t slot, bool closes) {
 
 void ReplyQueue::push_behind(std::uint64_t slot, ByteSpan frames) {
     if (outbox_ == nullptr) return;
-    if (slot < first_slot_) return outbox_->append(frames);
+    if (outbox_->observer_ != nullptr) outbox_->observer_->on_push(*outbox_, frames, {});
+    if (slot < first_slot_) return outbox_->queue_copy(frames);
     ByteVector& answer = slots_[slot - first_slot_].frame;
     MORTAR_ASSERT(!answer.empty());
     answer.insert(answer.end(), frames.begin(), frames.end());

@@ -48,6 +48,22 @@ class OutboxBudget {
     std::size_t used_bytes_ = 0;
 };
 
+class Outbox;
+
+// For the simulator: sees each frame when the broker decides to send it, which can be long before the socket takes it.
+class OutboxObserver {
+  public:
+    // Possibly out of turn.
+    virtual void on_response(const Outbox& outbox, std::uint64_t slot, ByteSpan frame) = 0;
+    // A MSG or a NOTICE. value is the end of the frame, if that is passed apart.
+    virtual void on_push(const Outbox& outbox, ByteSpan frame, ByteSpan value) = 0;
+    // The connection is closing, and no further response will be sent.
+    virtual void on_detached(const Outbox& outbox) = 0;
+
+  protected:
+    ~OutboxObserver() = default;
+};
+
 class Outbox {
   public:
     explicit Outbox(OutboxBudget* budget = nullptr) : budget_(budget) {}
@@ -99,11 +115,19 @@ class Outbox {
     Event& ready() { return ready_; }
     Event& drained() { return drained_; }
 
+    // The observer must outlive the outbox.
+    void set_observer(OutboxObserver* observer) { observer_ = observer; }
+
   private:
+    friend class ReplyQueue;
+    // As push and append, unseen by the observer.
+    void queue(ByteVector frames);
+    void queue_copy(ByteSpan frames);
     bool gather(ByteSpan bytes, bool ends_frame);
     void count(std::size_t bytes);
 
     OutboxBudget* budget_;
+    OutboxObserver* observer_ = nullptr;
     std::vector<Part> parts_;
     std::size_t size_bytes_ = 0;
     std::uint64_t written_bytes_ = 0;

@@ -1,102 +1,135 @@
-// MortarMQ for browsers and Node. Errors are thrown as MortarError; `name` is that of the protocol's registry (docs/errors.md).
+// The MortarMQ client for Node and browsers. Calls fail with a MortarError. The manual is docs/javascript.md.
 
 export interface ConnectOptions {
-  /** `ws://host:port`, the listen_ws of every node of the cluster: only these are tried, and one of them must lead. */
+  /**
+   * The nodes of the cluster, as an array or separated by commas: `tcp://host:port` for `listen_client` (Node only), `ws://` or
+   * `wss://` for `listen_ws`, or `host:port` for either. Over WebSocket, list every node.
+   */
   addresses?: string | string[];
   token?: string;
-  /** After so long a message that was not confirmed fails with TIMED_OUT. */
+  /** The time limit of a publish or an administrative call, from the moment of the call. Default 120,000; may be Infinity. */
   timeoutMs?: number;
-  /** How long connect waits for a leader. Afterwards the client reconnects by itself, for ever. */
+  /** How long `connect` waits for a leader. Afterwards the client reconnects without limit. Default 10,000. */
   connectTimeoutMs?: number;
-  /** For a Node without its own. */
+  /** The default time limit of `close`. Default 30,000. */
+  closeTimeoutMs?: number;
+  /** The limit on the keys and values of unconfirmed messages. One message always fits. Default 64 MiB. */
+  bufferBytes?: number;
+  /** A WebSocket class to use instead of the global one. With it, `host:port` always means WebSocket. */
   WebSocket?: new (url: string) => unknown;
-  /** A leader was found, at this address. */
+  /** The client has found the leader at this address. */
   onConnected?: (address: string) => void;
   onDisconnected?: (why: MortarError) => void;
+  /** Reports unknown options, a full group, and the failure of a consumer that nobody observes. Default `console.warn`. */
+  onWarning?: (text: string) => void;
 }
 
-/** Resolves once a leader answers. TIMED_OUT tells the last reason; AUTH_FAILED, UNSUPPORTED_VERSION. */
-export function connect(options?: ConnectOptions): Promise<Client>;
+/** Resolves once the leader responds. Fails with TIMED_OUT, AUTH_FAILED, UNSUPPORTED_VERSION or INVALID_ARGUMENT. */
+export function connect(options?: ConnectOptions | string | string[]): Promise<Client>;
+
+export interface PublishOptions {
+  /** At most 255 bytes. Messages with the same key go to the same partition. */
+  key?: string | ArrayBuffer | ArrayBufferView;
+}
 
 export interface Receipt {
   partition: number;
-  /** Its place in the partition, from 1. */
+  /** The position in the partition, from 1. */
   sequence: number;
-  /** An earlier try had stored it. */
+  /** An earlier attempt had already stored the message. */
   isDuplicate: boolean;
 }
 
 export interface ConsumeOptions {
-  /** Where the group begins; counts when this consumer's coming creates it. */
+  /** Where the group starts, if this consumer creates it. Default `earliest`. */
   start?: "earliest" | "latest";
-  /** How many messages may be here and not settled. */
+  /** How many unsettled messages the consumer may hold, including prefetched ones. Default 256. */
   credit?: number;
   /** Needed only with a 0.1.0 broker: its delivery_lease_ms. Later brokers report their lease. */
   leaseMs?: number;
   /**
-   * How long a partition that moves to another member, or `close`, waits for a message that is being handled. The default is
-   * 60,000. At most an hour, and at most 3 s with a 0.1.0 broker.
+   * How long a partition that moves to another member waits for a message that is being handled. The default is 60,000.
+   * At most an hour, and at most 3 s with a 0.1.0 broker.
    */
   rebalanceTimeoutMs?: number;
-  /** Called for one message after the other instead of an iteration; acknowledges what it returns from, NACKs what it throws at. */
+  /** Called for one message at a time, instead of a loop. A return acknowledges the message, and an exception NACKs it. */
   handler?: (message: Message) => unknown;
-  /** What the handler threw; without it the console is told. */
+  /** Receives what the handler threw. Default `console.error`. */
   onError?: (error: unknown, message: Message) => void;
+}
+
+export interface CloseOptions {
+  /** Replaces `closeTimeoutMs` for this call. 0 closes at once. */
+  timeoutMs?: number;
 }
 
 export class Client {
   private constructor();
   /**
-   * Resolves when the message is stored as the broker promises; it is sent again until then, and stored once. The same key
-   * always leads to the same partition. In a partition the order of the calls is kept.
-   * SEQ_EXPIRED: a response was lost and the broker has since evicted this producer; the error's `outcome` says whether this
-   * message may be stored.
+   * Resolves once the message is committed. It is resent until then, and stored once. A partition stores messages in the order
+   * of the calls. The key and the value are copied. After an error, `outcome` is `unknown` if the message may be stored.
+   * Fails with LIMIT_REACHED while 16,384 messages or `bufferBytes` are unconfirmed.
    */
-  publish(topic: string, value: string | ArrayBuffer | ArrayBufferView, options?: { key?: string | ArrayBuffer | ArrayBufferView }): Promise<Receipt>;
-  /** 0 partitions: the broker's default. TOPIC_EXISTS_MISMATCH when it exists with another count. */
+  publish(topic: string, value: string | ArrayBuffer | ArrayBufferView, options?: PublishOptions): Promise<Receipt>;
+  /** Resolves once every earlier publish, ack and nack has its result, which only the promise of that call reports. */
+  flush(): Promise<void>;
+  /** 0 partitions means the broker's default. Fails with TOPIC_EXISTS_MISMATCH if the topic exists with another count. */
   createTopic(name: string, partitionCount?: number): Promise<{ partitionCount: number; existed: boolean }>;
-  /** Forgets what the group acknowledged; there need not be one. GROUP_EXISTS_MISMATCH while it has members. */
+  /** Resolves with null if there is no such topic. */
+  lookupTopic(name: string): Promise<{ partitionCount: number } | null>;
+  /** Deletes a topic with its messages, dead letters and groups. Resolves with false if there was no such topic. */
+  deleteTopic(name: string): Promise<boolean>;
+  /** Deletes a group and its position, if it exists. Fails with GROUP_EXISTS_MISMATCH while it has members. */
   deleteGroup(name: string): Promise<void>;
   /** Joins a group. Delivery is at least once. */
   consume(topic: string, group: string, options?: ConsumeOptions): Consumer;
-  /** Ends all consumers and connections. What was not confirmed fails with CONNECTION_CLOSED: await it first. */
-  close(): Promise<void>;
+  /** Closes all consumers, flushes, and disconnects. Publishes that are unconfirmed at the time limit fail with CONNECTION_CLOSED. */
+  close(options?: CloseOptions): Promise<void>;
 }
 
-/** Iterate it once: leaving the loop closes it. Throws why it cannot go on. */
+/**
+ * Iterate it once. Leaving the loop, by an exception or by `break`, NACKs the unsettled messages that it yielded and closes the
+ * consumer. The loop throws the error that ends the consumer.
+ */
 export class Consumer implements AsyncIterable<Message> {
   private constructor();
   [Symbol.asyncIterator](): AsyncIterator<Message>;
-  /** A member of the group: with `start: "latest"` it gets what is published from now on. Throws why it cannot be. */
+  /** Resolves once the consumer is a member: with `start: "latest"` it receives what is published from then on. */
   whenJoined(): Promise<void>;
-  /** Waits for a handler that runs (so not from there), settles what was acknowledged, leaves the group. */
-  close(): Promise<MortarError | undefined>;
-  /** Resolves at its end, with the reason unless it was closed. */
+  /**
+   * Waits for a running handler and for pending ACKs, then leaves the group. It counts no message as failed. A handler may call
+   * it but must not await it.
+   */
+  close(options?: CloseOptions): Promise<MortarError | undefined>;
+  /** Resolves when the consumer has ended, with the error unless it was closed. */
   readonly ended: Promise<MortarError | undefined>;
 }
 
 export class Message {
   private constructor();
+  /** The key as UTF-8. Invalid bytes become U+FFFD. */
   readonly key: string;
+  readonly keyBytes: Uint8Array;
   readonly value: Uint8Array;
-  /** value as UTF-8. */
+  /** The value as UTF-8. Invalid bytes become U+FFFD. */
   readonly text: string;
   readonly partition: number;
   readonly sequence: number;
   /** 1 for the first delivery to this group. */
   readonly attempt: number;
-  /** If this one fails, the message goes to the dead letters. */
+  /** If this attempt fails, the message is dead-lettered. */
   readonly isLastAttempt: boolean;
   readonly isReplayed: boolean;
-  /** Done. True: the group never gets it again. False: unknown, it may come again. */
+  /** Resolves with true once the group will not get the message again, and with false if it may. Never rejects. */
   ack(): Promise<boolean>;
-  /** Failed: again after a pause, or never (`reject`: to the dead letters), or again at once (`requeue`). */
+  /** Redeliver after a backoff (`retry`, the default) or at once (`requeue`), or dead-letter (`reject`). The first ack or nack counts. */
   nack(reason?: "retry" | "reject" | "requeue"): Promise<boolean>;
 }
 
 export class MortarError extends Error {
+  /** A name from docs/errors.md. */
   readonly name: string;
-  /** What became of the request: `refused` and will be again, `not_executed`, or `unknown`. */
+  /** `refused`: it had no effect and would be refused again. `not_executed`: it had no effect. `unknown`: it may have had one. */
   readonly outcome: "refused" | "not_executed" | "unknown";
   readonly isRetryable: boolean;
 }

@@ -1,0 +1,141 @@
+// The entry point: connecting, topic administration and closing.
+import { Consumer, WHEN_SETTLED } from "./consumer.js";
+import { MortarError, connectionClosed, invalidArgument } from "./errors.js";
+import { Link } from "./link.js";
+import { clientSettings, closeSettings, warnOfUnknownOptions } from "./options.js";
+import { loadPlatform } from "./platform.js";
+import { Producer } from "./producer.js";
+import { Declare, declareFrame, encodeName, readTopic } from "./protocol.js";
+import { now, resolvesBy } from "./time.js";
+
+const PUBLISH_OPTIONS = ["key"];
+
+/** @param {MortarError} error */
+function nullIfUnknownTopic(error) {
+  if (error.name === "UNKNOWN_TOPIC") return null;
+  throw error;
+}
+
+export class Client {
+  #settings;
+  #link;
+  /** @type {Producer} */
+  #producer;
+  /** @type {Set<Consumer>} */
+  #consumers = new Set();
+
+  /** @param {import("./options.js").ClientSettings} settings */
+  constructor(settings) {
+    this.#settings = settings;
+    this.#link = new Link(settings, {
+      onUp: ({ url }) => {
+        this.#producer.resume();
+        settings.onConnected(url);
+      },
+      onDown: settings.onDisconnected,
+      onFatal: (error) => this.#producer.abort(error),
+    });
+    this.#producer = new Producer(settings, this.#link);
+  }
+
+  async whenConnected() {
+    const { connectTimeoutMs } = this.#settings;
+    if (!(await this.#link.whenUp(now() + connectTimeoutMs)))
+      throw new MortarError("TIMED_OUT", `no connection within ${connectTimeoutMs} ms: ${this.#link.status}`, "not_executed");
+  }
+
+  /**
+   * @param {string} topic
+   * @param {unknown} value
+   * @param {import("../mortarmq.js").PublishOptions} [options]
+   */
+  publish(topic, value, options = {}) {
+    try {
+      warnOfUnknownOptions(this.#settings.warn, "publish", options, PUBLISH_OPTIONS);
+      const { key = "" } = options;
+      return this.#producer.publish(topic, value, key);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  async flush() {
+    const deadline = now() + this.#settings.timeoutMs;
+    const acks = Promise.all([...this.#consumers].map((consumer) => consumer[WHEN_SETTLED]()));
+    const [isAcknowledged] = await Promise.all([resolvesBy(acks, deadline), this.#producer.flush(Infinity)]);
+    if (!isAcknowledged) throw new MortarError("TIMED_OUT", `acknowledgements got no response within ${this.#settings.timeoutMs} ms`);
+  }
+
+  /** @type {(name: string, partitionCount?: number) => Promise<{ partitionCount: number, existed: boolean }>} */
+  async createTopic(name, partitionCount = 0) {
+    if (!(partitionCount >= 0 && partitionCount <= 0xffff))
+      throw invalidArgument(`partitionCount must be 1 to 1024, or 0 for the broker's default, not ${partitionCount}`);
+    const topic = await this.#declare(encodeName("topic", name), Declare.CREATE, partitionCount);
+    this.#producer.onTopicChanged(name, topic.id);
+    return { partitionCount: topic.partitionCount, existed: topic.existed };
+  }
+
+  /** @param {string} name */
+  async lookupTopic(name) {
+    const topic = await this.#declare(encodeName("topic", name), Declare.LOOKUP).catch(nullIfUnknownTopic);
+    return topic && { partitionCount: topic.partitionCount };
+  }
+
+  /** @param {string} name */
+  async deleteTopic(name) {
+    const deadline = now() + this.#settings.timeoutMs;
+    const topic = await this.#declare(encodeName("topic", name), Declare.LOOKUP, 0, deadline).catch(nullIfUnknownTopic);
+    // With the id, a retry cannot delete a newer topic of the same name.
+    if (topic) await this.#declare(encodeName("topic", name), Declare.DELETE, topic.id, deadline).catch(nullIfUnknownTopic);
+    this.#producer.onTopicChanged(name, null);
+    return topic !== null;
+  }
+
+  /** @param {string} name */
+  async deleteGroup(name) {
+    await this.#declare(encodeName("group", name), Declare.DELETE | Declare.GROUP).catch(nullIfUnknownTopic);
+  }
+
+  /**
+   * @param {string} topic
+   * @param {string} group
+   * @param {import("../mortarmq.js").ConsumeOptions} [options]
+   */
+  consume(topic, group, options = {}) {
+    /** @type {Consumer} */
+    const consumer = new Consumer(this.#settings, topic, group, options, () => this.#consumers.delete(consumer));
+    this.#consumers.add(consumer);
+    return consumer;
+  }
+
+  /** @param {import("../mortarmq.js").CloseOptions} [options] */
+  async close(options) {
+    const deadline = now() + closeSettings(this.#settings, options).timeoutMs;
+    // Consumers first, because a handler that is finishing may still publish.
+    await Promise.all([...this.#consumers].map((consumer) => consumer.close(options)));
+    const error = connectionClosed("the client was closed", "not_executed");
+    this.#producer.seal(error);
+    await this.#producer.flush(deadline);
+    this.#producer.abort(error);
+    this.#link.close();
+    await Promise.all([...this.#consumers].map((consumer) => consumer.close({ timeoutMs: 0 }))); // started meanwhile
+  }
+
+  /** @type {(name: Uint8Array, flags: number, countOrId?: number, deadline?: number) => Promise<ReturnType<typeof readTopic>>} */
+  #declare(name, flags, countOrId = 0, deadline = now() + this.#settings.timeoutMs) {
+    return this.#link.request(declareFrame(name, flags, countOrId), readTopic, deadline);
+  }
+}
+
+/** @param {import("../mortarmq.js").ConnectOptions | string | string[]} [options] */
+export async function connect(options = {}) {
+  const given = typeof options === "string" || Array.isArray(options) ? { addresses: options } : options;
+  const client = new Client(clientSettings(given, await loadPlatform()));
+  try {
+    await client.whenConnected();
+  } catch (error) {
+    await client.close();
+    throw error;
+  }
+  return client;
+}

@@ -1,0 +1,153 @@
+// The messages that one subscription holds: their queue, their leases, and their ACKs and NACKs.
+import { isConnectionLoss } from "./errors.js";
+import { NackReason, ackFrame, nackFrame, progressFrame } from "./protocol.js";
+import { backoffMs, now } from "./time.js";
+
+/**
+ * @typedef {object} Delivery
+ * @property {string} name partition and sequence
+ * @property {import("./protocol.js").MessageFrame} frame
+ * @property {number} leasedAt
+ * @property {Promise<boolean> | null} settled
+ */
+
+export class Deliveries {
+  #connection;
+  #terms;
+  #onSettled;
+  /** @type {Delivery[]} */
+  #queue = [];
+  /** @type {Map<string, Delivery>} */
+  #unsettled = new Map();
+  /** @type {Set<Delivery>} */
+  #busy = new Set(); // in the application's hands, or being settled
+  /** @type {{ frame: import("./protocol.js").MessageFrame, dueAt: number }[]} */
+  #abandoned = [];
+
+  /**
+   * @param {import("./connection.js").Connection} connection
+   * @param {{ isRenewed: boolean, leaseMs: number }} terms `isRenewed`: a heartbeat renews all leases
+   * @param {() => void} onSettled
+   */
+  constructor(connection, terms, onSettled) {
+    this.#connection = connection;
+    this.#terms = terms;
+    this.#onSettled = onSettled;
+  }
+
+  get queuedCount() { return this.#queue.length; }
+  get unsettledCount() { return this.#unsettled.size; }
+
+  /**
+   * Queues a message. If the application has acknowledged it before, it is returned to be settled instead.
+   * @param {import("./protocol.js").MessageFrame} frame
+   * @param {Set<string>} acknowledged
+   */
+  add(frame, acknowledged) {
+    const name = `${frame.partition}/${frame.sequence}`;
+    // A lease can expire in spite of renewals if this process or the network stalls. The message keeps its place in the queue.
+    const original = this.#unsettled.get(name);
+    if (original) {
+      original.frame = { ...original.frame, address: frame.address, ownershipEpoch: frame.ownershipEpoch };
+      original.leasedAt = now();
+      return null;
+    }
+    const delivery = { name, frame, leasedAt: now(), settled: null };
+    this.#unsettled.set(name, delivery);
+    if (acknowledged.has(name)) return delivery;
+    this.#queue.push(delivery);
+    return null;
+  }
+
+  // The next message for the application.
+  take() {
+    const delivery = this.#queue.shift();
+    if (!delivery) return null;
+    this.#busy.add(delivery);
+    if (this.#terms.isRenewed) delivery.leasedAt = now();
+    // If the process dies, the broker blames the marked messages and the lowest of each partition. One that has been here
+    // before may be what kills it, so it is marked at once.
+    if (delivery.frame.attempt > 1) this.#connection.send(progressFrame(delivery.frame));
+    return delivery;
+  }
+
+  /**
+   * Resolves with true once the broker has committed the settlement, and with false if the message may come again.
+   * @param {Delivery} delivery
+   * @param {number | null} nackReason null for an ACK
+   */
+  settle(delivery, nackReason) {
+    if (this.#unsettled.get(delivery.name) !== delivery) return (delivery.settled = Promise.resolve(false));
+    this.#unsettled.delete(delivery.name);
+    this.#busy.add(delivery);
+    return (delivery.settled = this.#sendSettlement(delivery, nackReason));
+  }
+
+  // Waits for the responses to the ACKs and NACKs sent so far.
+  whenSettled() { return Promise.all([...this.#busy].map(({ settled }) => settled)); }
+
+  // Counts a failure for every message that the application holds.
+  failAllInHand() {
+    for (const delivery of this.#busy) {
+      if (!delivery.settled) this.settle(delivery, NackReason.retry);
+    }
+  }
+
+  /** @param {number} partition */
+  isBusyWith(partition) { return [...this.#busy].some(({ frame }) => frame.partition === partition); }
+
+  /** @param {number} partition */
+  unqueue(partition) { this.#queue = this.#queue.filter(({ frame }) => frame.partition !== partition); }
+
+  /** @param {number} partition */
+  forget(partition) {
+    for (const delivery of this.#unsettled.values()) {
+      if (delivery.frame.partition !== partition) continue;
+      this.#unsettled.delete(delivery.name);
+      this.#busy.delete(delivery);
+    }
+  }
+
+  maintainLeases() {
+    const { isRenewed, leaseMs } = this.#terms;
+    const at = now();
+    const partitions = new Set();
+    for (const delivery of this.#unsettled.values()) {
+      // Without renewal by heartbeat, the lowest message of a partition would fail in the queue before any handler saw it.
+      const needsProgress = this.#busy.has(delivery) || (!isRenewed && !partitions.has(delivery.frame.partition));
+      partitions.add(delivery.frame.partition);
+      const { leasedAt } = delivery;
+      if (!needsProgress || at - leasedAt < leaseMs / 3 || at - leasedAt >= leaseMs) continue;
+      delivery.leasedAt = at;
+      this.#connection.send(progressFrame(delivery.frame), (error) => {
+        if (error) delivery.leasedAt = leasedAt;
+      });
+    }
+    while (this.#abandoned[0]?.dueAt <= at) {
+      const [{ frame }] = this.#abandoned.splice(0, 1);
+      this.#connection.send(nackFrame(frame, NackReason.retry), (error) => error?.isRetryable && this.#abandon(frame));
+    }
+  }
+
+  // Heartbeats would renew a message whose settlement was refused for ever, so it is NACKed after one lease.
+  /** @param {import("./protocol.js").MessageFrame} frame */
+  #abandon(frame) {
+    if (this.#terms.isRenewed) this.#abandoned.push({ frame, dueAt: now() + this.#terms.leaseMs });
+  }
+
+  /** @type {(delivery: Delivery, nackReason: number | null) => Promise<boolean>} */
+  async #sendSettlement(delivery, nackReason) {
+    const frame = nackReason === null ? ackFrame(delivery.frame) : nackFrame(delivery.frame, nackReason);
+    let error = await this.#connection.call(frame);
+    for (let failures = 1; error?.isRetryable; ++failures) {
+      await this.#connection.pause(backoffMs(failures));
+      error = await this.#connection.call(frame);
+    }
+    const isSettled = !error || error.name === "UNKNOWN_DELIVERY";
+    if (error?.name === "UNKNOWN_MEMBER") this.#connection.end(error);
+    else if (error && !isSettled && !isConnectionLoss(error)) this.#abandon(delivery.frame);
+    this.#busy.delete(delivery);
+    this.#onSettled();
+    return isSettled;
+  }
+}

@@ -1,0 +1,37 @@
+// The error class, and errors made from the broker's codes.
+import { ERRORS } from "./error_table.js";
+
+/** @typedef {"refused" | "not_executed" | "unknown"} Outcome */
+
+export class MortarError extends Error {
+  /**
+   * @param {string} name
+   * @param {string} text
+   * @param {Outcome} outcome
+   */
+  constructor(name, text, outcome = "unknown", isRetryable = false) {
+    super(text);
+    this.name = name;
+    this.outcome = outcome;
+    this.isRetryable = isRetryable;
+  }
+}
+
+/** @type {(code: number, text: string) => MortarError} */
+export function brokerError(code, text) {
+  const row = ERRORS.find((each) => each[0] === code);
+  if (!row) return new MortarError("INTERNAL", `unknown code ${code}: ${text}`, "unknown", true);
+  return new MortarError(row[1], text, row[2], row[3]);
+}
+
+/** @type {(text: string, outcome?: Outcome) => MortarError} */
+export const connectionClosed = (text, outcome) => new MortarError("CONNECTION_CLOSED", text, outcome);
+
+/** @param {string} text */
+export const invalidArgument = (text) => new MortarError("INVALID_ARGUMENT", text, "not_executed");
+
+/** @param {MortarError} error */
+export const isConnectionLoss = (error) => error.name === "CONNECTION_CLOSED";
+
+/** @param {unknown} error */
+export const messageOf = (error) => (error instanceof Error ? error.message : String(error));

@@ -1,0 +1,155 @@
+// A member of a group across connections: it subscribes again after every reconnect.
+import { shouldRetry } from "./connection.js";
+import { Link } from "./link.js";
+import { Message } from "./message.js";
+import { Declare, declareFrame, encodeName, readSubscription, readTopic, subFrame } from "./protocol.js";
+import { Subscription, endsConsumer } from "./subscription.js";
+import { backoffMs, resolvesBy } from "./time.js";
+
+const UNCONFIRMED_ACKS_MAX = 65536;
+const JOIN_BACKOFF_MS_MAX = 1000;
+
+/**
+ * @typedef {object} MemberEvents
+ * @property {() => void} onChange the member has joined, or a message has arrived
+ * @property {(message: Message) => void} onSettling the application has called ack or nack
+ * @property {(error: Error) => void} onWaiting a SUB was refused and will be repeated
+ * @property {(error: import("./errors.js").MortarError) => void} onFatal
+ */
+
+export class GroupMember {
+  #settings;
+  #events;
+  #topic;
+  #group;
+  #link;
+  /** @type {number | null} */
+  #topicId = null;
+  /** @type {Subscription | null} */
+  #subscription = null;
+  /** @type {Set<string>} */
+  #unconfirmedAcks = new Set(); // if one of these messages comes again, it is acknowledged without the application
+  #isDraining = false;
+  hasJoined = false;
+
+  /**
+   * @param {import("./options.js").ClientSettings} client
+   * @param {string} topic
+   * @param {string} group
+   * @param {import("./options.js").ConsumerSettings} settings
+   * @param {MemberEvents} events
+   */
+  constructor(client, topic, group, settings, events) {
+    this.#settings = settings;
+    this.#events = events;
+    this.#topic = encodeName("topic", topic);
+    this.#group = encodeName("group", group);
+    this.#link = new Link(client, {
+      onUp: (connection) => this.#join(connection),
+      onDown: () => {
+        this.#subscription?.stop();
+        this.#subscription = null;
+      },
+      onFatal: events.onFatal,
+      // The connection may only be slow, and a message that is still on its way has not failed.
+      onStalled: () => this.#subscription?.leave(),
+      onNotice: (notice) => this.#subscription?.onNotice(notice),
+      onMessage: (frame) => {
+        if (!this.#subscription?.onMessage(frame)) return;
+        const { deliveries } = this.#subscription;
+        const copy = deliveries.add(frame, this.#unconfirmedAcks);
+        if (copy) this.#settle(deliveries, copy, null);
+        else events.onChange();
+      },
+    });
+  }
+
+  // The next message, or null if there is none now.
+  take() {
+    const subscription = this.#subscription;
+    if (!subscription) return null;
+    const { deliveries } = subscription;
+    let delivery;
+    // A copy was queued if it arrived on a new connection while the application still had the original.
+    while ((delivery = deliveries.take()) && this.#unconfirmedAcks.has(delivery.name)) this.#settle(deliveries, delivery, null);
+    subscription.pull();
+    if (!delivery) return null;
+    const taken = delivery;
+    /** @type {Message} */
+    const message = new Message(taken.frame, (nackReason) => {
+      this.#events.onSettling(message);
+      return this.#settle(deliveries, taken, nackReason);
+    });
+    return message;
+  }
+
+  failAllInHand() { this.#subscription?.deliveries.failAllInHand(); }
+
+  whenSettled() { return this.#subscription?.deliveries.whenSettled(); }
+
+  drain() {
+    this.#isDraining = true;
+    this.#subscription?.drain();
+  }
+
+  /** @param {number} deadline */
+  async leave(deadline) {
+    const subscription = this.#subscription;
+    if (!subscription) return;
+    await resolvesBy(subscription.deliveries.whenSettled(), deadline);
+    await resolvesBy(subscription.leave(), deadline);
+  }
+
+  disconnect() { this.#link.close(); }
+
+  /** @type {(deliveries: import("./deliveries.js").Deliveries, delivery: import("./deliveries.js").Delivery, nackReason: number | null) => Promise<boolean>} */
+  #settle(deliveries, delivery, nackReason) {
+    if (delivery.settled) return delivery.settled; // the first ack or nack decides
+    const settled = deliveries.settle(delivery, nackReason);
+    if (nackReason === null) {
+      const acks = this.#unconfirmedAcks;
+      acks.add(delivery.name);
+      if (acks.size > UNCONFIRMED_ACKS_MAX) acks.delete(acks.values().next().value);
+      settled.then((isSettled) => isSettled && acks.delete(delivery.name));
+    }
+    return settled;
+  }
+
+  /** @param {import("./connection.js").Connection} connection */
+  async #join(connection) {
+    for (let failures = 1; !connection.isEnded && !this.#isDraining; ++failures) {
+      const error = (this.#topicId === null && (await this.#lookUpTopic(connection))) || (await this.#subscribe(connection));
+      if (!error) return;
+      if (!shouldRetry(error)) {
+        // A full group gets room when a member leaves, as in a rolling deployment. Only a first SUB can be a plain mistake.
+        if (endsConsumer(error) || !(this.hasJoined || error.name === "GROUP_MEMBER_LIMIT")) return this.#events.onFatal(error);
+        this.#events.onWaiting(error);
+      }
+      await connection.pause(backoffMs(failures, 100, JOIN_BACKOFF_MS_MAX));
+    }
+  }
+
+  /** @type {(connection: import("./connection.js").Connection) => Promise<import("./errors.js").MortarError | null>} */
+  #lookUpTopic(connection) {
+    return new Promise((resolve) => connection.send(declareFrame(this.#topic, Declare.LOOKUP), (error, result) => {
+      if (!error) this.#topicId = readTopic(result).id;
+      resolve(error);
+    }));
+  }
+
+  /** @type {(connection: import("./connection.js").Connection) => Promise<import("./errors.js").MortarError | null>} */
+  #subscribe(connection) {
+    const { isLatest, credit } = this.#settings;
+    return new Promise((resolve) => connection.send(subFrame(this.#group, this.#topicId ?? 0, isLatest, credit), (error, result) => {
+      if (!error) {
+        // Here and not after an await, because NOTICEs may follow the response immediately.
+        this.#subscription = new Subscription(connection, readSubscription(result), this.#settings, this.#events.onFatal);
+        if (this.#isDraining) this.#subscription.drain();
+        this.#subscription.pull();
+        this.hasJoined = true;
+        this.#events.onChange();
+      }
+      resolve(error);
+    }));
+  }
+}

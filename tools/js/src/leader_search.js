@@ -1,0 +1,133 @@
+// Finds the leader. Every address has its own schedule and attempts overlap, so a silent address delays no other one, and a slow
+// handshake is not cut short.
+import { Connection, meansNotLeader } from "./connection.js";
+import { MortarError, invalidArgument, messageOf } from "./errors.js";
+import { leaderHint } from "./protocol.js";
+import { backoffMs, callAt, now } from "./time.js";
+
+const NEXT_ADDRESS_AFTER_MS = 500;
+const OVERLAP_AFTER_MS = 3000; // an attempt without a result is joined by another after 50 to 100 % of this
+const ELECTION_BACKOFF_MS = 250;
+const HINT_INTERVAL_MS = 100;
+const MIXED_REJECTION_MS = 5000; // while tokens are rotated, one node may reject what the others accept
+
+/** @param {MortarError} error */
+const rejectsClient = (error) => error.name === "AUTH_FAILED" || error.name === "UNSUPPORTED_VERSION";
+
+/** @typedef {{ url: string, dueAt: number, startedAt: number, attempts: number, failures: number, error: MortarError | null }} Candidate */
+
+export class LeaderSearch {
+  #settings;
+  #onFound;
+  #onRejected;
+  /** @type {Candidate[]} */
+  #candidates = [];
+  /** @type {Set<Connection>} */
+  #attempts = new Set();
+  #cancelTimer = () => {};
+  #rejectedSince = Infinity;
+  #isStopped = false;
+
+  /**
+   * @param {import("./options.js").ClientSettings} settings
+   * @param {number} delayMs before the first attempt
+   * @param {(connection: Connection) => void} onFound
+   * @param {(error: MortarError) => void} onRejected the cluster will never accept this client
+   */
+  constructor(settings, delayMs, onFound, onRejected) {
+    this.#settings = settings;
+    this.#onFound = onFound;
+    this.#onRejected = onRejected;
+    settings.addressBook.urls.forEach((url, index) => this.#add(url, now() + delayMs + index * NEXT_ADDRESS_AFTER_MS));
+    this.#schedule();
+  }
+
+  // What each address did last.
+  get summary() {
+    return this.#candidates.filter(({ attempts }) => attempts > 0).map(({ url, error }) => `${url}: ${error?.message ?? "no response"}`).join("; ");
+  }
+
+  stop() {
+    this.#isStopped = true;
+    this.#cancelTimer();
+    for (const connection of this.#attempts) connection.end(new MortarError("CANCELLED", "the search has ended"));
+  }
+
+  /** @type {(url: string, dueAt: number) => Candidate} */
+  #add(url, dueAt) {
+    const candidate = { url, dueAt, startedAt: -Infinity, attempts: 0, failures: 0, error: null };
+    this.#candidates.push(candidate);
+    return candidate;
+  }
+
+  #schedule() {
+    this.#cancelTimer();
+    if (this.#isStopped) return;
+    const next = this.#candidates.reduce((a, b) => (b.dueAt < a.dueAt ? b : a));
+    this.#cancelTimer = callAt(next.dueAt, () => {
+      this.#attempt(next);
+      this.#schedule();
+    });
+  }
+
+  /** @param {Candidate} candidate */
+  #attempt(candidate) {
+    candidate.attempts += 1;
+    candidate.startedAt = now();
+    candidate.dueAt = now() + backoffMs(1, OVERLAP_AFTER_MS, OVERLAP_AFTER_MS);
+    try {
+      /** @type {Connection} */
+      const connection = new Connection(this.#settings, candidate.url, {
+        onReady: () => {
+          this.#attempts.delete(connection);
+          this.stop();
+          this.#settings.addressBook.confirm(candidate.url);
+          this.#onFound(connection);
+        },
+        onEnd: (error) => {
+          this.#attempts.delete(connection);
+          if (!this.#isStopped) this.#onFailed(candidate, error, connection.hasResponded);
+        },
+      });
+      this.#attempts.add(connection);
+    } catch (error) {
+      this.#onFailed(candidate, invalidArgument(messageOf(error)), false);
+    }
+  }
+
+  /** @type {(candidate: Candidate, error: MortarError, hasResponded: boolean) => void} */
+  #onFailed(candidate, error, hasResponded) {
+    const { addressBook } = this.#settings;
+    candidate.error = error;
+    // A node that responds will soon know a leader, so the backoff does not grow. A follower behind a load balancer is one.
+    const isFollower = meansNotLeader(error) || error.isRetryable;
+    candidate.failures = isFollower ? 0 : candidate.failures + 1;
+    const pauseMs = isFollower ? backoffMs(1, ELECTION_BACKOFF_MS) : backoffMs(candidate.failures);
+    candidate.dueAt = Math.min(candidate.dueAt, now() + pauseMs);
+    if (hasResponded) addressBook.confirm(candidate.url);
+
+    // The hint names the leader's TCP port, which is of no use to a WebSocket client.
+    const hint = candidate.url.startsWith("tcp:") ? leaderHint(error) : undefined;
+    const hinted = hint && addressBook.learn(hint);
+    const { urls } = addressBook;
+    this.#candidates = this.#candidates.filter(({ url }) => urls.includes(url));
+    const next = hinted
+      ? this.#candidates.find(({ url }) => url === hinted) ?? this.#add(hinted, now())
+      : this.#candidates.find(({ attempts }) => attempts === 0);
+    if (next && ![...this.#attempts].some(({ url }) => url === next.url))
+      next.dueAt = Math.min(next.dueAt, Math.max(now(), next.startedAt + HINT_INTERVAL_MS));
+    this.#checkRejection();
+    this.#schedule();
+  }
+
+  #checkRejection() {
+    // A learned address may belong to another cluster by now, so its rejection is not final.
+    const rejected = this.#candidates.find(({ url, error }) => error && rejectsClient(error) && this.#settings.addressBook.isConfigured(url));
+    this.#rejectedSince = rejected ? Math.min(this.#rejectedSince, now()) : Infinity;
+    if (!rejected?.error) return;
+    const mayBeAccepted = this.#candidates.some(({ error }) => !error || error.isRetryable);
+    if (mayBeAccepted && now() - this.#rejectedSince < MIXED_REJECTION_MS) return;
+    this.stop();
+    this.#onRejected(new MortarError(rejected.error.name, `${rejected.url}: ${rejected.error.message}`, rejected.error.outcome));
+  }
+}

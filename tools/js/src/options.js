@@ -1,0 +1,114 @@
+// Checks the application's options, fills in defaults, and wraps its callbacks.
+import { AddressBook } from "./addresses.js";
+import { encodeText } from "./bytes.js";
+import { invalidArgument } from "./errors.js";
+import { TOKEN_BYTES_MAX } from "./protocol.js";
+
+const CLOSE_TIMEOUT_MS = 30000;
+// close cannot tell whether the body of a loop is busy or is itself waiting for close, so by default it gives up sooner there.
+const CLOSE_LOOP_WAIT_MS = 3000;
+const CREDIT_MAX = 65535;
+const REMEMBERED_WARNINGS_MAX = 256;
+
+/** @typedef {ReturnType<typeof clientSettings>} ClientSettings */
+/** @typedef {ReturnType<typeof consumerSettings>} ConsumerSettings */
+/** @typedef {{ timeoutMs: number, loopWaitMs: number }} CloseSettings */
+/** @typedef {(text: string) => void} Warn */
+
+// An exception or a rejection in a callback must not break the client.
+/**
+ * @template {unknown[]} Arguments
+ * @param {((...args: Arguments) => unknown) | undefined} callback
+ * @returns {(...args: Arguments) => Promise<void>}
+ */
+function guarded(callback) {
+  return async (...args) => {
+    try {
+      await callback?.(...args);
+    } catch (error) {
+      console.error(error);
+    }
+  };
+}
+
+// Reports each text once.
+/** @type {(onWarning: Warn | undefined) => Warn} */
+function warner(onWarning) {
+  const report = guarded(onWarning ?? ((text) => console.warn(`mortarmq: ${text}`)));
+  const reported = new Set();
+  return (text) => {
+    if (reported.has(text)) return;
+    if (reported.size >= REMEMBERED_WARNINGS_MAX) reported.clear();
+    reported.add(text);
+    report(text);
+  };
+}
+
+/** @type {(warn: Warn, call: string, options: unknown, known: string[]) => void} */
+export function warnOfUnknownOptions(warn, call, options, known) {
+  if (typeof options !== "object" || Array.isArray(options)) return warn(`${call} ignores options that are not an object: write { ${known[0]}: ... }`);
+  for (const name in options) {
+    if (!known.includes(name)) warn(`${call} ignores the unknown option ${JSON.stringify(name)}; its options are ${known.join(", ")}`);
+  }
+}
+
+/** @type {(name: string, value: unknown) => number} */
+function duration(name, value) {
+  if (Number(value) >= 0) return Number(value);
+  throw invalidArgument(`${name} must be 0 or more milliseconds, not ${value}`);
+}
+
+/**
+ * @param {import("../mortarmq.js").ConnectOptions} options
+ * @param {import("./platform.js").Platform} platform
+ */
+export function clientSettings(options, { net, crypto }) {
+  const { addresses, token = "", timeoutMs = 120000, connectTimeoutMs = 10000, closeTimeoutMs, WebSocket = globalThis.WebSocket } = options;
+  const warn = warner(options.onWarning);
+  warnOfUnknownOptions(warn, "connect", options, [
+    "addresses", "token", "timeoutMs", "connectTimeoutMs", "closeTimeoutMs", "bufferBytes", "WebSocket", "onConnected", "onDisconnected",
+    "onWarning",
+  ]);
+  const { bufferBytes = 64 * 1024 * 1024 } = options;
+  if (!(bufferBytes >= 0)) throw invalidArgument(`bufferBytes must be 0 or more, not ${bufferBytes}`);
+  const tokenBytes = encodeText(token);
+  if (tokenBytes.length > TOKEN_BYTES_MAX) throw invalidArgument(`the token has ${tokenBytes.length} bytes; the limit is ${TOKEN_BYTES_MAX}`);
+  return {
+    net, crypto, WebSocket, warn, bufferBytes,
+    token: tokenBytes,
+    addressBook: new AddressBook(addresses, { hasTcp: Boolean(net), hasWebSocket: Boolean(WebSocket), prefersWebSocket: Boolean(options.WebSocket) }),
+    timeoutMs: duration("timeoutMs", timeoutMs),
+    connectTimeoutMs: duration("connectTimeoutMs", connectTimeoutMs),
+    closeTimeoutMs: closeTimeoutMs === undefined ? undefined : duration("closeTimeoutMs", closeTimeoutMs),
+    onConnected: guarded(options.onConnected),
+    onDisconnected: guarded(options.onDisconnected),
+  };
+}
+
+/**
+ * @param {ClientSettings} client
+ * @param {import("../mortarmq.js").ConsumeOptions} options
+ */
+export function consumerSettings({ warn }, options) {
+  const { start = "earliest", credit = 256, leaseMs = 30000, rebalanceTimeoutMs = 60000, handler, onError } = options;
+  warnOfUnknownOptions(warn, "consume", options, ["handler", "onError", "start", "credit", "rebalanceTimeoutMs", "leaseMs"]);
+  if (start !== "earliest" && start !== "latest") warn(`consume takes start: ${JSON.stringify(start)} as "earliest"; the other choice is "latest"`);
+  if (!(credit >= 1)) throw invalidArgument(`credit must be 1 or more, not ${credit}`);
+  if (handler && typeof handler !== "function") throw invalidArgument(`handler must be a function, not ${typeof handler}`);
+  return {
+    handler,
+    onError: guarded(onError ?? ((error) => console.error(error))),
+    isLatest: start === "latest",
+    credit: Math.min(Math.floor(credit), CREDIT_MAX),
+    leaseMs: duration("leaseMs", leaseMs),
+    rebalanceTimeoutMs: duration("rebalanceTimeoutMs", rebalanceTimeoutMs),
+  };
+}
+
+// close is often passed as a listener or to `then`, so an argument of any other shape is ignored without a warning.
+/** @type {(client: ClientSettings, options: import("../mortarmq.js").CloseOptions | undefined) => CloseSettings} */
+export function closeSettings({ closeTimeoutMs, warn }, options) {
+  if (options?.constructor === Object) warnOfUnknownOptions(warn, "close", options, ["timeoutMs"]);
+  const given = options?.timeoutMs === undefined ? closeTimeoutMs : duration("timeoutMs", options.timeoutMs);
+  return { timeoutMs: given ?? CLOSE_TIMEOUT_MS, loopWaitMs: given ?? CLOSE_LOOP_WAIT_MS };
+}

@@ -1,0 +1,132 @@
+// The requests, results and events of protocol version 1.
+import { FieldReader, FrameWriter, decodeText, encodeText } from "./bytes.js";
+import { brokerError, invalidArgument } from "./errors.js";
+
+export const Op = {
+  CONNECT: 1, DECLARE: 2, PUB: 3, SUB: 4, ACK: 5, NACK: 6, PING: 7, ERR: 8, OK: 9, MSG: 10, PULL: 11, HEARTBEAT: 12, NOTICE: 13,
+  CONTROL_ACK: 14,
+};
+export const Declare = { CREATE: 0, DELETE: 1, LOOKUP: 2, GROUP: 4 };
+export const MemberState = { ACTIVE: 0, LEAVE: 1 };
+export const NoticeResult = { OK: 0, STALE: 1 };
+export const NackReason = { retry: 0, reject: 1, requeue: 2 };
+
+export const TOKEN_BYTES_MAX = 4096;
+export const KEY_BYTES_MAX = 255;
+export const VALUE_BYTES_MAX = 16 * 1024 * 1024 - 1024;
+export const FRAME_BYTES_MAX = 17 * 1024 * 1024; // above any frame that a broker sends
+export const FRAME_TIME_LIMIT_MS = 45000; // the broker closes a connection after so long without a complete frame
+
+const PROTOCOL_VERSION = 1;
+const NAME_BYTES_MAX = 255;
+const ANY_PARTITION = 0xffff;
+const SUB_FLAG_RENEW = 1;
+const ACK_FLAG_PROGRESS = 1;
+
+/** @typedef {{ id: number, memberId: Uint8Array, membershipEpoch: number, assignmentEpoch: number }} Member */
+/** @typedef {ReturnType<typeof readMessage>} MessageFrame */
+/** @typedef {ReturnType<typeof readNotice>} Notice */
+
+/** @type {(what: string, name: string) => Uint8Array} */
+export function encodeName(what, name) {
+  const bytes = encodeText(name);
+  if (bytes.length >= 1 && bytes.length <= NAME_BYTES_MAX) return bytes;
+  throw invalidArgument(`a ${what} name must have 1 to ${NAME_BYTES_MAX} bytes, not ${bytes.length}`);
+}
+
+/** @param {Uint8Array} token */
+export const connectFrame = (token) =>
+  new FrameWriter(Op.CONNECT, 9 + token.length).u8(PROTOCOL_VERSION).u16(0).u16(token.length).bytes(token).u32(0).frame;
+
+export const pingFrame = () => new FrameWriter(Op.PING, 0).frame;
+
+/** @type {(name: Uint8Array, flags: number, countOrId?: number) => Uint8Array} */
+export const declareFrame = (name, flags, countOrId = 0) =>
+  new FrameWriter(Op.DECLARE, 6 + name.length).u16(name.length).bytes(name).u16(countOrId).u16(flags).frame;
+
+/** @param {FieldReader} result */
+export const readTopic = (result) => ({ id: result.u16(), partitionCount: result.u16(), existed: result.u8() === 1 });
+
+// Copies the key and the value. addressPub completes the frame.
+/** @type {(key: Uint8Array, value: Uint8Array) => FrameWriter} */
+export const draftPub = (key, value) =>
+  new FrameWriter(Op.PUB, 28 + key.length + value.length).seek(20).u16(0).u16(key.length).bytes(key).u32(value.length).bytes(value);
+
+/** @type {(draft: FrameWriter, topicId: number, partition: number, producerId: Uint8Array, producerSeq: number) => Uint8Array} */
+export const addressPub = (draft, topicId, partition, producerId, producerSeq) =>
+  draft.seek(0).u16(topicId).u16(partition).bytes(producerId).u64(producerSeq).frame;
+
+/** @type {(result: FieldReader, partition: number) => import("../mortarmq.js").Receipt} */
+export const readReceipt = (result, partition) => ({ partition, sequence: result.u64(), isDuplicate: (result.skip(17).u8() & 1) !== 0 });
+
+/** @type {(group: Uint8Array, topicId: number, isLatest: boolean, credit: number) => Uint8Array} */
+export const subFrame = (group, topicId, isLatest, credit) =>
+  new FrameWriter(Op.SUB, 15 + group.length).u16(group.length).bytes(group).u16(topicId).u16(ANY_PARTITION).u8(isLatest ? 1 : 0)
+    .u16(credit).u32(FRAME_BYTES_MAX).u16(SUB_FLAG_RENEW).frame;
+
+// `renewal` is null if the broker does not renew leases on a heartbeat, as in version 0.1.0.
+/** @param {FieldReader} result */
+export const readSubscription = (result) => ({
+  member: { id: result.u16(), memberId: result.bytes(8).slice(), membershipEpoch: result.u32(), assignmentEpoch: result.u32() },
+  renewal: result.left >= 8 ? { leaseMs: result.u32(), revokeWaitMs: result.u32() } : null,
+});
+
+/** @type {(op: number, tailBytes: number, member: Member) => FrameWriter} */
+const memberRequest = (op, tailBytes, member) =>
+  new FrameWriter(op, 18 + tailBytes).u16(member.id).bytes(member.memberId).u32(member.membershipEpoch).u32(member.assignmentEpoch);
+
+/** @type {(member: Member, maxBytes: number, waitMs: number) => Uint8Array} */
+export const pullFrame = (member, maxBytes, waitMs) => memberRequest(Op.PULL, 14, member).u16(0).u16(0).u32(maxBytes).u16(waitMs).u32(1).frame;
+
+/** @type {(member: Member, state: number) => Uint8Array} */
+export const heartbeatFrame = (member, state) => memberRequest(Op.HEARTBEAT, 1, member).u8(state).frame;
+
+// `address` and `ownershipEpoch` are the bytes that an ACK or NACK repeats.
+/** @param {FieldReader} reader */
+export function readMessage(reader) {
+  const address = reader.bytes(22);
+  const fields = new FieldReader(address);
+  const attempt = reader.u16();
+  const ownershipEpoch = reader.bytes(8);
+  const flags = reader.skip(16).u16();
+  return {
+    address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(2).u16(), sequence: fields.u64(),
+    isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, key: reader.bytes(reader.u16()), value: reader.bytes(reader.u32()),
+  };
+}
+
+/** @type {(op: number, tailBytes: number, message: MessageFrame) => FrameWriter} */
+const messageRequest = (op, tailBytes, message) => new FrameWriter(op, 30 + tailBytes).bytes(message.address).bytes(message.ownershipEpoch);
+
+/** @param {MessageFrame} message */
+export const ackFrame = (message) => messageRequest(Op.ACK, 2, message).u16(0).frame;
+
+/** @param {MessageFrame} message */
+export const progressFrame = (message) => messageRequest(Op.ACK, 2, message).u16(ACK_FLAG_PROGRESS).frame;
+
+/** @type {(message: MessageFrame, reason: number) => Uint8Array} */
+export const nackFrame = (message, reason) => messageRequest(Op.NACK, 3, message).u8(reason).u16(0).frame;
+
+// `head` is the bytes that a CONTROL_ACK repeats.
+/** @param {FieldReader} reader */
+export function readNotice(reader) {
+  const head = reader.bytes(27);
+  const fields = new FieldReader(head);
+  return {
+    head, isRevoke: fields.skip(8).u8() === 1, membershipEpoch: fields.skip(2).u32(), assignmentEpoch: fields.u32(),
+    partition: reader.skip(2).u16(), memberId: reader.bytes(8),
+  };
+}
+
+/** @type {(notice: Notice, result: number) => Uint8Array} */
+export const controlAckFrame = (notice, result) => new FrameWriter(Op.CONTROL_ACK, 28).bytes(notice.head).u8(result).frame;
+
+/** @param {FieldReader} reader */
+export function readError(reader) {
+  const code = reader.u16();
+  return { requestOp: reader.u8(), error: brokerError(code, decodeText(reader.bytes(reader.u16()))) };
+}
+
+// The leader's TCP address, if the error names one.
+/** @param {import("./errors.js").MortarError} error */
+export const leaderHint = (error) => (error.name === "STALE_LEADER_EPOCH" ? /^leader node=\d+ addr=(\S+)/.exec(error.message)?.[1] : undefined);

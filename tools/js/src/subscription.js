@@ -1,0 +1,160 @@
+// Membership of a group on one connection: partitions, pulling and heartbeats. It ends with the connection.
+import { shouldRetry } from "./connection.js";
+import { Deliveries } from "./deliveries.js";
+import { MemberState, NoticeResult, controlAckFrame, heartbeatFrame, pullFrame } from "./protocol.js";
+import { backoffMs, now } from "./time.js";
+
+const SUBSCRIPTION_TICK_MS = 500;
+const HEARTBEAT_AFTER_MS = 3000;
+const RENEWALS_PER_LEASE = 6;
+const PULL_WAIT_MS = 2000;
+const PULL_BYTES_MAX = 2 * 1024 * 1024; // a NOTICE behind these bytes must be confirmed within 10 s, also on a slow link
+const EMPTY_PULL_PAUSE_MS = 50;
+const REVOKE_WAIT_WITHOUT_RENEWAL_MS = 3000;
+const REVOKE_MARGIN_MS = 10000; // a REVOKE is confirmed so long before the broker stops waiting for that
+
+/** @param {import("./errors.js").MortarError} error */
+export const endsConsumer = (error) => error.name === "UNKNOWN_TOPIC" || error.name === "GROUP_EXISTS_MISMATCH";
+
+export class Subscription {
+  #connection;
+  #member;
+  #terms;
+  #credit;
+  #onFatal;
+  #ticker;
+  /** @type {Set<number>} */
+  #owned = new Set();
+  /** @type {Map<number, { notice: import("./protocol.js").Notice, deadline: number }>} */
+  #revoking = new Map();
+  #isPulling = false;
+  #isDraining = false;
+  #pullFailures = 0;
+  #receivedCount = 0;
+  #activeAt = now();
+  #renewedAt = now();
+
+  /**
+   * @param {import("./connection.js").Connection} connection
+   * @param {ReturnType<typeof import("./protocol.js").readSubscription>} result of SUB
+   * @param {import("./options.js").ConsumerSettings} settings
+   * @param {(error: import("./errors.js").MortarError) => void} onFatal
+   */
+  constructor(connection, { member, renewal }, settings, onFatal) {
+    this.#connection = connection;
+    this.#member = member;
+    this.#credit = settings.credit;
+    this.#onFatal = onFatal;
+    this.#terms = {
+      isRenewed: renewal !== null,
+      leaseMs: renewal?.leaseMs ?? settings.leaseMs,
+      revokeWaitMs: Math.min(settings.rebalanceTimeoutMs, renewal ? renewal.revokeWaitMs - REVOKE_MARGIN_MS : REVOKE_WAIT_WITHOUT_RENEWAL_MS),
+    };
+    this.deliveries = new Deliveries(connection, this.#terms, () => {
+      this.#finishRevokes();
+      this.pull();
+    });
+    this.#ticker = setInterval(() => this.#tick(), Math.min(SUBSCRIPTION_TICK_MS, this.#terms.leaseMs / RENEWALS_PER_LEASE));
+  }
+
+  // Takes no more messages, and keeps the leases of those that it has.
+  drain() { this.#isDraining = true; }
+
+  stop() {
+    this.drain();
+    clearInterval(this.#ticker);
+  }
+
+  // After a LEAVE the broker counts no failure for the unsettled messages.
+  leave() {
+    this.stop();
+    return this.#connection.call(heartbeatFrame(this.#member, MemberState.LEAVE));
+  }
+
+  // Returns whether the message is wanted.
+  /** @param {import("./protocol.js").MessageFrame} frame */
+  onMessage(frame) {
+    this.#receivedCount += 1;
+    return frame.subscriptionId === this.#member.id && !this.#revoking.has(frame.partition);
+  }
+
+  /** @param {import("./protocol.js").Notice} notice */
+  onNotice(notice) {
+    const member = this.#member;
+    const { partition } = notice;
+    if (notice.memberId.some((byte, index) => byte !== member.memberId[index])) return this.#confirm(notice, NoticeResult.STALE);
+    member.membershipEpoch = Math.max(member.membershipEpoch, notice.membershipEpoch);
+    member.assignmentEpoch = Math.max(member.assignmentEpoch, notice.assignmentEpoch);
+    if (!notice.isRevoke) {
+      this.#revoking.delete(partition);
+      this.#owned.add(partition);
+      this.#confirm(notice, NoticeResult.OK);
+      return this.pull();
+    }
+    if (!this.#owned.has(partition)) return this.#confirm(notice, NoticeResult.STALE);
+    // Queued messages go to the next owner. Those in the application's hands get time to be settled.
+    this.deliveries.unqueue(partition);
+    this.#revoking.set(partition, { notice, deadline: now() + this.#terms.revokeWaitMs });
+    this.#finishRevokes();
+  }
+
+  // Asks for messages when the queue is empty or half of the credit is free.
+  pull() {
+    const { queuedCount, unsettledCount } = this.deliveries;
+    const isFull = unsettledCount >= this.#credit || (queuedCount > 0 && unsettledCount > this.#credit / 2);
+    if (isFull || this.#isPulling || this.#isDraining) return;
+    this.#isPulling = true;
+    const receivedBefore = this.#receivedCount;
+    this.#connection.send(pullFrame(this.#member, PULL_BYTES_MAX, PULL_WAIT_MS), async (error) => {
+      // Any later request ends a PULL early. If there was none, the broker does not wait and must not be asked in a busy loop.
+      const isIdle = this.#receivedCount === receivedBefore && this.#connection.sentAt === sentAt && now() - sentAt < EMPTY_PULL_PAUSE_MS;
+      const isOutOfCredit = error?.name === "NO_CREDIT"; // the next settlement or tick pulls again
+      if (error && !isOutOfCredit) {
+        this.#onRefused(error);
+        await this.#connection.pause(backoffMs(++this.#pullFailures));
+      } else if (!error) {
+        this.#pullFailures = 0;
+        if (isIdle) await this.#connection.pause(EMPTY_PULL_PAUSE_MS);
+      }
+      this.#isPulling = false;
+      if (!isOutOfCredit) this.pull();
+    }, PULL_WAIT_MS);
+    const { sentAt } = this.#connection;
+    this.#activeAt = sentAt;
+  }
+
+  /** @type {(notice: import("./protocol.js").Notice, result: number) => void} */
+  #confirm(notice, result) { this.#connection.send(controlAckFrame(notice, result), (error) => this.#onRefused(error)); }
+
+  #finishRevokes() {
+    for (const [partition, { notice, deadline }] of this.#revoking) {
+      if (this.deliveries.isBusyWith(partition) && now() < deadline) continue;
+      this.deliveries.forget(partition);
+      this.#owned.delete(partition);
+      this.#revoking.delete(partition);
+      this.#confirm(notice, NoticeResult.OK);
+    }
+  }
+
+  /** @param {import("./errors.js").MortarError | null} error */
+  #onRefused(error) {
+    if (!error || shouldRetry(error) || error.name === "STALE_GENERATION") return;
+    // Any other refusal means that broker and member disagree, which a new subscription resolves.
+    if (endsConsumer(error)) this.#onFatal(error);
+    else this.#connection.end(error);
+  }
+
+  #tick() {
+    this.#finishRevokes();
+    this.deliveries.maintainLeases();
+    const at = now();
+    const { isRenewed, leaseMs } = this.#terms;
+    const isRenewalDue = isRenewed && this.deliveries.unsettledCount > 0 && at - this.#renewedAt >= Math.min(leaseMs / RENEWALS_PER_LEASE, HEARTBEAT_AFTER_MS);
+    // Also while a PULL is pending: the broker may have finished it long ago, with its messages still on a slow link.
+    if (isRenewalDue || at - this.#activeAt >= HEARTBEAT_AFTER_MS) {
+      this.#activeAt = this.#renewedAt = at;
+      this.#connection.send(heartbeatFrame(this.#member, MemberState.ACTIVE), (error) => this.#onRefused(error));
+    }
+    this.pull();
+  }
+}

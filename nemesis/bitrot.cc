@@ -10,6 +10,8 @@
 
 #include <algorithm>
 
+#include "core/base/assert.h"
+
 namespace mortar::sim {
 namespace {
 
@@ -67,7 +69,10 @@ class Bitrot final : public Nemesis {
 
     bool apply(const FaultScene& scene, SimNode& node, const Fault& fault) const override {
         Rng rng(fault.draw);
-        if (scene.is_another_blank(node)) return false;
+        const bool is_withheld = scene.is_another_blank(node);
+        MORTAR_SOMETIMES(is_withheld && !scene.control.is_blank(node),
+                         "nemesis: no corruption while another broker is blank");
+        if (is_withheld) return false;
         if (is_at_tail_) return rot_tail(scene, node, rng);
         Rng metadata_rng(fault.draw ^ METADATA_DRAW);
         const bool segment_rots = rot_one(scene, node, "topics", ".seg", 2, rng);

@@ -78,18 +78,21 @@ const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count,
                          &blackout_rot_nemesis(), &new_log_nemesis()});
         return families;
     }();
+    static const std::vector<const Nemesis*> SEVERAL_3 = [] {
+        std::vector<const Nemesis*> families = SEVERAL_2;
+        families.insert(families.end(), {&wipe_nemesis(), &upgrade_nemesis(), &ambush_nemesis(),
+                                         &tail_rot_nemesis()});
+        return families;
+    }();
     if (broker_count == 1) return ONE;
-    return scenario_version == 1 ? SEVERAL : SEVERAL_2;
+    if (scenario_version == 1) return SEVERAL;
+    return scenario_version == 2 ? SEVERAL_2 : SEVERAL_3;
 }
 
 const std::vector<const Nemesis*>& all_nemeses() {
     static const std::vector<const Nemesis*> ALL = [] {
         std::vector<const Nemesis*> all = swarm_nemeses(2);
         all.push_back(&wild_clock_nemesis());
-        all.push_back(&wipe_nemesis());
-        all.push_back(&upgrade_nemesis());
-        all.push_back(&ambush_nemesis());
-        all.push_back(&tail_rot_nemesis());
         return all;
     }();
     return ALL;

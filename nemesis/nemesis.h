@@ -110,16 +110,17 @@ const Nemesis& file_fail_nemesis();
 const Nemesis& blackout_nemesis();
 const Nemesis& blackout_rot_nemesis();
 const Nemesis& new_log_nemesis();
-// By name only, never by swarm or all.
-const Nemesis& wild_clock_nemesis();
 const Nemesis& wipe_nemesis();
 const Nemesis& upgrade_nemesis();
 const Nemesis& ambush_nemesis();
 const Nemesis& tail_rot_nemesis();
+// Outside the fault model, so it is selected by name only, never by swarm or all.
+const Nemesis& wild_clock_nemesis();
 
 // What a seed draws: its swarm and its workload. Older versions stay, so that a saved seed keeps its meaning.
 // 2 added faults of single files, outages of all brokers, and more churn.
-inline constexpr std::uint64_t SCENARIO_VERSION = 2;
+// 3 defaults to three brokers, adds wipe, upgrade, ambush and tail-rot to their swarm, and leaves calm periods between faults.
+inline constexpr std::uint64_t SCENARIO_VERSION = 3;
 
 // In the order of the documents. With one broker: kill, power, torn, pause, reset; what else there is asks for a second
 // copy, or has one broker wait.
@@ -154,6 +155,8 @@ class FaultRunner {
     // Also for a node that the program stopped itself: it comes back after delay.
     void bring_back(SimNode& node, Duration delay);
 
+    // It is down, and will come back with an empty disk.
+    bool has_lost_disk(const SimNode& node) const { return lost_disks_.contains(node.name()); }
     // By family, of those that found something to break.
     const std::map<std::string, std::uint64_t>& fired() const { return fired_; }
     std::uint64_t fired_count() const;

@@ -3,6 +3,7 @@
 //         is blank: of two blank ones none may vote, and the cluster rightly waits for its operator.
 #include <algorithm>
 
+#include "core/base/assert.h"
 #include "nemesis/nemesis.h"
 
 namespace mortar::sim {
@@ -29,7 +30,11 @@ class Wipe final : public Nemesis {
     }
 
     bool apply(const FaultScene& scene, SimNode& node, const Fault&) const override {
-        if (!node.powered() || scene.is_another_blank(node)) return false;
+        if (!node.powered()) return false;
+        const bool is_withheld = scene.is_another_blank(node);
+        MORTAR_SOMETIMES(is_withheld && !scene.control.is_blank(node),
+                         "nemesis: no wipe while another broker is blank");
+        if (is_withheld) return false;
         node.power_loss({});
         scene.lost_disks.insert(node.name());
         return true;

@@ -3,10 +3,13 @@
 #include <cstdio>
 #include <cstdlib>
 
+#include "core/base/alarm.h"
+
 namespace mortar {
 namespace {
 AssertContext g_context = nullptr;
 SometimesHook g_sometimes = nullptr;
+AlarmHook g_alarm = nullptr;
 }  // namespace
 
 void set_assert_context(AssertContext context) {
@@ -26,6 +29,14 @@ void set_sometimes_hook(SometimesHook hook) {
 
 void sometimes_seen(const char* name) {
     if (g_sometimes != nullptr) g_sometimes(name);
+}
+
+void set_alarm_hook(AlarmHook hook) {
+    g_alarm = hook;
+}
+
+void alarm_seen(const void* source, Alarm alarm, std::string_view detail) {
+    if (g_alarm != nullptr) g_alarm(source, alarm, detail);
 }
 
 }  // namespace mortar

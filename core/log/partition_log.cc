@@ -5,6 +5,7 @@
 #include <limits>
 #include <utility>
 
+#include "core/env/raise_alarm.h"
 #include "core/fiber/group.h"
 #include "core/log/checkpoint.h"
 #include "core/log/recovery.h"
@@ -27,8 +28,8 @@ bool is_log_file(const DirEntry& entry) {
 
 void report_damage(Env& env, const std::string& log_name, Sequence faulty_from,
                    const std::string& found) {
-    env.log.error(
-        "log_damaged",
+    raise_alarm(
+        env.log, Alarm::LOG_DAMAGED,
         {{"log", log_name}, {"faulty_from", std::to_string(faulty_from.value)}, {"found", found}});
 }
 
@@ -714,6 +715,8 @@ Result<void> remove_all_in(Fiber& fiber, Env& env, const std::string& folder,
     const auto entries = env.disk.list(fiber, folder);
     if (entries.is(ErrorCode::NOT_FOUND)) return {};
     if (!entries.ok()) return entries.error();
+    MORTAR_SOMETIMES(name == Durability::UNSYNCED && !entries->empty(),
+                     "log: an interrupted removal is finished");
     if (name == Durability::UNSYNCED) MORTAR_TRY(sync_parent(fiber, env, folder));
     bool all_known = true;
     for (const DirEntry& entry : *entries) {

@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "core/env/raise_alarm.h"
 #include "core/fiber/deadline.h"
 #include "core/fiber/event.h"
 #include "core/fiber/group.h"
@@ -357,9 +358,9 @@ void DiskMetadataLog::advance_commit(Sequence committed) {
         const Result<void> fits = state_.commit_next();
         if (!fits.ok()) {
             faulty_from_ = next;
-            env_.log.error("metadata_mutation_does_not_fit",
-                           {{"mutation_id", std::to_string(next.value)},
-                            {"reason", fits.error().to_string()}});
+            raise_alarm(env_.log, Alarm::METADATA_MUTATION_DOES_NOT_FIT,
+                        {{"mutation_id", std::to_string(next.value)},
+                         {"reason", fits.error().to_string()}});
             say_changed();
             return;
         }
@@ -656,8 +657,8 @@ Result<void> DiskMetadataLog::try_reopen(Fiber& fiber) {
         const bool has_lost_end = found_committed.value + found.tail.size() < flushed().value;
         MORTAR_SOMETIMES(has_lost_end, "metadata log lost its end under a living process");
         if (has_lost_end)
-            env_.log.error("metadata_lost_its_end",
-                           {{"advice", "check the disk; it is written anew"}});
+            raise_alarm(env_.log, Alarm::METADATA_LOST_ITS_END,
+                        {{"advice", "check the disk; it is written anew"}});
         if (!is_installed && !has_lost_end)
             MORTAR_TRY(state_.check_same(found.catalog, found.tail));
         MORTAR_TRY(files_.take_over(fiber, found));

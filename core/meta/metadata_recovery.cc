@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "core/env/raise_alarm.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
 
@@ -186,7 +187,8 @@ class Recovery {
             MORTAR_TRY(read_file_start(fiber, env_.disk, path, METADATA_DURABLE_BYTES));
         const Result<MutationId> through = parse_metadata_durable(bytes, path);
         if (through.is(ErrorCode::UNSUPPORTED_FORMAT)) return through.error();
-        if (!through.ok()) env_.log.error("metadata_durable_mark_damaged", {{"path", path}});
+        if (!through.ok())
+            raise_alarm(env_.log, Alarm::METADATA_DURABLE_MARK_DAMAGED, {{"path", path}});
         if (through.ok()) known_durable_ = *through;
         return {};
     }
@@ -232,7 +234,7 @@ class Recovery {
             if (state.ok() && state->last_mutation() == snapshot.offset) {
                 snapshot.state = std::move(state).value();
             } else {
-                env_.log.error("metadata_snapshot_damaged", {{"path", path}});
+                raise_alarm(env_.log, Alarm::METADATA_SNAPSHOT_DAMAGED, {{"path", path}});
             }
         }
         return {};
@@ -400,7 +402,8 @@ class Recovery {
 
   private:
     RecoveredMetadata quarantined(const std::string& reason) {
-        env_.log.error("metadata_quarantined", {{"folder", folder_}, {"reason", reason}});
+        raise_alarm(env_.log, Alarm::METADATA_QUARANTINED,
+                    {{"folder", folder_}, {"reason", reason}});
         RecoveredMetadata recovered;
         recovered.is_quarantined = true;
         return recovered;

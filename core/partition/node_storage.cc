@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "core/env/raise_alarm.h"
 #include "core/partition/leftovers.h"
 
 namespace mortar {
@@ -24,7 +25,7 @@ Result<void> NodeStorage::open_metadata(Fiber& fiber) {
     metadata_ = MORTAR_TRY(MetadataLog::open(fiber, env_, METADATA_DIRECTORY,
                                              options_.metadata_snapshot_records, mark_torn));
     if (metadata_->is_quarantined()) {
-        env_.log.error("metadata_quarantined", {{"runbook", "RB-2"}});
+        raise_alarm(env_.log, Alarm::METADATA_QUARANTINED, {{"runbook", "RB-2"}});
         // Without the mark, metadata that is only partly fetched again would look intact.
         MORTAR_TRY(mark_metadata(fiber, Sequence(1)));
     }

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "core/env/raise_alarm.h"
 #include "core/fiber/deadline.h"
 #include "core/log/tail_cache.h"
 #include "core/partition/window_file.h"
@@ -514,8 +515,8 @@ void PartitionTable::on_state_changed(Partition& partition) {
 void PartitionTable::report_quarantine(Partition& partition) {
     if (std::exchange(partition.quarantine_reported_, true)) return;
     const std::optional<Sequence> faulty_from = partition.log_->faulty_from();
-    env_.log.error(
-        "partition_quarantined",
+    raise_alarm(
+        env_.log, Alarm::PARTITION_QUARANTINED,
         {{"partition", partition_name(partition.key_)},
          {"folder", partition_folder(partition.key_)},
          {"faulty_from",

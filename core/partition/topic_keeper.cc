@@ -165,6 +165,8 @@ void TopicKeeper::on_replaced() {
     // Another topic may have the number of one whose creation was never committed.
     const auto holds = [](const std::map<TopicId, std::uint16_t>& topics, const auto& topic) {
         const auto found = topics.find(topic.first);
+        MORTAR_SOMETIMES(found != topics.end() && found->second != topic.second,
+                         "topic_keeper: another topic has the same id");
         return found != topics.end() && found->second == topic.second;
     };
     for (const auto& topic : sources_) {
@@ -209,6 +211,8 @@ void TopicKeeper::run(Fiber& fiber) {
         if (at_start_ && changes_.empty() &&
             (metadata_.is_all_applied() || metadata_.is_quarantined())) {
             remove_leftovers(fiber, env_, metadata_, *at_start_);
+            MORTAR_SOMETIMES(metadata_.catalog().ledger().first != at_start_->ledger().first,
+                             "leftovers: a ledger log ended since the start");
             at_start_.reset();
             continue;
         }

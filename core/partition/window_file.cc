@@ -1,5 +1,6 @@
 #include "core/partition/window_file.h"
 
+#include "core/env/raise_alarm.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
@@ -32,12 +33,12 @@ Result<OpenedWindows> open_windows(Fiber& fiber, Env& env, const std::string& fo
     if (loaded.ok() && loaded->through <= through) {
         state = std::move(loaded).value();
     } else if (loaded.ok()) {
-        env.log.warn("producer_windows_ahead", {{"path", path}});
+        raise_alarm(env.log, Alarm::PRODUCER_WINDOWS_AHEAD, {{"path", path}});
     } else if (!counts_as_absent(loaded.error().code)) {
         return std::move(loaded).error();
     } else if (!loaded.is(ErrorCode::NOT_FOUND)) {
         MORTAR_SOMETIMES(true, "windows: their file is damaged");
-        env.log.warn("producer_windows_damaged", {{"detail", loaded.error().detail}});
+        raise_alarm(env.log, Alarm::PRODUCER_WINDOWS_DAMAGED, {{"detail", loaded.error().detail}});
     }
     MORTAR_SOMETIMES(known_committed > through, "windows: ahead of their log");
     MORTAR_SOMETIMES(through > state.through && state.through > Sequence(0),

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/alarm.h"
 #include "core/fiber/deadline.h"
 
 namespace mortar {
@@ -16,6 +17,8 @@ constexpr Duration RATE_BURST = milliseconds(100);
 // in which it is asked.
 LogEnd bounded(LogEnd found, const CopySource& source) {
     const bool counts = found.last <= source.end.last || found.leader_epoch == source.leader_epoch;
+    MORTAR_SOMETIMES(counts && found.last > source.end.last,
+                     "catch_up: the common prefix reaches into the current term");
     return counts ? found : source.end;
 }
 
@@ -89,10 +92,11 @@ Result<void> CatchUp::reconcile(Fiber& fiber, PartitionKey key, const CopySource
 
 Result<void> CatchUp::check_not_committed(const ReplicatedLog& log, Sequence common) const {
     if (common >= std::min(log.commit_seq(), log.end().last)) return {};
-    return make_error(ErrorCode::DIVERGENT_COMMITTED,
-                      log_name(log.key()) + ": the copies part at " + std::to_string(common.value) +
-                          ", but " + std::to_string(log.commit_seq().value) +
-                          " was committed here");
+    const std::string detail = log_name(log.key()) + ": the copies part at " +
+                               std::to_string(common.value) + ", but " +
+                               std::to_string(log.commit_seq().value) + " was committed here";
+    alarm_seen(&env_.log, Alarm::COPIES_DIVERGED, detail);
+    return make_error(ErrorCode::DIVERGENT_COMMITTED, detail);
 }
 
 Result<void> CatchUp::cut(Fiber& fiber, PartitionKey key, Sequence common,

@@ -96,6 +96,8 @@ Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs) {
         helpers.cancel_and_join(fiber);
         return joined;
     }
+    MORTAR_SOMETIMES(work.result.ok() && work.closed,
+                     "install: a log failed before its checkpoint");
     if (work.result.ok() && work.closed)
         return make_error(ErrorCode::LOG_CLOSED,
                           log_name(*work.closed) + " failed before its checkpoint");

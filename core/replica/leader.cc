@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/base/assert.h"
+#include "core/env/raise_alarm.h"
 #include "core/fiber/deadline.h"
 #include "core/peer/peer_codec.h"
 
@@ -164,10 +165,10 @@ void Leader::on_installed(NodeId node, const peer::Installed& installed) {
         progress.flushed = base;
         if (progress.sent > log->end().last) {
             // It holds what this leader never appended: the follower's own fault, seen again with its next answer.
-            env_.log.error("follower_is_ahead",
-                           {{"node", std::to_string(follower->node_id.value)},
-                            {"log", log_name(key)},
-                            {"position", std::to_string(progress.sent.value)}});
+            raise_alarm(env_.log, Alarm::FOLLOWER_IS_AHEAD,
+                        {{"node", std::to_string(follower->node_id.value)},
+                         {"log", log_name(key)},
+                         {"position", std::to_string(progress.sent.value)}});
             progress.sent = log->end().last;
         }
         // Wraps around when it takes from 0 up to the base: so the sum is right both ways.

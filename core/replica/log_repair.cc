@@ -2,6 +2,8 @@
 
 #include <string>
 
+#include "core/env/raise_alarm.h"
+
 namespace mortar {
 namespace {
 
@@ -124,9 +126,10 @@ void LogRepair::check_base(const ReplicatedLog& log) {
     const auto found = base_.find(key);
     if (key == METADATA_LOG || found == base_.end() || log.is_closed()) return;
     if (log.faulty_from() || is_excluded(key) || log.end().last >= found->second.last) return;
-    log_.error("log_lost_records", {{"log", log_name(key)},
-                                    {"end", std::to_string(log.end().last.value)},
-                                    {"base", std::to_string(found->second.last.value)}});
+    raise_alarm(log_, Alarm::LOG_LOST_RECORDS,
+                {{"log", log_name(key)},
+                 {"end", std::to_string(log.end().last.value)},
+                 {"base", std::to_string(found->second.last.value)}});
     MORTAR_SOMETIMES(true, "node: a log lost what it had installed");
     excluded_.insert(key);
     follower_.leave_aside(key);

@@ -9,6 +9,8 @@ namespace mortar {
 // committed, records that its own disk never synced, and a log failure or a restart takes those back.
 bool ReadServer::serves(LeaderEpoch leader_epoch) const {
     if (leader_epoch != store_.promised_epoch()) return false;
+    MORTAR_SOMETIMES(store_.promised_to() == self_ && !leadership_.is_leading(),
+                     "read_server: a deposed leader is asked for its logs");
     return store_.promised_to() != self_ || leadership_.is_leading();
 }
 

@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/base/alarm.h"
 #include "core/base/ids.h"
 #include "core/deliver/delivery.h"
 #include "core/env/clock.h"
@@ -174,8 +175,8 @@ class Checker {
     // --- the broker's lives
     virtual void on_broker_down() {}
     virtual void on_broker_up() {}
-    // A warning or an error in its log: `event key=value ...`.
-    virtual void on_alarm(std::size_t /*broker*/, std::string_view /*line*/) {}
+    // It reports corruption or divergence. The detail is for people.
+    virtual void on_alarm(std::size_t /*broker*/, Alarm, std::string_view /*detail*/) {}
     // --- views of the disk and of the state; log views come after each recovery and at the end
     virtual void on_log_view(PartitionKey,
                              const std::map<std::uint64_t, SeenRecord>& /*by sequence*/,
@@ -228,6 +229,8 @@ struct WorldView {
     std::function<bool(std::size_t broker, PartitionKey)> has_deleted = nullptr;
     // The last mutation that the broker has applied.
     std::function<MutationId(std::size_t broker)> applied = nullptr;
+    // The broker is down, and will come back with an empty disk.
+    std::function<bool(std::size_t broker)> has_lost_disk = nullptr;
 };
 
 // All wire and log checkers; liveness (13), determinism (16) and replaced files (17) are judged by the run itself.

@@ -3,6 +3,7 @@
 #include <unordered_map>
 #include <unordered_set>
 
+#include "core/base/assert.h"
 #include "core/base/errors.h"
 #include "sim/checkers/checker.h"
 #include "sim/checkers/subjects.h"
@@ -28,6 +29,8 @@ class AckedDurable : public Checker {
             return;
         }
         const std::size_t held = copies(request.asked, request, result);
+        MORTAR_SOMETIMES(needs_lost_disk(request, result),
+                         "checker: a majority includes the disk of a lost machine");
         judge(held >= majority(), PROMISE, [&] {
             return Seen{"partition " + name_of(request.asked) + ": record " + text(result) +
                             " is synced on " + std::to_string(held) + " of " +
@@ -49,6 +52,21 @@ class AckedDurable : public Checker {
         return std::to_string(result.sequence.value);
     }
     std::size_t majority() const { return world_.durable.size() / 2 + 1; }
+    bool needs_lost_disk(const PubRequest& request, const wire::PubResult& result) {
+        if (!world_.has_lost_disk) return false;
+        for (std::size_t lost = 0; lost < world_.durable.size(); ++lost) {
+            if (!world_.has_lost_disk(lost)) continue;
+            std::size_t others = 0;
+            for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
+                if (broker != lost &&
+                    is_of(request, logs_->find(broker, request.asked, result.sequence,
+                                               DurableLogs::Read::ON)))
+                    ++others;
+            }
+            return others < majority();
+        }
+        return false;
+    }
     bool is_anywhere(const PubRequest& request, const wire::PubResult& result,
                      DurableLogs::Read read) {
         for (std::uint16_t p = 0; p < PARTITIONS_PROBED; ++p) {
@@ -244,6 +262,10 @@ class NeverBack : public Checker {
         // others have long joined elsewhere.
         const auto teller = world_.broker_of.find(conn);
         const std::size_t broker = teller == world_.broker_of.end() ? 0 : teller->second;
+        std::uint64_t& newest = newest_membership_[group];
+        MORTAR_SOMETIMES(result.membership_epoch.value < newest,
+                         "checker: a deposed leader answers a SUB late");
+        newest = std::max<std::uint64_t>(newest, result.membership_epoch.value);
         forward(membership_[{broker, group}], result.membership_epoch, "membership_epoch", group);
         judge(members_.insert(result.member_id.value).second, "member_id is never reused", [&] {
             return Seen{group + " member " + std::to_string(result.member_id.value), about(group)};
@@ -283,6 +305,8 @@ class NeverBack : public Checker {
             const GroupPartition where{view.group, {view.topic_id, state.partition}};
             forward(floor_[where], state.ack_floor, "ack_floor", where);
             // Of a log that could not be opened nothing is told; once it is open, it must hold what was told before.
+            MORTAR_SOMETIMES(!state.last_seq && state.ack_floor > Sequence(0),
+                             "checker: a consumed partition is not open");
             if (!state.last_seq) continue;
             // What the leader before had committed is committed, but a new one may have to hear it from the followers first.
             const LeaderEpoch teller =
@@ -325,6 +349,7 @@ class NeverBack : public Checker {
     std::map<std::pair<PartitionKey, LeaderEpoch>, std::uint64_t> commit_;
     std::map<std::pair<ConnId, PartitionKey>, std::uint64_t> answered_commit_;
     std::map<std::pair<std::size_t, std::string>, std::uint64_t> membership_;  // by who tells it
+    std::map<std::string, std::uint64_t> newest_membership_;                   // by group
     std::map<std::pair<ConnId, GroupPartition>, std::uint64_t> ownership_;
     std::map<GroupPartition, std::uint64_t> floor_;
     std::set<std::uint64_t> members_;

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <set>
 
+#include "core/base/assert.h"
 #include "sim/checkers/checker.h"
 #include "sim/checkers/subjects.h"
 
@@ -67,8 +68,11 @@ class DeliveryOrder : public Checker {
             if (std::find(draining.begin(), draining.end(), where.group) == draining.end())
                 continue;
             // As often as the group's limit, and it is a dead letter that no client has seen.
-            for (const std::uint64_t sequence : to_nobody_[where])
+            for (const std::uint64_t sequence : to_nobody_[where]) {
+                MORTAR_SOMETIMES(unsent.contains(sequence),
+                                 "checker: a message was sent only to dead clients");
                 unsent.erase(sequence);
+            }
             judge(unsent.empty(), "what was passed over is delivered later",
                   [&, &where = where, &unsent = unsent] {
                       const std::uint64_t first = unsent.begin()->first;
@@ -234,6 +238,7 @@ class AckedStaysAcked : public Checker {
     void on_msg(const MsgSent& msg) override {
         const std::map<std::uint64_t, std::uint64_t>& acked = acked_[msg.where];
         const auto found = acked.find(msg.sequence.value);
+        MORTAR_SOMETIMES(found != acked.end(), "checker: an older delivery is sent after its ACK");
         judge(found == acked.end() || msg.delivery_id.value < found->second,
               "after ACK got OK a message is never sent to that group again", [&] {
                   return Seen{name_of(msg.where) + " sequence " +

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/assert.h"
 #include "core/replica/timing.h"
 #include "sim/checkers/checker.h"
 
@@ -192,11 +193,23 @@ class ElectionSound : public Checker {
         const std::size_t follower = frame.from;
         Election& election = elections_[{leader_epoch, frame.to}];
         election.has_follower = true;
+        MORTAR_SOMETIMES(had_wiped_candidate(leader_epoch, frame.to),
+                         "checker: an epoch had another candidate, whose disk was wiped");
         judge(!election.wiped_since.contains(follower),
               "a broker with a new disk follows only a leader that was elected after it came", [&] {
                   return Seen{fmt::format("broker{} is installed in leader_epoch {}", follower + 1,
                                           leader_epoch.value)};
               });
+    }
+
+    bool had_wiped_candidate(LeaderEpoch leader_epoch, std::size_t leader) const {
+        for (std::size_t broker = 0; broker < voters_.size(); ++broker) {
+            const auto election = elections_.find({leader_epoch, broker});
+            if (broker != leader && election != elections_.end() &&
+                election->second.wiped_since.contains(broker))
+                return true;
+        }
+        return false;
     }
 
     void may_cut(std::size_t broker, LeaderEpoch leader_epoch) {

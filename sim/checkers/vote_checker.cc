@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "core/base/assert.h"
 #include "sim/checkers/checker.h"
 #include "sim/observe/metadata_reader.h"
 
@@ -43,7 +44,9 @@ class VotesNameConfirmedLogs final : public Checker {
     void on_log_removed(std::size_t broker, PartitionKey log) override {
         const auto confirmed = disks_[broker].confirmed.find(log);
         if (confirmed == disks_[broker].confirmed.end()) return;
-        judge(read_saved_commit(world_.durable[broker]) > confirmed->second,
+        const MutationId saved = read_saved_commit(world_.durable[broker]);
+        disks_[broker].commit_at_removal[log] = saved;
+        judge(saved > confirmed->second,
               "a broker removes a confirmed log only after it has saved the deletion's commit",
               [&] {
                   return Seen{fmt::format("broker{} removes {}, and after a power loss now would "
@@ -63,6 +66,7 @@ class VotesNameConfirmedLogs final : public Checker {
         CreatedLogs created;  // when it was last read
         // With the last mutation at which the broker is known to have had the log.
         std::map<PartitionKey, MutationId> confirmed;
+        std::map<PartitionKey, MutationId> commit_at_removal;  // as saved on disk
         bool has_bad_metadata = false;
     };
 
@@ -105,7 +109,14 @@ class VotesNameConfirmedLogs final : public Checker {
         // A leader may have had all of its records truncated. That leaves an empty segment.
         if (has_files(broker, log)) return !has_records(broker, log);
         // The broker removed the files. It may lack the mutation that told it to, but then its vote gives the commit position.
-        return metadata.commit_seq > metadata.end.last || disks_[broker].has_bad_metadata;
+        if (metadata.commit_seq > metadata.end.last || disks_[broker].has_bad_metadata) return true;
+        // Or it has fetched that mutation again, and has not applied it yet.
+        const auto removal = disks_[broker].commit_at_removal.find(log);
+        const bool tells_the_commit = removal != disks_[broker].commit_at_removal.end() &&
+                                      metadata.commit_seq.value >= removal->second.value;
+        MORTAR_SOMETIMES(tells_the_commit,
+                         "checker: a vote covers a deletion that is not applied again yet");
+        return tells_the_commit;
     }
 
     bool has_files(std::size_t broker, PartitionKey log) const {

@@ -109,7 +109,6 @@ int bench(const BenchOptions& options) {
     if (options.seeds > 0) {
         Load swarm;
         RunOptions run;
-        run.pins["nodes"] = 3;
         for (run.seed = 1; run.seed <= options.seeds; ++run.seed)
             swarm.add(run_seed(run, stacks));
         worst = std::max(worst, swarm.print("swarm"));

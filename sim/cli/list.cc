@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "sim/observe/rare_events.h"
+#include "sim/run/checker_names.h"
 #include "sim/run/params.h"
 #include "sim/run/run.h"
 
@@ -48,7 +49,10 @@ std::string parameters() {
     return text;
 }
 std::string checkers() {
-    return "checkers (each is active in every run):\n" + format_rows(checker_help());
+    Rows rows;
+    for (const CheckerInfo& checker : checker_list())
+        rows.emplace_back(fmt::format("{:<2} {}", checker.number, checker.name), checker.invariant);
+    return "checkers (each is active in every run):\n" + format_rows(rows);
 }
 std::string rare() {
     std::string text = fmt::format(

@@ -10,12 +10,13 @@
 #include "io-sim/stack_pool.h"
 #include "sim/cli/bench.h"
 #include "sim/cli/list.h"
-#include "sim/cli/report_text.h"
+#include "sim/cli/run_commands.h"
 #include "sim/cli/say.h"
 #include "sim/run/params.h"
 #include "sim/run/run.h"
 #include "sim/run/seed_file.h"
 #include "sim/search/crashpoints.h"
+#include "sim/search/freeze.h"
 #include "sim/search/minimize.h"
 #include "sim/search/sweep.h"
 #include "sim/trace/show.h"
@@ -29,19 +30,23 @@ exit codes: 0 clean, 1 violation, 2 bad arguments, 3 too little coverage, 4 non-
   after SIGINT or SIGTERM a sweep prints its summary and exits with 130 or 143, or with 1 if a seed had failed
 
 examples:
-  sim --seed 7 --nemesis kill,power,torn     one run
+  sim --seed 7                               one run of three brokers, with fault families that the seed selects
+  sim --seed 7 --nemesis partition           only network partitions
+  sim --seed 7 --nodes 1                     a single broker
+  sim --seed 7 --verbose                     also print the parameters, checkers and rare events
   sim --seed 7 --log                         also print the logs of brokers and clients
   sim --seed 7 --set partitions=1            pin one random parameter
   sim --seed 7 --html run.html               write a timeline to open in a browser
   sim --seed 7 --trace run.jsonl             write every event as a JSON line
   sim --seed 7 --set wide=1                  also randomize the node count, network and duration
   sim sweep --seeds 1..1000                  run many seeds on all CPU cores
-  sim sweep --for 10m --set nodes=3          run seeds for ten minutes
+  sim sweep --for 10m                        run seeds for ten minutes
   sim sweep --seeds 1..20000 --shard 1/4 --state sweep.txt --junit sweep.xml --json sweep.json
   sim --seed 7 --minimize                    minimize a failing seed and write it to 7.seed
   sim --seed 7 --minimize small.seed --for 30s
   sim replay seeds/*.seed                    replay the regression seeds
   sim replay a.seed --minimize small.seed    minimize a seed file
+  sim freeze seeds/a.seed                    record its faults; find a new seed if it misses its rare events
   sim crashpoints                            crash a scripted scenario at every disk operation
   sim crashpoints --nodes 3 --every 20       the same for three brokers, with an election and a catch-up
   sim hashes --seeds 1..20                   print "seed trace_hash" lines, to compare builds
@@ -49,100 +54,7 @@ examples:
   sim list                                   describe nemeses, workload, parameters, checkers and rare events
 )";
 
-// A recorded run is held in memory, about 100 bytes a step. Hours of simulated time are recorded only when asked for.
-constexpr std::uint64_t EXPLAINED_STEPS_MAX = 5'000'000;
 constexpr std::uint64_t SPAN_COUNT_MAX = 1'000'000;
-
-using Clock = std::chrono::steady_clock;
-
-double seconds_since(Clock::time_point start) {
-    return std::chrono::duration<double>(Clock::now() - start).count();
-}
-
-// because: what led to the violation.
-void print_report(const std::string& program, const RunOptions& options, const RunReport& report,
-                  const std::vector<Reason>& because, double real_seconds) {
-    ReportNotes notes;
-    notes.parameters = Params::describe(report.parameters, options.pins);
-    notes.real_seconds = real_seconds;
-    notes.because = because;
-    notes.repeat = reproduce_line(program, options);
-    say("{}", report_text(report, notes));
-}
-
-// Such a run is worth another one, recorded.
-bool can_be_explained(const RunReport& report) {
-    return report.exit_code == EXIT_VIOLATION && report.steps <= EXPLAINED_STEPS_MAX;
-}
-
-int run_once(const std::string& program, const RunOptions& options, bool twice,
-             const ShowFiles& files) {
-    HeapStackPool stacks;
-    const Clock::time_point start = Clock::now();
-    Trace trace;
-    RunReport report = files.any()
-                           ? run_recorded(options, reproduce_line(program, options), stacks, trace)
-                           : run_seed(options, stacks);
-    const double real_seconds = seconds_since(start);
-    const bool is_to_explain = !files.any() && can_be_explained(report);
-    if (twice || is_to_explain) {
-        const RunReport again =
-            is_to_explain ? run_recorded(options, {}, stacks, trace) : run_seed(options, stacks);
-        if (again.trace_hash != report.trace_hash) {
-            report.exit_code = EXIT_NON_DETERMINISM;
-            report.violations.push_back(
-                {16,
-                 "one seed gives one trace hash",
-                 fmt::format("the second run gave {:016x}", again.trace_hash),
-                 {}});
-        }
-    }
-    const Result<void> written = write_files(trace, files);
-    if (!written.ok()) {
-        fmt::print(stderr, "sim: {}\n", written.error().detail);
-        return EXIT_ARGUMENTS;
-    }
-    if (files.trace == "-") return report.exit_code;
-    print_report(program, options, report, trace.head.because, real_seconds);
-    return report.exit_code;
-}
-
-int replay(const std::string& program, const std::vector<std::string>& paths,
-           const ShowFiles& files) {
-    if (files.any() && paths.size() != 1) {
-        fmt::print(stderr, "sim: --trace and --html take one .seed file\n");
-        return EXIT_ARGUMENTS;
-    }
-    HeapStackPool stacks;
-    int worst = EXIT_CLEAN;
-    for (const std::string& path : paths) {
-        const Result<SeedFile> file = read_seed_file(path);
-        if (!file.ok()) {
-            fmt::print(stderr, "sim: {}\n", file.error().detail);
-            return EXIT_ARGUMENTS;
-        }
-        const Clock::time_point start = Clock::now();
-        RunReport report = run_seed(file->options, stacks);
-        const double real_seconds = seconds_since(start);
-        Trace trace;
-        const RunReport again =
-            files.any() || can_be_explained(report)
-                ? run_recorded(file->options, program + " replay " + path, stacks, trace)
-                : run_seed(file->options, stacks);
-        const Result<void> written = write_files(trace, files);
-        if (!written.ok()) {
-            fmt::print(stderr, "sim: {}\n", written.error().detail);
-            return EXIT_ARGUMENTS;
-        }
-        if (again.trace_hash != report.trace_hash) report.exit_code = EXIT_NON_DETERMINISM;
-        say("{} {:016x} exit {}\n", path, report.trace_hash, report.exit_code);
-        if (report.exit_code != EXIT_CLEAN) {
-            print_report(program, file->options, report, trace.head.because, real_seconds);
-            worst = std::max(worst, report.exit_code);
-        }
-    }
-    return worst;
-}
 
 // For scripts that compare runs of different processes and builds.
 int hashes(const RunOptions& options, std::uint64_t first_seed, std::uint64_t last_seed) {
@@ -219,7 +131,7 @@ Result<void> parse_pins(const std::vector<std::string>& texts, RunOptions& optio
 
 int main_with(int argc, char** argv) {
     cmdline::App app{
-        "sim: seeded simulated brokers with kill -9, power loss, torn writes, resets and pauses"};
+        "sim: runs a simulated cluster under seeded faults and checks the broker's guarantees"};
     app.footer(EXAMPLES);
     app.set_version_flag("--version", "sim " MORTAR_VERSION);
     RunOptions run;
@@ -236,9 +148,18 @@ int main_with(int argc, char** argv) {
     app.add_option("--nemesis", run.nemesis,
                    "comma-separated fault families (see sim list), all, swarm, or none");
     app.add_option("--set", pins, "pin a random parameter: name=value (see sim list)");
+    std::uint64_t nodes = 0;
+    const auto add_nodes = [&nodes](cmdline::App& to) {
+        to.add_option("--nodes", nodes, "brokers in a run: 3 (the default) or 1")->one_of({1, 3});
+    };
+    add_nodes(app);
+    ReportOptions shown;
+    shown.program = argv[0];
+    app.add_flag("--verbose", shown.is_verbose,
+                 "also print the parameters, and counts for each checker and rare event");
     app.add_flag("--log", run.log, "print the log lines of all nodes");
     app.add_flag("--twice", twice, "run twice and compare the trace hashes");
-    ShowFiles files;
+    ShowFiles& files = shown.files;
     const auto add_files = [&files](cmdline::App& to) {
         to.add_option("--trace", files.trace,
                       "write each event as a JSON line to this file, or to -");
@@ -305,6 +226,7 @@ int main_with(int argc, char** argv) {
                         "with --save-failures: minimize one failure of each kind at the end");
     sweep_app->add_option("--nemesis", run.nemesis, "as for one run");
     sweep_app->add_option("--set", pins, "as for one run");
+    add_nodes(*sweep_app);
 
     CrashpointOptions crash;
     cmdline::App* crash_app =
@@ -338,14 +260,26 @@ int main_with(int argc, char** argv) {
     cmdline::App* replay_app = app.add_subcommand("replay", "run frozen .seed files, each twice");
     replay_app->add_option("files", paths, ".seed files")->required();
     add_files(*replay_app);
+    replay_app->add_flag("--verbose", shown.is_verbose, "print the full report of each run");
+    bool replay_expects_rare = false;
+    replay_app->add_flag("--expect-rare", replay_expects_rare,
+                         "fail if a run no longer reaches a rare event that its file names");
     std::string smaller_path;
     replay_app->add_option("--minimize", smaller_path,
                            "shrink the one run that is given, and write it to this file");
     replay_app->add_option("--for", minimize_for, "as for one run")->check(check_span);
+    cmdline::App* freeze_app = app.add_subcommand(
+        "freeze", "list the faults in .seed files, and replace a seed that misses its rare events");
+    freeze_app->add_option("files", paths, ".seed files, which are rewritten")->required();
+    std::uint64_t freeze_tries = 1000;
+    freeze_app->add_option("--tries", freeze_tries, "seeds to try for each file")
+        ->range(1, 1'000'000)
+        ->capture_default_str();
     cmdline::App* hashes_app = app.add_subcommand("hashes", "print the trace hash of each seed");
     hashes_app->add_option("--seeds", seeds, "A..B, both included")->capture_default_str();
     hashes_app->add_option("--nemesis", run.nemesis, "as for one run");
     hashes_app->add_option("--set", pins, "as for one run");
+    add_nodes(*hashes_app);
     BenchOptions measured;
     cmdline::App* bench_app = app.add_subcommand("bench", "measure how fast the simulator runs");
     bench_app->add_option("--seconds", measured.simulated_s, "of a quiet cluster; 0 leaves it out")
@@ -375,6 +309,11 @@ int main_with(int argc, char** argv) {
         fmt::print(stderr, "sim: --set: {}\n", pinned.error().detail);
         return EXIT_ARGUMENTS;
     }
+    if (nodes != 0 && run.pins.try_emplace("nodes", nodes).first->second != nodes) {
+        fmt::print(stderr, "sim: --nodes {} contradicts --set nodes={}\n", nodes,
+                   run.pins["nodes"]);
+        return EXIT_ARGUMENTS;
+    }
     if (*bench_app) return bench(measured);
     if (*list_app || lists) return list(section);
     MinimizeLimits limits;
@@ -388,7 +327,8 @@ int main_with(int argc, char** argv) {
                    file.ok() ? "--minimize takes one .seed file" : file.error().detail);
         return EXIT_ARGUMENTS;
     }
-    if (*replay_app) return replay(argv[0], paths, files);
+    if (*replay_app) return replay(paths, replay_expects_rare, shown);
+    if (*freeze_app) return freeze_files(paths, freeze_tries);
     if (*crash_app) return crashpoints(crash);
     if (*hashes_app) {
         std::uint64_t first_seed = 0;
@@ -431,7 +371,7 @@ int main_with(int argc, char** argv) {
         if (minimized_path.empty()) minimized_path = seed + ".seed";
         return minimize_to_file(run, limits, minimized_path, argv[0]);
     }
-    return run_once(argv[0], run, twice, files);
+    return run_once(run, twice, shown);
 }
 
 }  // namespace

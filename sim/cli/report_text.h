@@ -14,6 +14,7 @@ inline constexpr std::size_t VIOLATIONS_SHOWN_MAX = 5;
 
 // What the report does not know.
 struct ReportNotes {
+    bool is_verbose = false;      // adds the parameters, and counts by checker and rare event
     std::string parameters;       // whole lines
     double real_seconds = 0;      // that a simulated run took; 0: it ran in real time
     std::vector<Reason> because;  // what led to the violation
@@ -21,6 +22,9 @@ struct ReportNotes {
     std::string repeat;           // the command that gives the same run
 };
 
+// "clean", "VIOLATION", ...: one line, without its end.
+std::string verdict_text(const RunReport& report);
+// The verdict first, then what the brokers went through.
 std::string report_text(const RunReport& report, const ReportNotes& notes);
 
 }  // namespace mortar::sim

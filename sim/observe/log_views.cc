@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "core/base/assert.h"
+
 namespace mortar::sim {
 
 std::optional<PartitionKey> log_of_path(const std::string& path) {
@@ -108,8 +110,11 @@ std::vector<SeenRecord> LogViews::what_others_hold(const BrokerNode& broker, Par
             const auto held = other->find(next);
             const bool is_of_the_term =
                 held != other->end() && held->second.leader_epoch == view.leader_epoch.value;
+            MORTAR_SOMETIMES(held != other->end() && !is_of_the_term,
+                             "observer: a follower holds a stale record beyond the leader's end");
             if (!is_of_the_term) return held_by_all;
         }
+        MORTAR_SOMETIMES(others.size() == 1, "observer: only one intact follower shows a record");
         held_by_all.push_back(others.front()->at(next));
     }
 }
@@ -128,6 +133,8 @@ bool LogViews::are_level() const {
             std::optional<Sequence>& least = is_rotten(*broker, key) ? rotten : whole;
             least = std::min(least.value_or(through), through);
         }
+        MORTAR_SOMETIMES(whole && rotten && *rotten < *whole,
+                         "observer: a corrupt copy is shorter than the intact ones");
         if (whole && rotten && *rotten < *whole) return false;
     }
     return true;

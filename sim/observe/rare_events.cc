@@ -1,5 +1,7 @@
 #include "sim/observe/rare_events.h"
 
+#include <map>
+
 namespace mortar::sim {
 
 // Expected is what more than one seed in 400 shows: then 5,000 seeds without it are no chance. What is expected of nobody is
@@ -7,12 +9,59 @@ namespace mortar::sim {
 const std::vector<RareEvent>& rare_events() {
     using enum RareEvent::Of;
     static const std::vector<RareEvent> EVENTS = {
+        // These show that a frozen seed still reaches its bug.
+        {NONE, "log: a batch continues after a full write chunk",
+         "the next chunk may be its neighbor in memory", 3},
+        {NONE, "log: an interrupted removal is finished",
+         "a crash left a renamed directory with files in it", 3},
+        {NONE, "leftovers: a ledger log ended since the start",
+         "it may still be open, so it is no leftover", 3},
+        {NONE, "topic_keeper: another topic has the same id",
+         "a snapshot replaces a creation that was never committed", 3},
+        {NONE, "install: a log failed before its checkpoint",
+         "the node must not be installed with it", 3},
+        {NONE, "read_server: a deposed leader is asked for its logs",
+         "they may lack records that it had committed", 3},
+        {NONE, "catch_up: the common prefix reaches into the current term",
+         "a snapshot is newer than the start of the term", 3},
+        {NONE, "observer: a follower holds a stale record beyond the leader's end",
+         "it is of an older term, and no part of the leader's log", 3},
+        {NONE, "observer: only one intact follower shows a record",
+         "the leader has not written it, and the third copy is corrupt", 3},
+        {NONE, "observer: a corrupt copy is shorter than the intact ones",
+         "the comparison waits for its repair", 3},
+        {NONE, "drain: all is settled, but records wait for their commit",
+         "the drain must wait for them", 3},
+        {NONE, "checker: an older delivery is sent after its ACK",
+         "it was queued for an expelled member or by a deposed leader", 3},
+        {NONE, "checker: a message was sent only to dead clients", "it used up its attempts unseen",
+         3},
+        {NONE, "checker: a deposed leader answers a SUB late",
+         "others have joined under a later leader", 3},
+        {NONE, "checker: a consumed partition is not open", "its end is unknown, not short", 3},
+        {NONE, "checker: a majority includes the disk of a lost machine",
+         "it confirmed the record just before a wipe", 3},
+        {NONE, "checker: an epoch had another candidate, whose disk was wiped",
+         "that election does not count against this one", 3},
+        {NONE, "drain: the leader is restarting when the faults end",
+         "what it shows is not its last word", 3},
+        {NONE, "drain: all is settled, but a group has not joined yet",
+         "the drain must wait for it", 3},
+        {NONE, "drain: a follower's logs are long enough, but it is not in sync",
+         "they may end with records that were never committed", 3},
+        {NONE, "nemesis: no corruption while another broker is blank",
+         "it would exceed the fault budget", 3},
+        {NONE, "nemesis: no wipe while another broker is blank", "two blank brokers elect nobody",
+         3},
+        {NONE, "checker: a vote covers a deletion that is not applied again yet",
+         "only a commit marker outlived the restart", 3},
+
         {BOTH, "graceful restart", "an operator restarts a broker in good order"},
         {THREE, "run: a leader after the first", "a second leader takes office"},
         {BOTH, "run: a broker died while it recovered", "a crash during recovery"},
         {THREE, "run: all brokers were down at once", "nobody is left who could vote"},
         {NONE, "run: peer protocols v1 and v2 in one cluster",
-         "an upgrade is under way; only with --nemesis upgrade"},
+         "an upgrade is under way; expected of every sweep that draws upgrade"},
         {NONE, "leader: an older follower gets its logs one by one",
          "it speaks v1, and others wait for their turn"},
         {THREE, "run: a leader was paused past its lease and went on",
@@ -196,6 +245,22 @@ const std::vector<RareEvent>& rare_events() {
          "a slow member in a fast rebalance"},
     };
     return EVENTS;
+}
+
+const RareEvent* find_rare_event(std::string_view name) {
+    static const std::map<std::string_view, const RareEvent*> BY_NAME = [] {
+        std::map<std::string_view, const RareEvent*> events;
+        for (const RareEvent& event : rare_events())
+            events[event.name] = &event;
+        return events;
+    }();
+    const auto found = BY_NAME.find(name);
+    return found == BY_NAME.end() ? nullptr : found->second;
+}
+
+bool is_ambush_moment(std::string_view name, std::uint64_t scenario_version) {
+    const RareEvent* event = find_rare_event(name);
+    return event == nullptr || event->since_version <= scenario_version;
 }
 
 }  // namespace mortar::sim

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string_view>
 #include <vector>
 
 namespace mortar::sim {
@@ -16,11 +17,16 @@ struct RareEvent {
     Of of;
     const char* name;
     const char* meaning;
+    // The first scenario version whose ambushes see it. A new event would otherwise change the runs of older seed files.
+    std::uint64_t since_version = 1;
 
     bool is_of_one() const { return of == Of::ONE || of == Of::BOTH; }
     bool is_of_three() const { return of == Of::THREE || of == Of::BOTH; }
 };
 
 const std::vector<RareEvent>& rare_events();
+// nullptr if no event has that name.
+const RareEvent* find_rare_event(std::string_view name);
+bool is_ambush_moment(std::string_view name, std::uint64_t scenario_version);
 
 }  // namespace mortar::sim

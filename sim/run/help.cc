@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "nemesis/nemesis.h"
+#include "sim/run/checker_names.h"
 #include "sim/run/params.h"
 #include "sim/run/run.h"
 
@@ -51,45 +52,65 @@ std::vector<std::pair<std::string, std::string>> nemesis_help() {
         {"blackout", "all brokers crash at once and restart in any order, one of them late"},
         {"blackout-rot", "a blackout that also corrupts the last metadata record of one broker"},
         {"new-log", "a blackout-rot just after that broker confirms a new log's first records"},
-        {"wild-clock", "a clock drifts beyond the lease margin; not part of swarm"},
-        {"wipe", "one broker of a cluster restarts with an empty disk; not part of swarm"},
-        {"upgrade", "brokers switch to the older peer protocol and back; not part of swarm"},
-        {"ambush", "faults aimed at rare moments in a broker; not part of swarm"},
-        {"tail-rot",
-         "a log's last record is corrupted on one broker of a cluster; not part of swarm"},
+        {"wipe", "one broker of a cluster restarts with an empty disk"},
+        {"upgrade", "brokers switch to the older peer protocol and back"},
+        {"ambush", "faults aimed at rare moments in a broker"},
+        {"tail-rot", "a log's last record is corrupted on one broker of a cluster"},
+        {"wild-clock", "a clock drifts beyond the lease margin; outside the fault model and swarm"},
         {"swarm", "a random subset, chosen by the seed; with one broker, of the first five"},
         {"all", "every family that swarm can choose"},
         {"none", "no faults"}};
 }
 
-std::vector<std::pair<std::string, std::string>> checker_help() {
-    return {
-        {"1", "a PUB gets OK only after its record is durable on a majority"},
-        {"2", "no acknowledged record is lost or altered; a refused one never appears"},
-        {"3", "each (producer, seq) gets one sequence, and sequences are dense"},
-        {"4", "first deliveries are in sequence order and carry the published bytes"},
-        {"5", "after the faults end, every group receives and settles every record"},
-        {"6", "a message is never redelivered to a group after its ACK got OK"},
-        {"7", "a leader_epoch has one leader; no two leases are valid at one instant"},
-        {"8", "commit_seq, ack_floor and epochs never decrease"},
-        {"9", "committed records are identical on all brokers"},
-        {"10", "one member owns a partition under an ownership_epoch; nothing follows REVOKE"},
-        {"11", "committed = settled + in flight + waiting + ready"},
-        {"12", "messages in flight stay within the credit, and no resources leak"},
-        {"13", "after the last fault, publishing works and groups drain"},
-        {"14", "every byte sent to a client decodes strictly"},
-        {"15", "bad input never changes durable state; unauthenticated peers learn nothing"},
-        {"16", "one seed gives one trace hash"},
-        {"17", "a replaced file is durable once its directory is synced"},
-        {"18", "nothing is stored in a topic after its deletion got OK"},
-        {"19", "a dead-lettered message has exactly one dead letter"},
-        {"20", "votes, confirmations and checkpoints claim only what the disk holds"},
-        {"21", "followers honor the lease to its end; a leader without one delivers nothing"},
-        {"22", "one accurate vote per epoch, which fences older epochs; a leader has a majority"},
-        {"23", "with LATEST, a group receives nothing acknowledged before its SUB"},
-        {"24", "no broker reports corruption on a healthy disk, or divergent replicas"},
-        {"25", "a broker's vote names every log of which it has confirmed a record"},
-        {"26", "handlers see each message once and in partition order while nothing fails"}};
+const std::vector<CheckerInfo>& checker_list() {
+    static const std::vector<CheckerInfo> CHECKERS = {
+        {1, "durable-ack", "a PUB gets OK only after its record is durable on a majority"},
+        {2, "no-loss", "no acknowledged record is lost or altered; a refused one never appears"},
+        {3, "no-duplicates", "each (producer, seq) gets one sequence, and sequences are dense"},
+        {4, "delivery-order",
+         "first deliveries are in sequence order and carry the published bytes"},
+        {5, "at-least-once", "after the faults end, every group receives and settles every record"},
+        {6, "ack-is-final", "a message is never redelivered to a group after its ACK got OK"},
+        {7, "one-leader", "a leader_epoch has one leader; no two leases are valid at one instant"},
+        {8, "monotonic-progress", "commit_seq, ack_floor and epochs never decrease"},
+        {9, "replicas-equal", "committed records are identical on all brokers"},
+        {10, "one-owner",
+         "one member owns a partition under an ownership_epoch; nothing follows REVOKE"},
+        {11, "message-accounting", "committed = settled + in flight + waiting + ready"},
+        {12, "resource-bounds", "messages in flight stay within the credit, and no resources leak"},
+        {13, "liveness", "after the last fault, publishing works and groups drain"},
+        {14, "valid-frames", "every byte sent to a client decodes strictly"},
+        {15, "bad-input",
+         "bad input never changes durable state; unauthenticated peers learn nothing"},
+        {16, "determinism", "one seed gives one trace hash"},
+        {17, "atomic-replace", "a replaced file is durable once its directory is synced"},
+        {18, "deleted-topic", "nothing is stored in a topic after its deletion got OK"},
+        {19, "one-dead-letter", "a dead-lettered message has exactly one dead letter"},
+        {20, "durable-claims",
+         "votes, confirmations and checkpoints claim only what the disk holds"},
+        {21, "leader-lease",
+         "followers honor the lease to its end; a leader without one delivers nothing"},
+        {22, "sound-elections",
+         "one accurate vote per epoch, which fences older epochs; a leader has a majority"},
+        {23, "latest-start", "with LATEST, a group receives nothing acknowledged before its SUB"},
+        {24, "no-false-alarm",
+         "no broker reports corruption on a healthy disk, or divergent replicas"},
+        {25, "complete-votes",
+         "a broker's vote names every log of which it has confirmed a record"},
+        {26, "handler-order",
+         "handlers see each message once and in partition order while nothing fails"},
+    };
+    return CHECKERS;
+}
+
+std::string_view checker_name(int number) {
+    if (number == 0) return "run-completes";
+    const auto found = std::ranges::find(checker_list(), number, &CheckerInfo::number);
+    return found == checker_list().end() ? "unknown" : found->name;
+}
+
+std::string checker_label(int number) {
+    return fmt::format("{} (checker {})", checker_name(number), number);
 }
 
 std::string reproduce_line(const std::string& program, const RunOptions& options) {

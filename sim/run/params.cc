@@ -59,7 +59,7 @@ struct Row {
 const std::vector<Row>& rows() {
     using enum Part;
     static const std::vector<Row> ROWS = {
-        {WORLD, "nodes", "", "broker nodes: 1 or 3", 1, 3, always(1), one_of({1, 3, 3, 3})},
+        {WORLD, "nodes", "", "broker nodes: 1 or 3", 1, 3, always(3), one_of({1, 3, 3, 3})},
         {WORLD, "duration_s", "s", "simulated time with faults on", 1, 3600, always(30),
          one_of({10, 30, 30, 60})},
         {WORLD, "duration_ms", "ms", "as duration_s and in its place, 0 = not", 0, 3600000,
@@ -78,7 +78,8 @@ const std::vector<Row>& rows() {
          "changes to unsynced files that the kernel wrote back just before", 0, 1000,
          one_of({0, 0, 50, 500})},
         {WORLD, WIDE, "", "1: draws also what is else the same in every run", 0, 1, always(0)},
-        {WORLD, SCENARIO_VERSION_PARAMETER, "", "1 = the swarm and workload of release 0.1.0", 1,
+        {WORLD, SCENARIO_VERSION_PARAMETER, "",
+         "1 = the swarm and workload of release 0.1.0; 1 and 2 default to one node", 1,
          SCENARIO_VERSION, always(SCENARIO_VERSION)},
 
         {LOAD, "topics", "", "topics", 1, 16, from_to(1, 2)},
@@ -152,17 +153,21 @@ const std::vector<Row>& rows() {
 
 Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& pins) {
     static const Draw CHURN_OF_VERSION_1 = one_of({0, 0, 1});
+    static const Draw NODES_BEFORE_VERSION_3 = always(1);
     const auto wide = pins.find(WIDE);
     const bool is_wide = wide != pins.end() && wide->second != 0;
-    const auto version = pins.find(SCENARIO_VERSION_PARAMETER);
-    const bool is_version_1 = version != pins.end() && version->second == 1;
+    const auto pinned_version = pins.find(SCENARIO_VERSION_PARAMETER);
+    const std::uint64_t version =
+        pinned_version == pins.end() ? SCENARIO_VERSION : pinned_version->second;
     for (const Row& row : rows()) {
         const auto pin = pins.find(row.name);
         const bool differs = is_wide && !row.wide.values.empty();
-        const bool is_old_churn = is_version_1 && row.name == std::string_view("churn");
-        const Draw& draw = is_old_churn ? CHURN_OF_VERSION_1 : row.draw;
+        const std::string_view name = row.name;
+        const Draw* draw = &row.draw;
+        if (version < 2 && name == "churn") draw = &CHURN_OF_VERSION_1;
+        if (version < 3 && name == "nodes") draw = &NODES_BEFORE_VERSION_3;
         Rng rng(stream_seed(seed, "params", row.name));
-        const std::uint64_t drawn = differs ? row.wide(rng) : draw(rng);
+        const std::uint64_t drawn = differs ? row.wide(rng) : (*draw)(rng);
         values_[row.name] = pin == pins.end() ? drawn : pin->second;
     }
 }

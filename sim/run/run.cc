@@ -16,9 +16,11 @@
 #include "sim/observe/group_views.h"
 #include "sim/observe/log_views.h"
 #include "sim/observe/peer_tap.h"
+#include "sim/observe/rare_events.h"
 #include "sim/observe/rare_watch.h"
 #include "sim/observe/tap.h"
 #include "sim/run/broker_node.h"
+#include "sim/run/fault_plan.h"
 #include "sim/run/params.h"
 #include "sim/run/personality.h"
 #include "sim/run/phases.h"
@@ -30,20 +32,19 @@ namespace {
 
 constexpr Duration VIEW_EVERY = milliseconds(250);
 constexpr Duration WALL_JUMP_MAX = seconds(24 * 3600);
-constexpr Duration QUIET_START = seconds(2);
 constexpr Duration FIRST_LEADER_PATIENCE = seconds(15);
 constexpr Duration FIRST_LEADER_RESPITE = seconds(5);
-constexpr std::uint64_t FAULTY_START_ONE_IN = 3;
 constexpr std::size_t STORY_LINES_MAX = 60;
 constexpr std::uint64_t STEPS_MAX =
     20'000'000;  // a broker; a run that never ends is a harness fault
 
-// MORTAR_SOMETIMES and MORTAR_ASSERT reach the run through these; one run at a time in a process.
+// MORTAR_SOMETIMES, MORTAR_ASSERT and alarms reach the run through these; one run at a time in a process.
 struct Current {
     std::function<void(const char* name)> on_rare;
     const SimWorld* world = nullptr;
     std::uint64_t seed = 0;
     const std::uint64_t* events = nullptr;
+    std::function<void(const void* log, Alarm, std::string_view detail)> on_alarm = nullptr;
 };
 Current g_current;
 
@@ -55,12 +56,6 @@ void assert_context(char* text, unsigned long size) {
         text, size, "seed %llu at %lld us", static_cast<unsigned long long>(g_current.seed),
         g_current.world == nullptr ? 0LL
                                    : static_cast<long long>(g_current.world->now().ns / 1000));
-}
-
-Duration faults_last(const Params& params) {
-    const auto exact_ms = static_cast<std::int64_t>(params["duration_ms"]);
-    return exact_ms != 0 ? milliseconds(exact_ms)
-                         : seconds(static_cast<std::int64_t>(params["duration_s"]));
 }
 
 class Run {
@@ -85,7 +80,11 @@ class Run {
         }
         g_current = {[this](const char* name) { on_rare(name); }, &world_, options.seed,
                      &report_.events};
+        g_current.on_alarm = std::bind_front(&Run::on_alarm, this);
         set_sometimes_hook(count_rare);
+        set_alarm_hook([](const void* log, Alarm alarm, std::string_view detail) {
+            g_current.on_alarm(log, alarm, detail);
+        });
         set_assert_context(assert_context);
         checkers_.push_back(workload_.make_handler_checker(
             violations_, options.nemesis != "none" || !options.script.empty()));
@@ -94,6 +93,9 @@ class Run {
             return brokers_[broker]->has_deleted(key);
         };
         view_.applied = [this](std::size_t broker) { return brokers_[broker]->applied(); };
+        view_.has_lost_disk = [this](std::size_t broker) {
+            return faults_.has_lost_disk(brokers_[broker]->node());
+        };
         checkers_.push_back(make_vote_checker(view_, violations_));
         for (auto& checker : make_replica_checkers(view_, violations_))
             checkers_.push_back(std::move(checker));
@@ -107,6 +109,7 @@ class Run {
         }
         world_.set_log_sink(nullptr);
         set_sometimes_hook(nullptr);
+        set_alarm_hook(nullptr);
         set_assert_context(nullptr);
         g_current = {};
     }
@@ -208,9 +211,11 @@ class Run {
             broker->node().disk().set_write_backs(params_["write_back_per_mille"]);
         }
         world_.network().set_speed(net_speed(params_));
-        world_.set_log_sink([this](const SimNode& node, LogLevel level, std::string_view line) {
-            on_log(node, level, line);
-        });
+        if (options_.log) {
+            world_.set_log_sink([this](const SimNode& node, LogLevel, std::string_view line) {
+                fmt::print(stderr, "{:>10} {} {}\n", world_.now().ns / 1000, node.name(), line);
+            });
+        }
         world_.network().set_send_hook(
             [this](const SendInfo& send, ByteSpan bytes) { on_send(send, bytes); });
         if (probe_) {
@@ -250,53 +255,27 @@ class Run {
     }
 
     void plan_the_faults() {
-        const Result<std::vector<const Nemesis*>> families = parse_families(
-            options_.nemesis, options_.seed, brokers_.size(), params_[SCENARIO_VERSION_PARAMETER]);
-        MORTAR_ASSERT(families.ok());
-        FaultParameters parameters;
-        parameters.begin = MonoTime{} + SETUP + FIRST_FAULT_AFTER;
-        parameters.end = faults_end_;
-        for (const auto& broker : brokers_)
-            parameters.brokers.push_back(broker->name());
+        std::vector<std::string> clients;
         for (const SimNode* node : workload_.nodes())
-            parameters.clients.push_back(node->name());
+            clients.push_back(node->name());
+        FaultPlan plan = plan_run(options_, params_, std::move(clients));
+        view_.clocks_keep_margin = plan.clocks_keep_margin;
+        disks_fail_ = plan.disks_fail;
         if (is_cluster()) {
-            if (starts_quietly()) parameters.begin = parameters.begin + QUIET_START;
-            Rng rng = world_.stream("run", "victim");
-            parameters.victim =
-                brokers_[static_cast<std::size_t>(rng.below(brokers_.size()))]->name();
             world_.at(faults_end_, [this] {
                 for (const auto& broker : brokers_)
                     broker->node().clock().set_drift_ppm(0);
             });
         }
-        for (const Nemesis* family : *families)
-            expect(family->name());
-        for (const Fault& fault : options_.script)
-            expect(fault.family);
-        report_.schedule = plan_faults(*families, options_.seed, parameters);
-        report_.schedule.insert(report_.schedule.end(), options_.script.begin(),
-                                options_.script.end());
+        report_.schedule = std::move(plan.schedule);
         faults_.schedule(report_.schedule);
     }
-    // A first start needs all brokers at once. Under many faults that can take the whole run, which then tests little else.
-    bool starts_quietly() {
-        return params_[SCENARIO_VERSION_PARAMETER] > 1 && faults_last(params_) > QUIET_START * 4 &&
-               !world_.stream("run", "quiet_start").one_in(FAULTY_START_ONE_IN);
-    }
-    // The other runs get one pause in their faults, should the first start still not have succeeded by the middle of a run.
+    // A cluster gets one pause in its faults, should the first start still not have succeeded by the middle of a run.
     void help_the_first_start() {
         if (!is_cluster() || is_followed_ || world_.now() < MonoTime{} + FIRST_LEADER_PATIENCE)
             return;
         if (std::exchange(had_respite_, true) || params_[SCENARIO_VERSION_PARAMETER] == 1) return;
         faults_.skip_until(world_.now() + FIRST_LEADER_RESPITE);
-    }
-    // What faults of this family entitle a broker to.
-    void expect(std::string_view family) {
-        if (family == "wild-clock") view_.clocks_keep_margin = false;
-        disks_fail_ = disks_fail_ || family == "fsync-fail" || family == "disk-full" ||
-                      family == "bitrot" || family == "tail-rot" || family == "wipe" ||
-                      family == "file-fail" || family == "blackout-rot" || family == "new-log";
     }
 
     void on_send(const SendInfo& send, ByteSpan bytes) {
@@ -337,17 +316,17 @@ class Run {
         faults_.on_moment(brokers_[frame.from]->node(), {peer::op_name(frame.op)});
     }
 
-    void on_log(const SimNode& node, LogLevel level, std::string_view line) {
-        if (options_.log)
-            fmt::print(stderr, "{:>10} {} {}\n", world_.now().ns / 1000, node.name(), line);
-        const BrokerNode* broker = broker_of(node);
-        if (broker == nullptr || level > LogLevel::WARN) return;
-        for (auto& checker : checkers_)
-            checker->on_alarm(broker->index(), line);
+    void on_alarm(const void* log, Alarm alarm, std::string_view detail) {
+        for (const auto& broker : brokers_) {
+            if (&broker->node().env().log != log) continue;
+            for (auto& checker : checkers_)
+                checker->on_alarm(broker->index(), alarm, detail);
+        }
     }
 
     void on_rare(const char* name) {
         ++report_.rare[name];
+        if (!is_ambush_moment(name, params_[SCENARIO_VERSION_PARAMETER])) return;
         for (const auto& broker : brokers_) {
             if (broker->node().scheduler().current() != nullptr)
                 faults_.on_moment(broker->node(), {name});
@@ -444,6 +423,7 @@ class Run {
         if (broker == nullptr) return workload_.on_node_down(node);
         if (office_ && office_->broker == broker) office_.reset();
         went_down_ = true;
+        ++report_.broker_restarts;
         rare_watch_.on_down(broker->index(), broker->is_ready());
         broker->on_down();
         watches_[broker->index()]->on_down();
@@ -531,6 +511,7 @@ class Run {
         }
         BrokerNode* leading = leader();
         if (leading == nullptr) {
+            if (world_.now() <= faults_end_) report_.leaderless_ms += VIEW_EVERY.to_ms();
             office_.reset();
             return;
         }
@@ -550,6 +531,7 @@ class Run {
 
     void take_office(BrokerNode& broker, LeaderEpoch leader_epoch) {
         office_ = Office{&broker, leader_epoch};
+        ++report_.leader_terms;
         if (is_cluster()) {
             MORTAR_SOMETIMES(is_followed_, ELECTED_AGAIN);
             is_followed_ = true;
@@ -575,6 +557,8 @@ class Run {
     }
 
     void heal_and_drain() {
+        MORTAR_SOMETIMES(serving() && office_->broker->restart_asked,
+                         "drain: the leader is restarting when the faults end");
         judge_service();
         if (violations_.any()) return;
         const MonoTime limit = world_.now() + DRAIN_WITHIN;
@@ -602,9 +586,11 @@ class Run {
 
     // Of a group whose first SUB is still to come nothing is known, and nothing would be missing.
     bool drained() {
-        if (!workload_.all_groups_joined()) return false;
         BrokerNode* leading = serving() ? leader() : nullptr;
-        return leading != nullptr && is_drained(*leading->broker());
+        if (leading == nullptr || !is_drained(*leading->broker())) return false;
+        MORTAR_SOMETIMES(!workload_.all_groups_joined(),
+                         "drain: all is settled, but a group has not joined yet");
+        return workload_.all_groups_joined();
     }
     std::string drain_state() {
         BrokerNode* leading = leader();
@@ -631,7 +617,10 @@ class Run {
         if (leading == nullptr) return false;
         logs_.note(*leading->broker());
         logs_.show(*leading, leading->cached_image());
-        return followers_behind().empty() && logs_.are_level();
+        if (!logs_.are_level()) return false;
+        MORTAR_SOMETIMES(!followers_behind().empty(),
+                         "drain: a follower's logs are long enough, but it is not in sync");
+        return followers_behind().empty();
     }
     // Whom the leader has not taken in, or who has not confirmed everything. Such a copy may end with records of a term that
     // is over: nobody committed them, they are cut when it is installed, and until then they count as many as the leader's.

@@ -66,6 +66,10 @@ struct RunReport {
     std::int64_t simulated_ms = 0;
     std::uint64_t acked_pubs = 0;
     std::uint64_t acked_messages = 0;
+    // What the brokers went through. line() leaves these out.
+    std::uint64_t leader_terms = 0;
+    std::uint64_t broker_restarts = 0;
+    std::int64_t leaderless_ms = 0;                   // while faults were injected
     std::map<std::string, std::uint64_t> faults;      // fired, by kind
     std::vector<Fault> schedule;                      // as planned, the script's too
     std::map<std::string, std::uint64_t> parameters;  // as drawn and pinned
@@ -99,7 +103,6 @@ bool known_nemeses(const std::string& nemesis);
 // Those that such runs may have: what is named, and of a swarm all that it may draw.
 std::vector<std::string> possible_families(const RunOptions& options);
 std::vector<std::pair<std::string, std::string>> nemesis_help();
-std::vector<std::pair<std::string, std::string>> checker_help();
 // "build/bin/sim --seed 7 --nemesis kill,power": the one line that repeats the run where program was started.
 std::string reproduce_line(const std::string& program, const RunOptions& options);
 

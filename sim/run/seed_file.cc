@@ -1,5 +1,8 @@
 #include "sim/run/seed_file.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <charconv>
 #include <filesystem>
@@ -9,6 +12,7 @@
 #include <vector>
 
 #include "nemesis/nemesis.h"
+#include "sim/observe/rare_events.h"
 #include "sim/run/broker_node.h"
 #include "sim/run/params.h"
 
@@ -74,6 +78,8 @@ Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, 
     for (std::string word; in >> word;)
         words.push_back(word);
     const std::string key = words.empty() ? std::string() : words.front();
+    const std::string rest =
+        fmt::format("{}", fmt::join(words.begin() + (words.empty() ? 0 : 1), words.end(), " "));
     RunOptions& options = file.options;
     if (key == "seed" && words.size() == 2) {
         const auto seed = parse_number(words[1]);
@@ -108,14 +114,38 @@ Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, 
         options.pins[words[1]] = *value;
         return {};
     }
+    if (key == "reaches" && words.size() > 1) {
+        if (find_rare_event(rest) == nullptr)
+            return make_error(ErrorCode::INVALID_ARGUMENT, "no such rare event; see sim list rare");
+        file.rare_events.push_back(rest);
+        return {};
+    }
+    if (key == "mutant" && words.size() == 2) {
+        file.mutants.push_back(words[1]);
+        return {};
+    }
+    if (key == "unproven" && words.size() > 1) {
+        file.unproven = rest;
+        return {};
+    }
+    if (key == "drawn-from" && words.size() == 2) {
+        if (!file.drawn_from.empty())
+            return make_error(ErrorCode::INVALID_ARGUMENT, "a second drawn-from");
+        if (!known_nemeses(words[1]))
+            return make_error(ErrorCode::INVALID_ARGUMENT, "unknown nemesis; see sim list");
+        file.drawn_from = words[1];
+        return {};
+    }
     if (key == "fault") {
         const Fault fault = MORTAR_TRY(read_fault(line.substr(line.find(key) + key.size())));
         options.script.push_back(fault);
         return {};
     }
-    return make_error(ErrorCode::INVALID_ARGUMENT,
-                      "a line is 'version N', 'seed N', 'nemesis NAMES', 'pin NAME NUMBER', or '" +
-                          std::string(FAULT_LINE) + "'");
+    return make_error(
+        ErrorCode::INVALID_ARGUMENT,
+        "a line is 'version N', 'seed N', 'nemesis NAMES', 'pin NAME NUMBER', "
+        "'reaches RARE EVENT', 'mutant NAME', 'unproven WHY', 'drawn-from NAMES', or '" +
+            std::string(FAULT_LINE) + "'");
 }
 
 }  // namespace
@@ -185,10 +215,19 @@ std::string format_seed_file(const SeedFile& file) {
     std::istringstream story(file.story);
     for (std::string line; std::getline(story, line);)
         out << "# " << line << '\n';
-    out << "version " << SCENARIO_VERSION << '\n';
+    for (const std::string& name : file.rare_events)
+        out << "reaches " << name << '\n';
+    for (const std::string& name : file.mutants)
+        out << "mutant " << name << '\n';
+    if (!file.unproven.empty()) out << "unproven " << file.unproven << '\n';
+    const auto version = file.options.pins.find(SCENARIO_VERSION_PARAMETER);
+    out << "version " << (version == file.options.pins.end() ? SCENARIO_VERSION : version->second)
+        << '\n';
     out << "seed " << file.options.seed << '\n' << "nemesis " << file.options.nemesis << '\n';
-    for (const auto& [pin, value] : file.options.pins)
-        out << "pin " << pin << ' ' << value << '\n';
+    if (!file.drawn_from.empty()) out << "drawn-from " << file.drawn_from << '\n';
+    for (const auto& [pin, value] : file.options.pins) {
+        if (pin != SCENARIO_VERSION_PARAMETER) out << "pin " << pin << ' ' << value << '\n';
+    }
     for (const Fault& fault : file.options.script)
         out << "fault " << format_fault(fault) << '\n';
     return out.str();

@@ -6,6 +6,10 @@
 //         fault 1500000 kill broker 20000 0
 //         A fault is what nemesis/fault.h says: when, family, node or leader, for how long, what it leaves to chance. Faults
 //         come besides those of the nemesis line; without that line there are no others.
+//         A frozen seed also says what shows that it still reaches its bug, and how its faults were drawn:
+//         reaches log: torn tail left behind
+//         mutant recovery-accepts-a-torn-tail
+//         drawn-from kill,power
 // Errors: INVALID_ARGUMENT naming file and line: also for an unknown nemesis or parameter, a value out of range, a second
 //         line of one kind.
 #pragma once
@@ -14,6 +18,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "core/base/result.h"
 #include "sim/run/run.h"
@@ -23,6 +28,10 @@ namespace mortar::sim {
 struct SeedFile {
     std::string story;
     RunOptions options;
+    std::vector<std::string> rare_events = {};  // that the run must reach
+    std::vector<std::string> mutants = {};      // of tests/mutants, each of which must fail the run
+    std::string unproven = {};                  // why it has neither
+    std::string drawn_from = {};                // the nemeses that planned the listed faults
 };
 
 // Digits only, at most 2^64 - 1.

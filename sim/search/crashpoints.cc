@@ -16,6 +16,7 @@
 #include "io-sim/stack_pool.h"
 #include "nemesis/fault.h"
 #include "sim/run/broker_node.h"
+#include "sim/run/checker_names.h"
 #include "sim/run/run.h"
 
 namespace mortar::sim {
@@ -27,7 +28,8 @@ RunOptions scenario() {
     RunOptions options;
     options.seed = 1;
     options.nemesis = "none";
-    options.pins = {{"duration_s", 2},
+    options.pins = {{"nodes", 1},
+                    {"duration_s", 2},
                     {"topics", 1},
                     {"partitions", 1},
                     {"producers", 1},
@@ -293,7 +295,7 @@ class Explorer {
                    run.crash.at_operation, run.crash.power ? "power" : "kill", run.crash.image,
                    run.crash.again_after, report.exit_code);
         for (const Violation& violation : report.violations) {
-            fmt::print("  checker {}\n  promised: {}\n  seen:     {}\n", violation.checker,
+            fmt::print("  {}\n  promised: {}\n  seen:     {}\n", checker_label(violation.checker),
                        violation.promise, violation.seen);
         }
         fmt::print("{}", report.story);

@@ -10,6 +10,7 @@
 #include <fstream>
 
 #include "sim/cli/say.h"
+#include "sim/run/checker_names.h"
 #include "sim/search/run_pool.h"
 #include "sim/search/shrink.h"
 
@@ -242,8 +243,9 @@ int minimize_to_file(const RunOptions& options, const MinimizeLimits& limits,
         return minimized.exit_code;
     }
     const Violation& violation = minimized.violation;
-    say("VIOLATION  checker {} at {} us\n  promised: {}\n  seen:     {}\n", violation.checker,
-        (violation.time - MonoTime{}).to_us(), violation.promise, violation.seen);
+    say("VIOLATION  {} at {} us\n  promised: {}\n  seen:     {}\n",
+        checker_label(violation.checker), (violation.time - MonoTime{}).to_us(), violation.promise,
+        violation.seen);
     say("{}\n{} tries in {:.1f} s\n", describe_removed(minimized), minimized.tries,
         minimized.real_seconds);
     const std::string text = format_seed_file(minimized.file);

@@ -17,6 +17,7 @@
 
 #include "sim/cli/say.h"
 #include "sim/observe/rare_events.h"
+#include "sim/run/checker_names.h"
 #include "sim/run/seed_file.h"
 #include "sim/search/run_pool.h"
 #include "sim/search/sweep_result.h"
@@ -32,6 +33,7 @@ constexpr std::string_view STATE_MARK = "sim-state ";
 constexpr std::chrono::seconds LOOK_EVERY{1};
 constexpr std::uint64_t SEED_CPU_SECONDS_MAX = 60;
 constexpr int SIGNAL_EXIT_BASE = 128;
+constexpr int ONE_LEADER_CHECKER = 7;  // the report of every cluster run counts its checks
 
 volatile std::sig_atomic_t g_signal = 0;
 void on_signal(int number) {
@@ -155,10 +157,16 @@ class Sweep {
             }
             const RunReport report = RunReport::parse(line);
             const bool is_new = report.exit_code != EXIT_HARNESS && is_asked(report.seed) &&
-                                done_.insert(report.seed).second;
+                                !is_of_older_default(report) && done_.insert(report.seed).second;
             if (is_new) tally_.add(report);
         }
         return {};
+    }
+
+    // Until scenario version 3 the same first line stood for a sweep of single brokers. Such a seed has to run again.
+    bool is_of_older_default(const RunReport& report) const {
+        return !tally_.has_single_brokers() && !report.checks.empty() &&
+               !report.checks.contains(ONE_LEADER_CHECKER);
     }
 
     void save(const RunReport& report) {
@@ -236,8 +244,9 @@ class Sweep {
         run.seed = report.seed;
         // The others are in the summary.
         if (kind->count > 1) return;
-        say("{}seed {}: checker {}: {}: {}\n  {}\n", terminal() ? "\r\033[K" : "", report.seed,
-            first.checker, first.promise, first.seen, reproduce_line(options_.program, run));
+        say("{}seed {}: {}: {}: {}\n  {}\n", terminal() ? "\r\033[K" : "", report.seed,
+            checker_label(first.checker), first.promise, first.seen,
+            reproduce_line(options_.program, run));
         std::fflush(stdout);
         if (options_.save_failures.empty()) return;
         const std::string path = fmt::format("{}/{}.seed", options_.save_failures, report.seed);

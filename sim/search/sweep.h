@@ -4,7 +4,7 @@
 // Resume:   finished seeds stand in the state file; a second start with the same file skips them. So the files of several
 //           shards, joined, are judged as one sweep without running a seed. Its head line tells which sweep it is of.
 // Gentle:   fails when the median seed has under 500 acknowledged PUBs or under 10 faults, a fault family fires in
-//           under 20 % of the seeds, over 2 % (of three brokers 0.5 %) are vacuous, a checker judged nothing, or (from 5,000
+//           under 20 % of the seeds, over 2 % (of three brokers 0.5 %) are vacuous, over 10 % of a swarm are weak, a checker judged nothing, or (from 5,000
 //           seeds on) an expected rare event never happened. Of a short sweep (< 50 seeds) one seed must not be
 //           vacuous.
 #pragma once

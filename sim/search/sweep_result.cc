@@ -11,6 +11,8 @@
 
 #include "core/base/json.h"
 #include "sim/observe/rare_events.h"
+#include "sim/run/checker_names.h"
+#include "sim/run/load.h"
 
 namespace mortar::sim {
 namespace {
@@ -23,7 +25,8 @@ std::string repeat_line(const SweepOptions& options, std::uint64_t seed) {
     return reproduce_line(options.program, run);
 }
 
-std::string title_of(const FailureKind& kind) {
+// CI servers track a test by this name, so it has the checker's number only.
+std::string junit_name_of(const FailureKind& kind) {
     if (kind.checker == 0) return kind.promise;
     return fmt::format("checker {}: {}", kind.checker, kind.promise);
 }
@@ -55,11 +58,11 @@ std::string list_details(const SweepResult& result) {
     for (const auto& [name, family] : tally.families())
         text += fmt::format("  {:<14}{:>9}{:>9.0f} %\n", name, family.fired,
                             percent(family.seeds, tally.seed_count()));
-    text += "\nchecker     judged\n";
-    for (const auto& [number, promise] : checker_help()) {
-        const auto judged = tally.checks().find(std::atoi(number.c_str()));
-        text += fmt::format("  {:>2}{:>14}  {}\n", number,
-                            judged == tally.checks().end() ? 0 : judged->second, promise);
+    text += "\nchecker                     checks\n";
+    for (const CheckerInfo& checker : checker_list()) {
+        const auto judged = tally.checks().find(checker.number);
+        text += fmt::format("  {:<20}{:>12}  {}\n", checker.name,
+                            judged == tally.checks().end() ? 0 : judged->second, checker.invariant);
     }
     text += "\nrare events, by the seeds that showed them (* expected)\n";
     std::vector<std::pair<std::uint64_t, const RareEvent*>> events;
@@ -101,8 +104,8 @@ std::string describe_failure(const SweepOptions& options, const FailureKind& kin
     if (kind.count > kind.seeds.size()) seeds += ", ...";
     return fmt::format(
         "{:>5} x  {}\n         seen    {}\n         seeds   {}\n         repeat  {}\n", kind.count,
-        title_of(kind), kind.seen.substr(0, SEEN_BYTES_MAX), seeds,
-        repeat_line(options, kind.seeds.front()));
+        checker_label(kind.checker) + ": " + kind.promise, kind.seen.substr(0, SEEN_BYTES_MAX),
+        seeds, repeat_line(options, kind.seeds.front()));
 }
 
 std::string format_text(const SweepResult& result) {
@@ -137,18 +140,16 @@ std::string format_text(const SweepResult& result) {
     std::uint64_t judged = 0;
     for (const auto& [checker, count] : tally.checks())
         judged += count;
-    const auto expected =
-        std::count_if(rare_events().begin(), rare_events().end(),
-                      [&tally](const RareEvent& event) { return tally.expects(event); });
-    text +=
-        fmt::format("a median seed: {} acknowledged PUBs, {} faults; {} judgements; {} vacuous\n",
-                    tally.median_acked(), tally.median_faults(),
-                    judged / std::max<std::uint64_t>(1, tally.seed_count()), tally.vacuous_count());
+    text += fmt::format("a median seed: {} acknowledged PUBs, {} faults, {} checks\n",
+                        tally.median_acked(), tally.median_faults(),
+                        judged / std::max<std::uint64_t>(1, tally.seed_count()));
+    text += fmt::format(
+        "seeds that prove little: {} weak (under {} % of the offered PUBs acknowledged), {} "
+        "vacuous\n",
+        tally.weak_count(), WEAK_BELOW_PERCENT, tally.vacuous_count());
     text += fmt::format("rare events: {} kinds seen", tally.rare().size());
-    if (expected != 0) {
-        text += fmt::format("; of the {} that {} seeds must show {} are missing", expected,
-                            RARE_EVENT_SEEDS, tally.rare_missing().size());
-    }
+    if (!result.rare_missing.empty())
+        text += fmt::format(", {} required ones missing", result.rare_missing.size());
     text += '\n';
     if (result.options.is_verbose) text += list_details(result);
     if (!tally.failures().empty()) {
@@ -192,11 +193,13 @@ std::string format_json(const SweepResult& result) {
     json.key("median_acked_pubs").number(tally.median_acked());
     json.key("median_faults").number(tally.median_faults());
     json.key("vacuous_seeds").number(tally.vacuous_count());
+    json.key("weak_seeds").number(tally.weak_count());
     json.key("failed_seeds").number(tally.failure_count());
     json.key("failures").begin_array();
     for (const FailureKind& kind : tally.failures()) {
         json.begin_object();
         json.key("checker").number(static_cast<std::uint64_t>(kind.checker));
+        json.key("checker_name").string(checker_name(kind.checker));
         json.key("promise").string(kind.promise);
         json.key("seen").string(kind.seen);
         json.key("count").number(kind.count);
@@ -225,6 +228,7 @@ std::string format_json(const SweepResult& result) {
     for (const auto& [checker, count] : tally.checks()) {
         json.begin_object();
         json.key("checker").number(static_cast<std::uint64_t>(checker));
+        json.key("checker_name").string(checker_name(checker));
         json.key("judgements").number(count);
         json.end_object();
     }
@@ -281,16 +285,18 @@ std::vector<JunitCase> junit_cases(const SweepResult& result) {
     std::vector<JunitCase> cases;
     const Tally& tally = result.tally;
     for (const FailureKind& kind : tally.failures())
-        cases.push_back({title_of(kind), kind.seen, describe_failure(result.options, kind), false});
-    for (const auto& [number, promise] : checker_help()) {
-        const int checker = std::atoi(number.c_str());
+        cases.push_back(
+            {junit_name_of(kind), kind.seen, describe_failure(result.options, kind), false});
+    for (const CheckerInfo& info : checker_list()) {
+        const int checker = info.number;
         const bool has_failed =
             std::any_of(tally.failures().begin(), tally.failures().end(),
                         [checker](const FailureKind& kind) { return kind.checker == checker; });
         if (has_failed) continue;
         const auto judged = tally.checks().find(checker);
         const bool is_skipped = judged == tally.checks().end() || judged->second == 0;
-        cases.push_back({fmt::format("checker {}: {}", number, promise), "", "", is_skipped});
+        cases.push_back(
+            {fmt::format("checker {}: {}", checker, info.invariant), "", "", is_skipped});
     }
     std::string reasons;
     for (const std::string& reason : result.too_gentle)

@@ -7,6 +7,9 @@
 #include <string_view>
 
 #include "sim/observe/rare_events.h"
+#include "sim/run/checker_names.h"
+#include "sim/run/load.h"
+#include "sim/run/params.h"
 
 namespace mortar::sim {
 namespace {
@@ -17,6 +20,7 @@ constexpr double FAMILY_PERCENT_MIN = 20;
 constexpr double VACUOUS_PERCENT_MAX = 2;
 // One seed in 800: its only group began at the end, and joined when all was published.
 constexpr double CLUSTER_VACUOUS_PERCENT_MAX = 0.5;
+constexpr double SWARM_WEAK_PERCENT_MAX = 10;
 constexpr std::size_t JUDGED_SEEDS_MIN = 50;
 constexpr int CHECKERS[] = {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20, 26};
 constexpr int CLUSTER_CHECKERS[] = {7, 9, 21, 22, 25};
@@ -24,6 +28,12 @@ constexpr std::size_t PLACE_BYTES_MAX = 200;
 
 bool is_digit(char c) {
     return std::isdigit(static_cast<unsigned char>(c)) != 0;
+}
+
+// A wide run draws how many brokers it has.
+bool draws_nodes(const RunOptions& run) {
+    const auto wide = run.pins.find("wide");
+    return wide != run.pins.end() && wide->second != 0 && !run.pins.contains("nodes");
 }
 
 }  // namespace
@@ -62,6 +72,9 @@ const FailureKind* Tally::add(const RunReport& report) {
     for (const auto& [name, count] : report.rare)
         ++rare_[name];
     if (report.exit_code == EXIT_VACUOUS) ++vacuous_count_;
+    if (report.exit_code == EXIT_CLEAN &&
+        is_weak(report.acked_pubs, Params(report.seed, run_.pins).all()))
+        ++weak_count_;
     if (report.exit_code == EXIT_CLEAN || report.exit_code == EXIT_VACUOUS) return nullptr;
 
     ++failure_count_;
@@ -90,16 +103,11 @@ double Tally::percent(std::uint64_t count) const {
                           : 100.0 * static_cast<double>(count) / static_cast<double>(acked_.size());
 }
 
-// A wide run draws how many brokers it has.
 bool Tally::has_clusters() const {
-    const auto nodes = run_.pins.find("nodes");
-    const auto wide = run_.pins.find("wide");
-    return nodes != run_.pins.end() ? nodes->second > 1
-                                    : wide != run_.pins.end() && wide->second != 0;
+    return draws_nodes(run_) || Params(run_.seed, run_.pins)["nodes"] > 1;
 }
 bool Tally::has_single_brokers() const {
-    const auto nodes = run_.pins.find("nodes");
-    return nodes == run_.pins.end() || nodes->second == 1;
+    return draws_nodes(run_) || !has_clusters();
 }
 
 std::vector<std::string> Tally::expected_families() const {
@@ -116,6 +124,11 @@ std::vector<std::string> Tally::too_gentle() const {
     if (percent(vacuous_count_) >
         (has_single_brokers() ? VACUOUS_PERCENT_MAX : CLUSTER_VACUOUS_PERCENT_MAX))
         reasons.push_back(fmt::format("{} vacuous seeds", vacuous_count_));
+    // Older scenario versions have no calm periods, and a named family may be meant to stop all service.
+    const bool is_default_swarm =
+        run_.nemesis == "swarm" && Params(run_.seed, run_.pins)[SCENARIO_VERSION_PARAMETER] >= 3;
+    if (is_default_swarm && percent(weak_count_) > SWARM_WEAK_PERCENT_MAX)
+        reasons.push_back(fmt::format("{} weak seeds", weak_count_));
     if (median_acked() < MEDIAN_ACKED_PUBS_MIN)
         reasons.emplace_back("the median seed acknowledges too few PUBs");
     if (run_.nemesis != "none" && median_faults() < MEDIAN_FAULTS_MIN)
@@ -133,7 +146,7 @@ std::vector<std::string> Tally::too_gentle() const {
         const bool is_off = checker == 16 && !checks_determinism_;
         const auto judged = checks_.find(checker);
         if (!is_off && (judged == checks_.end() || judged->second == 0))
-            reasons.push_back(fmt::format("checker {} judged nothing", checker));
+            reasons.push_back(fmt::format("{} judged nothing", checker_label(checker)));
     }
     return reasons;
 }

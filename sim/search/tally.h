@@ -34,6 +34,8 @@ class Tally {
     std::uint64_t seed_count() const { return acked_.size(); }
     std::uint64_t failure_count() const { return failure_count_; }
     std::uint64_t vacuous_count() const { return vacuous_count_; }
+    // Seeds without a violation that acknowledged next to nothing (sim/run/load.h), the vacuous ones aside.
+    std::uint64_t weak_count() const { return weak_count_; }
     std::uint64_t median_acked() const { return median(acked_); }
     std::uint64_t median_faults() const { return median(faults_); }
     int worst_exit_code() const { return worst_; }
@@ -52,12 +54,12 @@ class Tally {
     // Rare events that such seeds must show, and none did.
     std::vector<std::string> rare_missing() const;
     bool expects(const struct RareEvent& event) const;
+    bool has_single_brokers() const;
 
   private:
     static std::uint64_t median(std::vector<std::uint64_t> values);
     double percent(std::uint64_t count) const;
     bool has_clusters() const;
-    bool has_single_brokers() const;
     std::vector<std::string> expected_families() const;
 
     RunOptions run_;
@@ -65,6 +67,7 @@ class Tally {
     std::vector<std::uint64_t> acked_;
     std::vector<std::uint64_t> faults_;
     std::uint64_t vacuous_count_ = 0;
+    std::uint64_t weak_count_ = 0;
     std::uint64_t failure_count_ = 0;
     int worst_ = EXIT_CLEAN;
     std::map<std::string, Family> families_;

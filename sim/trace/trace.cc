@@ -5,6 +5,7 @@
 
 #include "core/base/json.h"
 #include "core/replica/replicated_log.h"
+#include "sim/run/checker_names.h"
 
 namespace mortar::sim {
 namespace {
@@ -140,6 +141,7 @@ std::string trace_line(const TraceEvent& event) {
         .number("leader_epoch", event.leader_epoch)
         .logs(event.logs)
         .number("checker", static_cast<std::uint64_t>(event.checker))
+        .text("checker_name", event.checker == 0 ? "" : std::string(checker_name(event.checker)))
         .text("text", event.text)
         .end();
 }

@@ -44,7 +44,7 @@ std::vector<std::string> real_nemeses(std::uint64_t node_count) {
 Result<void> check_nemeses(const std::string& text, std::uint64_t node_count) {
     if (text == "swarm" || text == "all" || text == "none") return {};
     std::vector<std::string> known = real_nemeses(node_count);
-    // By name only, as in the simulator.
+    // By name only.
     if (node_count > 1) known.emplace_back("wipe");
     const std::vector<const sim::Nemesis*> families = MORTAR_TRY(sim::parse_families(text, 1));
     for (const sim::Nemesis* family : families) {

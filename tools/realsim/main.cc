@@ -10,6 +10,7 @@
 
 #include "sim/cli/report_text.h"
 #include "sim/cli/say.h"
+#include "sim/run/load.h"
 #include "sim/run/params.h"
 #include "sim/trace/show.h"
 #include "tools/bench/broker_process.h"
@@ -78,8 +79,9 @@ std::string repeat_line(const std::string& program, const RealOptions& options) 
 }
 
 void print_report(const RealOptions& options, const RealReport& report,
-                  const std::vector<sim::Reason>& because) {
+                  const std::vector<sim::Reason>& because, bool is_verbose) {
     sim::ReportNotes notes;
+    notes.is_verbose = is_verbose;
     notes.parameters = sim::Params::describe(report.run.parameters, options.pins);
     notes.because = because;
     if (!report.kept_folder.empty()) {
@@ -94,8 +96,9 @@ void print_report(const RealOptions& options, const RealReport& report,
 
 void print_line(const RealReport& report) {
     const sim::RunReport& run = report.run;
-    say("seed {} clean: {} PUBs acknowledged, {} messages settled, {:.1f} s,", run.seed,
-        run.acked_pubs, run.acked_messages, static_cast<double>(run.simulated_ms) / 1000);
+    say("seed {} {}: {} PUBs acknowledged, {} messages settled, {:.1f} s,", run.seed,
+        sim::is_weak(run.acked_pubs, run.parameters) ? "weak" : "clean", run.acked_pubs,
+        run.acked_messages, static_cast<double>(run.simulated_ms) / 1000);
     for (const auto& [name, count] : run.faults)
         say(" {}={}", name, count);
     say("\n");
@@ -123,10 +126,11 @@ int prove(RealOptions& options, const sim::ShowFiles& files) {
         std::find_if(violations.begin(), violations.end(),
                      [](const sim::Violation& each) { return each.checker == DURABILITY; });
     const bool is_seen = seen != violations.end();
-    if (!is_seen) print_report(options, report, {});
+    if (!is_seen) print_report(options, report, {}, true);
     say("{}\n{}",
-        is_seen ? "proven: " + seen->seen
-                : "NOT SEEN: the disks ignored every sync, and checker 1 did not say so",
+        is_seen
+            ? "proven: " + seen->seen
+            : "NOT SEEN: the disks ignored every sync, and durable-ack (checker 1) did not say so",
         sim::text_of(trace.head.because));
     return is_seen ? written : sim::EXIT_HARNESS;
 }
@@ -166,6 +170,8 @@ int main_with(int argc, char** argv) {
     bool proves = false;
     app.add_flag("--prove", proves,
                  "let the brokers' disks ignore syncs and say OK; succeeds when a checker sees it");
+    bool is_verbose = false;
+    app.add_flag("--verbose", is_verbose, "also print the parameters and each checker's count");
     app.add_flag("--list", lists, "explain the parameters");
     try {
         app.parse(argc, argv);
@@ -228,7 +234,7 @@ int main_with(int argc, char** argv) {
         } else if (is_clean && round_count > 1) {
             print_line(report);
         } else {
-            print_report(options, report, trace.head.because);
+            print_report(options, report, trace.head.because, is_verbose);
         }
         std::fflush(stdout);
         if (!is_clean) return report.run.exit_code;

@@ -9,7 +9,7 @@ usage: determinism.sh [--seeds A..B] [--nodes N] [--require-all] SOURCE_TREE SIM
 
   Runs the seeds (default 1..3) with SIM twice and compares the trace hashes; then, with each OTHER_SIM that is newer than
   the sources, compares its hashes with those. --require-all makes it an error when an OTHER_SIM is missing or older.
-  --nodes N runs N brokers, 1 or 3. Exit 1 when hashes differ.
+  --nodes N runs N brokers, 1 or 3 (the default). Exit 1 when hashes differ.
 
 example:
   determinism.sh . build/bin/sim build-debug/bin/sim build-asan/bin/sim
@@ -37,7 +37,7 @@ shift 2
 [ -x "$sim" ] || { echo "no program $sim" >&2; exit 2; }
 make_work_dir
 
-"$sim" --seed "${seeds%%.*}" --twice >"$work/twice" || { cat "$work/twice"; exit 1; }
+"$sim" --seed "${seeds%%.*}" --twice "${pins[@]}" >"$work/twice" || { cat "$work/twice"; exit 1; }
 
 # 1 and 3 are verdicts on a run, which a sweep gives; here only the hashes count.
 hashes_of() {

@@ -30,7 +30,7 @@ open() {
 # shows WORD: the page has it
 shows() { grep -qF -- "$1" dom || fail "the page does not show '$1'"; }
 
-"$sim" --seed 3 --set nodes=3 --set duration_s=4 --set groups=1 --set latest_groups=0 --trace run.jsonl --html run.html >out \
+"$sim" --seed 3 --set duration_s=4 --set groups=1 --set latest_groups=0 --trace run.jsonl --html run.html >out \
     || fail "the run ends with $?"
 grep -Eq '(src|href|url\()=?"?(https?:)?//' run.html && fail "the page asks for something from a network"
 open run.html
@@ -90,10 +90,10 @@ grep -q 'data-pressed="PUB OK ' dom || fail "pointing at a message does not name
 grep -q 'id="followed"' dom || fail "a click does not follow a message"
 grep -q "data-found=\"[1-9]" dom || fail "the search finds nothing"
 
-"$sim" --seed 3 --set duration_s=1 --trace - >lines || fail "--trace - ends with $?"
+"$sim" --seed 3 --nodes 1 --set duration_s=1 --trace - >lines || fail "--trace - ends with $?"
 head -n 1 lines | grep -q '^{"event":"run","seed":3,' || fail "--trace - does not begin with the run"
 grep -vq '^{.*}$' lines && fail "--trace - mixes lines with other text"
-"$sim" --seed 3 --set duration_s=1 --html "$work/none/x.html" >out 2>&1
+"$sim" --seed 3 --nodes 1 --set duration_s=1 --html "$work/none/x.html" >out 2>&1
 code=$?
 { [ $code -eq 2 ] && grep -q "cannot write" out; } || fail "a page that cannot be written ends with $code"
 exit $status

@@ -26,6 +26,8 @@ ends() {
 ends 2 "1..64" --set partitions=99999999999
 ends 2 "partitions=-1" --set partitions=-1
 ends 2 "partition'" --set partition=1
+ends 2 "--nodes" --nodes 2
+ends 2 "contradicts" sweep --nodes 1 --set nodes=3
 ends 2 "-1" --seed=-1
 ends 2 "18446744073709551616" --seed 18446744073709551616
 ends 2 "A..B" sweep --seeds=-2..-1
@@ -66,7 +68,7 @@ code=$?
 [ $SECONDS -lt 60 ] || fail "sim --minimize goes on for $SECONDS s after it was interrupted"
 grep -q '^pin nodes' "$work/early.seed" || fail "an interrupted sim --minimize writes no file"
 
-short="--set duration_s=1"
+short="--nodes 1 --set duration_s=1"
 # shellcheck disable=SC2086
 ends 0 "nothing to minimise" --seed 1 --minimize "$work/clean.seed" $short
 [ ! -e "$work/clean.seed" ] || fail "a clean seed leaves a file"
@@ -75,7 +77,16 @@ ends 0 "seeds 2 in" sweep --seeds 18446744073709551614..18446744073709551615 --j
 # shellcheck disable=SC2086
 ends 0 18446744073709551615 hashes --seeds 18446744073709551615..18446744073709551615 $short
 # shellcheck disable=SC2086
-ends 0 "repeat: $sim --seed 1 --nemesis none --set duration_s=1" --seed 1 --nemesis none $short
+ends 0 "repeat: $sim --seed 1 --nemesis none --set duration_s=1 --set nodes=1" --seed 1 --nemesis none $short
+ends 0 "3 brokers" --seed 1 --nemesis partition
+[ "$(head -n 1 "$work/out")" = clean ] || fail "the verdict is not the first line"
+grep -q pubs_per_s "$work/out" && fail "the parameters are printed without --verbose"
+# shellcheck disable=SC2086
+ends 0 pubs_per_s --seed 1 --verbose $short
+ends 0 "1 broker," --seed 1 --set scenario_version=2 --set duration_s=1
+printf '# What it is about.\nreaches graceful restart\nseed 1\npin duration_s 1\npin graceful_restarts 0\n' >"$work/a.seed"
+ends 0 "What it is about." replay "$work/a.seed"
+ends 3 "NO LONGER REACHES: graceful restart" replay --expect-rare "$work/a.seed"
 ends 0 "a CPU second" bench --seconds 5 --seeds 1
 ends 2 "--seconds" bench --seconds=-1
 timeout 60 "$sim" list >/dev/full 2>"$work/out"
@@ -85,7 +96,7 @@ code=$?
 # A failure waits to be made small: an interrupted sweep leaves it as it is.
 mkdir "$work/failures"
 cp "$work/wipe.seed" "$work/failures/3.seed"
-"$sim" sweep --seeds 1..100000 --jobs 1 --state "$work/state" --save-failures "$work/failures" --minimize >"$work/out" 2>&1 &
+"$sim" sweep --nodes 1 --seeds 1..100000 --jobs 1 --state "$work/state" --save-failures "$work/failures" --minimize >"$work/out" 2>&1 &
 pid=$!
 # A line of the head, and one of a seed.
 until [ "$(wc -l 2>/dev/null <"$work/state")" -ge 2 ] 2>/dev/null; do

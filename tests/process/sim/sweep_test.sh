@@ -23,7 +23,7 @@ ends() {
     [ $code -eq "$wanted" ] || fail "sim $* ends with $code, not $wanted"
     grep -qF -- "$word" out || fail "sim $* does not say '$word'"
 }
-short="--set duration_s=1"
+short="--nodes 1 --set duration_s=1"
 
 ends 2 "not a time" sweep --for 10
 ends 2 "not a time" sweep --for 0s
@@ -33,7 +33,7 @@ ends 0 "a crash during recovery" list rare
 ends 0 "segment_max_bytes" --list
 
 # Long enough for some seeds on a slow machine with sanitizers.
-ends 0 "the time is up" sweep --for 20s --jobs 1 --set duration_s=20 --json a.json --junit a.xml
+ends 0 "the time is up" sweep --for 20s --jobs 1 --nodes 1 --set duration_s=20 --json a.json --junit a.xml
 grep -qE '^seeds [1-9]' out || fail "no seed in twenty seconds"
 grep -q '"ended_by": "time"' a.json || fail "the JSON file does not say why it ended"
 grep -q '<testsuite name="sim sweep"' a.xml || fail "no JUnit file"
@@ -43,6 +43,7 @@ for shard in 1 2; do
     # shellcheck disable=SC2086
     ends 0 "seeds 3 in" sweep --seeds 1..6 --shard $shard/2 --jobs 1 $short --state "state.$shard"
 done
+grep -q missing out && fail "a short sweep reports rare events that it does not require"
 cat state.1 state.2 >state
 # shellcheck disable=SC2086
 ends 0 "seeds 6 in 0 s, 6 of them before this start" sweep --seeds 1..6 $short --state state
@@ -55,10 +56,10 @@ for known in 2 3; do
     # shellcheck disable=SC2086
     ends 0 "$known of them before this start" sweep --seeds 1..6 --shard 1/2 --jobs 1 $short --state torn
 done
-ends 2 'of another sweep: it says "sim-state 1 --nemesis swarm --set duration_s=1"' sweep --seeds 1..6 --state state.1
+ends 2 'of another sweep: it says "sim-state 1 --nemesis swarm --set duration_s=1 --set nodes=1"' sweep --seeds 1..6 --state state.1
 sed 1d state.1 >headless
 # shellcheck disable=SC2086
-ends 2 "put this line before its first: sim-state 1 --nemesis swarm --set duration_s=1" sweep --seeds 1..6 $short --state headless
+ends 2 "put this line before its first: sim-state 1 --nemesis swarm --set duration_s=1 --set nodes=1" sweep --seeds 1..6 $short --state headless
 # A full disk: what was done is lost, and that is said.
 # shellcheck disable=SC2086
 (trap '' XFSZ; ulimit -f 1; "$sim" sweep --seeds 1..20 --jobs 1 $short --state full 2>&1; echo "ends with $?") | cat >out

@@ -55,8 +55,11 @@ TEST_F(NemesisTest, families_are_parsed_by_name) {
         "kill,power,torn,pause,reset,partition,clock,slow-disk,fsync-fail,disk-full,bitrot,"
         "slow-net,rolling";
     EXPECT_EQ(format_families(parse_families("all", 1, 3, 1).value()), of_version_1);
+    const std::string of_version_2 =
+        of_version_1 + ",slow-file,file-fail,blackout,blackout-rot,new-log";
+    EXPECT_EQ(format_families(parse_families("all", 1, 3, 2).value()), of_version_2);
     EXPECT_EQ(format_families(parse_families("all", 1, 3).value()),
-              of_version_1 + ",slow-file,file-fail,blackout,blackout-rot,new-log");
+              of_version_2 + ",wipe,upgrade,ambush,tail-rot");
     for (const Nemesis* nemesis : all_nemeses())
         EXPECT_EQ(parse_families(nemesis->name(), 1).value(), std::vector{nemesis});
     EXPECT_TRUE(parse_families("kill,flood", 1).is(ErrorCode::INVALID_ARGUMENT));
@@ -134,7 +137,7 @@ TEST_F(NemesisTest, reset_breaks_a_connection_of_its_node) {
     EXPECT_EQ(runner.fired().at("reset"), 1u);
 }
 
-TEST_F(NemesisTest, swarm_over_several_brokers_draws_every_family_but_those_that_go_by_name) {
+TEST_F(NemesisTest, swarm_over_several_brokers_draws_every_family_of_the_fault_model) {
     std::map<std::string, int> seeds_with;
     for (std::uint64_t seed = 1; seed <= 300; ++seed) {
         const auto families = parse_families("swarm", seed, 3).value();
@@ -143,15 +146,14 @@ TEST_F(NemesisTest, swarm_over_several_brokers_draws_every_family_but_those_that
     }
     for (const Nemesis* nemesis : swarm_nemeses(3))
         EXPECT_GT(seeds_with[std::string(nemesis->name())], 100) << nemesis->name();
-    EXPECT_EQ(
-        seeds_with.count("wild-clock") + seeds_with.count("wipe") + seeds_with.count("upgrade"),
-        0u);
+    EXPECT_EQ(seeds_with.count("wild-clock"), 0u);
+    EXPECT_EQ(seeds_with.size(), all_nemeses().size() - 1);
 }
 
 TEST_F(NemesisTest, swarm_may_lead_a_list_and_stays_what_it_was) {
     std::vector<const Nemesis*> families = parse_families("swarm", 7, 3).value();
-    families.push_back(find_nemesis("upgrade"));
-    EXPECT_EQ(parse_families("swarm,upgrade", 7, 3).value(), families);
+    families.push_back(find_nemesis("wild-clock"));
+    EXPECT_EQ(parse_families("swarm,wild-clock", 7, 3).value(), families);
     for (const char* wrong : {"swarm,", "swarm,swarm", "upgrade,swarm"})
         EXPECT_TRUE(parse_families(wrong, 7, 3).is(ErrorCode::INVALID_ARGUMENT)) << wrong;
 }

@@ -786,30 +786,22 @@ using NoFalseAlarm = CheckerFixture;
 
 TEST_F(NoFalseAlarm, fires_for_damage_on_a_disk_that_has_not_rotted) {
     checker(24).on_rot(0);
-    checker(24).on_alarm(0, "log_damaged log=1/0");
-    checker(24).on_alarm(1, "log_tail_cut log=1/0");
+    checker(24).on_alarm(0, Alarm::LOG_DAMAGED, "log=1/0");
     EXPECT_TRUE(clean(24));
-    checker(24).on_alarm(1, "log_damaged log=1/0");
-    EXPECT_TRUE(fired(24));
-}
-
-TEST_F(NoFalseAlarm, does_not_excuse_a_deletion_on_a_full_disk) {
-    checker(24).on_alarm(0, "deletion_not_saved");
-    checker(24).on_alarm(0, "log_lost_records log=1/0 end=0 base=3");
+    checker(24).on_alarm(1, Alarm::LOG_DAMAGED, "log=1/0");
     EXPECT_TRUE(fired(24));
 }
 
 TEST_F(NoFalseAlarm, takes_a_new_disk_for_sound) {
     checker(24).on_rot(0);
     checker(24).on_disk_replaced(0);
-    checker(24).on_alarm(0, "metadata_quarantined runbook=RB-2");
+    checker(24).on_alarm(0, Alarm::METADATA_QUARANTINED, "runbook=RB-2");
     EXPECT_TRUE(fired(24));
 }
 
 TEST_F(NoFalseAlarm, fires_for_copies_that_diverge) {
-    checker(24).on_alarm(
-        0, "log_left_aside reason=" +
-               make_error(ErrorCode::DIVERGENT_COMMITTED, "1/0: the copies part at 0").to_string());
+    checker(24).on_rot(0);
+    checker(24).on_alarm(0, Alarm::COPIES_DIVERGED, "1/0");
     EXPECT_TRUE(fired(24));
 }
 

@@ -175,7 +175,10 @@ TEST(Explanation, comes_with_a_run_that_breaks_a_promise) {
     HeapStackPool stacks;
     RunOptions options;
     options.nemesis = "none";
-    options.pins = {{"duration_s", 2}, {"checkpoint_every_bytes", 8192}, {"value_bytes_max", 1000}};
+    options.pins = {{"nodes", 1},
+                    {"duration_s", 2},
+                    {"checkpoint_every_bytes", 8192},
+                    {"value_bytes_max", 1000}};
     options.drop_sync = "sync_data topics/#/#/checkpoint.mqc.tmp by log.#/#.checkpointer";
     Trace trace;
     const RunReport report = run_recorded(options, "sim --seed 1", stacks, trace);

@@ -23,7 +23,7 @@ RunOptions unsynced_log() {
     RunOptions options;
     options.seed = 4;
     options.nemesis = "kill,power,reset";
-    options.pins = {{"duration_s", 3}, {"producers", 3}, {"groups", 2}};
+    options.pins = {{"nodes", 1}, {"duration_s", 3}, {"producers", 3}, {"groups", 2}};
     options.drop_sync = "sync_data topics/#/#/#.seg by log.#/#.writer";
     return options;
 }

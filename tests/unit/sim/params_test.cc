@@ -44,7 +44,7 @@ TEST(Params, are_what_a_seed_has_always_drawn) {
         {"wall_jumps", 3},
         {"window", 32},
     };
-    const Params params(8, {});
+    const Params params(8, {{"scenario_version", 2}});
     for (const auto& [name, value] : frozen)
         EXPECT_EQ(params[name], value) << name;
 }
@@ -52,7 +52,7 @@ TEST(Params, are_what_a_seed_has_always_drawn) {
 TEST(Params, that_are_new_are_the_same_in_every_run_that_is_not_wide) {
     for (std::uint64_t seed = 1; seed <= 20; ++seed) {
         const Params params(seed, {});
-        EXPECT_EQ(params["nodes"], 1u);
+        EXPECT_EQ(params["nodes"], 3u);
         EXPECT_EQ(params["duration_s"], 30u);
         EXPECT_EQ(params["disk"], 0u);
         EXPECT_EQ(params["latency_us_max"], 300u);
@@ -60,6 +60,13 @@ TEST(Params, that_are_new_are_the_same_in_every_run_that_is_not_wide) {
         EXPECT_EQ(params["retransmit_one_in"], 500u);
         EXPECT_EQ(params["poll_max_wait_ms"], 5000u);
     }
+}
+
+TEST(Params, of_older_scenario_versions_default_to_one_node) {
+    EXPECT_EQ(Params(8, {{"scenario_version", 1}})["nodes"], 1u);
+    EXPECT_EQ(Params(8, {{"scenario_version", 2}})["nodes"], 1u);
+    EXPECT_EQ(Params(8, {{"scenario_version", 2}, {"nodes", 3}})["nodes"], 3u);
+    EXPECT_EQ(Params(8, {{"scenario_version", 3}})["nodes"], 3u);
 }
 
 TEST(Params, of_wide_runs_differ_in_nodes_network_and_time) {

@@ -356,6 +356,18 @@ TEST_F(VoteChecker, a_vote_after_the_removal_of_a_log_knows_that_the_deletion_is
     expect_broken_by([&] { say(1, 0, promise); }, "a vote names every log");
 }
 
+TEST_F(VoteChecker, a_vote_with_the_deletion_in_its_log_still_gives_the_saved_commit) {
+    save_metadata(1, {TopicCreated{"a", 1}});
+    confirm(1, KEY);
+    files_[1]["metadata/" + commit_marker_name(MutationId(2))];
+    checker_->on_log_removed(1, KEY);
+    peer::PromiseGiven promise = vote(NEW);
+    promise.copies = {{METADATA_LOG, {Sequence(4), OLD}, Sequence(2), {}, {}}};
+    say(1, 0, promise);
+    promise.copies[0].commit_seq = Sequence(1);
+    expect_broken_by([&] { say(1, 0, promise); }, "a vote names every log");
+}
+
 TEST_F(VoteChecker, a_confirmed_log_is_removed_only_after_a_later_commit_is_saved) {
     for (const std::size_t broker : {1u, 2u}) {
         save_metadata(broker, {TopicCreated{"a", 1}, TopicDeleted{KEY.topic_id}});

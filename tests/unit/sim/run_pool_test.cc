@@ -26,7 +26,7 @@ TEST(RunPool, answers_what_the_run_gives_here) {
     RunOptions options;
     options.seed = 4;
     options.nemesis = "kill,power,reset";
-    options.pins = {{"duration_s", 3}, {"producers", 3}, {"groups", 2}};
+    options.pins = {{"nodes", 1}, {"duration_s", 3}, {"producers", 3}, {"groups", 2}};
     options.drop_sync = "sync_data topics/#/#/#.seg by log.#/#.writer";
     RunPool pool(options, 1);
     const RunReport there = run_one(pool, options).report;

@@ -10,7 +10,8 @@ namespace {
 RunOptions calm_run() {
     RunOptions options;
     options.nemesis = "none";
-    options.pins = {{"duration_s", 2},
+    options.pins = {{"nodes", 1},
+                    {"duration_s", 2},
                     {"graceful_restarts", 0},
                     {"checkpoint_every_bytes", 8192},
                     {"value_bytes_max", 1000},

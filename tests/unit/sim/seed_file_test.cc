@@ -19,6 +19,18 @@ TEST(SeedFile, reads_what_it_wrote) {
     EXPECT_EQ(again->options.pins, file.options.pins);
 }
 
+TEST(SeedFile, keeps_its_version_and_what_shows_its_bug) {
+    const std::string text =
+        "# story\nreaches log: torn tail left behind\nmutant recovery-accepts-a-torn-tail\n"
+        "version 2\nseed 7\nnemesis none\ndrawn-from kill,torn\nfault 1500000 torn broker 20 1\n";
+    const Result<SeedFile> file = parse_seed_file("x.seed", text);
+    ASSERT_TRUE(file.ok()) << file.error().detail;
+    EXPECT_EQ(file->rare_events, std::vector<std::string>{"log: torn tail left behind"});
+    EXPECT_EQ(format_seed_file(*file), text);
+    for (const std::string bad : {"reaches the moon", "mutant", "drawn-from lightning"})
+        EXPECT_TRUE(parse_seed_file("x.seed", "seed 7\n" + bad).is(ErrorCode::INVALID_ARGUMENT));
+}
+
 TEST(SeedFile, takes_swarm_when_no_nemesis_is_named) {
     const Result<SeedFile> file = parse_seed_file("x.seed", "# story\n\nseed 7\n");
     ASSERT_TRUE(file.ok());
@@ -29,11 +41,13 @@ TEST(SeedFile, takes_swarm_when_no_nemesis_is_named) {
 TEST(SeedFile, without_a_version_draws_what_the_first_release_drew) {
     using Pins = std::map<std::string, std::uint64_t>;
     EXPECT_EQ(parse_seed_file("x.seed", "seed 7\n")->options.pins, (Pins{{"scenario_version", 1}}));
-    EXPECT_EQ(parse_seed_file("x.seed", "version 2\nseed 7\n")->options.pins, Pins{});
-    for (const std::string version : {"0", "3", "two"}) {
+    EXPECT_EQ(parse_seed_file("x.seed", "version 2\nseed 7\n")->options.pins,
+              (Pins{{"scenario_version", 2}}));
+    EXPECT_EQ(parse_seed_file("x.seed", "version 3\nseed 7\n")->options.pins, Pins{});
+    for (const std::string version : {"0", "4", "two"}) {
         const Result<SeedFile> file = parse_seed_file("x.seed", "seed 7\nversion " + version);
         ASSERT_TRUE(file.is(ErrorCode::INVALID_ARGUMENT)) << version;
-        EXPECT_NE(file.error().detail.find("versions 1 to 2"), std::string::npos);
+        EXPECT_NE(file.error().detail.find("versions 1 to 3"), std::string::npos);
     }
 }
 
@@ -52,6 +66,7 @@ TEST(SeedFile, reads_files_as_editors_save_them) {
 TEST(SeedFile, holds_a_schedule_of_faults) {
     SeedFile file;
     file.options.nemesis = "none";
+    file.options.pins = {{"nodes", 1}};
     file.options.script = {
         {MonoTime{} + microseconds(1'500'000), "torn", "broker", microseconds(20),
          ~std::uint64_t{0}},

@@ -10,6 +10,18 @@
 namespace mortar::sim::sweep_test {
 namespace {
 
+RunOptions run_of(const std::map<std::string, std::uint64_t>& pins,
+                  const std::string& nemesis = "swarm") {
+    RunOptions run;
+    run.nemesis = nemesis;
+    run.pins = pins;
+    return run;
+}
+
+std::vector<std::string> single_broker_families() {
+    return possible_families(run_of({{"nodes", 1}}));
+}
+
 RunReport good_report(std::uint64_t seed) {
     RunReport report;
     report.seed = seed;
@@ -18,19 +30,11 @@ RunReport good_report(std::uint64_t seed) {
     report.simulated_ms = 30'000;
     report.acked_pubs = 900;
     report.acked_messages = 800;
-    for (const std::string& family : possible_families({}))
+    for (const std::string& family : single_broker_families())
         report.faults[family] = 5;
     for (const int checker : {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20, 26})
         report.checks[checker] = 10;
     return report;
-}
-
-RunOptions run_of(const std::map<std::string, std::uint64_t>& pins,
-                  const std::string& nemesis = "swarm") {
-    RunOptions run;
-    run.nemesis = nemesis;
-    run.pins = pins;
-    return run;
 }
 
 class SweepRules : public ::testing::Test {
@@ -60,7 +64,7 @@ class SweepRules : public ::testing::Test {
     std::string path_ = ::testing::TempDir() + "sweep_rules." +
                         ::testing::UnitTest::GetInstance()->current_test_info()->name() + ".state";
     std::vector<RunReport> reports_;
-    std::map<std::string, std::uint64_t> pins_;
+    std::map<std::string, std::uint64_t> pins_ = {{"nodes", 1}};
     std::string nemesis_ = "swarm";
     std::optional<std::string> head_;  // of the state file; else the right one
 };
@@ -76,7 +80,7 @@ TEST_F(SweepRules, refuse_a_checker_that_judged_nothing) {
 }
 
 TEST_F(SweepRules, refuse_a_fault_family_that_hardly_fires) {
-    const std::string rare = possible_families({}).front();
+    const std::string rare = single_broker_families().front();
     for (std::uint64_t i = SEEDS / 6; i < SEEDS; ++i)
         reports_[i].faults[rare] = 0;
     EXPECT_EQ(judge(), EXIT_VACUOUS);
@@ -89,7 +93,7 @@ TEST_F(SweepRules, refuse_a_named_family_that_never_fires) {
         report.faults["wipe"] = 1;
     EXPECT_EQ(judge(), EXIT_CLEAN);
     for (RunReport& report : reports_)
-        report.faults[possible_families({}).front()] = 0;
+        report.faults[single_broker_families().front()] = 0;
     EXPECT_EQ(judge(), EXIT_VACUOUS) << "it is a swarm still";
     nemesis_ = "wipe";
     EXPECT_EQ(judge(), EXIT_CLEAN);
@@ -122,6 +126,7 @@ TEST_F(SweepRules, ask_of_several_brokers_what_only_they_can_show_and_hardly_a_v
     cluster.pins = pins_;
     for (RunReport& report : reports_) {
         report.faults.clear();
+        report.checks[7] = 0;
         for (const std::string& family : possible_families(cluster))
             report.faults[family] = 5;
     }
@@ -139,6 +144,23 @@ TEST_F(SweepRules, ask_of_several_brokers_what_only_they_can_show_and_hardly_a_v
         reports_.back().seed = reports_.size();
     }
     EXPECT_EQ(judge(), EXIT_CLEAN);
+}
+
+TEST_F(SweepRules, refuse_a_swarm_with_many_weak_seeds) {
+    for (std::uint64_t i = 0; i < SEEDS / 10; ++i)
+        reports_[i].acked_pubs = 4;
+    EXPECT_EQ(judge(), EXIT_CLEAN);
+    reports_.back().acked_pubs = 4;
+    EXPECT_EQ(judge(), EXIT_VACUOUS);
+}
+
+TEST_F(SweepRules, run_a_seed_again_that_an_older_release_ran_on_one_broker) {
+    pins_.clear();
+    reports_.resize(1);
+    reports_[0].exit_code = EXIT_VIOLATION;
+    EXPECT_EQ(judge(), EXIT_CLEAN);
+    reports_[0].checks[7] = 1;
+    EXPECT_EQ(judge(), EXIT_VIOLATION);
 }
 
 TEST_F(SweepRules, do_not_judge_a_handful_of_seeds) {

@@ -78,9 +78,22 @@ TEST(Tally, expects_a_mixed_cluster_of_upgrades) {
     };
     EXPECT_TRUE(misses_it("upgrade"));
     EXPECT_TRUE(misses_it("swarm,upgrade"));
-    EXPECT_FALSE(misses_it("swarm"));
+    EXPECT_TRUE(misses_it("swarm"));
+    EXPECT_FALSE(misses_it("kill"));
     run.nemesis = "swarm,upgrade";
     EXPECT_GT(Tally(run, true).rare_missing().size(), 1u) << "it is a swarm still";
+}
+
+TEST(Tally, counts_seeds_that_acknowledged_under_a_twentieth_of_their_load) {
+    RunOptions run;
+    run.pins = {{"pubs_per_s", 40}, {"duration_s", 30}};
+    Tally tally(run, true);
+    RunReport report;
+    for (const std::uint64_t acked_pubs : {4u, 59u, 60u, 1200u}) {
+        report.acked_pubs = acked_pubs;
+        tally.add(report);
+    }
+    EXPECT_EQ(tally.weak_count(), 2u);
 }
 
 TEST(Tally, expects_rare_events_of_swarms_only) {
@@ -113,6 +126,8 @@ TEST_F(SweepFiles, hold_json_with_each_kind_and_the_line_that_repeats_it) {
     EXPECT_EQ(json->find("seeds_done")->number, 9u);
     ASSERT_EQ(json->find("failures")->items.size(), 1u);
     const JsonValue& kind = json->find("failures")->items[0];
+    EXPECT_EQ(kind.find("checker")->number, 4u);
+    EXPECT_EQ(kind.find("checker_name")->text, "delivery-order");
     EXPECT_EQ(kind.find("count")->number, 9u);
     EXPECT_EQ(kind.find("first_seeds")->items.size(), FailureKind::SEEDS_KEPT);
     EXPECT_EQ(kind.find("repeat")->text, "sim --seed 1 --nemesis swarm --set nodes=3");

@@ -1,0 +1,23 @@
+// The commands that run single seeds and report on them: sim --seed and sim replay. Each returns its exit code.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "sim/run/run.h"
+#include "sim/trace/show.h"
+
+namespace mortar::sim {
+
+struct ReportOptions {
+    std::string program;  // for the line that repeats a run
+    ShowFiles files;
+    bool is_verbose = false;
+};
+
+int run_once(const RunOptions& options, bool twice, const ReportOptions& shown);
+
+// expects_rare: a file whose run misses one of its rare events fails with EXIT_VACUOUS.
+int replay(const std::vector<std::string>& paths, bool expects_rare, const ReportOptions& shown);
+
+}  // namespace mortar::sim

@@ -5,6 +5,7 @@ usage: producer_identity_test.py BIN_DIRECTORY
 """
 
 import concurrent.futures
+import contextlib
 import copy
 import importlib
 import os
@@ -14,12 +15,14 @@ import random
 import signal
 import subprocess
 import sys
-import threading
 import traceback
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "scenarios"))
 from local_broker import LocalBroker
+from proxy import Proxy
+from world import wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[2] / "tools/python"))
@@ -59,6 +62,12 @@ class Python(BrokerTest):
         client = mortarmq.Client(self.broker.address, patience=10)
         self.addCleanup(client.close)
         return client
+
+    def group(self):
+        try:
+            return self.broker.get("/stats?group=g")["groups"][0]
+        except (OSError, IndexError):
+            return {}
 
     def join(self, pid):
         self.assertEqual(os.waitpid(pid, 0)[1], 0)
@@ -128,7 +137,7 @@ class Python(BrokerTest):
             client.publish("t", value)
         client.subscribe("t", "g")
         first = client.receive(10)
-        connection = client.socket
+        epoch = self.group()["membership_epoch"]
 
         def work():
             self.assertFalse(client.ack(first))
@@ -136,20 +145,18 @@ class Python(BrokerTest):
             client.close()
 
         self.join(fork(work))
+        wait_until(lambda: len(self.group()["members"]) == 1, "the child has left")
         self.assertTrue(client.ack(first))
         second = client.receive(10)
         self.assertEqual((second.value, second.attempt), (b"b", 1))
-        self.assertIs(client.socket, connection)
+        self.assertEqual(self.group()["membership_epoch"], epoch + 2)  # the child joined and left
 
     def test_a_fork_while_another_thread_receives_does_not_hang(self):
         client = self.connect()
         client.subscribe("t", "g")
-        client.receive(0.1)
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            reading, read = threading.Event(), client._read
-            client._read = lambda count: reading.set() or read(count)
             received = pool.submit(client.receive, 30)
-            reading.wait()
+            wait_until(lambda: self.group().get("members"), "the first receive has joined")
             self.join(fork(lambda: client.publish("t", b"a")))
             self.assertEqual(received.result().value, b"a")
 
@@ -162,18 +169,16 @@ class Python(BrokerTest):
         self.assertEqual(self.stored(), ["a", "b", "c"])
 
     def test_a_message_of_unknown_outcome_is_not_sent_under_a_new_identity(self):
-        client = self.connect()
+        proxy = self.enterContext(contextlib.closing(Proxy(self.broker.address)))
+        client = self.enterContext(contextlib.closing(mortarmq.Client(proxy.address, patience=240)))
         client.publish("t", b"a")
 
-        def lose_the_response(op, payload):
-            response = mortarmq.Client._ask(client, op, payload)
-            if op != mortarmq.PUB:
-                return response
-            del client._ask
+        def evict_during_an_outage():
+            proxy.outage()
             self.evict_producers()
-            raise ConnectionError("response lost")
+            proxy.heal()
 
-        client._ask, client.patience = lose_the_response, 120
+        proxy.cut_at_response(mortarmq.PUB, evict_during_an_outage)
         with self.assertRaisesRegex(mortarmq.Refused, "may have been stored") as refused:
             client.publish("t", b"b")
         self.assertEqual(refused.exception.code, SEQ_EXPIRED)

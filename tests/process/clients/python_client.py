@@ -6,7 +6,9 @@ import subprocess, sys, time
 
 root, addresses, kill = sys.argv[1], sys.argv[2], sys.argv[3:]
 sys.path.insert(0, root + "/tools/python")
-from mortarmq import Client, Refused
+sys.path.insert(0, root + "/tests/process/clients/scenarios")
+from mortarmq import PUB, Client, Refused
+from proxy import Proxy
 
 
 def drain(clients, wanted):
@@ -31,15 +33,11 @@ def test_one_broker():
         assert refused.code == 0x0008, refused
 
     places = [client.publish("orders", b"%d" % i, key=b"key%d" % (i % 7)) for i in range(50)]
-    # The answer to this one is lost: look-up and PUB are read in two steps each.
-    read, steps = client._read, iter(range(3))
-    def lose(count):
-        if next(steps) < 2:
-            return read(count)
-        client._read = read
-        raise ConnectionError("planted")
-    client._read = lose
-    places.append(client.publish("orders", b"50", key=b"key1"))
+    # The response to this one is lost: it arrives, but the connection is cut in its place.
+    proxy = Proxy(addresses)
+    proxy.cut_at_response(PUB)
+    places.append(Client(proxy.address).publish("orders", b"50", key=b"key1"))
+    assert proxy.accepted == 2, "no response was lost"
     large = bytes(range(256)) * 16384
     places.append(client.publish("orders", large))
 

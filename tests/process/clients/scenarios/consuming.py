@@ -88,6 +88,29 @@ def end_of_a_consumer_reaches_the_application(world, style):
 
 
 @scenario("full")
+def rolling_replacement_handles_each_message_once(world):
+    world.start(partitions=16)
+    producer, members = world.client(), [world.consumer(), world.consumer(style="loop")]
+    everyone, values = list(members), numbers(8000)
+    for first in range(0, len(values), 2000):
+        producer.send("publish", topic="t", values=values[first:first + 1000])
+        members.append(world.consumer())
+        everyone.append(members[-1])
+        members[-1].send("publish", topic="t", values=values[first + 1000:first + 2000])
+        members[-1].results(1000)
+        members.pop(0).call("close")
+    world.expect_group(acknowledged=len(values))
+    for member in members:
+        member.call("close")
+    for member in everyone:
+        member.finish()
+        for partition in range(16):
+            sequences = [event["sequence"] for event in member.events("message") if event["partition"] == partition]
+            assert sequences == sorted(sequences)
+    assert sorted(value for member in everyone for value in member.received()) == sorted(values)
+
+
+@scenario("full")
 def refused_members_take_over(world):
     world.start(partitions=4)
     old = [world.consumer() for _ in range(10)]

@@ -8,6 +8,7 @@ import threading
 import time
 
 CHUNK_BYTES = 16384
+OK = 9
 
 
 class Connection:
@@ -28,9 +29,8 @@ class Proxy:
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
         self.lock = threading.Lock()
         self.connections = []
-        self.mode = "open"
+        self.mode, self.traps = "open", {}
         self.accepted = 0  # connections, including those that were then reset
-        self.discarded = 0  # bytes
         threading.Thread(target=self._accept, daemon=True).start()
 
     def outage(self):
@@ -52,6 +52,10 @@ class Proxy:
         with self.lock:
             for connection in self.connections:
                 connection.muted = {connection.server}
+
+    def cut_at_response(self, op, meanwhile=lambda: None):
+        """Once, cuts a connection in place of an OK to this op, after calling meanwhile(). For one TCP request at a time."""
+        self.traps[bytes([OK, op])] = meanwhile
 
     def heal(self):
         with self.lock:
@@ -102,8 +106,10 @@ class Proxy:
             target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(CHUNK_BYTES):
                 if source in connection.muted:
-                    self.discarded += len(data)
                     continue
+                if source is connection.server and (meanwhile := self.traps.pop(data[4:6], None)):
+                    meanwhile()
+                    break
                 if self.bytes_per_second:
                     time.sleep(len(data) / self.bytes_per_second)
                 target.sendall(data)

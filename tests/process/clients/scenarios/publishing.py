@@ -1,5 +1,8 @@
 """Scenarios for publishing: receipts, deadlines, memory, flush and close."""
 
+import random
+import time
+
 from world import MIB, numbers, scenario, wait_until
 
 
@@ -127,3 +130,57 @@ def close_is_bounded(world, fault):
     client.response(client.send("close"))
     assert failure(client.results(2)[1])[0] == "CONNECTION_CLOSED"
     client.finish()
+
+
+def check_outcomes(world, events):
+    """A receipt names the message's only copy, a known failure has none, and an unknown one has at most one."""
+    stored = world.stored()
+    values = list(stored.values())
+    assert len(values) == len(set(values)), "a message is stored twice"
+    confirmed = receipts([event for event in events if event["event"] == "published"])
+    assert confirmed.items() <= stored.items()
+    unstored = {event["value"] for event in events if event["event"] == "failed" and failure(event)[1] != "unknown"}
+    assert not unstored & set(values), "a message that was reported as not stored is stored"
+    for partition in {partition for partition, _ in confirmed}:
+        order = [int(value) for place, value in sorted(confirmed.items()) if place[0] == partition]
+        assert order == sorted(order), f"partition {partition} is out of order"
+    world.notes.append(f"{len(confirmed)} confirmed, {len(unstored)} not executed, {len(events) - len(confirmed) - len(unstored)} unknown")
+
+
+@scenario("full")
+def outcomes_are_true_under_random_faults(world):
+    world.start(partitions=3)
+    proxy = world.proxy()
+    client = world.client(proxy.address, timeout_ms=300)
+    choices, values = random.Random(1), numbers(3000)
+    for first in range(0, len(values), 20):
+        client.call("publish", topic="t", values=values[first:first + 20])
+        fault = choices.choice([None, None, None, None, proxy.drop_responses, proxy.outage, proxy.outage])
+        if fault:
+            fault()
+        time.sleep(choices.choice([0, 0.01, 0.05, 0.2]))  # the duration of the fault, or of the calm
+        if choices.random() < 0.8:
+            proxy.heal()
+    events = client.results(len(values))
+    proxy.heal()
+    client.response(client.send("close"))
+    check_outcomes(world, events)
+
+
+@scenario("full")
+def outcomes_are_true_without_a_majority(world):
+    world.start(nodes=3, partitions=2)
+    client = world.client(timeout_ms=3000)
+    wait_until(lambda: client.publish(str(len(client.results(0))))["event"] == "published", "a publish succeeds")
+    leader, values = world.leader(), numbers(len(client.results(0)) + 400)
+    followers = [node for node in world.nodes if node is not leader]
+    for node in followers:
+        node.stop()
+    for first in range(len(values) - 400, len(values), 20):
+        client.call("publish", topic="t", values=values[first:first + 20])
+        time.sleep(0.25)  # the load goes on while some deadlines pass
+    for node in followers:
+        node.start()
+    client.results(len(values))
+    wait_until(lambda: client.publish(str(len(client.results(0))))["event"] == "published", "a publish succeeds")
+    check_outcomes(world, client.results(0))

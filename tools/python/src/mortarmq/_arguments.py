@@ -1,0 +1,75 @@
+"""Checks the application's arguments on its own thread, so that nothing invalid reaches the I/O thread."""
+
+from __future__ import annotations
+
+import math
+import time
+from typing import Collection, Union
+
+from ._errors import refusal
+from ._types import Message
+from ._wire import NAME_BYTES_MAX
+
+Data = Union[bytes, bytearray, memoryview, str]
+
+
+def to_bytes(what: str, data: Data, size_max: int) -> bytes:
+    """Copies a mutable buffer, which the application may reuse before the message is sent."""
+    if isinstance(data, str):
+        data = data.encode()
+    elif type(data) is not bytes:
+        try:
+            data = bytes(memoryview(data))
+        except TypeError:
+            raise TypeError(f"the {what} must be bytes or str, not {type(data).__name__}") from None
+    assert isinstance(data, bytes)
+    if len(data) > size_max:
+        raise refusal("MALFORMED_PAYLOAD", f"the {what} has {len(data)} bytes, and the limit is {size_max}")
+    return data
+
+
+def check_name(what: str, name: str) -> str:
+    """The broker checks the characters."""
+    if not isinstance(name, str):
+        raise TypeError(f"the {what} name must be a str, not {type(name).__name__}")
+    if not 1 <= (size := len(name.encode())) <= NAME_BYTES_MAX:
+        raise refusal("INVALID_TOPIC", f"the {what} name has {size} bytes, and must have 1 to {NAME_BYTES_MAX}")
+    return name
+
+
+def check_seconds(what: str, seconds: float | None) -> float:
+    """None means no limit. A negative time counts as 0."""
+    if seconds is None:
+        return math.inf
+    if not isinstance(seconds, (int, float)):
+        raise TypeError(f"{what} must be a number of seconds or None, not {type(seconds).__name__}")
+    if math.isnan(seconds):
+        raise ValueError(f"{what} must be a number of seconds, not NaN")
+    return max(float(seconds), 0.0)
+
+
+def deadline_after(what: str, seconds: float | None) -> float:
+    return time.monotonic() + check_seconds(what, seconds)
+
+
+def check_count(what: str, count: int, least: int, most: float = math.inf) -> int:
+    if not isinstance(count, int):
+        raise TypeError(f"{what} must be an int, not {type(count).__name__}")
+    if not least <= count <= most:
+        raise ValueError(f"{what} must be {f'at least {least}' if most == math.inf else f'from {least} to {most}'}, not {count}")
+    return count
+
+
+def check_choice(what: str, choice: str, choices: Collection[str]) -> str:
+    if choice not in choices:
+        raise ValueError(f"{what} must be one of {', '.join(map(repr, choices))}, not {choice!r}")
+    return choice
+
+
+def check_message(message: Message) -> Message:
+    if not isinstance(message, Message):
+        raise TypeError(f"expected a Message that was received, not {type(message).__name__}")
+    limits = (1 << 16, 1 << 16, 1 << 16, 1 << 64, 1 << 64, 1 << 16, 1 << 64)
+    if not all(isinstance(field, int) and 0 <= field < limit for field, limit in zip(message, limits)):
+        raise ValueError("this Message was not received from a broker")
+    return message

@@ -1,0 +1,210 @@
+"""The asyncio interface. Connections run on the I/O thread here too, so a blocked event loop does not stop heartbeats."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import sys
+from collections import deque
+from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, cast
+
+from ._arguments import Data, deadline_after
+from ._base import BaseClient, BaseConsumer, ErrorHandler, LoopGuard, NackReason, Start, group_options, in_handler, nack_verdict
+from ._errors import Closed
+from ._member import CloseRequest, Receiver
+from ._types import Message, Receipt, TopicInfo
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+
+class _Mailbox:
+    """Carries results to an event loop, with one wake-up for all that arrive together."""
+
+    def __init__(self, event_loop: asyncio.AbstractEventLoop) -> None:
+        self.event_loop = event_loop
+        self._results: deque[tuple[asyncio.Future[Any], Any, BaseException | None]] = deque()
+        self._is_scheduled = False
+
+    def put(self, future: asyncio.Future[Any], result: Any, error: BaseException | None) -> None:
+        self._results.append((future, result, error))
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            with contextlib.suppress(RuntimeError):  # the event loop is closed, so nothing waits
+                self.event_loop.call_soon_threadsafe(self._deliver)
+
+    def _deliver(self) -> None:
+        self._is_scheduled = False
+        for _ in range(len(self._results)):
+            future, result, error = self._results.popleft()
+            if future.done():
+                continue
+            if error is None:
+                future.set_result(result)
+            else:
+                future.set_exception(error)
+
+
+class _AsyncPromise:
+    __slots__ = ("_mailbox", "future")
+
+    def __init__(self, mailbox: _Mailbox) -> None:
+        self._mailbox, self.future = mailbox, mailbox.event_loop.create_future()
+
+    def set_result(self, result: Any) -> None:
+        self._mailbox.put(self.future, result, None)
+
+    def set_exception(self, error: BaseException) -> None:
+        self._mailbox.put(self.future, None, error)
+
+
+class AsyncClient(BaseClient):
+    """The calls of Client for asyncio. Cancelling a publish does not withdraw it."""
+
+    _mailbox: _Mailbox | None = None
+
+    async def publish(self, topic: str, value: Data, key: Data | None = b"") -> Receipt:
+        """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
+        return cast(Receipt, await self._wait_for(self._start_publish, self._engine(), topic, value, key))
+
+    async def publish_async(self, topic: str, value: Data, key: Data | None = b"") -> asyncio.Future[Receipt]:
+        """Starts a publish and returns its future. Waits only while the buffer is full, and at most until the deadline."""
+        promise = self._promise()
+        if room := self._start_publish(self._engine(), topic, value, key, promise, self._promise):
+            await room.future
+        return promise.future
+
+    async def flush(self, timeout: float | None = None) -> None:
+        """Waits until every earlier publish and acknowledgement has its result. A failed publish raises only from its future."""
+        await self._wait_for(self._start_flush, timeout)
+
+    async def create_topic(self, name: str, partitions: int = 0) -> TopicInfo:
+        """Also succeeds if the topic exists with that many partitions. 0 means the broker's default, or any existing count."""
+        return cast(TopicInfo, await self._wait_for(self._start_create_topic, name, partitions))
+
+    async def lookup_topic(self, name: str) -> TopicInfo:
+        return cast(TopicInfo, await self._wait_for(self._start_lookup_topic, name))
+
+    async def delete_topic(self, name: str) -> None:
+        """Deletes the topic with its messages, dead letters and groups."""
+        await self._wait_for(self._start_delete_topic, name)
+
+    async def delete_group(self, name: str) -> None:
+        """Deletes the group's position. It must have no members."""
+        await self._wait_for(self._start_delete_group, name)
+
+    def consume(self, topic: str, group: str, *, start: Start = "earliest", prefetch: int = 256,
+                rebalance_timeout: float | None = 60) -> AsyncConsumer:
+        """Joins a group in the background. `start` applies only if this creates the group."""
+        return AsyncConsumer(self, group_options(topic, group, start, prefetch, rebalance_timeout))
+
+    async def close(self, timeout: float | None = None) -> None:
+        """Waits for running handlers, flushes and disconnects, within `timeout` or else close_timeout. A later call connects again."""
+        await self._wait_for(self._start_close, self._task_close_request(timeout))
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**super().__getstate__(), "_mailbox": None}
+
+    def _promise(self) -> _AsyncPromise:
+        mailbox, event_loop = self._mailbox, asyncio.get_running_loop()
+        if not mailbox or mailbox.event_loop is not event_loop:
+            mailbox = self._mailbox = _Mailbox(event_loop)
+        return _AsyncPromise(mailbox)
+
+    def _wait_for(self, start: Callable[..., object], *arguments: Any) -> asyncio.Future[Any]:
+        promise = self._promise()
+        start(*arguments, promise)
+        return promise.future
+
+    def _task_close_request(self, timeout: float | None) -> CloseRequest:
+        return self._close_request(timeout, asyncio.current_task(), has_failed=sys.exc_info()[1] is not None)
+
+
+class AsyncConsumer(BaseConsumer):
+    """The calls of Consumer for asyncio, made by AsyncClient.consume."""
+
+    _client: AsyncClient
+
+    async def receive(self, timeout: float | None = None) -> Message | None:
+        """The next message, or None after `timeout` seconds. Cancelling it loses no message."""
+        promise = self._client._promise()
+        receiver = Receiver(asyncio.current_task(), deadline_after("timeout", timeout), promise)
+        try:
+            self._handle.receive(receiver)
+            return cast("Message | None", await promise.future)
+        except BaseException:
+            self._handle.withdraw(receiver)
+            raise
+
+    def __aiter__(self) -> AsyncIterator[Message]:
+        """Yields messages until close(). If the loop is left by an exception or break, its unsettled message counts as failed."""
+        return _AsyncMessageIterator(self)
+
+    async def run(self, handler: Callable[[Message], object], on_error: ErrorHandler | None = None) -> None:
+        """Like Consumer.run. The handler may be a coroutine function."""
+        async for message in self:
+            token = in_handler.set(True)
+            try:
+                if inspect.isawaitable(result := handler(message)):
+                    await result
+            except BaseException as error:
+                if not self._on_handler_failed(error, message, on_error):
+                    raise
+            else:
+                self._handle.settle_if_held(message, "ack")
+            finally:
+                in_handler.reset(token)
+        await self.close()
+
+    async def ack(self, message: Message, *, wait: bool = True) -> bool:
+        """True: the group never gets the message again. False: it may come again, or `wait` is false and it is not confirmed yet."""
+        return await self._settle(message, "ack", wait)
+
+    async def nack(self, message: Message, reason: NackReason = "retry", *, wait: bool = True) -> bool:
+        """Fails the message: "retry" redelivers it after a backoff, "requeue" at once, and "reject" makes it a dead letter."""
+        return await self._settle(message, nack_verdict(reason), wait)
+
+    async def wait_joined(self, timeout: float | None = None) -> None:
+        """Waits until this is a member. With start="latest" it then gets everything that is published."""
+        await self._client._wait_for(self._handle.wait_joined, timeout)
+
+    async def close(self, timeout: float | None = None) -> None:
+        """Waits for the handlers of other tasks, sends their acknowledgements and leaves the group."""
+        await self._client._wait_for(self._handle.close, self._client._task_close_request(timeout))
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+    async def _settle(self, message: Message, verdict: str, wait: bool) -> bool:
+        if not wait:
+            self._handle.settle(message, verdict, None, None)
+            return False
+        return cast(bool, await self._client._wait_for(self._handle.settle, message, verdict, self._client._deadline()))
+
+
+class _AsyncMessageIterator(LoopGuard):
+    def __init__(self, consumer: AsyncConsumer) -> None:
+        super().__init__(consumer)
+        self._consumer = consumer
+
+    def __aiter__(self) -> _AsyncMessageIterator:
+        return self
+
+    async def __anext__(self) -> Message:
+        self._current = None
+        try:
+            self._current = await self._consumer.receive()
+        except Closed:
+            raise StopAsyncIteration from None
+        assert self._current
+        return self._current

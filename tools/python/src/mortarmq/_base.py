@@ -1,0 +1,253 @@
+"""What the blocking and the asyncio interface share: settings, the engine's lifetime, and starting each operation."""
+
+from __future__ import annotations
+
+import contextvars
+import os
+import sys
+import threading
+import time
+import weakref
+from typing import Any, Callable, Iterable, Literal
+
+from ._admin import Call
+from ._arguments import Data, check_choice, check_count, check_message, check_name, check_seconds, deadline_after, to_bytes
+from ._buffer import Buffer, Entry
+from ._engine import Engine
+from ._holdings import Taker
+from ._loop import Promise, logger
+from ._member import CloseRequest, Member, Receiver
+from ._membership import GroupOptions
+from ._route import Cluster, parse_addresses
+from ._settler import Settlement
+from ._types import Message
+from ._wire import (
+    DECLARE_CREATE,
+    DECLARE_DELETE,
+    DECLARE_GROUP,
+    DECLARE_LOOKUP,
+    KEY_BYTES_MAX,
+    NACK_REASONS,
+    PARTITIONS_MAX,
+    START_POLICIES,
+    TOKEN_BYTES_MAX,
+    VALUE_BYTES_MAX,
+)
+
+Start = Literal["earliest", "latest"]
+NackReason = Literal["retry", "reject", "requeue"]
+ErrorHandler = Callable[[Exception, Message], object]
+
+# Set while a handler of run() is executing. A close from there cannot wait, because it waits for that handler.
+in_handler: contextvars.ContextVar[bool] = contextvars.ContextVar("mortarmq.in_handler", default=False)
+
+
+class BaseClient:
+    def __init__(self, addresses: str | Iterable[str], token: Data = b"", patience: float | None = 60, *,
+                 close_timeout: float | None = 30, buffer_bytes: int = 64 << 20, buffer_count: int = 16384) -> None:
+        """Connects at the first call.
+
+        addresses: "host:port" of every node or of a load balancer, in a list or separated by commas.
+        patience: seconds after which a call fails. 0 allows one attempt, and None waits for ever.
+        close_timeout: the most seconds that closing takes.
+        buffer_bytes, buffer_count: publish_async waits while more than this is unconfirmed.
+        """
+        self._cluster = Cluster(parse_addresses(addresses), b"")
+        self.token = to_bytes("token", token, TOKEN_BYTES_MAX)
+        self.patience = patience
+        self._close_timeout = check_seconds("close_timeout", close_timeout)
+        self._buffer_limits = check_count("buffer_count", buffer_count, 1), check_count("buffer_bytes", buffer_bytes, 1)
+        self._start_over()
+
+    @property
+    def address(self) -> str:
+        """The address that last served a request, or the first one."""
+        return self._cluster.leader
+
+    @property
+    def token(self) -> bytes:
+        """A new token applies from the next connection on."""
+        return self._cluster.token
+
+    @token.setter
+    def token(self, token: bytes) -> None:
+        self._cluster.token = to_bytes("token", token, TOKEN_BYTES_MAX)
+
+    @property
+    def patience(self) -> float | None:
+        return self._patience
+
+    @patience.setter
+    def patience(self, seconds: float | None) -> None:
+        self._call_seconds, self._patience = check_seconds("patience", seconds), seconds
+
+    def __getstate__(self) -> dict[str, Any]:
+        state = {name: value for name, value in vars(self).items() if name not in ("_engines", "_locks")}
+        return {**state, "_cluster": Cluster(self._cluster.addresses, self.token)}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state)
+        self._start_over()
+
+    def _start_over(self) -> None:
+        # Both are kept by process id: a forked child must share neither a producer id nor a lock with its parent.
+        self._engines: dict[int, tuple[Engine, weakref.finalize]] = {}
+        self._locks: dict[int, threading.RLock] = {}
+
+    def _process_lock(self) -> threading.RLock:
+        return self._locks.setdefault(os.getpid(), threading.RLock())
+
+    def _running_engine(self) -> Engine | None:
+        current = self._engines.get(os.getpid())
+        # Once the interpreter is finalizing, it never runs the I/O thread again.
+        return current[0] if current and current[0].has_thread and not current[0].loop.has_stopped and not sys.is_finalizing() else None
+
+    def _engine(self) -> Engine:
+        """Starts one at the first call, and at the first after close()."""
+        if engine := self._running_engine():
+            return engine
+        with self._process_lock():
+            if engine := self._running_engine():
+                return engine
+            for _, finalizer in list(self._engines.values()):
+                finalizer.detach()
+            engine = Engine(self._cluster, Buffer(*self._buffer_limits), self._close_timeout)
+            finalizer = weakref.finalize(self, engine.abandon)
+            finalizer.atexit = False
+            self._engines = {engine.pid: (engine, finalizer)}
+            return engine
+
+    def _deadline(self) -> float | None:
+        return time.monotonic() + self._call_seconds if self._call_seconds else None
+
+    def _start_publish(self, engine: Engine, topic: str, value: Data, key: Data | None, promise: Promise,
+                       make_room: Callable[[], Promise] | None = None) -> Any:
+        """Returns make_room() if the caller must wait for room in the buffer."""
+        key = b"" if key is None else to_bytes("key", key, KEY_BYTES_MAX)
+        entry = Entry(check_name("topic", topic), key, to_bytes("value", value, VALUE_BYTES_MAX), self._deadline(), promise)
+        room = entry.room = make_room() if not engine.buffer.reserve(entry.size) and make_room else None
+        engine.submit(engine.publish, entry)
+        return room
+
+    def _start_flush(self, timeout: float | None, promise: Promise) -> None:
+        deadline = deadline_after("timeout", timeout)
+        if engine := self._running_engine():
+            engine.loop.post(engine.flush, deadline, promise)
+        else:
+            promise.set_result(None)
+
+    def _start_create_topic(self, name: str, partitions: int, promise: Promise) -> None:
+        self._declare("create", "topic", name, DECLARE_CREATE, promise, check_count("partitions", partitions, 0, PARTITIONS_MAX))
+
+    def _start_lookup_topic(self, name: str, promise: Promise) -> None:
+        self._declare("look up", "topic", name, DECLARE_LOOKUP, promise)
+
+    def _start_delete_topic(self, name: str, promise: Promise) -> None:
+        self._declare("delete", "topic", name, DECLARE_DELETE, promise)
+
+    def _start_delete_group(self, name: str, promise: Promise) -> None:
+        self._declare("delete", "group", name, DECLARE_DELETE | DECLARE_GROUP, promise)
+
+    def _declare(self, verb: str, kind: str, name: str, flags: int, promise: Promise, partitions: int = 0) -> None:
+        call = Call(f"{verb} {kind} {name!r}", check_name(kind, name), flags, partitions, self._deadline(), promise)
+        engine = self._engine()
+        engine.submit(engine.call, call)
+
+    def _close_request(self, timeout: float | None, closer: Taker, has_failed: bool) -> CloseRequest:
+        deadline = deadline_after("timeout", self._close_timeout if timeout is None else timeout)
+        return CloseRequest(deadline, None if in_handler.get() else closer, has_failed and not in_handler.get())
+
+    def _start_close(self, request: CloseRequest, promise: Promise) -> None:
+        engine = self._running_engine()
+        if engine:
+            engine.loop.post(engine.close, request, None if in_handler.get() else promise)
+        if not engine or in_handler.get():
+            promise.set_result(None)
+
+
+def group_options(topic: str, group: str, start: str, prefetch: int, rebalance_timeout: float | None) -> GroupOptions:
+    return GroupOptions(check_name("topic", topic), check_name("group", group), check_choice("start", start, START_POLICIES),
+                        check_count("prefetch", prefetch, 0, 0xFFFF), check_seconds("rebalance_timeout", rebalance_timeout))
+
+
+class MemberHandle:
+    """Posts the operations of one member. It does not refer to the client, which must stay collectable."""
+
+    def __init__(self, engine: Engine, cluster: Cluster, options: GroupOptions) -> None:
+        self.engine, self.member = engine, Member(engine.loop, cluster, options)
+        engine.submit(engine.add_member, self.member)
+
+    @property
+    def is_inherited(self) -> bool:
+        return self.engine.pid != os.getpid()
+
+    def receive(self, receiver: Receiver) -> None:
+        self._check_process()
+        self.engine.loop.post(self.member.receive, receiver)
+
+    def withdraw(self, receiver: Receiver) -> None:
+        if not self.is_inherited:
+            self.engine.loop.post(self.member.withdraw, receiver)
+
+    def wait_joined(self, timeout: float | None, promise: Promise) -> None:
+        self._check_process()
+        self.engine.loop.post(self.member.wait_joined, deadline_after("timeout", timeout), promise)
+
+    def settle(self, message: Message, verdict: str, deadline: float | None, promise: Promise | None) -> None:
+        self._check_process()
+        self.engine.loop.post(self.member.settle, Settlement(check_message(message), verdict, deadline, promise))
+
+    def settle_if_held(self, message: Message, verdict: str) -> None:
+        """Does nothing if the application has settled the message itself."""
+        if not self.is_inherited:
+            self.engine.loop.post(self.member.settle, Settlement(message, verdict), True)
+
+    def close(self, request: CloseRequest, promise: Promise) -> None:
+        if not self.is_inherited:
+            self.engine.loop.post(self.member.close, request, None if in_handler.get() else promise)
+        if self.is_inherited or in_handler.get():
+            promise.set_result(None)
+
+    def abandon(self) -> None:
+        if not self.is_inherited:
+            request = CloseRequest(time.monotonic() + self.engine.close_timeout, None, has_failed=True, waits_for_handlers=False)
+            self.engine.loop.post(self.member.close, request)
+
+    def _check_process(self) -> None:
+        if self.is_inherited:
+            raise RuntimeError("this consumer belongs to the parent process: call consume() again after a fork")
+
+
+def nack_verdict(reason: str) -> str:
+    return check_choice("reason", reason, NACK_REASONS)
+
+
+class BaseConsumer:
+    def __init__(self, client: BaseClient, options: GroupOptions) -> None:
+        self._client = client
+        self._handle = MemberHandle(client._engine(), client._cluster, options)
+        weakref.finalize(self, self._handle.abandon).atexit = False
+
+    def _on_handler_failed(self, error: BaseException, message: Message, on_error: ErrorHandler | None) -> bool:
+        """Counts the failure. Returns whether to go on with the next message."""
+        self._handle.settle_if_held(message, "retry")
+        if not isinstance(error, Exception):
+            return False
+        if on_error:
+            on_error(error, message)
+        else:
+            logger.error("the handler failed on partition %d, sequence %d, attempt %d", message.partition, message.sequence,
+                         message.attempt, exc_info=error)
+        return True
+
+
+class LoopGuard:
+    """The base of a consumer's iterators. The loop that drops one was left early, so its unsettled message has failed."""
+
+    def __init__(self, consumer: BaseConsumer) -> None:
+        self._guarded = consumer
+        self._current: Message | None = None
+
+    def __del__(self) -> None:
+        if self._current:
+            self._guarded._handle.settle_if_held(self._current, "retry")

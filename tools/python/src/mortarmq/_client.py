@@ -1,0 +1,232 @@
+"""The blocking interface."""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+from typing import TYPE_CHECKING, Any, Callable, Iterator, cast
+
+from ._arguments import Data, check_message, check_seconds, deadline_after
+from ._base import (
+    BaseClient,
+    BaseConsumer,
+    ErrorHandler,
+    LoopGuard,
+    MemberHandle,
+    NackReason,
+    Start,
+    group_options,
+    in_handler,
+    nack_verdict,
+)
+from ._errors import Closed
+from ._futures import PublishFuture, Waiter
+from ._member import Receiver
+from ._membership import GroupOptions
+from ._types import Message, Receipt, TopicInfo
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+
+def _wait_for(start: Callable[..., object], *arguments: Any) -> Any:
+    waiter = Waiter()
+    start(*arguments, waiter)
+    return waiter.wait()
+
+
+def _receive(handle: MemberHandle, receiver: Receiver, waiter: Waiter) -> Message | None:
+    try:
+        handle.receive(receiver)
+        return cast("Message | None", waiter.wait())
+    except BaseException:
+        handle.withdraw(receiver)
+        raise
+
+
+def _is_unwinding() -> bool:
+    """Whether the caller is in an except or finally clause, or in an __exit__, because of an exception."""
+    return sys.exc_info()[1] is not None
+
+
+class Client(BaseClient):
+    """A client for threads, which may share it. After a fork, and in a copy, it is a new producer with its own connections."""
+
+    _subscription: GroupOptions | None = None
+    _subscriber: MemberHandle | None = None
+
+    def publish(self, topic: str, value: Data, key: Data | None = b"") -> Receipt:
+        """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
+        return cast(Receipt, _wait_for(self._start_publish, self._engine(), topic, value, key))
+
+    def publish_async(self, topic: str, value: Data, key: Data | None = b"") -> PublishFuture:
+        """Starts a publish and returns its future. Blocks only while the buffer is full, and at most until the deadline."""
+        engine = self._engine()
+        future = PublishFuture(engine.callbacks)
+        if room := self._start_publish(engine, topic, value, key, future, Waiter):
+            room.wait()
+        return future
+
+    def flush(self, timeout: float | None = None) -> None:
+        """Waits until every earlier publish and acknowledgement has its result. A failed publish raises only from its future."""
+        _wait_for(self._start_flush, timeout)
+
+    def create_topic(self, name: str, partitions: int = 0) -> TopicInfo:
+        """Also succeeds if the topic exists with that many partitions. 0 means the broker's default, or any existing count."""
+        return cast(TopicInfo, _wait_for(self._start_create_topic, name, partitions))
+
+    def lookup_topic(self, name: str) -> TopicInfo:
+        return cast(TopicInfo, _wait_for(self._start_lookup_topic, name))
+
+    def delete_topic(self, name: str) -> None:
+        """Deletes the topic with its messages, dead letters and groups."""
+        _wait_for(self._start_delete_topic, name)
+
+    def delete_group(self, name: str) -> None:
+        """Deletes the group's position. It must have no members."""
+        _wait_for(self._start_delete_group, name)
+
+    def consume(self, topic: str, group: str, *, start: Start = "earliest", prefetch: int = 256,
+                rebalance_timeout: float | None = 60) -> Consumer:
+        """Joins a group in the background. `start` applies only if this creates the group."""
+        return Consumer(self, group_options(topic, group, start, prefetch, rebalance_timeout))
+
+    def subscribe(self, topic: str, group: str, rebalance_timeout: float | None = 60) -> None:
+        """Sets the group that receive() reads, and leaves the previous one. The first receive() joins it."""
+        options = group_options(topic, group, "earliest", 0, rebalance_timeout)._replace(is_on_demand=True)
+        with self._process_lock():
+            handle, self._subscription, self._subscriber = self._subscriber, options, None
+        if handle:
+            _wait_for(handle.close, self._close_request(None, threading.current_thread(), _is_unwinding()))
+
+    def receive(self, seconds: float | None = 5) -> Message | None:
+        """The subscription's next message, or None if the leader had none for so long. An outage does not count towards that time.
+
+        The message's lease is renewed until it is settled or this thread calls receive() again.
+        """
+        seconds = check_seconds("seconds", seconds)
+        with self._process_lock():
+            if not self._subscription:
+                raise RuntimeError("call subscribe() before receive()")
+            handle = self._subscriber
+            if not handle or handle.is_inherited or handle.member.end:
+                handle = self._subscriber = MemberHandle(self._engine(), self._cluster, self._subscription)
+        waiter = Waiter()
+        receiver = Receiver(threading.current_thread(), time.monotonic() + seconds, waiter)
+        if seconds:
+            receiver.quiet_seconds, receiver.leader_deadline = seconds, self._deadline()
+        try:
+            return _receive(handle, receiver, waiter)
+        except Closed:
+            return None
+
+    def ack(self, message: Message) -> bool:
+        """Acknowledges a message of receive(). True: it is settled. False: it may come again, to any member."""
+        return self._settle(message, "ack")
+
+    def nack(self, message: Message, reason: NackReason = "retry") -> bool:
+        """Fails a message of receive(). See Consumer.nack."""
+        return self._settle(message, nack_verdict(reason))
+
+    def close(self, timeout: float | None = None) -> None:
+        """Waits for running handlers, flushes and disconnects, within `timeout` or else close_timeout. A later call connects again."""
+        engine = self._running_engine()
+        request = self._close_request(timeout, threading.current_thread(), _is_unwinding())
+        _wait_for(self._start_close, request)
+        if engine and not in_handler.get():
+            engine.callbacks.join(request.deadline)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**super().__getstate__(), "_subscriber": None}
+
+    def _settle(self, message: Message, verdict: str) -> bool:
+        handle = self._subscriber
+        if not handle or handle.is_inherited:
+            check_message(message)
+            return False
+        return cast(bool, _wait_for(handle.settle, message, verdict, self._deadline()))
+
+
+class Consumer(BaseConsumer):
+    """A member of a group, made by Client.consume. It renews the leases of its messages until they are settled."""
+
+    def receive(self, timeout: float | None = None) -> Message | None:
+        """The next message, or None after `timeout` seconds. Raises Closed after close(), or the error that ended the consumer."""
+        waiter = Waiter()
+        return _receive(self._handle, Receiver(threading.current_thread(), deadline_after("timeout", timeout), waiter), waiter)
+
+    def __iter__(self) -> Iterator[Message]:
+        """Yields messages until close(). If the loop is left by an exception or break, its unsettled message counts as failed."""
+        return _MessageIterator(self)
+
+    def run(self, handler: Callable[[Message], object], on_error: ErrorHandler | None = None) -> None:
+        """Calls the handler for each message until close(). Acknowledges the message if the handler returns, and fails it if it raises.
+
+        on_error(exception, message) replaces the logging of the handler's exceptions.
+        """
+        for message in self:
+            token = in_handler.set(True)
+            try:
+                if hasattr(result := handler(message), "__await__"):
+                    raise TypeError(f"the handler returned {type(result).__name__}, which nothing awaits: use AsyncClient")
+            except BaseException as error:
+                if not self._on_handler_failed(error, message, on_error):
+                    raise
+            else:
+                self._handle.settle_if_held(message, "ack")
+            finally:
+                in_handler.reset(token)
+        self.close()
+
+    def ack(self, message: Message, *, wait: bool = True) -> bool:
+        """True: the group never gets the message again. False: it may come again, or `wait` is false and it is not confirmed yet."""
+        return self._settle(message, "ack", wait)
+
+    def nack(self, message: Message, reason: NackReason = "retry", *, wait: bool = True) -> bool:
+        """Fails the message: "retry" redelivers it after a backoff, "requeue" at once, and "reject" makes it a dead letter."""
+        return self._settle(message, nack_verdict(reason), wait)
+
+    def wait_joined(self, timeout: float | None = None) -> None:
+        """Waits until this is a member. With start="latest" it then gets everything that is published."""
+        _wait_for(self._handle.wait_joined, timeout)
+
+    def close(self, timeout: float | None = None) -> None:
+        """Waits for the handlers of other threads, sends their acknowledgements and leaves the group."""
+        _wait_for(self._handle.close, self._client._close_request(timeout, threading.current_thread(), _is_unwinding()))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def _settle(self, message: Message, verdict: str, wait: bool) -> bool:
+        if not wait:
+            self._handle.settle(message, verdict, None, None)
+            return False
+        return cast(bool, _wait_for(self._handle.settle, message, verdict, self._client._deadline()))
+
+
+class _MessageIterator(LoopGuard):
+    def __init__(self, consumer: Consumer) -> None:
+        super().__init__(consumer)
+        self._consumer = consumer
+
+    def __iter__(self) -> _MessageIterator:
+        return self
+
+    def __next__(self) -> Message:
+        self._current = None
+        try:
+            self._current = self._consumer.receive()
+        except Closed:
+            raise StopIteration from None
+        assert self._current
+        return self._current

@@ -1,0 +1,272 @@
+"""A connection to the leader that replaces itself: framing, matching responses to requests, and detecting a dead peer."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import selectors
+import socket
+import struct
+import sys
+import time
+from collections import deque
+from typing import Any, Callable, Protocol, Union
+
+from ._dialer import CONNECT_SECONDS, Dialer
+from ._errors import CODES, ConnectionLost, MortarError, Refused, describe
+from ._loop import Loop, logger
+from ._route import Cluster, Route
+from ._wire import CONNECT, ERR, FRAME_BYTES_MAX, FRAME_HEAD, MSG, NOTICE, OK, PING, decode_error, encode_connect, encode_frame
+
+if sys.platform == "linux":
+    import fcntl
+    import termios
+
+Response = Union[bytes, MortarError]  # the result of an OK, or why there is none
+ResponseHandler = Callable[[Any, Response], None]
+
+_SILENCE_SECONDS = 5.0
+_HIDDEN_BYTES_PER_SECOND = 128 << 10  # the slowest rate assumed for a request in buffers that this side cannot observe
+_SMALL_REQUEST_BYTES = 16 << 10
+_BROKER_FRAME_SECONDS = 45.0
+_PING_SECONDS = 15.0
+_NO_QUORUM_SECONDS = 5.0
+_REPORT_OUTAGE_SECONDS = 5.0
+_UNANSWERED_MAX = 1024  # the broker stops reading there
+_CHUNK_BYTES = 256 << 10
+NOT_LEADER = {CODES[name] for name in ("PRODUCER_EPOCH_STALE", "STALE_LEADER_EPOCH", "LEASE_EXPIRED")}
+_NO_QUORUM = {CODES[name] for name in ("QUORUM_LOST", "IN_SYNC_REPLICAS_NOT_ENOUGH")}
+
+
+class LinkOwner(Protocol):
+    def on_event(self, op: int, payload: bytes) -> None:
+        """A MSG or NOTICE arrived."""
+
+    def on_down(self, error: MortarError, is_fatal: bool) -> None:
+        """A connection or an attempt failed, and all its requests have been told. Fatal: the broker rejects this client."""
+
+
+def ignore_response(_context: Any, _response: Response) -> None:
+    pass
+
+
+def _unacknowledged_bytes(connection: socket.socket) -> int:
+    """What the kernel has accepted and the peer has not; 0 where that is unknown."""
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError):
+            return int.from_bytes(fcntl.ioctl(connection, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+    return 0
+
+
+class Link:
+    def __init__(self, loop: Loop, cluster: Cluster, owner: LinkOwner) -> None:
+        self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
+        self.is_up = False
+        self.session = 0  # counts the connections
+        self.failure: MortarError | None = None  # the latest, until a leader serves a request again
+        self._dialer: Dialer | None = None
+        self._socket: socket.socket | None = None
+        self._input, self._output = bytearray(), bytearray()
+        # op, the request's first and last offset in the stream, and who gets the response
+        self._unanswered: deque[tuple[int, int, int, ResponseHandler, Any]] = deque()
+        self.queued_bytes = self._written = self._delivered = 0  # offsets in the stream
+        self._is_blocked = self._is_serving = False
+        self._moved_at = self._answered_at = self._dial_at = 0.0
+        self._no_quorum_since = self._down_since = math.inf
+        self._is_outage_reported = False
+        self._silences = 0  # large requests that timed out since one got its response
+
+    @property
+    def has_room(self) -> bool:
+        return self.is_up and len(self._output) < _CHUNK_BYTES and len(self._unanswered) < _UNANSWERED_MAX
+
+    @property
+    def is_receiving(self) -> bool:
+        """A part of a frame has arrived."""
+        return bool(self._input)
+
+    def send(self, frame: bytes, handler: ResponseHandler = ignore_response, context: Any = None) -> None:
+        """Queues a request until flush(). handler(context, response) is called once, later."""
+        if len(frame) > _CHUNK_BYTES and not self._unanswered:
+            self.send(encode_frame(PING))  # restarts the time that the broker allows for the next frame
+        if not self._unanswered:
+            self._moved_at = self._answered_at = time.monotonic()
+        start = self.queued_bytes
+        self.queued_bytes = end = start + len(frame)
+        self._unanswered.append((frame[4], start, end, handler, context))
+        self._output += frame
+
+    def tick(self, is_needed: bool) -> None:
+        """Connects if needed, and keeps an existing connection alive."""
+        if self._socket:
+            if self.is_up and not self._unanswered and self._loop.is_due(self._answered_at + _PING_SECONDS):
+                self.send(encode_frame(PING))
+            return
+        if not self._dialer and is_needed and self._loop.is_due(self._dial_at):
+            self._dialer = Dialer(self._loop, self._on_connected, self._lose)
+            self._dialer.start(self._route.address)
+        if self._dialer:
+            self._dialer.tick()
+        elif not is_needed:
+            self._down_since = math.inf
+
+    def flush(self) -> None:
+        """Writes what the socket takes, and gives up a connection on which nothing moves."""
+        if self._socket and self._output and not self._is_blocked:
+            self._write(self._socket)
+        if self._socket and self._unanswered:
+            self._check_movement(self._socket)
+
+    def restart(self, error: MortarError) -> None:
+        self._drop(error, error.text)
+
+    def close(self) -> None:
+        """Tells all unanswered requests, but not the owner."""
+        self._disconnect("the connection was closed")
+
+    def _on_connected(self, connection: socket.socket) -> None:
+        self._dialer, self._socket = None, connection
+        self._loop.watch(connection, selectors.EVENT_READ, self._on_ready)
+        self.send(encode_connect(self._cluster.token), self._on_greeted)
+
+    def _on_greeted(self, _context: Any, response: Response) -> None:
+        if isinstance(response, bytes):
+            self.is_up = True
+            self.session += 1
+        elif isinstance(response, Refused):
+            self._drop(response, response.text, is_fatal=response.outcome == "refused" and response.name != "AUTH_TIMEOUT")
+
+    def _write(self, connection: socket.socket) -> None:
+        try:
+            count = connection.send(self._output)
+        except BlockingIOError:
+            count = 0
+        except OSError as error:
+            self._lose(error.strerror or str(error))
+            return
+        del self._output[:count]
+        self._written += count
+        if self._output:
+            self._is_blocked = True
+            self._loop.watch(connection, selectors.EVENT_READ | selectors.EVENT_WRITE, self._on_ready)
+        elif count >= _CHUNK_BYTES:
+            self._loop.tick_again()  # there is room again
+
+    def _check_movement(self, connection: socket.socket) -> None:
+        _, start, end, _, _ = self._unanswered[0]
+        # Only the oldest request counts: a kernel or proxy accepts later ones long after the broker is gone.
+        if self._delivered < end and self._loop.is_due(self._moved_at + 1):
+            delivered = self._written - _unacknowledged_bytes(connection)
+            if delivered > max(self._delivered, start) and (delivered < end or self._delivered > start):
+                self._moved_at = self._loop.now
+            self._delivered = delivered
+            self._loop.is_due(self._loop.now + 1)
+        limit = _SILENCE_SECONDS + (end - start) / _HIDDEN_BYTES_PER_SECOND * (1 << min(self._silences, 5))
+        limit = min(limit, _BROKER_FRAME_SECONDS + _SILENCE_SECONDS) if self.is_up else CONNECT_SECONDS
+        if self._loop.is_due(self._moved_at + limit):
+            # A large request that times out is given longer next time, in case the link is slower than assumed.
+            self._silences += end - start > _SMALL_REQUEST_BYTES
+            advice = "" if self.is_up else " to CONNECT; is this the port of listen_client?"
+            self._lose(f"no response in {limit:.0f} s{advice}", was_silent=True)
+
+    def _on_ready(self, events: int) -> None:
+        connection = self._socket
+        assert connection
+        if events & selectors.EVENT_WRITE:
+            self._is_blocked = False
+            self._loop.watch(connection, selectors.EVENT_READ, self._on_ready)
+        if not events & selectors.EVENT_READ:
+            return
+        try:
+            data = connection.recv(_CHUNK_BYTES)
+        except BlockingIOError:
+            return
+        except OSError as error:
+            self._lose(error.strerror or str(error))
+            return
+        if not data:
+            self._lose("the connection was closed by the other side")
+            return
+        self._moved_at = self._loop.now
+        self._input += data
+        try:
+            self._read_frames(connection)
+        except struct.error:
+            self._lose("the response is not MortarMQ's client protocol; is this the port of listen_client?")
+
+    def _read_frames(self, connection: socket.socket) -> None:
+        data, offset = self._input, 0
+        while len(data) - offset >= FRAME_HEAD.size and self._socket is connection:
+            length, op = FRAME_HEAD.unpack_from(data, offset)
+            if not 1 < length <= FRAME_BYTES_MAX or op not in (OK, ERR, MSG, NOTICE):
+                raise struct.error("unknown frame")
+            if (end := offset + 4 + length) > len(data):
+                break
+            payload, offset = bytes(data[offset + 5:end]), end
+            if op == OK:
+                self._respond(payload[0], payload[5:])
+            elif op == ERR:
+                self._on_error(*decode_error(payload))
+            else:
+                self._owner.on_event(op, payload)
+        del data[:offset]
+
+    def _respond(self, op: int, response: Response) -> None:
+        if not self._unanswered or self._unanswered[0][0] != op:
+            raise struct.error("unexpected response")
+        _, start, end, handler, context = self._unanswered.popleft()
+        if end - start > _SMALL_REQUEST_BYTES:
+            self._silences = 0
+        self._answered_at = self._loop.now
+        if not self._is_serving and isinstance(response, bytes) and op not in (CONNECT, PING):
+            self._on_served()
+        handler(context, response)
+
+    def _on_served(self) -> None:
+        self._is_serving, self._no_quorum_since = True, math.inf
+        self._route.on_served()
+        if self._is_outage_reported:
+            logger.warning("connected to the leader at %s", self._route.address)
+        self.failure, self._down_since, self._is_outage_reported = None, math.inf, False
+
+    def _on_error(self, op: int, error: Refused) -> None:
+        if op == 0:
+            self._drop(error, error.text)
+            return
+        self._respond(op, error)
+        if error.code in _NO_QUORUM:
+            self._is_serving, self._no_quorum_since = False, min(self._no_quorum_since, self._loop.now)
+        is_cut_off = error.code in _NO_QUORUM and self._loop.now - self._no_quorum_since >= _NO_QUORUM_SECONDS
+        if self._socket and (error.code in NOT_LEADER or is_cut_off):
+            self._drop(error, error.text)
+
+    def _lose(self, reason: str, was_silent: bool = False) -> None:
+        if self._unanswered and self._loop.now - self._answered_at >= _BROKER_FRAME_SECONDS - _SILENCE_SECONDS:
+            _, start, end, _, _ = self._unanswered[0]
+            reason += f" (the broker allows 45 s for a frame, and the link may be too slow for this one of {end - start} bytes)"
+        self._drop(ConnectionLost(CODES["CONNECTION_CLOSED"], f"{self._route.address}: {reason}"), None, was_silent)
+
+    def _drop(self, error: MortarError, response: str | None, was_silent: bool = False, is_fatal: bool = False) -> None:
+        now = self._loop.now
+        self.failure, self._down_since = error, min(self._down_since, now)
+        if not self._is_outage_reported and now - self._down_since >= _REPORT_OUTAGE_SECONDS:
+            self._is_outage_reported = True
+            logger.warning("no leader is reachable, still trying: %s", describe(error))
+        self._dial_at = now + self._route.on_failed(now, response, was_silent)
+        self._disconnect(describe(error))
+        self._owner.on_down(error, is_fatal)
+        self._loop.tick_again()
+
+    def _disconnect(self, reason: str) -> None:
+        if self._dialer:
+            self._dialer.cancel()
+        if self._socket:
+            self._loop.discard(self._socket)
+        unanswered, written = self._unanswered, self._written
+        self._dialer = self._socket = None
+        self._input, self._output, self._unanswered = bytearray(), bytearray(), deque()
+        self.is_up = self._is_blocked = self._is_serving = False
+        self.queued_bytes = self._written = self._delivered = 0
+        self._no_quorum_since = math.inf
+        for _, _, end, handler, context in unanswered:
+            handler(context, ConnectionLost(CODES["CONNECTION_CLOSED"], reason, "unknown" if end <= written else "not_executed"))

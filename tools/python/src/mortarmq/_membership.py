@@ -1,0 +1,216 @@
+"""Keeps a member in its group: joining, pulling, renewing leases, giving partitions back, and leaving."""
+
+from __future__ import annotations
+
+import math
+from typing import Any, Callable, NamedTuple
+
+from ._errors import JOIN_AGAIN, SEND_AGAIN, MortarError, Refused, describe
+from ._holdings import Delivery, Holdings
+from ._link import NOT_LEADER, Link, Response
+from ._loop import Loop, logger, retry_pause
+from ._route import Cluster
+from ._settler import Settler
+from ._wire import (
+    DECLARE_LOOKUP,
+    MSG,
+    Notice,
+    Subscription,
+    decode_message,
+    decode_notice,
+    decode_subscription,
+    decode_topic,
+    encode_declare,
+    encode_heartbeat,
+    encode_pull,
+    encode_settlement,
+    encode_sub,
+)
+
+PULL_WAIT_SECONDS = 2.0  # no longer than any other response may take
+_PREFETCH_BYTES = 2 << 20
+_EMPTY_PULL_SECONDS = 0.02  # for a broker whose poll_max_wait_ms is 0
+_KEEPALIVE_SECONDS = 3.0
+_SETTLING_MAX = 512
+_REVOKE_GRACE_SECONDS = 3.0  # with a 0.1.0 broker
+_REVOKE_MARGIN_SECONDS = 10.0  # a REVOKE is confirmed this long before the broker stops waiting
+
+
+class GroupOptions(NamedTuple):
+    topic: str
+    group: str
+    start: str
+    prefetch: int
+    rebalance_timeout: float
+    # For Client.receive: the member acts only for a waiting receive and the message that each thread received last.
+    is_on_demand: bool = False
+
+
+class Membership:
+    def __init__(self, loop: Loop, cluster: Cluster, options: GroupOptions, on_trouble: Callable[[MortarError, bool], None]) -> None:
+        """on_trouble(error, is_fatal) is called when the member is out of its group."""
+        self._loop, self._options, self._on_trouble = loop, options, on_trouble
+        self.link = Link(loop, cluster, self)
+        self.holdings, self.settler = Holdings(), Settler(loop, self.link)
+        self.subscription: Subscription | None = None
+        self.has_reached_leader = self._has_joined = False
+        self.joined_at = self.pulled_at = -math.inf  # pulled_at: when the latest PULL ended
+        self.is_leaving = self._is_joining = self._is_pulling = self._is_pull_empty = False
+        self._revoked: dict[int, tuple[Notice, float]] = {}
+        self._failures = 0
+        self._retry_at = self._renewed_at = self._sent_at = 0.0
+
+    def join(self) -> None:
+        if self.link.is_up and not self.subscription and not self._is_joining and self._loop.is_due(self._retry_at):
+            self._is_joining = True
+            self.link.send(encode_declare(self._options.topic, DECLARE_LOOKUP), self._on_looked_up)
+
+    def pull(self, wanted: int, wait: float) -> None:
+        """Fetches up to the prefetch limit, or for `wanted` waiting receives."""
+        if not self.subscription or self.is_leaving or self._is_pulling or len(self.settler.pending) >= _SETTLING_MAX:
+            return
+        # A 0.1.0 broker would let the leases of prefetched messages expire.
+        target = max(wanted, self._options.prefetch if self.subscription.lease else 0)
+        queued = len(self.holdings.queue)
+        if target and queued <= (target - 1) // 2 and self.holdings.queued_bytes < _PREFETCH_BYTES and self._loop.is_due(self._retry_at):
+            self._is_pulling, self._is_pull_empty, self._sent_at = True, True, self._loop.now
+            frame = encode_pull(self.subscription, min(target - queued, 0xFFFF), _PREFETCH_BYTES, wait)
+            self.link.send(frame, self._on_pulled, (self._loop.now + min(wait, _EMPTY_PULL_SECONDS), self.link.queued_bytes + len(frame)))
+
+    def maintain(self, is_wanted: bool) -> None:
+        if not self.subscription or self.is_leaving:
+            return
+        self.settler.tick()
+        self._confirm_revokes()
+        lease, now = self.subscription.lease, self._loop.now
+        if not self.holdings.held and not self.link.is_receiving:
+            self._renewed_at = now
+        elif self._loop.is_due(self._renewed_at + (interval := min(1.0, lease / 4) if lease else 1.0)):
+            self._renewed_at = now
+            self._loop.is_due(now + interval)
+            self._renew(self.subscription)
+        if is_wanted and self._loop.is_due(self._sent_at + _KEEPALIVE_SECONDS):
+            self._send(encode_heartbeat(self.subscription))
+            self._loop.tick_again()
+
+    def mark_in_progress(self, delivery: Delivery) -> None:
+        """Renews this lease alone, and makes the message count as failed if the process dies."""
+        self._send(encode_settlement(delivery.message, delivery.latest_id, "progress"))
+
+    def leave(self, error: MortarError) -> None:
+        """Ends the subscription without a failure for any message, and then the connection."""
+        if self.subscription and not self.is_leaving:
+            self.is_leaving = True
+            self.holdings.clear()
+            self.link.send(encode_heartbeat(self.subscription, is_leaving=True), self._on_left, error)
+
+    def on_event(self, op: int, payload: bytes) -> None:
+        if not self.subscription or self.is_leaving:
+            return
+        if op == MSG:
+            message, self._is_pull_empty = decode_message(payload), False
+            if message.partition not in self._revoked:
+                self.holdings.add(message)
+            return
+        notice = decode_notice(payload)
+        if notice.partition in self._revoked:
+            self._give_back(notice.partition)
+        if notice.is_revoke:
+            limit = self.subscription.revoke_wait
+            wait = min(self._options.rebalance_timeout, limit - _REVOKE_MARGIN_SECONDS if limit else _REVOKE_GRACE_SECONDS)
+            self._revoked[notice.partition] = notice, self._loop.now + wait
+            self.holdings.drop(notice.partition, in_hand_too=False)
+        else:
+            self.link.send(notice.confirmation)
+
+    def on_down(self, error: MortarError, is_fatal: bool) -> None:
+        was_leaving = self.is_leaving
+        self.reset()
+        if not was_leaving:
+            self._on_trouble(error, is_fatal)
+
+    def reset(self) -> None:
+        self.subscription = None
+        self.is_leaving = self._is_joining = self._is_pulling = False
+        self._retry_at = 0.0
+        self._revoked.clear()
+        self.holdings.clear()
+        self.settler.on_down()
+
+    def _send(self, frame: bytes) -> None:
+        self._sent_at = self._loop.now
+        self.link.send(frame, self._on_renewed)
+
+    def _renew(self, subscription: Subscription) -> None:
+        # A heartbeat renews every lease, so it would keep a message that an on-demand member has passed over.
+        renews_all = subscription.lease and not self._options.is_on_demand
+        if renews_all or self.link.is_receiving:
+            self._send(encode_heartbeat(subscription))
+        if not renews_all:
+            for delivery in self.holdings.held.values():
+                self.mark_in_progress(delivery)
+
+    def _confirm_revokes(self) -> None:
+        if self._revoked:
+            busy = {partition for partition, _ in self.holdings.held} | {each.message.partition for each in self.settler.pending}
+            for partition, (_, deadline) in list(self._revoked.items()):
+                if partition not in busy or self._loop.is_due(deadline):
+                    self._give_back(partition)
+
+    def _give_back(self, partition: int) -> None:
+        self.holdings.drop(partition, in_hand_too=True)
+        self.link.send(self._revoked.pop(partition)[0].confirmation)
+
+    def _on_looked_up(self, _context: Any, response: Response) -> None:
+        if isinstance(response, bytes):
+            self.has_reached_leader = True
+            self.link.send(encode_sub(self._options.group, decode_topic(response).topic_id, self._options.start), self._on_subscribed)
+        else:
+            self._on_join_failed(response)
+
+    def _on_subscribed(self, _context: Any, response: Response) -> None:
+        if isinstance(response, bytes):
+            self.subscription = decode_subscription(response)
+            self._is_joining, self._has_joined, self._failures = False, True, 0
+            self.joined_at = self._sent_at = self._loop.now
+        else:
+            self._on_join_failed(response)
+
+    def _on_join_failed(self, error: MortarError) -> None:
+        self._is_joining = False
+        if not isinstance(error, Refused):
+            return
+        # A condition of the broker ends only a consumer that has never worked, where it may point to a mistake.
+        may_pass = error.code in SEND_AGAIN or error.name == "GROUP_MEMBER_LIMIT" or (self._has_joined and error.outcome != "refused")
+        if may_pass:
+            self._back_off(error)
+        self._on_trouble(error, not may_pass)
+
+    def _on_pulled(self, context: tuple[float, int], response: Response) -> None:
+        self._is_pulling = False
+        if isinstance(response, bytes):
+            self.pulled_at, self._failures = self._loop.now, 0
+            if self._is_pull_empty and self.link.queued_bytes == context[1]:  # no later request cut it short
+                self._retry_at = context[0]
+        elif response.name == "NO_CREDIT":
+            self.pulled_at, self._retry_at = self._loop.now, self._loop.now + _EMPTY_PULL_SECONDS
+        elif response.code in JOIN_AGAIN or response.outcome == "refused":
+            self.leave(response)  # joining again shows whether that is final
+        elif isinstance(response, Refused):
+            self._back_off(response)
+
+    def _on_renewed(self, _context: Any, response: Response) -> None:
+        if isinstance(response, Refused) and response.name == "UNKNOWN_MEMBER":
+            self.leave(response)
+
+    def _on_left(self, error: MortarError, _response: Response) -> None:
+        if self.link.is_up:
+            self.link.restart(error)
+
+    def _back_off(self, error: Refused) -> None:
+        if error.code in NOT_LEADER:
+            return  # the link moves on, with its own pause
+        self._failures += 1
+        self._retry_at = self._loop.now + retry_pause(self._failures)
+        if self._failures == 5:
+            logger.warning("group %r cannot consume, still trying: %s", self._options.group, describe(error))

@@ -1,0 +1,89 @@
+"""Chooses the address that a connection tries next, and the pause before it."""
+
+from __future__ import annotations
+
+import re
+from typing import Iterable
+
+from ._loop import system_random
+
+DEFAULT_PORT = 7188
+_ADDRESS = re.compile(r"(?:\[(?P<ipv6>[^\[\]\s]+)\]|(?P<host>[^\[\]\s/]+?))(?::(?P<port>[0-9]+))?")
+_PAUSE_MIN, _PAUSE_WHILE_NODES_RESPOND, _PAUSE_MAX = 0.05, 0.2, 2.0
+_SILENT_HINT_SECONDS = 10.0
+
+
+def split_address(address: str) -> tuple[str, int]:
+    parts = _ADDRESS.fullmatch(address)
+    port = int(parts["port"] or DEFAULT_PORT) if parts else 0
+    if not parts or not 0 < port < 65536 or (":" in (parts["host"] or "") and not parts["port"]):
+        raise ValueError(f"{address!r} is not an address: write host:port, with the port of listen_client and an IPv6 host in brackets")
+    return parts["ipv6"] or parts["host"], port
+
+
+def parse_addresses(addresses: str | Iterable[str]) -> list[str]:
+    entries = [addresses] if isinstance(addresses, (str, bytes)) else list(addresses)
+    result = []
+    for entry in entries:
+        if not isinstance(entry, str):
+            raise TypeError(f"an address must be a str such as 'host:7188', not {type(entry).__name__}")
+        result += [address.strip() for address in entry.split(",") if address.strip()]
+    if not result:
+        raise ValueError("no address is given: write host:port")
+    for address in result:
+        split_address(address)
+    return result
+
+
+class Cluster:
+    """What all connections of a client know. The application's threads may replace the token."""
+
+    def __init__(self, addresses: list[str], token: bytes) -> None:
+        self.addresses, self.token = addresses, token
+        self.leader = addresses[0]  # the address that last served a request
+
+
+class Route:
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self.address = cluster.leader
+        self._index = cluster.addresses.index(self.address) if self.address in cluster.addresses else -1
+        self._attempts = 0  # that failed since a leader last served a request
+        self._unanswered = 0  # attempts in a row that reached no node
+        self._is_hint = False
+        self._silent_hint, self._silent_until = "", 0.0
+
+    def on_served(self) -> None:
+        self._cluster.leader = self.address
+        self._attempts = self._unanswered = 0
+        self._is_hint = False
+
+    def on_failed(self, now: float, response: str | None, was_silent: bool) -> float:
+        """Moves on to the next address and returns the pause. `response` is the text of the node's error, if a node responded."""
+        addresses = self._cluster.addresses
+        if was_silent and self.address not in addresses:
+            # Behind a load balancer, every follower names a leader that cannot be reached directly.
+            self._silent_hint, self._silent_until = self.address, now + _SILENT_HINT_SECONDS
+        self._unanswered = self._unanswered + 1 if response is None else 0
+        was_hint, hint = self._is_hint, self._usable_hint(response or "", now)
+        self._is_hint = hint is not None and not was_hint  # two nodes may name each other
+        if hint and self._is_hint:
+            self.address = hint
+            return 0.0
+        self._index = (self._index + 1) % len(addresses)
+        self.address = addresses[self._index]
+        self._attempts += 1
+        if self._attempts == 1 or self._attempts % len(addresses):
+            return system_random.uniform(0, _PAUSE_MIN)
+        rounds = self._unanswered // len(addresses)
+        return system_random.uniform(0.25, 1) * min(_PAUSE_WHILE_NODES_RESPOND * (1 << min(max(rounds - 1, 0), 4)), _PAUSE_MAX)
+
+    def _usable_hint(self, response: str, now: float) -> str | None:
+        hint = re.match(r"leader node=\d+ addr=(\S+)", response)
+        if not hint or hint[1] == self.address or (hint[1] == self._silent_hint and now < self._silent_until):
+            return None
+        try:
+            split_address(hint[1])
+        except ValueError:
+            return None
+        return hint[1]

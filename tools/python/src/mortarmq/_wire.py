@@ -1,0 +1,124 @@
+"""Encodes requests and decodes responses of wire protocol version 1 (docs/protocol.md)."""
+
+from __future__ import annotations
+
+import functools
+import struct
+from typing import NamedTuple
+
+from ._errors import Refused
+from ._types import Message, TopicInfo
+
+CONNECT, DECLARE, PUB, SUB, ACK, NACK, PING, ERR, OK, MSG, PULL, HEARTBEAT, NOTICE, CONTROL_ACK = range(1, 15)
+DECLARE_CREATE, DECLARE_DELETE, DECLARE_LOOKUP, DECLARE_GROUP = 0, 1, 2, 4
+NACK_REASONS = {"retry": 0, "reject": 1, "requeue": 2}
+START_POLICIES = {"earliest": 0, "latest": 1}
+FRAME_BYTES_MAX = 16 << 20
+VALUE_BYTES_MAX = FRAME_BYTES_MAX - 1024
+KEY_BYTES_MAX = 255
+TOKEN_BYTES_MAX = 4096
+NAME_BYTES_MAX = 255
+PARTITIONS_MAX = 1024
+FRAME_HEAD = struct.Struct(">IB")
+
+_SUB_RENEW = _ACK_PROGRESS = _NOTICE_REVOKE = 1
+# The widest window that every message fits in. Each PULL limits what is prefetched.
+_CREDIT_COUNT, _CREDIT_BYTES = 0xFFFF, 32 << 20
+_PUB_HEAD = struct.Struct(">IBHHQQHH")
+_MSG_HEAD = struct.Struct(">HHHQQHQQQHH")
+
+
+class Subscription(NamedTuple):
+    """The result of SUB. A 0.1.0 broker does not report `lease` and `revoke_wait`, which are in seconds."""
+
+    identity: bytes  # what PULL and HEARTBEAT start with
+    lease: float | None
+    revoke_wait: float | None
+
+
+class Notice(NamedTuple):
+    is_revoke: bool
+    partition: int
+    confirmation: bytes  # the CONTROL_ACK frame
+
+
+def encode_frame(op: int, payload: bytes = b"") -> bytes:
+    return FRAME_HEAD.pack(1 + len(payload), op) + payload
+
+
+def _sized(data: bytes) -> bytes:
+    return struct.pack(">H", len(data)) + data
+
+
+def encode_connect(token: bytes) -> bytes:
+    return encode_frame(CONNECT, struct.pack(">BH", 1, 0) + _sized(token) + bytes(4))
+
+
+def encode_declare(name: str, flags: int, count_or_id: int = 0) -> bytes:
+    return encode_frame(DECLARE, _sized(name.encode()) + struct.pack(">HH", count_or_id, flags))
+
+
+def encode_pub(topic_id: int, partition: int, producer_id: int, producer_seq: int, key: bytes, value: bytes) -> bytes:
+    head = _PUB_HEAD.pack(29 + len(key) + len(value), PUB, topic_id, partition, producer_id, producer_seq, 0, len(key))
+    return b"".join((head, key, len(value).to_bytes(4, "big"), value))
+
+
+def encode_sub(group: str, topic_id: int, start: str) -> bytes:
+    fields = struct.pack(">HHBHIH", topic_id, 0xFFFF, START_POLICIES[start], _CREDIT_COUNT, _CREDIT_BYTES, _SUB_RENEW)
+    return encode_frame(SUB, _sized(group.encode()) + fields)
+
+
+def encode_pull(subscription: Subscription, count: int, size: int, wait: float) -> bytes:
+    return encode_frame(PULL, subscription.identity + struct.pack(">HHIHI", 0, count, size, int(wait * 1000), 1))
+
+
+def encode_heartbeat(subscription: Subscription, is_leaving: bool = False) -> bytes:
+    return encode_frame(HEARTBEAT, subscription.identity + bytes([is_leaving]))
+
+
+def encode_settlement(message: Message, delivery_id: int, verdict: str) -> bytes:
+    """`verdict` is "ack", "progress" or the reason of a NACK."""
+    delivery = struct.pack(">HHHQQQ", message.subscription_id, message.topic_id, message.partition, message.sequence, delivery_id,
+                           message.ownership_epoch)
+    if verdict in NACK_REASONS:
+        return encode_frame(NACK, delivery + struct.pack(">BH", NACK_REASONS[verdict], 0))
+    return encode_frame(ACK, delivery + struct.pack(">H", _ACK_PROGRESS if verdict == "progress" else 0))
+
+
+def decode_error(payload: bytes) -> tuple[int, Refused]:
+    """Returns the op of the request, which is 0 if the error is about the connection, and the error."""
+    code, op, length = struct.unpack_from(">HBH", payload)
+    return op, Refused(code, payload[5:5 + length].decode(errors="replace"))
+
+
+def decode_topic(result: bytes) -> TopicInfo:
+    topic_id, partition_count, outcome = struct.unpack_from(">HHB", result)
+    return TopicInfo(topic_id, partition_count, outcome != 0)
+
+
+def decode_subscription(result: bytes) -> Subscription:
+    if len(result) < 26:
+        return Subscription(result[:18], None, None)
+    lease_ms, revoke_wait_ms = struct.unpack_from(">II", result, 18)
+    return Subscription(result[:18], lease_ms / 1000, revoke_wait_ms / 1000)
+
+
+def decode_message(payload: bytes) -> Message:
+    *fields, key_length = _MSG_HEAD.unpack_from(payload)
+    key_end = _MSG_HEAD.size + key_length
+    value_length, = struct.unpack_from(">I", payload, key_end)
+    return Message._make((*fields, payload[_MSG_HEAD.size:key_end], payload[key_end + 4:key_end + 4 + value_length]))
+
+
+def decode_notice(payload: bytes) -> Notice:
+    partition, = struct.unpack_from(">H", payload, 29)
+    return Notice(payload[8] == _NOTICE_REVOKE, partition, encode_frame(CONTROL_ACK, payload[:27] + b"\0"))
+
+
+@functools.lru_cache(maxsize=4096)
+def hash_key(key: bytes) -> int:
+    """32-bit FNV-1a, with which every client chooses a key's partition."""
+    digest = 0x811C9DC5
+    for byte in key:
+        digest = (digest ^ byte) * 0x01000193 & 0xFFFFFFFF
+    return digest

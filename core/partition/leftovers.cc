@@ -154,6 +154,31 @@ Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env,
     return orphans;
 }
 
+Result<std::string> find_file_of_deleted_log(Fiber& fiber, Env& env, const MetadataLog& metadata) {
+    const std::string topics(TOPICS);
+    std::optional<std::pair<std::uint64_t, std::string>> smallest;
+    for (const TopicId topic_id : MORTAR_TRY(list_ids<TopicId>(fiber, env, topics))) {
+        const std::string directory = join_path(topics, std::to_string(topic_id.value));
+        for (const auto log : MORTAR_TRY(list_ids<PartitionIndex>(fiber, env, directory))) {
+            const Catalog& catalog = metadata.catalog();
+            const bool is_deleted =
+                topic_id == LEDGER_TOPIC
+                    ? is_ended(log, catalog.ledger())
+                    : catalog.was_given_out(topic_id) && !catalog.topics().contains(topic_id);
+            if (!is_deleted) continue;
+            const std::string folder = join_path(directory, std::to_string(log.value));
+            for (const DirEntry& entry : MORTAR_TRY(env.disk.list(fiber, folder))) {
+                if (!entry.is_folder &&
+                    (entry.name.ends_with(".seg") || entry.name.ends_with(".mqc")) &&
+                    (!smallest || entry.size_bytes < smallest->first))
+                    smallest.emplace(entry.size_bytes, join_path(folder, entry.name));
+            }
+        }
+    }
+    if (!smallest) return make_error(ErrorCode::NOT_FOUND, "no deleted log has a file");
+    return smallest->second;
+}
+
 void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata,
                       const Catalog& at_start) {
     const auto note = [&env](std::string_view folder, const Result<void>& looked) {

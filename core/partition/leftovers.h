@@ -6,12 +6,13 @@
 //           An orphan is the opposite of a leftover: the directory of a log that the metadata has not created yet.
 // Owns:     nothing.
 // Errors:   remove_leftovers: none; what cannot be read or removed is logged, and the next start tries again.
-//           find_orphan_logs: those of Disk.
-// Suspends: both.
+//           The others: those of Disk.
+// Suspends: all.
 // Source:   contract T4, E3, 7 (data_dir).
 #pragma once
 
 #include <set>
+#include <string>
 
 #include "core/base/ids.h"
 #include "core/env/env.h"
@@ -28,5 +29,8 @@ void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const
 // their records: the creation was corrupted, or version 0.1.0 wrote them before it had synced the creation.
 Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env,
                                                 const MetadataLog& metadata);
+
+// The path of the smallest file of any log whose deletion is committed. NOT_FOUND if there is none.
+Result<std::string> find_file_of_deleted_log(Fiber& fiber, Env& env, const MetadataLog& metadata);
 
 }  // namespace mortar

@@ -5,12 +5,26 @@
 #include <utility>
 
 #include "core/env/raise_alarm.h"
+#include "core/log/whole_file.h"
+#include "core/meta/metadata_format.h"
 #include "core/partition/leftovers.h"
 
 namespace mortar {
 namespace {
 
 constexpr const char* METADATA_DIRECTORY = "metadata";
+
+// For a file system that cannot even create an empty file, where a deletion must still free space. Only a marker's name counts.
+Result<void> reuse_file_as_commit_marker(Fiber& fiber, Env& env, const MetadataLog& metadata) {
+    const Result<std::string> file = find_file_of_deleted_log(fiber, env, metadata);
+    if (file.is(ErrorCode::NOT_FOUND))
+        return make_error(ErrorCode::NO_SPACE,
+                          "the disk is too full to save the commit of a deletion");
+    if (!file.ok()) return file.error();
+    const std::string marker = commit_marker_name(metadata.catalog().last_mutation());
+    MORTAR_TRY(env.disk.rename(fiber, *file, join_path(METADATA_DIRECTORY, marker)));
+    return env.disk.sync_folder(fiber, METADATA_DIRECTORY);
+}
 
 }  // namespace
 
@@ -85,13 +99,10 @@ Result<void> NodeStorage::mark_torn_tail(Fiber& fiber, PartitionKey key) {
 Result<void> NodeStorage::save_deletion(Fiber& fiber) {
     if (!is_cluster()) return {};
     Result<void> saved = metadata_->save_commit(fiber);
+    if (saved.is(ErrorCode::NO_SPACE)) saved = reuse_file_as_commit_marker(fiber, env_, *metadata_);
     if (saved.ok() || saved.is(ErrorCode::CANCELLED)) return saved;
     MORTAR_SOMETIMES(true, "broker: the commit of a deletion could not be saved");
-    if (!saved.is(ErrorCode::NO_SPACE))
-        return make_error(ErrorCode::METADATA_READ_ONLY, saved.error().to_string());
-    env_.log.warn("deletion_not_saved",
-                  {{"reason", "the disk is full: the files go first, to make room"}});
-    return {};
+    return make_error(ErrorCode::METADATA_READ_ONLY, saved.error().to_string());
 }
 
 Result<void> NodeStorage::find_orphans(Fiber& fiber) {

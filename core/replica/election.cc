@@ -55,6 +55,22 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
     return reports;
 }
 
+Sequence metadata_commit_of(const peer::PromiseGiven& vote) {
+    const auto copy = std::ranges::find(vote.copies, METADATA_LOG, &peer::CopyReport::log);
+    return copy == vote.copies.end() ? Sequence(0) : copy->commit_seq;
+}
+
+// Some voter does not have the log, and knows of later committed mutations than the one whose copy is in the way.
+bool may_be_deleted(const LogObstacle& obstacle,
+                    const std::map<NodeId, peer::PromiseGiven>& votes) {
+    const Sequence known = metadata_commit_of(votes.at(obstacle.node_id));
+    return std::ranges::any_of(votes, [&](const auto& each) {
+        const peer::PromiseGiven& vote = each.second;
+        return !vote.is_blank && metadata_commit_of(vote) > known &&
+               std::ranges::count(vote.copies, obstacle.log, &peer::CopyReport::log) == 0;
+    });
+}
+
 }  // namespace
 
 peer::PromiseGiven own_promise(ReplicatedLogs& logs, const PromiseStore& store,
@@ -198,8 +214,11 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     ask_all(peer::Prepare{leader_epoch});
 
     Result<Choice> collected = collect(fiber, leader_epoch);
-    if (collected.is(ErrorCode::UNCLEAN_ELECTION_REJECTED))
-        MORTAR_TRY(open_orphans(fiber, leader_epoch));
+    if (collected.is(ErrorCode::UNCLEAN_ELECTION_REJECTED)) {
+        Choice rejected = choose();
+        if (MORTAR_TRY(resolve_by_metadata(fiber, leader_epoch, rejected)))
+            collected = std::move(rejected);
+    }
     const Choice choice = MORTAR_TRY(std::move(collected));
     MORTAR_TRY(still(leader_epoch));
     log_votes(leader_epoch, choice);
@@ -297,17 +316,31 @@ void Election::log_votes(LeaderEpoch leader_epoch, const Choice& choice) const {
     env_.log.info("election_decided", {{"leader_epoch", leader_epoch_text}, {"voters", voters}});
 }
 
-// This node's orphans may be all that stands in the way, and may hold the only copy of a record that can be reached. With the
-// chosen metadata they open, and the next vote says what they hold. The result is that of a crash in take_copies.
-Result<void> Election::open_orphans(Fiber& fiber, LeaderEpoch leader_epoch) {
-    const Choice choice = choose();
-    const bool is_metadata_chosen = !choice.logs.empty() && choice.logs.front().log == METADATA_LOG;
-    if (!is_metadata_chosen || logs_.orphans().empty()) return {};
-    MORTAR_SOMETIMES(true, "election: the metadata was taken to open orphan logs");
+// Two obstacles go away with the chosen metadata, and taking it has the same result as a crash in take_copies.
+// This node's orphans may hold the only copy of a record that can be reached. They open, and the next vote says what they hold.
+// A log whose deletion one voter has missed needs no copy at all. True if only such logs stood in the way.
+Result<bool> Election::resolve_by_metadata(Fiber& fiber, LeaderEpoch leader_epoch,
+                                           const Choice& choice) {
+    if (choice.logs.empty() || choice.logs.front().log != METADATA_LOG) return false;
+    const bool has_orphans = !logs_.orphans().empty();
+    const bool may_all_be_deleted =
+        !choice.obstacles.empty() &&
+        std::ranges::all_of(choice.obstacles, [this](const LogObstacle& obstacle) {
+            return may_be_deleted(obstacle, promises_);
+        });
+    if (!has_orphans && !may_all_be_deleted) return false;
+    MORTAR_SOMETIMES(has_orphans, "election: the metadata was taken to open orphan logs");
     ElectionWon partial;
     partial.leader_epoch = leader_epoch;
     partial.cluster_id = choice.cluster_id;
-    return take_metadata(fiber, choice, partial);
+    MORTAR_TRY(take_metadata(fiber, choice, partial));
+    const bool are_deleted =
+        may_all_be_deleted &&
+        std::ranges::all_of(choice.obstacles, [this](const LogObstacle& obstacle) {
+            return logs_.find(obstacle.log) == nullptr;
+        });
+    MORTAR_SOMETIMES(are_deleted, "election: only deleted logs stood in the way");
+    return are_deleted;
 }
 
 Result<void> Election::take_metadata(Fiber& fiber, const Choice& choice, ElectionWon& won) {

@@ -99,7 +99,7 @@ class Election {
     Choice choose() const;
     Result<void> still(LeaderEpoch leader_epoch) const;
     void log_votes(LeaderEpoch leader_epoch, const Choice& choice) const;
-    Result<void> open_orphans(Fiber& fiber, LeaderEpoch leader_epoch);
+    Result<bool> resolve_by_metadata(Fiber& fiber, LeaderEpoch leader_epoch, const Choice& choice);
     Result<void> take_metadata(Fiber& fiber, const Choice& choice, ElectionWon& won);
     Result<void> take_copies(Fiber& fiber, const Choice& choice, ElectionWon& won);
     Result<void> take_copy(Fiber& fiber, LeaderEpoch leader_epoch, PartitionKey key,

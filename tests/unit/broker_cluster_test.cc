@@ -27,13 +27,13 @@ constexpr Duration PUB_EVERY = milliseconds(10);  // a megabyte a second
 class BrokerCluster : public testing::ClusterWorld {
   protected:
     // A topic; on the leader's machine.
-    void declare(const std::string& topic) {
+    void declare(const std::string& topic, std::uint16_t flags = 0) {
         bool is_declared = false;
         nodes[0]->scheduler().spawn("test.declare", [&](Fiber& fiber) {
             conn = nodes[0]->net().connect(fiber, "127.0.0.1:7188", NEVER).value();
             reader = std::make_unique<wire::FrameReader>(*conn, nodes[0]->clock(), budget);
             EXPECT_EQ(ask(fiber, testing::connect_message()).code, NO_ERROR);
-            is_declared = ask(fiber, wire::Declare{topic, 1, 0}).code == NO_ERROR;
+            is_declared = ask(fiber, wire::Declare{topic, 1, flags}).code == NO_ERROR;
             reader.reset();
             conn.reset();
         });
@@ -53,6 +53,34 @@ class BrokerCluster : public testing::ClusterWorld {
         }
         ASSERT_GT(last, 512u) << newest;
         ASSERT_TRUE(nodes[i]->disk().flip_bit(newest, last, 0));
+    }
+    // Node 2 goes down with a topic whose last record is corrupt, and misses the topic's deletion.
+    void delete_a_topic_behind_a_corrupt_replica() {
+        ASSERT_TRUE(run_until([&] { return all_in_sync(); }, seconds(20)));
+        declare("orders");
+        bool is_published = false;
+        nodes[0]->scheduler().spawn("test.publish", [&](Fiber& fiber) {
+            conn = nodes[0]->net().connect(fiber, "127.0.0.1:7188", NEVER).value();
+            reader = std::make_unique<wire::FrameReader>(*conn, nodes[0]->clock(), budget);
+            EXPECT_EQ(ask(fiber, testing::connect_message()).code, NO_ERROR);
+            wire::Pub pub;
+            pub.topic_id = TopicId(1);
+            pub.value = as_byte_span(std::string_view("value"));
+            is_published = ask(fiber, pub).code == NO_ERROR;
+            reader.reset();
+            conn.reset();
+        });
+        ASSERT_TRUE(run_until([&] { return is_published; }, seconds(5)));
+        world.run_for(seconds(1));
+        kill(2);
+        const std::string segment = "topics/1/0/00000000000000000001.seg";
+        const ByteVector bytes = nodes[2]->disk().durable_read(segment).value();
+        const auto last = std::find_if(bytes.rbegin(), bytes.rend(),
+                                       [](std::byte byte) { return byte != std::byte{0}; });
+        ASSERT_TRUE(nodes[2]->disk().flip_bit(
+            segment, static_cast<std::uint64_t>(bytes.rend() - last) - 1, 0));
+        declare("orders", wire::DECLARE_FLAG_DELETE);
+        world.run_for(seconds(1));
     }
     NodeStatus leader() const { return brokers[0]->node_status(); }
     const NodeStatus::Follower& slow_one(const NodeStatus& status) const {
@@ -251,6 +279,29 @@ TEST_F(BrokerCluster, metadata_that_lost_its_last_record_elects_nobody_without_t
     kill(0);
     ASSERT_TRUE(run_until([&] { return leader_of(1) && leader_of(2); }, seconds(20)));
     EXPECT_NE(brokers[1]->catalog().find_topic("orders"), nullptr);
+}
+
+TEST_F(BrokerCluster, a_corrupt_replica_of_a_deleted_log_does_not_block_an_election_by_two) {
+    delete_a_topic_behind_a_corrupt_replica();
+    kill(0);
+    restart(2);
+    ASSERT_TRUE(run_until([&] { return leader_of(1) && leader_of(2); }, seconds(20)));
+    world.run_for(seconds(2));
+    EXPECT_EQ(brokers[2]->catalog().find_topic("orders"), nullptr);
+    EXPECT_TRUE(nodes[2]->disk().durable_names("topics/1/0").empty());
+}
+
+TEST_F(BrokerCluster, the_node_with_a_corrupt_replica_of_a_deleted_log_can_win_that_election) {
+    delete_a_topic_behind_a_corrupt_replica();
+    kill(0);
+    kill(1);
+    restart(2);
+    // Node 2 gets a head start, so it is the first to stand.
+    world.run_for(seconds(3));
+    restart(1);
+    ASSERT_TRUE(run_until([&] { return leader_of(1) && leader_of(2); }, seconds(20)));
+    EXPECT_EQ(leader_of(1), NodeId(2));
+    EXPECT_EQ(brokers[2]->catalog().find_topic("orders"), nullptr);
 }
 
 }  // namespace

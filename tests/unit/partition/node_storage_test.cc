@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "core/fiber/group.h"
+#include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 #include "tests/unit/replica/sole_node.h"
@@ -11,6 +13,45 @@ namespace {
 
 constexpr NodeId SELF(1);
 constexpr PartitionKey ORPHAN{TopicId(1), PartitionIndex(0)};
+
+// A file system that can run out of inodes, and of room for names in metadata/.
+class ExhaustibleDisk final : public Disk {
+  public:
+    explicit ExhaustibleDisk(sim::SimDisk& disk) : disk_(disk) {}
+
+    Result<std::unique_ptr<File>> open(Fiber& fiber, const std::string& path,
+                                       OpenMode mode) override {
+        if (!creates && mode == OpenMode::CREATE && !disk_.cached_read(path))
+            return make_error(ErrorCode::NO_SPACE, path);
+        return disk_.open(fiber, path, mode);
+    }
+    Result<void> rename(Fiber& fiber, const std::string& from, const std::string& to) override {
+        if (!renames && to.starts_with("metadata/")) return make_error(ErrorCode::NO_SPACE, to);
+        return disk_.rename(fiber, from, to);
+    }
+    Result<void> remove(Fiber& fiber, const std::string& path) override {
+        return disk_.remove(fiber, path);
+    }
+    Result<std::vector<DirEntry>> list(Fiber& fiber, const std::string& folder) override {
+        return disk_.list(fiber, folder);
+    }
+    Result<void> make_folders(Fiber& fiber, const std::string& folder) override {
+        return disk_.make_folders(fiber, folder);
+    }
+    Result<void> sync_folder(Fiber& fiber, const std::string& folder) override {
+        return disk_.sync_folder(fiber, folder);
+    }
+    Result<DiskSpace> space(Fiber& fiber) override { return disk_.space(fiber); }
+    Result<std::unique_ptr<DiskLock>> lock(Fiber& fiber, const std::string& path) override {
+        return disk_.lock(fiber, path);
+    }
+
+    bool creates = true;
+    bool renames = true;
+
+  private:
+    sim::SimDisk& disk_;
+};
 
 class StorageRecovery : public sim::SimFixture {
   protected:
@@ -27,16 +68,42 @@ class StorageRecovery : public sim::SimFixture {
         });
         return result;
     }
-    static void append_mutation(Fiber& fiber, NodeStorage& storage) {
-        const ByteVector record =
-            encode_metadata_record({MutationId(1), LeaderEpoch(1), 0, TopicCreated{"orders", 1}});
+    static void append(Fiber& fiber, NodeStorage& storage, std::uint64_t id,
+                       const MutationBody& body) {
+        const ByteVector record = encode_metadata_record({MutationId(id), LeaderEpoch(1), 0, body});
         const std::size_t size = parse_metadata_record(record)->record_bytes();
         ASSERT_TRUE(storage.metadata()->append_bytes(ByteSpan(record).first(size)).ok());
         ASSERT_TRUE(storage.metadata()->make_durable(fiber).ok());
     }
+    static void append_mutation(Fiber& fiber, NodeStorage& storage) {
+        append(fiber, storage, 1, TopicCreated{"orders", 1});
+    }
+    // Creates a topic with two files, and commits its deletion when no file can be created any more.
+    void delete_without_inodes(Fiber& fiber, NodeStorage& storage) {
+        Group running(env_.scheduler);
+        running.spawn("test.keeper", [&](Fiber& own) { storage.keeper()->run(own); });
+        append_mutation(fiber, storage);
+        storage.metadata()->advance_commit(Sequence(1));
+        EXPECT_TRUE(storage.keeper()->wait_done(fiber, MutationId(1)).ok());
+        EXPECT_TRUE(env_.disk.make_folders(fiber, "topics/1/0").ok());
+        for (const char* path :
+             {"topics/1/0/checkpoint.mqc", "topics/1/0/00000000000000000001.seg"})
+            EXPECT_TRUE(
+                write_new_file(fiber, env_.disk, path, as_byte_span(std::string_view(path))).ok());
+        append(fiber, storage, 2, TopicDeleted{TopicId(1)});
+        disk_.creates = false;
+        disk_.renames = renames_when_full_;
+        storage.metadata()->advance_commit(Sequence(2));
+        EXPECT_TRUE(env_.scheduler.sleep_until(fiber, env_.clock.now() + seconds(10)).ok());
+        running.cancel_and_join(fiber);
+        disk_.creates = disk_.renames = true;
+    }
 
     sim::SimNode& node_ = world.add_node("broker");
-    Env env_ = node_.env();
+    ExhaustibleDisk disk_{node_.disk()};
+    Env env_{node_.env().clock, node_.env().scheduler, node_.env().net, disk_,
+             node_.env().rng,   node_.env().log};
+    bool renames_when_full_ = true;
     SoleNode commits_;
 };
 
@@ -63,6 +130,26 @@ TEST_F(StorageRecovery, orphan_logs_are_reported_once_the_vote_of_the_node_count
         EXPECT_EQ(storage.logs()->orphans(), std::vector<PartitionKey>{ORPHAN});
     };
     EXPECT_TRUE(with_storage(3, once_installed).ok());
+}
+
+TEST_F(StorageRecovery, a_deletion_frees_space_and_is_remembered_when_no_file_can_be_created) {
+    ASSERT_TRUE(with_storage(3, [&](Fiber& fiber, NodeStorage& storage) {
+                    delete_without_inodes(fiber, storage);
+                }).ok());
+    EXPECT_TRUE(node_.disk().cached_names("topics/1/0").empty());
+    const auto knows_the_deletion = [](Fiber&, NodeStorage& storage) {
+        EXPECT_EQ(storage.metadata()->commit_seq(), Sequence(2));
+    };
+    EXPECT_TRUE(with_storage(3, knows_the_deletion).ok());
+}
+
+TEST_F(StorageRecovery, the_files_of_a_deleted_log_stay_while_its_commit_cannot_be_saved) {
+    renames_when_full_ = false;
+    const auto keeps_the_files = [&](Fiber& fiber, NodeStorage& storage) {
+        delete_without_inodes(fiber, storage);
+        EXPECT_EQ(node_.disk().cached_names("topics/1/0").size(), 2u);
+    };
+    EXPECT_TRUE(with_storage(3, keeps_the_files).ok());
 }
 
 }  // namespace

@@ -210,9 +210,10 @@ void TopicKeeper::run(Fiber& fiber) {
     while (!stopping_) {
         if (at_start_ && changes_.empty() &&
             (metadata_.is_all_applied() || metadata_.is_quarantined())) {
+            const std::uint64_t first_ledger = metadata_.catalog().ledger().first;
             remove_leftovers(fiber, env_, metadata_, *at_start_);
-            MORTAR_SOMETIMES(metadata_.catalog().ledger().first != at_start_->ledger().first,
-                             "leftovers: a ledger log ended since the start");
+            MORTAR_SOMETIMES(metadata_.catalog().ledger().first != first_ledger,
+                             "leftovers: a ledger log ended during the search");
             at_start_.reset();
             continue;
         }

@@ -618,8 +618,9 @@ class Run {
         logs_.note(*leading->broker());
         logs_.show(*leading, leading->cached_image());
         if (!logs_.are_level()) return false;
-        MORTAR_SOMETIMES(!followers_behind().empty(),
-                         "drain: a follower's logs are long enough, but it is not in sync");
+        MORTAR_SOMETIMES(!std::ranges::all_of(leading->broker()->replica_status().followers,
+                                              &FollowerStatus::is_installed),
+                         "drain: a follower's logs are long enough, but it is not installed");
         return followers_behind().empty();
     }
     // Whom the leader has not taken in, or who has not confirmed everything. Such a copy may end with records of a term that

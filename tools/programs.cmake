@@ -75,6 +75,8 @@ foreach(program mqtt_pub mqtt_sub mqtt-bridge)
   target_link_libraries(${program} PRIVATE mortar_mqtt)
 endforeach()
 
+install(FILES tools/python/mortarmq.py DESTINATION lib/python3/dist-packages COMPONENT programs)
+
 # Manual pages and completions are what the programs say of themselves.
 function(mortar_program_file program folder name)
   set(file ${CMAKE_BINARY_DIR}/share/${name})

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """hostile_web: the admin server and listen_ws under slow, idle, oversized, foreign and broken requests, all at once, in every
 second slice of time. Each gets its own refusal, nothing of them stays behind, and ordinary clients do not notice."""
-import functools, itertools, os, pathlib, re, select, signal, socket, statistics, struct, subprocess, sys, tempfile, threading, time
+import itertools, os, pathlib, re, select, signal, socket, statistics, struct, subprocess, sys, tempfile, threading, time
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
 if len(sys.argv) != 5:
@@ -10,7 +10,7 @@ if len(sys.argv) != 5:
 root, mortarmqd, growth_mib, ratio_max = sys.argv[1:]
 sys.dont_write_bytecode = True
 sys.path.insert(0, root + "/tools/python")
-from mortarmq import CONNECT, DECLARE, OK, PUB, Client
+from mortarmq import ACK, CONNECT, CONTROL_ACK, DECLARE, MSG, NOTICE, OK, PUB, PULL, SUB
 
 SLICE_S, PAIR_COUNT = 2, 3
 ADMIN_CONNECTIONS_MAX = 64
@@ -55,7 +55,7 @@ def connect(port):
 
 
 class WebSocket:
-    """Stands where a client of tools/python has its socket, and its reader."""
+    """Stands where a Steady client has its socket, and its reader."""
     def __init__(self, port):
         self.socket, self.rest = connect(port), b""
         self.reader = self.socket.makefile("rb")
@@ -206,22 +206,58 @@ def drip(connection, data):
 
 # --- ordinary clients
 
-class Steady(Client):
-    """Fails where others would connect again. A publish is one PUB."""
-    def __init__(self, address):
-        super().__init__(address, patience=0)
-        self._look_up = functools.cache(self._look_up)
+class Steady:
+    """A client of the topic "orders" on one connection: it fails where others would connect again. A publish is one PUB."""
+    def __init__(self, writer, reader):
+        self.writer, self.reader, self.messages = writer, reader, []
+        self.topic_id = self.call(DECLARE, struct.pack(">H6sHH", 6, b"orders", 1, 0))[:2]
 
-    def close(self):
-        assert not self.socket, "an ordinary client lost its connection"
-        super().close()
+    def call(self, op, payload):
+        self.writer.sendall(frame(op, payload))
+        while True:
+            length, answer = struct.unpack(">IB", self.reader.read(5))
+            body = self.reader.read(length - 1)
+            if answer == MSG:
+                self.messages.append(body)
+            elif answer == NOTICE:
+                self.writer.sendall(frame(CONTROL_ACK, body[:27] + b"\0"))
+            else:
+                assert answer == OK, body
+                if body[0] == op:
+                    return body[5:]
+
+    def publish(self, value):
+        self.call(PUB, self.topic_id + struct.pack(">HQQHHI", 0, 0, 0, 0, 0, len(value)) + value)
+
+    def subscribe(self, group):
+        fields = self.topic_id + struct.pack(">HBHIH", 0xffff, 0, 0, 0, 0)
+        self.subscription = self.call(SUB, struct.pack(">H", len(group)) + group + fields)[:18]
+
+    def take(self):
+        """Acknowledges the next message and returns its value; None when there was none for half a second."""
+        end = time.monotonic() + 0.5
+        while not self.messages and time.monotonic() < end:
+            self.call(PULL, self.subscription + struct.pack(">HHIHI", 0, 1, 0, 500, 1))
+        if not self.messages:
+            return None
+        message = self.messages.pop(0)
+        self.call(ACK, message[:22] + message[24:32] + bytes(2))
+        return message[56:]
+
+
+def steady_pair(port, web):
+    """One over TCP and one over WebSocket."""
+    plain, browser = connect(port), WebSocket(web)
+    reader = plain.makefile("rb")
+    plain.sendall(HELLO)
+    assert reader.read(10) == frame(OK, bytes([CONNECT]) + bytes(4))
+    return [Steady(plain, reader), Steady(browser, browser)]
 
 
 def consume(client, got, is_over):
     while True:
-        if message := client.receive(0.5):
-            assert client.ack(message)
-            got.append(message.value)
+        if value := client.take():
+            got.append(value)
         elif is_over.is_set():
             return
 
@@ -233,7 +269,7 @@ def measure(clients, values):
         for client in clients:
             values.append(b"%d" % len(values))
             began = time.perf_counter()
-            client.publish("orders", values[-1])
+            client.publish(values[-1])
             times.append(time.perf_counter() - began)
             time.sleep(0.002)
     return times
@@ -250,12 +286,9 @@ def run(broker, log, attacker):
         rss = re.search(r"VmRSS:\s*(\d+)", pathlib.Path(f"/proc/{broker.pid}/status").read_text())[1]
         return len(os.listdir(f"/proc/{broker.pid}/fd")), int(rss) * 1024
 
-    publishers, consumers = ([Steady(f"127.0.0.1:{port}") for _ in range(2)] for _ in range(2))
-    for consumer, group in zip(consumers, ("plain", "browser")):
-        consumer.subscribe("orders", group)
-    for client in publishers[1], consumers[1]:
-        client.socket = client.reader = WebSocket(web)
-    publishers[0]._call(DECLARE, struct.pack(">H6sHH", 6, b"orders", 1, 0))
+    publishers, consumers = steady_pair(port, web), steady_pair(port, web)
+    for consumer, group in zip(consumers, (b"plain", b"browser")):
+        consumer.subscribe(group)
     values, got, is_over = [], ([], []), threading.Event()
     with ThreadPoolExecutor() as threads:
         consuming = [threads.submit(consume, *each, is_over) for each in zip(consumers, got)]

@@ -69,7 +69,7 @@ async function start() {
   use(null);
   const before = connection;
   connection = null;
-  await before?.close();
+  await before?.close({ timeoutMs: 1000 }); // the old brokers may be gone
   topic = settings.topic.value;
   const scheme = location.protocol === "https:" ? "wss://" : "ws://";
   const addresses = settings.brokers.value.split(",").map((each) => each.trim().replace(/^(?!wss?:\/\/)/, scheme));

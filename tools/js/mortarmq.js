@@ -495,26 +495,48 @@ class TcpTransport {
 
 // ---- websocket_transport.js
 // Frames over a WebSocket, one in each binary message.
+//
+// The WebSocket API neither shows a partly received message nor closes without the peer's help. In Node, the TCP socket below it
+// does both. The client also works if it cannot find that socket.
 
-// The WebSocket API neither shows a partly received message nor closes without the peer's help. The TCP socket below it does
-// both, where it can be reached: in the package `ws` and in the WebSocket of Node 20 and 22. The client also works without it.
+// For the package `ws`, and the WebSocket of Node 20 and 22.
 function socketBelow(webSocket) {
   const response = Object.getOwnPropertySymbols(webSocket).find((symbol) => symbol.description === "response");
   const socket = webSocket._socket ?? (response && webSocket[response]?.socket);
   return typeof socket?.destroy === "function" && typeof socket.bytesRead === "number" ? socket : undefined;
 }
 
+// For the WebSocket of later versions of Node, which names its local address just after the open event. Returns a function that
+// ends the watch.
+function watchForSocket(diagnostics, webSocket, onFound) {
+  const sockets = [];
+  const listeners = {
+    "undici:client:connected": ({ socket }) => sockets.push(socket),
+    "undici:websocket:open": ({ websocket, address }) => {
+      if (websocket === webSocket) onFound(sockets.find((each) => each.localPort === address?.port && each.localAddress === address?.address));
+    },
+  };
+  for (const [channel, listener] of Object.entries(listeners)) diagnostics.subscribe(channel, listener);
+  return () => {
+    for (const [channel, listener] of Object.entries(listeners)) diagnostics.unsubscribe(channel, listener);
+    sockets.length = 0;
+  };
+}
+
 class WebSocketTransport {
   #webSocket;
   #socket;
+  #endWatch = () => {};
   #writtenBytes = 0;
 
-  constructor(WebSocketClass, url, events) {
+  constructor({ WebSocket: WebSocketClass, diagnostics }, url, events) {
     const webSocket = (new WebSocketClass(url));
     this.#webSocket = webSocket;
     webSocket.binaryType = "arraybuffer";
+    if (diagnostics?.subscribe) this.#endWatch = watchForSocket(diagnostics, webSocket, (socket) => { this.#socket ??= socket; });
     webSocket.onopen = () => {
-      this.#socket = socketBelow(webSocket);
+      this.#socket ??= socketBelow(webSocket);
+      setTimeout(this.#endWatch);
       events.onOpen();
     };
     webSocket.onmessage = (event) => events.onFrame(new Uint8Array(event.data));
@@ -535,6 +557,7 @@ class WebSocketTransport {
     const webSocket = this.#webSocket;
     webSocket.onopen = webSocket.onmessage = webSocket.onclose = null;
     webSocket.onerror = () => {}; // `ws` throws an error that has no listener
+    this.#endWatch();
     webSocket.close();
     this.#socket?.destroy();
   }
@@ -574,7 +597,8 @@ class Connection {
   isEnded = false;
 
   // Throws if the platform refuses the address, as a page served over https does with ws://.
-  constructor({ net, WebSocket, token }, url, events) {
+  constructor(settings, url, events) {
+    const { net, token } = settings;
     this.url = url;
     this.#events = events;
     const transportEvents = {
@@ -582,7 +606,7 @@ class Connection {
       onFrame: (frame) => this.#receive(frame),
       onClose: (reason) => this.end(connectionClosed(reason)),
     };
-    this.#transport = net && url.startsWith("tcp:") ? new TcpTransport(net, url, transportEvents) : new WebSocketTransport(WebSocket, url, transportEvents);
+    this.#transport = net && url.startsWith("tcp:") ? new TcpTransport(net, url, transportEvents) : new WebSocketTransport(settings, url, transportEvents);
     this.#ticker = setInterval(() => this.#tick(), CONNECTION_TICK_MS);
   }
 
@@ -1467,7 +1491,7 @@ function duration(name, value) {
   throw invalidArgument(`${name} must be 0 or more milliseconds, not ${value}`);
 }
 
-function clientSettings(options, { net, crypto }) {
+function clientSettings(options, { net, diagnostics, crypto }) {
   const { addresses, token = "", timeoutMs = 120000, connectTimeoutMs = 10000, closeTimeoutMs, WebSocket = globalThis.WebSocket } = options;
   const warn = warner(options.onWarning);
   warnOfUnknownOptions(warn, "connect", options, [
@@ -1479,7 +1503,7 @@ function clientSettings(options, { net, crypto }) {
   const tokenBytes = encodeText(token);
   if (tokenBytes.length > TOKEN_BYTES_MAX) throw invalidArgument(`the token has ${tokenBytes.length} bytes; the limit is ${TOKEN_BYTES_MAX}`);
   return {
-    net, crypto, WebSocket, warn, bufferBytes,
+    net, diagnostics, crypto, WebSocket, warn, bufferBytes,
     token: tokenBytes,
     addressBook: new AddressBook(addresses, { hasTcp: Boolean(net), hasWebSocket: Boolean(WebSocket), prefersWebSocket: Boolean(options.WebSocket) }),
     timeoutMs: duration("timeoutMs", timeoutMs),
@@ -1669,8 +1693,11 @@ async function nodeModule(name) {
 }
 
 async function loadPlatform() {
-  // Node 18 has no global crypto.
-  return { net: await nodeModule("net"), crypto: globalThis.crypto ?? (await nodeModule("crypto")).webcrypto };
+  return {
+    net: await nodeModule("net"),
+    diagnostics: await nodeModule("diagnostics_channel"),
+    crypto: globalThis.crypto ?? (await nodeModule("crypto")).webcrypto, // Node 18 has no global crypto
+  };
 }
 
 // ---- partition_queue.js

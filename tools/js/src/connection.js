@@ -58,7 +58,8 @@ export class Connection {
    * @param {string} url
    * @param {ConnectionEvents} events
    */
-  constructor({ net, WebSocket, token }, url, events) {
+  constructor(settings, url, events) {
+    const { net, token } = settings;
     this.url = url;
     this.#events = events;
     /** @type {import("./tcp_transport.js").TransportEvents} */
@@ -67,7 +68,7 @@ export class Connection {
       onFrame: (frame) => this.#receive(frame),
       onClose: (reason) => this.end(connectionClosed(reason)),
     };
-    this.#transport = net && url.startsWith("tcp:") ? new TcpTransport(net, url, transportEvents) : new WebSocketTransport(WebSocket, url, transportEvents);
+    this.#transport = net && url.startsWith("tcp:") ? new TcpTransport(net, url, transportEvents) : new WebSocketTransport(settings, url, transportEvents);
     this.#ticker = setInterval(() => this.#tick(), CONNECTION_TICK_MS);
   }
 

@@ -62,7 +62,7 @@ function duration(name, value) {
  * @param {import("../mortarmq.js").ConnectOptions} options
  * @param {import("./platform.js").Platform} platform
  */
-export function clientSettings(options, { net, crypto }) {
+export function clientSettings(options, { net, diagnostics, crypto }) {
   const { addresses, token = "", timeoutMs = 120000, connectTimeoutMs = 10000, closeTimeoutMs, WebSocket = globalThis.WebSocket } = options;
   const warn = warner(options.onWarning);
   warnOfUnknownOptions(warn, "connect", options, [
@@ -74,7 +74,7 @@ export function clientSettings(options, { net, crypto }) {
   const tokenBytes = encodeText(token);
   if (tokenBytes.length > TOKEN_BYTES_MAX) throw invalidArgument(`the token has ${tokenBytes.length} bytes; the limit is ${TOKEN_BYTES_MAX}`);
   return {
-    net, crypto, WebSocket, warn, bufferBytes,
+    net, diagnostics, crypto, WebSocket, warn, bufferBytes,
     token: tokenBytes,
     addressBook: new AddressBook(addresses, { hasTcp: Boolean(net), hasWebSocket: Boolean(WebSocket), prefersWebSocket: Boolean(options.WebSocket) }),
     timeoutMs: duration("timeoutMs", timeoutMs),

@@ -9,8 +9,11 @@
  * @property {() => void} [resetAndDestroy]
  * @property {number} bytesRead
  * @property {number} writableLength
+ * @property {number} localPort
+ * @property {string} localAddress
  */
-/** @typedef {{ net: { connect(options: object): NodeSocket } | null, crypto: Crypto }} Platform */
+/** @typedef {Record<"subscribe" | "unsubscribe", (channel: string, listener: (message: any) => void) => void>} Diagnostics */
+/** @typedef {{ net: { connect(options: object): NodeSocket } | null, diagnostics: Diagnostics | null, crypto: Crypto }} Platform */
 
 // The name is computed so that bundlers for browsers do not resolve it.
 /** @type {(name: string) => Promise<any>} */
@@ -23,6 +26,9 @@ async function nodeModule(name) {
 
 /** @returns {Promise<Platform>} */
 export async function loadPlatform() {
-  // Node 18 has no global crypto.
-  return { net: await nodeModule("net"), crypto: globalThis.crypto ?? (await nodeModule("crypto")).webcrypto };
+  return {
+    net: await nodeModule("net"),
+    diagnostics: await nodeModule("diagnostics_channel"),
+    crypto: globalThis.crypto ?? (await nodeModule("crypto")).webcrypto, // Node 18 has no global crypto
+  };
 }

@@ -1,31 +1,58 @@
 // Frames over a WebSocket, one in each binary message.
+//
+// The WebSocket API neither shows a partly received message nor closes without the peer's help. In Node, the TCP socket below it
+// does both. The client also works if it cannot find that socket.
 
-// The WebSocket API neither shows a partly received message nor closes without the peer's help. The TCP socket below it does
-// both, where it can be reached: in the package `ws` and in the WebSocket of Node 20 and 22. The client also works without it.
-/** @type {(webSocket: any) => import("./platform.js").NodeSocket | undefined} */
+/** @typedef {import("./platform.js").NodeSocket} Socket */
+
+// For the package `ws`, and the WebSocket of Node 20 and 22.
+/** @type {(webSocket: any) => Socket | undefined} */
 function socketBelow(webSocket) {
   const response = Object.getOwnPropertySymbols(webSocket).find((symbol) => symbol.description === "response");
   const socket = webSocket._socket ?? (response && webSocket[response]?.socket);
   return typeof socket?.destroy === "function" && typeof socket.bytesRead === "number" ? socket : undefined;
 }
 
+// For the WebSocket of later versions of Node, which names its local address just after the open event. Returns a function that
+// ends the watch.
+/** @type {(diagnostics: import("./platform.js").Diagnostics, webSocket: unknown, onFound: (socket?: Socket) => void) => () => void} */
+function watchForSocket(diagnostics, webSocket, onFound) {
+  /** @type {Socket[]} */
+  const sockets = [];
+  /** @type {Record<string, (message: any) => void>} */
+  const listeners = {
+    "undici:client:connected": ({ socket }) => sockets.push(socket),
+    "undici:websocket:open": ({ websocket, address }) => {
+      if (websocket === webSocket) onFound(sockets.find((each) => each.localPort === address?.port && each.localAddress === address?.address));
+    },
+  };
+  for (const [channel, listener] of Object.entries(listeners)) diagnostics.subscribe(channel, listener);
+  return () => {
+    for (const [channel, listener] of Object.entries(listeners)) diagnostics.unsubscribe(channel, listener);
+    sockets.length = 0;
+  };
+}
+
 export class WebSocketTransport {
   #webSocket;
-  /** @type {import("./platform.js").NodeSocket | undefined} */
+  /** @type {Socket | undefined} */
   #socket;
+  #endWatch = () => {};
   #writtenBytes = 0;
 
   /**
-   * @param {new (url: string) => unknown} WebSocketClass
+   * @param {import("./options.js").ClientSettings} settings
    * @param {string} url
    * @param {import("./tcp_transport.js").TransportEvents} events
    */
-  constructor(WebSocketClass, url, events) {
+  constructor({ WebSocket: WebSocketClass, diagnostics }, url, events) {
     const webSocket = /** @type {WebSocket} */ (new WebSocketClass(url));
     this.#webSocket = webSocket;
     webSocket.binaryType = "arraybuffer";
+    if (diagnostics?.subscribe) this.#endWatch = watchForSocket(diagnostics, webSocket, (socket) => { this.#socket ??= socket; });
     webSocket.onopen = () => {
-      this.#socket = socketBelow(webSocket);
+      this.#socket ??= socketBelow(webSocket);
+      setTimeout(this.#endWatch);
       events.onOpen();
     };
     webSocket.onmessage = (event) => events.onFrame(new Uint8Array(event.data));
@@ -47,6 +74,7 @@ export class WebSocketTransport {
     const webSocket = this.#webSocket;
     webSocket.onopen = webSocket.onmessage = webSocket.onclose = null;
     webSocket.onerror = () => {}; // `ws` throws an error that has no listener
+    this.#endWatch();
     webSocket.close();
     this.#socket?.destroy();
   }

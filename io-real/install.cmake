@@ -22,3 +22,7 @@ foreach(program mortarmqd mortarmq mortarmq-hash-token mortarmq-dump mortarmq-be
     install(TARGETS ${program} RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT programs)
   endif()
 endforeach()
+
+# The JavaScript client, as a directory that `npm install` accepts.
+install(FILES tools/js/package.json tools/js/mortarmq.js tools/js/mortarmq.d.ts tools/js/example.js tools/js/README.md
+  DESTINATION ${CMAKE_INSTALL_DATADIR}/mortarmq/js COMPONENT programs)

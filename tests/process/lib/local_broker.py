@@ -9,12 +9,17 @@ import time
 import urllib.request
 
 
+RESERVED = []
+
+
 def free_ports(count):
-    listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [listener.getsockname()[1] for listener in listeners]
-    for listener in listeners:
-        listener.close()
-    return ports
+    """Each stays bound, without listening, so that the kernel gives it to nobody but a server that asks for it by number."""
+    for _ in range(count):
+        holder = socket.socket()
+        holder.bind(("127.0.0.1", 0))
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        RESERVED.append(holder)
+    return [holder.getsockname()[1] for holder in RESERVED[-count:]]
 
 
 class LocalBroker:

@@ -96,8 +96,11 @@ class VotesNameConfirmedLogs final : public Checker {
             judge(is_named || may_leave_out(broker, log, metadata),
                   "a vote names every log of which its broker has confirmed records", [&] {
                       return Seen{
-                          fmt::format("broker{} votes in leader_epoch {} as if {} were empty",
-                                      broker + 1, vote.leader_epoch.value, log_name(log)),
+                          fmt::format("broker{} votes in leader_epoch {} as if {} were empty; its "
+                                      "disk has {}, and its metadata ends at {} with commit {}",
+                                      broker + 1, vote.leader_epoch.value, log_name(log),
+                                      has_files(broker, log) ? "records" : "no files",
+                                      metadata.end.last.value, metadata.commit_seq.value),
                           {log, 0, {}}};
                   });
         }
@@ -107,9 +110,12 @@ class VotesNameConfirmedLogs final : public Checker {
                        const peer::CopyReport& metadata) const {
         if (world_.has_deleted(broker, log)) return true;
         // A leader may have had all of its records truncated. That leaves an empty segment.
-        if (has_files(broker, log)) return !has_records(broker, log);
+        // After a removal that is not synced, the durable image has files that the broker no longer sees.
+        if (has_files(broker, log) && !disks_[broker].commit_at_removal.contains(log))
+            return !has_records(broker, log);
         // The broker removed the files. It may lack the mutation that told it to, but then its vote gives the commit position.
         if (metadata.commit_seq > metadata.end.last || disks_[broker].has_bad_metadata) return true;
+        if (has_files(broker, log) && !has_records(broker, log)) return true;
         // Or it has fetched that mutation again, and has not applied it yet.
         const auto removal = disks_[broker].commit_at_removal.find(log);
         const bool tells_the_commit = removal != disks_[broker].commit_at_removal.end() &&

@@ -89,8 +89,13 @@ target_link_libraries(mortar_io_sim PUBLIC mortar_core)
 mortar_library(mortar_nemesis nemesis)
 target_link_libraries(mortar_nemesis PUBLIC mortar_io_sim)
 
-mortar_library(mortar_sim sim EXCEPT cli/main.cc)
-target_link_libraries(mortar_sim PUBLIC mortar_io_sim mortar_nemesis PRIVATE nlohmann_json::nlohmann_json)
+# The model of delivery does not link core.
+mortar_library(mortar_model sim/model)
+target_link_libraries(mortar_model PUBLIC fmt::fmt)
+
+file(GLOB MODEL_SOURCES RELATIVE ${CMAKE_SOURCE_DIR}/sim sim/model/*.cc)
+mortar_library(mortar_sim sim EXCEPT cli/main.cc ${MODEL_SOURCES})
+target_link_libraries(mortar_sim PUBLIC mortar_model mortar_io_sim mortar_nemesis PRIVATE nlohmann_json::nlohmann_json)
 # The picture of a run is a page that the program carries.
 file(READ sim/trace/page.html MORTAR_PAGE)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/trace/page.html)

@@ -119,7 +119,8 @@ const Nemesis& wild_clock_nemesis();
 
 // What a seed draws: its swarm and its workload. Older versions stay, so that a saved seed keeps its meaning.
 // 2 added faults of single files, outages of all brokers, and more churn.
-// 3 defaults to three brokers, adds wipe, upgrade, ambush and tail-rot to their swarm, and leaves calm periods between faults.
+// 3 defaults to three brokers, adds wipe, upgrade, ambush and tail-rot to their swarm, leaves calm periods between faults, and
+// adds raw consumers and small limits.
 inline constexpr std::uint64_t SCENARIO_VERSION = 3;
 
 // In the order of the documents. With one broker: kill, power, torn, pause, reset; what else there is asks for a second

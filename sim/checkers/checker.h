@@ -70,6 +70,7 @@ struct PubRequest {
     ProducerId producer_id;
     ProducerSeq producer_seq;
     std::uint64_t digest = 0;
+    bool is_replay = false;  // consumers get only the original inside its envelope
 };
 
 struct GroupPartition {
@@ -88,6 +89,15 @@ struct MsgSent {
     OwnershipEpoch ownership_epoch;
     std::uint64_t digest = 0;
     std::uint64_t payload_bytes = 0;
+};
+
+// A request of a consumer, as it leaves the client.
+struct ConsumerRequest {
+    enum class Kind : std::uint8_t { OTHER, ACK, PROGRESS, NACK, HEARTBEAT, LEAVE, CONFIRM_REVOKE };
+    Kind kind = Kind::OTHER;
+    GroupPartition where = {};  // ACK, PROGRESS, NACK
+    Sequence sequence = {};
+    std::optional<wire::NackReason> reason = {};
 };
 
 // Everything that a broker shows of one group, at a moment between two steps.
@@ -160,6 +170,7 @@ class Checker {
     virtual void on_notice(ConnId, const wire::Notice&) {}
     virtual void on_credit(ConnId, const GroupPartition&, std::uint32_t /*count*/,
                            std::uint64_t /*bytes*/) {}
+    virtual void on_consumer_request(ConnId, const ConsumerRequest&) {}
     virtual void on_msg(const MsgSent&) {}
     // The broker's socket took it, for a client that was dead.
     virtual void on_msg_to_nobody(const GroupPartition&, Sequence) {}
@@ -182,6 +193,8 @@ class Checker {
                              const std::map<std::uint64_t, SeenRecord>& /*by sequence*/,
                              const std::vector<SeenRecord>& /*as found*/) {}
     virtual void on_group_view(const GroupView&) {}
+    // Now and then, when no fiber is ready to run.
+    virtual void on_idle() {}
     // A broker's segment of this log was cut, replaced or removed: the log is not what it was.
     virtual void on_log_rewritten(std::size_t /*broker*/, PartitionKey) {}
     // Bits of some file have flipped at rest.
@@ -210,6 +223,8 @@ class Checker {
         Seen seen = look();
         violations_.report(number_, promise, std::move(seen.text), std::move(seen.subject));
     }
+
+    void add_checks(std::uint64_t count) { checks_ += count; }
 
   private:
     int number_;

@@ -15,7 +15,7 @@ class DeliveryOrder : public Checker {
   public:
     explicit DeliveryOrder(Violations& violations) : Checker(4, violations) {}
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
-        if (request.asked.partition != ANY_PARTITION) {
+        if (request.asked.partition != ANY_PARTITION && !request.is_replay) {
             digests_[request.asked][result.sequence.value] = request.digest;
         }
     }
@@ -190,16 +190,20 @@ class OneOwner : public Checker {
     explicit OneOwner(Violations& violations) : Checker(10, violations) {}
     void on_msg(const MsgSent& msg) override {
         judge_owner(msg.conn, msg.where, msg.ownership_epoch);
-        judge(!revoked_.contains({msg.conn, msg.where.key}),
+        judge(!revoked_.contains({msg.conn, msg.where}),
               "after REVOKE nothing of that partition is sent to the member", [&] {
                   return Seen{
                       name_of(msg.where) + " sequence " + std::to_string(msg.sequence.value),
                       about(msg.where, msg.sequence.value)};
               });
     }
-    // A simulated consumer has a connection of its own.
+    void on_sub_ok(ConnId, const std::string& group, TopicId,
+                   const wire::SubResult& result) override {
+        groups_[result.member_id] = group;
+    }
     void on_notice(ConnId conn, const wire::Notice& notice) override {
-        const std::pair place(conn, PartitionKey{notice.topic_id, notice.partition});
+        const std::pair place(
+            conn, GroupPartition{groups_[notice.member_id], {notice.topic_id, notice.partition}});
         if (notice.kind == wire::NoticeKind::REVOKE) {
             revoked_.insert(place);
         } else {
@@ -223,7 +227,8 @@ class OneOwner : public Checker {
               });
     }
     std::map<std::pair<GroupPartition, std::uint64_t>, ConnId> owners_;
-    std::set<std::pair<ConnId, PartitionKey>> revoked_;
+    std::map<MemberId, std::string> groups_;
+    std::set<std::pair<ConnId, GroupPartition>> revoked_;
 };
 
 // 6: after ACK got OK no delivery of it is begun for that group. A copy handed to a connection before may still come out of it

@@ -237,6 +237,7 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
             if (record.sequence < end_sequence) {
                 records_.emplace_hint(records_.end(), record.sequence, record);
                 found.push_back(record);
+                if (on_value_) on_value_(record, covered.subspan(FIXED_BYTES - 8 + key_bytes));
             }
             in += record_bytes;
             after_last = offset + in;

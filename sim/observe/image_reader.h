@@ -10,6 +10,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -56,7 +57,10 @@ std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const 
 // all, from a segment on, or what has changed.
 class LogFollower {
   public:
-    explicit LogFollower(std::string folder) : folder_(std::move(folder)) {}
+    // Called for each record that advance finds. The value is borrowed.
+    using OnValue = std::function<void(const SeenRecord&, std::span<const std::byte> value)>;
+    explicit LogFollower(std::string folder, OnValue on_value = {})
+        : folder_(std::move(folder)), on_value_(std::move(on_value)) {}
     // Reads what is new in the image; returns the records found since.
     std::vector<SeenRecord> advance(const Image& image);
     const std::map<std::uint64_t, SeenRecord>& records() const { return records_; }
@@ -79,6 +83,7 @@ class LogFollower {
                          std::uint64_t end_sequence, std::vector<SeenRecord>& found);
 
     std::string folder_;
+    OnValue on_value_;
     std::uint64_t folder_stamp_ = 0;           // of the names that are listed, 0 = none
     std::map<std::string, Segment> segments_;  // by path
     std::map<std::uint64_t, SeenRecord> records_;

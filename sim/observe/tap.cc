@@ -44,6 +44,8 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
     if (!wire::op_known(op) || !wire::is_request(static_cast<wire::Op>(op))) return;
     Request request;
     request.op = static_cast<wire::Op>(op);
+    using Kind = ConsumerRequest::Kind;
+    ConsumerRequest told;
     switch (request.op) {
         case wire::Op::PUB: {
             const Result<wire::Pub> pub = wire::decode_pub(payload);
@@ -53,7 +55,8 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
                            .producer_id = pub->producer_id,
                            .producer_seq = pub->producer_seq,
                            .digest = payload_digest(pub->key.data(), pub->key.size(),
-                                                    pub->value.data(), pub->value.size())};
+                                                    pub->value.data(), pub->value.size()),
+                           .is_replay = (pub->flags & wire::PUB_FLAG_REPLAY) != 0};
             tell([&](Checker& checker) { checker.on_pub(request.pub); });
             break;
         }
@@ -73,7 +76,8 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             if (!sub.ok()) break;
             request.group = std::string(sub->group);
             request.topic_id = sub->topic_id;
-            request.credit_count = sub->credit_count;
+            // The broker's default may be anything.
+            request.credit_count = sub->credit_count != 0 ? sub->credit_count : UINT16_MAX;
             request.credit_bytes = sub->credit_bytes;
             tell([&](Checker& checker) { checker.on_sub(*sub); });
             break;
@@ -86,6 +90,7 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             request.delivery_id = ack->delivery_id;
             request.ownership_epoch = ack->ownership_epoch;
             request.progress = (ack->flags & wire::ACK_FLAG_PROGRESS) != 0;
+            told = {request.progress ? Kind::PROGRESS : Kind::ACK, request.where, ack->seq};
             break;
         }
         case wire::Op::NACK: {
@@ -95,17 +100,39 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
                 where(connection, nack->subscription_id, nack->topic_id, nack->partition);
             request.sequence = nack->seq;
             request.ownership_epoch = nack->ownership_epoch;
+            told = {Kind::NACK, request.where, nack->seq, nack->reason};
+            break;
+        }
+        case wire::Op::HEARTBEAT: {
+            const Result<wire::Heartbeat> heartbeat = wire::decode_heartbeat(payload);
+            if (!heartbeat.ok()) break;
+            told.kind =
+                heartbeat->state == wire::HeartbeatState::LEAVE ? Kind::LEAVE : Kind::HEARTBEAT;
+            break;
+        }
+        case wire::Op::CONTROL_ACK: {
+            const Result<wire::ControlAck> ack = wire::decode_control_ack(payload);
+            if (ack.ok() && ack->notice_kind == wire::NoticeKind::REVOKE)
+                told.kind = Kind::CONFIRM_REVOKE;
             break;
         }
         case wire::Op::CREDIT: {
             const Result<wire::Credit> credit = wire::decode_credit(payload);
             if (!credit.ok()) break;
             request.where = where(connection, credit->subscription_id, TopicId(0), ANY_PARTITION);
+            // It takes effect before its response says by how much.
+            const std::uint32_t count_max =
+                credit->mode == wire::CreditMode::SET ? credit->credit_count : UINT16_MAX;
+            tell([&](Checker& checker) {
+                checker.on_credit(id, request.where, count_max, credit->credit_bytes);
+            });
             break;
         }
         default:
             break;
     }
+    if (request.op != wire::Op::PUB)
+        tell([&](Checker& checker) { checker.on_consumer_request(id, told); });
     connection.waiting.push_back(std::move(request));
 }
 

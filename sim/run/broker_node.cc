@@ -46,6 +46,9 @@ BrokerOptions BrokerNode::options() const {
     options.config.delivery_lease_ms = static_cast<std::uint32_t>(params_["lease_ms"]);
     options.config.poll_max_wait_ms = static_cast<std::uint32_t>(params_["poll_max_wait_ms"]);
     options.config.delivery_max_attempts = static_cast<std::uint32_t>(params_["max_attempts"]);
+    options.config.credit_initial_count = static_cast<std::uint32_t>(params_["default_credit"]);
+    options.unsettled_count_max = params_["unsettled_max"];
+    options.delivery_observer = delivery_observer;
     options.checkpoint_every_bytes = params_["checkpoint_every_bytes"];
     options.ledger_bytes_min = params_["ledger_max_bytes"];
     options.peer_version_max = peer_version;

@@ -65,6 +65,8 @@ class BrokerNode {
     // Of the release that is installed; the next start goes by it.
     std::uint16_t peer_version = peer::PEER_VERSION_MAX;
 
+    DeliveryObserver* delivery_observer = nullptr;
+
     // As the run has seen it; ends with the life.
     bool serving = false;
     bool stopping = false;

@@ -99,6 +99,11 @@ const std::vector<CheckerInfo>& checker_list() {
          "a broker's vote names every log of which it has confirmed a record"},
         {26, "handler-order",
          "handlers see each message once and in partition order while nothing fails"},
+        {27, "delivery-model",
+         "each MSG, NOTICE and response to a consumer is what the guarantees call for, and on "
+         "time"},
+        {28, "client-library",
+         "the library sends what its application settled, and keeps its leases"},
     };
     return CHECKERS;
 }

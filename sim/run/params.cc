@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <optional>
 #include <set>
 
 #include "core/base/assert.h"
@@ -16,13 +17,15 @@ namespace {
 
 constexpr const char* WIDE = "wide";
 
-enum class Part : std::uint8_t { WORLD, LOAD, CONSUMERS, BROKER, OPERATOR };
-constexpr const char* PART_TITLES[] = {"world", "load", "consumers", "broker", "operator"};
+enum class Part : std::uint8_t { WORLD, LOAD, CONSUMERS, RAW, BROKER, OPERATOR };
+constexpr const char* PART_TITLES[] = {"world", "load", "consumers", "raw", "broker", "operator"};
 
 // Each of the values equally often, or any number from the first to the last.
 struct Draw {
     std::vector<std::uint64_t> values;
     bool is_range = false;
+    // In scenario versions before 3, which did not draw it.
+    std::optional<std::uint64_t> earlier = {};
 
     std::uint64_t operator()(Rng& rng) const {
         if (is_range) return values[0] + rng.below(values[1] - values[0] + 1);
@@ -44,6 +47,18 @@ Draw from_to(std::uint64_t low, std::uint64_t high) {
     return {{low, high}, true};
 }
 
+// The first value once in `one_in` runs, else as `usual`.
+Draw rarely(std::uint64_t value, std::size_t one_in, const std::vector<std::uint64_t>& usual) {
+    Draw draw{{value}};
+    while (draw.values.size() < one_in)
+        draw.values.push_back(usual[draw.values.size() % usual.size()]);
+    return draw;
+}
+Draw earlier_always(std::uint64_t value, Draw draw) {
+    draw.earlier = value;
+    return draw;
+}
+
 struct Row {
     Part part;
     const char* name;
@@ -55,11 +70,11 @@ struct Row {
     Draw wide = {};  // in a wide run, where it differs
 };
 
-// The order is that of the block that a run prints.
-const std::vector<Row>& rows() {
+std::vector<Row> world_rows() {
     using enum Part;
-    static const std::vector<Row> ROWS = {
-        {WORLD, "nodes", "", "broker nodes: 1 or 3", 1, 3, always(3), one_of({1, 3, 3, 3})},
+    return {
+        {WORLD, "nodes", "", "broker nodes: 1 or 3", 1, 3, earlier_always(1, always(3)),
+         one_of({1, 3, 3, 3})},
         {WORLD, "duration_s", "s", "simulated time with faults on", 1, 3600, always(30),
          one_of({10, 30, 30, 60})},
         {WORLD, "duration_ms", "ms", "as duration_s and in its place, 0 = not", 0, 3600000,
@@ -81,7 +96,12 @@ const std::vector<Row>& rows() {
         {WORLD, SCENARIO_VERSION_PARAMETER, "",
          "1 = the swarm and workload of release 0.1.0; 1 and 2 default to one node", 1,
          SCENARIO_VERSION, always(SCENARIO_VERSION)},
+    };
+}
 
+std::vector<Row> client_rows() {
+    using enum Part;
+    return {
         {LOAD, "topics", "", "topics", 1, 16, from_to(1, 2)},
         {LOAD, "partitions", "", "partitions of each topic", 1, 64, one_of({1, 1, 2, 3, 4})},
         {LOAD, "producers", "", "producer clients", 1, 64, from_to(1, 3)},
@@ -105,6 +125,10 @@ const std::vector<Row>& rows() {
         {CONSUMERS, "members", "", "consumers in each group", 1, 10, one_of({1, 1, 2, 3})},
         {CONSUMERS, "window", "", "credit of a consumer in messages", 1, 65535,
          one_of({1, 4, 32, 256})},
+        {CONSUMERS, "window_bytes", "bytes", "credit of a consumer in bytes", 1, 536870912,
+         earlier_always(2097152, one_of({2097152, 2097152, 1000, 6500}))},
+        {CONSUMERS, "backlog_ms", "ms", "consumers start so late", 0, 3600000,
+         earlier_always(0, one_of({0, 0, 0, 12000}))},
         {CONSUMERS, "latest_groups", "", "groups that begin at the end of the log", 0, 64,
          one_of({0, 0, 1})},
         {CONSUMERS, "handler_ms_max", "ms", "longest handler", 0, 60000, one_of({0, 2, 20})},
@@ -125,6 +149,24 @@ const std::vector<Row>& rows() {
          "consumer process is killed after a message and started again", 0, 1000,
          one_of({0, 0, 5})},
 
+        {RAW, "raw_consumers", "", "connections that send stale, late and repeated requests", 0, 16,
+         earlier_always(0, one_of({0, 1, 2, 3}))},
+        {RAW, "raw_partitions", "", "partitions of their topic", 1, 1024,
+         earlier_always(1, rarely(200, 128, {1, 2, 2, 3, 5}))},
+        {RAW, "raw_value_bytes", "bytes", "their largest usual value, near their credit", 16,
+         1048576, earlier_always(100, one_of({100, 100, 3000, 20000}))},
+        {RAW, "raw_backlog", "", "tiny messages that they publish at once", 0, 100000,
+         earlier_always(0, rarely(9000, 64, {0, 0, 200}))},
+        {RAW, "raw_large_bursts", "", "bursts that overfill the socket of one that does not read",
+         0, 100, earlier_always(0, rarely(1, 8, {0}))},
+        {RAW, "raw_crowd", "", "1 = one connection opens 70 subscriptions", 0, 1,
+         earlier_always(0, rarely(1, 16, {0}))},
+    };
+}
+
+std::vector<Row> broker_rows() {
+    using enum Part;
+    return {
         {BROKER, "segment_max_bytes", "bytes", "segment size", 4096, 1073741824,
          one_of({16384, 65536, 262144})},
         {BROKER, "checkpoint_every_bytes", "bytes", "flushed bytes between checkpoints", 1024,
@@ -138,14 +180,31 @@ const std::vector<Row>& rows() {
         {BROKER, "poll_max_wait_ms", "ms", "how long a PULL may wait for a message", 0, 30000,
          always(5000), one_of({100, 5000, 30000})},
         {BROKER, "max_attempts", "", "delivery_max_attempts", 1, 1000, one_of({2, 5, 1000})},
+        {BROKER, "default_credit", "", "credit_initial_count", 1, 65535,
+         earlier_always(256, one_of({256, 1, 3}))},
+        {BROKER, "unsettled_max", "", "unsettled messages of a group in a partition", 1, 1048576,
+         earlier_always(1048576, one_of({1048576, 1048576, 1048576, 6, 40}))},
         {BROKER, "scrub_pause_ms", "ms", "between two scrubs", 1, 3600000,
          one_of({500, 3000, 10000})},
 
         {OPERATOR, "graceful_restarts", "", "orderly restarts of a broker", 0, 100,
          one_of({0, 0, 1, 3})},
+        {OPERATOR, "low_disk_ms", "ms",
+         "for so long all disks are too full for PUBs, but take other writes", 0, 3600000,
+         earlier_always(0, one_of({0, 0, 0, 4000}))},
         {OPERATOR, "wall_jumps", "", "jumps of a broker's wall clock, up to a day", 0, 1000,
          one_of({0, 0, 3})},
     };
+}
+
+// The order is that of the block that a run prints.
+const std::vector<Row>& rows() {
+    static const std::vector<Row> ROWS = [] {
+        std::vector<Row> all;
+        for (const auto& part : {world_rows(), client_rows(), broker_rows()})
+            all.insert(all.end(), part.begin(), part.end());
+        return all;
+    }();
     return ROWS;
 }
 
@@ -153,7 +212,6 @@ const std::vector<Row>& rows() {
 
 Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& pins) {
     static const Draw CHURN_OF_VERSION_1 = one_of({0, 0, 1});
-    static const Draw NODES_BEFORE_VERSION_3 = always(1);
     const auto wide = pins.find(WIDE);
     const bool is_wide = wide != pins.end() && wide->second != 0;
     const auto pinned_version = pins.find(SCENARIO_VERSION_PARAMETER);
@@ -162,12 +220,11 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
     for (const Row& row : rows()) {
         const auto pin = pins.find(row.name);
         const bool differs = is_wide && !row.wide.values.empty();
-        const std::string_view name = row.name;
-        const Draw* draw = &row.draw;
-        if (version < 2 && name == "churn") draw = &CHURN_OF_VERSION_1;
-        if (version < 3 && name == "nodes") draw = &NODES_BEFORE_VERSION_3;
+        const bool is_old_churn = version < 2 && row.name == std::string_view("churn");
+        const Draw& draw = is_old_churn ? CHURN_OF_VERSION_1 : row.draw;
         Rng rng(stream_seed(seed, "params", row.name));
-        const std::uint64_t drawn = differs ? row.wide(rng) : (*draw)(rng);
+        std::uint64_t drawn = differs ? row.wide(rng) : draw(rng);
+        if (version < 3 && !differs) drawn = draw.earlier.value_or(drawn);
         values_[row.name] = pin == pins.end() ? drawn : pin->second;
     }
 }

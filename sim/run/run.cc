@@ -12,6 +12,7 @@
 
 #include "core/base/assert.h"
 #include "nemesis/nemesis.h"
+#include "sim/checkers/model_checker.h"
 #include "sim/observe/disk_watch.h"
 #include "sim/observe/group_views.h"
 #include "sim/observe/log_views.h"
@@ -21,6 +22,7 @@
 #include "sim/observe/tap.h"
 #include "sim/run/broker_node.h"
 #include "sim/run/fault_plan.h"
+#include "sim/run/low_disks.h"
 #include "sim/run/params.h"
 #include "sim/run/personality.h"
 #include "sim/run/phases.h"
@@ -88,6 +90,8 @@ class Run {
         set_assert_context(assert_context);
         checkers_.push_back(workload_.make_handler_checker(
             violations_, options.nemesis != "none" || !options.script.empty()));
+        checkers_.push_back(workload_.make_library_checker(violations_, view_));
+        checkers_.push_back(make_model_checker(brokers_, params_, view_, violations_));
         if (!is_cluster()) return;
         view_.has_deleted = [this](std::size_t broker, PartitionKey key) {
             return brokers_[broker]->has_deleted(key);
@@ -233,6 +237,7 @@ class Run {
             faults_.bring_back(node, back_after);
         });
         schedule_view();
+        schedule_low_disks(world_, params_, faults_end_);
         Rng jumps = world_.stream("run", "wall_jumps");
         for (std::uint64_t i = 0; i < params_["wall_jumps"]; ++i) {
             const std::int64_t at_ms = jumps.between(SETUP.to_ms(), faults_end_.ns / 1'000'000);
@@ -496,6 +501,8 @@ class Run {
     void schedule_view() {
         world_.after(VIEW_EVERY, [this] {
             look();
+            for (auto& checker : checkers_)
+                checker->on_idle();
             schedule_view();
         });
     }

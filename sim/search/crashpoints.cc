@@ -29,6 +29,11 @@ RunOptions scenario() {
     options.seed = 1;
     options.nemesis = "none";
     options.pins = {{"nodes", 1},
+                    {"raw_consumers", 0},
+                    {"backlog_ms", 0},
+                    {"low_disk_ms", 0},
+                    {"window_bytes", 2097152},
+                    {"unsettled_max", 1048576},
                     {"duration_s", 2},
                     {"topics", 1},
                     {"partitions", 1},

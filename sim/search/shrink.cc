@@ -34,6 +34,15 @@ const std::vector<Choice>& choices() {
         {"hostile", {0}},
         {"intruder", {0}},
         {"churn", {0}},
+        {"raw_consumers", {0, 1}},
+        {"raw_partitions", {1, 2}},
+        {"raw_backlog", {0}},
+        {"raw_large_bursts", {0}},
+        {"raw_crowd", {0}},
+        {"backlog_ms", {0}},
+        {"low_disk_ms", {0}},
+        {"window_bytes", {2097152}},
+        {"unsettled_max", {1048576}},
         {"bursts_max", {1, 2, 4, 16}},
         {"burst", {1, 4, 16}},
         {"pubs_per_s", {25, 60, 200}},
@@ -120,7 +129,8 @@ std::uint64_t client_count(const RunOptions& taken_apart) {
     return pin_of(taken_apart, "producers") +
            pin_of(taken_apart, "groups") * pin_of(taken_apart, "members") +
            pin_of(taken_apart, "churn") + pin_of(taken_apart, "hostile") +
-           pin_of(taken_apart, "intruder");
+           pin_of(taken_apart, "intruder") +
+           (pin_of(taken_apart, "groups") == 0 ? 0 : pin_of(taken_apart, "raw_consumers"));
 }
 
 std::uint64_t odd_parameters(const RunOptions& taken_apart) {

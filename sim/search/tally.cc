@@ -22,7 +22,7 @@ constexpr double VACUOUS_PERCENT_MAX = 2;
 constexpr double CLUSTER_VACUOUS_PERCENT_MAX = 0.5;
 constexpr double SWARM_WEAK_PERCENT_MAX = 10;
 constexpr std::size_t JUDGED_SEEDS_MIN = 50;
-constexpr int CHECKERS[] = {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20, 26};
+constexpr int CHECKERS[] = {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20, 26, 27, 28};
 constexpr int CLUSTER_CHECKERS[] = {7, 9, 21, 22, 25};
 constexpr std::size_t PLACE_BYTES_MAX = 200;
 

@@ -4,8 +4,10 @@
 
 #include "core/fiber/deadline.h"
 #include "sim/checkers/handler_checker.h"
+#include "sim/checkers/library_checker.h"
 #include "sim/run/broker_node.h"
 #include "sim/workload/hostile.h"
+#include "sim/workload/raw_workload.h"
 
 namespace mortar::sim {
 namespace {
@@ -64,6 +66,8 @@ Workload::Workload(SimWorld& world, const Params& params, MonoTime faults_end)
         hostile_nodes_.push_back(&world.add_node("hostile" + std::to_string(i)));
     }
     if (params["intruder"] != 0) intruder_ = &world.add_node("intruder");
+    if (params["raw_consumers"] != 0 && consumes())
+        raw_ = std::make_unique<RawWorkload>(world, params, faults_end);
 }
 
 bool Workload::consumes() const {
@@ -94,6 +98,10 @@ void Workload::start() {
         start_consumer(*app);
     for (const auto& app : churns_)
         start_churn(*app);
+    if (raw_ != nullptr) {
+        raw_->start(link_options("raw"),
+                    [this](std::string failure) { failures_.push_back(std::move(failure)); });
+    }
     const std::vector<std::string> addresses =
         client_addresses(static_cast<std::size_t>(params_["nodes"]));
     for (std::size_t i = 0; i < hostile_nodes_.size(); ++i) {
@@ -125,7 +133,8 @@ std::vector<SimNode*> Workload::nodes() const {
 bool Workload::producers_done() const {
     const auto is_done = [](const auto& app) { return app->done; };
     return std::all_of(producers_.begin(), producers_.end(), is_done) &&
-           std::all_of(churns_.begin(), churns_.end(), is_done);
+           std::all_of(churns_.begin(), churns_.end(), is_done) &&
+           (raw_ == nullptr || raw_->is_done());
 }
 bool Workload::consumers_done() const {
     return std::all_of(consumers_.begin(), consumers_.end(),
@@ -326,6 +335,7 @@ bool Workload::delete_topic(Fiber& fiber, ChurnApp& app, const std::string& topi
 }
 
 void Workload::on_node_down(SimNode& node) {
+    if (libraries_ != nullptr) libraries_->on_consumer_ended(node);
     for (const auto& app : producers_) {
         if (app->node == &node) app->producer.reset();
     }
@@ -372,6 +382,11 @@ void Workload::run_consumer(Fiber& fiber, ConsumerApp& app) {
     while (!topics_ready_) {
         if (!env.scheduler.sleep_until(fiber, env.clock.now() + STEP_WAIT).ok()) return;
     }
+    const MonoTime start = std::min(
+        MonoTime{} + milliseconds(static_cast<std::int64_t>(params_["backlog_ms"])), faults_end_);
+    if (world_.now() < start &&
+        !env.scheduler.sleep_until(fiber, app.node->clock().from_true(start)).ok())
+        return;
     while (!finishing_) {
         client::ConsumerOptions options;
         options.topic = topic_of_group(params_, app.group);
@@ -379,6 +394,7 @@ void Workload::run_consumer(Fiber& fiber, ConsumerApp& app) {
         options.start_policy = app.group < params_["latest_groups"] ? wire::StartPolicy::LATEST
                                                                     : wire::StartPolicy::EARLIEST;
         options.credit_count = static_cast<std::uint16_t>(params_["window"]);
+        options.credit_bytes = static_cast<std::uint32_t>(params_["window_bytes"]);
         options.requests_renew = !uses_released_client();
         if (uses_released_client())
             options.lease = milliseconds(static_cast<std::int64_t>(params_["lease_ms"]));
@@ -386,8 +402,12 @@ void Workload::run_consumer(Fiber& fiber, ConsumerApp& app) {
         app.consumer = std::make_unique<client::Consumer>(client::client_env(env),
                                                           link_options("consumer"), options);
         app.consumer->start();
+        if (libraries_ != nullptr)
+            libraries_->on_consumer_started(*app.node, options.group, *app.consumer,
+                                            options.requests_renew);
         while (!finishing_ && consume_one(fiber, app, rng, *app.consumer)) {
         }
+        if (libraries_ != nullptr) libraries_->on_consumer_ended(*app.node);
         app.consumer->close(fiber);
     }
     app.done = true;
@@ -401,6 +421,14 @@ std::unique_ptr<Checker> Workload::make_handler_checker(Violations& violations, 
     auto checker = std::make_unique<HandlerChecker>(violations, has_faults);
     // The released client reorders messages whose lease ends in its queue.
     if (!uses_released_client()) handlers_ = checker.get();
+    return checker;
+}
+
+std::unique_ptr<Checker> Workload::make_library_checker(Violations& violations,
+                                                        const WorldView& view) {
+    auto checker = std::make_unique<LibraryChecker>(
+        violations, world_, view, milliseconds(static_cast<std::int64_t>(params_["lease_ms"])));
+    libraries_ = checker.get();
     return checker;
 }
 
@@ -440,6 +468,7 @@ bool Workload::consume_one(Fiber& fiber, ConsumerApp& app, Rng& rng, client::Con
     }
     const std::string group = group_name(app.group);
     if (handlers_ != nullptr) handlers_->on_handler_started(group, app.consumer_id, *message);
+    if (libraries_ != nullptr) libraries_->on_handler_started(*app.node, *message);
     if (!run_handler(fiber, env, rng)) return false;
     if (faults_on()) {
         if (rng.chance_per_mille(params_["die_per_mille"])) {
@@ -456,6 +485,7 @@ bool Workload::consume_one(Fiber& fiber, ConsumerApp& app, Rng& rng, client::Con
                                 : rng.one_in(2) ? wire::NackReason::RETRY
                                                 : wire::NackReason::REQUEUE;
             if (handlers_ != nullptr) handlers_->on_nack(group, app.consumer_id, *message);
+            if (libraries_ != nullptr) libraries_->on_settle(*app.node, *message, reason);
             consumer.nack(*message, reason);
             return true;
         }
@@ -467,6 +497,7 @@ bool Workload::consume_one(Fiber& fiber, ConsumerApp& app, Rng& rng, client::Con
         if (!env.scheduler.sleep_until(fiber, env.clock.now() + STEP_WAIT).ok()) return false;
     }
     if (handlers_ != nullptr) handlers_->on_ack(group, app.consumer_id, *message);
+    if (libraries_ != nullptr) libraries_->on_settle(*app.node, *message, std::nullopt);
     if (rng.chance_per_mille(params_["twice_per_mille"])) consumer.ack(*message);
     if (rng.one_in(16)) {
         if (consumer.ack_and_wait(fiber, *message).ok()) ++settled_;

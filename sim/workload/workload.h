@@ -20,6 +20,8 @@
 namespace mortar::sim {
 
 class HandlerChecker;
+class LibraryChecker;
+class RawWorkload;
 
 std::string topic_name(std::uint64_t index);
 std::string group_name(std::uint64_t index);
@@ -52,6 +54,8 @@ class Workload {
     void set_on_death(OnDeath on_death) { on_death_ = std::move(on_death); }
     // A checker of what the consumers' handlers see. It must exist for as long as they run.
     std::unique_ptr<Checker> make_handler_checker(Violations& violations, bool has_faults);
+    // The same for what their library sends.
+    std::unique_ptr<Checker> make_library_checker(Violations& violations, const WorldView& view);
 
   private:
     struct ProducerApp {
@@ -108,11 +112,13 @@ class Workload {
     std::set<std::uint64_t> joined_groups_;
     std::vector<SimNode*> hostile_nodes_;
     SimNode* intruder_ = nullptr;
+    std::unique_ptr<RawWorkload> raw_;  // null without raw consumers
     std::vector<std::string> failures_;
     std::uint64_t published_ = 0;
     std::uint64_t settled_ = 0;
     OnDeath on_death_;
-    HandlerChecker* handlers_ = nullptr;  // null if nothing checks them
+    HandlerChecker* handlers_ = nullptr;   // null if nothing checks them
+    LibraryChecker* libraries_ = nullptr;  // likewise
     std::uint64_t last_consumer_id_ = 0;
 };
 

@@ -134,6 +134,9 @@ report "sim does not see the real world" < <(
     # shellcheck disable=SC2046
     code_of $(files_in sim) | grep -E '#[[:space:]]*include[[:space:]]*"(io-real|tools|tests)/' |
         grep -vE '^sim/cli/main\.cc:.*"tools/common/command_line\.h"')
+report "the model of delivery shares no code with the broker" < <(
+    # shellcheck disable=SC2046
+    code_of $(files_in sim/model) | grep -E '#[[:space:]]*include[[:space:]]*"' | grep -v '"sim/model/')
 # tools/realsim judges real brokers with the simulator's clients and checkers: the one place where the two worlds meet.
 report "tools do not see the simulator" < <(
     # shellcheck disable=SC2046

@@ -746,6 +746,7 @@ TEST_F(Revoked, fires_for_a_message_between_a_revoke_and_the_next_assign) {
         sent.topic_id = KEY.topic_id;
         checker(10).on_notice(0, sent);
     };
+    checker(10).on_sub_ok(0, WHERE.group, KEY.topic_id, {});
     notice(wire::NoticeKind::REVOKE);
     notice(wire::NoticeKind::ASSIGN);
     checker(10).on_msg(msg(1, 1));

@@ -32,7 +32,7 @@ RunReport good_report(std::uint64_t seed) {
     report.acked_messages = 800;
     for (const std::string& family : single_broker_families())
         report.faults[family] = 5;
-    for (const int checker : {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20, 26})
+    for (const int checker : {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20, 26, 27, 28})
         report.checks[checker] = 10;
     return report;
 }

@@ -1,0 +1,80 @@
+// library_checker: 28, what the client library sends for its application (guarantees C6 and D7).
+// It acknowledges only what the application has, and does so within 20 ms. While a handler runs, the member stays alive and the
+// message stays leased.
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "core/client/consumer.h"
+#include "io-sim/node.h"
+#include "sim/checkers/checker.h"
+
+namespace mortar::sim {
+
+class LibraryChecker final : public Checker {
+  public:
+    LibraryChecker(Violations& violations, const SimWorld& world, const WorldView& view,
+                   Duration lease)
+        : Checker(28, violations), world_(world), view_(view), lease_(lease) {}
+
+    // The consumer stays valid until on_consumer_ended for its node. renews: it subscribes with RENEW.
+    void on_consumer_started(const SimNode& node, const std::string& group,
+                             client::Consumer& consumer, bool renews);
+    void on_consumer_ended(const SimNode& node) { apps_.erase(node.index()); }
+    void on_handler_started(const SimNode& node, const client::Message& message);
+    // Ends the handler. Nothing stands for ACK.
+    void on_settle(const SimNode& node, const client::Message& message,
+                   std::optional<wire::NackReason> reason);
+
+    void on_msg(const MsgSent& msg) override { carriers_[msg.delivery_id] = msg.conn; }
+    void on_consumer_request(ConnId conn, const ConsumerRequest& request) override;
+    // The tap reads nothing more of it, though the client may not know yet.
+    void on_connection_end(ConnId conn) override { ending_.insert(conn); }
+    void on_idle() override;
+
+  private:
+    using Position = std::pair<PartitionIndex, Sequence>;
+    struct Settlement {
+        MonoTime at;
+        std::optional<wire::NackReason> reason;
+    };
+    struct Handler {
+        Position position;
+        MonoTime started_at;
+        bool is_marked = false;  // by PROGRESS
+    };
+    // One session of a consumer, from its first message on.
+    struct Session {
+        std::uint64_t number = 0;
+        ConnId conn = 0;
+        TopicId topic_id;
+        std::optional<Handler> handler = {};
+        std::map<Position, Settlement> unsent = {};
+        MonoTime heartbeat_at = {};
+        MonoTime quiet_since = NEVER;  // nothing was sent or outstanding
+    };
+    struct App {
+        const SimNode* node = nullptr;
+        std::string group;
+        client::Consumer* consumer = nullptr;
+        bool renews = false;
+        std::optional<Session> session = {};
+    };
+
+    // For how long the process has been able to act on something that happened then.
+    Duration had_time(const App& app, MonoTime since) const;
+    void judge_sent(const App& app, Position position, const Settlement& settlement);
+    void judge_liveness(App& app);
+    static Seen seen_in(const App& app, Position position, const std::string& text);
+
+    const SimWorld& world_;
+    const WorldView& view_;
+    Duration lease_;
+    std::map<std::uint32_t, App> apps_;  // by node
+    std::map<DeliveryId, ConnId> carriers_;
+    std::set<ConnId> ending_;
+    std::map<std::string, std::set<Position>> acknowledged_;  // by the applications of each group
+};
+
+}  // namespace mortar::sim

@@ -1,0 +1,77 @@
+#include "sim/checkers/model_checker.h"
+
+#include <deque>
+
+#include "sim/observe/delivery_tap.h"
+
+namespace mortar::sim {
+namespace {
+
+model::Settings model_settings(const Params& params) {
+    return {
+        .lease = static_cast<model::Time>(params["lease_ms"]) * model::MILLISECOND,
+        .poll_max_wait = static_cast<model::Time>(params["poll_max_wait_ms"]) * model::MILLISECOND,
+        .max_attempts = params["max_attempts"],
+        .default_credit_count = params["default_credit"],
+        .unsettled_max = params["unsettled_max"]};
+}
+
+// 27: every MSG, NOTICE and response to a consumer is the one that the guarantees G, C, D and L call for, at the right time.
+class DeliveryModel : public Checker {
+  public:
+    DeliveryModel(const std::vector<std::unique_ptr<BrokerNode>>& brokers, const Params& params,
+                  const WorldView& world, Violations& violations)
+        : Checker(27, violations),
+          shared_{model_settings(params),
+                  {},
+                  DurableLedger(world),
+                  [this](const char* rule, Seen seen) {
+                      judge(false, rule, [&seen] { return std::move(seen); });
+                  }} {
+        for (const auto& broker : brokers)
+            broker->delivery_observer = &taps_.emplace_back(broker->node(), shared_);
+    }
+
+    void on_disk_replaced(std::size_t broker) override { shared_.ledger.on_disk_replaced(broker); }
+
+    void on_idle() override {
+        std::uint64_t total = 0;
+        for (DeliveryTap& tap : taps_) {
+            if (model::TermModel* term = tap.term()) term->check_timers();
+            total += tap.check_count();
+        }
+        add_checks(total - std::exchange(counted_, total));
+    }
+
+    void on_group_view(const GroupView& view) override {
+        for (DeliveryTap& tap : taps_) {
+            model::TermModel* term = tap.term();
+            if (term == nullptr || term->context().leader_epoch() != view.leader_epoch.value)
+                continue;
+            for (const Delivery::PartitionState& state : view.partitions) {
+                const model::PartitionModel* partition =
+                    term->find_partition(view.group_id.value, state.partition.value);
+                if (partition == nullptr) return;
+                partition->check_status({state.ack_floor.value, state.next_first.value,
+                                         state.in_flight, state.waiting_retry + state.ready,
+                                         state.unsettled, state.acknowledged, state.dead,
+                                         state.parked});
+            }
+        }
+    }
+
+  private:
+    DeliveryTap::Shared shared_;
+    std::deque<DeliveryTap> taps_;  // by broker
+    std::uint64_t counted_ = 0;
+};
+
+}  // namespace
+
+std::unique_ptr<Checker> make_model_checker(const std::vector<std::unique_ptr<BrokerNode>>& brokers,
+                                            const Params& params, const WorldView& world,
+                                            Violations& violations) {
+    return std::make_unique<DeliveryModel>(brokers, params, world, violations);
+}
+
+}  // namespace mortar::sim

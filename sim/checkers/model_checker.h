@@ -1,0 +1,17 @@
+// model_checker: runs the model of delivery (sim/model) beside every leader.
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "sim/checkers/checker.h"
+#include "sim/run/broker_node.h"
+
+namespace mortar::sim {
+
+// Call it before the brokers start, and drop them before the checker.
+std::unique_ptr<Checker> make_model_checker(const std::vector<std::unique_ptr<BrokerNode>>& brokers,
+                                            const Params& params, const WorldView& world,
+                                            Violations& violations);
+
+}  // namespace mortar::sim

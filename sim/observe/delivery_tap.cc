@@ -1,0 +1,239 @@
+#include "sim/observe/delivery_tap.h"
+
+#include "core/partition/partition.h"
+#include "core/wire/codec.h"
+#include "sim/observe/model_events.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr const char* NOTHING_AFTER_TERM = "R4: a node that has lost leadership serves no consumer";
+
+std::vector<std::uint64_t> numbers_of(const std::vector<Sequence>& sequences) {
+    std::vector<std::uint64_t> numbers;
+    numbers.reserve(sequences.size());
+    for (const Sequence sequence : sequences)
+        numbers.push_back(sequence.value);
+    return numbers;
+}
+
+PartitionKey partition_key_of(std::uint64_t topic, std::uint64_t partition) {
+    return {TopicId(static_cast<std::uint16_t>(topic)),
+            PartitionIndex(static_cast<std::uint16_t>(partition))};
+}
+
+}  // namespace
+
+model::TermModel* DeliveryTap::term() {
+    if (!node_.alive() || node_.life() != term_life_) on_term_ended();
+    return term_ == nullptr || term_->context().has_failed() ? nullptr : term_.get();
+}
+
+std::uint64_t DeliveryTap::check_count() const {
+    return earlier_check_count_ + (term_ == nullptr ? 0 : term_->context().check_count());
+}
+
+std::optional<model::Connection> DeliveryTap::connection_of(const Outbox& outbox) {
+    if (term() == nullptr) return std::nullopt;
+    for (const auto& [connection, known] : outboxes_) {
+        if (known == &outbox) return connection;
+    }
+    return std::nullopt;
+}
+
+model::PartitionModel* DeliveryTap::partition_model(LedgerKey key) {
+    if (term() == nullptr) return nullptr;
+    return term_->find_partition(key.group_id.value, key.partition.value);
+}
+
+// --- what the broker does
+
+void DeliveryTap::on_term_started(LeaderEpoch leader_epoch, PartitionTable& partitions) {
+    on_term_ended();
+    model::Host& host = *this;
+    term_ = std::make_unique<model::TermModel>(host, shared_.settings, shared_.history,
+                                               leader_epoch.value);
+    term_life_ = node_.life();
+    partitions_ = &partitions;
+}
+
+void DeliveryTap::on_term_loaded() {
+    if (term() != nullptr) term_->on_loaded();
+}
+
+void DeliveryTap::on_term_ended() {
+    earlier_check_count_ = check_count();
+    term_.reset();
+    outboxes_.clear();
+}
+
+void DeliveryTap::on_group_opened(const ConsumerGroup& group) {
+    if (term() == nullptr) return;
+    term_->on_group_opened(
+        {group.group_id.value, group.name, group.topic_id.value, numbers_of(group.start_after), {}},
+        group.members.size());
+}
+
+void DeliveryTap::on_cursor_restored(LedgerKey key, const Cursor& cursor) {
+    if (term() != nullptr) term_->on_restored(key.group_id.value, to_model(cursor));
+}
+
+void DeliveryTap::on_group_deleted(GroupId group_id, bool is_topic_deleted) {
+    if (term() != nullptr) term_->on_group_deleted(group_id.value, is_topic_deleted);
+}
+
+void DeliveryTap::on_proposal_started() {
+    if (term() != nullptr) term_->on_proposal_started();
+}
+
+void DeliveryTap::on_proposal_ended(bool has_failed) {
+    if (term() != nullptr) term_->on_proposal_ended(has_failed);
+}
+
+void DeliveryTap::on_expelled(MemberId member_id) {
+    if (term() != nullptr) term_->on_expelled(member_id.value);
+}
+
+void DeliveryTap::on_request(const Outbox& outbox, std::uint64_t slot, const Request& request) {
+    if (term() == nullptr) return;
+    std::optional<model::Connection> connection = connection_of(outbox);
+    if (!connection) {
+        connection = ++last_connection_;
+        outboxes_[*connection] = &outbox;
+    }
+    term_->on_request(*connection, slot, to_model(request));
+}
+
+void DeliveryTap::on_other_frame(const Outbox& outbox) {
+    if (const auto connection = connection_of(outbox)) term_->on_other_frame(*connection);
+}
+
+void DeliveryTap::on_session_closed(const Outbox& outbox) {
+    const auto connection = connection_of(outbox);
+    if (!connection) return;
+    term_->on_closed(*connection);
+    outboxes_.erase(*connection);
+}
+
+void DeliveryTap::on_detached(const Outbox& outbox) {
+    if (const auto connection = connection_of(outbox)) term_->on_closing(*connection);
+}
+
+void DeliveryTap::on_read_started(MemberId member_id) {
+    if (term() != nullptr) term_->on_read_started(member_id.value);
+}
+
+void DeliveryTap::on_read_ended(MemberId member_id, PartitionIndex partition,
+                                const RecordBatch* batch) {
+    if (term() == nullptr) return;
+    if (batch == nullptr) return term_->on_read_ended(member_id.value, partition.value, nullptr);
+    std::vector<model::Record> records;
+    records.reserve(batch->records.size());
+    for (const Record& record : batch->records)
+        records.push_back(to_model(record));
+    term_->on_read_ended(member_id.value, partition.value, &records);
+}
+
+void DeliveryTap::on_deliveries_ended(LedgerKey key, const std::vector<Sequence>& failed,
+                                      const std::vector<Sequence>& returned) {
+    if (model::PartitionModel* partition = partition_model(key))
+        partition->on_deliveries_ended(numbers_of(failed), numbers_of(returned));
+}
+
+void DeliveryTap::on_appended(const LedgerEvent& event, std::uint64_t mark) {
+    if (term() != nullptr) term_->on_appended(to_model(event), mark);
+}
+
+void DeliveryTap::on_committed(std::uint64_t mark) {
+    if (term() != nullptr) term_->on_committed(mark);
+}
+
+void DeliveryTap::on_move_started(LedgerKey key, Sequence sequence) {
+    if (model::PartitionModel* partition = partition_model(key))
+        partition->on_move_started(sequence.value);
+}
+
+void DeliveryTap::on_move_postponed(LedgerKey key, Sequence sequence) {
+    if (model::PartitionModel* partition = partition_model(key))
+        partition->on_move_postponed(sequence.value);
+}
+
+void DeliveryTap::on_response(const Outbox& outbox, std::uint64_t slot, ByteSpan frame) {
+    if (const auto connection = connection_of(outbox))
+        return term_->on_response(*connection, slot, response_to_model(frame));
+    if (term_ != nullptr || static_cast<wire::Op>(frame[wire::LENGTH_BYTES]) != wire::Op::OK)
+        return;
+    const wire::Op op = wire::decode_ok(frame.subspan(wire::FRAME_HEAD_BYTES))->request_op;
+    if (op == wire::Op::ACK || op == wire::Op::NACK || op == wire::Op::SUB)
+        on_violation(NOTHING_AFTER_TERM, {}, std::string(wire::op_name(op)) + " gets OK");
+}
+
+void DeliveryTap::on_push(const Outbox& outbox, ByteSpan frame, ByteSpan value) {
+    const auto connection = connection_of(outbox);
+    if (!connection) {
+        if (term_ == nullptr) on_violation(NOTHING_AFTER_TERM, {}, "it sends a MSG or a NOTICE");
+        return;
+    }
+    ByteVector joined;
+    if (!value.empty()) {
+        joined.reserve(frame.size() + value.size());
+        joined.insert(joined.end(), frame.begin(), frame.end());
+        joined.insert(joined.end(), value.begin(), value.end());
+        frame = joined;
+    }
+    const ByteSpan payload = frame.subspan(wire::FRAME_HEAD_BYTES);
+    if (static_cast<wire::Op>(frame[wire::LENGTH_BYTES]) == wire::Op::NOTICE)
+        return term_->on_notice(*connection, to_model(wire::decode_notice(payload).value()));
+    model::Delivery delivery = to_model(wire::decode_msg(payload).value());
+    delivery.stream_end = outbox.end_place() + frame.size();
+    term_->on_delivery(*connection, delivery);
+}
+
+// --- what the model asks
+
+model::Time DeliveryTap::awake_for() const {
+    return node_.paused() ? 0 : (node_.world().now() - node_.paused_until()).ns;
+}
+
+const Partition* DeliveryTap::intact_log(std::uint64_t topic, std::uint64_t partition) const {
+    const Partition* log = partitions_->find(partition_key_of(topic, partition));
+    return log == nullptr || log->is_quarantined() ? nullptr : log;
+}
+
+std::optional<std::uint64_t> DeliveryTap::readable_end(std::uint64_t topic,
+                                                       std::uint64_t partition) const {
+    const Partition* log = intact_log(topic, partition);
+    return log == nullptr ? std::nullopt : std::optional(log->readable_seq().value);
+}
+
+std::optional<std::uint64_t> DeliveryTap::log_end(std::uint64_t topic,
+                                                  std::uint64_t partition) const {
+    const Partition* log = intact_log(topic, partition);
+    return log == nullptr || log->is_closed() ? std::nullopt : std::optional(log->end().last.value);
+}
+
+std::uint64_t DeliveryTap::written_bytes(model::Connection connection) const {
+    return outboxes_.at(connection)->written_place();
+}
+
+std::uint64_t DeliveryTap::queued_bytes(model::Connection connection) const {
+    return outboxes_.at(connection)->size_bytes();
+}
+
+bool DeliveryTap::is_durable(const model::LedgerEntry& entry) {
+    return shared_.ledger.is_on_majority(term_->context().leader_epoch(), entry);
+}
+
+void DeliveryTap::on_violation(const char* rule, const model::Place& place,
+                               const std::string& seen) {
+    Subject subject{{}, place.sequence, std::string(place.group)};
+    std::string where(place.group.empty() ? node_.name() : place.group);
+    if (place.topic != 0) {
+        subject.log = partition_key_of(place.topic, place.partition);
+        where += fmt::format(" on {}/{}", place.topic, place.partition);
+    }
+    if (place.sequence != 0) where += fmt::format(" sequence {}", place.sequence);
+    shared_.on_violation(rule, {where + ": " + seen, std::move(subject)});
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,86 @@
+// delivery_tap: observes the delivery code of one broker, over all its lives, and runs a model of each term in which it leads.
+// Owns: the model of the present term. It must outlive the broker's connections.
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "core/group/observer.h"
+#include "io-sim/node.h"
+#include "sim/model/term_model.h"
+#include "sim/observe/durable_ledger.h"
+
+namespace mortar::sim {
+
+class DeliveryTap final : public DeliveryObserver, private model::Host {
+  public:
+    // For all brokers of a run.
+    struct Shared {
+        model::Settings settings;
+        model::History history;
+        DurableLedger ledger;
+        std::function<void(const char* rule, Seen seen)> on_violation;
+    };
+    DeliveryTap(SimNode& node, Shared& shared) : node_(node), shared_(shared) {}
+    virtual ~DeliveryTap() = default;
+    DeliveryTap(const DeliveryTap&) = delete;
+    DeliveryTap& operator=(const DeliveryTap&) = delete;
+
+    // Null unless the broker leads, and after a violation.
+    model::TermModel* term();
+    std::uint64_t check_count() const;
+
+  private:
+    void on_term_started(LeaderEpoch leader_epoch, PartitionTable& partitions) override;
+    void on_term_loaded() override;
+    void on_term_ended() override;
+    void on_group_opened(const ConsumerGroup& group) override;
+    void on_cursor_restored(LedgerKey key, const Cursor& cursor) override;
+    void on_group_deleted(GroupId group_id, bool is_topic_deleted) override;
+    void on_proposal_started() override;
+    void on_proposal_ended(bool has_failed) override;
+    void on_expelled(MemberId member_id) override;
+    void on_request(const Outbox& outbox, std::uint64_t slot, const Request& request) override;
+    void on_other_frame(const Outbox& outbox) override;
+    void on_session_closed(const Outbox& outbox) override;
+    void on_read_started(MemberId member_id) override;
+    void on_read_ended(MemberId member_id, PartitionIndex partition,
+                       const RecordBatch* batch) override;
+    void on_deliveries_ended(LedgerKey key, const std::vector<Sequence>& failed,
+                             const std::vector<Sequence>& returned) override;
+    void on_appended(const LedgerEvent& event, std::uint64_t mark) override;
+    void on_committed(std::uint64_t mark) override;
+    void on_move_started(LedgerKey key, Sequence sequence) override;
+    void on_move_postponed(LedgerKey key, Sequence sequence) override;
+    void on_response(const Outbox& outbox, std::uint64_t slot, ByteSpan frame) override;
+    void on_push(const Outbox& outbox, ByteSpan frame, ByteSpan value) override;
+    void on_detached(const Outbox& outbox) override;
+
+    model::Time now() const override { return node_.clock().now().ns; }
+    model::Time awake_for() const override;
+    std::optional<std::uint64_t> readable_end(std::uint64_t topic,
+                                              std::uint64_t partition) const override;
+    std::optional<std::uint64_t> log_end(std::uint64_t topic,
+                                         std::uint64_t partition) const override;
+    std::uint64_t written_bytes(model::Connection connection) const override;
+    std::uint64_t queued_bytes(model::Connection connection) const override;
+    bool is_durable(const model::LedgerEntry& entry) override;
+    void on_violation(const char* rule, const model::Place& place,
+                      const std::string& seen) override;
+
+    // Nothing unless it has sent a consumer's request in the present term.
+    std::optional<model::Connection> connection_of(const Outbox& outbox);
+    model::PartitionModel* partition_model(LedgerKey key);
+    const Partition* intact_log(std::uint64_t topic, std::uint64_t partition) const;
+
+    SimNode& node_;
+    Shared& shared_;
+    std::unique_ptr<model::TermModel> term_;
+    std::uint64_t term_life_ = 0;
+    PartitionTable* partitions_ = nullptr;
+    std::map<model::Connection, const Outbox*> outboxes_;
+    model::Connection last_connection_ = 0;
+    std::uint64_t earlier_check_count_ = 0;
+};
+
+}  // namespace mortar::sim

@@ -1,0 +1,83 @@
+#include "sim/observe/durable_ledger.h"
+
+#include <algorithm>
+
+#include "core/base/bytes.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr const char* LEDGER_DIRECTORY = "topics/65535";
+
+// Skips DELIVER and CURSOR.
+template <class OnEntry>
+void parse_ledger_record(ByteSpan value, const OnEntry& on_entry) {
+    using enum model::LedgerEntry::Type;
+    constexpr std::uint8_t CURSOR = 7;
+    ByteReader reader(value);
+    (void)reader.u8();  // version
+    while (!reader.failed() && !reader.finished()) {
+        const std::uint8_t type = reader.u8();
+        model::LedgerEntry entry;
+        entry.group = reader.u16();
+        entry.partition = reader.u16();
+        if (type == CURSOR) {
+            (void)reader.bytes(reader.u32());
+            continue;
+        }
+        entry.type = static_cast<model::LedgerEntry::Type>(type);
+        entry.sequence = reader.u64();
+        const std::uint64_t count = entry.type == DELIVER || entry.type == ACK ? reader.u32() : 1;
+        if (entry.type == DELIVER) {
+            (void)reader.u16();
+            continue;
+        }
+        if (entry.type == INTENT) (void)reader.u64();
+        if (entry.type == FAIL) {
+            entry.failures = reader.u16();
+            entry.next = static_cast<model::Next>(reader.u8());
+        }
+        for (std::uint64_t i = 0; i < count && !reader.failed(); ++i, ++entry.sequence)
+            on_entry(entry);
+    }
+}
+
+}  // namespace
+
+bool DurableLedger::is_on_majority(std::uint64_t leader_epoch, const model::LedgerEntry& entry) {
+    const Key key{leader_epoch, entry};
+    for (const Read read : {Read::NOTHING, Read::ON, Read::FROM_START}) {
+        std::size_t copies = 0;
+        for (std::size_t broker = 0; broker < disks_.size(); ++broker) {
+            if (holds(broker, key, read) && ++copies > disks_.size() / 2) return true;
+        }
+    }
+    return false;
+}
+
+bool DurableLedger::holds(std::size_t broker, const Key& key, Read read) {
+    Disk& disk = disks_[broker];
+    if (disk.entries.contains(key)) return true;
+    if (read == Read::NOTHING) return false;
+    if (read == Read::FROM_START) {
+        // The reader stops at corruption, which may have come after the sync.
+        if (std::ranges::any_of(world_.rotten, [broker](const auto& copy) {
+                return copy.first == broker && copy.second.topic_id == LEDGER_TOPIC;
+            }))
+            return true;
+        disk.logs.clear();
+    }
+    const Image& image = world_.durable[broker];
+    for (const std::string& name : image.names(LEDGER_DIRECTORY)) {
+        const auto on_value = [&entries = disk.entries](const SeenRecord& record, ByteSpan value) {
+            parse_ledger_record(value, [&](const model::LedgerEntry& entry) {
+                entries.emplace(record.leader_epoch, entry);
+            });
+        };
+        const std::string directory = LEDGER_DIRECTORY + ("/" + name);
+        (void)disk.logs.try_emplace(name, directory, on_value).first->second.advance(image);
+    }
+    return disk.entries.contains(key);
+}
+
+}  // namespace mortar::sim

@@ -1,6 +1,7 @@
 # The simulator as a test: frozen seeds, fresh ones, crash points. Long sweeps are in tools/nightly.
 file(GLOB FROZEN_SEEDS CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/seeds/*.seed)
 add_test(NAME sim.frozen_seeds COMMAND sim replay ${FROZEN_SEEDS})
+add_test(NAME sim.frozen_seed_files COMMAND ${CMAKE_SOURCE_DIR}/tests/process/lint/frozen_seeds.sh ${CMAKE_SOURCE_DIR})
 set(AMBUSHES --nemesis ambush,tail-rot,fsync-fail,slow-disk,bitrot --set intruder=1)
 if(MORTAR_ASAN)
   # Ten times slower: fewer. Under 50 seeds nobody asks whether they were hard enough; the release build's are judged.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <utility>
 
 #include "core/log/byte_parts.h"
@@ -145,9 +146,11 @@ void LogWriter::seal_batch() {
 
 MutableByteSpan LogWriter::place(Step& batch, std::size_t size_bytes) {
     if (chunk_ == nullptr || chunk_->capacity - chunk_->used < size_bytes) {
-        MORTAR_SOMETIMES(
-            chunk_ != nullptr && chunk_->used == chunk_->capacity && !batch.owners.empty(),
-            "log: a batch continues after a full write chunk");
+        // A chunk that was made for one large record is always full.
+        MORTAR_SOMETIMES(chunk_ != nullptr && !batch.owners.empty() &&
+                             chunk_->used == chunk_->capacity &&
+                             std::has_single_bit(chunk_->capacity),
+                         "log: a batch continues after a full write chunk");
         // Doubling keeps a quiet log small and a busy one at few parts a write.
         const std::size_t next_bytes = chunk_ == nullptr
                                            ? WRITE_CHUNK_BYTES_MIN

@@ -103,4 +103,11 @@ MutationId read_saved_commit(const Image& image) {
     return saved;
 }
 
+bool has_unsynced_metadata_log(const Image& cached, const Image& durable) {
+    const std::vector<std::string> synced = durable.names("metadata");
+    return std::ranges::any_of(cached.names("metadata"), [&synced](const std::string& name) {
+        return name.ends_with(".mml") && std::ranges::count(synced, name) == 0;
+    });
+}
+
 }  // namespace mortar::sim

@@ -22,4 +22,7 @@ CreatedLogs read_created_logs(const Image& image);
 // The last mutation that a restart would know to be committed, by the name of a snapshot or of a commit marker.
 MutationId read_saved_commit(const Image& image);
 
+// A restart would now see a metadata log that a power loss could still take away.
+bool has_unsynced_metadata_log(const Image& cached, const Image& durable);
+
 }  // namespace mortar::sim

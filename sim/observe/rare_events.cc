@@ -55,6 +55,9 @@ const std::vector<RareEvent>& rare_events() {
          3},
         {NONE, "checker: a vote covers a deletion that is not applied again yet",
          "only a commit marker outlived the restart", 3},
+        {NONE, "drain: it ends just after a failover", "the logs to check are the new leader's", 3},
+        {NONE, "run: a start finds a metadata log whose name is not durable",
+         "a kill between a rename and its sync", 3},
 
         {BOTH, "graceful restart", "an operator restarts a broker in good order"},
         {THREE, "run: a leader after the first", "a second leader takes office"},

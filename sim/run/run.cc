@@ -16,6 +16,7 @@
 #include "sim/observe/disk_watch.h"
 #include "sim/observe/group_views.h"
 #include "sim/observe/log_views.h"
+#include "sim/observe/metadata_reader.h"
 #include "sim/observe/peer_tap.h"
 #include "sim/observe/rare_events.h"
 #include "sim/observe/rare_watch.h"
@@ -383,6 +384,8 @@ class Run {
     void start(BrokerNode& broker) {
         tell(broker.name() + " starts");
         rare_watch_.on_start(broker.index());
+        MORTAR_SOMETIMES(has_unsynced_metadata_log(broker.cached_image(), broker.durable_image()),
+                         "run: a start finds a metadata log whose name is not durable");
         broker.start();
     }
 
@@ -578,9 +581,12 @@ class Run {
         judge_liveness(drained(), "after the last fault groups settle everything", drain_state(),
                        leader() == nullptr ? Subject{} : first_unsettled(*leader()->broker()));
         if (violations_.any()) return;
+        // office_ is as old as the last look, and a deposed leader lacks what its successor has acknowledged.
+        BrokerNode& leading = *leader();
+        MORTAR_SOMETIMES(&leading != office_->broker, "drain: it ends just after a failover");
         // What a closed connection still had on its way may be published after this, when the consumers are gone.
-        logs_.note(*office_->broker->broker());
-        logs_.show(*office_->broker, office_->broker->cached_image());
+        logs_.note(*leading.broker());
+        logs_.show(leading, leading.cached_image());
         drained_ends_ = logs_.last_sequences();
         for (const std::string& failure : workload_.failures()) {
             report(13, "clients get through after every honest crash", failure);

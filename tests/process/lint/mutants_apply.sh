@@ -17,8 +17,8 @@ for patch in tests/mutants/*.patch; do
     count=$((count + 1))
     why=
     grep -q '^Plants: .' "$patch" || why="no line 'Plants: '"
-    grep -qE '^Caught by: (sweep [0-9]|crashpoints|unit .)' "$patch" || why="no line 'Caught by: ' with a catcher"
-    grep -qE '^(Caught by: .*(sweep|crashpoints)|Unseen: .)' "$patch" || why="no line 'Unseen: ' says why no run shows it"
+    grep -qE '^Caught by: (sweep [0-9]|replay seeds/|crashpoints|unit .)' "$patch" || why="no line 'Caught by: ' with a catcher"
+    grep -qE '^(Caught by: .*(sweep|replay|crashpoints)|Unseen: .)' "$patch" || why="no line 'Unseen: ' says why no run shows it"
     [ "$(grep -c '^+++ ' "$patch")" = 1 ] || why="it changes more than one file"
     patch -p1 --fuzz=0 --dry-run -s -f -i "$patch" >/dev/null 2>&1 || why="it does not apply"
     [ -z "$why" ] || { echo "$patch: $why"; bad=1; }

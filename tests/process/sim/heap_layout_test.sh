@@ -6,9 +6,11 @@ sim=$1 library=$2 status=0
 # shellcheck source=../lib/common.sh
 . "$(dirname "$0")/../lib/common.sh"
 
-# The run of seeds/neighbouring-write-buffers.seed, which fills a write chunk to its last byte.
-trace_hash() { "$sim" --seed 2026122808560 --set scenario_version=2 | grep -o 'trace [0-9a-f]*'; }
-usual=$(trace_hash) || fail "the run is not clean"
-adjacent=$(LD_PRELOAD=$library trace_hash) || fail "the run with adjacent buffers is not clean"
-[ "$usual" = "$adjacent" ] || fail "$usual, but $adjacent with adjacent buffers"
+# These runs fill a write chunk to its last byte.
+trace_hash() { "$sim" replay "$seed" | awk 'NR == 1 { print $2 }'; }
+for seed in "$(dirname "$0")"/../../../seeds/neighbouring-*.seed; do
+    usual=$(trace_hash) || fail "$seed is not clean"
+    adjacent=$(LD_PRELOAD=$library trace_hash) || fail "$seed is not clean with adjacent buffers"
+    [ "$usual" = "$adjacent" ] || fail "$seed gives $usual, but $adjacent with adjacent buffers"
+done
 exit "$status"

@@ -36,6 +36,13 @@ bool draws_nodes(const RunOptions& run) {
     return wide != run.pins.end() && wide->second != 0 && !run.pins.contains("nodes");
 }
 
+// The order that handlers see is checked only with the current client.
+bool has_only_released_clients(const RunOptions& run) {
+    const Params params(run.seed, run.pins);
+    return params[SCENARIO_VERSION_PARAMETER] == 1 ||
+           (run.pins.contains("released_client") && params["released_client"] != 0);
+}
+
 }  // namespace
 
 std::string place_of(const std::string& seen) {
@@ -143,7 +150,8 @@ std::vector<std::string> Tally::too_gentle() const {
     if (has_clusters())
         expected.insert(expected.end(), std::begin(CLUSTER_CHECKERS), std::end(CLUSTER_CHECKERS));
     for (const int checker : expected) {
-        const bool is_off = checker == 16 && !checks_determinism_;
+        const bool is_off = (checker == 16 && !checks_determinism_) ||
+                            (checker == 26 && has_only_released_clients(run_));
         const auto judged = checks_.find(checker);
         if (!is_off && (judged == checks_.end() || judged->second == 0))
             reasons.push_back(fmt::format("{} judged nothing", checker_label(checker)));

@@ -79,6 +79,14 @@ TEST_F(SweepRules, refuse_a_checker_that_judged_nothing) {
     EXPECT_EQ(judge(), EXIT_VACUOUS);
 }
 
+TEST_F(SweepRules, ask_for_no_handler_checks_when_all_clients_are_of_the_first_release) {
+    for (RunReport& report : reports_)
+        report.checks[26] = 0;
+    EXPECT_EQ(judge(), EXIT_VACUOUS);
+    pins_["scenario_version"] = 1;
+    EXPECT_EQ(judge(), EXIT_CLEAN);
+}
+
 TEST_F(SweepRules, refuse_a_fault_family_that_hardly_fires) {
     const std::string rare = single_broker_families().front();
     for (std::uint64_t i = SEEDS / 6; i < SEEDS; ++i)

@@ -1,0 +1,183 @@
+// The delivery model accepts a correct history, and names the guarantee that a wrong one breaks.
+#include <gtest/gtest.h>
+
+#include "sim/model/term_model.h"
+
+namespace mortar::sim::model_test {
+namespace {
+
+using namespace model;  // NOLINT(google-build-using-namespace)
+
+constexpr Connection CONNECTION = 1;
+constexpr std::uint64_t GROUP = 1;
+constexpr std::uint64_t TOPIC = 1;
+constexpr Credentials MEMBER{.subscription = 1, .member = 7};
+constexpr Content CONTENT{.bytes = 10};
+
+// One member that owns the one partition, in which three messages are committed.
+class Model : public ::testing::Test, public Host {
+  public:
+    Time now() const override { return time; }
+    Time awake_for() const override { return time - resumed_at; }
+    std::optional<std::uint64_t> readable_end(std::uint64_t, std::uint64_t) const override {
+        return 3;
+    }
+    std::optional<std::uint64_t> log_end(std::uint64_t, std::uint64_t) const override { return 3; }
+    std::uint64_t written_bytes(Connection) const override { return UINT64_MAX; }
+    std::uint64_t queued_bytes(Connection) const override { return 0; }
+    bool is_durable(const LedgerEntry&) override { return disks_sync; }
+    void on_violation(const char* rule, const Place&, const std::string&) override {
+        const std::string text(rule);
+        broken = text.substr(0, text.find(':'));
+    }
+
+    void SetUp() override {
+        lead(1, {});
+        ask(Subscribe{.group = "g", .topic = TOPIC, .credit_bytes = 20},
+            {OK, Subscribed{MEMBER, {}}});
+        term->on_notice(CONNECTION, {.id = 1,
+                                     .group = GROUP,
+                                     .topic = TOPIC,
+                                     .member = MEMBER.member,
+                                     .ownership_epoch = 1});
+        ask(Confirm{.notice = 1, .group = GROUP, .ownership_epoch = 1}, {});
+    }
+    void lead(std::uint64_t leader_epoch, const Progress& restored) {
+        term = std::make_unique<TermModel>(*this, settings, history, leader_epoch);
+        term->on_group_opened({GROUP, "g", TOPIC, {0}, {}}, 0);
+        term->on_restored(GROUP, restored);
+        term->on_loaded();
+    }
+    void ask(const Request& request) { term->on_request(CONNECTION, ++slot, request); }
+    void respond(const Response& response) { term->on_response(CONNECTION, slot, response); }
+    void ask(const Request& request, const Response& response) {
+        ask(request);
+        respond(response);
+    }
+    // A PULL that gets this one message.
+    void deliver(std::uint64_t sequence, std::uint64_t attempt = 1) {
+        ask(Pull{MEMBER, {}});
+        const std::vector<Record> records = {{sequence, CONTENT, 0, {}}};
+        term->on_read_ended(MEMBER.member, 0, &records);
+        term->on_delivery(CONNECTION, {MEMBER.subscription, TOPIC, 0, sequence, ++delivery_id,
+                                       attempt, 1, false, CONTENT});
+        if (broken.empty()) respond({});
+    }
+    // Of the latest delivery, whose entry gets mark 1.
+    void settle(Settle::Kind kind, const LedgerEntry& entry) {
+        ask(Settle{kind, MEMBER.subscription, TOPIC, 0, entry.sequence, delivery_id, 1});
+        term->on_appended(entry, 1);
+    }
+    void acknowledge_first() {
+        deliver(1);
+        settle(Settle::Kind::ACK, {LedgerEntry::Type::ACK, GROUP, 0, 1});
+    }
+    void retry_first() {
+        deliver(1);
+        settle(Settle::Kind::RETRY, {LedgerEntry::Type::FAIL, GROUP, 0, 1, 1, Next::BACK_OFF});
+        term->on_committed(1);
+        respond({});
+    }
+    PartitionModel& partition() const { return *term->find_partition(GROUP, 0); }
+
+    Settings settings{.lease = 2 * SECOND};
+    History history;
+    std::unique_ptr<TermModel> term;
+    Time time = 100 * SECOND;
+    Time resumed_at = 0;
+    bool disks_sync = true;
+    std::uint64_t slot = 0;
+    std::uint64_t delivery_id = std::uint64_t{1} << 40;
+    std::string broken;
+};
+
+TEST_F(Model, accepts_a_redelivery_after_its_backoff) {
+    retry_first();
+    time += SECOND;
+    deliver(1, 2);
+    term->check_timers();
+    EXPECT_EQ(broken, "");
+}
+
+TEST_F(Model, rejects_a_redelivery_a_millisecond_early) {
+    retry_first();
+    time += SECOND - MILLISECOND;
+    deliver(1, 2);
+    EXPECT_EQ(broken, "D5");
+}
+
+TEST_F(Model, rejects_a_new_message_ahead_of_one_whose_backoff_is_over) {
+    retry_first();
+    time += 2 * SECOND;
+    term->check_timers();
+    time += MILLISECOND;
+    deliver(2);
+    EXPECT_EQ(broken, "D6");
+}
+
+TEST_F(Model, rejects_a_lease_that_ends_early) {
+    deliver(1);
+    time += SECOND;
+    partition().on_deliveries_ended({1}, {});
+    EXPECT_EQ(broken, "D3, D9");
+}
+
+TEST_F(Model, rejects_a_lease_that_does_not_end_unless_the_broker_was_paused) {
+    deliver(1);
+    time += 3 * SECOND;
+    resumed_at = time;
+    term->check_timers();
+    EXPECT_EQ(broken, "");
+    time += SECOND;
+    term->check_timers();
+    EXPECT_EQ(broken, "D3");
+}
+
+TEST_F(Model, counts_a_failure_for_the_lowest_expired_message_only) {
+    deliver(1);
+    deliver(2);
+    time += 2 * SECOND;
+    partition().on_deliveries_ended({1, 2}, {});
+    EXPECT_EQ(broken, "D3");
+}
+
+TEST_F(Model, rejects_a_message_beyond_the_byte_credit) {
+    deliver(1);
+    deliver(2);
+    EXPECT_EQ(broken, "");
+    deliver(3);
+    EXPECT_EQ(broken, "C4");
+}
+
+TEST_F(Model, rejects_a_pull_that_waits_beside_a_message) {
+    ask(Pull{MEMBER, {}, 0, 0, 0, SECOND});
+    term->check_timers();
+    EXPECT_EQ(broken, "C1, D5");
+}
+
+TEST_F(Model, rejects_ok_before_the_commit) {
+    acknowledge_first();
+    respond({});
+    EXPECT_EQ(broken, "D1, D4");
+}
+
+TEST_F(Model, rejects_a_commit_that_the_disks_do_not_hold) {
+    acknowledge_first();
+    disks_sync = false;
+    term->on_committed(1);
+    EXPECT_EQ(broken, "D1, D4");
+}
+
+TEST_F(Model, lets_a_new_leader_forget_only_what_was_not_committed) {
+    acknowledge_first();
+    const Progress delivered{.next_first = 2, .unsettled = {{1, {.deliveries = 1}}}};
+    const Journal& journal = *history.groups.at(GROUP).partitions[0].journal;
+    EXPECT_TRUE(journal.may_lead_to({}));
+    EXPECT_TRUE(journal.may_lead_to(delivered));
+    term->on_committed(1);
+    lead(2, delivered);
+    EXPECT_EQ(broken, "D1, D4");
+}
+
+}  // namespace
+}  // namespace mortar::sim::model_test

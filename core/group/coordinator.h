@@ -150,7 +150,8 @@ class GroupCoordinator {
                             const Ownership& ownership);
     static Result<MutationBody> make_join(const LiveGroup& group, const Catalog& catalog);
     static Result<MutationBody> next_change(const LiveGroup& group, const Catalog& catalog);
-    Result<MutationId> propose(Fiber& fiber, std::function<Result<MutationBody>(const Catalog&)> make);
+    Result<MutationId> propose(Fiber& fiber,
+                               std::function<Result<MutationBody>(const Catalog&)> make);
     Result<MemberId> commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group);
     // What the catalog lacks of this group's truth is committed soon.
     void queue_change(const std::shared_ptr<LiveGroup>& group);

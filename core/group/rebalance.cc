@@ -87,7 +87,8 @@ Result<MutationBody> GroupCoordinator::next_change(const LiveGroup& group, const
     return MutationBody(std::move(body));
 }
 
-Result<MutationId> GroupCoordinator::propose(Fiber& fiber, std::function<Result<MutationBody>(const Catalog&)> make) {
+Result<MutationId> GroupCoordinator::propose(
+    Fiber& fiber, std::function<Result<MutationBody>(const Catalog&)> make) {
     if (observer_ != nullptr) observer_->on_proposal_started();
     Result<MutationId> committed = metadata_.propose(fiber, std::move(make));
     if (observer_ != nullptr)

@@ -19,7 +19,7 @@ bool PullModel::Waiting::is_satisfied() const {
 }
 
 void PullModel::start(const Pull& pull) {
-    Waiting& waiting = waiting_.emplace();
+    Waiting& waiting = waiting_.emplace(Waiting{});
     waiting.request = pull;
     waiting.window = member_.window();
     waiting.request.min_bytes = std::min(pull.min_bytes, waiting.window.free_bytes());

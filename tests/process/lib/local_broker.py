@@ -8,7 +8,6 @@ import tempfile
 import time
 import urllib.request
 
-
 RESERVED = []
 
 

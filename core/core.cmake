@@ -50,4 +50,5 @@ list(REMOVE_ITEM MORTAR_CORE_PARTS mortar_core_mqtt)
 mortar_core_archive(mortar_broker ${MORTAR_CORE_PARTS})
 target_link_libraries(mortar_broker PRIVATE roaring::roaring)
 
-mortar_optimize_lightly(mortar_core_admin mortar_core_http mortar_core_node)
+mortar_precompile_headers(${MORTAR_CORE_PARTS})
+mortar_optimize_lightly(mortar_core_admin mortar_core_broker mortar_core_http mortar_core_meta mortar_core_node)

@@ -43,6 +43,7 @@ mortar_program(mortarmq tools/cli/main.cc tools/cli/completion.cc)
 target_link_libraries(mortarmq PRIVATE mortar_cli mortar_command_line)
 mortar_compile_in_batches(mortarmq 2)
 mortar_optimize_lightly(mortarmq mortarmqd)
+mortar_precompile_headers(mortarmq mortarmqd mortar_cli mortar_command_line mortar_tools_common mortar_io_real)
 
 mortar_library(mortar_bench tools/bench)
 target_link_libraries(mortar_bench PUBLIC mortar_core mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)

@@ -10,7 +10,27 @@ function(mortar_compile_in_batches target size)
   endif()
 endfunction()
 
-# For code that no message passes through: argument and configuration parsing, status pages. It compiles a quarter faster.
+# For the targets of the first build: the standard headers are parsed once, and gcc collects its garbage less often. Builds with
+# clang or without batches do neither, so they still notice a missing include.
+function(mortar_precompile_headers)
+  if(NOT MORTAR_UNITY OR NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    return()
+  endif()
+  if(NOT TARGET mortar_headers)
+    file(CONFIGURE OUTPUT headers.cc CONTENT "")
+    add_library(mortar_headers OBJECT ${CMAKE_CURRENT_BINARY_DIR}/headers.cc)
+    target_link_libraries(mortar_headers PRIVATE mortar_flags)
+    target_precompile_headers(mortar_headers PRIVATE <algorithm> <array> <charconv> <cstring> <deque> <functional> <limits> <map>
+      <memory> <optional> <set> <span> <string> <string_view> <unordered_map> <utility> <variant> <vector>)
+  endif()
+  foreach(target ${ARGN})
+    target_precompile_headers(${target} REUSE_FROM mortar_headers)
+    # ccache needs the first option to cache such a file.
+    target_compile_options(${target} PRIVATE -fpch-preprocess --param=ggc-min-heapsize=786432)
+  endforeach()
+endfunction()
+
+# For code that no message passes through: arguments, configuration, metadata, status pages. It compiles a quarter faster.
 function(mortar_optimize_lightly)
   foreach(target ${ARGN})
     target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>

@@ -8,7 +8,7 @@ endfunction()
 set(CLI_SHARED tools/cli/http_get.cc tools/cli/line_reader.cc tools/cli/output.cc)
 mortar_library(mortar_tools_common tools/common EXCEPT command_line.cc)
 target_sources(mortar_tools_common PRIVATE ${CLI_SHARED})
-target_link_libraries(mortar_tools_common PUBLIC mortar_client)
+target_link_libraries(mortar_tools_common PUBLIC mortar_io_real)
 
 # The only target that compiles CLI11.
 add_library(mortar_command_line STATIC tools/common/command_line.cc)

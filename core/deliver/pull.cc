@@ -215,12 +215,15 @@ Result<void> Dispatcher::dispatch(Fiber& fiber, PullRun& run) {
     Subscriber& consumer = *run.consumer;
     run.has_no_credit = false;
     run.exceeds_window = false;
-    PartitionIndex at = consumer.first_partition;
-    std::size_t left_count = consumer.candidates.size();
-    for (bool is_first = run.sent_count == 0; left_count > 0 && may_send(run); --left_count) {
+    const PartitionIndex start = consumer.first_partition;
+    PartitionIndex at = start;
+    bool has_wrapped = false;
+    // Once around, whatever candidates are added during a read.
+    for (bool is_first = run.sent_count == 0; may_send(run);) {
         auto it = consumer.candidates.lower_bound(at);
-        if (it == consumer.candidates.end()) it = consumer.candidates.begin();
-        if (it == consumer.candidates.end()) break;
+        if (it == consumer.candidates.end() && !std::exchange(has_wrapped, true))
+            it = consumer.candidates.begin();
+        if (it == consumer.candidates.end() || (has_wrapped && *it >= start)) break;
         const PartitionIndex partition = *it;
         at = partition.next();
         MORTAR_TRY(serve(fiber, run, partition));

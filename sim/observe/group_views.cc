@@ -47,6 +47,10 @@ bool is_drained(Broker& broker) {
     return true;
 }
 
+bool is_ledger_moving(Broker& broker) {
+    return broker.catalog().ledger().first != broker.catalog().ledger().last;
+}
+
 std::string describe_groups(Broker& broker) {
     std::string text;
     for (const auto& [group_id, group] : broker.catalog().groups()) {

@@ -15,6 +15,8 @@ namespace mortar::sim {
 std::vector<GroupView> group_views(Broker& broker, const ReplicaView& office);
 // All that was appended is committed, and settled by every group.
 bool is_drained(Broker& broker);
+// A new log of the ledger was started, and the old one is not deleted yet.
+bool is_ledger_moving(Broker& broker);
 // For a violation: where each group stands, and the first message that one of them has not settled.
 std::string describe_groups(Broker& broker);
 Subject first_unsettled(Broker& broker);

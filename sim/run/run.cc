@@ -595,6 +595,12 @@ class Run {
         run_while([this] { return !workload_.consumers_done(); }, world_.now() + LEAVE_WITHIN);
         if (violations_.any()) return;
         judge_liveness(workload_.consumers_done(), "consumers leave within 30 s", "they do not");
+        const auto is_compacting = [this] {
+            return leader() == nullptr || is_ledger_moving(*leader()->broker());
+        };
+        run_while(is_compacting, world_.now() + HEALED_SERVICE_WITHIN);
+        if (violations_.any()) return;
+        judge_liveness(!is_compacting(), "a compaction of the ledger ends", "its old log stays");
     }
 
     // Of a group whose first SUB is still to come nothing is known, and nothing would be missing.

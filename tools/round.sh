@@ -57,18 +57,19 @@ kill_broker() {
 
 cluster() { "$round_tools/cluster" --dir "$work/cluster" --bin "$bin" "$@"; }
 
+# Another program can take a port at any moment before a node listens on it. Then the cluster moves to other ports.
 up_cluster() {
-    local base offset
-    while :; do
+    local base
+    for _ in $(seq 20); do
         base=$(free_port)
-        for offset in 0 1 2 10 11 12 20 21 22; do
-            is_port_free $((base + offset)) || continue 2
-        done
-        break
+        addr=127.0.0.1:$base,127.0.0.1:$((base + 10)),127.0.0.1:$((base + 20))
+        admin=127.0.0.1:$((base + 2))
+        cluster --base-port "$base" up >"$work/up" 2>&1 && return
+        grep -qsi "in.use" "$work/up" "$work"/cluster/node?/log || break
+        [ ! -f "$work/cluster/cluster" ] || cluster down --purge >/dev/null
     done
-    addr=127.0.0.1:$base,127.0.0.1:$((base + 10)),127.0.0.1:$((base + 20))
-    admin=127.0.0.1:$((base + 2))
-    cluster --base-port "$base" up >"$work/up" || { cat "$work/up" >&2; return 3; }
+    cat "$work/up" >&2
+    return 3
 }
 
 # Sets leader and leader_epoch, once there is one.
@@ -98,7 +99,14 @@ hit_nodes() {
 # --- both
 
 up() {
-    if [ "$nodes" -eq 1 ]; then write_config && start_broker; else up_cluster; fi
+    [ "$nodes" -eq 1 ] || { up_cluster; return; }
+    for _ in $(seq 20); do
+        write_config && start_broker 2>"$work/up" && return
+        grep -q ADDRESS_IN_USE "$work/up" || break
+        : >"$work/broker.out"
+    done
+    cat "$work/up" >&2
+    return 3
 }
 
 # Whatever runs; a signal to the script ends what it started.

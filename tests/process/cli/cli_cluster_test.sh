@@ -29,14 +29,21 @@ expect_groups() {
         [ "$seen" = "billing	orders	2	empty" ] || fail "groups list of node $n: $seen"
     done
 }
-expect_groups 1 2 3
-find_leader || exit 3
+# A stalled machine can cause an election at any time, so only responses from within one epoch are judged.
+ask_all_in_one_epoch() {
+    local n epoch
+    find_leader || exit 3
+    epoch=$leader_epoch
+    expect_groups 1 2 3
+    for n in 1 2 3; do curl -s "http://$(admin_of $n)/stats?group=billing" >"$work/answer$n"; done
+    find_leader && [ "$leader_epoch" = "$epoch" ]
+}
+wait_until 120 ask_all_in_one_epoch || fail "the leader keeps changing"
 for n in 1 2 3; do
-    curl -s "http://$(admin_of $n)/stats?group=billing" >"$work/answer"
     if [ "$n" -eq "$leader" ]; then
-        grep -q leader_admin "$work/answer" && fail "the leader sends others away"
+        grep -q leader_admin "$work/answer$n" && fail "the leader sends others away"
     else
-        grep -qF "\"leader_admin\":\"$(admin_of "$leader")\"" "$work/answer" || fail "node $n does not name the leader's admin server"
+        grep -qF "\"leader_admin\":\"$(admin_of "$leader")\"" "$work/answer$n" || fail "node $n does not name the leader's admin server"
     fi
 done
 
@@ -44,7 +51,8 @@ mq topics create lines --partitions 1 >/dev/null
 seq 5 >"$work/lines"
 script -qec "$bin/mortarmq --addr $addr produce lines $work/lines" /dev/null </dev/null >"$work/screen"
 grep -qa "published, .* waiting" "$work/screen" || fail "produce shows no progress on a terminal"
-mq produce lines "$work/lines" 2>&1 | grep -q "waiting" && fail "produce shows progress where there is no terminal"
+mq produce lines "$work/lines" >"$work/answer" 2>&1 || fail "produce from a file"
+grep -q "published, .* waiting" "$work/answer" && fail "produce shows progress where there is no terminal"
 
 # On a terminal of its own, until two tables were drawn.
 NO_COLOR=1 TERM=xterm script -qefc "exec $bin/mortarmq --admin $(admin_of $((leader % 3 + 1))) top --interval 1" /dev/null \
@@ -61,6 +69,7 @@ grep -qaF $'\e[1m' "$work/screen" && fail "top is bold although NO_COLOR is set"
 mq top >"$work/answer" 2>&1 </dev/null
 [ $? -eq 2 ] && grep -q -- "--once prints one table" "$work/answer" || fail "top without a terminal does not say what to do"
 
+find_leader || exit 3
 cluster kill "$leader" >/dev/null
 expect_groups $((leader % 3 + 1)) $(((leader + 1) % 3 + 1))
 exit $status

@@ -196,10 +196,9 @@ void Producer::enqueue(Partition& partition, Entry entry) {
     ++buffered_count_;
     buffered_bytes_ += entry.bytes();
     ++unresolved_count_;
-    const bool was_empty = partition.entries.empty();
-    const MonoTime deadline = entry.deadline;
+    // Also behind other entries: those may have timed out already, and then no timer runs.
+    wake_tender_at(entry.deadline);
     partition.entries.push_back(std::move(entry));
-    if (was_empty) wake_tender_at(deadline);
 }
 
 // Sends what may go: in order, while the window has room.

@@ -345,6 +345,27 @@ TEST(Producer, a_message_that_timed_out_under_way_is_still_stored_before_later_o
               (std::vector<std::string>{"a", "b"}));
 }
 
+TEST(Producer, a_message_behind_one_that_timed_out_keeps_its_own_deadline) {
+    ClientWorld world;
+    world.broker.add_topic("orders", 1);
+    world.broker.script = [&](wire::Op op, std::uint64_t) {
+        if (op != wire::Op::PUB) return Fault{};
+        world.net.acceptors.clear();
+        return Fault{Fault::Kind::DROP_AFTER};
+    };
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        Producer producer(world.env(), world.link_options(), {.delivery_timeout = seconds(3)});
+        producer.start();
+        ASSERT_TRUE(producer.publish(fiber, "orders", "", "a").is(ErrorCode::TIMED_OUT));
+        Result<Published> second = Published{};
+        const auto keep = [&](Result<Published> result) { second = std::move(result); };
+        ASSERT_TRUE(producer.publish_async(fiber, "orders", "", "b", keep).ok());
+        world.sleep(fiber, milliseconds(3'001));
+        EXPECT_TRUE(second.is(ErrorCode::TIMED_OUT));
+        producer.close(fiber);
+    }));
+}
+
 TEST(Producer, without_idempotence_an_unknown_outcome_is_reported_and_not_sent_again) {
     ClientWorld world;
     world.broker.add_topic("orders", 1);

@@ -30,6 +30,8 @@ std::string_view alarm_name(Alarm alarm) {
             return "follower_is_ahead";
         case Alarm::METADATA_MUTATION_DOES_NOT_FIT:
             return "metadata_mutation_does_not_fit";
+        case Alarm::LEDGER_NOT_MOVED:
+            return "ledger_not_moved";
     }
     MORTAR_UNREACHABLE();
 }

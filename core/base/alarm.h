@@ -22,6 +22,8 @@ enum class Alarm : std::uint8_t {
     COPIES_DIVERGED,
     FOLLOWER_IS_AHEAD,
     METADATA_MUTATION_DOES_NOT_FIT,
+    // A group's cursor cannot be decoded, so the ledger keeps its old log.
+    LEDGER_NOT_MOVED,
 };
 
 // The event's name in the log.

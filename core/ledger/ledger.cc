@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/base/assert.h"
+#include "core/env/raise_alarm.h"
 #include "core/fiber/deadline.h"
 
 namespace mortar {
@@ -237,8 +238,12 @@ void Ledger::move_when_large() {
             if (moved.ok() || moved.is(ErrorCode::CANCELLED)) break;
             // A bad cursor stays bad until its group changes or is deleted: log it once.
             const std::string reason = moved.error().to_string();
-            if (std::exchange(logged, reason) != reason || !moved.is(ErrorCode::DAMAGED))
+            const bool is_new = std::exchange(logged, reason) != reason;
+            if (!moved.is(ErrorCode::DAMAGED)) {
                 env_.log.warn("ledger_not_moved", {{"reason", reason}});
+            } else if (is_new) {
+                raise_alarm(env_.log, Alarm::LEDGER_NOT_MOVED, {{"reason", reason}});
+            }
             const MonoTime retry_at = deadline_after(env_.clock, LEDGER_MOVE_RETRY_DELAY);
             if (!env_.scheduler.sleep_until(fiber, retry_at).ok()) break;
         }

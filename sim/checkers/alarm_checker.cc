@@ -20,6 +20,8 @@ class NoFalseAlarm : public Checker {
         };
         if (is_divergence(alarm)) {
             judge(false, "no broker finds that the copies of a log have diverged", seen);
+        } else if (alarm == Alarm::LEDGER_NOT_MOVED) {
+            judge(false, "a broker can decode every cursor that it encodes", seen);
         } else {
             judge(rotted_.contains(broker),
                   "a broker reports damage only when its disk has lost what was synced", seen);

@@ -109,7 +109,7 @@ include(tools/programs.cmake)
 # Each has a private name that another file of its directory also has.
 mortar_compile_alone(core/log/checkpoint.cc nemesis/upgrade.cc
   nemesis/wipe.cc sim/search/crashpoints.cc sim/observe/image_reader.cc sim/search/minimize.cc sim/run/report.cc
-  tools/realsim/socket.cc)
+  sim/search/sweep.cc tools/realsim/socket.cc)
 
 include(io-real/install.cmake)
 include(tools/package/package.cmake)

@@ -24,6 +24,7 @@
 #include "core/wire/messages.h"
 #include "sim/observe/durable_logs.h"
 #include "sim/observe/image_reader.h"
+#include "sim/observe/replaced_disk.h"
 
 namespace mortar::sim {
 
@@ -89,6 +90,8 @@ struct MsgSent {
     OwnershipEpoch ownership_epoch;
     std::uint64_t digest = 0;
     std::uint64_t payload_bytes = 0;
+    ProducerId producer_id = {};
+    ProducerSeq producer_seq = {};
 };
 
 // A request of a consumer, as it leaves the client.
@@ -246,6 +249,13 @@ struct WorldView {
     std::function<MutationId(std::size_t broker)> applied = nullptr;
     // The broker is down, and will come back with an empty disk.
     std::function<bool(std::size_t broker)> has_lost_disk = nullptr;
+    std::map<std::size_t, ReplacedDisk> replaced = {};  // by broker
+
+    // The disk that a broker had before it became blank; null unless it still is.
+    const ReplacedDisk* disk_before_blank(std::size_t broker) const {
+        const auto found = replaced.find(broker);
+        return found == replaced.end() || read_state(durable[broker]) ? nullptr : &found->second;
+    }
 };
 
 // All wire and log checkers; liveness (13), determinism (16) and replaced files (17) are judged by the run itself.

@@ -88,10 +88,23 @@ class AckedDurable : public Checker {
              ++broker) {
             // It was durable there, and the reader here stops at what has rotted since.
             if (world_.rotten.contains({broker, key}) ||
-                is_of(request, logs_->find(broker, key, result.sequence, read)))
+                is_of(request, logs_->find(broker, key, result.sequence, read)) ||
+                (read == DurableLogs::Read::FROM_START &&
+                 was_on_replaced_disk(broker, key, request, result.sequence)))
                 ++count;
         }
         return count;
+    }
+    bool was_on_replaced_disk(std::size_t broker, PartitionKey key, const PubRequest& request,
+                              Sequence sequence) const {
+        const ReplacedDisk* disk = world_.disk_before_blank(broker);
+        if (disk == nullptr) return false;
+        const std::vector<Image> images = {disk->logs};
+        const bool was_there =
+            disk->rotten.contains(key) ||
+            is_of(request, DurableLogs(images).find(0, key, sequence, DurableLogs::Read::ON));
+        MORTAR_SOMETIMES(was_there, "checker: a majority includes a disk that was replaced");
+        return was_there;
     }
     static bool is_of(const PubRequest& request, const SeenRecord* record) {
         return record != nullptr && record->digest == request.digest &&

@@ -67,17 +67,28 @@ bool DurableLedger::holds(std::size_t broker, const Key& key, Read read) {
             return true;
         disk.logs.clear();
     }
-    const Image& image = world_.durable[broker];
+    disk.read_on(world_.durable[broker]);
+    if (disk.entries.contains(key)) return true;
+    const ReplacedDisk* replaced =
+        read == Read::FROM_START ? world_.disk_before_blank(broker) : nullptr;
+    if (replaced == nullptr) return false;
+    Disk earlier;
+    earlier.read_on(replaced->logs);
+    return earlier.entries.contains(key) ||
+           std::ranges::any_of(replaced->rotten,
+                               [](PartitionKey log) { return log.topic_id == LEDGER_TOPIC; });
+}
+
+void DurableLedger::Disk::read_on(const Image& image) {
     for (const std::string& name : image.names(LEDGER_DIRECTORY)) {
-        const auto on_value = [&entries = disk.entries](const SeenRecord& record, ByteSpan value) {
+        const auto on_value = [this](const SeenRecord& record, ByteSpan value) {
             parse_ledger_record(value, [&](const model::LedgerEntry& entry) {
                 entries.emplace(record.leader_epoch, entry);
             });
         };
         const std::string directory = LEDGER_DIRECTORY + ("/" + name);
-        (void)disk.logs.try_emplace(name, directory, on_value).first->second.advance(image);
+        (void)logs.try_emplace(name, directory, on_value).first->second.advance(image);
     }
-    return disk.entries.contains(key);
 }
 
 }  // namespace mortar::sim

@@ -23,6 +23,8 @@ class DurableLedger {
     struct Disk {
         std::map<std::string, LogFollower> logs;  // by directory name
         std::set<Key> entries;
+
+        void read_on(const Image& image);
     };
     enum class Read : std::uint8_t { NOTHING, ON, FROM_START };
 

@@ -12,6 +12,8 @@ const std::vector<RareEvent>& rare_events() {
         // These show that a frozen seed still reaches its bug.
         {NONE, "log: a batch continues after a full write chunk",
          "the next chunk may be its neighbor in memory", 3},
+        {NONE, "checker: a majority includes a disk that was replaced",
+         "its confirmation was on the way when the broker came back blank", 3},
         {NONE, "log: an interrupted removal is finished",
          "a crash left a renamed directory with files in it", 3},
         {NONE, "leftovers: a ledger log ended during the search",
@@ -207,6 +209,8 @@ const std::vector<RareEvent>& rare_events() {
          "a follower would never catch up otherwise"},
         {NONE, "catch_up_pace: in sync, producers let go", "and it did"},
         {NONE, "catch_up_pace: a follower does not catch up in spite of it", "or did not"},
+        {BOTH, "checker: a partition has forgotten an idle producer",
+         "the library takes a new id and goes on", 3},
         {BOTH, "ledger: moved to its next log", "the ledger starts a new log under load"},
         {BOTH, "ledger: a move goes on under the next leader", "a crash in the middle of that"},
         {THREE, "node: the ledger's log failed under the leader",

@@ -212,6 +212,8 @@ void Tap::broker_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             sent.ownership_epoch = msg->ownership_epoch;
             sent.digest = payload_digest(msg->key.data(), msg->key.size(), msg->value.data(),
                                          msg->value.size());
+            sent.producer_id = msg->producer_id;
+            sent.producer_seq = msg->producer_seq;
             sent.payload_bytes = msg->key.size() + msg->value.size();
             return tell([&](Checker& checker) { checker.on_msg(sent); });
         }

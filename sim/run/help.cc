@@ -104,6 +104,8 @@ const std::vector<CheckerInfo>& checker_list() {
          "time"},
         {28, "client-library",
          "the library sends what its application settled, and keeps its leases"},
+        {29, "publish-results",
+         "a publishing application gets one true result for each message, by its deadline"},
     };
     return CHECKERS;
 }

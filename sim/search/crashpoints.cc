@@ -30,6 +30,8 @@ RunOptions scenario() {
     options.nemesis = "none";
     options.pins = {{"nodes", 1},
                     {"raw_consumers", 0},
+                    {"jobs", 0},
+                    {"producer_crowd", 0},
                     {"backlog_ms", 0},
                     {"low_disk_ms", 0},
                     {"window_bytes", 2097152},

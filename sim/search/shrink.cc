@@ -34,6 +34,8 @@ const std::vector<Choice>& choices() {
         {"hostile", {0}},
         {"intruder", {0}},
         {"churn", {0}},
+        {"jobs", {0}},
+        {"producer_crowd", {0}},
         {"raw_consumers", {0, 1}},
         {"raw_partitions", {1, 2}},
         {"raw_backlog", {0}},

@@ -7,6 +7,7 @@
 #include "sim/checkers/library_checker.h"
 #include "sim/run/broker_node.h"
 #include "sim/workload/hostile.h"
+#include "sim/workload/job_workload.h"
 #include "sim/workload/raw_workload.h"
 
 namespace mortar::sim {
@@ -68,6 +69,8 @@ Workload::Workload(SimWorld& world, const Params& params, MonoTime faults_end)
     if (params["intruder"] != 0) intruder_ = &world.add_node("intruder");
     if (params["raw_consumers"] != 0 && consumes())
         raw_ = std::make_unique<RawWorkload>(world, params, faults_end);
+    if (params["jobs"] != 0 || params["producer_crowd"] != 0)
+        jobs_ = std::make_unique<JobWorkload>(world, params, faults_end);
 }
 
 bool Workload::consumes() const {
@@ -98,10 +101,11 @@ void Workload::start() {
         start_consumer(*app);
     for (const auto& app : churns_)
         start_churn(*app);
-    if (raw_ != nullptr) {
-        raw_->start(link_options("raw"),
-                    [this](std::string failure) { failures_.push_back(std::move(failure)); });
-    }
+    const auto on_failure = [this](std::string failure) {
+        failures_.push_back(std::move(failure));
+    };
+    if (raw_ != nullptr) raw_->start(link_options("raw"), on_failure);
+    if (jobs_ != nullptr) jobs_->start(link_options("jobs"), on_failure);
     const std::vector<std::string> addresses =
         client_addresses(static_cast<std::size_t>(params_["nodes"]));
     for (std::size_t i = 0; i < hostile_nodes_.size(); ++i) {
@@ -134,7 +138,7 @@ bool Workload::producers_done() const {
     const auto is_done = [](const auto& app) { return app->done; };
     return std::all_of(producers_.begin(), producers_.end(), is_done) &&
            std::all_of(churns_.begin(), churns_.end(), is_done) &&
-           (raw_ == nullptr || raw_->is_done());
+           (raw_ == nullptr || raw_->is_done()) && (jobs_ == nullptr || jobs_->is_done());
 }
 bool Workload::consumers_done() const {
     return std::all_of(consumers_.begin(), consumers_.end(),
@@ -398,6 +402,7 @@ void Workload::run_consumer(Fiber& fiber, ConsumerApp& app) {
         options.requests_renew = !uses_released_client();
         if (uses_released_client())
             options.lease = milliseconds(static_cast<std::int64_t>(params_["lease_ms"]));
+        if (libraries_ != nullptr) libraries_->watch_callbacks(*app.node, options);
         app.consumer_id = ++last_consumer_id_;
         app.consumer = std::make_unique<client::Consumer>(client::client_env(env),
                                                           link_options("consumer"), options);
@@ -409,6 +414,7 @@ void Workload::run_consumer(Fiber& fiber, ConsumerApp& app) {
         }
         if (libraries_ != nullptr) libraries_->on_consumer_ended(*app.node);
         app.consumer->close(fiber);
+        if (libraries_ != nullptr) libraries_->on_consumer_closed(*app.node);
     }
     app.done = true;
 }
@@ -427,9 +433,18 @@ std::unique_ptr<Checker> Workload::make_handler_checker(Violations& violations, 
 std::unique_ptr<Checker> Workload::make_library_checker(Violations& violations,
                                                         const WorldView& view) {
     auto checker = std::make_unique<LibraryChecker>(
-        violations, world_, view, milliseconds(static_cast<std::int64_t>(params_["lease_ms"])));
+        violations, world_, view, milliseconds(static_cast<std::int64_t>(params_["lease_ms"])),
+        params_["window"]);
     libraries_ = checker.get();
     return checker;
+}
+
+std::unique_ptr<Checker> Workload::make_producer_checker(Violations& violations) {
+    return jobs_ == nullptr ? nullptr : jobs_->make_checker(violations);
+}
+
+void Workload::on_bytes_read(const SimNode& node) {
+    if (libraries_ != nullptr) libraries_->on_bytes_read(node);
 }
 
 // False when cancelled.
@@ -453,6 +468,7 @@ bool Workload::run_handler(Fiber& fiber, Env& env, Rng& rng) {
 // False when the consumer is to leave and come back.
 bool Workload::consume_one(Fiber& fiber, ConsumerApp& app, Rng& rng, client::Consumer& consumer) {
     Env env = app.node->env();
+    if (libraries_ != nullptr) libraries_->on_waiting(*app.node);
     Result<client::Message> message = consumer.next(fiber, deadline_after(env.clock, STEP_WAIT));
     if (consumer.stats().subscriptions > 0) joined_groups_.insert(app.group);
     if (!message.ok()) {
@@ -498,8 +514,10 @@ bool Workload::consume_one(Fiber& fiber, ConsumerApp& app, Rng& rng, client::Con
     }
     if (handlers_ != nullptr) handlers_->on_ack(group, app.consumer_id, *message);
     if (libraries_ != nullptr) libraries_->on_settle(*app.node, *message, std::nullopt);
-    if (rng.chance_per_mille(params_["twice_per_mille"])) consumer.ack(*message);
+    const bool is_twice = rng.chance_per_mille(params_["twice_per_mille"]);
+    if (is_twice) consumer.ack(*message);
     if (rng.one_in(16)) {
+        if (libraries_ != nullptr && !is_twice) libraries_->on_awaited(*app.node, *message);
         if (consumer.ack_and_wait(fiber, *message).ok()) ++settled_;
     } else {
         consumer.ack(*message);

@@ -20,6 +20,7 @@
 namespace mortar::sim {
 
 class HandlerChecker;
+class JobWorkload;
 class LibraryChecker;
 class RawWorkload;
 
@@ -56,6 +57,9 @@ class Workload {
     std::unique_ptr<Checker> make_handler_checker(Violations& violations, bool has_faults);
     // The same for what their library sends.
     std::unique_ptr<Checker> make_library_checker(Violations& violations, const WorldView& view);
+    // The same for the publishing jobs; null if there are none.
+    std::unique_ptr<Checker> make_producer_checker(Violations& violations);
+    void on_bytes_read(const SimNode& node);
 
   private:
     struct ProducerApp {
@@ -112,7 +116,8 @@ class Workload {
     std::set<std::uint64_t> joined_groups_;
     std::vector<SimNode*> hostile_nodes_;
     SimNode* intruder_ = nullptr;
-    std::unique_ptr<RawWorkload> raw_;  // null without raw consumers
+    std::unique_ptr<RawWorkload> raw_;   // null without raw consumers
+    std::unique_ptr<JobWorkload> jobs_;  // null without publishing jobs
     std::vector<std::string> failures_;
     std::uint64_t published_ = 0;
     std::uint64_t settled_ = 0;

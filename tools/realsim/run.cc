@@ -47,6 +47,8 @@ std::map<std::string, std::uint64_t> with_defaults(const RealOptions& options) {
     pins.try_emplace("metadata_snapshot_records", 64);
     // They are there for the delivery model, which needs to see inside the brokers.
     pins.try_emplace("raw_consumers", 0);
+    pins.try_emplace("jobs", 0);
+    pins.try_emplace("producer_crowd", 0);
     pins.try_emplace("backlog_ms", 0);
     pins["latest_groups"] = 0;
     return pins;

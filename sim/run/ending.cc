@@ -1,0 +1,210 @@
+#include "sim/run/ending.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/base/assert.h"
+#include "sim/observe/group_views.h"
+#include "sim/run/phases.h"
+
+namespace mortar::sim {
+
+void Ending::run() {
+    heal_and_drain();
+    if (state_.is_cluster() && !state_.violations.any()) judge_replicas();
+    if (!state_.violations.any()) stop_gracefully();
+    if (!state_.violations.any()) look_for_the_last_time();
+}
+
+bool Ending::is_up() const {
+    return serving() && all_serve() && !leaders_.seen_leader()->restart_asked;
+}
+
+void Ending::judge_service() {
+    state_.run_while([this] { return !is_up(); }, state_.world.now() + HEALED_SERVICE_WITHIN);
+    if (state_.violations.any()) return;
+    judge_liveness(is_up(), "the broker serves within 30 s of the last fault", "it does not");
+}
+
+void Ending::heal_and_drain() {
+    MORTAR_SOMETIMES(serving() && leaders_.seen_leader()->restart_asked,
+                     "drain: the leader is restarting when the faults end");
+    judge_service();
+    if (state_.violations.any()) return;
+    const MonoTime limit = state_.world.now() + DRAIN_WITHIN;
+    state_.run_while([this] { return !workload_.producers_done(); }, limit);
+    if (state_.violations.any()) return;
+    judge_liveness(workload_.producers_done(), "after the last fault every PUB is decided",
+                   "producers still wait: " + all_fiber_names());
+    state_.run_while([this] { return !drained(); }, limit);
+    if (state_.violations.any()) return;
+    judge_liveness(
+        drained(), "after the last fault groups settle everything", drain_state(),
+        leaders_.leader() == nullptr ? Subject{} : first_unsettled(*leaders_.leader()->broker()));
+    if (state_.violations.any()) return;
+    // The seen leader is as old as the last look, and a deposed leader lacks what its successor has acknowledged.
+    BrokerNode& leading = *leaders_.leader();
+    MORTAR_SOMETIMES(&leading != leaders_.seen_leader(), "drain: it ends just after a failover");
+    // What a closed connection still had on its way may be published after this, when the consumers are gone.
+    leaders_.logs().note(*leading.broker());
+    leaders_.logs().show(leading, leading.cached_image());
+    drained_ends_ = leaders_.logs().last_sequences();
+    for (const std::string& failure : workload_.failures()) {
+        state_.violations.report(13, "clients get through after every honest crash", failure);
+    }
+    workload_.finish_consumers();
+    state_.run_while([this] { return !workload_.consumers_done(); },
+                     state_.world.now() + LEAVE_WITHIN);
+    if (state_.violations.any()) return;
+    judge_liveness(workload_.consumers_done(), "consumers leave within 30 s", "they do not");
+    const auto is_compacting = [this] {
+        BrokerNode* now = leaders_.leader();
+        return now == nullptr || is_ledger_moving(*now->broker()) || is_first_compaction_due(*now);
+    };
+    state_.run_while(is_compacting, state_.world.now() + HEALED_SERVICE_WITHIN);
+    if (state_.violations.any()) return;
+    judge_liveness(!is_compacting(), "a large ledger is compacted", "its old log stays");
+}
+
+bool Ending::drained() {
+    BrokerNode* leading = serving() ? leaders_.leader() : nullptr;
+    if (leading == nullptr || !is_drained(*leading->broker())) return false;
+    MORTAR_SOMETIMES(!workload_.all_groups_joined(),
+                     "drain: all is settled, but a group has not joined yet");
+    return workload_.all_groups_joined();
+}
+
+// Later compactions also depend on the size of the cursors.
+bool Ending::is_first_compaction_due(BrokerNode& leader) const {
+    const LedgerGenerations& ledger = leader.broker()->catalog().ledger();
+    if (ledger != LedgerGenerations{}) return false;
+    const PartitionKey key = ledger_log(ledger.last);
+    std::uint64_t bytes = 0;
+    const auto count = [&bytes](const SeenRecord&, ByteSpan value) { bytes += value.size(); };
+    (void)LogFollower(partition_folder(key.topic_id.value, key.partition.value), count)
+        .advance(leader.cached_image());
+    return bytes > state_.params["ledger_max_bytes"];
+}
+
+std::string Ending::drain_state() {
+    BrokerNode* leading = leaders_.leader();
+    if (leading == nullptr) return "nobody leads";
+    return (workload_.all_groups_joined() ? "" : "not all groups have joined; ") +
+           describe_groups(*leading->broker());
+}
+
+void Ending::judge_replicas() {
+    const MonoTime limit = state_.world.now() + CATCH_UP_WITHIN;
+    while (!state_.violations.any() && state_.world.now() < limit && !replicas_are_level())
+        state_.run_while([] { return true; }, std::min(limit, state_.world.now() + VIEW_EVERY * 2));
+    if (state_.violations.any()) return;
+    judge_liveness(replicas_are_level(), "after the last fault every broker catches up",
+                   "it does not: " + leaders_.logs().describe() + followers_behind());
+    if (state_.violations.any() || !serving()) return;
+    state_.view.rotten.clear();  // all copies are whole again
+    leaders_.logs().compare();
+}
+
+bool Ending::replicas_are_level() {
+    BrokerNode* leading = leaders_.leader();
+    if (leading == nullptr) return false;
+    leaders_.logs().note(*leading->broker());
+    leaders_.logs().show(*leading, leading->cached_image());
+    if (!leaders_.logs().are_level()) return false;
+    MORTAR_SOMETIMES(!std::ranges::all_of(leading->broker()->replica_status().followers,
+                                          &FollowerStatus::is_installed),
+                     "drain: a follower's logs are long enough, but it is not installed");
+    return followers_behind().empty();
+}
+
+std::string Ending::followers_behind() const {
+    BrokerNode* leading = leaders_.leader();
+    if (leading == nullptr) return "nobody leads; ";
+    std::string text;
+    for (const FollowerStatus& follower : leading->broker()->replica_status().followers) {
+        if (follower.is_installed && follower.lag_records == 0) continue;
+        text += fmt::format("node {} {}; ", follower.node_id.value,
+                            follower.is_installed ? "lags" : "is not installed");
+    }
+    return text;
+}
+
+void Ending::stop_gracefully() {
+    while (!all_stopped() && !state_.violations.any()) {
+        judge_service();
+        if (state_.violations.any()) return;
+        look_();
+        if (!serving()) continue;
+        leaders_.logs().note(*leaders_.seen_leader()->broker());
+        leaders_.logs().show(*leaders_.seen_leader(), leaders_.seen_leader()->cached_image());
+        for (auto& checker : state_.checkers)
+            checker->on_end(drained_ends_, workload_.groups());
+        const std::uint64_t restarts = state_.report.broker_restarts;
+        const auto went_down = [&] { return state_.report.broker_restarts != restarts; };
+        for (const auto& broker : state_.brokers) {
+            state_.tell(broker->name() + " is asked to stop");
+            broker->stop();
+        }
+        state_.run_while([&] { return !went_down() && !all_stopped(); },
+                         state_.world.now() + STOP_WITHIN);
+        if (state_.violations.any()) continue;
+        if (went_down()) {
+            // The others come back as well: those that have stopped, and those that are about to.
+            for (const auto& broker : state_.brokers) {
+                if (!broker->node().alive()) continue;
+                broker->restart_asked = true;
+                if (broker->stopped.has_value()) supervisor_.start_again(*broker, milliseconds(5));
+            }
+            continue;
+        }
+        judge_liveness(all_stopped(), "a broker that is asked to stop ends", all_fiber_names());
+    }
+}
+
+bool Ending::all_stopped() const {
+    return std::all_of(state_.brokers.begin(), state_.brokers.end(),
+                       [](const auto& broker) { return broker->stopped.has_value(); });
+}
+
+bool Ending::all_serve() const {
+    return std::all_of(state_.brokers.begin(), state_.brokers.end(),
+                       [](const auto& broker) { return broker->serving; });
+}
+
+void Ending::look_for_the_last_time() {
+    for (const auto& broker : state_.brokers) {
+        leaders_.logs().show(*broker, broker->durable_image());
+        broker->serving = false;
+    }
+    state_.world.run_for(seconds(1));
+    for (const auto& broker : state_.brokers) {
+        SimNode& node = broker->node();
+        const std::size_t sockets = state_.world.network().open_handles(node);
+        judge_bound(node.scheduler().fiber_count() == 0, "fibers " + broker->fiber_names());
+        judge_bound(sockets == 0, fmt::format("{} sockets", sockets));
+        broker->drop_broker();
+        judge_bound(node.disk().open_files() == 0,
+                    fmt::format("{} files", node.disk().open_files()));
+    }
+}
+
+std::string Ending::all_fiber_names() const {
+    std::string text;
+    for (const auto& broker : state_.brokers)
+        text += broker->fiber_names();
+    return text;
+}
+
+void Ending::judge_liveness(bool kept, const char* promise, const std::string& seen,
+                            const Subject& subject) {
+    ++state_.report.checks[13];
+    if (!kept) state_.violations.report(13, promise, seen, subject);
+}
+
+void Ending::judge_bound(bool kept, const std::string& seen) {
+    ++state_.report.checks[12];
+    if (!kept) state_.violations.report(12, "a stopped broker leaves nothing behind", seen);
+}
+
+}  // namespace mortar::sim

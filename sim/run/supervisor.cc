@@ -1,0 +1,53 @@
+#include "sim/run/supervisor.h"
+
+#include "core/base/assert.h"
+#include "sim/observe/metadata_reader.h"
+#include "sim/run/phases.h"
+
+namespace mortar::sim {
+
+void Supervisor::start(BrokerNode& broker) {
+    state_.tell(broker.name() + " starts");
+    state_.rare_watch.on_start(broker.index());
+    MORTAR_SOMETIMES(has_unsynced_metadata_log(broker.cached_image(), broker.durable_image()),
+                     "run: a start finds a metadata log whose name is not durable");
+    broker.start();
+}
+
+void Supervisor::on_end(BrokerNode& broker, const Result<void>& ended) {
+    if (ended.ok() && broker.stopping && broker.restart_asked)
+        return start_again(broker, milliseconds(5));
+    const std::string how =
+        ended.ok() ? std::string("without an error") : ended.error().to_string();
+    const bool may_give_up = disks_fail_ || faults_.fired().contains("fsync-fail");  // by an ambush
+    if (may_give_up && !(ended.ok() && broker.stopping)) {
+        // A supervisor starts again what gave up.
+        state_.tell(broker.name() + " stopped: " + how);
+        broker.restart_asked = true;
+        return start_again(broker, SUPERVISOR_WAITS);
+    }
+    if (!ended.ok() || !broker.stopping)
+        state_.violations.report(13, "the broker serves after every honest crash",
+                                 "it stopped: " + how);
+    broker.stopped = ended;
+}
+
+void Supervisor::restart_gracefully(BrokerNode& broker) {
+    if (!broker.serving || broker.stopping || broker.broker() == nullptr) return;
+    state_.tell(broker.name() + " is asked to restart");
+    MORTAR_SOMETIMES(true, "graceful restart");
+    broker.restart_asked = true;
+    broker.stop();
+}
+
+void Supervisor::start_again(BrokerNode& broker, Duration delay) {
+    state_.world.after(delay, [this, &broker] {
+        // A crash may have been faster.
+        if (!broker.restart_asked) return;
+        broker.node().kill();
+        on_down_(broker.node());
+        faults_.bring_back(broker.node(), milliseconds(5));
+    });
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,29 @@
+// supervisor: starts brokers, restarts them on request, and starts those again that gave up on a failing disk.
+#pragma once
+
+#include "nemesis/nemesis.h"
+#include "sim/run/run_state.h"
+
+namespace mortar::sim {
+
+class Supervisor {
+  public:
+    // on_down: called after the supervisor has killed a broker.
+    Supervisor(RunState& state, FaultRunner& faults, std::function<void(SimNode&)> on_down)
+        : state_(state), faults_(faults), on_down_(std::move(on_down)) {}
+
+    void expect_failing_disks(bool disks_fail) { disks_fail_ = disks_fail; }
+    void start(BrokerNode& broker);
+    void on_end(BrokerNode& broker, const Result<void>& ended);
+    // SIGTERM and a new process; nothing when it is down or not up yet.
+    void restart_gracefully(BrokerNode& broker);
+    void start_again(BrokerNode& broker, Duration delay);
+
+  private:
+    RunState& state_;
+    FaultRunner& faults_;
+    std::function<void(SimNode&)> on_down_;
+    bool disks_fail_ = false;
+};
+
+}  // namespace mortar::sim

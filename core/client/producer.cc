@@ -270,7 +270,7 @@ void Producer::on_answer(Partition& partition, std::uint64_t number, Result<Byte
     pop_done(partition);
     if (!partition.draining) {
         pump(partition);
-    } else if (partition.unanswered == 0) {
+    } else if (partition.unanswered == 0 && !closed_) {
         recover(partition);
     }
     drop_forgotten();
@@ -289,7 +289,7 @@ void Producer::on_failure(Partition& partition, Entry& entry, Error error) {
     }
     partition.failure_count = 0;
     partition.back_off = false;
-    if (error.code == ErrorCode::SEQ_EXPIRED && !closed_ && entry.seq > ProducerSeq(1)) {
+    if (error.code == ErrorCode::SEQ_EXPIRED && entry.seq > ProducerSeq(1)) {
         // The broker evicted this producer. It stores numbers without gaps: if no attempt stored this message, the first
         // unsettled one, none stored a later one, and a new id can neither duplicate nor reorder them.
         if (!entry.maybe_stored) {
@@ -314,7 +314,8 @@ void Producer::on_failure(Partition& partition, Entry& entry, Error error) {
 
 bool Producer::should_retry(const Partition& partition, const Entry& entry,
                             const Error& error) const {
-    if (closed_) return false;
+    // It stays queued for close, which tells whether it was sent.
+    if (closed_) return true;
     const ErrorInfo& info = error_info(error.code);
     const bool outcome_unknown = info.outcome == ErrorOutcome::UNKNOWN;
     if (outcome_unknown && !options_.idempotent) return false;

@@ -366,6 +366,30 @@ TEST(Producer, a_message_behind_one_that_timed_out_keeps_its_own_deadline) {
     }));
 }
 
+TEST(Producer, close_says_that_a_message_awaiting_its_retry_may_be_stored) {
+    ClientWorld world;
+    world.broker.add_topic("orders", 1);
+    world.broker.script = [](wire::Op op, std::uint64_t number) {
+        if (op != wire::Op::PUB) return Fault{};
+        return number == 1 ? Fault{Fault::Kind::ERROR_AFTER, ErrorCode::READ_ONLY_DEGRADED}
+                           : Fault{Fault::Kind::SILENCE};
+    };
+    std::vector<std::string> errors;
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        Producer producer(world.env(), world.link_options());
+        producer.start();
+        const auto keep = [&](Result<Published> result) {
+            errors.push_back(result.error().to_string());
+        };
+        ASSERT_TRUE(producer.publish_async(fiber, "orders", "", "a", keep).ok());
+        ASSERT_TRUE(producer.publish_async(fiber, "orders", "", "b", keep).ok());
+        world.sleep(fiber, milliseconds(100));
+        producer.close(fiber);
+    }));
+    EXPECT_EQ(errors, std::vector<std::string>(
+                          2, "CONNECTION_CLOSED: the producer was closed; it may be stored"));
+}
+
 TEST(Producer, without_idempotence_an_unknown_outcome_is_reported_and_not_sent_again) {
     ClientWorld world;
     world.broker.add_topic("orders", 1);

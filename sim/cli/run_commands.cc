@@ -44,9 +44,10 @@ bool can_be_explained(const RunReport& report) {
 
 // Prints what the file is about. False if the run missed one of its rare events.
 bool describe_seed(const SeedFile& file, const RunReport& report) {
+    if (!file.story.empty()) say("    when this seed was saved:\n");
     std::istringstream story(file.story);
     for (std::string line; std::getline(story, line);)
-        say("    {}\n", line);
+        say("      {}\n", line);
     bool reaches_all = true;
     for (const std::string& name : file.rare_events) {
         const bool is_reached = report.rare.contains(name);
@@ -54,7 +55,7 @@ bool describe_seed(const SeedFile& file, const RunReport& report) {
         reaches_all = reaches_all && is_reached;
     }
     for (const std::string& name : file.mutants)
-        say("    must fail with the mutant {}\n", name);
+        say("    the mutant that restores the bug: {}\n", name);
     if (!file.unproven.empty()) say("    not known to reach its bug: {}\n", file.unproven);
     return reaches_all;
 }

@@ -52,7 +52,8 @@ std::string checkers() {
     Rows rows;
     for (const CheckerInfo& checker : checker_list())
         rows.emplace_back(fmt::format("{:<2} {}", checker.number, checker.name), checker.invariant);
-    return "checkers (a run uses those that its cluster and workload can reach):\n" + format_rows(rows);
+    return "checkers (a run uses those that its cluster and workload can reach):\n" +
+           format_rows(rows);
 }
 std::string rare() {
     std::string text = fmt::format(

@@ -101,6 +101,7 @@ struct ConsumerRequest {
     GroupPartition where = {};  // ACK, PROGRESS, NACK
     Sequence sequence = {};
     std::optional<wire::NackReason> reason = {};
+    DeliveryId delivery_id = {};  // NACK
 };
 
 // Everything that a broker shows of one group, at a moment between two steps.

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "core/base/assert.h"
+
 namespace mortar::sim {
 
 void LibraryChecker::on_consumer_started(const SimNode& node, const std::string& group,
@@ -94,7 +96,7 @@ void LibraryChecker::on_settle(const SimNode& node, const client::Message& messa
     if (!reason) acknowledged_[app.group].insert(position);
     if (!app.session || !app.session->handler) return;
     app.session->handler.reset();
-    app.session->unsent[position] = {world_.now(), reason};
+    app.session->unsent[position] = {world_.now(), reason, message.delivery_id};
 }
 
 void LibraryChecker::on_consumer_request(ConnId conn, const ConsumerRequest& request) {
@@ -125,6 +127,12 @@ void LibraryChecker::on_consumer_request(ConnId conn, const ConsumerRequest& req
         const auto unsent = session.unsent.find(position);
         if ((request.kind != ACK && request.kind != NACK) || unsent == session.unsent.end())
             continue;
+        // The library gives up a delivery whose settlement was refused, even if a later one has come.
+        const bool is_older =
+            request.kind == NACK && request.delivery_id < unsent->second.delivery_id;
+        MORTAR_SOMETIMES(is_older,
+                         "checker: a NACK names an earlier delivery of a settled message");
+        if (is_older) continue;
         if (!ending_.contains(conn)) {
             judge_sent(app, position, unsent->second);
             judge_batch(app);

@@ -47,6 +47,7 @@ class LibraryChecker final : public Checker {
     struct Settlement {
         MonoTime at;
         std::optional<wire::NackReason> reason;
+        DeliveryId delivery_id;
         bool is_awaited = false;
     };
     struct Handler {

@@ -14,6 +14,8 @@ const std::vector<RareEvent>& rare_events() {
          "the next chunk may be its neighbor in memory", 3},
         {NONE, "checker: a majority includes a disk that was replaced",
          "its confirmation was on the way when the broker came back blank", 3},
+        {NONE, "checker: a NACK names an earlier delivery of a settled message",
+         "the library gives up the first delivery while it batches the ACK of the second", 3},
         {NONE, "log: an interrupted removal is finished",
          "a crash left a renamed directory with files in it", 3},
         {NONE, "leftovers: a ledger log ended during the search",

@@ -100,7 +100,7 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
                 where(connection, nack->subscription_id, nack->topic_id, nack->partition);
             request.sequence = nack->seq;
             request.ownership_epoch = nack->ownership_epoch;
-            told = {Kind::NACK, request.where, nack->seq, nack->reason};
+            told = {Kind::NACK, request.where, nack->seq, nack->reason, nack->delivery_id};
             break;
         }
         case wire::Op::HEARTBEAT: {

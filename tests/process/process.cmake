@@ -2,6 +2,8 @@
 # Each directory registers its tests in its own .cmake file. lib/ holds the code that they share.
 # The symbolic links in this directory keep the commands in the 0.1.0 manual working.
 set(PROCESS_DIR ${CMAKE_SOURCE_DIR}/tests/process)
+# Starts the command of each test that listens on ports.
+set(OWN_NETWORK ${PROCESS_DIR}/lib/own_network.sh)
 
 # The real broker, from outside. Each suite is a test of its own; a broker that hangs must not hang the rest.
 file(GLOB PROCESS_SOURCES CONFIGURE_DEPENDS tests/process/*/*_test.cc tests/process/lib/mortarmqd.cc tests/process/lib/stalled_disk.cc)
@@ -17,7 +19,7 @@ add_dependencies(process_tests mortarmqd mortarmq-bench)
 # Registers the named GoogleTest suites of process_tests.
 function(mortar_process_suites)
   foreach(suite ${ARGN})
-    add_test(NAME process.${suite} COMMAND process_tests --gtest_filter=${suite}.*)
+    add_test(NAME process.${suite} COMMAND ${OWN_NETWORK} $<TARGET_FILE:process_tests> --gtest_filter=${suite}.*)
     set_tests_properties(process.${suite} PROPERTIES TIMEOUT 300)
   endforeach()
 endfunction()

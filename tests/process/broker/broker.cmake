@@ -1,13 +1,13 @@
 # The broker as a process: configuration, failover, upgrades, monitoring and bad clients.
-add_test(NAME process.config_schema COMMAND ${PROCESS_DIR}/broker/config_schema_test.py $<TARGET_FILE:mortarmqd> ${CMAKE_SOURCE_DIR}/tools/config.schema.json)
+add_test(NAME process.config_schema COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/config_schema_test.py $<TARGET_FILE:mortarmqd> ${CMAKE_SOURCE_DIR}/tools/config.schema.json)
 set_tests_properties(process.config_schema PROPERTIES TIMEOUT 300)
-add_test(NAME process.metrics COMMAND ${PROCESS_DIR}/broker/metrics_test.sh ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.metrics COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/metrics_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.metrics PROPERTIES TIMEOUT 300)
-add_test(NAME process.upgrade COMMAND ${PROCESS_DIR}/broker/upgrade_test.sh ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.upgrade COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/upgrade_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.upgrade PROPERTIES TIMEOUT 300)
-add_test(NAME process.released_cursor COMMAND python3 -B ${PROCESS_DIR}/broker/released_cursor_test.py ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.released_cursor COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/released_cursor_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.released_cursor PROPERTIES TIMEOUT 300)
-add_test(NAME process.broker_arguments COMMAND ${PROCESS_DIR}/broker/broker_arguments_test.sh ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.broker_arguments COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/broker_arguments_test.sh ${CMAKE_BINARY_DIR}/bin)
 add_test(NAME process.dashboard COMMAND ${PROCESS_DIR}/broker/dashboard_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dashboard PROPERTIES TIMEOUT 300)
 
@@ -18,16 +18,16 @@ else()
   set(HOSTILE_WEB_LIMITS 16 inf)
 endif()
 
-add_test(NAME process.hostile_web COMMAND ${PROCESS_DIR}/broker/hostile_web_test.py ${CMAKE_SOURCE_DIR} $<TARGET_FILE:mortarmqd> ${HOSTILE_WEB_LIMITS})
+add_test(NAME process.hostile_web COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/hostile_web_test.py ${CMAKE_SOURCE_DIR} $<TARGET_FILE:mortarmqd> ${HOSTILE_WEB_LIMITS})
 set_tests_properties(process.hostile_web PROPERTIES TIMEOUT 300)
-add_test(NAME process.killround COMMAND ${CMAKE_SOURCE_DIR}/tools/killround --rounds 1 --within 60000 --bin ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.killround COMMAND ${OWN_NETWORK} ${CMAKE_SOURCE_DIR}/tools/killround --rounds 1 --within 60000 --bin ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.killround PROPERTIES TIMEOUT 300)
 
 # How soon writes go on is judged where nothing else runs; here it only must.
 foreach(hit "kill leader" "kill two" "kill all" "stop leader")
   string(REPLACE " " "_" name ${hit})
   separate_arguments(words UNIX_COMMAND "--${hit}")
-  add_test(NAME process.killround_${name} COMMAND ${CMAKE_SOURCE_DIR}/tools/killround --nodes 3 ${words} --rounds 1
+  add_test(NAME process.killround_${name} COMMAND ${OWN_NETWORK} ${CMAKE_SOURCE_DIR}/tools/killround --nodes 3 ${words} --rounds 1
     --within 60000 --bin ${CMAKE_BINARY_DIR}/bin)
   set_tests_properties(process.killround_${name} PROPERTIES TIMEOUT 300)
 endforeach()
@@ -40,7 +40,7 @@ if(NOT MORTAR_ASAN)
   add_library(hold_writes MODULE tests/process/broker/hold_writes.cc)
   target_link_libraries(hold_writes PRIVATE mortar_flags ${CMAKE_DL_LIBS})
   foreach(scenario held_writes corrupt_creation frozen frozen_and_corrupt)
-    add_test(NAME process.young_topic_${scenario} COMMAND
+    add_test(NAME process.young_topic_${scenario} COMMAND ${OWN_NETWORK}
       ${PROCESS_DIR}/broker/young_topic_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:hold_writes> ${scenario})
     set_tests_properties(process.young_topic_${scenario} PROPERTIES TIMEOUT 300 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
   endforeach()

@@ -54,7 +54,7 @@ class Node:
 
     def stats(self, query):
         """Empty while the node does not listen yet, or does not know what is asked for."""
-        assert self.process.poll() is None, f"node {self.id} exited with {self.process.returncode}"
+        assert self.process.poll() is None, f"node {self.id} exited with {self.process.returncode}: {self.log().splitlines()[-1:]}"
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
             with direct.open(f"http://{self.config['listen_admin']}/stats?{query}", timeout=PATIENCE_SECONDS) as response:

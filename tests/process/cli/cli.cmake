@@ -1,15 +1,15 @@
 # The command-line programs.
-add_test(NAME process.cli COMMAND ${PROCESS_DIR}/cli/cli_test.sh ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.cli COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/cli_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.cli PROPERTIES TIMEOUT 300)
-add_test(NAME process.cli_frozen COMMAND ${PROCESS_DIR}/docs/transcript_test.sh ${CMAKE_BINARY_DIR}/bin ${CMAKE_SOURCE_DIR}/tests/golden/cli.md)
+add_test(NAME process.cli_frozen COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/docs/transcript_test.sh ${CMAKE_BINARY_DIR}/bin ${CMAKE_SOURCE_DIR}/tests/golden/cli.md)
 set_tests_properties(process.cli_frozen PROPERTIES TIMEOUT 300)
-add_test(NAME process.completion COMMAND ${PROCESS_DIR}/cli/completion_test.sh ${CMAKE_BINARY_DIR}/bin ${CMAKE_SOURCE_DIR}/docs/cli.md)
+add_test(NAME process.completion COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/completion_test.sh ${CMAKE_BINARY_DIR}/bin ${CMAKE_SOURCE_DIR}/docs/cli.md)
 set_tests_properties(process.completion PROPERTIES TIMEOUT 300)
-add_test(NAME process.cli_cluster COMMAND ${PROCESS_DIR}/cli/cli_cluster_test.sh ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.cli_cluster COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/cli_cluster_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.cli_cluster PROPERTIES TIMEOUT 300)
-add_test(NAME process.dlq COMMAND ${PROCESS_DIR}/cli/dlq_test.sh ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.dlq COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/dlq_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dlq PROPERTIES TIMEOUT 300)
-add_test(NAME process.dump COMMAND ${PROCESS_DIR}/cli/dump_test.sh ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.dump COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/dump_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dump PROPERTIES TIMEOUT 300)
 
 # Those of the contract that are built.
@@ -19,4 +19,4 @@ foreach(program mortarmqd mortarmq sim mortarmq-bench mortarmq-hash-token mortar
   endif()
 endforeach()
 
-add_test(NAME process.programs COMMAND ${PROCESS_DIR}/cli/programs_test.sh ${CONTRACT_PROGRAMS})
+add_test(NAME process.programs COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/programs_test.sh ${CONTRACT_PROGRAMS})

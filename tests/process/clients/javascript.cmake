@@ -1,7 +1,7 @@
 # The JavaScript client.
 # Further arguments are the command. Tests that use the package ws find Debian's copy.
 function(mortar_javascript_test name tier)
-  add_test(NAME process.javascript_${name} COMMAND ${ARGN})
+  add_test(NAME process.javascript_${name} COMMAND ${OWN_NETWORK} ${ARGN})
   set_tests_properties(process.javascript_${name} PROPERTIES TIMEOUT 900 SKIP_RETURN_CODE 77 ENVIRONMENT NODE_PATH=/usr/share/nodejs)
   if(tier STREQUAL full)
     set_tests_properties(process.javascript_${name} PROPERTIES LABELS full)

@@ -14,9 +14,9 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release")
 endif()
 
 foreach(page cli configuration)
-  add_test(NAME process.page_${page} COMMAND ${PROCESS_DIR}/docs/transcript_test.sh ${CMAKE_BINARY_DIR}/bin ${CMAKE_SOURCE_DIR}/docs/${page}.md)
+  add_test(NAME process.page_${page} COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/docs/transcript_test.sh ${CMAKE_BINARY_DIR}/bin ${CMAKE_SOURCE_DIR}/docs/${page}.md)
   set_tests_properties(process.page_${page} PROPERTIES TIMEOUT 300)
 endforeach()
 
-add_test(NAME process.token_rotation COMMAND ${PROCESS_DIR}/docs/token_rotation_test.sh ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.token_rotation COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/docs/token_rotation_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.token_rotation PROPERTIES TIMEOUT 300)

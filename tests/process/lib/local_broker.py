@@ -13,12 +13,12 @@ RESERVED = []
 
 def free_ports(count):
     """Each stays bound, without listening, so that the kernel gives it to nobody but a server that asks for it by number."""
-    for _ in range(count):
-        holder = socket.socket()
+    holders = [socket.socket() for _ in range(count)]
+    for holder in holders:
         holder.bind(("127.0.0.1", 0))
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        RESERVED.append(holder)
-    return [holder.getsockname()[1] for holder in RESERVED[-count:]]
+    RESERVED.extend(holders)
+    return [holder.getsockname()[1] for holder in holders]
 
 
 class LocalBroker:

@@ -1,7 +1,7 @@
 # Installation, the CMake package and the Debian package.
 if(NOT MORTAR_ASAN)
   # An application would have to be built with the sanitizers too.
-  add_test(NAME process.find_package COMMAND ${PROCESS_DIR}/packaging/find_package.sh ${CMAKE_BINARY_DIR})
+  add_test(NAME process.find_package COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/packaging/find_package.sh ${CMAKE_BINARY_DIR})
   set_tests_properties(process.find_package PROPERTIES TIMEOUT 300)
 endif()
 

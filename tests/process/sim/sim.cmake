@@ -6,7 +6,7 @@ add_test(NAME process.sweep COMMAND ${PROCESS_DIR}/sim/sweep_test.sh $<TARGET_FI
 
 if(NOT MORTAR_ASAN)
   # A sanitizer will not stand behind another preloaded library.
-  add_test(NAME process.realsim COMMAND ${PROCESS_DIR}/sim/realsim_test.sh ${CMAKE_BINARY_DIR}/bin)
+  add_test(NAME process.realsim COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/sim/realsim_test.sh ${CMAKE_BINARY_DIR}/bin)
   set_tests_properties(process.realsim PROPERTIES TIMEOUT 300)
   add_library(adjacent_arrays MODULE tests/process/sim/adjacent_arrays.cc)
   target_link_libraries(adjacent_arrays PRIVATE mortar_flags)

@@ -13,23 +13,26 @@ import traceback
 sys.dont_write_bytecode = True
 from world import SCENARIOS, World
 
+FAILURE_CHARACTERS_MAX = 400
+
 for module in ("publishing", "consuming", "connections"):
     importlib.import_module(module)
 
 
 def run(name, options, command):
+    """Returns None if the scenario passes, and otherwise one line that says why it failed."""
     start = time.monotonic()
     with World(options.programs, command, options.websocket) as world:
         try:
             SCENARIOS[name][1](world)
-        except Exception:  # noqa: BLE001 (reported, so that the other scenarios still run)
+        except Exception as error:  # noqa: BLE001 (reported, so that the other scenarios still run)
             drivers = "".join(f"--- driver {number}\n{driver.report()}\n" for number, driver in enumerate(world.drivers, 1))
             logs = "".join(f"--- node {number}\n{node.log.read_text()[-1000:]}\n" for number, node in enumerate(world.nodes, 1)
                            if node.log.exists())
             print(f"FAILED {name}\n{traceback.format_exc()}{drivers}{logs}", flush=True)
-            return False
+            return f"FAILED {name}: {error!r}"[:FAILURE_CHARACTERS_MAX]
     print("; ".join([f"ok {name} ({time.monotonic() - start:.1f} s)", *world.notes]) + "\n", end="", flush=True)
-    return True
+    return None
 
 
 def main():
@@ -51,9 +54,9 @@ def main():
     descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))  # for the crowd
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:
-        results = list(pool.map(lambda name: run(name, options, command), names))
-    print(f"{sum(results)} of {len(results)} scenarios passed")
-    return int(not all(results))
+        failures = list(filter(None, pool.map(lambda name: run(name, options, command), names)))
+    print(*failures, f"{len(names) - len(failures)} of {len(names)} scenarios passed", sep="\n")
+    return int(bool(failures))
 
 
 if __name__ == "__main__":

@@ -1,9 +1,15 @@
 #!/usr/bin/env bash
 # Searches every state of a model with spin. Without a guard the search must find a state that breaks the property named;
-# with all guards it must find none, and must have used every step of the model. Each -D sets a bound or option of the model.
+# with all guards it must find none, and must have used every step of the model and met every REACH (reach.h).
+# Each -D sets a bound or option of the model. -O is for the compiler: a short search takes less time than optimizing it.
 set -euo pipefail
 
-usage="usage: check_model.sh [-DNAME[=VALUE]...] MODEL.pml [NO_GUARD PROPERTY]"
+usage="usage: check_model.sh [-OLEVEL] [-DNAME[=VALUE]...] MODEL.pml [NO_GUARD PROPERTY]"
+optimization=-O2
+if [[ ${1:-} == -O* ]]; then
+    optimization=$1
+    shift
+fi
 options=()
 while [[ ${1:-} == -D* ]]; do
     options+=("$1")
@@ -20,7 +26,7 @@ trap 'rm -rf "$work"' EXIT
 cd "$work"
 spin "${options[@]}" ${guard:+-D"$guard"} -a "$model"
 # Only assertions matter: NOREDUCE because every step uses shared state, so there is no order to reduce.
-"${CC:-cc}" -O2 -w -DSAFETY -DNOREDUCE -DMEMLIM=4000 -o pan pan.c
+"${CC:-cc}" "$optimization" -w -DSAFETY -DNOREDUCE -DPRINTF -DMEMLIM=4000 -o pan pan.c
 ./pan -m100000 -w24 >report
 
 fail() {
@@ -32,8 +38,12 @@ fail() {
 if [ -z "$guard" ]; then
     grep -q 'errors: 0' report || fail "the model breaks a property"
     ! grep -qE 'Search not completed|max search depth too small|out of memory' report || fail "the search did not end"
-    # All but the end, which it never comes to.
-    grep -q '(1 of [0-9]* states)' report || fail "a step of the model was never taken"
+    # All but the end of each process, which it never comes to.
+    [ "$(grep -c '(1 of [0-9]* states)' report)" -eq "$(grep -c '^unreached in ' report)" ] ||
+        fail "a step of the model was never taken"
+    for line in $(sed -n 's/.*"REACHED %d\\n", *\([0-9]*\).*/\1/p' pan.m); do
+        grep -qx "REACHED $line" report || fail "the condition in line $line of the model never held"
+    done
     grep -E 'states, stored|elapsed time' report
     exit 0
 fi

@@ -41,3 +41,68 @@ add_creation_test(orphan_unread_is_needed "UPGRADE;PARTITION_RECORDS=1" NO_ORPHA
 add_creation_test(creation_first_is_needed CORRUPTIONS=0 NO_CREATION_FIRST elects_at_once)
 add_creation_test(holds_records_without_creation_first "ONLY_LOSS;NO_CREATION_FIRST;PARTITION_RECORDS=1")
 add_creation_test(open_orphans_is_needed "CORRUPTIONS=0;UPGRADE" NO_OPEN_ORPHANS elects_at_once)
+
+# A test of journal.pml or trim.pml. A search that ends at the first failure is not worth optimizing.
+function(add_storage_test model name options)
+  list(TRANSFORM options PREPEND -D)
+  set(optimization -O1)
+  if(ARGN)
+    set(optimization -O0)
+  endif()
+  add_test(NAME model.${model}.${name} COMMAND ${CMAKE_SOURCE_DIR}/tests/model/check_model.sh
+    ${optimization} ${options} ${CMAKE_SOURCE_DIR}/tests/model/${model}.pml ${ARGN})
+  set_tests_properties(model.${model}.${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300)
+endfunction()
+
+# The model of one node's journal. One log is enough to show what each guard is for.
+set(ONE_LOG OTHER_RECORDS=0)
+set(ONE_SOUND_LOG OTHER_RECORDS=0 CORRUPTIONS=0)
+add_storage_test(journal holds_for_one_log "${ONE_LOG}")
+add_storage_test(journal holds_for_two_logs "RECORDS=1;EPOCHS=1")
+# Freeing files, and the manifest.
+add_storage_test(journal write_back_first_is_needed "${ONE_SOUND_LOG}" NO_WRITE_BACK_FIRST faulty_has_cause)
+add_storage_test(journal manifest_first_is_needed "${ONE_SOUND_LOG}" NO_MANIFEST_FIRST uncertain_has_cause)
+add_storage_test(journal install_manifest_is_needed "${ONE_LOG}" NO_INSTALL_MANIFEST keeps_base)
+add_storage_test(journal section_claims_are_needed "${ONE_LOG};ONLY=keeps_confirmed" NO_SECTION_CLAIMS keeps_confirmed)
+# Truncation and replay.
+add_storage_test(journal flush_first_is_needed "${ONE_SOUND_LOG}" NO_FLUSH_FIRST keeps_confirmed)
+add_storage_test(journal checkpoint_first_is_needed "${ONE_SOUND_LOG}" NO_CHECKPOINT_FIRST faulty_has_cause)
+add_storage_test(journal cut_id_is_needed "${ONE_SOUND_LOG};ONLY=never_returns" NO_CUT_ID never_returns)
+add_storage_test(journal cut_id_last_is_needed "${ONE_SOUND_LOG}" NO_CUT_ID_LAST faulty_has_cause)
+add_storage_test(journal stale_section_is_needed "${ONE_SOUND_LOG};ONLY=keeps_confirmed" NO_STALE_SECTION keeps_confirmed)
+add_storage_test(journal previous_is_needed "${ONE_LOG};ONLY=has_no_gap" NO_PREVIOUS has_no_gap)
+add_storage_test(journal overlap_is_needed "${ONE_SOUND_LOG}" NO_OVERLAP faulty_has_cause)
+add_storage_test(journal blind_claims_are_needed "${ONE_LOG};ONLY=keeps_confirmed" NO_BLIND_CLAIMS keeps_confirmed)
+add_storage_test(journal fresh_cut_id_is_needed "${ONE_LOG};ONLY=never_returns" NO_FRESH_CUT_ID never_returns)
+add_storage_test(journal repair_cut_id_is_needed "${ONE_LOG};EPOCHS=1;CUTS=0" NO_REPAIR_CUT_ID never_returns)
+add_storage_test(journal directory_sync_is_needed "${ONE_SOUND_LOG};ONLY=keeps_confirmed" NO_DIRECTORY_SYNC keeps_confirmed)
+# Torn rounds and torn segment tails.
+add_storage_test(journal round_mark_is_needed "${ONE_LOG}" NO_ROUND_MARK keeps_confirmed)
+add_storage_test(journal mark_first_is_needed "${ONE_LOG}" NO_MARK_FIRST keeps_confirmed)
+add_storage_test(journal extent_is_needed "${ONE_LOG}" NO_EXTENT keeps_confirmed)
+add_storage_test(journal excuse_is_needed "${ONE_SOUND_LOG}" NO_EXCUSE uncertain_has_cause)
+# A last round that may not be durable.
+add_storage_test(journal copy_is_needed "${ONE_SOUND_LOG};ONLY=keeps_confirmed" NO_COPY keeps_confirmed)
+add_storage_test(journal copy_first_is_needed "${ONE_LOG}" NO_COPY_FIRST keeps_confirmed)
+add_storage_test(journal atomic_copy_is_needed "${ONE_SOUND_LOG}" NO_ATOMIC_COPY uncertain_has_cause)
+add_storage_test(journal supersede_is_needed "${ONE_SOUND_LOG}" NO_SUPERSEDE uncertain_has_cause)
+add_storage_test(journal fence_is_needed "${ONE_SOUND_LOG};ONLY=keeps_confirmed" NO_FENCE keeps_confirmed)
+add_storage_test(journal reopen_wait_is_needed "${ONE_SOUND_LOG};ONLY=never_returns" NO_REOPEN_WAIT never_returns)
+# A limit, not a guard: a torn round makes the node uncertain even if direct writes have confirmed all of its records.
+add_storage_test(journal overtaken_round_leaves_doubt "${ONE_SOUND_LOG}" STRICT_CAUSE uncertain_has_cause)
+
+# The model of trimming.
+add_storage_test(trim holds UNSYNCED)
+add_storage_test(trim holds_over_three_epochs EPOCHS=3)
+add_storage_test(trim own_commit_is_needed "" NO_OWN_COMMIT keeps_start)
+add_storage_test(trim start_first_is_needed "" NO_START_FIRST leader_reaches_trim)
+add_storage_test(trim truncation_is_needed "" NO_TRUNCATION matches_committed)
+add_storage_test(trim truncation_first_is_needed "" NO_TRUNCATION_FIRST keeps_start)
+add_storage_test(trim later_start_is_needed "ONLY_LOSS;RECORDS=3;EPOCHS=1" NO_LATER_START leader_reaches_trim)
+add_storage_test(trim durable_settlement_is_needed "" NO_DURABLE_SETTLEMENT keeps_unsettled)
+# No leader depends on this guard: a replica that lacks a committed record loses every election to one that confirmed it.
+add_storage_test(trim keep_prefix_is_needed "" NO_KEEP_PREFIX keeps_committed)
+add_storage_test(trim holds_records_without_keep_prefix "ONLY_LOSS;NO_KEEP_PREFIX")
+# With one epoch nobody reconciles, and the reachability checks must say so.
+add_storage_test(trim unreached_state_is_reported EPOCHS=1)
+set_tests_properties(model.trim.unreached_state_is_reported PROPERTIES PASS_REGULAR_EXPRESSION "of the model never held")

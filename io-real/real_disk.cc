@@ -16,50 +16,16 @@
 #include <utility>
 
 #include "io-real/descriptor.h"
-#include "io-real/os_error.h"
+#include "io-real/disk_error.h"
+#include "io-real/file_cache.h"
 
 namespace mortar {
 namespace {
 
 constexpr std::size_t IOV_BATCH = 256;
 static_assert(IOV_BATCH <= IOV_MAX);
-constexpr mode_t FILE_MODE = 0644;
 constexpr mode_t FOLDER_MODE = 0755;
 constexpr mode_t PERMISSION_BITS = 0777;
-
-ErrorCode code_of(int error_number) {
-    switch (error_number) {
-        case ENOSPC:
-        case EDQUOT:
-            return ErrorCode::NO_SPACE;
-        case ENOENT:
-            return ErrorCode::NOT_FOUND;
-        case EEXIST:
-        case ENOTEMPTY:
-            return ErrorCode::ALREADY_EXISTS;
-        case EACCES:
-        case EPERM:
-        case EROFS:
-            return ErrorCode::PERMISSION_DENIED;
-        case EMFILE:
-        case ENFILE:
-            return ErrorCode::LIMIT_REACHED;
-        default:
-            return ErrorCode::IO_ERROR;
-    }
-}
-
-// what: "cannot write 4096 bytes at 81920 in".
-Error disk_error(int error_number, std::string_view what, const std::string& path) {
-    return make_error(code_of(error_number),
-                      fmt::format("{} {}: {}", what, path, os_reason(error_number)));
-}
-
-Result<Descriptor> open_path(const std::string& path, int flags) {
-    Descriptor opened(::open(path.c_str(), flags | O_CLOEXEC, FILE_MODE));
-    if (opened.get() < 0) return disk_error(errno, "cannot open", path);
-    return opened;
-}
 
 Result<void> sync_folder_at(const std::string& path) {
     const Descriptor folder = MORTAR_TRY(open_path(path, O_RDONLY | O_DIRECTORY));
@@ -118,10 +84,16 @@ Result<void> write_fully(int fd, const std::string& path, std::uint64_t file_off
 
 class RealFile final : public File {
   public:
-    RealFile(RealScheduler& loop, ThreadPool& threads, Descriptor descriptor, std::string path)
-        : loop_(loop), threads_(threads), fd_(descriptor.release()), path_(std::move(path)) {}
+    RealFile(RealScheduler& loop, ThreadPool& threads, FileCache& cache, FileCache::Handle entry,
+             std::string path)
+        : loop_(loop),
+          threads_(threads),
+          cache_(cache),
+          entry_(std::move(entry)),
+          path_(std::move(path)) {}
     ~RealFile() override {
-        threads_.run_detached([fd = fd_] { ::close(fd); });
+        if (cache_.drop(entry_))
+            threads_.run_detached([&cache = cache_] { cache.close_dropped(); });
     }
 
     Result<std::size_t> read_at(Fiber& fiber, std::uint64_t file_offset,
@@ -130,81 +102,96 @@ class RealFile final : public File {
         std::size_t done = 0;
         if (into.size() <= RealDisk::INLINE_READ_BYTES_MAX) {
             bool at_end = false;
-            done = read_cached(file_offset, into, at_end);
+            if (const std::optional<Use> use = cache_.use_if_open(entry_))
+                done = read_cached(use->fd(), file_offset, into, at_end);
             if (at_end || done == into.size()) return done;
         }
-        Result<std::size_t> rest = std::size_t{0};
-        threads_.run(
-            fiber, [&] { rest = read_fully(fd_, path_, file_offset + done, into.subspan(done)); });
-        return done + MORTAR_TRY(std::move(rest));
+        const auto read_rest = [&](Use& use) -> Result<void> {
+            done += MORTAR_TRY(read_fully(use.fd(), path_, file_offset + done, into.subspan(done)));
+            return {};
+        };
+        MORTAR_TRY(on_thread(fiber, read_rest));
+        return done;
     }
 
     Result<void> write_at(Fiber& fiber, std::uint64_t file_offset,
                           std::span<const ByteSpan> parts) override {
-        Result<void> result;
-        threads_.run(fiber, [&] { result = write_fully(fd_, path_, file_offset, parts); });
-        return result;
+        return on_thread(fiber, [&](Use& use) { return write_now(use, file_offset, parts); });
     }
 
     Result<void> sync_data(Fiber& fiber) override {
-        Result<void> result;
-        threads_.run(fiber, [&] { result = sync_now(); });
-        return result;
+        return on_thread(fiber, [&](Use& use) { return sync_now(use); });
     }
 
     Result<void> write_and_sync(Fiber& fiber, std::uint64_t file_offset,
                                 std::span<const ByteSpan> parts) override {
-        Result<void> result;
-        threads_.run(fiber, [&] {
-            result = write_fully(fd_, path_, file_offset, parts);
-            if (result.ok()) result = sync_now();
+        return on_thread(fiber, [&](Use& use) -> Result<void> {
+            MORTAR_TRY(write_now(use, file_offset, parts));
+            return sync_now(use);
         });
-        return result;
     }
 
     // Only a sync makes the file system write sizes and blocks.
     Result<void> write_back(Fiber& fiber) override { return sync_data(fiber); }
 
     Result<void> truncate(Fiber& fiber, std::uint64_t size_bytes) override {
-        Result<void> result;
-        threads_.run(fiber, [&] {
+        return on_thread(fiber, [&](Use& use) -> Result<void> {
             int outcome = 0;
             do {
-                outcome = ::ftruncate(fd_, static_cast<off_t>(size_bytes));
+                outcome = ::ftruncate(use.fd(), static_cast<off_t>(size_bytes));
             } while (outcome != 0 && errno == EINTR);
-            if (outcome != 0) result = disk_error(errno, "cannot change the size of", path_);
+            // An empty file has no page whose write-back could fail.
+            if (size_bytes > 0) use.note_write();
+            if (outcome != 0) return disk_error(errno, "cannot change the size of", path_);
+            return {};
         });
-        return result;
     }
 
     Result<std::uint64_t> size(Fiber& fiber) override {
-        Result<std::uint64_t> result = std::uint64_t{0};
+        struct stat status {};
+        MORTAR_TRY(on_thread(fiber, [&](Use& use) -> Result<void> {
+            if (::fstat(use.fd(), &status) != 0) return disk_error(errno, "cannot stat", path_);
+            return {};
+        }));
+        return static_cast<std::uint64_t>(status.st_size);
+    }
+
+  private:
+    using Use = FileCache::Use;
+
+    // The descriptor is taken on the thread, so queued work holds none and a reopen costs no extra hop.
+    template <class Work>
+    Result<void> on_thread(Fiber& fiber, Work work) {
+        Result<void> result;
         threads_.run(fiber, [&] {
-            struct stat status {};
-            if (::fstat(fd_, &status) != 0) {
-                result = disk_error(errno, "cannot stat", path_);
-            } else {
-                result = static_cast<std::uint64_t>(status.st_size);
-            }
+            Result<Use> use = cache_.use(entry_);
+            result = use.ok() ? work(*use) : Result<void>(std::move(use).error());
         });
         return result;
     }
 
-  private:
+    Result<void> write_now(Use& use, std::uint64_t file_offset,
+                           std::span<const ByteSpan> parts) const {
+        Result<void> written = write_fully(use.fd(), path_, file_offset, parts);
+        use.note_write();
+        return written;
+    }
+
     // On a thread.
-    Result<void> sync_now() const {
-        if (::fdatasync(fd_) != 0) return disk_error(errno, "cannot sync", path_);
+    Result<void> sync_now(Use& use) const {
+        if (const int failure = use.sync()) return disk_error(failure, "cannot sync", path_);
         return {};
     }
 
     // What the page cache holds, from the start of into. Errors are left to the thread, which meets
     // them again.
-    std::size_t read_cached(std::uint64_t file_offset, MutableByteSpan into, bool& at_end) {
+    static std::size_t read_cached(int fd, std::uint64_t file_offset, MutableByteSpan into,
+                                   bool& at_end) {
         std::size_t done = 0;
         while (done < into.size()) {
             iovec entry{.iov_base = into.data() + done, .iov_len = into.size() - done};
             const ssize_t count =
-                ::preadv2(fd_, &entry, 1, static_cast<off_t>(file_offset + done), RWF_NOWAIT);
+                ::preadv2(fd, &entry, 1, static_cast<off_t>(file_offset + done), RWF_NOWAIT);
             at_end = count == 0;
             if (count <= 0) break;
             done += static_cast<std::size_t>(count);
@@ -214,7 +201,8 @@ class RealFile final : public File {
 
     RealScheduler& loop_;
     ThreadPool& threads_;
-    int fd_;
+    FileCache& cache_;
+    FileCache::Handle entry_;
     std::string path_;
 };
 
@@ -325,10 +313,19 @@ int flags_of(OpenMode mode) {
 }  // namespace
 
 RealDisk::RealDisk(RealScheduler& loop, std::string root)
-    : loop_(loop), root_(std::move(root)), threads_(loop, THREADS) {
+    : loop_(loop),
+      root_(std::move(root)),
+      files_(std::make_unique<FileCache>()),
+      threads_(loop, THREADS) {
     while (root_.size() > 1 && root_.back() == '/')
         root_.pop_back();
     if (root_.empty()) root_ = ".";
+}
+
+RealDisk::~RealDisk() = default;
+
+void RealDisk::limit_open_files(std::size_t descriptors_max) {
+    files_->set_limit(descriptors_max);
 }
 
 std::string RealDisk::full(const std::string& path) const {
@@ -339,30 +336,24 @@ std::string RealDisk::full(const std::string& path) const {
 
 Result<std::unique_ptr<File>> RealDisk::open(Fiber& fiber, const std::string& path, OpenMode mode) {
     const std::string where = full(path);
-    Result<Descriptor> opened = Descriptor(-1);
-    threads_.run(fiber, [&] { opened = open_path(where, flags_of(mode)); });
+    Result<FileCache::Handle> opened = FileCache::Handle();
+    threads_.run(fiber, [&] { opened = files_->open(where, flags_of(mode)); });
     return std::unique_ptr<File>(
-        std::make_unique<RealFile>(loop_, threads_, MORTAR_TRY(std::move(opened)), where));
+        std::make_unique<RealFile>(loop_, threads_, *files_, MORTAR_TRY(std::move(opened)), where));
 }
 
 Result<void> RealDisk::rename(Fiber& fiber, const std::string& from, const std::string& to) {
     const std::string old_path = full(from);
     const std::string new_path = full(to);
     Result<void> result;
-    threads_.run(fiber, [&] {
-        if (::rename(old_path.c_str(), new_path.c_str()) != 0) {
-            result = disk_error(errno, fmt::format("cannot rename {} to", old_path), new_path);
-        }
-    });
+    threads_.run(fiber, [&] { result = files_->rename(old_path, new_path); });
     return result;
 }
 
 Result<void> RealDisk::remove(Fiber& fiber, const std::string& path) {
     const std::string where = full(path);
     Result<void> result;
-    threads_.run(fiber, [&] {
-        if (::remove(where.c_str()) != 0) result = disk_error(errno, "cannot remove", where);
-    });
+    threads_.run(fiber, [&] { result = files_->remove(where); });
     return result;
 }
 

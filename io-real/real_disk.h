@@ -20,6 +20,8 @@
 
 namespace mortar {
 
+class FileCache;
+
 class RealDisk final : public Disk {
   public:
     // Syncs of so many files go to the disk at once: it does several in little more time than one. Measured with three nodes,
@@ -27,8 +29,14 @@ class RealDisk final : public Disk {
     static constexpr std::size_t THREADS = 16;
     // A longer read copies for so long that it would hold up the loop.
     static constexpr std::size_t INLINE_READ_BYTES_MAX = 262'144;
+    // Not counted by limit_open_files: a directory that each thread lists or syncs, and the lock file.
+    static constexpr std::size_t OTHER_DESCRIPTORS_MAX = THREADS + 1;
 
     RealDisk(RealScheduler& loop, std::string root);
+    ~RealDisk() override;
+
+    // Any number of Files then share so many descriptors (file_cache.h). Call it before the first open.
+    void limit_open_files(std::size_t descriptors_max);
 
     Result<std::unique_ptr<File>> open(Fiber& fiber, const std::string& path,
                                        OpenMode mode) override;
@@ -49,6 +57,7 @@ class RealDisk final : public Disk {
 
     RealScheduler& loop_;
     std::string root_;
+    std::unique_ptr<FileCache> files_;  // outlives the threads
     ThreadPool threads_;
 };
 

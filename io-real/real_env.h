@@ -39,6 +39,7 @@ class RealEnv {
     Env env();
     RealScheduler& scheduler() { return *loop_; }
     RealLog& log() { return log_; }
+    RealDisk& disk() { return *disk_; }
     // Until scheduler().stop().
     void run() { loop_->run(); }
     // Ends the disk threads and unwinds all fibers. Not from a fiber. Idempotent; nothing runs

@@ -214,7 +214,7 @@ Result<void> Broker::serve(Fiber& fiber) {
     }
     parts.server = std::make_unique<SessionServer>(
         SessionContext{env_, *parts.office, parts.auth, parts.frame_budget},
-        std::move(parts.client_listener));
+        std::move(parts.client_listener), options_.connection_count_max);
     parts.accepting.spawn("broker.accept",
                           [&server = *parts.server](Fiber& own) { server.serve(own); });
     if (parts.ws_listener != nullptr) {

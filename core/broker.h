@@ -25,12 +25,14 @@
 #include "core/meta/catalog.h"
 #include "core/node/config.h"
 #include "core/replica/node.h"
+#include "core/session/limits.h"
 
 namespace mortar {
 
 struct BrokerOptions {
     Config config;
     bool is_dev = false;
+    std::size_t connection_count_max = CONNECTION_COUNT_MAX;  // TCP and WebSocket together
     // Not configuration; the simulator makes them small to reach what is rare.
     std::uint64_t checkpoint_every_bytes = LogOptions{}.checkpoint_every_bytes;
     std::uint64_t ledger_bytes_min = LEDGER_BYTES_MIN;

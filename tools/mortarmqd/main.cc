@@ -17,6 +17,7 @@
 #include "io-real/real_env.h"
 #include "tools/common/command_line.h"
 #include "tools/common/program.h"
+#include "tools/mortarmqd/descriptor_budget.h"
 
 namespace {
 
@@ -145,11 +146,14 @@ int serve(Config config, bool is_dev) {
     Result<std::unique_ptr<mortar::RealEnv>> created = mortar::RealEnv::create(env_options(config));
     if (!created.ok()) return fail(created.error());
     mortar::RealEnv& env = **created;
+    const Result<std::size_t> connections_max = mortar::budget_descriptors(env, config);
+    if (!connections_max.ok()) return fail(connections_max.error());
     std::optional<Result<void>> ended;
     {
         mortar::BrokerOptions options;
         options.config = config;
         options.is_dev = is_dev;
+        options.connection_count_max = *connections_max;
         // To whom started us, when it asked for that; else nothing happens.
         options.on_ready = [] { sd_notify(0, "READY=1"); };
         mortar::Broker broker(env.env(), std::move(options));

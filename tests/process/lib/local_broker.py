@@ -22,7 +22,8 @@ def free_ports(count):
 
 
 class LocalBroker:
-    def __init__(self, programs):
+    def __init__(self, programs, descriptor_limit=None):
+        self.descriptor_limit = descriptor_limit
         self.programs = pathlib.Path(programs)
         self.directory = tempfile.TemporaryDirectory()
         self.root = pathlib.Path(self.directory.name)
@@ -36,7 +37,10 @@ class LocalBroker:
         settings = {"listen_client": self.address, "listen_peer": self.peer, "listen_admin": self.admin}
         config.write_text(json.dumps({**settings, **options, "listen_ws": self.websocket, "data_dir": str(self.data)}))
         with self.log.open("a") as log:
-            self.process = subprocess.Popen([self.programs / "mortarmqd", "--config", config], stdout=log, stderr=log)
+            command = [self.programs / "mortarmqd", "--config", config]
+            if self.descriptor_limit:
+                command = ["prlimit", f"--nofile={self.descriptor_limit}", *command]
+            self.process = subprocess.Popen(command, stdout=log, stderr=log)
         deadline = time.monotonic() + 30
         while not self.is_ready():
             assert self.process.poll() is None and time.monotonic() < deadline, self.log.read_text()

@@ -5,7 +5,6 @@
 #include <fmt/format.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <sys/uio.h>
 #include <unistd.h>
 #include <algorithm>
@@ -17,6 +16,7 @@
 
 #include "io-real/descriptor.h"
 #include "io-real/disk_error.h"
+#include "io-real/disk_space.h"
 #include "io-real/file_cache.h"
 
 namespace mortar {
@@ -248,7 +248,8 @@ Result<std::unique_ptr<DiskLock>> lock_at(const std::string& path) {
     return std::unique_ptr<DiskLock>(std::make_unique<RealDiskLock>(std::move(descriptor), path));
 }
 
-Result<std::vector<DirEntry>> list_at(const std::string& path) {
+// A link to a directory counts as one only in the root, so that a walk of the tree cannot run in a circle.
+Result<std::vector<DirEntry>> list_at(const std::string& path, bool is_root) {
     const std::unique_ptr<DIR, int (*)(DIR*)> folder(::opendir(path.c_str()), &::closedir);
     if (folder == nullptr) return disk_error(errno, "cannot list", path);
     std::vector<DirEntry> entries;
@@ -267,7 +268,7 @@ Result<std::vector<DirEntry>> list_at(const std::string& path) {
         struct stat behind {};
         if (S_ISLNK(mode) && ::fstatat(::dirfd(folder.get()), found->d_name, &behind, 0) == 0)
             mode = behind.st_mode;
-        entries.push_back({name, S_ISDIR(status.st_mode),
+        entries.push_back({name, S_ISDIR(is_root ? mode : status.st_mode),
                            static_cast<std::uint64_t>(status.st_size), mode & PERMISSION_BITS});
     }
     if (errno != 0) return disk_error(errno, "cannot list", path);
@@ -360,7 +361,10 @@ Result<void> RealDisk::remove(Fiber& fiber, const std::string& path) {
 Result<std::vector<DirEntry>> RealDisk::list(Fiber& fiber, const std::string& folder) {
     const std::string where = full(folder);
     Result<std::vector<DirEntry>> result = std::vector<DirEntry>();
-    threads_.run(fiber, [&] { result = list_at(where); });
+    threads_.run(fiber, [&] { result = list_at(where, folder.empty()); });
+    // Where topics/ is a mount point, this belongs to the file system. It is not data, and only root may list it.
+    if (result.ok() && folder == "topics")
+        std::erase_if(*result, [](const DirEntry& entry) { return entry.name == "lost+found"; });
     return result;
 }
 
@@ -380,15 +384,7 @@ Result<void> RealDisk::sync_folder(Fiber& fiber, const std::string& folder) {
 
 Result<DiskSpace> RealDisk::space(Fiber& fiber) {
     Result<DiskSpace> result = DiskSpace{};
-    threads_.run(fiber, [&] {
-        struct statvfs status {};
-        if (::statvfs(root_.c_str(), &status) != 0) {
-            result = disk_error(errno, "cannot read the free space of", root_);
-        } else {
-            result =
-                DiskSpace{status.f_bavail * status.f_frsize, status.f_blocks * status.f_frsize};
-        }
-    });
+    threads_.run(fiber, [&] { result = data_directory_space(root_); });
     return result;
 }
 

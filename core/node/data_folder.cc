@@ -39,9 +39,16 @@ std::string_view trimmed(std::string_view text) {
     return text.substr(first, text.find_last_not_of(BLANKS) - first + 1);
 }
 
+// The volume of topics/ is mounted or linked before the first start.
+Result<bool> is_unused_volume(Fiber& fiber, Disk& disk, const DirEntry& entry) {
+    if (entry.name != "topics" || !entry.is_folder) return false;
+    return MORTAR_TRY(disk.list(fiber, entry.name)).empty();
+}
+
 Result<NodeIdentity> create_identity(Fiber& fiber, Env& env, const Config& config, bool is_dev) {
     // A folder with data has had an identity. Without it nobody can tell whose data that is.
     for (const DirEntry& entry : MORTAR_TRY(env.disk.list(fiber, ""))) {
+        if (MORTAR_TRY(is_unused_volume(fiber, env.disk, entry))) continue;
         if (entry.name == "metadata" || entry.name == "topics" || entry.name == "groups") {
             return damaged_identity("missing, but there is " + entry.name + "/ in the data_dir");
         }

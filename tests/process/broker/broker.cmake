@@ -9,6 +9,8 @@ add_test(NAME process.released_cursor COMMAND ${OWN_NETWORK} python3 -B ${PROCES
 set_tests_properties(process.released_cursor PROPERTIES TIMEOUT 300)
 add_test(NAME process.descriptor_limit COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/descriptor_limit_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.descriptor_limit PROPERTIES TIMEOUT 300)
+add_test(NAME process.topics_volume COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/topics_volume_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.topics_volume PROPERTIES TIMEOUT 300)
 add_test(NAME process.broker_arguments COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/broker_arguments_test.sh ${CMAKE_BINARY_DIR}/bin)
 add_test(NAME process.dashboard COMMAND ${PROCESS_DIR}/broker/dashboard_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dashboard PROPERTIES TIMEOUT 300)

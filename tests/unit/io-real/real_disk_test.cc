@@ -118,6 +118,18 @@ TEST(RealDisk, tells_who_may_read_a_file_and_what_is_behind_a_link) {
     });
 }
 
+TEST(RealDisk, lists_a_link_to_a_directory_as_one_in_the_root_only) {
+    const testing::TempFolder volume;
+    RealWorld world;
+    std::filesystem::create_directory_symlink(volume.path, world.folder.path + "/topics");
+    std::filesystem::create_directory_symlink(".", volume.path + "/circle");
+    world.run_fiber([&](Fiber& fiber) {
+        Disk& disk = world.env().disk;
+        EXPECT_TRUE(disk.list(fiber, "").value().at(0).is_folder);
+        EXPECT_FALSE(disk.list(fiber, "topics").value().at(0).is_folder);
+    });
+}
+
 TEST(RealDisk, makes_lists_renames_and_removes) {
     RealWorld world;
     world.run_fiber([&](Fiber& fiber) {

@@ -11,6 +11,8 @@
 #include "core/node/addresses.h"
 #include "core/node/data_folder.h"
 #include "core/node/format_check.h"
+#include "core/node/format_converter.h"
+#include "core/partition/log_trimmer.h"
 #include "core/partition/node_storage.h"
 #include "core/peer/peer_link.h"
 #include "core/replica/node.h"
@@ -37,12 +39,15 @@ StorageOptions storage_options(const BrokerOptions& options) {
     storage.metadata_snapshot_records = options.config.metadata_snapshot_records;
     storage.log.segment_max_bytes = options.config.segment_max_bytes;
     storage.log.checkpoint_every_bytes = options.checkpoint_every_bytes;
+    storage.journal = options.journal;
     return storage;
 }
 
 // A start that fails half way through its repairs would leave another folder than it found.
 Result<void> check_space_to_start(Fiber& fiber, Disk& disk, const std::string& data_dir) {
-    const DiskSpace space = MORTAR_TRY(disk.space(fiber));
+    DiskSpace space = MORTAR_TRY(disk.space(fiber));
+    if (space.free_bytes < START_FREE_BYTES_MIN && disk.remove(fiber, RESERVE_PATH).ok())
+        space = MORTAR_TRY(disk.space(fiber));
     if (space.free_bytes >= START_FREE_BYTES_MIN) return {};
     return make_error(ErrorCode::NO_SPACE,
                       "data_dir " + data_dir + ": " + std::to_string(space.free_bytes) +
@@ -58,6 +63,7 @@ struct BrokerParts {
         : storage(env, storage_options(options)),
           accepting(env.scheduler),
           keeping(env.scheduler),
+          maintaining(env.scheduler),
           playing(env.scheduler) {}
 
     std::unique_ptr<Listener> client_listener;
@@ -68,6 +74,9 @@ struct BrokerParts {
     ClientAuth auth;
     SecretKey peer_key{};
     NodeStorage storage;
+    std::unique_ptr<FormatConverter> converter;
+    std::unique_ptr<LogTrimmer> trimmer;
+    std::unique_ptr<DiskMonitor> monitor;
     std::unique_ptr<LeaderOffice> office;
     std::unique_ptr<peer::PeerLinks> links;  // in a cluster of more than one
     std::unique_ptr<ReplicaNode> replica;
@@ -75,6 +84,7 @@ struct BrokerParts {
     std::unique_ptr<SessionServer> server;
     Group accepting;
     Group keeping;
+    Group maintaining;
     Group playing;                       // its part in the cluster
     std::optional<Result<void>> played;  // how that ended
 };
@@ -146,8 +156,36 @@ Result<void> Broker::listen() {
 
 Result<void> Broker::recover(Fiber& fiber) {
     MORTAR_TRY(parts_->storage.open_metadata(fiber));
+    if (parts_->folder->identity().format >= 2) MORTAR_TRY(parts_->storage.open_journal(fiber));
+    if (knows_format_2()) build_maintenance();
     build_replica();
     return parts_->storage.open_partitions(fiber, *parts_->replica);
+}
+
+void Broker::build_maintenance() {
+    NodeStorage& storage = parts_->storage;
+    parts_->converter = std::make_unique<FormatConverter>(env_, *parts_->folder,
+                                                          *storage.metadata(), storage.journal());
+    parts_->trimmer = std::make_unique<LogTrimmer>(env_, *storage.metadata(), *storage.partitions(),
+                                                   options_.retention_interval);
+    DiskMonitor::Options monitor;
+    monitor.has_peers = is_cluster();
+    monitor.reserve_bytes = options_.reserve_bytes;
+    monitor.has_journal = [&storage] { return storage.journal().is_enabled(); };
+    monitor.has_failed_log = [&storage] {
+        return storage.partitions()->closed_count() > 0 || storage.metadata()->is_closed() ||
+               storage.journal().is_broken();
+    };
+    monitor.on_out_of_space = [this](bool is_out) { parts_->replica->set_out_of_space(is_out); };
+    parts_->monitor = std::make_unique<DiskMonitor>(env_, std::move(monitor));
+}
+
+void Broker::start_maintenance() {
+    BrokerParts& parts = *parts_;
+    parts.maintaining.spawn("broker.format",
+                            [&parts](Fiber& fiber) { parts.converter->run(fiber); });
+    parts.maintaining.spawn("broker.trim", [&parts](Fiber& fiber) { parts.trimmer->run(fiber); });
+    parts.maintaining.spawn("broker.disk", [&parts](Fiber& fiber) { parts.monitor->run(fiber); });
 }
 
 void Broker::build_replica() {
@@ -162,6 +200,12 @@ void Broker::build_replica() {
     office.delivery.unsettled_count_max = options_.unsettled_count_max;
     office.delivery.observer = options_.delivery_observer;
     office.partition_default_count = config.partition_default_count;
+    if (knows_format_2()) {
+        office.delivery.retention_interval = options_.retention_interval;
+        office.convert_directory =
+            std::bind_front(&FormatConverter::convert, parts.converter.get());
+        office.starts_in_newest_format = options_.initial_format == STORAGE_FORMAT_MAX;
+    }
     parts.office =
         std::make_unique<LeaderOffice>(env_, *parts.storage.metadata(), *parts.storage.partitions(),
                                        *parts.storage.keeper(), office);
@@ -171,6 +215,7 @@ void Broker::build_replica() {
     replica.incarnation = env_.rng.stream("broker.incarnation").next();
     replica.priority = config.leader_priority;
     replica.care = options_.care;
+    if (knows_format_2()) replica.disk = std::bind_front(&DiskMonitor::report, parts.monitor.get());
     peer::PeerLinksOptions links;
     links.key = parts.peer_key;
     links.identity.node_id = config.node_id;
@@ -201,6 +246,7 @@ Result<void> Broker::serve(Fiber& fiber) {
     BrokerParts& parts = *parts_;
     parts.keeping.spawn("broker.topics",
                         [&keeper = *parts.storage.keeper()](Fiber& own) { keeper.run(own); });
+    if (knows_format_2()) start_maintenance();
     if (parts.links != nullptr) parts.links->start(std::move(parts.peer_listener), *parts.replica);
     parts.playing.spawn("broker.replica", [this](Fiber& own) {
         parts_->played = parts_->replica->run(own);
@@ -248,6 +294,7 @@ Result<void> Broker::shut_down(Fiber& fiber) {
         parts.server->drain(fiber);
     }
     stop_playing(fiber);
+    parts.maintaining.cancel_and_join(fiber);
     if (parts.storage.keeper() != nullptr) parts.storage.keeper()->stop();
     const Result<void> kept = parts.keeping.join(fiber);
     if (!kept.ok()) parts.keeping.cancel_and_join(fiber);
@@ -300,7 +347,9 @@ StatusReporter Broker::reporter() const {
                            .office = parts.office.get(),
                            .links = parts.links.get(),
                            .replica = parts.replica.get(),
-                           .server = parts.server.get()});
+                           .server = parts.server.get(),
+                           .journal = &parts.storage.journal(),
+                           .disk = parts.monitor.get()});
 }
 
 NodeStatus Broker::node_status() const {

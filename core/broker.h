@@ -21,9 +21,11 @@
 #include "core/deliver/delivery.h"
 #include "core/env/env.h"
 #include "core/fiber/event.h"
+#include "core/log/journal.h"
 #include "core/log/partition_log.h"
 #include "core/meta/catalog.h"
 #include "core/node/config.h"
+#include "core/node/disk_monitor.h"
 #include "core/replica/node.h"
 #include "core/session/limits.h"
 
@@ -33,11 +35,16 @@ struct BrokerOptions {
     Config config;
     bool is_dev = false;
     std::size_t connection_count_max = CONNECTION_COUNT_MAX;  // TCP and WebSocket together
+    // The storage format of a new cluster. With 1, it can be rolled back to release 0.1.0 until the format is raised.
+    std::uint16_t initial_format = STORAGE_FORMAT_MAX;
     // Not configuration; the simulator makes them small to reach what is rare.
     std::uint64_t checkpoint_every_bytes = LogOptions{}.checkpoint_every_bytes;
     std::uint64_t ledger_bytes_min = LEDGER_BYTES_MIN;
     std::size_t unsettled_count_max = UNSETTLED_COUNT_MAX;
     CareOptions care{};
+    JournalOptions journal{};
+    Duration retention_interval = seconds(1);
+    std::uint64_t reserve_bytes = RESERVE_BYTES_DEFAULT;
     DeliveryObserver* delivery_observer = nullptr;  // must outlive the broker
     // Lower: this node stands for one that has not been upgraded yet (contract F6).
     std::uint16_t peer_version_max = peer::PEER_VERSION_MAX;
@@ -84,6 +91,11 @@ class Broker : public AdminState {
     Result<void> listen();
     Result<void> recover(Fiber& fiber);
     void build_replica();
+    bool knows_format_2() const {
+        return options_.peer_version_max >= peer::PEER_VERSION_OF_FORMAT_2;
+    }
+    void build_maintenance();
+    void start_maintenance();
     Result<void> serve(Fiber& fiber);
     void stop_playing(Fiber& fiber);
     bool is_cluster() const { return options_.config.peers.size() > 1; }

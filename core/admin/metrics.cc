@@ -35,6 +35,16 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_group_retries_total", "counter", "Deliveries that failed."},
     {"mortarmq_e2e_latency_ms", "gauge",
      "Time from PUB to ACK, of the messages acknowledged in the last minute."},
+    {"mortarmq_disk_free_bytes", "gauge", "Free space on this node's data volume."},
+    {"mortarmq_disk_size_bytes", "gauge", "Size of this node's data volume."},
+    {"mortarmq_disk_failing", "gauge",
+     "1 if a write or sync has just failed on this node, else 0."},
+    {"mortarmq_storage_format", "gauge", "Storage format of the cluster."},
+    {"mortarmq_topic_size_bytes", "gauge", "Size of the topic's segments on the leader."},
+    {"mortarmq_topic_messages_removed_total", "counter",
+     "Messages removed by retention or a purge."},
+    {"mortarmq_group_messages_expired_total", "counter",
+     "Messages removed before the group had settled them."},
 }};
 
 namespace {
@@ -95,6 +105,11 @@ void add_node(Samples& samples, const NodeStatus& node) {
     samples.add(Metric::CONNECTIONS, "", node.connection_count);
     samples.add(Metric::LEADER_EPOCH, "", node.leader_epoch.value);
     samples.add(Metric::QUORUM_STATE, "", node.quorum_state);
+    if (!node.storage) return;
+    samples.add(Metric::DISK_FREE, "", node.storage->free_bytes);
+    samples.add(Metric::DISK_SIZE, "", node.storage->total_bytes);
+    samples.add(Metric::DISK_FAILING, "", std::uint64_t{node.storage->is_failing ? 1u : 0u});
+    samples.add(Metric::STORAGE_FORMAT, "", node.storage->format);
 }
 
 void add_latencies(Samples& samples, const Histogram& latencies) {
@@ -152,6 +167,7 @@ class LeaderPage {
         if (group.lag) samples_.add(Metric::LAG, labels, *group.lag);
         samples_.add(Metric::IN_FLIGHT, labels, in_flight);
         samples_.add(Metric::RETRIES, labels, group.retries);
+        samples_.add(Metric::EXPIRED, labels, group.expired);
     }
 
     Result<void> add_topic(Fiber& fiber, const TopicStatus& topic) {
@@ -180,6 +196,8 @@ class LeaderPage {
         samples_.add(Metric::DROPPED, labels, of_groups.dropped + topic.deleted_groups.dropped);
         samples_.add(Metric::DLQ, labels, of_groups.dlq + topic.deleted_groups.dlq);
         samples_.add(Metric::BYTES, labels, bytes);
+        samples_.add(Metric::TOPIC_SIZE, labels, topic.size_bytes);
+        samples_.add(Metric::REMOVED, labels, topic.removed);
         return {};
     }
 

@@ -1,4 +1,4 @@
-// metrics: the page of GET /metrics: the 15 metrics of contract 5 in Prometheus' text format.
+// metrics: the page of GET /metrics: the metrics in Prometheus' text format.
 // Shape:    METRICS is the table of all that there is; tests compare documentation, alerts and dashboard with it. Each node
 //           shows HELP and TYPE of all; samples of topics, partitions and groups, and latencies, come from the leader alone.
 //           The page is made in slices, between which the node's other work goes on. Counters must not go back, so a page
@@ -39,8 +39,15 @@ enum class Metric : std::uint8_t {
     IN_FLIGHT,
     RETRIES,
     LATENCY,
+    DISK_FREE,
+    DISK_SIZE,
+    DISK_FAILING,
+    STORAGE_FORMAT,
+    TOPIC_SIZE,
+    REMOVED,
+    EXPIRED,
 };
-inline constexpr std::size_t METRIC_COUNT = 15;
+inline constexpr std::size_t METRIC_COUNT = 22;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

@@ -136,6 +136,8 @@ void write_partition(JsonWriter& writer, const PartitionStatus& partition) {
     writer.key("non_idempotent").number(partition.non_idempotent_count);
     const bool is_only_closed = partition.is_closed && !partition.is_quarantined;
     writer.key("state").string(is_only_closed ? "closed" : state_name(partition.is_quarantined));
+    writer.key("first_seq").number(partition.first_seq.value);
+    writer.key("size_bytes").number(partition.size_bytes);
     writer.end_object();
 }
 
@@ -161,6 +163,21 @@ void write_topic(JsonWriter& writer, const TopicStatus& topic) {
     writer.key("state").string(state_name(topic.is_quarantined));
     writer.key("created_epoch").number(topic.created_epoch.value);
     write_known(writer.key("committed"), true, topic.committed);
+    writer.key("size_bytes").number(topic.size_bytes);
+    writer.key("removed").number(topic.removed);
+    const RetentionPolicy& policy = topic.retention;
+    writer.key("retention").begin_object();
+    write_known(writer.key("max_age_ms"), policy.max_age_ms > 0, policy.max_age_ms);
+    write_known(writer.key("max_bytes"), policy.max_bytes > 0, policy.max_bytes);
+    writer.key("when_settled").boolean(policy.when_settled);
+    writer.key("drop_unsettled").boolean(policy.drops_unsettled);
+    writer.key("held_by");
+    if (topic.held_by) {
+        writer.string(*topic.held_by);
+    } else {
+        writer.value(JsonValue{});
+    }
+    writer.end_object();
 }
 
 void write_group(JsonWriter& writer, const GroupStatus& group) {
@@ -189,6 +206,7 @@ void write_group(JsonWriter& writer, const GroupStatus& group) {
     write_known(writer.key("in_flight"), group.is_known, group.in_flight);
     write_known(writer.key("waiting_retry"), group.is_known, group.waiting_retry);
     write_known(writer.key("not_yet_settled"), group.is_known, group.not_yet_settled);
+    write_known(writer.key("expired"), group.is_known, group.expired);
 }
 
 void write_group_partition(JsonWriter& writer, const GroupPartitionStatus& partition) {
@@ -304,6 +322,19 @@ HttpAnswer answer_partition(const AdminState& state, const NodeStatus& node, con
                         "the topic has " + std::to_string(topic->partition_count) + " partitions");
 }
 
+void write_storage(JsonWriter& writer, const NodeStatus& node) {
+    if (!node.storage) return;
+    writer.key("storage").begin_object();
+    writer.key("format").number(node.storage->format);
+    writer.key("free_bytes").number(node.storage->free_bytes);
+    writer.key("total_bytes").number(node.storage->total_bytes);
+    writer.key("failing").boolean(node.storage->is_failing);
+    writer.key("sync_ms").number(node.storage->sync_ms);
+    writer.key("journal_bytes").number(node.storage->journal_bytes);
+    writer.key("journal_rounds").number(node.storage->journal_round_count);
+    writer.end_object();
+}
+
 HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
     if (query.value != "self" && query.value != std::to_string(node.node_id.value)) {
         return http_refusal(HTTP_NOT_FOUND, "this is node " + std::to_string(node.node_id.value) +
@@ -359,6 +390,7 @@ HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
     writer.key("unserved_partitions").number(node.unserved_partition_count);
     writer.key("closed_partitions").number(node.closed_partition_count);
     writer.key("disk_full").boolean(node.is_disk_full);
+    write_storage(writer, node);
     writer.key("producers_held_to_bytes_per_second");
     if (node.producers_held_to > 0) {
         writer.number(node.producers_held_to);

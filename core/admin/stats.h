@@ -16,6 +16,7 @@
 #include "core/base/histogram.h"
 #include "core/base/ids.h"
 #include "core/base/result.h"
+#include "core/base/retention_policy.h"
 #include "core/deliver/conservation.h"
 #include "core/http/http_server.h"
 
@@ -71,8 +72,18 @@ struct NodeStatus {
     std::uint64_t unserved_partition_count = 0;  // damaged, or closed for the time being
     std::uint64_t closed_partition_count = 0;    // of them, those that are only closed
     bool is_disk_full = false;
-    bool is_ledger_read = true;  // of a leader: else no group can be served yet
-    bool knows_groups = true;    // consumer state is the leader's alone
+    struct Storage {
+        std::uint16_t format = 0;  // of the cluster
+        std::uint64_t free_bytes = 0;
+        std::uint64_t total_bytes = 0;
+        bool is_failing = false;
+        std::uint32_t sync_ms = 0;
+        std::uint64_t journal_bytes = 0;
+        std::uint64_t journal_round_count = 0;
+    };
+    std::optional<Storage> storage;  // nothing before the disk was first looked at
+    bool is_ledger_read = true;      // of a leader: else no group can be served yet
+    bool knows_groups = true;        // consumer state is the leader's alone
     struct UnavailableGroup {
         std::string name;
         std::string reason;
@@ -94,6 +105,8 @@ struct PartitionStatus {
     std::uint64_t message_bytes = 0;
     std::uint64_t non_idempotent_count = 0;
     bool is_closed = false;  // its log failed or could not be opened: it is tried again
+    Sequence first_seq{1};   // earlier messages are removed
+    std::uint64_t size_bytes = 0;
 };
 
 struct TopicStatus {
@@ -106,6 +119,11 @@ struct TopicStatus {
     bool is_quarantined = false;              // any of its partitions
     std::vector<PartitionStatus> partitions;  // only when one topic was asked for
     GroupTotals deleted_groups;               // in the term of this leader
+    std::uint64_t size_bytes = 0;             // on this node
+    RetentionPolicy retention = {};
+    std::uint64_t removed = 0;  // messages, by retention and purges
+    // A group that keeps messages beyond the topic's limits; only the leader knows.
+    std::optional<std::string> held_by = {};
 };
 
 enum class GroupState : std::uint8_t { EMPTY, REBALANCING, STABLE };
@@ -153,6 +171,7 @@ struct GroupStatus {
     // Only when one group was asked for.
     std::vector<GroupPartitionStatus> partitions;
     std::vector<ParkedStatus> parked_messages;  // the first PARKED_LISTED_MAX
+    std::uint64_t expired = 0;                  // since the group began
 };
 
 inline constexpr std::size_t PARKED_LISTED_MAX = 100;

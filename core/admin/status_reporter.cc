@@ -39,6 +39,17 @@ NodeStatus StatusReporter::node_status() const {
         status.producers_held_to = sources_.office->pace().held_to();
         status.is_disk_full = sources_.office->is_disk_full();
     }
+    if (sources_.disk != nullptr && sources_.disk->space()) {
+        const peer::DiskReport disk = sources_.disk->report();
+        status.is_disk_full = status.is_disk_full || disk.is_full;
+        status.storage = {sources_.metadata->catalog().format(),
+                          sources_.disk->space()->free_bytes,
+                          sources_.disk->space()->total_bytes,
+                          disk.is_failing,
+                          disk.sync_ms,
+                          sources_.journal->stats().live_bytes,
+                          sources_.journal->stats().round_count};
+    }
     status.connection_count = sources_.server != nullptr ? sources_.server->connection_count() : 0;
     if (sources_.metadata != nullptr) {
         for (const auto& [topic_id, topic] : sources_.metadata->catalog().topics()) {
@@ -124,6 +135,15 @@ TopicStatus topic_summary(const StatusSources& sources, const Topic& topic) {
             *status.committed += partition->commit_seq().value;
         }
         if (partition != nullptr && partition->is_quarantined()) status.is_quarantined = true;
+        if (partition != nullptr) status.size_bytes += partition->log().stats().size_bytes;
+        status.removed += topic.retention.trimmed_through(i).value;
+    }
+    status.retention = topic.retention.policy;
+    const Delivery* delivery = sources.office->delivery();
+    if (const auto holder =
+            delivery == nullptr ? std::nullopt : delivery->retention_holder(topic.topic_id)) {
+        if (const ConsumerGroup* group = sources.metadata->catalog().find_group(*holder))
+            status.held_by = group->name;
     }
     return status;
 }
@@ -142,6 +162,8 @@ std::vector<PartitionStatus> partition_states(const StatusSources& sources, cons
         const LogStats log = partition->log().stats();
         state.write_count = log.write_count;
         state.sync_count = log.sync_count;
+        state.size_bytes = log.size_bytes;
+        state.first_seq = topic.retention.trimmed_through(i).next();
         state.is_quarantined = partition->is_quarantined();
         state.is_closed = partition->is_closed();
         state.message_bytes = partition->arrivals().message_bytes();
@@ -186,6 +208,7 @@ GroupStatus group_summary(const StatusSources& sources, const ConsumerGroup& gro
         status.dropped = totals.dropped;
         status.dead = totals.dead;
         status.parked = totals.parked;
+        status.expired = totals.expired;
         status.not_yet_settled = totals.not_yet_settled;
         status.retries = totals.retries;
         status.is_stalled = delivery->is_stalled(group.group_id);

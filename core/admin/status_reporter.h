@@ -8,8 +8,10 @@
 #include <vector>
 
 #include "core/admin/stats.h"
+#include "core/log/journal.h"
 #include "core/meta/metadata_log.h"
 #include "core/node/config.h"
+#include "core/node/disk_monitor.h"
 #include "core/partition/partition.h"
 #include "core/peer/peer_channel.h"
 #include "core/replica/node.h"
@@ -31,6 +33,8 @@ struct StatusSources {
     const peer::PeerRoster* links = nullptr;  // always null on a single node
     const ReplicaNode* replica = nullptr;
     const SessionServer* server = nullptr;
+    const Journal* journal = nullptr;
+    const DiskMonitor* disk = nullptr;
 };
 
 class StatusReporter final : public AdminState {

@@ -6,6 +6,8 @@ namespace mortar {
 
 std::string_view alarm_name(Alarm alarm) {
     switch (alarm) {
+        case Alarm::JOURNAL_DAMAGED:
+            return "journal_damaged";
         case Alarm::LOG_DAMAGED:
             return "log_damaged";
         case Alarm::LOG_LOST_RECORDS:

@@ -9,6 +9,7 @@ namespace mortar {
 
 enum class Alarm : std::uint8_t {
     // This node's disk has lost or altered something that was synced.
+    JOURNAL_DAMAGED,
     LOG_DAMAGED,
     LOG_LOST_RECORDS,
     METADATA_DURABLE_MARK_DAMAGED,

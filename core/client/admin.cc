@@ -95,6 +95,26 @@ Result<TopicInfo> delete_topic(Fiber& fiber, const ClientEnv& env, Link& link,
     return deleted;
 }
 
+Result<wire::ManageResult> manage(Fiber& fiber, const ClientEnv& env, Link& link,
+                                  std::string_view name, const wire::Manage& request,
+                                  MonoTime deadline) {
+    const bool is_of_cluster = request.action == wire::ManageAction::RAISE_FORMAT;
+    wire::Declare declare{is_of_cluster ? "" : name, 0,
+                          wire::DECLARE_FLAG_LOOKUP | wire::DECLARE_FLAG_MANAGE, request};
+    // A retry must not reach a successor of the same name.
+    if (!is_of_cluster)
+        declare.partition_count =
+            MORTAR_TRY(lookup_topic(fiber, env, link, name, deadline)).topic_id.value;
+    ByteVector frame;
+    wire::encode(frame, declare);
+    const Result<ByteVector> result = request_until(
+        fiber, env, link, wire::Op::DECLARE, [&frame] { return frame; }, deadline);
+    // An older broker has looked for a topic without a name.
+    if (is_of_cluster && result.is(ErrorCode::INVALID_TOPIC)) return wire::decode_manage_result({});
+    if (!result.ok()) return result.error();
+    return wire::decode_manage_result(*result);
+}
+
 Result<void> delete_group(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
                           MonoTime deadline) {
     MORTAR_TRY(check_name("group", name));

@@ -35,6 +35,11 @@ Result<TopicInfo> create_topic(Fiber& fiber, const ClientEnv& env, Link& link,
 // Deletes exactly the topic that bears the name now; answers with what was deleted. UNKNOWN_TOPIC when there is none.
 Result<TopicInfo> delete_topic(Fiber& fiber, const ClientEnv& env, Link& link,
                                std::string_view name, MonoTime deadline);
+// Reads or changes a topic's retention, purges it, or raises the storage format (which ignores the name). UPGRADE_REQUIRED if the
+// broker or the cluster's format is too old for that.
+Result<wire::ManageResult> manage(Fiber& fiber, const ClientEnv& env, Link& link,
+                                  std::string_view name, const wire::Manage& request,
+                                  MonoTime deadline);
 // GROUP_EXISTS_MISMATCH while it has members; UNKNOWN_TOPIC when there is none.
 Result<void> delete_group(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
                           MonoTime deadline);

@@ -19,6 +19,7 @@ struct GroupTotals {
     std::uint64_t dropped = 0;          // retries exhausted or rejected
     std::uint64_t dlq = 0;              // reached the DLQ
     std::uint64_t retries = 0;          // failures counted
+    std::uint64_t expired = 0;
 
     // start_after as the catalog has it, commit_seq of the partition's log.
     void add(const DeliveryBook& book, Sequence start_after, Sequence commit_seq);

@@ -7,6 +7,7 @@
 #include "core/deliver/dead_letter_mover.h"
 #include "core/deliver/dispatcher.h"
 #include "core/deliver/group_store.h"
+#include "core/deliver/retention.h"
 #include "core/group/coordinator.h"
 #include "core/group/observer.h"
 
@@ -52,6 +53,12 @@ class DeliveryService final : public Delivery {
     void on_session_closed(Session& session) override;
     void end_group(GroupId group_id) override;
     Result<void> remove_group(Fiber& fiber, GroupId group_id) override;
+    Result<Purged> purge(Fiber& fiber, TopicId topic_id, bool drops_unsettled) override {
+        return retention_.purge(fiber, topic_id, drops_unsettled);
+    }
+    std::optional<GroupId> retention_holder(TopicId topic_id) const override {
+        return retention_.holder_of(topic_id);
+    }
     void stop() override;
     void close(Fiber& fiber) override;
 
@@ -99,6 +106,7 @@ class DeliveryService final : public Delivery {
     DeadLetterMover mover_;
     Dispatcher dispatcher_;
     GroupCoordinator coordinator_;
+    RetentionService retention_;
 };
 
 DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable& partitions,
@@ -114,7 +122,8 @@ DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable
       dispatcher_(env, timers_, fibers_, partitions, store_, options_),
       coordinator_(
           {env, timers_, fibers_, metadata, partitions, store_, dispatcher_, options_.observer},
-          options_.has_peers, options_.delivery_lease) {
+          options_.has_peers, options_.delivery_lease),
+      retention_(env, metadata, partitions, store_, options_.retention_interval) {
     if (options_.observer != nullptr)
         options_.observer->on_term_started(options_.leader_epoch, partitions);
     fibers_.spawn("deliver.timers",
@@ -133,6 +142,8 @@ void DeliveryService::load(Fiber& fiber) {
     coordinator_.start();
     store_.start(fibers_);
     mover_.start();
+    if (options_.retention_interval > Duration{})
+        fibers_.spawn("deliver.retention", [this](Fiber& own) { retention_.run(own); });
 }
 
 Result<GroupPartition*> DeliveryService::settle_target(const Session& session,
@@ -204,6 +215,7 @@ Result<void> DeliveryService::remove_group(Fiber& fiber, GroupId group_id) {
 
 void DeliveryService::stop() {
     if (options_.observer != nullptr) options_.observer->on_term_ended();
+    retention_.stop();
     mover_.stop();
     store_.stop();
     coordinator_.stop();

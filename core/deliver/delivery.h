@@ -42,6 +42,8 @@ struct DeliveryOptions {
     // Below this size the ledger does not move to its next log.
     std::uint64_t ledger_bytes_min = LEDGER_BYTES_MIN;
     std::size_t unsettled_count_max = UNSETTLED_COUNT_MAX;  // a (group, partition)
+    // Between two looks at the retention policies. 0: they are not enforced.
+    Duration retention_interval = {};
     // A damaged partition is made whole from them: what needs it may come again.
     bool has_peers = false;
     // Of the term.
@@ -114,6 +116,16 @@ class Delivery {
     // After end_group, before PartitionTable::remove_topic: its state goes, once no fiber reads its partitions. CANCELLED.
     virtual Result<void> remove_group(Fiber& fiber, GroupId group_id) = 0;
 
+    struct Purged {
+        std::uint64_t removed_count = 0;
+        std::uint64_t kept_count = 0;  // because a group needs them, or an earlier message
+    };
+    // See RetentionService.
+    virtual Result<Purged> purge(Fiber&, TopicId, bool /*drops_unsettled*/) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED);
+    }
+    virtual std::optional<GroupId> retention_holder(TopicId) const { return std::nullopt; }
+
     // For /stats and tests: state of one group, all partitions.
     struct PartitionState {
         PartitionIndex partition;
@@ -128,6 +140,7 @@ class Delivery {
         std::uint64_t acknowledged = 0;  // how what is settled was settled, since the group began
         std::uint64_t dead = 0;
         std::uint64_t parked = 0;
+        std::uint64_t expired = 0;
     };
     virtual std::vector<PartitionState> group_state(GroupId group_id) const = 0;
     // Of all partitions, since the group began.

@@ -109,11 +109,12 @@ void GroupPartition::ack(Sequence sequence, Reply reply) {
     const DeliveryBook::Standing standing = book_.standing(sequence);
     if (standing == DeliveryBook::Standing::UNTOUCHED)
         return reply.error(unknown_delivery("the message was never delivered to this group"));
-    if (standing == DeliveryBook::Standing::SETTLED)
+    if (standing == DeliveryBook::Standing::SETTLED && expiring_count_ == 0)
         return reply.error(unknown_delivery("already settled"));
     if (is_read_only()) return reply.error(read_only());
     // Its sender may take "already settled" for durable: the event is in the ledger, perhaps not yet committed.
-    if (standing == DeliveryBook::Standing::SETTLING) {
+    if (standing == DeliveryBook::Standing::SETTLING ||
+        standing == DeliveryBook::Standing::SETTLED) {
         MORTAR_ASSERT(!waiting_.empty());
         MORTAR_SOMETIMES(true, "settle: a second ACK before the first is committed");
         return wait_for_commit(waiting_.back().mark, Pending::ALREADY_SETTLED, sequence,
@@ -186,6 +187,23 @@ void GroupPartition::park(Sequence sequence) {
     write(event_of(LedgerEventType::PARKED, sequence), Pending::PARK, Reply());
 }
 
+std::uint64_t GroupPartition::expire_through(Sequence through) {
+    if (has_ended_ || is_read_only()) return 0;
+    floor_before_expiry_ = committed_floor();
+    std::uint64_t mark = 0;
+    for (const auto& [first, count] : book_.drop_through(through)) {
+        MORTAR_SOMETIMES(true, "retention: unsettled messages expire");
+        first_failures_.erase(first_failures_.lower_bound(first),
+                              first_failures_.lower_bound(first.plus(count)));
+        LedgerEvent event = event_of(LedgerEventType::EXPIRED, first);
+        event.count = count;
+        ++expiring_count_;
+        mark = write(event, Pending::EXPIRE, Reply());
+    }
+    if (mark != 0) tell_ready();
+    return mark;
+}
+
 void GroupPartition::postpone_burial(Sequence sequence, MonoTime until) {
     if (observer_ != nullptr) observer_->on_move_postponed(key_, sequence);
     book_.postpone(sequence, until);
@@ -236,6 +254,7 @@ void GroupPartition::on_committed() {
         if (waiting.what == Pending::FAIL) book_.fail_flushed(waiting.sequence, now);
         if (waiting.what == Pending::BURY) book_.bury_flushed(waiting.sequence);
         if (waiting.what == Pending::PARK) book_.park_flushed(waiting.sequence);
+        if (waiting.what == Pending::EXPIRE) --expiring_count_;
         if (waiting.reply.is_pending()) waiting.reply.ok();
     }
     arm_timer();

@@ -76,6 +76,12 @@ class GroupPartition final : public Ledger::Writer {
     void bury(Sequence sequence);
     void park(Sequence sequence);
     void postpone_burial(Sequence sequence, MonoTime until);
+    // See DeliveryBook::drop_through. Returns the mark of the last event; 0 if nothing expired.
+    std::uint64_t expire_through(Sequence through);
+    // Everything up to here is settled, and stays so under any later leader.
+    Sequence committed_floor() const {
+        return expiring_count_ > 0 ? floor_before_expiry_ : book_.settled().ack_floor();
+    }
     // As far as this leader knows.
     std::uint64_t first_failure_unix_ms(Sequence sequence) const;
     bool has_ended() const { return has_ended_; }
@@ -83,7 +89,7 @@ class GroupPartition final : public Ledger::Writer {
     void on_committed() override;
 
   private:
-    enum class Pending : std::uint8_t { SETTLE, FAIL, ALREADY_SETTLED, INTEND, BURY, PARK };
+    enum class Pending : std::uint8_t { SETTLE, FAIL, ALREADY_SETTLED, INTEND, BURY, PARK, EXPIRE };
     struct Waiting {
         std::uint64_t mark = 0;
         Pending what = Pending::SETTLE;
@@ -120,6 +126,8 @@ class GroupPartition final : public Ledger::Writer {
     std::deque<Waiting> waiting_;    // marks and deadlines ascending
     std::size_t overdue_count_ = 0;  // of waiting_, at its front: past their deadline
     Timer overdue_timer_;
+    std::size_t expiring_count_ = 0;  // EXPIRED events that are not committed
+    Sequence floor_before_expiry_;
     PartitionOwner* owner_ = nullptr;
     std::uint64_t life_ = 1;
     bool has_ended_ = false;

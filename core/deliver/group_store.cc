@@ -257,6 +257,7 @@ std::vector<Delivery::PartitionState> GroupStore::group_state(GroupId group_id) 
         state.acknowledged = book.counts().acknowledged;
         state.dead = book.counts().dead;
         state.parked = book.counts().parked;
+        state.expired = book.counts().expired;
         states.push_back(state);
     }
     return states;
@@ -296,7 +297,10 @@ std::vector<Delivery::ParkedMessage> GroupStore::parked_messages(GroupId group_i
         const PartitionIndex partition(static_cast<std::uint16_t>(i));
         const std::string_view reason = park_reason({it->second->topic_id(), partition});
         const DeliveryBook& book = it->second->partition(partition).book();
-        for (const Sequence sequence : book.parked(count_max - messages.size()))
+        const Topic* topic = metadata_.catalog().find_topic(it->second->topic_id());
+        const Sequence trimmed =
+            topic == nullptr ? Sequence(0) : topic->retention.trimmed_through(i);
+        for (const Sequence sequence : book.parked_above(trimmed, count_max - messages.size()))
             messages.push_back({partition, sequence, reason});
     }
     return messages;

@@ -73,6 +73,8 @@ class GroupStore final : public GroupCoordinator::Storage {
         return ledger_.wait_committed(fiber, mark);
     }
 
+    void compact_if_due() { ledger_.move_when_large(); }
+
     // These are described in delivery.h.
     void end_group(GroupId group_id);
     Result<void> remove_group(Fiber& fiber, GroupId group_id);

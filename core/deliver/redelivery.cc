@@ -310,7 +310,7 @@ void DeliveryBook::bury_begin(Sequence sequence, Sequence twin_next_sequence) {
 void DeliveryBook::bury(Sequence sequence) {
     Run message = take(sequence);
     MORTAR_ASSERT(message.state == State::BURYING);
-    message.rest(State::BURIED);
+    message.state = State::BURIED;
     put(message);
 }
 
@@ -343,6 +343,36 @@ void DeliveryBook::postpone(Sequence sequence, MonoTime until) {
     if (message.state == State::BURYING) message.state = State::INTENDED;
     message.deadline = until;
     put(message);
+}
+
+std::vector<std::pair<Sequence, std::uint32_t>> DeliveryBook::drop_through(Sequence through) {
+    std::vector<std::pair<Sequence, std::uint32_t>> dropped;
+    for (Sequence at(1); const std::optional<Run> run = runs_.next(at, through.next());) {
+        at = run->first.plus(run->count);
+        if (run->state != State::READY && run->state != State::WAITING) continue;
+        uncount(*run);
+        forget(*run);
+        dropped.emplace_back(run->first, run->count);
+    }
+    while (next_first_ <= through) {
+        const auto count = static_cast<std::uint32_t>(
+            std::min<std::uint64_t>(sequence_distance(next_first_, through) + 1, UINT32_MAX));
+        dropped.emplace_back(next_first_, count);
+        next_first_ = next_first_.plus(count);
+    }
+    for (const auto& [first, count] : dropped)
+        outcomes_.expire(first, count);
+    return dropped;
+}
+
+std::optional<Sequence> DeliveryBook::lowest_open_letter() const {
+    if (dropped_count() == counts().dead) return std::nullopt;
+    std::uint64_t lowest = UINT64_MAX;
+    runs_.for_each([&lowest](const Run& run) {
+        if (run.has_intent() || run.state == State::BURIED)
+            lowest = std::min(lowest, run.reference);
+    });
+    return Sequence(lowest);
 }
 
 MonoTime DeliveryBook::next_deadline() const {
@@ -429,7 +459,7 @@ void DeliveryBook::check() const {
     MORTAR_ASSERT(state_counts == state_counts_);
     const SettledCounts& c = counts();
     MORTAR_ASSERT(sequence_distance(start_after(), next_first_) - 1 ==
-                  c.acknowledged + c.dead + c.parked + unsettled_count());
+                  c.acknowledged + c.dead + c.parked + c.expired + unsettled_count());
 }
 
 void DeliveryBook::Ended::add_returned(Sequence first, std::uint32_t count,

@@ -137,6 +137,15 @@ class DeliveryBook {
     // The letter could not be written: next_dying names it again at `until`. An intent stays.
     void postpone(Sequence sequence, MonoTime until);
 
+    // Settles as expired the messages up to here that are untouched, ready or in backoff; the others end in their own way. The
+    // caller appends an EXPIRED event for each range, given as first and count.
+    std::vector<std::pair<Sequence, std::uint32_t>> drop_through(Sequence through);
+    // The lowest sequence at which a dead letter may be whose DEAD event is not committed.
+    std::optional<Sequence> lowest_open_letter() const;
+    std::vector<Sequence> parked_above(Sequence after, std::size_t count_max) const {
+        return outcomes_.parked.members_above(std::max(after, start_after()), count_max);
+    }
+
     // The next lease, backoff or postponement that ends; NEVER without one.
     MonoTime next_deadline() const;
     bool has_ready() const { return ready_count() > 0; }
@@ -146,7 +155,7 @@ class DeliveryBook {
     std::vector<Sequence> parked(std::size_t count_max = SIZE_MAX) const {
         return outcomes_.parked_messages(count_max);
     }
-    // next_first - 1 - start_after = acknowledged + dead + parked + unsettled_count(), at any time.
+    // next_first - 1 - start_after = acknowledged + dead + parked + expired + unsettled_count(), at any time.
     const SettledCounts& counts() const { return outcomes_.counts; }
     Sequence start_after() const { return outcomes_.start_after; }
     std::uint64_t in_flight_count() const { return count_of(State::LEASED); }
@@ -188,7 +197,7 @@ class DeliveryBook {
 
     struct Run {
         Sequence first;
-        // LEASED: delivery_id of the first, one more for each next. INTENDED, BURYING: twin_next_sequence.
+        // LEASED: delivery_id of the first, one more for each next. INTENDED, BURYING, BURIED: twin_next_sequence.
         std::uint64_t reference = 0;
         MonoTime deadline = NEVER;  // of the lease, the backoff, the postponement
         std::uint32_t count = 1;

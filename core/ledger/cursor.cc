@@ -285,6 +285,12 @@ void Cursor::acknowledge(Sequence first, std::uint32_t count) {
     outcomes_.acknowledge(first, count);
 }
 
+void Cursor::expire(Sequence first, std::uint32_t count) {
+    touch(first, count);
+    forget(first, count);
+    outcomes_.expire(first, count);
+}
+
 void Cursor::forget(Sequence first, std::uint32_t count) {
     const Sequence end = first.plus(count);
     unsettled_.erase(first, end);
@@ -372,6 +378,7 @@ void Cursor::encode(ByteVector& into) const {
         write_varint(writer, twin_next_sequence.value);
         end = sequence;
     }
+    if (counts.expired > 0) write_varint(writer, counts.expired);
 }
 
 Result<Cursor> Cursor::decode(ByteReader& reader) {
@@ -383,11 +390,6 @@ Result<Cursor> Cursor::decode(ByteReader& reader) {
     counts.retries = reader.u64();
     outcomes.settled = MORTAR_TRY(SettledSet::decode(reader));
     outcomes.parked = MORTAR_TRY(SettledSet::decode(reader));
-    if (counts.acknowledged + counts.dead + counts.parked !=
-            count_above(outcomes.settled, outcomes.start_after) ||
-        counts.parked != count_above(outcomes.parked, outcomes.start_after))
-        return damaged("counts do not fit the settled messages");
-
     SettledSet touched = outcomes.settled;  // to be without a hole in the end
     RunList<UnsettledRun> unsettled;
     Sequence end = outcomes.start_after;
@@ -416,7 +418,15 @@ Result<Cursor> Cursor::decode(ByteReader& reader) {
             return damaged("a letter is written of a message that is not dying");
         intents.emplace_hint(intents.end(), end, Sequence(read_varint(reader)));
     }
+    if (reader.remaining() > 0) {
+        counts.expired = read_varint(reader);
+        if (counts.expired == 0) return damaged("bytes after its end");
+    }
     if (reader.failed()) return damaged("too short");
+    if (counts.acknowledged + counts.dead + counts.parked + counts.expired !=
+            count_above(outcomes.settled, outcomes.start_after) ||
+        counts.parked != count_above(outcomes.parked, outcomes.start_after))
+        return damaged("counts do not fit the settled messages");
     return Cursor(std::move(outcomes), touched.ack_floor().next(), std::move(unsettled),
                   std::move(intents));
 }

@@ -4,12 +4,13 @@
 //            it from the ledger's events: their numbers are absolute and only grow, so an event twice changes nothing.
 //            Encoded: u64 start_after; u64 acknowledged, dead, parked, retries; SettledSet; the parked ones as a SettledSet;
 //            then varints (LEB128): count of runs, each: first - end of the one before (start_after), count, failures * 4 +
-//            mark, deliveries; count of intents, each: sequence - the one before (start_after), twin_next_sequence.
+//            mark, deliveries; count of intents, each: sequence - the one before (start_after), twin_next_sequence;
+//            then, only if it is not 0, the count of expired messages.
 //            SettledSet: u64 ack_floor, u32 count of bitmaps, each: u32 high half of the sequences, u32 bytes, roaring
 //            bitmap (portable; see portable_bitmap.h) of their low halves.
 // Errors:    decode: DAMAGED. The caller verified a checksum: no bitmap is read from bytes that nobody vouches for.
 // Invariant: each message in (start_after, next_first) is settled or in one run, so
-//            next_first - 1 - start_after = acknowledged + dead + parked + unsettled. The settled ones only grow.
+//            next_first - 1 - start_after = acknowledged + dead + parked + expired + unsettled. The settled ones only grow.
 // Source:    contract D4, E1, L2, L3, 5 (conservation), core-concepts 6.
 #pragma once
 
@@ -91,6 +92,7 @@ struct SettledCounts {
     std::uint64_t dead = 0;
     std::uint64_t parked = 0;
     std::uint64_t retries = 0;
+    std::uint64_t expired = 0;  // removed by retention before the group settled them
     bool operator==(const SettledCounts&) const = default;
 };
 
@@ -100,6 +102,9 @@ struct Outcomes {
         : start_after(group_start), settled(group_start), parked(group_start) {}
     // How many were not settled before.
     std::uint64_t acknowledge(Sequence first, std::uint64_t count);
+    void expire(Sequence first, std::uint64_t count) {
+        counts.expired += settled.add(first, count);
+    }
     // False when it was settled before.
     bool bury(Sequence sequence);
     bool park(Sequence sequence);
@@ -135,6 +140,7 @@ class Cursor {
     void intend(Sequence sequence, Sequence twin_next_sequence);
     void bury(Sequence sequence);  // DEAD
     void park(Sequence sequence);  // PARKED
+    void expire(Sequence first, std::uint32_t count);
 
     const SettledSet& settled() const { return outcomes_.settled; }
     Sequence next_first() const { return next_first_; }  // nothing from here on was ever delivered

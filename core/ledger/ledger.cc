@@ -228,7 +228,8 @@ void Ledger::fail(const Error& error) {
 void Ledger::move_when_large() {
     const std::uint64_t bytes_max =
         std::max(options_.bytes_min, state_bytes_ * LEDGER_PER_STATE_BYTES);
-    if (is_moving_ || log_bytes_ <= bytes_max) return;
+    if (is_moving_ || (log_bytes_ <= bytes_max && !metadata_.catalog().wants_ledger_compaction()))
+        return;
     is_moving_ = true;
     fibers_->spawn("ledger.move", [this, from = metadata_.catalog().ledger().first](Fiber& fiber) {
         std::string logged;

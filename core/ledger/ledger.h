@@ -67,6 +67,8 @@ class Ledger {
     // After read: the cursors that could not be decoded, and why. read leaves them out; nothing may be delivered for them.
     // While such a group exists no log of the ledger is deleted, so its state stays on disk.
     const std::map<LedgerKey, Error>& unreadable_cursors() const { return unreadable_cursors_; }
+    // After start. Also when the catalog waits for the ids of deleted groups.
+    void move_when_large();
     // After read. Fibers end with the group.
     void start(Group& fibers);
 
@@ -106,7 +108,6 @@ class Ledger {
     void note_commits();
     void fail(const Error& error);
 
-    void move_when_large();
     Result<void> move(Fiber& fiber);
     Result<void> write_cursors(Fiber& fiber);
     Result<void> check_cursor(const LedgerEvent& event) const;

@@ -5,8 +5,8 @@
 namespace mortar {
 
 std::string_view ledger_event_name(LedgerEventType type) {
-    static constexpr std::string_view NAMES[] = {"deliver", "ack",    "fail",  "intent",
-                                                 "dead",    "parked", "cursor"};
+    static constexpr std::string_view NAMES[] = {"deliver", "ack",    "fail",   "intent",
+                                                 "dead",    "parked", "cursor", "expired"};
     return NAMES[static_cast<std::size_t>(type) - 1];
 }
 
@@ -31,6 +31,7 @@ void encode_ledger_event(ByteVector& into, const LedgerEvent& event) {
             writer.u16(event.number);
             break;
         case LedgerEventType::ACK:
+        case LedgerEventType::EXPIRED:
             writer.u32(event.count);
             break;
         case LedgerEventType::FAIL:
@@ -71,6 +72,7 @@ Result<LedgerEvent> read_event(ByteReader& reader) {
             event.number = reader.u16();
             break;
         case LedgerEventType::ACK:
+        case LedgerEventType::EXPIRED:
             event.count = reader.u32();
             break;
         case LedgerEventType::FAIL: {
@@ -136,6 +138,9 @@ Result<void> apply_ledger_event(Cursor& cursor, const LedgerEvent& event) {
             return {};
         case LedgerEventType::PARKED:
             cursor.park(event.first);
+            return {};
+        case LedgerEventType::EXPIRED:
+            cursor.expire(event.first, event.count);
             return {};
         case LedgerEventType::CURSOR: {
             ByteReader reader(event.cursor);

@@ -8,6 +8,7 @@
 //              DEAD     u64 sequence
 //              PARKED   u64 sequence
 //              CURSOR   u32 length, cursor                     all that the events before it add up to
+//              EXPIRED  u64 first, u32 count                   removed by retention; storage format 2
 //            Numbers are absolute and only grow.
 // Errors:    read_ledger_events: UNSUPPORTED_FORMAT (a newer version or type), DAMAGED. apply: DAMAGED (a cursor).
 // Source:    contract 7 (delivery ledger, cursor), design 5, core-concepts 6.
@@ -29,6 +30,7 @@ enum class LedgerEventType : std::uint8_t {
     DEAD = 5,
     PARKED = 6,
     CURSOR = 7,
+    EXPIRED = 8,
 };
 std::string_view ledger_event_name(LedgerEventType type);
 
@@ -42,7 +44,7 @@ struct LedgerEvent {
     LedgerEventType type = LedgerEventType::ACK;
     LedgerKey key;
     Sequence first;
-    std::uint32_t count = 1;   // DELIVER, ACK: so many messages in a row
+    std::uint32_t count = 1;   // DELIVER, ACK, EXPIRED: so many messages in a row
     std::uint16_t number = 0;  // DELIVER: deliveries, FAIL: failures
     UnsettledMark mark = UnsettledMark::NONE;
     Sequence twin_next_sequence;

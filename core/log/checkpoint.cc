@@ -13,9 +13,10 @@ void encode_checkpoint(ByteVector& into, const Checkpoint& checkpoint) {
     ByteWriter body(checked);
     body.id(checkpoint.next_sequence);
     body.u32(checkpoint.durable_offset);
+    if (checkpoint.cut_id != 0) body.u64(checkpoint.cut_id);
     ByteWriter writer(into);
     writer.bytes(as_byte_span(CHECKPOINT_MAGIC));
-    writer.u8(CHECKPOINT_VERSION);
+    writer.u8(checkpoint.cut_id != 0 ? CHECKPOINT_VERSION_WITH_CUT_ID : CHECKPOINT_VERSION);
     writer.u32(crc32c(checked));
     writer.bytes(checked);
 }
@@ -28,11 +29,13 @@ Result<Checkpoint> decode_checkpoint(ByteSpan bytes, const std::string& path) {
     Checkpoint checkpoint;
     checkpoint.next_sequence = reader.id<Sequence>();
     checkpoint.durable_offset = reader.u32();
+    const bool has_cut_id = version == CHECKPOINT_VERSION_WITH_CUT_ID;
+    if (has_cut_id) checkpoint.cut_id = reader.u64();
     if (as_string_view(magic) != CHECKPOINT_MAGIC) {
         return make_error(ErrorCode::CHECKSUM_MISMATCH, path + ": not a checkpoint");
     }
-    if (bytes.size() > CHECKPOINT_MAGIC.size() && version != CHECKPOINT_VERSION) {
-        return unsupported_version(path, version, CHECKPOINT_VERSION);
+    if (bytes.size() > CHECKPOINT_MAGIC.size() && version != CHECKPOINT_VERSION && !has_cut_id) {
+        return unsupported_version(path, version, CHECKPOINT_VERSION_WITH_CUT_ID);
     }
     if (!reader.finished() || crc32c(bytes.subspan(CHECKED_OFFSET)) != crc ||
         checkpoint.next_sequence.value == 0) {
@@ -45,7 +48,8 @@ Result<std::optional<Checkpoint>> read_checkpoint(Fiber& fiber, Disk& disk,
                                                   const std::string& folder) {
     const std::string path = folder + "/" + std::string(CHECKPOINT_FILE_NAME);
     // One byte more than it has, to see that it ends there.
-    Result<ByteVector> bytes = read_file_start(fiber, disk, path, CHECKPOINT_BYTES + 1);
+    Result<ByteVector> bytes =
+        read_file_start(fiber, disk, path, CHECKPOINT_BYTES + sizeof(std::uint64_t) + 1);
     if (bytes.is(ErrorCode::NOT_FOUND)) return std::optional<Checkpoint>();
     if (!bytes.ok()) return std::move(bytes).error();
     Result<Checkpoint> checkpoint = decode_checkpoint(*bytes, path);
@@ -60,7 +64,6 @@ Result<void> write_checkpoint(Fiber& fiber, Disk& disk, const std::string& folde
                               const Checkpoint& checkpoint) {
     ByteVector bytes;
     encode_checkpoint(bytes, checkpoint);
-    MORTAR_ASSERT(bytes.size() == CHECKPOINT_BYTES);
     MORTAR_TRY(replace_file(fiber, disk, folder, std::string(CHECKPOINT_FILE_NAME), bytes));
     return {};
 }

@@ -1,6 +1,7 @@
 // checkpoint: MMQC, where recovery starts: everything before it is known durable.
 // Shape:   21 bytes: magic, u8 version 1, u32 crc32c of the 12 bytes after it, u64 next_sequence, u32 durable_offset: where
 //          record next_sequence - 1 ends, counted from the end of the head of the segment that holds it.
+//          Version 2, for a log with a cut_id, appends that as a u64.
 // Owns:    nothing.
 // Errors:  read_checkpoint: UNSUPPORTED_FORMAT naming path and version, IO_ERROR. A damaged file reads as absent: it only
 //          costs a longer recovery.
@@ -17,12 +18,15 @@ namespace mortar {
 
 inline constexpr std::size_t CHECKPOINT_BYTES = 21;
 inline constexpr std::uint8_t CHECKPOINT_VERSION = 1;
+inline constexpr std::uint8_t CHECKPOINT_VERSION_WITH_CUT_ID = 2;
 inline constexpr std::string_view CHECKPOINT_MAGIC = "MMQC";
 inline constexpr std::string_view CHECKPOINT_FILE_NAME = "checkpoint.mqc";
 
 struct Checkpoint {
     Sequence next_sequence{1};
     std::uint32_t durable_offset = 0;
+    // Drawn anew at each truncation while the journal is enabled. The journal's records of other ids are void.
+    std::uint64_t cut_id = 0;
     bool operator==(const Checkpoint&) const = default;
 };
 

@@ -8,6 +8,7 @@
 #include "core/env/raise_alarm.h"
 #include "core/fiber/group.h"
 #include "core/log/checkpoint.h"
+#include "core/log/journal.h"
 #include "core/log/recovery.h"
 #include "core/log/tail_cache.h"
 #include "core/log/whole_file.h"
@@ -17,12 +18,15 @@ namespace mortar {
 namespace {
 
 constexpr std::string_view PRODUCERS_FILE_NAME = "producers.mqp";
+// With a journal, elections write no checkpoints. So that a start reads little all the same, the logs share this budget.
+constexpr std::uint64_t UNCHECKED_BYTES_OF_ALL_LOGS = 1024u << 20;
+constexpr std::uint64_t UNCHECKED_BYTES_MIN = 64u << 10;
 
 bool is_log_file(const DirEntry& entry) {
     if (entry.is_folder) return false;
     std::string_view name = entry.name;
     if (name.ends_with(TMP_SUFFIX)) name.remove_suffix(TMP_SUFFIX.size());
-    return name == CHECKPOINT_FILE_NAME || name == PRODUCERS_FILE_NAME ||
+    return name == CHECKPOINT_FILE_NAME || name == PRODUCERS_FILE_NAME || name == START_FILE_NAME ||
            parse_log_file_name(name, ".seg") || parse_log_file_name(name, ".idx");
 }
 
@@ -41,27 +45,32 @@ class LogOnDisk final : public PartitionLog {
           folder_(std::move(folder)),
           name_("log." + std::move(name)),
           options_(options),
+          segment_bytes_(options.segment_max_bytes),
+          trimmed_(recovered.trimmed),
           segments_(std::move(recovered.segments)),
           last_sequence_(recovered.next_sequence.value - 1),
           last_leader_epoch_(recovered.last_leader_epoch),
-          flushed_{last_sequence_, last_leader_epoch_,
-                   last_sequence_.value == 0 ? nullptr : segments_.at(recovered.end_segment).get(),
-                   recovered.end_offset},
+          flushed_{
+              last_sequence_, last_leader_epoch_,
+              last_sequence_ == trimmed_.last ? nullptr : segments_.at(recovered.end_segment).get(),
+              recovered.end_offset},
           known_synced_(options.known_synced),
-          checkpointed_sequence_(recovered.checkpointed_next.value - 1),
+          checkpointed_sequence_(
+              std::max(recovered.checkpointed_next.value - 1, trimmed_.last.value)),
           unchecked_bytes_(recovered.read_bytes),
           folder_is_durable_(!segments_.empty()),
           append_offset_(recovered.append_offset),
           faulty_from_(recovered.faulty_from),
           recovered_bytes_(recovered.read_bytes),
-          size_bytes_(recovered.size_bytes),
           writer_(env, name_),
           tail_cache_(writer_, options.tail_cache_bytes, std::move(tail_budget)),
+          link_(options.journal, options.key, writer_, [this] { on_durable(); }),
           fibers_(env.scheduler) {
         // Of a damaged log, what stands behind the bad place was not looked at as it is at the end of a sound one.
         if (faulty_from_) claimed_end_ = recovered.claimed_end;
         if (!faulty_from_) note_synced();
         writer_.set_on_flushed([this] { on_written(); });
+        take_journaled(recovered);
     }
 
     Result<Sequence> append(const Record& record) override {
@@ -93,8 +102,8 @@ class LogOnDisk final : public PartitionLog {
         return claimed_end_ ? *claimed_end_ : LogEnd{last_sequence_, last_leader_epoch_};
     }
     KnownSynced known_synced() const override { return known_synced_; }
-    Sequence flushed_sequence() const override { return flushed_.sequence; }
-    std::uint64_t unflushed_bytes() const override { return writer_.unflushed_bytes(); }
+    Sequence flushed_sequence() const override { return link_.durable().last; }
+    std::uint64_t unflushed_bytes() const override { return link_.pending_bytes(); }
     void set_on_flushed(std::function<void()> on_flushed) override {
         on_flushed_ = std::move(on_flushed);
     }
@@ -106,7 +115,7 @@ class LogOnDisk final : public PartitionLog {
 
     Result<RecordBatch> read(Fiber& fiber, Sequence from, Sequence through,
                              std::uint64_t max_bytes) override {
-        MORTAR_ASSERT(through <= flushed_.sequence);
+        MORTAR_ASSERT(through <= flushed_sequence());
         return read_as<RecordBatch>(fiber, from, through, max_bytes, &TailCache::read,
                                     &Segment::read);
     }
@@ -118,6 +127,7 @@ class LogOnDisk final : public PartitionLog {
     }
     Result<LeaderEpoch> epoch_at(Fiber& fiber, Sequence sequence) override {
         if (sequence == end().last) return end().leader_epoch;
+        if (sequence == trimmed_.last) return trimmed_.leader_epoch;
         const RecordBytes one = MORTAR_TRY(read_bytes(fiber, sequence, sequence, 1));
         return MORTAR_TRY(parse_record(one.parts.front())).leader_epoch;
     }
@@ -125,7 +135,8 @@ class LogOnDisk final : public PartitionLog {
     LogStats stats() const override {
         LogStats stats;
         stats.segment_count = segments_.size();
-        stats.size_bytes = size_bytes_;
+        for (const auto& segment : segments_)
+            stats.size_bytes += segment->size_bytes();
         stats.recovered_bytes = recovered_bytes_;
         stats.sync_count = writer_.stats().sync_count;
         stats.write_count = writer_.stats().write_count;
@@ -136,7 +147,8 @@ class LogOnDisk final : public PartitionLog {
         if (!faulty_from_) return std::nullopt;
         const auto next = segment_behind(*faulty_from_);
         DamagedPart part;
-        part.first = next == segments_.begin() ? Sequence(1) : (*(next - 1))->base_sequence();
+        part.first =
+            next == segments_.begin() ? trimmed_.last.next() : (*(next - 1))->base_sequence();
         part.is_at_end = next == segments_.end();
         part.last = part.is_at_end ? end().last : Sequence((*next)->base_sequence().value - 1);
         MORTAR_ASSERT(part.last >= *faulty_from_);
@@ -158,6 +170,8 @@ class LogOnDisk final : public PartitionLog {
         return runs;
     }
     Result<Scrubbed> scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes) override {
+        if (from <= trimmed_.last) MORTAR_TRY(read_start(fiber));
+        from = std::max(from, trimmed_.last.next());
         const auto next = segment_behind(from);
         if (faulty_from_ || from > flushed_.sequence || next == segments_.begin())
             return Scrubbed{};
@@ -168,11 +182,14 @@ class LogOnDisk final : public PartitionLog {
         const std::uint64_t cut_count = cut_count_;
         // Nobody else reads there, mostly: it does not stay open for this.
         const bool was_open = segment->is_open();
-        if (from == segment->base_sequence()) MORTAR_TRY(scrub_head(fiber, *segment));
+        const Result<void> head =
+            from == segment->base_sequence() ? scrub_head(fiber, *segment) : Result<void>();
+        if (!head.ok() && !head.is(ErrorCode::NOT_FOUND)) return head.error();
         const Result<RecordBytes> batch = segment->read_bytes(fiber, from, last, max_bytes);
         if (!was_open) segment->close_file();
         if (cut_count_ != cut_count || (!batch.ok() && is_being_cut(*segment)))
             return cut_away(from);
+        if (batch.is(ErrorCode::NOT_FOUND)) return on_file_missing(*segment, batch.error());
         if (batch.is(ErrorCode::CHECKSUM_MISMATCH))
             become_faulty(segment->mismatched(), batch.error());
         if (!batch.ok()) return batch.error();
@@ -193,6 +210,7 @@ class LogOnDisk final : public PartitionLog {
     }
 
     Result<void> make_durable(Fiber& fiber) override {
+        if (link_.is_enabled()) return save_in_manifest(fiber);
         const bool is_covered = last_sequence_ == checkpointed_sequence_ && !is_checkpoint_found_;
         if (is_covered && !faulty_from_ && !failure()) return {};
         MORTAR_TRY(writer_.flush(fiber));
@@ -206,8 +224,54 @@ class LogOnDisk final : public PartitionLog {
         return done;
     }
 
+    LogEnd trimmed() const override { return trimmed_; }
+
+    Result<LogStart> read_start(Fiber& fiber) override {
+        if (trimmed_.last == Sequence(0)) return make_error(ErrorCode::NOT_FOUND, name_);
+        Result<LogStart> start = read_log_start(fiber, env_.disk, folder_);
+        if (!start.is(ErrorCode::CHECKSUM_MISMATCH) && !start.is(ErrorCode::NOT_FOUND))
+            return start;
+        if (!closing_) writer_.fail(start.error());
+        return make_error(ErrorCode::LOG_CLOSED, start.error().detail);
+    }
+
+    Sequence plan_trim(Sequence through) override {
+        MORTAR_ASSERT(through <= flushed_sequence());
+        if (faulty_from_ || through <= trimmed_.last) return trimmed_.last;
+        const Sequence first = segments_.back()->base_sequence();
+        if (through >= first &&
+            sequence_distance(first, through.next()) >= sequence_distance(through, last_sequence_))
+            must_roll_ = true;
+        if (through == last_sequence_) return through;
+        return Sequence((*(segment_behind(through.next()) - 1))->base_sequence().value - 1);
+    }
+
+    Result<void> trim(Fiber& fiber, Sequence through, ByteVector state) override {
+        MORTAR_TRY(take_turn(fiber, CancelMode::ALLOWED));
+        Result<void> done = trim_in_turn(fiber, through, std::move(state));
+        end_turn();
+        return done;
+    }
+
+    std::vector<SegmentExtent> extents() const override {
+        std::vector<SegmentExtent> extents;
+        for (const auto& segment : segments_) {
+            if (!extents.empty())
+                extents.back().last = Sequence(segment->base_sequence().value - 1);
+            extents.push_back({last_sequence_, segment->size_bytes()});
+        }
+        return extents;
+    }
+
+    void limit_segments(std::uint64_t bytes) override {
+        segment_bytes_ = std::min(bytes, options_.segment_max_bytes);
+    }
+    std::uint64_t cut_id() const override { return link_.cut_id(); }
+    void skip_write_back() override { skips_write_back_ = link_.is_enabled(); }
+
     Result<void> close(Fiber& fiber) override {
         closing_ = true;
+        if (skips_write_back_ && link_.pending_bytes() == 0) writer_.drop_deferred();
         Result<void> written = writer_.close(fiber);
         checkpoint_wanted_.notify_all();
         while (fibers_.size() > 0) {
@@ -217,12 +281,15 @@ class LogOnDisk final : public PartitionLog {
         const Result<void> turn = take_turn(fiber, CancelMode::DEFERRED);
         MORTAR_ASSERT(turn.ok());
         Result<void> done = written.ok() ? close_in_turn(fiber) : written;
+        link_.close(fiber);
         end_turn();
         return done;
     }
 
     Result<void> remove_files(Fiber& fiber) override {
         MORTAR_ASSERT(closing_);
+        for (const auto& segment : segments_)
+            segment->close_file();
         return remove_log_files(fiber, env_, folder_);
     }
 
@@ -249,17 +316,42 @@ class LogOnDisk final : public PartitionLog {
         return {};
     }
 
+    void take_journaled(const RecoveredLog& recovered) {
+        const LogEnd end{last_sequence_, last_leader_epoch_};
+        const std::uint64_t cut_id = *recovered.cut_id;
+        if (faulty_from_)
+            return link_.leave_detached({cut_id, recovered.known_stored, *claimed_end_}, end);
+        link_.attach({cut_id, end, recovered.journaled.end});
+        for (const ByteSpan record : recovered.journaled.records) {
+            const Result<void> appended = append_bytes(record, nullptr);
+            MORTAR_ASSERT(appended.ok());
+        }
+    }
+
+    Result<void> save_in_manifest(Fiber& fiber) {
+        const Sequence asked = last_sequence_;
+        while (!failure() && !closing_ && flushed_sequence() < std::min(asked, last_sequence_))
+            MORTAR_TRY(flushed_moved_.wait(fiber));
+        while (cutting_)
+            MORTAR_TRY(turn_ended_.wait(fiber));
+        MORTAR_TRY(check_takes_records());
+        return options_.journal->save_progress(fiber, options_.key, flushed_sequence());
+    }
+
     // Room in the writer's buffer for the next record, to be filled before the caller suspends.
     Result<MutableByteSpan> space_for(const Record& record) {
         MORTAR_ASSERT(record.sequence == last_sequence_.next());
         const std::size_t size_bytes = record_bytes(record);
+        link_.prepare_append();
         make_room(record.sequence, size_bytes);
         const LogWriter::Appended appended = MORTAR_TRY(writer_.append_space(size_bytes));
         last_sequence_ = record.sequence;
         last_leader_epoch_ = record.leader_epoch;
         Segment* segment = segments_.back().get();
         segment->note_record(record, appended.file_offset);
+        segment->set_size(appended.file_offset + size_bytes);
         tail_cache_.add(record.sequence, appended);
+        link_.on_appended({record.sequence, record.leader_epoch}, appended);
         const Place end{record.sequence, record.leader_epoch, segment,
                         appended.file_offset + size_bytes};
         in_flight_.push_back({end, appended.mark, size_bytes});
@@ -288,6 +380,7 @@ class LogOnDisk final : public PartitionLog {
                                                            std::uint64_t)) {
         MORTAR_ASSERT(from.value > 0 && from <= through);
         while (true) {
+            if (from <= trimmed_.last) return trimmed_away(from);
             if (tail_cache_.holds(from)) {
                 Result<Batch> batch = (tail_cache_.*cached)(from, through, max_bytes);
                 if (batch.is(ErrorCode::CHECKSUM_MISMATCH)) become_faulty(from, batch.error());
@@ -297,7 +390,8 @@ class LogOnDisk final : public PartitionLog {
             if (from > flushed_.sequence) {
                 // Behind a bad place nothing was read when the log was opened.
                 if (claimed_end_) return make_error(ErrorCode::CHECKSUM_MISMATCH, name_);
-                if (failure()) return make_error(ErrorCode::LOG_CLOSED, name_);
+                if (failure() || skips_write_back_) return make_error(ErrorCode::LOG_CLOSED, name_);
+                writer_.write_now();
                 MORTAR_TRY(flushed_moved_.wait(fiber));
                 if (cut_count_ != cut_count) return cut_away(from);
                 continue;
@@ -313,10 +407,23 @@ class LogOnDisk final : public PartitionLog {
             // What was read may be of neither the log before the cut nor of the one after it.
             if (cut_count_ != cut_count || (!batch.ok() && is_being_cut(*segment)))
                 return cut_away(from);
+            if (batch.is(ErrorCode::NOT_FOUND)) return on_file_missing(*segment, batch.error());
             if (batch.is(ErrorCode::CHECKSUM_MISMATCH))
                 become_faulty(segment->mismatched(), batch.error());
             return batch;
         }
+    }
+    Error trimmed_away(Sequence from) const {
+        return make_error(ErrorCode::NOT_FOUND,
+                          name_ + ": record " + std::to_string(from.value) + " is trimmed");
+    }
+    // Unless this log removed the segment, somebody else did.
+    Error on_file_missing(const Segment& segment, const Error& error) {
+        const Sequence first = segment.base_sequence();
+        if (first <= trimmed_.last) return trimmed_away(first);
+        if (closing_) return make_error(ErrorCode::LOG_CLOSED, name_);
+        become_faulty(first, error);
+        return make_error(ErrorCode::CHECKSUM_MISMATCH, error.detail);
     }
     // Its file may be gone, or be the empty one that takes its place: that is no damage.
     bool is_being_cut(const Segment& segment) const {
@@ -370,6 +477,35 @@ class LogOnDisk final : public PartitionLog {
         return error;
     }
 
+    // --- trim
+
+    Result<void> trim_in_turn(Fiber& fiber, Sequence through, ByteVector state) {
+        MORTAR_TRY(check_takes_records());
+        if (through <= trimmed_.last) return {};
+        if (through > flushed_sequence() || plan_trim(through) != through)
+            return make_error(ErrorCode::LOG_CLOSED, name_ + " changed meanwhile");
+        if (flushed_.sequence < through) MORTAR_TRY(writer_.flush(fiber));
+        const LogEnd last{through, MORTAR_TRY(epoch_at(fiber, through))};
+        MORTAR_TRY(write_log_start(fiber, env_.disk, folder_, {last, std::move(state)}));
+        // Damage that was found meanwhile is repaired with these segments in place.
+        MORTAR_TRY(check_takes_records());
+        forget_through(last);
+        return remove_trimmed_segments(fiber, env_.disk, folder_, through);
+    }
+
+    void forget_through(const LogEnd& last) {
+        trimmed_ = last;
+        const auto kept = segment_behind(last.last);
+        for (auto at = segments_.cbegin(); at != kept; ++at)
+            std::erase(open_segments_, at->get());
+        segments_.erase(segments_.cbegin(), kept);
+        std::erase_if(rolled_, [&last](const Place& roll) { return roll.sequence <= last.last; });
+        checkpointed_sequence_ = std::max(checkpointed_sequence_, last.last);
+        if (flushed_.sequence == last.last) flushed_.segment = nullptr;
+        MORTAR_SOMETIMES(segments_.empty(), "log: all of it is trimmed");
+        if (segments_.empty()) writer_.drop_idle_file();
+    }
+
     // --- cut
 
     Result<void> cut_in_turn(Fiber& fiber, Sequence keep_through) {
@@ -389,8 +525,9 @@ class LogOnDisk final : public PartitionLog {
     }
 
     Result<void> cut_files(Fiber& fiber, Sequence keep_through) {
-        Place end;
-        if (keep_through.value > 0) {
+        MORTAR_ASSERT(keep_through >= trimmed_.last);
+        Place end{trimmed_.last, trimmed_.leader_epoch};
+        if (keep_through > trimmed_.last) {
             Segment* segment = (segment_behind(keep_through) - 1)->get();
             const auto last = MORTAR_TRY(segment->locate(fiber, keep_through));
             if (!last) {
@@ -406,10 +543,12 @@ class LogOnDisk final : public PartitionLog {
         if (!folder_is_durable_) MORTAR_TRY(make_folders_durably(fiber, env_.disk, folder_));
         folder_is_durable_ = true;
         // Also when the last one known covers less: one whose writing failed may be there in spite of that.
-        MORTAR_TRY(write_checkpoint_at(fiber, end));
+        const std::uint64_t cut_id = link_.begin_cut({end.sequence, end.leader_epoch});
+        MORTAR_TRY(write_checkpoint_at(fiber, end, cut_id));
         first_cut_ = keep_through.next();
         MORTAR_TRY(end_files_before(fiber, keep_through.next()));
         first_cut_.reset();
+        link_.end_cut(cut_id, {end.sequence, end.leader_epoch});
         forget_behind(end);
         return {};
     }
@@ -418,7 +557,6 @@ class LogOnDisk final : public PartitionLog {
     // of a torn tail is no part of segments_.
     Result<void> end_files_before(Fiber& fiber, Sequence first_cut) {
         std::vector<Sequence> bases;
-        std::uint64_t kept_bytes = 0;
         for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, folder_))) {
             const auto indexed = parse_log_file_name(entry.name, ".idx");
             if (indexed && *indexed >= first_cut)
@@ -426,7 +564,6 @@ class LogOnDisk final : public PartitionLog {
             const auto base = parse_log_file_name(entry.name, ".seg");
             if (!base) continue;
             bases.push_back(*base);
-            if (*base < first_cut) kept_bytes += entry.size_bytes;
         }
         std::sort(bases.begin(), bases.end());
         Sequence at = bases.empty() ? first_cut : std::max(bases.back(), first_cut);
@@ -439,7 +576,6 @@ class LogOnDisk final : public PartitionLog {
                                     segment_file_name(before)));
             at = before;
         }
-        size_bytes_ = kept_bytes + SEGMENT_HEAD_BYTES;
         return {};
     }
 
@@ -478,10 +614,10 @@ class LogOnDisk final : public PartitionLog {
     }
 
     Result<void> close_in_turn(Fiber& fiber) {
-        if (flushed_.sequence > checkpointed_sequence_ && !faulty_from_) {
+        if (flushed_.sequence > checkpointed_sequence_ && !faulty_from_ && !skips_write_back_) {
             MORTAR_TRY(write_checkpoint_through(fiber));
             // Zeros ahead are for the writer; without them the next open has nothing to look through.
-            trim(fiber, *flushed_.segment, flushed_.end_offset);
+            shorten(fiber, *flushed_.segment, flushed_.end_offset);
         }
         for (const auto& segment : segments_)
             segment->close_file();
@@ -490,13 +626,16 @@ class LogOnDisk final : public PartitionLog {
 
     // Sees to it that the writer stands in the segment that takes the record.
     void make_room(Sequence sequence, std::size_t size_bytes) {
+        if (std::exchange(must_roll_, false) &&
+            (segments_.empty() || segments_.back()->base_sequence() != sequence))
+            return start_segment(sequence);
         if (!has_writer_file_) {
             if (!append_offset_) return start_segment(sequence);
             continue_segment(*append_offset_);
         }
         const bool is_empty = segments_.back()->base_sequence() == sequence;
         const std::uint64_t end = writer_.next_offset(size_bytes) + size_bytes;
-        if (!is_empty && end > options_.segment_max_bytes) start_segment(sequence);
+        if (!is_empty && end > segment_bytes_) start_segment(sequence);
     }
 
     void continue_segment(std::uint64_t first_offset) {
@@ -510,7 +649,7 @@ class LogOnDisk final : public PartitionLog {
             return file;
         };
         next.first_offset = first_offset;
-        next.grow_bytes_max = options_.segment_max_bytes;
+        next.grow_bytes_max = segment_bytes_;
         use_file(std::move(next));
     }
 
@@ -527,17 +666,20 @@ class LogOnDisk final : public PartitionLog {
             return made.file;
         };
         next.first_offset = SEGMENT_HEAD_BYTES;
-        next.grow_bytes_max = options_.segment_max_bytes;
+        next.grow_bytes_max = segment_bytes_;
         use_file(std::move(next));
     }
 
     void use_file(LogWriter::NextFile next) {
         has_writer_file_ = true;
         writer_.switch_file(std::move(next));
-        if (fibers_.size() == 0) {
-            fibers_.spawn(name_ + ".checkpointer",
-                          [this](Fiber& fiber) { run_checkpointer(fiber); });
-        }
+        if (!link_.is_enabled()) start_checkpointer();
+    }
+
+    // With a journal it lives only while it has work, so that thousands of logs need no fibers.
+    void start_checkpointer() {
+        if (fibers_.size() > 0 || closing_) return;
+        fibers_.spawn(name_ + ".checkpointer", [this](Fiber& fiber) { run_checkpointer(fiber); });
     }
 
     void note_synced() { known_synced_ = {{flushed_.sequence, flushed_.leader_epoch}, true}; }
@@ -557,17 +699,31 @@ class LogOnDisk final : public PartitionLog {
             flushed_ = done.place;
             note_synced();
             unchecked_bytes_ += done.size_bytes;
-            size_bytes_ += done.size_bytes;
             in_flight_.pop_front();
         }
-        if (wants_checkpoint()) checkpoint_wanted_.notify_all();
+        link_.on_stored({flushed_.sequence, flushed_.leader_epoch});
+        if (wants_checkpoint()) {
+            start_checkpointer();
+            checkpoint_wanted_.notify_all();
+        }
+        on_durable();
+    }
+
+    void on_durable() {
         flushed_moved_.notify_all();
         if (on_flushed_) on_flushed_();
     }
 
     bool wants_checkpoint() const {
         return !failure() && !faulty_from_ && flushed_.sequence > checkpointed_sequence_ &&
-               (!rolled_.empty() || unchecked_bytes_ >= options_.checkpoint_every_bytes);
+               (!rolled_.empty() || unchecked_bytes_ >= unchecked_bytes_max());
+    }
+
+    std::uint64_t unchecked_bytes_max() const {
+        if (!link_.is_enabled()) return options_.checkpoint_every_bytes;
+        const std::uint64_t share =
+            UNCHECKED_BYTES_OF_ALL_LOGS / (options_.journal->table().entries().size() + 1);
+        return std::min(options_.checkpoint_every_bytes, std::max(share, UNCHECKED_BYTES_MIN));
     }
 
     void run_checkpointer(Fiber& fiber) {
@@ -590,7 +746,7 @@ class LogOnDisk final : public PartitionLog {
                 }
                 continue;
             }
-            if (!checkpoint_wanted_.wait(fiber).ok()) break;
+            if (link_.is_enabled() || !checkpoint_wanted_.wait(fiber).ok()) break;
         }
         checkpointer_ended_.notify_all();
     }
@@ -600,20 +756,20 @@ class LogOnDisk final : public PartitionLog {
         const std::uint64_t covered_bytes = unchecked_bytes_;
         const std::vector<Place> rolled = std::exchange(rolled_, {});
         for (const Place& end : rolled) {
-            trim(fiber, *end.segment, end.end_offset);
+            shorten(fiber, *end.segment, end.end_offset);
             save_index(fiber, *end.segment);
             end.segment->close_file();
         }
         if (before_checkpoint_) MORTAR_TRY(before_checkpoint_(fiber, through.sequence));
         save_index(fiber, *through.segment);
-        MORTAR_TRY(write_checkpoint_at(fiber, through));
+        MORTAR_TRY(write_checkpoint_at(fiber, through, link_.cut_id()));
         checkpointed_sequence_ = through.sequence;
         is_checkpoint_found_ = false;
         unchecked_bytes_ -= covered_bytes;
         return {};
     }
 
-    Result<void> write_checkpoint_at(Fiber& fiber, const Place& through) {
+    Result<void> write_checkpoint_at(Fiber& fiber, const Place& through, std::uint64_t cut_id) {
         const std::uint64_t durable_offset =
             through.segment == nullptr ? 0 : through.end_offset - SEGMENT_HEAD_BYTES;
         if (durable_offset > std::numeric_limits<std::uint32_t>::max()) {
@@ -622,12 +778,12 @@ class LogOnDisk final : public PartitionLog {
         }
         return write_checkpoint(
             fiber, env_.disk, folder_,
-            {through.sequence.next(), static_cast<std::uint32_t>(durable_offset)});
+            {through.sequence.next(), static_cast<std::uint32_t>(durable_offset), cut_id});
     }
 
     // A record that was synced is not what was written. What was appended behind it is not declared sound by a checkpoint.
     void become_faulty(Sequence sequence, const Error& found) {
-        if (faulty_from_ && *faulty_from_ <= sequence) return;
+        if (sequence <= trimmed_.last || (faulty_from_ && *faulty_from_ <= sequence)) return;
         faulty_from_ = sequence;
         MORTAR_SOMETIMES(true, "log: damage met by a read");
         report_damage(env_, name_, sequence, found.detail);
@@ -641,7 +797,7 @@ class LogOnDisk final : public PartitionLog {
     }
 
     // Nobody writes the segment any more. Only whole sectors go: none that holds a record is touched.
-    void trim(Fiber& fiber, Segment& segment, std::uint64_t end_offset) {
+    void shorten(Fiber& fiber, Segment& segment, std::uint64_t end_offset) {
         MORTAR_ASSERT(end_offset > SEGMENT_HEAD_BYTES);
         const auto file = env_.disk.open(fiber, segment.path(), OpenMode::READ_WRITE);
         const Result<void> cut = file.ok() ? (*file)->truncate(fiber, batch_start_after(end_offset))
@@ -665,6 +821,8 @@ class LogOnDisk final : public PartitionLog {
     std::string folder_;
     std::string name_;
     LogOptions options_;
+    std::uint64_t segment_bytes_;
+    LogEnd trimmed_;
     std::vector<std::shared_ptr<Segment>> segments_;  // ascending; shared with who reads
     std::vector<Segment*> open_segments_;
     Sequence last_sequence_;
@@ -681,6 +839,8 @@ class LogOnDisk final : public PartitionLog {
     std::optional<std::uint64_t>
         append_offset_;  // in the last segment, until the writer has a file
     bool has_writer_file_ = false;
+    bool must_roll_ = false;  // at the next append
+    bool skips_write_back_ = false;
     bool closing_ = false;
     bool cutting_ = false;
     bool turn_is_taken_ = false;
@@ -689,7 +849,6 @@ class LogOnDisk final : public PartitionLog {
     std::optional<Sequence> faulty_from_;
     std::optional<LogEnd> claimed_end_;  // while faulty since it was opened
     std::uint64_t recovered_bytes_;
-    std::uint64_t size_bytes_;
     std::function<void()> on_flushed_;
     std::function<Result<void>(Fiber&, Sequence)> before_checkpoint_;
     Event checkpoint_wanted_;
@@ -698,6 +857,7 @@ class LogOnDisk final : public PartitionLog {
     Event flushed_moved_;  // flushed_ moved, the log failed or was cut
     LogWriter writer_;
     TailCache tail_cache_;
+    JournalLink link_;
     Group fibers_;
 };
 
@@ -752,8 +912,21 @@ Result<void> remove_log_files(Fiber& fiber, Env& env, const std::string& folder)
 Result<std::unique_ptr<PartitionLog>> PartitionLog::open(Fiber& fiber, Env& env, std::string folder,
                                                          std::string name, LogOptions options,
                                                          std::shared_ptr<TailBudget> tail_budget) {
-    RecoveredLog recovered =
-        MORTAR_TRY(recover_log(fiber, env, folder, options.before_repair, options.known_synced));
+    JournaledLog journaled{nullptr, options.may_be_truncated};
+    if (options.journal != nullptr && options.journal->is_enabled()) {
+        MORTAR_TRY(options.journal->fence_failed_round(fiber));
+        journaled.entry = &options.journal->table().at(options.key);
+    }
+    RecoveredLog recovered = MORTAR_TRY(
+        recover_log(fiber, env, folder, options.before_repair, options.known_synced, journaled));
+    if (!recovered.cut_id) {
+        recovered.cut_id = options.journal->draw_cut_id();
+        if (!recovered.faulty_from) {
+            MORTAR_TRY(make_folders_durably(fiber, env.disk, folder));
+            MORTAR_TRY(
+                write_checkpoint(fiber, env.disk, folder, {Sequence(1), 0, *recovered.cut_id}));
+        }
+    }
     if (recovered.faulty_from) {
         report_damage(env, name, *recovered.faulty_from, recovered.damage);
     }

@@ -5,6 +5,8 @@
 //           empty one, which takes the names of those before it, one after the other, until it has the one of the first
 //           sequence that is gone. So at any moment an empty segment ends the log, and what stands behind the end of the one
 //           before, which may be what an earlier cut took away, never comes back.
+//           trim moves the start of the log to a segment boundary (log_start.h). With an enabled journal, records are durable
+//           there first and reach their segment later (journal.h).
 // Owns:     its folder topics/<topic_id>/<partition>/, its files and its fibers (writer, grower, checkpointer).
 //           Bytes given to append are copied once; bytes handed out live as long as the batch that holds them.
 // Errors:   open: UNSUPPORTED_FORMAT (path and version), IO_ERROR, NO_SPACE. Damage below what is known durable is not an
@@ -30,6 +32,7 @@
 
 #include "core/env/env.h"
 #include "core/fiber/event.h"
+#include "core/log/log_start.h"
 #include "core/log/segment.h"
 
 namespace mortar {
@@ -37,6 +40,8 @@ namespace mortar {
 inline constexpr std::uint64_t TAIL_CACHE_BYTES_DEFAULT = 4u << 20;
 inline constexpr std::size_t LOG_OPEN_SEGMENTS_MAX =
     4;  // files a log keeps open for reading, the written one aside
+
+class Journal;
 
 struct LogOptions {
     std::uint64_t segment_max_bytes = 64u << 20;
@@ -48,6 +53,9 @@ struct LogOptions {
     std::function<Result<void>(Fiber&)> before_repair = {};
     // known_synced() of the same log when this process had it open before.
     KnownSynced known_synced = {};
+    Journal* journal = nullptr;  // outlives the log
+    PartitionKey key = {};       // in the journal
+    bool may_be_truncated = true;
 };
 
 class TailBudget;
@@ -123,6 +131,24 @@ class PartitionLog {
     virtual Result<void> cut(Fiber& fiber, Sequence keep_through) = 0;
     // Flushes all and writes a checkpoint: what turns out bad later is damage. LOG_CLOSED, DAMAGED, those of Disk.
     virtual Result<void> make_durable(Fiber& fiber) = 0;
+    // The record before the first one. Reads of earlier records give NOT_FOUND.
+    virtual LogEnd trimmed() const { return {}; }
+    // The start file. A corrupt one closes the log, so that the next open finds the damage.
+    virtual Result<LogStart> read_start(Fiber&) { return make_error(ErrorCode::NOT_FOUND); }
+    // The last record at or before `through` after which the log can start. If that keeps the last segment although most of
+    // it could go, the next append starts a new one.
+    virtual Sequence plan_trim(Sequence /*through*/) { return {}; }
+    // through: committed, and from plan_trim. LOG_CLOSED, DAMAGED, those of Disk.
+    virtual Result<void> trim(Fiber&, Sequence /*through*/, ByteVector /*state*/) {
+        return make_error(ErrorCode::LOG_CLOSED);
+    }
+    // Oldest first.
+    virtual std::vector<SegmentExtent> extents() const { return {}; }
+    // Has no effect above segment_max_bytes.
+    virtual void limit_segments(std::uint64_t /*bytes*/) {}
+    virtual std::uint64_t cut_id() const { return 0; }
+    // Makes close skip the checkpoint, and leave to the journal what is durable there.
+    virtual void skip_write_back() {}
     // Flushes, writes a checkpoint, ends the fibers. No append afterwards.
     virtual Result<void> close(Fiber& fiber) = 0;
     // After close: remove_log_files.

@@ -11,7 +11,14 @@ namespace {
 constexpr std::size_t CRC_FIELD_OFFSET = 4;
 constexpr std::size_t CHECKED_OFFSET = 8;  // the checksum covers all from here on
 constexpr std::uint16_t FLAG_KEY_PRESENT = 1;
-constexpr std::size_t RESERVED_BYTES = 3;
+constexpr std::uint16_t FLAG_EXTENSIONS_PRESENT = 4;
+// The length of the extensions takes the three bytes after the kind.
+constexpr unsigned KIND_SHIFT = 24;
+
+std::uint16_t flags_of(std::size_t key_bytes, std::size_t extensions_bytes) {
+    return (key_bytes > 0 ? FLAG_KEY_PRESENT : 0) |
+           (extensions_bytes > 0 ? FLAG_EXTENSIONS_PRESENT : 0);
+}
 
 struct FixedPart {
     std::uint32_t record_len = 0;
@@ -25,7 +32,7 @@ struct FixedPart {
     std::uint64_t timestamp_unix_ms = 0;
     std::uint32_t leader_epoch = 0;
     std::uint8_t kind = 0;
-    bool reserved_zero = false;
+    std::uint32_t extensions_len = 0;
 
     explicit FixedPart(ByteSpan bytes) {
         ByteReader reader(bytes.first(RECORD_FIXED_BYTES));
@@ -39,20 +46,20 @@ struct FixedPart {
         producer_seq = reader.u64();
         timestamp_unix_ms = reader.u64();
         leader_epoch = reader.u32();
-        kind = reader.u8();
-        const ByteSpan reserved = reader.bytes(RESERVED_BYTES);
-        reserved_zero = std::all_of(reserved.begin(), reserved.end(),
-                                    [](std::byte b) { return b == std::byte{0}; });
+        const std::uint32_t kind_and_length = reader.u32();
+        kind = static_cast<std::uint8_t>(kind_and_length >> KIND_SHIFT);
+        extensions_len = kind_and_length & ((1u << KIND_SHIFT) - 1);
         MORTAR_ASSERT(reader.finished());
     }
     const char* contradiction() const {
         if (key_len > RECORD_KEY_BYTES_MAX || value_len > RECORD_VALUE_BYTES_MAX) {
             return "key or value too long";
         }
-        if (record_len != RECORD_LEN_BASE + key_len + value_len) return "lengths do not add up";
-        if (flags != (key_len > 0 ? FLAG_KEY_PRESENT : 0)) return "flags do not fit";
+        if (extensions_len > RECORD_EXTENSIONS_BYTES_MAX) return "extensions too long";
+        if (record_len != RECORD_LEN_BASE + key_len + value_len + extensions_len)
+            return "lengths do not add up";
+        if (flags != flags_of(key_len, extensions_len)) return "flags do not fit";
         if (kind > static_cast<std::uint8_t>(RecordKind::LEDGER)) return "unknown kind";
-        if (!reserved_zero) return "reserved bytes are not zero";
         if (sequence == 0) return "sequence 0";
         return nullptr;
     }
@@ -64,6 +71,7 @@ void encode_record_at(MutableByteSpan into, const Record& record) {
     MORTAR_ASSERT(into.size() == record_bytes(record));
     MORTAR_ASSERT(record.key.size() <= RECORD_KEY_BYTES_MAX);
     MORTAR_ASSERT(record.value.size() <= RECORD_VALUE_BYTES_MAX);
+    MORTAR_ASSERT(record.extensions.size() <= RECORD_EXTENSIONS_BYTES_MAX);
     MORTAR_ASSERT(record.sequence.value > 0);
     MORTAR_ASSERT(record.leader_epoch.value <= std::numeric_limits<std::uint32_t>::max());
     std::byte* at = into.data();
@@ -73,7 +81,7 @@ void encode_record_at(MutableByteSpan into, const Record& record) {
     };
     put(static_cast<std::uint32_t>(into.size() - RECORD_LEN_FIELD_BYTES));
     put(std::uint32_t{0});
-    put(record.key.empty() ? std::uint16_t{0} : FLAG_KEY_PRESENT);
+    put(flags_of(record.key.size(), record.extensions.size()));
     put(static_cast<std::uint16_t>(record.key.size()));
     put(static_cast<std::uint32_t>(record.value.size()));
     put(record.sequence.value);
@@ -81,10 +89,11 @@ void encode_record_at(MutableByteSpan into, const Record& record) {
     put(record.producer_seq.value);
     put(record.timestamp_unix_ms);
     put(static_cast<std::uint32_t>(record.leader_epoch.value));
-    put(static_cast<std::uint8_t>(record.kind));
-    at = std::fill_n(at, RESERVED_BYTES, std::byte{0});
+    put(static_cast<std::uint32_t>(record.kind) << KIND_SHIFT |
+        static_cast<std::uint32_t>(record.extensions.size()));
     at = std::copy(record.key.begin(), record.key.end(), at);
     at = std::copy(record.value.begin(), record.value.end(), at);
+    at = std::copy(record.extensions.begin(), record.extensions.end(), at);
     MORTAR_ASSERT(at == into.data() + into.size());
     store_be(into.data() + CRC_FIELD_OFFSET, crc32c(into.subspan(CHECKED_OFFSET)));
 }
@@ -127,6 +136,7 @@ Result<Record> parse_record(ByteSpan bytes) {
     record.kind = static_cast<RecordKind>(fixed.kind);
     record.key = all.subspan(RECORD_FIXED_BYTES, fixed.key_len);
     record.value = all.subspan(RECORD_FIXED_BYTES + fixed.key_len, fixed.value_len);
+    record.extensions = all.last(fixed.extensions_len);
     return record;
 }
 

@@ -1,6 +1,7 @@
 // record: bytes of one record and its checksum.
 // Shape:  u32 record_len (= 52 + key + value, itself excluded), u32 crc32c of all after it, then the fields of
 //         contract 7 in order; fixed part 56 bytes with record_len and crc, then key and value.
+//         In storage format 2, extensions may follow the value and count in record_len (docs/file-formats.md).
 // Units:  *_bytes in bytes; sequences count from 1.
 // Owns:   nothing: a Record borrows the bytes that it was parsed from.
 // Errors: parse_record: TORN_TAIL (fewer bytes than record_len says, or record_len 0), CHECKSUM_MISMATCH (all else:
@@ -18,6 +19,7 @@ inline constexpr std::size_t RECORD_LEN_BASE = 52;  // record_len of a record wi
 inline constexpr std::size_t RECORD_LEN_FIELD_BYTES = 4;
 inline constexpr std::size_t RECORD_KEY_BYTES_MAX = 255;
 inline constexpr std::size_t RECORD_VALUE_BYTES_MAX = (16u << 20) - 1024 + 512;
+inline constexpr std::size_t RECORD_EXTENSIONS_BYTES_MAX = 256u << 10;
 
 // LEDGER: events of the delivery ledger (ledger/ledger_event.h).
 enum class RecordKind : std::uint8_t { CLIENT = 0, DEAD_LETTER = 1, REPLAY = 2, LEDGER = 3 };
@@ -31,16 +33,18 @@ struct Record {
     RecordKind kind = RecordKind::CLIENT;
     ByteSpan key;  // empty = no key
     ByteSpan value;
+    // Optional fields. They are checksummed, stored and replicated with the record, whether or not this release knows them.
+    ByteSpan extensions = {};
 };
 
 constexpr std::size_t record_bytes(std::size_t key_bytes, std::size_t value_bytes) {
     return RECORD_FIXED_BYTES + key_bytes + value_bytes;
 }
 inline std::size_t record_bytes(const Record& record) {
-    return record_bytes(record.key.size(), record.value.size());
+    return record_bytes(record.key.size(), record.value.size()) + record.extensions.size();
 }
 inline constexpr std::size_t RECORD_BYTES_MAX =
-    record_bytes(RECORD_KEY_BYTES_MAX, RECORD_VALUE_BYTES_MAX);
+    record_bytes(RECORD_KEY_BYTES_MAX, RECORD_VALUE_BYTES_MAX) + RECORD_EXTENSIONS_BYTES_MAX;
 
 // The bytes of the record, checksum included; into is record_bytes(record) long.
 void encode_record_at(MutableByteSpan into, const Record& record);

@@ -40,6 +40,10 @@ struct EpochRun {
     Sequence last;
     bool operator==(const EpochRun&) const = default;
 };
+struct SegmentExtent {
+    Sequence last;
+    std::uint64_t size_bytes = 0;
+};
 // What was read and found good.
 struct Scrubbed {
     Sequence last;  // 0: nothing

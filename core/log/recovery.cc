@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "core/log/checkpoint.h"
+#include "core/log/log_start.h"
+#include "core/log/whole_file.h"
 
 namespace mortar {
 namespace {
@@ -17,39 +19,49 @@ struct Listed {
 class Recovery {
   public:
     Recovery(Env& env, std::string folder, const std::function<Result<void>(Fiber&)>& before_repair,
-             const KnownSynced& known)
-        : env_(env), folder_(std::move(folder)), before_repair_(before_repair), known_(known) {}
+             const KnownSynced& known, const JournaledLog& journaled)
+        : env_(env),
+          folder_(std::move(folder)),
+          before_repair_(before_repair),
+          known_(known),
+          journaled_(journaled) {}
 
     Result<RecoveredLog> run(Fiber& fiber) {
         MORTAR_TRY(list_segments(fiber));
         // All heads first: a file of a newer program is refused before anything is changed.
         MORTAR_TRY(check_heads(fiber));
-        const std::optional<Checkpoint> checkpoint =
-            MORTAR_TRY(read_checkpoint(fiber, env_.disk, folder_));
+        std::optional<Checkpoint> checkpoint;
+        if (has_checkpoint_file_ || journaled_.entry == nullptr)
+            checkpoint = MORTAR_TRY(read_checkpoint(fiber, env_.disk, folder_));
         if (checkpoint) log_.checkpointed_next = checkpoint->next_sequence;
+        consult_journal(checkpoint);
+        if (has_unsynced_name()) MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
+        if (has_trimmed_files_)
+            MORTAR_TRY(remove_trimmed_segments(fiber, env_.disk, folder_, log_.trimmed.last));
         if (listed_.empty()) {
-            if (log_.checkpointed_next > Sequence(1) || known_.end.last > Sequence(0))
-                found_damage(Sequence(1), "all segments are gone");
+            if (log_.checkpointed_next > next_ || known_.end.last >= next_ || is_start_corrupt_)
+                found_damage(next_, "all segments are gone");
+            if (!log_.faulty_from) take_journaled();
+            if (is_start_corrupt_) claim(next_.next());
             claim(log_.checkpointed_next);
             claim_known();
             return std::move(log_);
         }
-        // A process that died between rename and sync left a name that a power loss still takes away, with all that would be
-        // appended to the file. A checkpoint behind the last name says that the name was durable before it.
-        if (log_.checkpointed_next <= listed_.back().base_sequence) {
-            MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
-        }
         MORTAR_TRY(find_start(fiber, checkpoint));
         while (!log_.faulty_from && !finished_)
             MORTAR_TRY(walk_segment(fiber));
+        if (!log_.faulty_from) take_journaled();
         if (log_.faulty_from) MORTAR_TRY(find_claim(fiber));
         MORTAR_SOMETIMES(has_remains_ && known_.is_all, "log: torn tail that was never told");
         MORTAR_SOMETIMES(has_remains_ && log_.faulty_from, "log: torn tail behind damage");
-        const bool is_tail_torn = has_remains_ && !known_.is_all;
+        const bool is_tail_torn =
+            has_remains_ && !known_.is_all && !MORTAR_TRY(is_tail_in_journal(fiber));
         if (is_tail_torn && before_repair_) MORTAR_TRY(before_repair_(fiber));
         if (!log_.faulty_from) MORTAR_TRY(secure_last_batch(fiber));
-        for (const Listed& listed : listed_)
-            log_.size_bytes += listed.size_bytes;
+        for (std::size_t i = 0; i < listed_.size(); ++i) {
+            log_.size_bytes += listed_[i].size_bytes;
+            log_.segments[i]->set_size(listed_[i].size_bytes);
+        }
         for (const auto& segment : log_.segments)
             segment->close_file();
         return std::move(log_);
@@ -60,10 +72,16 @@ class Recovery {
         const auto entries = env_.disk.list(fiber, folder_);
         if (entries.is(ErrorCode::NOT_FOUND)) return {};
         if (!entries.ok()) return entries.error();
+        has_directory_ = true;
+        has_checkpoint_file_ =
+            std::ranges::count(*entries, CHECKPOINT_FILE_NAME, &DirEntry::name) > 0;
+        if (std::ranges::count(*entries, START_FILE_NAME, &DirEntry::name) > 0)
+            MORTAR_TRY(read_start(fiber));
         for (const DirEntry& entry : *entries) {
             const auto base =
                 entry.is_folder ? std::nullopt : parse_log_file_name(entry.name, ".seg");
-            if (base) listed_.push_back({*base, entry.size_bytes, false});
+            has_trimmed_files_ = has_trimmed_files_ || (base && *base < next_);
+            if (base && *base >= next_) listed_.push_back({*base, entry.size_bytes, false});
         }
         std::sort(listed_.begin(), listed_.end(), [](const Listed& a, const Listed& b) {
             return a.base_sequence < b.base_sequence;
@@ -75,10 +93,85 @@ class Recovery {
         return {};
     }
 
+    // With a corrupt start the log seems to begin at 1, and lacks its first segments.
+    Result<void> read_start(Fiber& fiber) {
+        const Result<LogStart> start = read_log_start(fiber, env_.disk, folder_);
+        is_start_corrupt_ = start.is(ErrorCode::CHECKSUM_MISMATCH);
+        MORTAR_SOMETIMES(is_start_corrupt_, "log: its start file is corrupt");
+        if (is_start_corrupt_) return {};
+        if (!start.ok()) return start.error();
+        log_.trimmed = log_.claimed_end = start->trimmed;
+        log_.next_sequence = next_ = start->trimmed.last.next();
+        log_.last_leader_epoch = start->trimmed.leader_epoch;
+        return {};
+    }
+
+    void consult_journal(const std::optional<Checkpoint>& checkpoint) {
+        if (journaled_.entry != nullptr) {
+            replay_ = JournalReplay(*journaled_.entry, checkpoint, has_checkpoint_file_,
+                                    journaled_.may_be_truncated);
+        }
+        log_.cut_id = replay_.cut_id();
+        log_.known_stored = replay_.stored();
+        if (replay_.stored().last > known_.end.last) known_.end = replay_.stored();
+    }
+
+    // A process that died between rename and sync left a name that a power loss still takes away, with all that would be
+    // appended to the file. A checkpoint behind the last name says that the name was durable before it, and so does the journal.
+    bool has_unsynced_name() const {
+        if (!has_directory_) return false;
+        const Sequence stored = replay_.stored().last;
+        if (replay_.is_cut_id_new() || has_trimmed_files_ || stored < log_.trimmed.last)
+            return true;
+        if (listed_.empty()) return false;
+        const Sequence last_base = listed_.back().base_sequence;
+        return log_.checkpointed_next <= last_base && stored < last_base;
+    }
+
+    // The segments are intact up to next_.
+    void take_journaled() {
+        log_.journaled = replay_.after({Sequence(next_.value - 1), log_.last_leader_epoch});
+        MORTAR_SOMETIMES(!log_.journaled.records.empty(), "journal: records are replayed");
+        if (log_.journaled.end.last >= replay_.claimed().last) return;
+        MORTAR_SOMETIMES(true, "journal: a log ends before what is claimed");
+        found_damage(next_, "it ends at record " + std::to_string(log_.journaled.end.last.value) +
+                                ", but record " + std::to_string(replay_.claimed().last.value) +
+                                " was synced");
+        log_.journaled = {};
+    }
+
+    // True if the torn batch ends where the journal's records would. A further record, which may have been confirmed without
+    // the journal, would have left something after that.
+    Result<bool> is_tail_in_journal(Fiber& fiber) {
+        if (log_.journaled.records.empty()) return false;
+        const std::shared_ptr<File> file = MORTAR_TRY(log_.segments[segment_]->file(fiber));
+        std::uint64_t end = place_;
+        bool is_first = place_ == SEGMENT_HEAD_BYTES;
+        if (!is_first) {
+            ByteVector gap(batch_start_after(place_) - place_);
+            MORTAR_TRY(file->read_at(fiber, place_, gap));
+            is_first =
+                std::ranges::all_of(gap, [](std::byte each) { return each == std::byte{0}; });
+            if (is_first) end += gap.size();
+            // Without a gap the batch may have gone on too, which makes it longer by an inner gap.
+            is_first = is_first && !gap.empty();
+        }
+        for (const ByteSpan record : log_.journaled.records) {
+            if (!std::exchange(is_first, false) && end % SECTOR_BYTES == 0) end += INNER_GAP_BYTES;
+            end += record.size();
+        }
+        const bool is_longer = MORTAR_TRY(RecordScan(file, end).anything_behind(fiber));
+        MORTAR_SOMETIMES(!is_longer, "journal: it holds all of a torn batch");
+        return !is_longer;
+    }
+
     Result<void> check_heads(Fiber& fiber) {
         for (std::size_t i = 0; i < listed_.size(); ++i) {
             const std::string path = log_.segments[i]->path();
-            const auto file = MORTAR_TRY(env_.disk.open(fiber, path, OpenMode::READ));
+            std::shared_ptr<File> file = MORTAR_TRY(env_.disk.open(fiber, path, OpenMode::READ));
+            // The last segment is read next.
+            if (journaled_.entry != nullptr && i + 1 == listed_.size())
+                log_.segments[i]->set_file(file);
             std::array<std::byte, SEGMENT_HEAD_BYTES> head;
             const std::size_t count = MORTAR_TRY(file->read_at(fiber, 0, head));
             log_.read_bytes += count;
@@ -89,8 +182,10 @@ class Recovery {
 
     // The checkpoint is believed if the record before it ends where it says; else everything is read.
     Result<void> find_start(Fiber& fiber, const std::optional<Checkpoint>& checkpoint) {
-        if (listed_.front().base_sequence != Sequence(1)) {
-            found_damage(Sequence(1), "the first segment is gone");
+        if (listed_.front().base_sequence != next_) {
+            found_damage(next_, is_start_corrupt_
+                                    ? join_path(folder_, START_FILE_NAME) + " is corrupt"
+                                    : "the first segment is gone");
             return {};
         }
         for (std::size_t i = 0; i + 1 < listed_.size(); ++i) {
@@ -99,9 +194,8 @@ class Recovery {
             return {};
         }
         segment_ = 0;
-        next_ = Sequence(1);
         place_ = SEGMENT_HEAD_BYTES;
-        if (!checkpoint || checkpoint->next_sequence == Sequence(1)) return {};
+        if (!checkpoint || checkpoint->next_sequence <= next_) return {};
         const Sequence last_durable(checkpoint->next_sequence.value - 1);
         const std::size_t holder = segment_of(last_durable);
         if (!listed_[holder].has_head) return {};
@@ -205,7 +299,8 @@ class Recovery {
     }
 
     Result<void> secure_last_batch(Fiber& fiber) {
-        const bool is_known_durable = next_ == batch_first_ || next_ <= log_.checkpointed_next;
+        const bool is_known_durable = next_ == batch_first_ || next_ <= log_.checkpointed_next ||
+                                      next_ <= replay_.stored().last.next();
         const bool is_empty = listed_[segment_].base_sequence == next_;
         log_.next_sequence = next_;
         if (is_known_durable) {
@@ -280,6 +375,7 @@ class Recovery {
 
     void claim_known() {
         if (known_.end.last >= log_.claimed_end.last) log_.claimed_end = known_.end;
+        if (replay_.claimed().last > log_.claimed_end.last) log_.claimed_end = replay_.claimed();
     }
 
     // The last record that is whole stands in the last segment, or that one never had one: it was made after all before it
@@ -317,7 +413,13 @@ class Recovery {
     Env& env_;
     std::string folder_;
     const std::function<Result<void>(Fiber&)>& before_repair_;
-    const KnownSynced& known_;
+    KnownSynced known_;
+    JournaledLog journaled_;
+    JournalReplay replay_;
+    bool has_directory_ = false;
+    bool has_checkpoint_file_ = false;
+    bool has_trimmed_files_ = false;
+    bool is_start_corrupt_ = false;
     RecoveredLog log_;
     std::vector<Listed> listed_;  // as log_.segments
     std::size_t segment_ = 0;     // being walked
@@ -333,8 +435,8 @@ class Recovery {
 
 Result<RecoveredLog> recover_log(Fiber& fiber, Env& env, const std::string& folder,
                                  const std::function<Result<void>(Fiber&)>& before_repair,
-                                 const KnownSynced& known) {
-    return Recovery(env, folder, before_repair, known).run(fiber);
+                                 const KnownSynced& known, const JournaledLog& journaled) {
+    return Recovery(env, folder, before_repair, known, journaled).run(fiber);
 }
 
 }  // namespace mortar

@@ -18,6 +18,8 @@
 //           less is taken for complete; a torn tail of it is told at each start, since nothing of it is changed.
 //           A process that had the log open before knows how far it was synced (known): then there is no such doubt. What
 //           is bad up to there is damage, though it stand in the last batch, and what is torn behind it was never told.
+//           The journal may hold records that follow those of the segments. A torn tail that can have held only those is no
+//           loss. A log that ends before what the journal or its manifest claims is damaged.
 // Errors:   UNSUPPORTED_FORMAT (nothing on disk was changed), IO_ERROR, NO_SPACE, those of before_repair. Damage is a
 //           result, not an error.
 // Suspends: recover_log.   Durable: all of the recovered log, once it returns OK.
@@ -31,6 +33,7 @@
 #include <vector>
 
 #include "core/env/env.h"
+#include "core/log/journal_replay.h"
 #include "core/log/segment.h"
 
 namespace mortar {
@@ -50,12 +53,22 @@ struct RecoveredLog {
     std::uint64_t cut_tail_bytes = 0;  // left behind as torn, 0 for none
     std::uint64_t size_bytes = 0;
     std::uint64_t read_bytes = 0;
+    LogEnd trimmed;                       // the record before the first one
+    std::optional<std::uint64_t> cut_id;  // nothing if it was lost with the checkpoint
+    LogEnd known_stored;                  // as the journal knows it
+    JournalReplay::Records journaled;     // to be appended again
+};
+
+// What a node with an enabled journal knows of the log.
+struct JournaledLog {
+    const JournalEntry* entry = nullptr;
+    bool may_be_truncated = false;
 };
 
 // before_repair, if any, is called when something stands behind the last record that is not one and may have been synced:
 // once, before anything on disk changes.
 Result<RecoveredLog> recover_log(Fiber& fiber, Env& env, const std::string& folder,
                                  const std::function<Result<void>(Fiber&)>& before_repair = {},
-                                 const KnownSynced& known = {});
+                                 const KnownSynced& known = {}, const JournaledLog& journaled = {});
 
 }  // namespace mortar

@@ -43,6 +43,7 @@ void own_alone(RecordBatch& batch, std::size_t bytes_max) {
     for (Record& record : batch.records) {
         copy(record.key);
         copy(record.value);
+        copy(record.extensions);
     }
     batch.owners = {owned};
 }

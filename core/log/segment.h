@@ -114,6 +114,9 @@ class Segment {
     void set_file(std::shared_ptr<File> file) { file_ = std::move(file); }
     void close_file() { file_ = nullptr; }
     bool is_open() const { return file_ != nullptr; }
+    // With the records that are still to be written.
+    std::uint64_t size_bytes() const { return size_bytes_; }
+    void set_size(std::uint64_t size_bytes) { size_bytes_ = size_bytes; }
 
     void note_record(const Record& record, std::uint64_t file_offset);
     // from..last must be in the file; at least one record, about bytes_max.
@@ -154,6 +157,7 @@ class Segment {
     std::string folder_;
     Sequence base_sequence_;
     std::shared_ptr<File> file_;
+    std::uint64_t size_bytes_ = SEGMENT_HEAD_BYTES;
     SparseIndex index_;
     bool index_loaded_ = false;
     bool index_changed_ = false;                   // since it was loaded or saved

@@ -15,13 +15,16 @@ std::string tmp_name(Sequence base_sequence) {
 }  // namespace
 
 Result<SegmentRewrite> SegmentRewrite::begin(Fiber& fiber, Env& env, std::string folder,
-                                             const DamagedPart& part) {
+                                             const DamagedPart& part, std::uint64_t cut_id) {
     SegmentRewrite rewrite(env, std::move(folder), part);
+    rewrite.cut_id_ = cut_id;
     Result<std::unique_ptr<File>> old = env.disk.open(
         fiber, join_path(rewrite.folder_, segment_file_name(part.first)), OpenMode::READ);
     if (old.ok()) {
         rewrite.old_.emplace(std::move(old).value(), SEGMENT_HEAD_BYTES);
-    } else if (!old.is(ErrorCode::NOT_FOUND)) {
+    } else if (old.is(ErrorCode::NOT_FOUND)) {
+        MORTAR_TRY(make_folders_durably(fiber, env.disk, rewrite.folder_));
+    } else {
         return std::move(old).error();
     }
     const auto head = segment_head();
@@ -53,6 +56,14 @@ Result<void> SegmentRewrite::add(Fiber& fiber, ByteSpan records) {
     return file_->write_at(fiber, from_offset, std::span(&part, 1));
 }
 
+bool SegmentRewrite::end_if_full(std::uint64_t segment_max_bytes) {
+    // An old file of the usual size is rewritten whole.
+    const std::uint64_t bytes_max =
+        old_ ? 2 * segment_max_bytes + RECORD_BYTES_MAX : segment_max_bytes;
+    is_continued_ = last_ < part_.last && end_offset_ >= bytes_max;
+    return is_continued_;
+}
+
 // It is the same log, or not to be touched.
 Result<void> SegmentRewrite::compare(Fiber& fiber, Sequence sequence, ByteSpan record) {
     if (!old_ || expected_old_ != sequence) return {};
@@ -76,18 +87,20 @@ Result<void> SegmentRewrite::sync(Fiber& fiber) {
 Result<void> SegmentRewrite::put_in_place(Fiber& fiber) {
     MORTAR_ASSERT(last_ >= part_.first && last_ <= part_.last);
     Disk& disk = env_->disk;
-    if (ends_earlier()) MORTAR_TRY(write_checkpoint(fiber, disk, folder_, {Sequence(1), 0}));
+    if (ends_earlier())
+        MORTAR_TRY(write_checkpoint(fiber, disk, folder_, {Sequence(1), 0, cut_id_}));
     // A hint to places in the old file.
     const Result<void> removed =
         disk.remove(fiber, join_path(folder_, index_file_name(part_.first)));
     if (!removed.ok() && !removed.is(ErrorCode::NOT_FOUND)) return removed;
     MORTAR_TRY(
         publish_file(fiber, disk, folder_, tmp_name(part_.first), segment_file_name(part_.first)));
-    if (!part_.is_at_end || ends_earlier()) return {};
+    if (is_continued_) MORTAR_TRY(create_segment(fiber, disk, folder_, last_.next(), {}));
+    if (!part_.is_at_end || last_ < part_.last) return {};
     // Where recovery would start has moved with the records.
     return write_checkpoint(
         fiber, disk, folder_,
-        {last_.next(), static_cast<std::uint32_t>(end_offset_ - SEGMENT_HEAD_BYTES)});
+        {last_.next(), static_cast<std::uint32_t>(end_offset_ - SEGMENT_HEAD_BYTES), cut_id_});
 }
 
 }  // namespace mortar

@@ -25,13 +25,17 @@ namespace mortar {
 class SegmentRewrite {
   public:
     static Result<SegmentRewrite> begin(Fiber& fiber, Env& env, std::string folder,
-                                        const DamagedPart& part);
+                                        const DamagedPart& part, std::uint64_t cut_id = 0);
 
     // Of the last record added; the one before the segment at first.
     Sequence last() const { return last_; }
     LogEnd end() const { return {last_, last_leader_epoch_}; }
     // What the old part had behind last goes.
-    bool ends_earlier() const { return last_ < part_.last; }
+    bool ends_earlier() const { return last_ < part_.last && !is_continued_; }
+    // When whole segments are gone, the part is larger than one. True if this file ends here, and the next takes the rest.
+    bool end_if_full(std::uint64_t segment_max_bytes);
+    // Of the checkpoint that put_in_place writes. A rewrite that ends earlier is a truncation.
+    void set_cut_id(std::uint64_t cut_id) { cut_id_ = cut_id; }
     // Whole records, the next ones.
     Result<void> add(Fiber& fiber, ByteSpan records);
     // The file holds all that was added. Nobody sees it yet.
@@ -57,6 +61,8 @@ class SegmentRewrite {
     Sequence expected_old_;
     LeaderEpoch last_leader_epoch_;
     std::uint64_t end_offset_ = SEGMENT_HEAD_BYTES;
+    std::uint64_t cut_id_ = 0;
+    bool is_continued_ = false;
 };
 
 }  // namespace mortar

@@ -19,7 +19,7 @@
 
 namespace mortar {
 
-inline constexpr std::uint64_t TAIL_BUDGET_BYTES = 256u << 20;  // of all logs of a node together
+inline constexpr std::uint64_t TAIL_BUDGET_BYTES = 128u << 20;  // of all logs of a node together
 
 class TailCache;
 

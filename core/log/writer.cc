@@ -30,8 +30,34 @@ void LogWriter::switch_file(NextFile next) {
     Step step;
     step.next_file = std::move(next);
     steps_.push_back(std::move(step));
+    if (is_deferred_) return;
     start_fibers();
     work_.notify_all();
+}
+
+void LogWriter::set_deferred(bool is_deferred) {
+    if (std::exchange(is_deferred_, is_deferred) == is_deferred) return;
+    due_mark_ = appended_mark_;
+    if (!is_deferred) start_fibers();
+    work_.notify_all();
+    grow_changed_.notify_all();
+}
+
+void LogWriter::write_now() {
+    if (!is_deferred_ || due_mark_ == appended_mark_) return;
+    due_mark_ = appended_mark_;
+    start_fibers();
+}
+
+void LogWriter::drop_deferred() {
+    if (!is_deferred_ || flushed_mark_ < due_mark_) return;
+    steps_.clear();
+    batch_is_open_ = false;
+    due_mark_ = appended_mark_;
+}
+
+void LogWriter::drop_idle_file() {
+    if (steps_.empty() && writer_idle_ && !growing_) file_ = nullptr;
 }
 
 Result<LogWriter::Appended> LogWriter::append(ByteSpan bytes) {
@@ -60,7 +86,7 @@ Result<LogWriter::Appended> LogWriter::append_space(std::size_t size_bytes) {
     appended_mark_ += size_bytes;
     appended.mark = appended_mark_;
     batch.mark = appended_mark_;
-    if (first) work_.notify_all();
+    if (first && !is_deferred_) work_.notify_all();
     return appended;
 }
 
@@ -90,6 +116,7 @@ void LogWriter::fail(Error error) {
 }
 
 Result<void> LogWriter::flush(Fiber& fiber) {
+    write_now();
     const std::uint64_t mark = appended_mark_;
     while (!failure_ && flushed_mark_ < mark)
         MORTAR_TRY(flushed_.wait(fiber));
@@ -98,6 +125,7 @@ Result<void> LogWriter::flush(Fiber& fiber) {
 }
 
 Result<void> LogWriter::release_file(Fiber& fiber) {
+    write_now();
     const std::uint64_t mark = appended_mark_;
     while (!failure_ && !(steps_.empty() && writer_idle_))
         MORTAR_TRY(flushed_.wait(fiber));
@@ -111,6 +139,7 @@ Result<void> LogWriter::release_file(Fiber& fiber) {
 }
 
 Result<void> LogWriter::close(Fiber& fiber) {
+    write_now();
     closing_ = true;
     seal_batch();
     work_.notify_all();
@@ -165,16 +194,31 @@ MutableByteSpan LogWriter::place(Step& batch, std::size_t size_bytes) {
 }
 
 void LogWriter::start_fibers() {
-    if (fibers_.size() > 0) return;
-    fibers_.spawn(name_ + ".writer", [this](Fiber& fiber) { run_writer(fiber); });
-    fibers_.spawn(name_ + ".grower", [this](Fiber& fiber) { run_grower(fiber); });
+    if (failure_ || closing_) return;
+    if (!std::exchange(has_writer_, true)) {
+        fibers_.spawn(name_ + ".writer", [this](Fiber& fiber) {
+            run_writer(fiber);
+            has_writer_ = false;
+        });
+    }
+    if (!is_deferred_ && !std::exchange(has_grower_, true)) {
+        fibers_.spawn(name_ + ".grower", [this](Fiber& fiber) {
+            run_grower(fiber);
+            has_grower_ = false;
+        });
+    }
+}
+
+bool LogWriter::has_due_step() const {
+    return !steps_.empty() && (!is_deferred_ || flushed_mark_ < due_mark_);
 }
 
 void LogWriter::run_writer(Fiber& fiber) {
     while (!failure_) {
-        if (steps_.empty()) {
+        if (!has_due_step()) {
             writer_idle_ = true;
             flushed_.notify_all();
+            if (is_deferred_) return;
             if (!work_.wait(fiber).ok()) return;  // cancelled by close, nothing is queued
             // First those who can append more, and those who send it to other nodes: their syncs are waited for longer than
             // the own one.
@@ -187,6 +231,7 @@ void LogWriter::run_writer(Fiber& fiber) {
         steps_.pop_front();
         const bool is_batch = !step.next_file.has_value();
         const std::uint64_t mark = step.mark;
+        due_mark_ = std::max(due_mark_, mark);
         const Result<void> done = is_batch ? run_batch(fiber, std::move(step))
                                            : run_switch(fiber, std::move(*step.next_file));
         if (failure_)
@@ -237,12 +282,13 @@ Result<void> LogWriter::run_batch(Fiber& fiber, Step batch) {
 }
 
 bool LogWriter::wants_growth() const {
-    return is_worth_growing_ && !failure_ && !closing_ && !cannot_grow_ && file_ != nullptr &&
-           grown_end_ < grow_bytes_max_ && write_end_ + grow_bytes_ / 2 > grown_end_;
+    return is_worth_growing_ && !is_deferred_ && !failure_ && !closing_ && !cannot_grow_ &&
+           file_ != nullptr && grown_end_ < grow_bytes_max_ &&
+           write_end_ + grow_bytes_ / 2 > grown_end_;
 }
 
 void LogWriter::run_grower(Fiber& fiber) {
-    while (!failure_) {
+    while (!failure_ && !is_deferred_) {
         if (wants_growth()) {
             grow(fiber);
         } else if (!grow_changed_.wait(fiber).ok()) {

@@ -81,6 +81,17 @@ class LogWriter {
     Result<Appended> append(ByteSpan bytes);
     // Like append, but the caller fills Appended::bytes before it suspends.
     Result<Appended> append_space(std::size_t size_bytes);
+    // While deferred, appends wait in memory for write_now, flush or close, and the writer has fibers only while it writes.
+    void set_deferred(bool is_deferred);
+    bool is_deferred() const { return is_deferred_; }
+    // The append with this mark is not on its way to the file yet.
+    bool is_deferred(std::uint64_t mark) const { return is_deferred_ && mark > due_mark_; }
+    std::uint64_t deferred_bytes() const { return is_deferred_ ? appended_mark_ - due_mark_ : 0; }
+    void write_now();
+    // Forgets the appends that are not due, which must be durable elsewhere. Only close may follow.
+    void drop_deferred();
+    // Closes the file if nothing is being written to it. The next append must follow a switch_file.
+    void drop_idle_file();
     // Nothing more is copied into this chunk: what others hold of it may be its last.
     void let_go(const WriteChunk& chunk);
     // Where an append of this size would be put if it were made now.
@@ -119,6 +130,7 @@ class LogWriter {
     void seal_batch();
     MutableByteSpan place(Step& batch, std::size_t size_bytes);
     void start_fibers();
+    bool has_due_step() const;
     void run_writer(Fiber& fiber);
     Result<void> run_switch(Fiber& fiber, NextFile next);
     Result<void> run_batch(Fiber& fiber, Step batch);
@@ -142,6 +154,10 @@ class LogWriter {
     WriterStats stats_;
     bool closing_ = false;
     bool writer_idle_ = true;
+    bool is_deferred_ = false;
+    std::uint64_t due_mark_ = 0;  // while deferred: appends up to here are to be written
+    bool has_writer_ = false;
+    bool has_grower_ = false;
     Event work_;     // steps_ or closing_ changed
     Event flushed_;  // flushed_mark_ or failure_ changed
 

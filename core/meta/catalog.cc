@@ -117,6 +117,22 @@ void put(ByteWriter& writer, const LedgerStarted& body) {
 void put(ByteWriter& writer, const LedgerEnded& body) {
     writer.u64(body.generation);
 }
+void put(ByteWriter& writer, const FormatRaised& body) {
+    writer.u16(body.format);
+}
+void put(ByteWriter& writer, const RetentionSet& body) {
+    writer.id(body.topic_id);
+    encode_policy(writer, body.policy);
+}
+void put(ByteWriter& writer, const TopicAged& body) {
+    writer.id(body.topic_id);
+    writer.u64(body.elapsed_ms);
+    put_ids(writer, body.ends);
+}
+void put(ByteWriter& writer, const TopicTrimmed& body) {
+    writer.id(body.topic_id);
+    put_ids(writer, body.through);
+}
 
 void take_body(ByteReader& reader, TopicCreated& body) {
     body.name = take_name(reader);
@@ -156,6 +172,22 @@ void take_body(ByteReader& reader, LedgerStarted& body) {
 void take_body(ByteReader& reader, LedgerEnded& body) {
     body.generation = reader.u64();
 }
+void take_body(ByteReader& reader, FormatRaised& body) {
+    body.format = reader.u16();
+}
+void take_body(ByteReader& reader, RetentionSet& body) {
+    body.topic_id = reader.id<TopicId>();
+    body.policy = decode_policy(reader);
+}
+void take_body(ByteReader& reader, TopicAged& body) {
+    body.topic_id = reader.id<TopicId>();
+    body.elapsed_ms = reader.u64();
+    body.ends = take_ids<Sequence>(reader);
+}
+void take_body(ByteReader& reader, TopicTrimmed& body) {
+    body.topic_id = reader.id<TopicId>();
+    body.through = take_ids<Sequence>(reader);
+}
 
 template <class Body>
 Result<MutationBody> decode_as(ByteSpan payload) {
@@ -184,6 +216,10 @@ struct PayloadSize {
     std::size_t operator()(const TargetsChanged& body) const { return 4 + 8 * body.targets.size(); }
     std::size_t operator()(const LedgerStarted&) const { return 8; }
     std::size_t operator()(const LedgerEnded&) const { return 8; }
+    std::size_t operator()(const FormatRaised&) const { return 2; }
+    std::size_t operator()(const RetentionSet&) const { return 2 + RETENTION_POLICY_BYTES; }
+    std::size_t operator()(const TopicAged& body) const { return 12 + 8 * body.ends.size(); }
+    std::size_t operator()(const TopicTrimmed& body) const { return 4 + 8 * body.through.size(); }
 };
 
 // Each a member that stays, or nobody.
@@ -269,6 +305,14 @@ Result<MutationBody> decode_mutation(std::uint16_t type, ByteSpan payload) {
             return decode_as<LedgerStarted>(payload);
         case 10:
             return decode_as<LedgerEnded>(payload);
+        case 11:
+            return decode_as<FormatRaised>(payload);
+        case 12:
+            return decode_as<RetentionSet>(payload);
+        case 13:
+            return decode_as<TopicAged>(payload);
+        case 14:
+            return decode_as<TopicTrimmed>(payload);
         default:
             return damaged("unknown type of mutation: " + std::to_string(type));
     }
@@ -282,7 +326,8 @@ std::string_view mutation_name(const MutationBody& body) {
     static constexpr std::string_view NAMES[] = {
         "topic_created",  "topic_deleted", "group_created",       "group_deleted",
         "member_joined",  "members_left",  "partitions_released", "targets_changed",
-        "ledger_started", "ledger_ended"};
+        "ledger_started", "ledger_ended",  "format_raised",       "retention_set",
+        "topic_aged",     "topic_trimmed"};
     static_assert(std::size(NAMES) == std::variant_size_v<MutationBody>);
     return NAMES[body.index()];
 }
@@ -340,9 +385,12 @@ Result<void> Catalog::check(const GroupCreated& body) const {
     if (body.start_after.size() != topic->partition_count) {
         return make_error(ErrorCode::INVALID_ARGUMENT, "one start for each partition");
     }
-    if (next_group_ > GROUP_COUNT_MAX) {
+    if (!next_group_id()) {
         return make_error(ErrorCode::QUOTA_EXCEEDED,
-                          "all 65535 group ids are used up; ids are never reused");
+                          format_ < 2
+                              ? "all 65535 group ids are used up; storage format 2 reuses them"
+                              : "all 65535 group ids are in use; a deleted group's is free again "
+                                "after a few seconds");
     }
     return {};
 }
@@ -437,7 +485,10 @@ void Catalog::take(const Mutation&, const TopicDeleted& body) {
         return topic_id == body.topic_id || topic_id == twin;
     });
     std::erase_if(groups_, [&](const auto& entry) {
-        return entry.second.topic_id == body.topic_id || entry.second.topic_id == twin;
+        const bool is_gone =
+            entry.second.topic_id == body.topic_id || entry.second.topic_id == twin;
+        if (is_gone) release_group_id(entry.first);
+        return is_gone;
     });
     remove_topic(body.topic_id);
     remove_topic(twin);
@@ -445,18 +496,26 @@ void Catalog::take(const Mutation&, const TopicDeleted& body) {
 
 void Catalog::take(const Mutation& mutation, const GroupCreated& body) {
     ConsumerGroup group;
-    group.group_id = GroupId(static_cast<std::uint16_t>(next_group_));
+    group.group_id = *next_group_id();
     group.name = body.name;
     group.topic_id = body.topic_id;
     group.start_after = body.start_after;
+    const TopicRetention& retention = topics_.at(body.topic_id).retention;
+    for (std::size_t i = 0; i < group.start_after.size(); ++i)
+        group.start_after[i] = std::max(group.start_after[i], retention.trimmed_through(i));
     group.ownership.resize(body.start_after.size());
     group.created_by = mutation.mutation_id;
+    if (next_group_ <= GROUP_COUNT_MAX) {
+        ++next_group_;
+    } else {
+        group_ids_.on_taken(group.group_id);
+    }
     insert_group(std::move(group));
-    ++next_group_;
 }
 
 void Catalog::take(const Mutation&, const GroupDeleted& body) {
     remove_group(body.group_id);
+    release_group_id(body.group_id);
 }
 
 void Catalog::take(const Mutation& mutation, const MemberJoined& body) {
@@ -491,6 +550,7 @@ void Catalog::take(const Mutation&, const LedgerStarted& body) {
 
 void Catalog::take(const Mutation&, const LedgerEnded& body) {
     ledger_.first = body.generation + 1;
+    group_ids_.on_ledger_ended(ledger_.first);
 }
 
 void Catalog::insert_pair(Topic source) {
@@ -598,6 +658,7 @@ void Catalog::encode(ByteVector& into) const {
             writer.id(member.joined_at);
         }
     }
+    if (format_ >= 2) encode_format2(writer);
 }
 
 Result<Catalog> Catalog::decode(ByteSpan state) {
@@ -622,6 +683,7 @@ Result<Catalog> Catalog::decode(ByteSpan state) {
     for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
         MORTAR_TRY(catalog.decode_group(reader));
     }
+    if (reader.remaining() > 0) MORTAR_TRY(catalog.decode_format2(reader));
     if (!reader.finished()) return damaged("the state has the wrong length");
     return catalog;
 }

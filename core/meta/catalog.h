@@ -1,6 +1,7 @@
 // catalog: topics and groups as of a mutation_id: a pure function of the metadata log.
 // Shape:    Mutation is one committed change; apply() is total and deterministic, so that every replica and every restart
 //           reaches the same state. Ids are paired (source odd, twin even) and never reused; member_id neither.
+//           Group ids are reused from storage format 2 on (group_id_pool.h).
 // Owns:     its state. Pointers handed out live until the next apply.
 // Errors:   validate: what the proposer is told (TOPIC_EXISTS_MISMATCH, GROUP_EXISTS_MISMATCH, UNKNOWN_TOPIC, QUOTA_EXCEEDED,
 //           GROUP_MEMBER_LIMIT, INVALID_TOPIC, MUTATION_NOT_PACKABLE), and what only a caller's mistake or a race can
@@ -19,6 +20,8 @@
 #include "core/base/bytes.h"
 #include "core/base/ids.h"
 #include "core/base/result.h"
+#include "core/meta/group_id_pool.h"
+#include "core/meta/topic_retention.h"
 
 namespace mortar {
 
@@ -31,6 +34,8 @@ inline constexpr std::size_t GROUP_COUNT_MAX = 65535;
 inline constexpr std::size_t GROUP_MEMBER_COUNT_MAX = 10;
 inline constexpr std::size_t MUTATION_PAYLOAD_BYTES_MAX = 64 * 1024;
 inline constexpr std::string_view DLQ_SUFFIX = ".dlq";
+// Format 2 adds the journal, retention, record extensions and the reuse of group ids.
+inline constexpr std::uint16_t STORAGE_FORMAT_MAX = 2;
 
 // Contract T1; dlq_allowed for look-ups and group names.
 Result<void> check_topic_name(std::string_view name, bool dlq_allowed);
@@ -42,6 +47,7 @@ struct Topic {
     std::uint16_t partition_count = 0;
     MutationId created_by;
     LeaderEpoch created_epoch;  // `topics list` shows it
+    TopicRetention retention = {};
     bool is_twin() const { return topic_id.value % 2 == 0; }
     bool operator==(const Topic&) const = default;
 };
@@ -132,9 +138,15 @@ struct LedgerEnded {
     std::uint64_t generation = 0;
     bool operator==(const LedgerEnded&) const = default;
 };
+// Every node has been upgraded, and may write the new format from now on.
+struct FormatRaised {
+    std::uint16_t format = 0;
+    bool operator==(const FormatRaised&) const = default;
+};
 using MutationBody =
     std::variant<TopicCreated, TopicDeleted, GroupCreated, GroupDeleted, MemberJoined, MembersLeft,
-                 PartitionsReleased, TargetsChanged, LedgerStarted, LedgerEnded>;
+                 PartitionsReleased, TargetsChanged, LedgerStarted, LedgerEnded, FormatRaised,
+                 RetentionSet, TopicAged, TopicTrimmed>;
 
 struct Mutation {
     MutationId mutation_id;
@@ -170,6 +182,9 @@ class Catalog {
     const std::map<TopicId, Topic>& topics() const { return topics_; }  // twins included
     const std::map<GroupId, ConsumerGroup>& groups() const { return groups_; }
     const LedgerGenerations& ledger() const { return ledger_; }
+    std::uint16_t format() const { return format_; }
+    // The ids of many deleted groups wait for the ledger's old logs to end.
+    bool wants_ledger_compaction() const;
     // Now or earlier. What was given out and is not there was deleted, for ever.
     bool was_given_out(TopicId topic_id) const;  // twins too
     bool was_given_out(GroupId group_id) const;
@@ -189,6 +204,11 @@ class Catalog {
     Result<void> check(const TargetsChanged& body) const;
     Result<void> check(const LedgerStarted& body) const;
     Result<void> check(const LedgerEnded& body) const;
+    Result<void> check(const FormatRaised& body) const;
+    Result<void> check(const RetentionSet& body) const;
+    Result<void> check(const TopicAged& body) const;
+    Result<void> check(const TopicTrimmed& body) const;
+    Result<void> check_retention(TopicId topic_id, const std::vector<Sequence>& list) const;
     void take(const Mutation& mutation, const TopicCreated& body);
     void take(const Mutation& mutation, const TopicDeleted& body);
     void take(const Mutation& mutation, const GroupCreated& body);
@@ -199,6 +219,14 @@ class Catalog {
     void take(const Mutation& mutation, const TargetsChanged& body);
     void take(const Mutation& mutation, const LedgerStarted& body);
     void take(const Mutation& mutation, const LedgerEnded& body);
+    void take(const Mutation& mutation, const FormatRaised& body);
+    void take(const Mutation& mutation, const RetentionSet& body);
+    void take(const Mutation& mutation, const TopicAged& body);
+    void take(const Mutation& mutation, const TopicTrimmed& body);
+    std::optional<GroupId> next_group_id() const;
+    void release_group_id(GroupId group_id);
+    void encode_format2(ByteWriter& writer) const;
+    Result<void> decode_format2(ByteReader& reader);
     void insert_pair(Topic source);
     void insert_group(ConsumerGroup group);
     void remove_topic(TopicId topic_id);
@@ -212,6 +240,8 @@ class Catalog {
     std::map<std::string, GroupId, std::less<>> group_by_name_;
     std::uint16_t next_pair_ = 0;  // topic pairs ever made
     std::uint32_t next_group_ = 1;
+    GroupIdPool group_ids_;
+    std::uint16_t format_ = 1;
     LedgerGenerations ledger_;
     MutationId last_mutation_;
     LeaderEpoch last_leader_epoch_;

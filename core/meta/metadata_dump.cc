@@ -61,6 +61,24 @@ struct Describe {
     std::string operator()(const LedgerEnded& body) const {
         return "generation=" + std::to_string(body.generation);
     }
+    std::string operator()(const FormatRaised& body) const {
+        return "format=" + std::to_string(body.format);
+    }
+    std::string operator()(const RetentionSet& body) const {
+        return "topic_id=" + std::to_string(body.topic_id.value) +
+               " max_age_ms=" + std::to_string(body.policy.max_age_ms) +
+               " max_bytes=" + std::to_string(body.policy.max_bytes) +
+               (body.policy.when_settled ? " when_settled" : "") +
+               (body.policy.drops_unsettled ? " drops_unsettled" : "");
+    }
+    std::string operator()(const TopicAged& body) const {
+        return "topic_id=" + std::to_string(body.topic_id.value) +
+               " elapsed_ms=" + std::to_string(body.elapsed_ms) + " ends=" + list_of(body.ends);
+    }
+    std::string operator()(const TopicTrimmed& body) const {
+        return "topic_id=" + std::to_string(body.topic_id.value) +
+               " through=" + list_of(body.through);
+    }
 };
 
 bool is_zero(ByteSpan bytes) {

@@ -28,7 +28,10 @@ bool makes_room(const MutationBody& body) {
            std::holds_alternative<MembersLeft>(body) ||
            std::holds_alternative<PartitionsReleased>(body) ||
            std::holds_alternative<TargetsChanged>(body) ||
-           std::holds_alternative<LedgerEnded>(body);
+           std::holds_alternative<LedgerEnded>(body) ||
+           std::holds_alternative<FormatRaised>(body) ||
+           std::holds_alternative<RetentionSet>(body) || std::holds_alternative<TopicAged>(body) ||
+           std::holds_alternative<TopicTrimmed>(body);
 }
 
 class DiskMetadataLog : public MetadataLog {
@@ -79,6 +82,7 @@ class DiskMetadataLog : public MetadataLog {
     std::vector<std::uint64_t> unsynced_ledgers() const override {
         return state_.unsynced_ledgers();
     }
+    std::uint16_t format_with_tail() const override { return state_.format_with_tail(); }
     bool is_quarantined() const override { return is_quarantined_; }
     bool is_read_only() const override { return failure_.has_value() || faulty_from_.has_value(); }
     void set_on_applied(std::function<void(const Mutation&)> on_applied) override {

@@ -71,6 +71,8 @@ class MetadataLog : public ReplicatedLog {
     virtual LedgerGenerations ledger_with_tail() const = 0;
     // The ledger generations whose start is not synced on this node yet, committed or not.
     virtual std::vector<std::uint64_t> unsynced_ledgers() const { return {}; }
+    // The storage format once the tail is committed.
+    virtual std::uint16_t format_with_tail() const { return catalog().format(); }
     // catalog() is all that this log holds: there is no tail.
     bool is_all_applied() const { return catalog().last_mutation().value == end().last.value; }
     virtual bool is_quarantined() const = 0;

@@ -78,6 +78,15 @@ LedgerGenerations MetadataState::ledger_with_tail() const {
     return ledger;
 }
 
+std::uint16_t MetadataState::format_with_tail() const {
+    std::uint16_t format = catalog_.format();
+    for (const MetadataRecord& record : records_) {
+        if (const auto* raised = std::get_if<FormatRaised>(&record.mutation.body))
+            format = std::max(format, raised->format);
+    }
+    return format;
+}
+
 std::vector<std::uint64_t> MetadataState::unsynced_ledgers() const {
     std::vector<std::uint64_t> generations;
     for (const MetadataRecord& record : records_) {

@@ -54,6 +54,7 @@ class MetadataState {
     // As of MetadataLog.
     std::vector<Topic> topics_in_tail() const;
     LedgerGenerations ledger_with_tail() const;
+    std::uint16_t format_with_tail() const;
     // The generations that only mutations after flushed() start.
     std::vector<std::uint64_t> unsynced_ledgers() const;
 

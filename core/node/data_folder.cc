@@ -18,7 +18,6 @@ constexpr const char* PEER_KEY_NAME = "peer.key";
 constexpr std::uint32_t PERMISSIONS_REFUSED = 0177;
 constexpr std::uint64_t SMALL_FILE_BYTES_MAX = 1u << 20;
 constexpr std::string_view FIRST_LINE = "mortarmq identity ";
-constexpr std::uint64_t IDENTITY_VERSION = 1;
 
 Error damaged_identity(std::string_view why) {
     return make_error(ErrorCode::DAMAGED, std::string(IDENTITY_NAME) + ": " + std::string(why));
@@ -88,7 +87,7 @@ bool is_loopback_address(const std::string& address) {
 
 std::string print_identity(const NodeIdentity& identity) {
     std::string text(FIRST_LINE);
-    text.append(std::to_string(IDENTITY_VERSION));
+    text.append(std::to_string(identity.format));
     text.append("\nnode_id ").append(std::to_string(identity.node_id.value));
     text.append("\ncluster_id ").append(to_hex(identity.cluster_id));
     text.append("\nmode ").append(identity.is_dev ? "dev" : "normal").append("\n");
@@ -99,10 +98,11 @@ Result<NodeIdentity> parse_identity(std::string_view text) {
     const std::string_view whole = text;
     const auto version = parse_number_between(take_line(text), FIRST_LINE, "");
     if (!version.has_value()) return damaged_identity("it does not begin as one");
-    if (*version != IDENTITY_VERSION) {
-        return unsupported_version(std::string(IDENTITY_NAME), *version, IDENTITY_VERSION);
+    if (*version == 0 || *version > STORAGE_FORMAT_MAX) {
+        return unsupported_version(std::string(IDENTITY_NAME), *version, STORAGE_FORMAT_MAX);
     }
     NodeIdentity identity;
+    identity.format = static_cast<std::uint16_t>(*version);
     const auto node_id = parse_number_between(take_line(text), "node_id ", "");
     if (!node_id.has_value() || *node_id > 0xFFFF) return damaged_identity("no node_id");
     identity.node_id = NodeId(static_cast<std::uint16_t>(*node_id));
@@ -141,6 +141,14 @@ Result<std::unique_ptr<DataFolder>> DataFolder::open(Fiber& fiber, Env& env, con
         return bytes.error();
     }
     return std::unique_ptr<DataFolder>(new DataFolder(std::move(lock).value(), identity));
+}
+
+Result<void> DataFolder::raise_format(Fiber& fiber, Disk& disk, std::uint16_t format) {
+    NodeIdentity raised = identity_;
+    raised.format = format;
+    MORTAR_TRY(replace_file(fiber, disk, "", IDENTITY_NAME, as_byte_span(print_identity(raised))));
+    identity_ = raised;
+    return {};
 }
 
 Result<std::vector<Sha256Digest>> parse_client_digests(std::string_view text,

@@ -1,6 +1,6 @@
 // data_folder: whose the data_dir is: locked while a process uses it, and marked with the node that it belongs to.
-// Shape:    data_dir/LOCK is only locked; data_dir/identity is a small text file, written once at the first start and
-//           never again (kept apart from LOCK, because a file that is replaced atomically cannot hold a lock):
+// Shape:    data_dir/LOCK is only locked; data_dir/identity is a small text file, written at the first start and
+//           when the directory's format is raised (kept apart from LOCK, because a file that is replaced atomically cannot hold a lock):
 //             mortarmq identity 1
 //             node_id 0
 //             cluster_id 0123456789abcdef0123456789abcdef
@@ -30,6 +30,7 @@ struct NodeIdentity {
     NodeId node_id;
     std::array<std::byte, 16> cluster_id{};  // drawn at random
     bool is_dev = false;
+    std::uint16_t format = 1;  // of the directory; 2 has a journal
     bool operator==(const NodeIdentity&) const = default;
 };
 
@@ -41,6 +42,8 @@ class DataFolder {
     static Result<std::unique_ptr<DataFolder>> open(Fiber& fiber, Env& env, const Config& config,
                                                     bool is_dev);
     const NodeIdentity& identity() const { return identity_; }
+    // Durably. After an error the file may say either format.
+    Result<void> raise_format(Fiber& fiber, Disk& disk, std::uint16_t format);
     // Who uses the folder, into LOCK: once nothing can refuse the start any more.
     Result<void> sign(Fiber& fiber) { return lock_->sign(fiber); }
 

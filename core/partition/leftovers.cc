@@ -13,7 +13,7 @@ namespace mortar {
 namespace {
 
 constexpr std::string_view TOPICS = "topics";
-constexpr std::string_view ROOT_NAMES[] = {"LOCK",     "auth",    "identity",
+constexpr std::string_view ROOT_NAMES[] = {"LOCK",     "auth",    "identity", "journal",
                                            "metadata", "replica", "topics"};
 
 enum class Standing : std::uint8_t { IN_USE, DELETED, UNKNOWN };
@@ -135,23 +135,36 @@ bool was_started(PartitionIndex log, const LedgerGenerations& ledger) {
 
 }  // namespace
 
-Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env,
-                                                const MetadataLog& metadata) {
+Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env, const MetadataLog& metadata,
+                                                const std::vector<PartitionKey>& journaled) {
     const std::vector<Topic> tail = metadata.topics_in_tail();
     const LedgerGenerations ledger = metadata.ledger_with_tail();
     const std::string topics(TOPICS);
     std::set<PartitionKey> orphans;
+    const auto was_created = [&](TopicId topic_id) {
+        return metadata.catalog().was_given_out(topic_id) ||
+               std::ranges::count(tail, topic_id, &Topic::topic_id) > 0;
+    };
+    const auto look_at = [&](PartitionKey key) {
+        if (key.topic_id != LEDGER_TOPIC || !was_started(key.partition, ledger))
+            orphans.insert(key);
+    };
     for (const TopicId topic_id : MORTAR_TRY(list_ids<TopicId>(fiber, env, topics))) {
-        const bool was_created = metadata.catalog().was_given_out(topic_id) ||
-                                 std::ranges::count(tail, topic_id, &Topic::topic_id) > 0;
-        if (was_created || topic_id == TopicId(0)) continue;
+        if (was_created(topic_id) || topic_id == TopicId(0)) continue;
         const std::string directory = join_path(topics, std::to_string(topic_id.value));
-        for (const auto log : MORTAR_TRY(list_ids<PartitionIndex>(fiber, env, directory))) {
-            if (topic_id != LEDGER_TOPIC || !was_started(log, ledger))
-                orphans.insert({topic_id, log});
-        }
+        for (const auto log : MORTAR_TRY(list_ids<PartitionIndex>(fiber, env, directory)))
+            look_at({topic_id, log});
+    }
+    for (const PartitionKey key : journaled) {
+        if (!was_created(key.topic_id)) look_at(key);
     }
     return orphans;
+}
+
+bool is_deleted_log(PartitionKey key, const Catalog& catalog) {
+    return key.topic_id == LEDGER_TOPIC
+               ? is_ended(key.partition, catalog.ledger())
+               : catalog.was_given_out(key.topic_id) && !catalog.topics().contains(key.topic_id);
 }
 
 Result<std::string> find_file_of_deleted_log(Fiber& fiber, Env& env, const MetadataLog& metadata) {
@@ -160,12 +173,7 @@ Result<std::string> find_file_of_deleted_log(Fiber& fiber, Env& env, const Metad
     for (const TopicId topic_id : MORTAR_TRY(list_ids<TopicId>(fiber, env, topics))) {
         const std::string directory = join_path(topics, std::to_string(topic_id.value));
         for (const auto log : MORTAR_TRY(list_ids<PartitionIndex>(fiber, env, directory))) {
-            const Catalog& catalog = metadata.catalog();
-            const bool is_deleted =
-                topic_id == LEDGER_TOPIC
-                    ? is_ended(log, catalog.ledger())
-                    : catalog.was_given_out(topic_id) && !catalog.topics().contains(topic_id);
-            if (!is_deleted) continue;
+            if (!is_deleted_log({topic_id, log}, metadata.catalog())) continue;
             const std::string folder = join_path(directory, std::to_string(log.value));
             for (const DirEntry& entry : MORTAR_TRY(env.disk.list(fiber, folder))) {
                 if (!entry.is_folder &&

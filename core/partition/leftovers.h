@@ -27,8 +27,11 @@ void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const
 
 // The logs on disk whose creation is neither in the catalog nor in the tail of the metadata log. This node may have confirmed
 // their records: the creation was corrupted, or version 0.1.0 wrote them before it had synced the creation.
-Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env,
-                                                const MetadataLog& metadata);
+// journaled: logs that the journal knows of; they may have no directory yet.
+Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env, const MetadataLog& metadata,
+                                                const std::vector<PartitionKey>& journaled = {});
+
+bool is_deleted_log(PartitionKey key, const Catalog& catalog);
 
 // The path of the smallest file of any log whose deletion is committed. NOT_FOUND if there is none.
 Result<std::string> find_file_of_deleted_log(Fiber& fiber, Env& env, const MetadataLog& metadata);

@@ -29,7 +29,10 @@ Result<void> reuse_file_as_commit_marker(Fiber& fiber, Env& env, const MetadataL
 }  // namespace
 
 NodeStorage::NodeStorage(Env& env, StorageOptions options)
-    : env_(env), options_(std::move(options)) {}
+    : env_(env), options_(std::move(options)), journal_(env, options_.journal) {
+    options_.log.journal = &journal_;
+    options_.log.may_be_truncated = is_cluster();
+}
 
 Result<void> NodeStorage::open_metadata(Fiber& fiber) {
     MORTAR_ASSERT(promises_ == nullptr);
@@ -50,6 +53,37 @@ Result<void> NodeStorage::open_metadata(Fiber& fiber) {
     return {};
 }
 
+Result<void> NodeStorage::open_journal(Fiber& fiber) {
+    MORTAR_ASSERT(logs_ != nullptr);
+    MORTAR_TRY(journal_.recover(fiber, std::bind_front(&NodeStorage::on_journal_loss, this)));
+    journal_.table().forget_if(
+        [this](PartitionKey key) { return is_deleted_log(key, metadata_->catalog()); });
+    journal_.enable();
+    return {};
+}
+
+// Nothing says whose records the lost rounds held. Peers have them; a single node must not serve what is left as if it were all.
+Result<void> NodeStorage::on_journal_loss(Fiber& fiber, JournalLoss loss,
+                                          const std::string& damage) {
+    if (loss == JournalLoss::TORN_TAIL) {
+        env_.log.warn("journal_tail_torn", {{"found", damage}});
+    } else {
+        raise_alarm(env_.log, Alarm::JOURNAL_DAMAGED, {{"found", damage}});
+    }
+    if (has_vote_in_cluster()) {
+        const PartitionKey all =
+            loss == JournalLoss::MANIFEST ? ALL_LOGS_UNKNOWN : ALL_LOGS_UNCERTAIN;
+        return promises_->mark(fiber, {LogMark{all, true, {}}});
+    }
+    if (is_cluster() || loss == JournalLoss::TORN_TAIL) return {};
+    const Result<void> accepted = env_.disk.remove(fiber, ACCEPT_LOSS_FILE_NAME);
+    if (!accepted.is(ErrorCode::NOT_FOUND)) return accepted;
+    return make_error(
+        ErrorCode::DAMAGED,
+        damage + ", so acknowledged messages may be lost. To start without them, create the file " +
+            ACCEPT_LOSS_FILE_NAME + " in the data directory");
+}
+
 Result<void> NodeStorage::open_partitions(Fiber& fiber, ReplicatedLogObserver& replication) {
     MORTAR_ASSERT(logs_ != nullptr);
     metadata_->set_observer(&replication);
@@ -63,6 +97,8 @@ Result<void> NodeStorage::open_partitions(Fiber& fiber, ReplicatedLogObserver& r
 
 Result<void> NodeStorage::close(Fiber& fiber) {
     Result<void> partitions = partitions_ != nullptr ? partitions_->close(fiber) : Result<void>();
+    if (Result<void> journal = journal_.close(fiber); partitions.ok())
+        partitions = std::move(journal);
     Result<void> metadata = metadata_ != nullptr ? metadata_->close(fiber) : Result<void>();
     return partitions.ok() ? std::move(metadata) : std::move(partitions);
 }
@@ -95,9 +131,9 @@ Result<void> NodeStorage::mark_torn_tail(Fiber& fiber, PartitionKey key) {
 }
 
 // A node that forgot the commit of a deletion would offer that log as an empty one. On a single node,
-// everything that is synced is committed.
+// everything that is synced is committed, but the manifest would report the log as lost.
 Result<void> NodeStorage::save_deletion(Fiber& fiber) {
-    if (!is_cluster()) return {};
+    if (!is_cluster() && !journal_.is_enabled()) return {};
     Result<void> saved = metadata_->save_commit(fiber);
     if (saved.is(ErrorCode::NO_SPACE)) saved = reuse_file_as_commit_marker(fiber, env_, *metadata_);
     if (saved.ok() || saved.is(ErrorCode::CANCELLED)) return saved;
@@ -106,7 +142,8 @@ Result<void> NodeStorage::save_deletion(Fiber& fiber) {
 }
 
 Result<void> NodeStorage::find_orphans(Fiber& fiber) {
-    std::set<PartitionKey> orphans = MORTAR_TRY(find_orphan_logs(fiber, env_, *metadata_));
+    std::set<PartitionKey> orphans =
+        MORTAR_TRY(find_orphan_logs(fiber, env_, *metadata_, journal_.table().written_logs()));
     if (orphans.empty()) return {};
     MORTAR_SOMETIMES(!metadata_->is_quarantined(), "broker: a log has lost its creation");
     env_.log.warn("orphan_logs",

@@ -1,5 +1,5 @@
 // NodeStorage opens, recovers and closes everything that a node stores for replication: its promises,
-// the metadata log and the partition logs. It keeps the rule that the node's next vote either names
+// the metadata log, the journal and the partition logs. It keeps the rule that the node's next vote either names
 // every record that it has confirmed or says that it cannot know (V5 in docs/replication.md).
 // Owns:     those parts. The caller runs TopicKeeper::run, and ends it before close.
 // Errors:   open_metadata: DAMAGED, INVALID_CONFIG, UNSUPPORTED_FORMAT and those of Disk.
@@ -12,6 +12,7 @@
 #include <memory>
 
 #include "core/env/env.h"
+#include "core/log/journal.h"
 #include "core/meta/metadata_log.h"
 #include "core/partition/node_logs.h"
 #include "core/partition/partition.h"
@@ -20,11 +21,15 @@
 
 namespace mortar {
 
+// In the data directory of a single node, it permits one start with a corrupt journal.
+inline constexpr const char* ACCEPT_LOSS_FILE_NAME = "accept-journal-loss";
+
 struct StorageOptions {
     NodeId node_id;
     std::uint16_t member_count = 1;
     std::uint32_t metadata_snapshot_records = 0;
     LogOptions log{};
+    JournalOptions journal{};
 };
 
 class NodeStorage {
@@ -35,6 +40,8 @@ class NodeStorage {
 
     // Recovery has two steps, because the observer of the second is built from the parts of the first.
     Result<void> open_metadata(Fiber& fiber);
+    // Between the two, if the data directory has a journal.
+    Result<void> open_journal(Fiber& fiber);
     // Opens every log that the metadata creates, and looks for orphan logs.
     Result<void> open_partitions(Fiber& fiber, ReplicatedLogObserver& replication);
     // Closes whatever was opened, even after an error.
@@ -46,6 +53,8 @@ class NodeStorage {
     PartitionTable* partitions() const { return partitions_.get(); }
     TopicKeeper* keeper() const { return keeper_.get(); }
     ReplicatedLogs* logs() const { return logs_.get(); }
+    Journal& journal() { return journal_; }
+    const Journal& journal() const { return journal_; }
 
   private:
     bool is_cluster() const { return options_.member_count > 1; }
@@ -53,11 +62,13 @@ class NodeStorage {
     Result<void> mark_metadata(Fiber& fiber, Sequence faulty_from);
     Result<void> check_epoch_is_known() const;
     Result<void> mark_torn_tail(Fiber& fiber, PartitionKey key);
+    Result<void> on_journal_loss(Fiber& fiber, JournalLoss loss, const std::string& damage);
     Result<void> save_deletion(Fiber& fiber);
     Result<void> find_orphans(Fiber& fiber);
 
     Env& env_;
     StorageOptions options_;
+    Journal journal_;
     std::unique_ptr<PromiseStore> promises_;
     std::unique_ptr<MetadataLog> metadata_;
     std::unique_ptr<PartitionTable> partitions_;

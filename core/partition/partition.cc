@@ -6,6 +6,7 @@
 
 #include "core/env/raise_alarm.h"
 #include "core/fiber/deadline.h"
+#include "core/log/journal.h"
 #include "core/log/tail_cache.h"
 #include "core/partition/window_file.h"
 
@@ -224,6 +225,7 @@ Result<std::unique_ptr<PartitionLog>> PartitionTable::open_log(Fiber& fiber, Par
         return before_repair_ ? before_repair_(at, key) : Result<void>();
     };
     options.known_synced = known;
+    options.key = key;
     return PartitionLog::open(fiber, env_, folder, partition_name(key), std::move(options), tails_);
 }
 
@@ -337,12 +339,16 @@ Result<void> PartitionTable::remove(Fiber& fiber, PartitionKey first) {
     const auto found = retired_.find(first);
     // Also for what was deleted before it was opened: a restart would open it.
     if (before_removal_) MORTAR_TRY(before_removal_(fiber));
-    if (found == retired_.end()) return {};
+    if (found == retired_.end()) {
+        if (!sets_.contains(first)) forget_in_journal(first);
+        return {};
+    }
     const PartitionSet removed = std::move(found->second);
     retired_.erase(found);
     Result<void> first_failure;
     for (const std::unique_ptr<Partition>& partition : removed.partitions) {
         // A log that cannot be flushed any more is deleted all the same.
+        partition->log().skip_write_back();
         const Result<void> closed =
             partition->log_ended_ ? Result<void>() : close_log(fiber, *partition);
         if (closed.is(ErrorCode::CANCELLED)) return closed;
@@ -354,10 +360,21 @@ Result<void> PartitionTable::remove(Fiber& fiber, PartitionKey first) {
         Result<void> gone = partition->log().remove_files(fiber);
         if (!gone.ok() && first_failure.ok()) first_failure = std::move(gone);
     }
+    forget_in_journal(first);
     if (!first_failure.ok() || first.topic_id == LEDGER_TOPIC) return first_failure;
     // Absent when nothing was ever appended; not empty when it holds files that are not ours.
     Result<void> gone = env_.disk.remove(fiber, "topics/" + std::to_string(first.topic_id.value));
     return gone.is(ErrorCode::NOT_FOUND) ? Result<void>() : gone;
+}
+
+bool PartitionTable::is_journaled() const {
+    return log_options_.journal != nullptr && log_options_.journal->is_enabled();
+}
+
+void PartitionTable::forget_in_journal(PartitionKey first) {
+    if (log_options_.journal == nullptr) return;
+    log_options_.journal->table().forget_if(
+        [first](PartitionKey key) { return set_of(key) == first; });
 }
 
 Partition* PartitionTable::find(PartitionKey key) {
@@ -398,10 +415,14 @@ Result<void> PartitionTable::close(Fiber& fiber) {
     reopening_.cancel_and_join(fiber);
     const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
     Result<void> first_failure;
+    std::size_t written_count = 0;
     for (const PartitionSets* sets : {&sets_, &retired_}) {
         for (const auto& [first, set] : *sets) {
             for (const std::unique_ptr<Partition>& partition : set.partitions) {
                 if (partition->log_ended_) continue;
+                if (partition->end().last > Sequence(0) &&
+                    ++written_count > CLOSING_WRITE_BACKS_MAX)
+                    partition->log().skip_write_back();
                 Result<void> closed = close_log(fiber, *partition);
                 if (!closed.ok() && first_failure.ok()) first_failure = std::move(closed);
             }
@@ -450,14 +471,20 @@ Result<PartitionTable::Opened> PartitionTable::open_log_and_windows(Fiber& fiber
     const std::string folder = partition_folder(key);
     Opened opened;
     opened.log = MORTAR_TRY(open_log(fiber, key, known));
+    opened.known_committed = opened.log->trimmed().last;
+    // The manifest knows if an empty log has had records.
+    if (is_journaled() && opened.log->end().last == Sequence(0)) return opened;
     // A quarantined partition is served by nobody, so nobody asks its windows.
     if (opened.log->faulty_from().has_value()) return opened;
     Result<OpenedWindows> windows =
         open_windows(fiber, env_, folder, *opened.log, opened.log->flushed_sequence());
     if (windows.ok()) {
         opened.windows = std::move(windows->windows);
-        opened.known_committed = windows->known_committed;
+        opened.known_committed = std::max(opened.known_committed, windows->known_committed);
     } else if (!opened.log->faulty_from().has_value()) {
+        // It may have begun to write what it replayed. The journal keeps whatever it has not stored.
+        opened.log->skip_write_back();
+        if (is_journaled()) (void)opened.log->close(fiber);
         return std::move(windows).error();
     }
     return opened;
@@ -604,8 +631,8 @@ Result<void> PartitionTable::repair_part(Fiber& fiber, PartitionKey key, Sequenc
     const std::optional<DamagedPart> part = log->damaged_part();
     if (!part || through < part->first || through > part->last) return changed();
     SegmentRewrite rewritten =
-        MORTAR_TRY(SegmentRewrite::begin(fiber, env_, partition_folder(key), *part));
-    while (rewritten.last() < through) {
+        MORTAR_TRY(SegmentRewrite::begin(fiber, env_, partition_folder(key), *part, log->cut_id()));
+    while (rewritten.last() < through && !rewritten.end_if_full(log_options_.segment_max_bytes)) {
         const ByteVector records = MORTAR_TRY(fetch(fiber, rewritten.last().next(), through));
         MORTAR_TRY(rewritten.add(fiber, records));
     }
@@ -630,15 +657,23 @@ Result<void> PartitionTable::put_in_place(Fiber& fiber, Partition& partition,
     if (!closed.ok()) return closed;  // it failed, and is opened again for that
     if (rewritten.ends_earlier() && partition.known_synced_.end.last > rewritten.last())
         partition.known_synced_.end = rewritten.end();
+    if (rewritten.ends_earlier() && is_journaled())
+        rewritten.set_cut_id(log_options_.journal->draw_cut_id());
     Result<void> placed = rewritten.put_in_place(fiber);
+    MORTAR_TRY(open_again(fiber, partition));
+    MORTAR_SOMETIMES(placed.ok() && !partition.is_quarantined(), "partition: repaired");
+    return placed;
+}
+
+// With topology_ held, after end_log.
+Result<void> PartitionTable::open_again(Fiber& fiber, Partition& partition) {
     Result<Opened> opened = open_log_and_windows(fiber, partition.key_, partition.known_synced_);
     if (!opened.ok()) {
         leave_closed(partition, opened.error());
         return std::move(opened).error();
     }
     take_opened(partition, std::move(opened).value());
-    MORTAR_SOMETIMES(placed.ok() && !partition.is_quarantined(), "partition: repaired");
-    return placed;
+    return {};
 }
 
 // It stays closed for the time being, as if the node had just started.

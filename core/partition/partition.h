@@ -47,6 +47,8 @@ namespace mortar {
 
 inline constexpr Duration REOPEN_BACKOFF_MIN = milliseconds(100);
 inline constexpr Duration REOPEN_BACKOFF_MAX = seconds(5);
+// A node that stops writes so many logs' segments and checkpoints. Those of further logs follow from the journal.
+inline constexpr std::size_t CLOSING_WRITE_BACKS_MAX = 64;
 
 // A PUB whose record is in the log and not yet committed.
 struct PendingPub {
@@ -110,6 +112,9 @@ class Partition final : public ReplicatedLog {
     Result<void> repair(Fiber& fiber, Sequence through, const FetchRecords& fetch) override;
     Result<Scrubbed> scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes) override;
     void advance_commit(Sequence committed) override;
+    LogEnd trimmed() const override { return log_->trimmed(); }
+    Result<LogStart> read_start(Fiber& fiber) override;
+    Result<void> adopt_start(Fiber& fiber, const LogStart& start) override;
     // PUBs that wait for commit_seq, in order of arrival; publish owns their meaning.
     std::deque<PendingPub>& pending() { return pending_; }
 
@@ -210,6 +215,10 @@ class PartitionTable {
     // As of ReplicatedLog. While records are fetched the partition stays as it is: damaged, and served by nobody.
     Result<void> repair(Fiber& fiber, PartitionKey key, Sequence through,
                         const FetchRecords& fetch);
+    // Removes the segments that hold nothing after `through`, and nothing that is not known to be committed. Returns their size.
+    Result<std::uint64_t> trim(Fiber& fiber, PartitionKey key, Sequence through);
+    // As of ReplicatedLog.
+    Result<void> adopt_start(Fiber& fiber, PartitionKey key, const LogStart& start);
     // For keyless PUBs: 0, 1, .. n-1, 0, ..
     PartitionIndex next_round_robin(TopicId topic_id);
     // Flushes and closes every log; the first error, after all were closed.
@@ -254,6 +263,11 @@ class PartitionTable {
     std::unique_ptr<Partition> make_closed(PartitionKey key, const Error& error);
     void report_unopened(PartitionKey key, const Error& error);
     void leave_closed(Partition& partition, const Error& error);
+    Result<void> open_again(Fiber& fiber, Partition& partition);
+    Result<void> wait_committed(Fiber& fiber, PartitionKey key, const PartitionLog& log,
+                                Sequence through);
+    bool is_journaled() const;
+    void forget_in_journal(PartitionKey first);
     Result<std::unique_ptr<PartitionLog>> open_log(Fiber& fiber, PartitionKey key,
                                                    const KnownSynced& known);
     void attach(Partition& partition);

@@ -95,6 +95,25 @@ ByteVector ProducerWindows::encode(Sequence through) const {
     return file;
 }
 
+ProducerWindows ProducerWindows::through(Sequence last) const {
+    ProducerWindows earlier;
+    for (const Producer& producer : producers_) {
+        Producer kept{producer.producer_id, {}, 0, {}};
+        for (Run run : producer.runs) {
+            if (run.first_sequence > last) break;
+            run.count = static_cast<std::uint32_t>(std::min<std::uint64_t>(
+                run.count, sequence_distance(run.first_sequence, last) + 1));
+            kept.last_seq = run.first_seq.plus(run.count - 1);
+            kept.remembered_count += run.count;
+            kept.runs.push_back(run);
+        }
+        if (kept.runs.empty()) continue;
+        earlier.producers_.push_back(std::move(kept));
+        earlier.by_id_.emplace(producer.producer_id, std::prev(earlier.producers_.end()));
+    }
+    return earlier;
+}
+
 void ProducerWindows::for_each_run(const std::function<void(const RunView& run)>& see) const {
     for (const Producer& producer : producers_) {
         for (const Run& run : producer.runs)

@@ -53,6 +53,8 @@ class ProducerWindows {
     // count; per producer in the order of last appends u64 producer_id, u64 last producer_seq, u32
     // run count; per run u64 first producer_seq, u64 first sequence, u32 count.
     ByteVector encode(Sequence through) const;
+    // These windows without the records after a sequence. Fed those records again, they become equal to these.
+    ProducerWindows through(Sequence last) const;
     // For people who look at the file: every run, producers in the order of their last appends.
     struct RunView {
         ProducerId producer_id;

@@ -40,6 +40,12 @@ Result<OpenedWindows> open_windows(Fiber& fiber, Env& env, const std::string& fo
         MORTAR_SOMETIMES(true, "windows: their file is damaged");
         raise_alarm(env.log, Alarm::PRODUCER_WINDOWS_DAMAGED, {{"detail", loaded.error().detail}});
     }
+    if (state.through < log.trimmed().last) {
+        MORTAR_SOMETIMES(true, "windows: taken from the start file");
+        const LogStart start = MORTAR_TRY(log.read_start(fiber));
+        state =
+            MORTAR_TRY(ProducerWindows::decode(start.state, join_path(folder, START_FILE_NAME)));
+    }
     MORTAR_SOMETIMES(known_committed > through, "windows: ahead of their log");
     MORTAR_SOMETIMES(through > state.through && state.through > Sequence(0),
                      "windows: fed from the tail");

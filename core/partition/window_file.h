@@ -1,7 +1,8 @@
 // window_file: `producers.mqp` beside a partition's segments: its producer windows as of some
 // sequence.
 // Shape:    saved before a checkpoint, so that opening reads only the log behind it. A file that
-//           is missing or damaged counts as absent: the windows are then read from the whole log.
+//           is missing or damaged counts as absent: the windows are then read from the whole log,
+//           which after a trim begins with those in its start file.
 //           It covers only what is committed and synced here, so no cut goes below it, and one that
 //           is ahead of the log proves that the log lost such records.
 // Errors:   open_windows: UNSUPPORTED_FORMAT, IO_ERROR, what the log's read says. save_windows:

@@ -69,6 +69,11 @@ class Encoder {
         for (const Item& item : items)
             each(item);
     }
+    // The last field of a message, which a later version added.
+    template <class Tail, class Each>
+    void tail(const std::optional<Tail>& present, Each each) {
+        if (present) each(*present);
+    }
     void check(const char*, bool good, const char*) { MORTAR_ASSERT(good); }
 
   private:
@@ -147,6 +152,10 @@ class Decoder {
         items.resize(count);
         for (Item& item : items)
             each(item);
+    }
+    template <class Tail, class Each>
+    void tail(std::optional<Tail>& present, Each each) {
+        if (!is_failed() && reader_.remaining() > 0) each(present.emplace());
     }
     void check(const char* field, bool good, const char* what) {
         if (!good && !is_failed()) {
@@ -255,6 +264,11 @@ void fields(V& v, Of<V, HeartbeatOk>& m) {
     v.value("leader_epoch", m.leader_epoch);
     v.value("sent_at", m.sent_at);
     v.value("installed_epoch", m.installed_epoch);
+    v.tail(m.disk, [&v](Of<V, DiskReport>& disk) {
+        v.value("disk.is_full", disk.is_full);
+        v.value("disk.is_failing", disk.is_failing);
+        v.value("disk.sync_ms", disk.sync_ms);
+    });
 }
 template <class V>
 void fields(V& v, Of<V, Release>& m) {
@@ -397,6 +411,7 @@ void fields(V& v, Of<V, Snapshot>& m) {
     v.value("leader_epoch", m.leader_epoch);
     v.value("file_offset", m.file_offset);
     v.value("through", m.through);
+    v.tail(m.start_of, [&v](Of<V, PartitionKey>& log) { part(v, "start_of", log); });
 }
 template <class V>
 void fields(V& v, Of<V, SnapshotReply>& m) {

@@ -7,9 +7,11 @@
 // Owns:     nothing: byte spans borrow the frame.
 // Errors:   decode is strict: MALFORMED_PAYLOAD, also for an epoch above LEADER_EPOCH_MAX that is led, asked for or promised.
 // Source:   design 4, contract 8 (F6: peer protocol v1 has one log an APPEND, v2 many).
+//           v3 reports the health of disks, and lets a replica adopt the start of a trimmed log.
 #pragma once
 
 #include <array>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -29,7 +31,9 @@ namespace mortar::peer {
 
 inline constexpr std::uint32_t PEER_FRAME_LEN_MAX = 20u << 20;
 inline constexpr std::uint16_t PEER_VERSION_MIN = 1;
-inline constexpr std::uint16_t PEER_VERSION_MAX = 2;
+inline constexpr std::uint16_t PEER_VERSION_MAX = 3;
+// A node that speaks this or a later version can store format 2.
+inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_2 = 3;
 
 using Nonce = std::array<std::byte, 32>;
 using Mac = std::array<std::byte, 32>;
@@ -105,10 +109,16 @@ struct Heartbeat {
     bool is_in_office = false;  // a majority is installed: clients may be sent to it
     Sequence metadata_commit_seq;
 };
+struct DiskReport {
+    bool is_full = false;     // it would refuse PUBs
+    bool is_failing = false;  // a write or sync failed a moment ago
+    std::uint32_t sync_ms = 0;
+};
 struct HeartbeatOk {
     LeaderEpoch leader_epoch;  // of the heartbeat
     MonoTime sent_at;
     LeaderEpoch installed_epoch;
+    std::optional<DiskReport> disk = {};  // v3
 };
 // The leader hands over: promises not to vote are void for its epoch; successor may stand at once.
 struct Release {
@@ -156,6 +166,9 @@ struct PromiseGiven {
 // In INSTALLED and LOG_GAP, where a log ends: it is damaged, or not equal to the leader's. It counts for nothing and nothing
 // more of it is sent, until a LOG_GAP says where it ends.
 inline constexpr LogEnd TAKES_NOTHING{Sequence(0), LeaderEpoch(UINT64_MAX)};
+// v3, as the epoch of `previous` in a section without records: the leader has trimmed its log up to that sequence, and the
+// follower must adopt that start.
+inline constexpr LeaderEpoch TRIMMED_EPOCH{UINT64_MAX};
 // base: every log as it was when the leader took office.
 struct InstallBase {
     PartitionKey log;
@@ -244,7 +257,8 @@ struct Snapshot {
     std::uint32_t request_id = 0;
     LeaderEpoch leader_epoch;
     std::uint64_t file_offset = 0;
-    Sequence through;  // which one; 0 = the newest
+    Sequence through;                           // which one; 0 = the newest
+    std::optional<PartitionKey> start_of = {};  // v3: the start file of this log instead
 };
 struct SnapshotReply {
     std::uint32_t request_id = 0;

@@ -149,6 +149,8 @@ Result<void> Acceptor::on_heartbeat(Fiber& fiber, peer::PeerChannel& channel,
     response.leader_epoch = heartbeat.leader_epoch;
     response.sent_at = heartbeat.sent_at;
     response.installed_epoch = store_.installed_epoch();
+    if (options_.disk && channel.version() >= peer::PEER_VERSION_OF_FORMAT_2)
+        response.disk = options_.disk();
     channel.send_message(response);
     if (follower_.follows(heartbeat.leader_epoch))
         logs_.find(METADATA_LOG)->advance_commit(heartbeat.metadata_commit_seq);

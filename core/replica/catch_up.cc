@@ -27,9 +27,13 @@ Result<LeaderEpoch> epoch_at(Fiber& fiber, ReplicatedLogs& logs, PartitionKey ke
                              Sequence sequence) {
     ReplicatedLog* log = logs.find(key);
     if (log == nullptr) return make_error(ErrorCode::NOT_FOUND, log_name(key) + " is gone");
-    if (sequence > log->end().last)
+    if (sequence > log->end().last || sequence < log->trimmed().last)
         return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
-    return log->epoch_at(fiber, sequence);
+    Result<LeaderEpoch> epoch = log->epoch_at(fiber, sequence);
+    log = logs.find(key);
+    if (!epoch.ok() && log != nullptr && sequence <= log->trimmed().last)
+        return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " was trimmed meanwhile");
+    return epoch;
 }
 
 }  // namespace
@@ -45,7 +49,10 @@ Result<LogEnd> find_epoch_end(Fiber& fiber, ReplicatedLogs& logs, PartitionKey k
                               LeaderEpoch at_most) {
     if (end.leader_epoch <= at_most) return end;
     // In (low, high] stands the first record above at_most.
-    Sequence low(0);
+    const ReplicatedLog* log = logs.find(key);
+    const LogEnd trimmed = log == nullptr ? LogEnd{} : log->trimmed();
+    if (trimmed.leader_epoch > at_most) return LogEnd{};
+    Sequence low = trimmed.last;
     Sequence high = end.last;
     while (low.next() < high) {
         const Sequence middle(low.value + (high.value - low.value) / 2);
@@ -72,7 +79,7 @@ Result<ReplicatedLog*> CatchUp::find(PartitionKey key) const {
     return log;
 }
 
-Result<void> CatchUp::reconcile(Fiber& fiber, PartitionKey key, const CopySource& source) {
+Result<void> CatchUp::try_reconcile(Fiber& fiber, PartitionKey key, const CopySource& source) {
     ReplicatedLog* log = MORTAR_TRY(find(key));
     if (log->end() != source.end) {
         LogEnd common = MORTAR_TRY(last_common(fiber, key, log->end(), source));

@@ -6,6 +6,7 @@
 //           A metadata log knows no epochs below its snapshot. Where none is common, the peer's snapshot is: what is committed
 //           is the same everywhere.
 //           What is fetched is appended as from a leader, so a restart goes on where it was.
+//           A replica that lacks the last record that the peer has trimmed adopts the peer's start.
 // Units:    at most CATCH_UP_BYTES_PER_SECOND.
 // Errors:   STALE_LEADER_EPOCH (this node, or the peer, has promised a higher one), DIVERGENT_COMMITTED (it would have to cut
 //           what it knows committed: nothing was cut), NOT_FOUND (the log is gone), MALFORMED_PAYLOAD (the copy is not as it
@@ -57,6 +58,8 @@ class CatchUp {
     // The log is damaged, and known to be the source's as far as both reach. IN_SYNC_REPLICAS_NOT_ENOUGH: the source does not
     // have all of the damaged part yet. Nothing is ever cut.
     Result<void> repair_in_place(Fiber& fiber, PartitionKey key, const CopySource& source);
+    // Makes the log begin where the source's does. LOG_CLOSED if it need not, or no longer.
+    Result<void> adopt_start(Fiber& fiber, PartitionKey key, const CopySource& source);
     // Until no log of the node has anything unflushed; closed and faulty ones aside.
     Result<void> settle(Fiber& fiber);
     // This node has promised a higher leader_epoch: who waits for a peer's answer does not any more.
@@ -67,6 +70,13 @@ class CatchUp {
     void on_flushed() { flushed_.notify_all(); }
 
   private:
+    // Repeats the attempt after adopting the source's start, as long as it says TRIMMED.
+    using Attempt = Result<void> (CatchUp::*)(Fiber&, PartitionKey, const CopySource&);
+    Result<void> across_trims(Fiber& fiber, PartitionKey key, const CopySource& source,
+                              Attempt attempt);
+    Result<void> try_reconcile(Fiber& fiber, PartitionKey key, const CopySource& source);
+    Result<void> try_repair(Fiber& fiber, PartitionKey key, const CopySource& source);
+    Result<void> try_repair_in_place(Fiber& fiber, PartitionKey key, const CopySource& source);
     // DIVERGENT_COMMITTED when the log, equal to the source's up to common, would lose what was committed.
     Result<void> check_not_committed(const ReplicatedLog& log, Sequence common) const;
     Result<void> cut(Fiber& fiber, PartitionKey key, Sequence common, const CopySource& source);

@@ -5,7 +5,7 @@
 
 namespace mortar {
 
-Result<void> CatchUp::repair(Fiber& fiber, PartitionKey key, const CopySource& source) {
+Result<void> CatchUp::try_repair(Fiber& fiber, PartitionKey key, const CopySource& source) {
     while (true) {
         ReplicatedLog* log = MORTAR_TRY(find(key));
         const std::optional<DamagedPart> part = log->damaged_part();
@@ -30,19 +30,20 @@ Result<void> CatchUp::repair(Fiber& fiber, PartitionKey key, const CopySource& s
     }
 }
 
-Result<void> CatchUp::repair_in_place(Fiber& fiber, PartitionKey key, const CopySource& source) {
-    Sequence repaired_through;
+Result<void> CatchUp::try_repair_in_place(Fiber& fiber, PartitionKey key,
+                                          const CopySource& source) {
+    Sequence repaired_from;
     while (true) {
         const ReplicatedLog* log = MORTAR_TRY(find(key));
         const std::optional<DamagedPart> part = log->damaged_part();
         if (!part) return {};
-        if (part->last <= repaired_through)
+        if (part->first <= repaired_from)
             return make_error(ErrorCode::DAMAGED, log_name(key) + " is damaged again");
         if (source.end.last < part->last) {
             return make_error(ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH,
                               log_name(key) + ": the peer does not have all of the damaged part");
         }
-        repaired_through = part->last;
+        repaired_from = part->first;
         MORTAR_TRY(repair_part(fiber, key, part->last, source));
     }
 }

@@ -16,6 +16,9 @@ namespace {
 
 std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseStore& store) {
     std::vector<peer::CopyReport> reports;
+    // A torn or corrupt journal does not say whose records it held.
+    const bool are_all_uncertain = store.mark_of(ALL_LOGS_UNCERTAIN).is_uncertain;
+    const bool are_all_unknown = store.mark_of(ALL_LOGS_UNKNOWN).is_uncertain;
     for (const PartitionKey key : logs.keys()) {
         const ReplicatedLog* log = logs.find(key);
         if (log == nullptr) continue;
@@ -27,6 +30,7 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
         }
         // What stood behind its end, or behind its last sync, cannot be known now.
         if (log->is_closed() || log->is_uncertain()) mark.is_uncertain = true;
+        if (key != METADATA_LOG && are_all_uncertain) mark.is_uncertain = true;
         peer::CopyReport report;
         report.log = key;
         report.end = log->end();
@@ -38,6 +42,10 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
         report.state =
             is_unknown ? peer::CopyState::FAULTY_UNCERTAIN : copy_state(mark, report.end.last);
         if (peer::is_faulty(report.state)) report.faulty_from = mark.faulty_from;
+        if (key != METADATA_LOG && are_all_unknown && !is_unknown) {
+            report.state = peer::CopyState::FAULTY_UNCERTAIN;
+            report.faulty_from = Sequence(1);
+        }
         const bool is_empty =
             report.end.last == Sequence(0) && report.state == peer::CopyState::INTACT;
         if (!is_empty) reports.push_back(report);
@@ -375,9 +383,8 @@ Result<void> Election::take_copies(Fiber& fiber, const Choice& choice, ElectionW
 
 Result<void> Election::take_copy(Fiber& fiber, LeaderEpoch leader_epoch, PartitionKey key,
                                  const Choice& choice) {
-    const auto chosen = std::find_if(choice.logs.begin(), choice.logs.end(),
-                                     [key](const LogChoice& each) { return each.log == key; });
-    if (chosen == choice.logs.end()) return {};
+    const auto chosen = std::ranges::lower_bound(choice.logs, key, {}, &LogChoice::log);
+    if (chosen == choice.logs.end() || chosen->log != key) return {};
     if (chosen->node_id == options_.self) return keep_own_copy(*chosen);
     const CopySource source{chosen->node_id, leader_epoch, chosen->end};
     // Whoever leads has every log whole: the followers go by its copies.

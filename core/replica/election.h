@@ -42,6 +42,8 @@ struct ReplicaOptions {
     CareOptions care;
     // This node belongs to that cluster: for handshakes from now on.
     std::function<void(const peer::ClusterId&)> on_joined;
+    // The health of this node's disk. Null: it is not watched.
+    std::function<peer::DiskReport()> disk = nullptr;
 
     bool is_single() const { return nodes.size() == 1; }
     // The position in priority; lower is preferred.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/replica/disk_ranking.h"
 #include "core/replica/timing.h"
 
 namespace mortar {
@@ -19,7 +20,11 @@ MonoTime ElectionScheduler::due_at(MonoTime lease_expires_at, Duration jitter) c
     if (is_due_at_once_) return env_.clock.now();
     if (options_.is_single()) return not_before_;
     const MonoTime free_at = std::max({lease_expires_at, not_before_, unclean_until_});
-    const auto rank = static_cast<std::int64_t>(options_.rank_of(options_.self));
+    auto rank = static_cast<std::int64_t>(options_.rank_of(options_.self));
+    // A node with a bad disk stands after all others.
+    const peer::DiskReport disk = options_.disk ? options_.disk() : peer::DiskReport{};
+    if (disk.is_full || disk.is_failing || disk.sync_ms >= SLOW_SYNC_MS)
+        rank += static_cast<std::int64_t>(options_.nodes.size()) + 1;
     return free_at + ELECTION_DELAY_PER_RANK * rank + jitter;
 }
 

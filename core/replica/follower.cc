@@ -45,6 +45,13 @@ void FollowerSide::take_again(PartitionKey key) {
     if (ReplicatedLog* log = logs_.find(key)) on_available(*log);
 }
 
+void FollowerSide::set_out_of_space(bool is_out) {
+    if (std::exchange(is_out_of_space_, is_out) == is_out || is_out) return;
+    for (const PartitionKey key : logs_.keys()) {
+        if (ReplicatedLog* log = logs_.find(key)) on_available(*log);
+    }
+}
+
 // A damaged log takes and confirms nothing until it is repaired.
 bool FollowerSide::takes(const ReplicatedLog& log) const {
     return !log.is_closed() && !log.faulty_from().has_value() && !aside_.contains(log.key());
@@ -76,7 +83,12 @@ Result<void> FollowerSide::take(const peer::AppendSection& section) {
         tell_gap(section.log, peer::TAKES_NOTHING);
         return {};
     }
-    if (!section.records.empty()) {
+    if (section.previous.leader_epoch == peer::TRIMMED_EPOCH) return {};  // for LogRepair
+    if (is_out_of_space_ && !section.records.empty() && section.log != METADATA_LOG &&
+        section.log.topic_id != LEDGER_TOPIC) {
+        MORTAR_SOMETIMES(true, "follower: out of space, it takes no messages");
+        tell_gap(section.log, peer::TAKES_NOTHING);
+    } else if (!section.records.empty()) {
         if (log->end() != section.previous) {
             tell_gap(section.log, log->end());
             return {};

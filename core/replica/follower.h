@@ -38,6 +38,8 @@ class FollowerSide {
     void leave_aside(PartitionKey key);
     // It is equal now.
     void take_again(PartitionKey key);
+    // What is left of the disk is kept for the metadata, the ledger and trimming.
+    void set_out_of_space(bool is_out);
     // Nothing more is taken or confirmed.
     void end();
     bool follows(LeaderEpoch leader_epoch) const { return leader_epoch_ == leader_epoch; }
@@ -58,6 +60,7 @@ class FollowerSide {
     ReplicatedLogs& logs_;
     std::optional<LeaderEpoch> leader_epoch_;
     peer::PeerChannel* channel_ = nullptr;
+    bool is_out_of_space_ = false;
     std::set<PartitionKey> aside_;
     std::set<PartitionKey> to_confirm_;
     std::set<PartitionKey> gap_told_;

@@ -396,6 +396,12 @@ Result<bool> Leader::gather(Fiber& fiber, std::size_t index, PartitionKey key,
         if (is_asked_still) put_out_of_reach(index, read.error());
         return false;
     }
+    if (!read.ok() && from <= log->trimmed().last) {
+        MORTAR_SOMETIMES(true, "leader: a follower lacks what is trimmed");
+        // Its LOG_GAP says when it has adopted the start.
+        append.sections.push_back({key, {log->trimmed().last, peer::TRIMMED_EPOCH}, {}, {}});
+        return true;
+    }
     if (!read.ok()) {
         // Damage is repaired, a closed log makes the leader step down: neither is a sender's matter.
         env_.log.warn("append_not_read",

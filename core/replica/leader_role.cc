@@ -124,6 +124,9 @@ Result<void> LeaderRole::serve(Fiber& fiber) {
 // Refuses new requests, lets those in progress finish and the successor catch up, and only then
 // releases the lease.
 Result<void> LeaderRole::hand_over(Fiber& fiber, std::optional<NodeId> successor) {
+    const std::string_view trouble = disks_.trouble_of(options_.self);
+    MORTAR_SOMETIMES(!trouble.empty(), "node: hands over because of its disk");
+    if (!trouble.empty()) env_.log.warn("leader_disk_unwell", {{"disk", std::string(trouble)}});
     enter(Phase::DRAINING);
     tracker_.forget();
     tracker_.expect_election();
@@ -180,6 +183,7 @@ void LeaderRole::close(Fiber& fiber) {
 
 void LeaderRole::on_tick() {
     replication_.on_tick();
+    if (options_.disk) on_disk_report(options_.self, options_.disk());
     if (is_serving() && preferred_successor().has_value()) {
         request_ = std::max(request_, Request::HAND_OVER);
         signal_.notify();
@@ -198,14 +202,23 @@ std::optional<NodeId> LeaderRole::best_in_sync(Filter is_eligible) const {
 }
 
 std::optional<NodeId> LeaderRole::best_successor() const {
-    return best_in_sync([](const FollowerStatus&) { return true; });
+    const std::optional<NodeId> well = best_in_sync(
+        [this](const FollowerStatus& each) { return disks_.trouble_of(each.node_id).empty(); });
+    return well ? well : best_in_sync([](const FollowerStatus&) { return true; });
 }
 
-// A follower that has priority over this node and has been in sync for long enough.
+// A follower with a good disk if this node's is bad. Otherwise one that has priority over this node, and has been in sync and
+// well for long enough.
 std::optional<NodeId> LeaderRole::preferred_successor() const {
     const MonoTime now = env_.clock.now();
+    if (disks_.has_been_unwell_for(options_.self, BAD_DISK_WAIT, now)) {
+        return best_in_sync([&](const FollowerStatus& follower) {
+            return disks_.has_been_well_for(follower.node_id, BAD_DISK_WAIT, now);
+        });
+    }
     return best_in_sync([&](const FollowerStatus& follower) {
-        return options_.rank_of(follower.node_id) < options_.rank_of(options_.self) &&
+        return disks_.has_been_well_for(follower.node_id, PREFERRED_LEADER_WAIT, now) &&
+               options_.rank_of(follower.node_id) < options_.rank_of(options_.self) &&
                now >= follower.in_sync_since + PREFERRED_LEADER_WAIT;
     });
 }

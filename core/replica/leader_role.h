@@ -13,6 +13,7 @@
 #include <string>
 
 #include "core/replica/caretaker.h"
+#include "core/replica/disk_ranking.h"
 #include "core/replica/election.h"
 #include "core/replica/election_scheduler.h"
 #include "core/replica/heartbeat_sender.h"
@@ -26,6 +27,8 @@ namespace mortar {
 
 // A preferred leader that has returned takes over after it has been in sync for this long.
 inline constexpr Duration PREFERRED_LEADER_WAIT = seconds(30);
+// A leader hands over after its disk has been unwell for this long.
+inline constexpr Duration BAD_DISK_WAIT = seconds(1);
 inline constexpr Duration HAND_OVER_TIMEOUT = milliseconds(500);
 // A new leader gives up if no majority responds to its heartbeats for this long.
 inline constexpr Duration INSTALL_PATIENCE = seconds(2);
@@ -71,6 +74,9 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     void on_flushed_by(NodeId node, const peer::Flushed& flushed);
     void on_log_gap(NodeId node, const peer::LogGap& gap);
     void on_refused(NodeId node, const peer::Refused& refused);
+    void on_disk_report(NodeId node, const peer::DiskReport& report) {
+        disks_.on_report(node, report, env_.clock.now());
+    }
 
     // Events of this node's logs.
     void on_appended(ReplicatedLog& log) { replication_.on_appended(log); }
@@ -116,6 +122,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     std::unique_ptr<HeartbeatSender> heartbeats_;
     Leader replication_;
     StallDetector stalls_;
+    DiskRanking disks_;
     Phase phase_ = Phase::INSTALLING;
     Request request_ = Request::NONE;
 };

@@ -84,6 +84,21 @@ Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
     return {};
 }
 
+Result<void> LogRepair::adopt_leader_starts(Fiber& fiber, const peer::Append& append) {
+    for (const peer::AppendSection& section : append.sections) {
+        if (section.previous.leader_epoch != peer::TRIMMED_EPOCH) continue;
+        const auto guard = MORTAR_TRY(reconciling_.lock(fiber));
+        const ReplicatedLog* log = logs_.find(section.log);
+        if (!follower_.follows(append.leader_epoch) || log == nullptr || log->is_closed() ||
+            log->faulty_from() || is_excluded(section.log) ||
+            log->end().last >= section.previous.last)
+            continue;
+        MORTAR_TRY(catch_up_.adopt_start(fiber, section.log,
+                                         {store_.promised_to(), append.leader_epoch, {}}));
+    }
+    return {};
+}
+
 void LogRepair::set_excluded(std::set<PartitionKey> keys) {
     MORTAR_ASSERT(!keys.contains(METADATA_LOG));
     excluded_ = std::move(keys);

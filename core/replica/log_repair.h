@@ -29,6 +29,8 @@ class LogRepair {
               CatchUp& catch_up, Caretaker& caretaker, FollowerSide& follower, Mutex& reconciling);
 
     Result<void> repair_as_follower(Fiber& fiber, PartitionKey key);
+    // For the logs that this APPEND reports as trimmed beyond their end here.
+    Result<void> adopt_leader_starts(Fiber& fiber, const peer::Append& append);
     Result<void> repair_as_leader(Fiber& fiber, PartitionKey key, LeaderEpoch leader_epoch,
                                   const std::vector<FollowerStatus>& followers);
 

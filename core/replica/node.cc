@@ -258,6 +258,18 @@ void ReplicaNode::on_quorum_timeout(const ReplicatedLog& log) {
     if (!is_single() && leader() != nullptr) leader()->on_commit_timeout(log);
 }
 
+Result<void> ReplicaNode::check_peers_speak(std::uint16_t version) const {
+    for (const NodeId node : options_.other_nodes()) {
+        const peer::PeerChannel* channel = peers_->channel(node, peer::Lane::CONTROL);
+        if (channel != nullptr && channel->version() >= version) continue;
+        return make_error(
+            ErrorCode::UPGRADE_REQUIRED,
+            "node " + std::to_string(node.value) +
+                (channel == nullptr ? " is not connected" : " runs an older release"));
+    }
+    return {};
+}
+
 // Empty for this node, and before the first handshake.
 std::string ReplicaNode::client_address_of(NodeId node) const {
     const peer::Identity* identity = node == options_.self ? nullptr : peers_->identity_of(node);
@@ -361,9 +373,11 @@ Result<void> ReplicaNode::on_bulk_request(Fiber& fiber, peer::PeerChannel& chann
             if (is_accepted) installer_.on_install(channel.peer(), install);
             return {};
         }
-        case Op::APPEND:
-            return acceptor_.on_append(channel,
-                                       MORTAR_TRY(decode_append(payload, channel.version())));
+        case Op::APPEND: {
+            const Append append = MORTAR_TRY(decode_append(payload, channel.version()));
+            MORTAR_TRY(acceptor_.on_append(channel, append));
+            return repair_.adopt_leader_starts(fiber, append);
+        }
         case Op::FETCH:
             return reads_.on_fetch(fiber, channel, MORTAR_TRY(decode<Fetch>(payload)));
         case Op::EPOCH_END:
@@ -383,6 +397,8 @@ Result<void> ReplicaNode::on_response(NodeId node, peer::Op op, ByteSpan payload
             const auto response = MORTAR_TRY(decode<HeartbeatOk>(payload));
             if (heartbeats() == nullptr) return {};
             heartbeats()->on_response(node, response);
+            if (response.disk && leader() != nullptr)
+                leader()->on_disk_report(node, *response.disk);
             if (!is_serving()) signal_.notify();
             return {};
         }

@@ -85,6 +85,10 @@ class ReplicaNode final : public peer::PeerHandler,
     // A PUB to this log was not committed in time: it takes nothing until something of it commits, the node is read-only
     // until something commits.
     void on_quorum_timeout(const ReplicatedLog& log);
+    // UPGRADE_REQUIRED names a node that is not known to speak this peer protocol.
+    Result<void> check_peers_speak(std::uint16_t version) const;
+    // While the disk has almost no space, a follower takes no more messages.
+    void set_out_of_space(bool is_out) { follower_.set_out_of_space(is_out); }
     // A cluster of one: a PUB is acknowledged as LOCAL.
     bool is_single() const { return options_.is_single(); }
     ReplicaStatus status() const;

@@ -23,6 +23,10 @@ Error failed_there(peer::FetchOutcome outcome) {
     }
 }
 
+Error trimmed_there() {
+    return make_error(ErrorCode::TRIMMED, "the peer has trimmed those records");
+}
+
 }  // namespace
 
 Result<FetchedRecords> PeerRequests::fetch(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
@@ -38,6 +42,8 @@ Result<FetchedRecords> PeerRequests::fetch(Fiber& fiber, NodeId node, LeaderEpoc
         MORTAR_TRY(ask(fiber, node, peer::Op::FETCHED, request.request_id, peer::encode(request)));
     const peer::Fetched reply = MORTAR_TRY(peer::decode<peer::Fetched>(payload));
     FetchedRecords fetched;
+    if (reply.outcome == peer::FetchOutcome::BELOW_SNAPSHOT && log != METADATA_LOG)
+        return trimmed_there();
     if (reply.outcome == peer::FetchOutcome::BELOW_SNAPSHOT) {
         fetched.is_below_snapshot = true;
         return fetched;
@@ -57,15 +63,21 @@ Result<LogEnd> PeerRequests::epoch_end(Fiber& fiber, NodeId node, LeaderEpoch le
     const ByteVector payload = MORTAR_TRY(
         ask(fiber, node, peer::Op::EPOCH_END_REPLY, request.request_id, peer::encode(request)));
     const peer::EpochEndReply reply = MORTAR_TRY(peer::decode<peer::EpochEndReply>(payload));
+    if (reply.outcome == peer::FetchOutcome::BELOW_SNAPSHOT && log != METADATA_LOG)
+        return trimmed_there();
     if (reply.outcome != peer::FetchOutcome::OK) return failed_there(reply.outcome);
     return reply.end;
 }
 
-Result<MetadataSnapshot> PeerRequests::snapshot(Fiber& fiber, NodeId node,
-                                                LeaderEpoch leader_epoch) {
+Result<MetadataSnapshot> PeerRequests::snapshot(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
+                                                std::optional<PartitionKey> start_of) {
+    const peer::PeerChannel* channel = peers_.channel(node, peer::Lane::BULK);
+    if (start_of && channel != nullptr && channel->version() < peer::PEER_VERSION_OF_FORMAT_2)
+        return failed_there(peer::FetchOutcome::NO_SUCH_LOG);
     for (int attempt = 0; attempt < SNAPSHOT_ATTEMPTS_MAX; ++attempt) {
         auto bytes = std::make_shared<ByteVector>();
         peer::Snapshot request;
+        request.start_of = start_of;
         request.leader_epoch = leader_epoch;
         while (true) {
             request.request_id = ++last_request_id_;

@@ -3,7 +3,7 @@
 // Owns:     what it is answered, until the caller lets go.
 // Errors:   TIMED_OUT (no answer within PEER_REQUEST_TIMEOUT, or the snapshot kept changing), CONNECTION_CLOSED (no channel,
 //           or it was lost), MALFORMED_PAYLOAD, STALE_LEADER_EPOCH (the peer, or this node meanwhile, has promised a higher
-//           epoch), CANCELLED; what the peer said of its log: NOT_FOUND (no such log, or below its snapshot), DAMAGED,
+//           epoch), CANCELLED; what the peer said of its log: NOT_FOUND (no such log, or below its snapshot), TRIMMED, DAMAGED,
 //           IO_ERROR.
 // Suspends: all that take Fiber&.
 // Source:   design 4 (election: fetches what it lacks; repair).
@@ -35,8 +35,9 @@ class PeerRequests {
                                  PartitionKey log, Sequence from, Sequence through);
     Result<LogEnd> epoch_end(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch, PartitionKey log,
                              LeaderEpoch at_most);
-    // The whole newest metadata snapshot.
-    Result<MetadataSnapshot> snapshot(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch);
+    // The whole newest metadata snapshot, or the start file of a log.
+    Result<MetadataSnapshot> snapshot(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
+                                      std::optional<PartitionKey> start_of = {});
 
     // FETCHED, EPOCH_END_REPLY, SNAPSHOT_REPLY of a dialed channel.
     Result<void> on_reply(NodeId node, peer::Op op, ByteSpan payload);

@@ -4,6 +4,17 @@
 #include <utility>
 
 namespace mortar {
+namespace {
+
+Result<MetadataSnapshot> start_file(Fiber& fiber, ReplicatedLogs& logs, PartitionKey key) {
+    ReplicatedLog* log = logs.find(key);
+    if (log == nullptr) return make_error(ErrorCode::NOT_FOUND);
+    const LogStart start = MORTAR_TRY(log->read_start(fiber));
+    return MetadataSnapshot{start.trimmed.last,
+                            std::make_shared<const ByteVector>(encode_log_start(start))};
+}
+
+}  // namespace
 
 // A leader's log represents its epoch only while it leads. Followers may have confirmed, and it may have
 // committed, records that its own disk never synced, and a log failure or a restart takes those back.
@@ -75,6 +86,8 @@ Result<void> ReadServer::on_epoch_end(Fiber& fiber, peer::PeerChannel& channel,
         reply.outcome = peer::FetchOutcome::DAMAGED;
     } else if (log != nullptr && log->is_closed()) {
         reply.outcome = peer::FetchOutcome::FAILED;  // its contents are unknown
+    } else if (log != nullptr && log->trimmed().leader_epoch > request.at_most) {
+        reply.outcome = peer::FetchOutcome::BELOW_SNAPSHOT;
     } else {
         const Result<LogEnd> found = find_epoch_end(fiber, logs_, request.log, request.at_most);
         if (found.is(ErrorCode::CANCELLED)) return found.error();
@@ -99,7 +112,9 @@ Result<void> ReadServer::on_snapshot(Fiber& fiber, peer::PeerChannel& channel,
         refuse(channel, peer::Op::SNAPSHOT);
         return {};
     }
-    const Result<MetadataSnapshot> snapshot = logs_.metadata_snapshot(fiber);
+    const Result<MetadataSnapshot> snapshot = request.start_of
+                                                  ? start_file(fiber, logs_, *request.start_of)
+                                                  : logs_.metadata_snapshot(fiber);
     if (snapshot.is(ErrorCode::CANCELLED)) return snapshot.error();
     if (channel.is_closed()) return {};
     peer::SnapshotReply reply;

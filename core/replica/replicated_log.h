@@ -6,7 +6,7 @@
 // Owns:     the log owns its records; RecordBytes share them.
 // Errors:   append_bytes: LOG_CLOSED, DAMAGED (faulty), CHECKSUM_MISMATCH (not records, or not the next ones: nothing was
 //           appended). read_bytes: CHECKSUM_MISMATCH (the log is faulty from then on), LOG_CLOSED, NOT_FOUND (below what a
-//           snapshot covers; METADATA_LOG only; or a cut took it away meanwhile), CANCELLED. cut, make_durable: IO_ERROR,
+//           snapshot covers, or trimmed; or a cut took it away meanwhile), CANCELLED. cut, make_durable: IO_ERROR,
 //           NO_SPACE, LOG_CLOSED, DAMAGED (cut: at or below what it keeps).
 // Suspends: what takes Fiber&.
 // Durable:  every sequence <= flushed(). After cut: that it is gone, before anything is appended.
@@ -24,12 +24,16 @@
 #include "core/base/ids.h"
 #include "core/base/result.h"
 #include "core/env/fiber.h"
-#include "core/log/record_bytes.h"
+#include "core/log/log_start.h"
 
 namespace mortar {
 
 // Topic ids of sources count from 1.
 inline constexpr PartitionKey METADATA_LOG{};
+
+// Not logs, but marks in replica/state that apply to every partition and ledger log: each may have lost its end, or anything.
+inline constexpr PartitionKey ALL_LOGS_UNCERTAIN{TopicId(0), PartitionIndex(1)};
+inline constexpr PartitionKey ALL_LOGS_UNKNOWN{TopicId(0), PartitionIndex(2)};
 
 // The delivery ledger's logs stand among the partitions, under a topic id that no topic ever gets. A log's number comes back
 // after 65,536 generations; its epochs keep it apart from a copy of the old one.
@@ -98,6 +102,14 @@ class ReplicatedLog {
     // Reads records from disk and verifies them; nothing at the end. Damage that it meets: as of read_bytes.
     virtual Result<Scrubbed> scrub(Fiber&, Sequence /*from*/, std::uint64_t /*max_bytes*/) {
         return Scrubbed{};
+    }
+    // The last record that retention has removed from this replica. It is committed.
+    virtual LogEnd trimmed() const { return {}; }
+    // NOT_FOUND if nothing is trimmed.
+    virtual Result<LogStart> read_start(Fiber&) { return make_error(ErrorCode::NOT_FOUND); }
+    // Takes a peer's later start, and discards the segments that begin before it. An intact log must end before it.
+    virtual Result<void> adopt_start(Fiber&, const LogStart&) {
+        return make_error(ErrorCode::DAMAGED, "this log is never trimmed");
     }
     // A majority has synced everything up to here; above end().last it counts up to that only.
     virtual void advance_commit(Sequence committed) = 0;

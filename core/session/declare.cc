@@ -16,6 +16,9 @@ Error no_such_group() {
 Result<DeclareResult> DeclareHandler::handle(Fiber& fiber, const DeclareRequest& request) {
     // An empty catalog that is not to be believed must not answer "unknown topic".
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
+    if (request.manage && manager_ != nullptr)
+        return manager_->handle(fiber, request.name, TopicId(request.partition_count),
+                                *request.manage);
     switch (request.flags & wire::DECLARE_FLAGS_DEFINED) {
         case 0:
             return create(fiber, request);

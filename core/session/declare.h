@@ -14,6 +14,7 @@
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition.h"
 #include "core/partition/topic_keeper.h"
+#include "core/session/manage.h"
 #include "core/wire/messages.h"
 
 namespace mortar {
@@ -23,6 +24,7 @@ struct DeclareRequest {
     std::string name;
     std::uint16_t partition_count = 0;
     std::uint16_t flags = 0;
+    std::optional<wire::Manage> manage = {};
 };
 
 class DeclareHandler {
@@ -34,6 +36,8 @@ class DeclareHandler {
           keeper_(keeper),
           partition_default_count_(partition_default_count) {}
 
+    // Without one, DECLARE_FLAG_MANAGE is ignored.
+    void set_manager(ManageHandler* manager) { manager_ = manager; }
     Result<wire::DeclareResult> handle(Fiber& fiber, const DeclareRequest& request);
 
   private:
@@ -49,6 +53,7 @@ class DeclareHandler {
     PartitionTable& partitions_;
     TopicKeeper& keeper_;
     std::uint16_t partition_default_count_;
+    ManageHandler* manager_ = nullptr;
 };
 
 }  // namespace mortar

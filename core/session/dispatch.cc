@@ -184,7 +184,8 @@ void Dispatch::handle_err(const wire::FrameView& frame) {
 }
 
 void Dispatch::start_declare(const wire::Declare& declare, Reply reply) {
-    DeclareRequest request{std::string(declare.topic), declare.partition_count, declare.flags};
+    DeclareRequest request{std::string(declare.topic), declare.partition_count, declare.flags,
+                           declare.manage};
     start(std::move(reply),
           [request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) {
               const Result<wire::DeclareResult> result = serving.declare.handle(fiber, request);

@@ -22,6 +22,7 @@ LeaderOffice::~LeaderOffice() = default;
 Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     MORTAR_ASSERT(serving_ == nullptr);
     MORTAR_TRY(metadata_.begin_term(leader_epoch));
+    MORTAR_TRY(raise_format_if_new(fiber));
     // Groups and topics that the catalog names are all there before anything is delivered from them.
     MORTAR_TRY(keeper_.wait_done(fiber, metadata_.catalog().last_mutation()));
     DeliveryOptions delivery = options_.delivery;
@@ -46,6 +47,11 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
                                std::move(term), std::move(delivery));
     declare_ = std::make_unique<DeclareHandler>(metadata_, partitions_, keeper_,
                                                 options_.partition_default_count);
+    if (options_.convert_directory) {
+        manage_ = std::make_unique<ManageHandler>(
+            metadata_, *delivery_, std::bind_front(&LeaderOffice::prepare_format, this));
+        declare_->set_manager(manage_.get());
+    }
     serving_ = std::make_unique<Serving>(Serving{*delivery_, *publisher_, *declare_});
     keeper_.set_delivery(delivery_.get());
     publisher_->start(fibers_);
@@ -56,6 +62,24 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
         --door_count_;
         all_out_.notify_all();
     });
+    return {};
+}
+
+Result<void> LeaderOffice::prepare_format(Fiber& fiber) {
+    MORTAR_TRY(replica_->check_peers_speak(peer::PEER_VERSION_OF_FORMAT_2));
+    const Result<void> converted = options_.convert_directory(fiber);
+    if (converted.ok()) return {};
+    return make_error(ErrorCode::METADATA_READ_ONLY,
+                      "the data directory cannot be converted now: " + converted.error().detail);
+}
+
+// A cluster without any metadata has nothing to roll back to. If this fails it serves in format 1.
+Result<void> LeaderOffice::raise_format_if_new(Fiber& fiber) {
+    if (!options_.starts_in_newest_format || metadata_.end().last > Sequence(0)) return {};
+    Result<void> raised =
+        raise_format(fiber, metadata_, std::bind_front(&LeaderOffice::prepare_format, this));
+    if (raised.ok() || raised.is(ErrorCode::CANCELLED)) return raised;
+    env_.log.warn("format_not_raised", {{"reason", raised.error().to_string()}});
     return {};
 }
 
@@ -82,6 +106,7 @@ void LeaderOffice::close_office(Fiber& fiber) {
     delivery_->close(fiber);
     serving_.reset();
     declare_.reset();
+    manage_.reset();
     publisher_.reset();
     delivery_.reset();
 }

@@ -22,6 +22,9 @@ class LeaderOffice final : public Office, public Gate {
     struct Options {
         DeliveryOptions delivery;  // take_office adds what is of the term
         std::uint16_t partition_default_count = 0;
+        // Converts this node's data directory to format 2. Null: the node stands for an older release.
+        std::function<Result<void>(Fiber&)> convert_directory = nullptr;
+        bool starts_in_newest_format = false;  // a new cluster
     };
     LeaderOffice(Env& env, MetadataLog& metadata, PartitionTable& partitions, TopicKeeper& keeper,
                  Options options);
@@ -44,6 +47,8 @@ class LeaderOffice final : public Office, public Gate {
 
   private:
     void pace_producers(Fiber& fiber);
+    Result<void> prepare_format(Fiber& fiber);
+    Result<void> raise_format_if_new(Fiber& fiber);
 
     Env& env_;
     MetadataLog& metadata_;
@@ -54,6 +59,7 @@ class LeaderOffice final : public Office, public Gate {
     std::unique_ptr<ProducePace> pace_;
     std::unique_ptr<Delivery> delivery_;
     std::unique_ptr<Publisher> publisher_;
+    std::unique_ptr<ManageHandler> manage_;
     std::unique_ptr<DeclareHandler> declare_;
     std::unique_ptr<Serving> serving_;  // of the three, while there is a term
     Group fibers_;

@@ -234,6 +234,24 @@ ByteVector OwnershipEpochs::pack(std::span<const OwnershipEpoch> epochs) {
     return packed;
 }
 
+namespace {
+
+RetentionPolicy read_policy(FieldReader& in) {
+    RetentionPolicy policy;
+    policy.max_age_ms = in.u64("max_age_ms");
+    policy.max_bytes = in.u64("max_bytes");
+    policy.when_settled = in.one_of("when_settled", std::uint8_t{1}) != 0;
+    policy.drops_unsettled = in.one_of("drops_unsettled", std::uint8_t{1}) != 0;
+    return policy;
+}
+
+void write_policy(FrameWriter& to, const RetentionPolicy& policy) {
+    to.u64(policy.max_age_ms).u64(policy.max_bytes);
+    to.u8(policy.when_settled ? 1 : 0).u8(policy.drops_unsettled ? 1 : 0);
+}
+
+}  // namespace
+
 Result<Connect> decode_connect(ByteSpan payload) {
     FieldReader in("CONNECT", payload);
     Connect connect;
@@ -254,6 +272,13 @@ Result<Declare> decode_declare(ByteSpan payload) {
     declare.topic = in.text("topic", in.u16("topic_len"));
     declare.partition_count = in.u16("partition_count");
     declare.flags = in.u16("flags");
+    if ((declare.flags & (DECLARE_FLAGS_DEFINED | DECLARE_FLAG_MANAGE)) ==
+        (DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE)) {
+        Manage& manage = declare.manage.emplace();
+        manage.action = in.one_of("action", ManageAction::RAISE_FORMAT);
+        manage.fields = in.u8("fields");
+        manage.policy = read_policy(in);
+    }
     return in.finish_flagged(declare, declare.flags, DECLARE_FLAGS_DEFINED);
 }
 
@@ -440,6 +465,18 @@ Result<DeclareResult> decode_declare_result(ByteSpan result) {
     return in.finish_with_tail(declare);
 }
 
+Result<ManageResult> decode_manage_result(ByteSpan result) {
+    if (result.size() <= DECLARE_RESULT_BYTES)
+        return make_error(ErrorCode::UPGRADE_REQUIRED, "the broker runs an older release");
+    FieldReader in("DECLARE result", result.subspan(DECLARE_RESULT_BYTES));
+    ManageResult managed;
+    managed.format = in.u16("format");
+    managed.policy = read_policy(in);
+    managed.removed_count = in.u64("removed_count");
+    managed.kept_count = in.u64("kept_count");
+    return in.finish_with_tail(managed);
+}
+
 Result<PubResult> decode_pub_result(ByteSpan result) {
     FieldReader in("PUB result", result);
     PubResult pub;
@@ -479,9 +516,16 @@ void encode(ByteVector& out, const Connect& connect) {
 }
 
 void encode(ByteVector& out, const Declare& declare) {
-    FrameWriter to(out, Op::DECLARE, DECLARE_FIXED_BYTES + declare.topic.size());
+    FrameWriter to(
+        out, Op::DECLARE,
+        DECLARE_FIXED_BYTES + declare.topic.size() + (declare.manage ? MANAGE_BYTES : 0));
     to.u16(length16(declare.topic.size(), NAME_LEN_MAX)).text(declare.topic);
-    to.u16(declare.partition_count).u16(declare.flags).finish();
+    to.u16(declare.partition_count).u16(declare.flags);
+    if (declare.manage) {
+        to.code(declare.manage->action).u8(declare.manage->fields);
+        write_policy(to, declare.manage->policy);
+    }
+    to.finish();
 }
 
 void encode(ByteVector& out, const Pub& pub) {
@@ -580,8 +624,14 @@ void encode_err(ByteVector& out, ErrorCode code, std::uint8_t request_op,
 }
 
 void encode_ok(ByteVector& out, const DeclareResult& result) {
-    FrameWriter to = start_ok(out, Op::DECLARE, DECLARE_RESULT_BYTES);
-    to.id(result.topic_id).u16(result.partition_count).code(result.created).finish();
+    FrameWriter to = start_ok(out, Op::DECLARE,
+                              DECLARE_RESULT_BYTES + (result.managed ? MANAGE_RESULT_BYTES : 0));
+    to.id(result.topic_id).u16(result.partition_count).code(result.created);
+    if (result.managed) {
+        write_policy(to.u16(result.managed->format), result.managed->policy);
+        to.u64(result.managed->removed_count).u64(result.managed->kept_count);
+    }
+    to.finish();
 }
 
 void encode_ok(ByteVector& out, const PubResult& result) {

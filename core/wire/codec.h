@@ -34,6 +34,8 @@ Result<Credit> decode_credit(ByteSpan payload);
 
 // Of OK.result; a tail behind the known fields is ignored.
 Result<DeclareResult> decode_declare_result(ByteSpan result);
+// Of the same bytes. UPGRADE_REQUIRED if the broker has ignored DECLARE_FLAG_MANAGE.
+Result<ManageResult> decode_manage_result(ByteSpan result);
 Result<PubResult> decode_pub_result(ByteSpan result);
 Result<SubResult> decode_sub_result(ByteSpan result);
 // From the result of a SUB that had SUB_FLAG_RENEW. Nothing if the broker ignored the flag.

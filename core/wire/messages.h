@@ -12,6 +12,7 @@
 
 #include "core/base/bytes.h"
 #include "core/base/ids.h"
+#include "core/base/retention_policy.h"
 #include "core/env/clock.h"
 
 namespace mortar::wire {
@@ -92,6 +93,8 @@ inline constexpr std::uint16_t CONNECT_FLAGS_DEFINED = 0;
 inline constexpr std::uint16_t DECLARE_FLAG_DELETE = 1 << 0;
 inline constexpr std::uint16_t DECLARE_FLAG_LOOKUP = 1 << 1;
 inline constexpr std::uint16_t DECLARE_FLAG_GROUP = 1 << 2;
+// Only with LOOKUP, which is all that an older broker does. Request and result have a tail.
+inline constexpr std::uint16_t DECLARE_FLAG_MANAGE = 1 << 3;
 inline constexpr std::uint16_t DECLARE_FLAGS_DEFINED =
     DECLARE_FLAG_DELETE | DECLARE_FLAG_LOOKUP | DECLARE_FLAG_GROUP;
 inline constexpr std::uint16_t PUB_FLAG_REPLAY = 1 << 0;
@@ -145,11 +148,31 @@ struct Connect {
     ByteSpan token;
 };
 
+enum class ManageAction : std::uint8_t { DESCRIBE = 0, ALTER = 1, PURGE = 2, RAISE_FORMAT = 3 };
+// Which fields of the policy ALTER sets.
+inline constexpr std::uint8_t ALTER_MAX_AGE = 1 << 0;
+inline constexpr std::uint8_t ALTER_MAX_BYTES = 1 << 1;
+inline constexpr std::uint8_t ALTER_WHEN_SETTLED = 1 << 2;
+inline constexpr std::uint8_t ALTER_DROPS_UNSETTLED = 1 << 3;
+struct Manage {
+    ManageAction action = ManageAction::DESCRIBE;
+    std::uint8_t fields = 0;
+    RetentionPolicy policy = {};  // PURGE reads drops_unsettled
+};
+struct ManageResult {
+    std::uint16_t format = 0;
+    RetentionPolicy policy = {};
+    std::uint64_t removed_count = 0;  // by PURGE
+    std::uint64_t kept_count = 0;
+};
+
 // Name length and characters are judged by the handler (INVALID_TOPIC), not by the decoder.
 struct Declare {
     std::string_view topic;
     std::uint16_t partition_count = 0;  // with DECLARE_FLAG_DELETE: the topic_id meant, 0 = any
     std::uint16_t flags = 0;
+    std::optional<Manage> manage =
+        {};  // with DECLARE_FLAG_MANAGE; partition_count is then as for DELETE
 };
 
 struct Pub {
@@ -277,6 +300,7 @@ struct DeclareResult {
     TopicId topic_id;
     std::uint16_t partition_count = 0;
     DeclareOutcome created = DeclareOutcome::CREATED;
+    std::optional<ManageResult> managed = {};
 };
 
 struct PubResult {
@@ -325,6 +349,8 @@ inline constexpr std::size_t NOTICE_BYTES = 39;
 inline constexpr std::size_t CONTROL_ACK_BYTES = 28;
 inline constexpr std::size_t CREDIT_BYTES = 25;
 inline constexpr std::size_t DECLARE_RESULT_BYTES = 5;
+inline constexpr std::size_t MANAGE_BYTES = 20;
+inline constexpr std::size_t MANAGE_RESULT_BYTES = 36;
 inline constexpr std::size_t PUB_RESULT_BYTES = 26;
 inline constexpr std::size_t SUB_RESULT_BYTES = 18;
 inline constexpr std::size_t SUB_TERMS_BYTES = 8;

@@ -44,6 +44,7 @@ constexpr const char* EXAMPLES =
 struct Arguments {
     std::string config_path;
     std::string data_dir;
+    std::uint16_t initial_format = mortar::STORAGE_FORMAT_MAX;
     bool dev = false;
     bool check_config = false;
     bool print_default_config = false;
@@ -138,7 +139,7 @@ int check_config(const Config& config) {
     return EXIT_STOPPED;
 }
 
-int serve(Config config, bool is_dev) {
+int serve(Config config, const Arguments& arguments) {
     // People look for their data later, and from other folders.
     std::error_code failed;
     const std::filesystem::path absolute = std::filesystem::absolute(config.data_dir, failed);
@@ -152,7 +153,8 @@ int serve(Config config, bool is_dev) {
     {
         mortar::BrokerOptions options;
         options.config = config;
-        options.is_dev = is_dev;
+        options.is_dev = arguments.dev;
+        options.initial_format = arguments.initial_format;
         options.connection_count_max = *connections_max;
         // To whom started us, when it asked for that; else nothing happens.
         options.on_ready = [] { sd_notify(0, "READY=1"); };
@@ -202,6 +204,9 @@ int main(int argc, char** argv) {
                              "run a single node on 127.0.0.1 without a configuration file");
     app.add_option("--data-dir", arguments.data_dir, "data directory for --dev (default: ./data)")
         ->needs(dev);
+    app.add_option("--initial-format", arguments.initial_format,
+                   "storage format of a new cluster (default: 2); 1 allows a rollback to 0.1.0")
+        ->range(1, int{mortar::STORAGE_FORMAT_MAX});
     app.add_flag("--check-config", arguments.check_config,
                  "validate the configuration, print the effective values and exit");
     app.add_flag("--print-default-config", arguments.print_default_config,
@@ -224,5 +229,5 @@ int main(int argc, char** argv) {
     if (!loaded.ok()) return fail(loaded.error());
     if (!check_data_dir(loaded->data_dir)) return EXIT_ENVIRONMENT;
     if (arguments.check_config) return finish(check_config(*loaded));
-    return serve(*loaded, arguments.dev);
+    return serve(*loaded, arguments);
 }

@@ -57,6 +57,7 @@ _REGISTRY: tuple[tuple[int, str, Outcome, bool], ...] = (
     (0x2005, "UNKNOWN_GROUP", "refused", False),
     (0x2006, "MUTATION_FENCED", "unknown", True),
     (0x2007, "MUTATION_NOT_PACKABLE", "refused", False),
+    (0x2008, "UPGRADE_REQUIRED", "refused", False),
     (0x4001, "BACKPRESSURE", "not_executed", True),
     (0x4002, "QUOTA_EXCEEDED", "not_executed", False),
     (0x4003, "RATE_LIMITED", "not_executed", True),
@@ -94,6 +95,7 @@ _REGISTRY: tuple[tuple[int, str, Outcome, bool], ...] = (
     (0xf022, "UNSUPPORTED_FORMAT", "not_executed", False),
     (0xf023, "DAMAGED", "not_executed", False),
     (0xf024, "LOG_CLOSED", "unknown", False),
+    (0xf025, "TRIMMED", "not_executed", False),
     (0xf030, "INVALID_CONFIG", "not_executed", False),
     (0xf031, "INVALID_ARGUMENT", "not_executed", False),
     # END ERROR TABLE

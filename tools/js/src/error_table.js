@@ -35,6 +35,7 @@ export const ERRORS = [
   [0x2005, "UNKNOWN_GROUP", "refused", false],
   [0x2006, "MUTATION_FENCED", "unknown", true],
   [0x2007, "MUTATION_NOT_PACKABLE", "refused", false],
+  [0x2008, "UPGRADE_REQUIRED", "refused", false],
   [0x4001, "BACKPRESSURE", "not_executed", true],
   [0x4002, "QUOTA_EXCEEDED", "not_executed", false],
   [0x4003, "RATE_LIMITED", "not_executed", true],
@@ -72,6 +73,7 @@ export const ERRORS = [
   [0xf022, "UNSUPPORTED_FORMAT", "not_executed", false],
   [0xf023, "DAMAGED", "not_executed", false],
   [0xf024, "LOG_CLOSED", "unknown", false],
+  [0xf025, "TRIMMED", "not_executed", false],
   [0xf030, "INVALID_CONFIG", "not_executed", false],
   [0xf031, "INVALID_ARGUMENT", "not_executed", false],
   // END ERROR TABLE

@@ -1,0 +1,214 @@
+#include "core/log/journal.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/log/journal_cleaner.h"
+#include "core/log/whole_file.h"
+
+namespace mortar {
+namespace {
+
+constexpr std::size_t ROUND_BYTES_MAX = 4u << 20;  // one record more may be larger
+// Beyond so many files' worth of live rounds, the logs write directly.
+constexpr std::uint64_t LIVE_FILES_MAX = 3;
+constexpr std::uint64_t HOT_SHARE_PERCENT = 75;
+
+}  // namespace
+
+Journal::Journal(Env& env, JournalOptions options)
+    : env_(env), options_(options), table_(env.disk), fibers_(env.scheduler) {}
+
+Journal::~Journal() = default;
+
+Result<void> Journal::create(Fiber& fiber) {
+    MORTAR_ASSERT(!is_enabled_);
+    MORTAR_TRY(make_folders_durably(fiber, env_.disk, JOURNAL_DIRECTORY));
+    if (file_) file_->close(fiber);
+    for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, JOURNAL_DIRECTORY)))
+        MORTAR_TRY(env_.disk.remove(fiber, join_path(JOURNAL_DIRECTORY, entry.name)));
+    file_.emplace(env_, 0, FIRST_ROUND_OFFSET);
+    MORTAR_TRY(roll(fiber));
+    // Without entries: until the journal is enabled, a truncation does not change its log's cut_id.
+    MORTAR_TRY(replace_file(fiber, env_.disk, JOURNAL_DIRECTORY, MANIFEST_NAME,
+                            encode_manifest(Manifest{})));
+    return {};
+}
+
+Result<void> Journal::recover(Fiber& fiber, const BeforeRepair& before_repair) {
+    RecoveredJournal found = MORTAR_TRY(recover_journal(fiber, env_.disk));
+    if (found.loss != JournalLoss::NONE) MORTAR_TRY(before_repair(fiber, found.loss, found.damage));
+    if (found.loss == JournalLoss::MANIFEST)
+        MORTAR_TRY(make_folders_durably(fiber, env_.disk, JOURNAL_DIRECTORY));
+    // The last file's name may not be durable yet, and the next file must not outlive it.
+    MORTAR_TRY(env_.disk.sync_folder(fiber, JOURNAL_DIRECTORY));
+    first_file_ = found.manifest.first_file;
+    stats_.live_bytes = found.round_bytes;
+    table_.load(found.manifest, std::move(found.sections));
+    file_.emplace(env_, found.manifest.last_file, found.end_offset);
+    return file_->roll(fiber, options_.file_bytes, found.last_round);
+}
+
+void Journal::enable() {
+    MORTAR_ASSERT(file_.has_value() && !is_enabled_);
+    is_enabled_ = true;
+    cut_ids_ = env_.rng.stream("journal.cut_id");
+    cleaner_ = std::make_unique<JournalCleaner>(env_, *this);
+    fibers_.spawn("journal.commit", [this](Fiber& fiber) { run(fiber); });
+    fibers_.spawn("journal.clean", [this](Fiber& fiber) { cleaner_->run(fiber); });
+}
+
+Result<void> Journal::close(Fiber& fiber) {
+    fibers_.cancel_and_join(fiber);
+    Result<void> cleaned = is_enabled_ ? cleaner_->finish(fiber) : Result<void>();
+    if (file_) file_->close(fiber);
+    return cleaned;
+}
+
+Result<void> Journal::save_progress(Fiber& fiber, PartitionKey log, Sequence through) {
+    const auto is_saved = [&] { return table_.is_saved(log, through); };
+    if (is_saved()) return {};
+    return table_.save(fiber, first_file_, file_->number(), is_saved);
+}
+
+Result<void> Journal::fence_failed_round(Fiber& fiber) {
+    if (!has_failed_round_) return {};
+    const Mutex::Guard turn = MORTAR_TRY(turn_.lock(fiber));
+    return has_failed_round_ ? roll(fiber) : Result<void>();
+}
+
+std::uint64_t Journal::draw_cut_id() {
+    return std::max<std::uint64_t>(cut_ids_->next(), 1);
+}
+
+void Journal::on_appended(JournalLink& link, std::size_t bytes) {
+    if (link.writer_.is_deferred()) enqueue(link);
+    choose_hot_log(link, bytes);
+}
+
+void Journal::choose_hot_log(JournalLink& link, std::size_t bytes) {
+    if (std::exchange(link.window_, window_) != window_) link.window_bytes_ = 0;
+    link.window_bytes_ += bytes;
+    if (busiest_ == nullptr || link.window_bytes_ > busiest_->window_bytes_) busiest_ = &link;
+    window_bytes_ += bytes;
+    if (window_bytes_ < options_.window_bytes) return;
+    const bool is_hot = busiest_->window_bytes_ * 100 >= window_bytes_ * HOT_SHARE_PERCENT &&
+                        busiest_->durable().last > Sequence(0);
+    MORTAR_SOMETIMES(is_hot && hot_ != busiest_, "journal: a busy log goes direct");
+    hot_ = is_hot ? busiest_ : nullptr;
+    busiest_ = nullptr;
+    window_bytes_ = 0;
+    ++window_;
+}
+
+void Journal::enqueue(JournalLink& link) {
+    if (std::exchange(link.is_queued_, true)) return;
+    if (queue_.empty()) work_.notify_all();
+    queue_.push_back(&link);
+}
+
+void Journal::on_detached(JournalLink& link) {
+    if (std::exchange(link.is_queued_, false)) std::erase(queue_, &link);
+    if (std::exchange(link.is_in_round_, false))
+        std::ranges::find(round_, &link, &Taken::link)->link = nullptr;
+    if (hot_ == &link) hot_ = nullptr;
+    if (busiest_ == &link) busiest_ = nullptr;
+    progress_.notify_all();
+}
+
+void Journal::wait_for_round(Fiber& fiber) {
+    const Result<void> waited = progress_.wait(fiber, NEVER, CancelMode::DEFERRED);
+    MORTAR_ASSERT(waited.ok());
+}
+
+void Journal::run(Fiber& fiber) {
+    while (true) {
+        if (queue_.empty()) {
+            if (!work_.wait(fiber).ok()) return;
+            // First those who can append more, and those who send the records to other nodes.
+            env_.scheduler.yield(fiber);
+            continue;
+        }
+        const Result<Mutex::Guard> turn = turn_.lock(fiber);
+        if (!turn.ok()) return;
+        commit_round(fiber);
+    }
+}
+
+// Returns the size of the round's sections.
+std::size_t Journal::take_round() {
+    const bool is_usable =
+        !file_->is_broken() && stats_.live_bytes < LIVE_FILES_MAX * options_.file_bytes;
+    MORTAR_SOMETIMES(!is_usable && !file_->is_broken(), "journal: the cleaner is far behind");
+    std::size_t bytes = 0;
+    while (!queue_.empty() && bytes < ROUND_BYTES_MAX) {
+        JournalLink& link = *queue_.front();
+        queue_.pop_front();
+        link.is_queued_ = false;
+        // A log's first records go to the journal, so that their loss is noticed if its directory disappears.
+        const bool is_large =
+            link.pending_bytes() >= options_.direct_bytes && link.durable().last > Sequence(0);
+        if (!is_usable || is_large) {
+            link.write_segment();
+            continue;
+        }
+        Taken taken{&link, {}, 0};
+        taken.bytes = link.describe_pending(taken.section, ROUND_BYTES_MAX);
+        if (taken.bytes == 0) continue;
+        if (taken.bytes < link.pending_bytes()) link.write_segment();
+        link.is_in_round_ = true;
+        bytes += SECTION_HEAD_BYTES + taken.bytes;
+        round_.push_back(std::move(taken));
+    }
+    return bytes;
+}
+
+void Journal::commit_round(Fiber& fiber) {
+    const std::size_t bytes = take_round();
+    if (round_.empty()) return;
+    MORTAR_SOMETIMES(round_.size() > 1, "journal: a round holds several logs");
+    const Result<void> written = write_round(fiber, bytes, [this](std::byte* at) {
+        for (const Taken& taken : round_) {
+            encode_section_head(at, taken.section, taken.bytes);
+            taken.link->copy_pending(taken.section, at + SECTION_HEAD_BYTES);
+            at += SECTION_HEAD_BYTES + taken.bytes;
+        }
+    });
+    for (const Taken& taken : round_) {
+        if (taken.link == nullptr) continue;
+        taken.link->is_in_round_ = false;
+        if (written.ok()) {
+            taken.link->on_journaled(taken.section);
+        } else {
+            taken.link->write_segment();
+        }
+    }
+    round_.clear();
+    progress_.notify_all();
+    cleaner_->on_round();
+}
+
+Result<void> Journal::write_round(Fiber& fiber, std::size_t bytes,
+                                  const std::function<void(std::byte*)>& fill) {
+    const std::uint64_t size_before = file_->size_bytes();
+    Result<void> written = file_->write(fiber, bytes, fill);
+    if (!written.ok()) {
+        MORTAR_SOMETIMES(true, "journal: a round failed");
+        has_failed_round_ = true;
+        ++stats_.failure_count;
+        env_.log.error("journal_write_failed", {{"reason", written.error().to_string()}});
+        return written;
+    }
+    ++stats_.round_count;
+    stats_.written_bytes += file_->size_bytes() - size_before;
+    stats_.live_bytes += file_->size_bytes() - size_before;
+    return {};
+}
+
+Result<void> Journal::roll(Fiber& fiber) {
+    MORTAR_TRY(file_->roll(fiber, options_.file_bytes));
+    has_failed_round_ = false;
+    return {};
+}
+
+}  // namespace mortar

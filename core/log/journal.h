@@ -1,0 +1,121 @@
+// Journal makes the records of all logs of a node durable with one write and one sync, a round. The logs write them to their
+// segments later, in large batches, and JournalCleaner then frees the journal's files.
+// A log skips the journal, and so writes its records once, while it takes most of the node's bytes or has a large batch. All
+// logs do so while the journal cannot be written or its cleaner is far behind.
+// Owns:     journal/, the table of logs and its fibers. It outlives the logs.
+// Errors:   those of Disk; recover also UNSUPPORTED_FORMAT and the error of before_repair.
+// Suspends: what takes Fiber&.
+// The safety argument is in docs/replication.md.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "core/fiber/group.h"
+#include "core/log/journal_file.h"
+#include "core/log/journal_link.h"
+#include "core/log/journal_recovery.h"
+
+namespace mortar {
+
+class JournalCleaner;
+
+struct JournalOptions {
+    // The cleaner starts when the files hold this much, and otherwise after the interval.
+    std::uint64_t file_bytes = 64u << 20;
+    Duration clean_interval = seconds(30);
+    // A log writes its segment when this much waits for it.
+    std::uint64_t write_back_bytes = 1u << 20;
+    // A batch of this size is worth a sync of its own.
+    std::uint64_t direct_bytes = 256u << 10;
+    // Over how many appended bytes the busiest log is chosen.
+    std::uint64_t window_bytes = 1u << 20;
+};
+
+struct JournalStats {
+    std::uint64_t round_count = 0;
+    std::uint64_t written_bytes = 0;
+    std::uint64_t live_bytes = 0;  // in files that are not freed
+    std::uint64_t failure_count = 0;
+};
+
+class Journal {
+  public:
+    Journal(Env& env, JournalOptions options);
+    ~Journal();
+
+    // Makes an empty journal, in place of whatever an earlier attempt left.
+    Result<void> create(Fiber& fiber);
+    // Reads the existing one. before_repair is called if it has lost anything, before any file changes.
+    using BeforeRepair = std::function<Result<void>(Fiber&, JournalLoss, const std::string&)>;
+    Result<void> recover(Fiber& fiber, const BeforeRepair& before_repair);
+    // After either, once every later start will call recover.
+    void enable();
+    // After all logs are closed.
+    Result<void> close(Fiber& fiber);
+
+    bool is_enabled() const { return is_enabled_; }
+    // A write failed, and no new file could be started since.
+    bool is_broken() const { return is_enabled_ && has_failed_round_; }
+    const JournalOptions& options() const { return options_; }
+    const JournalStats& stats() const { return stats_; }
+    JournalTable& table() { return table_; }
+    // Saves the manifest unless it covers that record already.
+    Result<void> save_progress(Fiber& fiber, PartitionKey log, Sequence through);
+    // Must precede the opening of a log: a failed round may hold records that the log would not know of.
+    Result<void> fence_failed_round(Fiber& fiber);
+    std::uint64_t draw_cut_id();
+
+    // --- for JournalLink
+    bool is_hot(const JournalLink& link) const { return hot_ == &link; }
+    void on_appended(JournalLink& link, std::size_t bytes);
+    void on_stored() { progress_.notify_all(); }
+    void on_detached(JournalLink& link);
+    void wait_for_round(Fiber& fiber);
+
+  private:
+    friend class JournalCleaner;
+    struct Taken {
+        JournalLink* link;
+        JournalSection section;
+        std::size_t bytes;
+    };
+
+    void choose_hot_log(JournalLink& link, std::size_t bytes);
+    void enqueue(JournalLink& link);
+    void run(Fiber& fiber);
+    std::size_t take_round();
+    void commit_round(Fiber& fiber);
+    // These two need turn_.
+    Result<void> write_round(Fiber& fiber, std::size_t bytes,
+                             const std::function<void(std::byte*)>& fill);
+    Result<void> roll(Fiber& fiber);
+
+    Env& env_;
+    JournalOptions options_;
+    JournalTable table_;
+    std::optional<Rng> cut_ids_;
+    std::optional<JournalFile> file_;
+    std::uint64_t first_file_ = 1;
+    bool is_enabled_ = false;
+    bool has_failed_round_ = false;  // since the last roll
+    JournalStats stats_;
+
+    std::deque<JournalLink*> queue_;  // logs with records for the next round
+    std::vector<Taken> round_;        // being written
+    Mutex turn_;                      // at file_
+    Event work_;
+    Event progress_;  // a round ended, a log stored records or was closed
+
+    JournalLink* hot_ = nullptr;
+    JournalLink* busiest_ = nullptr;  // in this window
+    std::uint64_t window_ = 1;
+    std::uint64_t window_bytes_ = 0;
+
+    std::unique_ptr<JournalCleaner> cleaner_;
+    Group fibers_;
+};
+
+}  // namespace mortar

@@ -1,0 +1,149 @@
+#include "core/log/journal_cleaner.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/fiber/deadline.h"
+#include "core/log/whole_file.h"
+
+namespace mortar {
+namespace {
+
+// More would take the disk's threads away from the rounds.
+constexpr std::size_t WRITE_BACKS_MAX = 4;
+constexpr Duration CLEAN_RETRY = milliseconds(500);
+// After a start, which should not compete with the write-back.
+constexpr Duration FIRST_CLEAN_AFTER = seconds(3);
+
+}  // namespace
+
+bool JournalCleaner::is_urgent() const {
+    return journal_.file_->is_broken() ||
+           (has_rounds_ &&
+            journal_.stats_.live_bytes >= carried_bytes_ + journal_.options_.file_bytes);
+}
+
+void JournalCleaner::on_round() {
+    has_rounds_ = true;
+    if (is_urgent()) wanted_.notify_all();
+}
+
+void JournalCleaner::run(Fiber& fiber) {
+    const Duration interval = journal_.options_.clean_interval;
+    MonoTime due = deadline_after(env_.clock, std::min(interval, FIRST_CLEAN_AFTER));
+    std::string logged;
+    while (true) {
+        if (!is_urgent() && wanted_.wait(fiber, due).is(ErrorCode::CANCELLED)) return;
+        const Result<void> cleaned = clean(fiber);
+        if (cleaned.is(ErrorCode::CANCELLED)) return;
+        due = deadline_after(env_.clock, cleaned.ok() ? interval : CLEAN_RETRY);
+        const std::string reason = cleaned.ok() ? "" : cleaned.error().to_string();
+        if (std::exchange(logged, reason) != reason && !cleaned.ok())
+            env_.log.warn("journal_not_cleaned", {{"reason", reason}});
+        if (!cleaned.ok() && !env_.scheduler.sleep_until(fiber, due).ok()) return;
+    }
+}
+
+Result<void> JournalCleaner::finish(Fiber& fiber) {
+    const bool has_backlog = std::ranges::any_of(
+        journal_.table_.entries(), [](const auto& each) { return !each.second.backlog.empty(); });
+    if (has_backlog)
+        return journal_.table_.save(fiber, journal_.first_file_, journal_.file_->number());
+    if (pass_) MORTAR_TRY(clean(fiber));
+    return clean(fiber);
+}
+
+Result<void> JournalCleaner::clean(Fiber& fiber) {
+    if (!pass_ && (has_rounds_ || journal_.file_->is_broken())) MORTAR_TRY(begin_pass(fiber));
+    if (!pass_) {
+        if (!journal_.table_.has_changed()) return {};
+        return journal_.table_.save(fiber, journal_.first_file_, journal_.file_->number());
+    }
+    MORTAR_TRY(write_back(fiber));
+    MORTAR_TRY(carry_backlog(fiber));
+    MORTAR_TRY(journal_.table_.save(fiber, pass_->first_file, journal_.file_->number()));
+    journal_.first_file_ = pass_->first_file;
+    journal_.stats_.live_bytes -= pass_->freed_bytes;
+    pass_.reset();
+    return remove_freed_files(fiber);
+}
+
+Result<void> JournalCleaner::begin_pass(Fiber& fiber) {
+    const Mutex::Guard turn = MORTAR_TRY(journal_.turn_.lock(fiber));
+    MORTAR_TRY(journal_.roll(fiber));
+    has_rounds_ = false;
+    pass_ = {journal_.file_->number(), journal_.stats_.live_bytes, {}};
+    for (const auto& [log, entry] : journal_.table_.entries()) {
+        const LogProgress& progress = entry.progress;
+        if (progress.stored.last < progress.durable.last)
+            pass_->targets.push_back({log, progress.cut_id, progress.durable.last});
+        // Which cut_id counts is not known before the log is opened.
+        for (const JournalSection& section : entry.backlog)
+            pass_->targets.push_back({log, section.cut_id, section.last.last});
+    }
+    return {};
+}
+
+JournalLink* JournalCleaner::owing(const Target& target) const {
+    const JournalEntry* entry = journal_.table_.find(target.log);
+    if (entry == nullptr || entry->link == nullptr) return nullptr;
+    const JournalLink& link = *entry->link;
+    const bool owes = link.cut_id() == target.cut_id &&
+                      link.stored().last < std::min(target.through, link.durable().last);
+    return owes ? entry->link : nullptr;
+}
+
+Result<void> JournalCleaner::write_back(Fiber& fiber) {
+    std::vector<Target> writing;
+    auto next = pass_->targets.begin();
+    while (next != pass_->targets.end() || !writing.empty()) {
+        for (; next != pass_->targets.end() && writing.size() < WRITE_BACKS_MAX; ++next) {
+            if (owing(*next) != nullptr) writing.push_back(*next);
+        }
+        // A log that was opened again has forgotten the request.
+        for (const Target& target : writing)
+            owing(target)->write_segment_through(target.through);
+        if (writing.empty()) break;
+        MORTAR_TRY(journal_.progress_.wait(fiber));
+        std::erase_if(writing, [this](const Target& each) { return owing(each) == nullptr; });
+    }
+    return {};
+}
+
+Result<void> JournalCleaner::carry_backlog(Fiber& fiber) {
+    const Mutex::Guard turn = MORTAR_TRY(journal_.turn_.lock(fiber));
+    if (journal_.file_->is_broken()) MORTAR_TRY(journal_.roll(fiber));
+    if (std::ranges::any_of(pass_->targets, [this](const Target& each) { return owing(each); }))
+        return make_error(ErrorCode::LOG_CLOSED, "a log was opened again during the write-back");
+    std::vector<JournalSection> sections;
+    std::size_t bytes = 0;
+    for (const auto& [log, entry] : journal_.table_.entries()) {
+        for (const JournalSection& section : entry.backlog) {
+            sections.push_back(section);
+            bytes += SECTION_HEAD_BYTES + section.records.size();
+        }
+    }
+    carried_bytes_ = 0;
+    if (sections.empty()) return {};
+    MORTAR_SOMETIMES(true, "journal: the records of a closed log are carried forward");
+    const std::uint64_t live_before = journal_.stats_.live_bytes;
+    MORTAR_TRY(journal_.write_round(fiber, bytes, [&sections](std::byte* at) {
+        for (const JournalSection& section : sections) {
+            encode_section_head(at, section, section.records.size());
+            at = std::ranges::copy(section.records, at + SECTION_HEAD_BYTES).out;
+        }
+    }));
+    carried_bytes_ = journal_.stats_.live_bytes - live_before;
+    return {};
+}
+
+Result<void> JournalCleaner::remove_freed_files(Fiber& fiber) {
+    for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, JOURNAL_DIRECTORY))) {
+        const std::optional<std::uint64_t> number = parse_journal_file_name(entry.name);
+        if (number && *number < journal_.first_file_)
+            MORTAR_TRY(env_.disk.remove(fiber, join_path(JOURNAL_DIRECTORY, entry.name)));
+    }
+    return {};
+}
+
+}  // namespace mortar

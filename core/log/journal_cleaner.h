@@ -1,0 +1,54 @@
+// JournalCleaner frees the journal's files. It starts a new file, has the logs write the older files' records to their segments,
+// saves a manifest that names the new file as the first, and only then removes the older ones.
+// The records of a log that is closed or corrupt are written to the new file again, so that one such log does not keep all files.
+// Errors: those of Disk, CANCELLED. run retries.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "core/log/journal.h"
+
+namespace mortar {
+
+class JournalCleaner {
+  public:
+    JournalCleaner(Env& env, Journal& journal) : env_(env), journal_(journal) {}
+
+    // Until it is cancelled.
+    void run(Fiber& fiber);
+    void on_round();
+    // When all logs are closed: leaves an empty journal if their segments hold everything.
+    Result<void> finish(Fiber& fiber);
+
+  private:
+    struct Target {
+        PartitionKey log;
+        std::uint64_t cut_id = 0;
+        Sequence through;
+    };
+    // What must happen before the files that precede first_file can go.
+    struct Pass {
+        std::uint64_t first_file = 0;
+        std::uint64_t freed_bytes = 0;
+        std::vector<Target> targets;
+    };
+
+    bool is_urgent() const;
+    Result<void> clean(Fiber& fiber);
+    Result<void> begin_pass(Fiber& fiber);
+    // The log, if it is open and has yet to store the target's records.
+    JournalLink* owing(const Target& target) const;
+    Result<void> write_back(Fiber& fiber);
+    Result<void> carry_backlog(Fiber& fiber);
+    Result<void> remove_freed_files(Fiber& fiber);
+
+    Env& env_;
+    Journal& journal_;
+    std::optional<Pass> pass_;
+    bool has_rounds_ = true;           // since the last pass began
+    std::uint64_t carried_bytes_ = 0;  // by the last pass
+    Event wanted_;
+};
+
+}  // namespace mortar

@@ -1,0 +1,43 @@
+// JournalFile writes rounds to the newest file of the journal, one at a time, and starts the next file.
+// Errors:   those of Disk. After any error the file is broken: what the disk holds after its last good round is unknown, so
+//           nothing more is written until roll has fenced that off.
+// Suspends: what takes Fiber&. The caller allows one such call at a time.
+// Durable:  a round once write returned OK; a file and its name once roll did.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "core/env/env.h"
+#include "core/log/journal_format.h"
+#include "core/log/writer.h"
+
+namespace mortar {
+
+class JournalFile {
+  public:
+    // number and end_offset: of the file that precedes the first roll.
+    JournalFile(Env& env, std::uint64_t number, std::uint64_t end_offset);
+
+    std::uint64_t number() const { return number_; }
+    std::uint64_t size_bytes() const { return end_offset_; }
+    bool is_broken() const { return is_broken_; }
+
+    // first_round: a round of an earlier file to repeat, or nothing.
+    Result<void> roll(Fiber& fiber, std::uint64_t grow_bytes_max, ByteSpan first_round = {});
+    // fill writes sections_bytes of sections, before the first suspension.
+    Result<void> write(Fiber& fiber, std::size_t sections_bytes,
+                       const std::function<void(std::byte*)>& fill);
+    void close(Fiber& fiber);
+
+  private:
+    Env& env_;
+    Rng salts_;
+    std::uint64_t number_;
+    std::uint64_t salt_ = 0;
+    std::uint64_t end_offset_;  // after the last synced round
+    bool is_broken_ = true;
+    std::unique_ptr<LogWriter> writer_;
+};
+
+}  // namespace mortar

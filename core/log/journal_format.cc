@@ -1,0 +1,139 @@
+#include "core/log/journal_format.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/base/hash.h"
+#include "core/log/segment.h"
+
+namespace mortar {
+namespace {
+
+constexpr std::string_view JOURNAL_SUFFIX = ".jnl";
+constexpr std::size_t JOURNAL_HEAD_BYTES = CHECKED_FILE_HEAD_BYTES + 3 * sizeof(std::uint64_t);
+
+// Records hold the epoch in 32 bits too.
+LogEnd read_end(ByteReader& reader) {
+    const auto last = reader.id<Sequence>();
+    return {last, LeaderEpoch(reader.u32())};
+}
+
+void write_end(ByteWriter& writer, const LogEnd& end) {
+    writer.id(end.last);
+    writer.u32(static_cast<std::uint32_t>(end.leader_epoch.value));
+}
+
+PartitionKey read_key(ByteReader& reader) {
+    const auto topic_id = reader.id<TopicId>();
+    return {topic_id, reader.id<PartitionIndex>()};
+}
+
+}  // namespace
+
+std::string journal_file_name(std::uint64_t number) {
+    return fmt::format("{:020}{}", number, JOURNAL_SUFFIX);
+}
+
+std::optional<std::uint64_t> parse_journal_file_name(std::string_view name) {
+    const std::optional<Sequence> number = parse_log_file_name(name, JOURNAL_SUFFIX);
+    return number ? std::optional(number->value) : std::nullopt;
+}
+
+ByteVector encode_journal_head(const JournalHead& head) {
+    ByteVector body;
+    ByteWriter writer(body);
+    writer.u64(head.number);
+    writer.u64(head.salt);
+    writer.u64(head.previous_end);
+    ByteVector sector = encode_checked_file(JOURNAL_FILE, body);
+    sector.resize(FIRST_ROUND_OFFSET);
+    return sector;
+}
+
+Result<JournalHead> decode_journal_head(ByteSpan file, const std::string& path) {
+    const ByteSpan start = file.first(std::min(file.size(), JOURNAL_HEAD_BYTES));
+    ByteReader reader(MORTAR_TRY(decode_checked_file(JOURNAL_FILE, start, path)));
+    JournalHead head;
+    head.number = reader.u64();
+    head.salt = reader.u64();
+    head.previous_end = reader.u64();
+    return head;
+}
+
+void encode_section_head(std::byte* at, const JournalSection& section, std::size_t records_bytes) {
+    const auto put = [&at](auto value) {
+        store_be(at, value);
+        at += sizeof value;
+    };
+    put(section.log.topic_id.value);
+    put(section.log.partition.value);
+    put(section.cut_id);
+    for (const LogEnd& end : {section.previous, section.last}) {
+        put(end.last.value);
+        put(static_cast<std::uint32_t>(end.leader_epoch.value));
+    }
+    put(static_cast<std::uint32_t>(records_bytes));
+}
+
+void seal_round(MutableByteSpan round, std::uint64_t salt, std::uint64_t file_offset) {
+    const ByteSpan sections = round.subspan(ROUND_HEAD_BYTES);
+    store_be(round.data(), salt + file_offset);
+    store_be(&round[sizeof salt], static_cast<std::uint32_t>(sections.size()));
+    store_be(&round[sizeof salt + sizeof(std::uint32_t)], crc32c(sections));
+}
+
+std::optional<JournalRound> parse_round(ByteSpan file, std::uint64_t file_offset,
+                                        std::uint64_t salt) {
+    if (file_offset >= file.size()) return std::nullopt;
+    ByteReader head(file.subspan(file_offset));
+    if (head.u64() != salt + file_offset) return std::nullopt;
+    const std::uint32_t size = head.u32();
+    const std::uint32_t checksum = head.u32();
+    const ByteSpan sections = head.bytes(size);
+    if (sections.empty() || crc32c(sections) != checksum) return std::nullopt;
+    JournalRound round{file.subspan(file_offset, head.offset()), {}};
+    ByteReader reader(sections);
+    while (reader.remaining() > 0) {
+        JournalSection& section = round.sections.emplace_back();
+        section.log = read_key(reader);
+        section.cut_id = reader.u64();
+        section.previous = read_end(reader);
+        section.last = read_end(reader);
+        section.records = reader.bytes(reader.u32());
+    }
+    if (reader.failed()) return std::nullopt;
+    return round;
+}
+
+ByteVector encode_manifest(const Manifest& manifest) {
+    ByteVector body;
+    ByteWriter writer(body);
+    writer.u64(manifest.first_file);
+    writer.u64(manifest.last_file);
+    for (const auto& [log, progress] : manifest.logs) {
+        writer.id(log.topic_id);
+        writer.id(log.partition);
+        writer.u64(progress.cut_id);
+        write_end(writer, progress.stored);
+        write_end(writer, progress.durable);
+    }
+    return encode_checked_file(MANIFEST_FILE, body);
+}
+
+Result<Manifest> decode_manifest(ByteSpan file, const std::string& path) {
+    ByteReader reader(MORTAR_TRY(decode_checked_file(MANIFEST_FILE, file, path)));
+    Manifest manifest;
+    manifest.first_file = reader.u64();
+    manifest.last_file = reader.u64();
+    while (reader.remaining() > 0) {
+        LogProgress& progress = manifest.logs[read_key(reader)];
+        progress.cut_id = reader.u64();
+        progress.stored = read_end(reader);
+        progress.durable = read_end(reader);
+    }
+    if (reader.failed()) return make_error(ErrorCode::CHECKSUM_MISMATCH, path + " is too short");
+    return manifest;
+}
+
+}  // namespace mortar

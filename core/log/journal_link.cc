@@ -1,0 +1,138 @@
+#include "core/log/journal_link.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/log/journal.h"
+
+namespace mortar {
+
+JournalLink::JournalLink(Journal* journal, PartitionKey log, LogWriter& writer,
+                         std::function<void()> on_durable)
+    : journal_(journal), log_(log), writer_(writer), on_durable_(std::move(on_durable)) {}
+
+JournalLink::~JournalLink() {
+    detach();
+}
+
+bool JournalLink::is_enabled() const {
+    return journal_ != nullptr && journal_->is_enabled();
+}
+
+std::uint64_t JournalLink::pending_bytes() const {
+    return writer_.appended_mark() - std::max(durable_mark_, writer_.flushed_mark());
+}
+
+void JournalLink::attach(const LogProgress& progress) {
+    progress_ = progress;
+    if (journal_ == nullptr) return;
+    entry_ = &journal_->table().at(log_);
+    MORTAR_ASSERT(entry_->link == nullptr || entry_->link == this);
+    entry_->link = this;
+    entry_->backlog = {};
+    publish_progress();
+}
+
+void JournalLink::leave_detached(const LogProgress& claimed, const LogEnd& readable) {
+    progress_ = {claimed.cut_id, readable, readable};
+    if (is_enabled()) journal_->table().at(log_).progress = claimed;
+}
+
+void JournalLink::prepare_append() {
+    writer_.set_deferred(is_enabled() && !journal_->is_hot(*this));
+}
+
+void JournalLink::on_appended(const LogEnd& record, const LogWriter::Appended& appended) {
+    if (entry_ == nullptr) return;
+    unstored_.push_back({appended.bytes, appended.chunk, record.leader_epoch, appended.mark});
+    if (record.last <= durable().last) {
+        durable_mark_ = appended.mark;
+    } else if (is_enabled()) {
+        journal_->on_appended(*this, appended.bytes.size());
+        if (writer_.deferred_bytes() >= journal_->options().write_back_bytes) write_segment();
+    }
+}
+
+void JournalLink::on_stored(const LogEnd& end) {
+    if (entry_ != nullptr) {
+        const auto count = static_cast<std::ptrdiff_t>(sequence_distance(stored().last, end.last));
+        unstored_.erase(unstored_.begin(), unstored_.begin() + count);
+        if (unstored_.empty() && writer_.is_deferred()) unstored_.shrink_to_fit();
+    }
+    progress_.stored = end;
+    if (end.last > durable().last) progress_.durable = end;
+    publish_progress();
+    if (entry_ != nullptr) journal_->on_stored();
+}
+
+std::uint64_t JournalLink::begin_cut(const LogEnd& kept) {
+    MORTAR_ASSERT(unstored_.empty());
+    if (entry_ != nullptr) entry_->progress = {cut_id(), kept, kept};
+    is_cutting_ = true;
+    return is_enabled() ? journal_->draw_cut_id() : cut_id();
+}
+
+void JournalLink::end_cut(std::uint64_t cut_id, const LogEnd& kept) {
+    is_cutting_ = false;
+    attach({cut_id, kept, kept});
+}
+
+void JournalLink::close(Fiber& fiber) {
+    while (is_in_round_)
+        journal_->wait_for_round(fiber);
+    detach();
+}
+
+void JournalLink::detach() {
+    if (entry_ == nullptr) return;
+    if (const std::size_t count = std::min(first_pending(), unstored_.size()); count > 0) {
+        const auto bytes = std::make_shared<ByteVector>();
+        for (const Unstored& record : std::span(unstored_).first(count))
+            bytes->insert(bytes->end(), record.bytes.begin(), record.bytes.end());
+        entry_->backlog.push_back({log_, cut_id(), stored(), durable(), *bytes, bytes});
+    }
+    unstored_ = {};
+    std::exchange(entry_, nullptr)->link = nullptr;
+    journal_->on_detached(*this);
+}
+
+std::size_t JournalLink::first_pending() const {
+    return sequence_distance(stored().last, durable().last);
+}
+
+std::size_t JournalLink::describe_pending(JournalSection& section, std::size_t bytes_max) const {
+    section = {log_, cut_id(), durable(), durable(), {}};
+    if (writer_.failure()) return 0;
+    std::size_t bytes = 0;
+    for (const Unstored& record : std::span(unstored_).subspan(first_pending())) {
+        if (bytes > 0 && bytes + record.bytes.size() > bytes_max) break;
+        bytes += record.bytes.size();
+        section.last = {section.last.last.next(), record.leader_epoch};
+    }
+    return bytes;
+}
+
+void JournalLink::copy_pending(const JournalSection& section, std::byte* to) const {
+    const std::size_t count = sequence_distance(section.previous.last, section.last.last);
+    for (const Unstored& record : std::span(unstored_).subspan(first_pending(), count))
+        to = std::copy(record.bytes.begin(), record.bytes.end(), to);
+}
+
+void JournalLink::on_journaled(const JournalSection& section) {
+    if (section.cut_id != cut_id() || section.last.last <= durable().last) return;
+    progress_.durable = section.last;
+    durable_mark_ = unstored_[first_pending() - 1].mark;
+    publish_progress();
+    on_durable_();
+}
+
+void JournalLink::write_segment_through(Sequence through) {
+    const std::uint64_t count = sequence_distance(stored().last, std::min(through, durable().last));
+    if (writer_.is_deferred(unstored_[count - 1].mark)) write_segment();
+}
+
+void JournalLink::publish_progress() {
+    if (entry_ != nullptr && !is_cutting_) entry_->progress = progress_;
+}
+
+}  // namespace mortar

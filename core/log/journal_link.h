@@ -1,0 +1,92 @@
+// JournalLink is one open log's side of the journal. It tracks which records are durable, and by which of the two ways: the
+// journal's next round, or a batch in the log's own segment.
+// Without a journal, or while that is not enabled, every record goes to the segment at once.
+// Invariant: stored().last <= durable().last. A section always starts right after durable(), so the journal never holds
+//            records that follow a gap.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "core/log/journal_table.h"
+#include "core/log/writer.h"
+
+namespace mortar {
+
+class Journal;
+
+class JournalLink {
+  public:
+    // journal may be null. on_durable is called when the journal has advanced durable().
+    JournalLink(Journal* journal, PartitionKey log, LogWriter& writer,
+                std::function<void()> on_durable);
+    ~JournalLink();
+    JournalLink(const JournalLink&) = delete;
+    JournalLink& operator=(const JournalLink&) = delete;
+
+    // --- for the log
+    bool is_enabled() const;
+    std::uint64_t cut_id() const { return progress_.cut_id; }
+    const LogEnd& stored() const { return progress_.stored; }
+    const LogEnd& durable() const { return progress_.durable; }
+    // Appended and not durable.
+    std::uint64_t pending_bytes() const;
+    // The log is intact. It is about to append the records after `stored` again, which the journal has.
+    void attach(const LogProgress& progress);
+    // The log is corrupt and ends at `readable`. The journal keeps its records for the next open.
+    void leave_detached(const LogProgress& claimed, const LogEnd& readable);
+    // Before a record is appended.
+    void prepare_append();
+    void on_appended(const LogEnd& record, const LogWriter::Appended& appended);
+    void on_stored(const LogEnd& end);
+    // A truncation begins; everything is stored. Returns the cut_id that its checkpoint must have.
+    std::uint64_t begin_cut(const LogEnd& kept);
+    // It is complete.
+    void end_cut(std::uint64_t cut_id, const LogEnd& kept);
+    // Waits until no round holds records of this log, and leaves to the journal those that only it has.
+    void close(Fiber& fiber);
+
+    // --- for the journal
+    PartitionKey log() const { return log_; }
+    // The next section, of at most bytes_max or one record; its records are still to be copied. Returns their size.
+    std::size_t describe_pending(JournalSection& section, std::size_t bytes_max) const;
+    void copy_pending(const JournalSection& section, std::byte* to) const;
+    void on_journaled(const JournalSection& section);
+    // Starts writing all appended records to the segment.
+    void write_segment() { writer_.write_now(); }
+    // The same, unless the record at this sequence is on its way already.
+    void write_segment_through(Sequence through);
+
+  private:
+    friend class Journal;
+    struct Unstored {
+        ByteSpan bytes;
+        std::shared_ptr<WriteChunk> chunk;
+        LeaderEpoch leader_epoch;
+        std::uint64_t mark = 0;
+    };
+
+    // Of the first record that is not durable, in unstored_.
+    std::size_t first_pending() const;
+    void publish_progress();
+    void detach();
+
+    Journal* journal_;
+    PartitionKey log_;
+    LogWriter& writer_;
+    std::function<void()> on_durable_;
+    JournalEntry* entry_ = nullptr;  // while attached
+    LogProgress progress_;
+    std::vector<Unstored> unstored_;
+    std::uint64_t durable_mark_ = 0;
+    bool is_cutting_ = false;  // also after a truncation failed
+
+    // The journal's state for this log.
+    bool is_queued_ = false;
+    bool is_in_round_ = false;
+    std::uint64_t window_ = 0;
+    std::uint64_t window_bytes_ = 0;
+};
+
+}  // namespace mortar

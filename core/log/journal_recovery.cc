@@ -1,0 +1,152 @@
+#include "core/log/journal_recovery.h"
+
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "core/log/whole_file.h"
+
+namespace mortar {
+namespace {
+
+constexpr std::uint64_t JOURNAL_READ_BYTES_MAX = std::uint64_t{4} << 30;
+
+class JournalReader {
+  public:
+    explicit JournalReader(Disk& disk) : disk_(disk) {}
+
+    Result<RecoveredJournal> run(Fiber& fiber) {
+        const std::vector<std::uint64_t> numbers = MORTAR_TRY(list_files(fiber));
+        MORTAR_TRY(read_manifest(fiber, numbers));
+        Manifest& manifest = found_.manifest;
+        if (!numbers.empty()) manifest.last_file = std::max(manifest.last_file, numbers.back());
+        // A file's end is in the head of the next one.
+        std::optional<OpenFile> previous;
+        for (std::uint64_t number = manifest.first_file; number <= manifest.last_file; ++number) {
+            std::optional<OpenFile> file = MORTAR_TRY(read_file(fiber, number));
+            if (previous) read_rounds(*previous, file ? file->head.previous_end : UNKNOWN_END);
+            previous = std::move(file);
+        }
+        if (previous) read_last_file(*previous);
+        return std::move(found_);
+    }
+
+  private:
+    static constexpr std::uint64_t UNKNOWN_END = UINT64_MAX;
+    struct OpenFile {
+        std::string path;
+        JournalHead head;
+        std::shared_ptr<const ByteVector> bytes;
+    };
+    struct LastRound {
+        std::uint64_t file_offset = FIRST_ROUND_OFFSET;
+        ByteSpan bytes;
+        std::uint64_t next_offset = FIRST_ROUND_OFFSET;
+    };
+
+    void note(JournalLoss loss, std::string damage) {
+        if (loss <= found_.loss) return;
+        found_.loss = loss;
+        found_.damage = std::move(damage);
+    }
+
+    // Ascending.
+    Result<std::vector<std::uint64_t>> list_files(Fiber& fiber) {
+        const Result<std::vector<DirEntry>> entries = disk_.list(fiber, JOURNAL_DIRECTORY);
+        std::vector<std::uint64_t> numbers;
+        if (entries.is(ErrorCode::NOT_FOUND)) return numbers;
+        if (!entries.ok()) return entries.error();
+        for (const DirEntry& entry : *entries) {
+            if (const auto number = parse_journal_file_name(entry.name)) numbers.push_back(*number);
+        }
+        return numbers;
+    }
+
+    Result<void> read_manifest(Fiber& fiber, const std::vector<std::uint64_t>& numbers) {
+        const std::string path = join_path(JOURNAL_DIRECTORY, MANIFEST_NAME);
+        const Result<ByteVector> file = read_whole_file(fiber, disk_, path, JOURNAL_READ_BYTES_MAX);
+        Result<Manifest> manifest = file.ok() ? decode_manifest(*file, path) : file.error();
+        if (manifest.ok()) {
+            found_.manifest = std::move(manifest).value();
+            return {};
+        }
+        if (!note_if_lost(JournalLoss::MANIFEST, path, manifest.error())) return manifest.error();
+        if (!numbers.empty()) found_.manifest.first_file = numbers.front();
+        return {};
+    }
+
+    bool note_if_lost(JournalLoss loss, const std::string& path, const Error& error) {
+        const bool is_missing = error.code == ErrorCode::NOT_FOUND;
+        if (!is_missing && error.code != ErrorCode::CHECKSUM_MISMATCH) return false;
+        note(loss, is_missing ? path + " is missing" : error.detail);
+        return true;
+    }
+
+    Result<std::optional<OpenFile>> read_file(Fiber& fiber, std::uint64_t number) {
+        const std::string path = join_path(JOURNAL_DIRECTORY, journal_file_name(number));
+        Result<ByteVector> file = read_whole_file(fiber, disk_, path, JOURNAL_READ_BYTES_MAX);
+        const Result<JournalHead> head =
+            file.ok() ? decode_journal_head(*file, path) : file.error();
+        if (head.ok()) {
+            return std::optional(
+                OpenFile{path, *head, std::make_shared<const ByteVector>(std::move(file).value())});
+        }
+        if (!note_if_lost(JournalLoss::ROUNDS, path, head.error())) return head.error();
+        return std::optional<OpenFile>();
+    }
+
+    LastRound read_rounds(const OpenFile& file, std::uint64_t end_offset) {
+        const ByteSpan bytes(*file.bytes);
+        LastRound last;
+        std::uint64_t at = FIRST_ROUND_OFFSET;
+        while (at < std::min<std::uint64_t>(end_offset, bytes.size())) {
+            std::optional<JournalRound> round = parse_round(bytes, at, file.head.salt);
+            if (!round) {
+                at += SECTOR_BYTES;
+                continue;
+            }
+            if (at != last.next_offset) note_hole(file, last.next_offset);
+            for (JournalSection& section : round->sections) {
+                section.owner = file.bytes;
+                found_.sections.push_back(std::move(section));
+            }
+            found_.round_bytes += round->bytes.size();
+            last = {at, round->bytes, batch_start_after(at + round->bytes.size())};
+            at = last.next_offset;
+        }
+        if (end_offset != UNKNOWN_END && last.next_offset < end_offset)
+            note_hole(file, last.next_offset);
+        return last;
+    }
+
+    void note_hole(const OpenFile& file, std::uint64_t file_offset) {
+        MORTAR_SOMETIMES(true, "journal: a synced round is corrupt");
+        note(JournalLoss::ROUNDS,
+             file.path + " has no valid round at offset " + std::to_string(file_offset));
+    }
+
+    void read_last_file(const OpenFile& file) {
+        const LastRound last = read_rounds(file, UNKNOWN_END);
+        found_.last_round.assign(last.bytes.begin(), last.bytes.end());
+        found_.end_offset = last.file_offset;
+        const ByteSpan bytes(*file.bytes);
+        const ByteSpan rest =
+            bytes.subspan(std::min<std::uint64_t>(last.next_offset, bytes.size()));
+        if (std::ranges::all_of(rest, [](std::byte each) { return each == std::byte{0}; })) return;
+        MORTAR_SOMETIMES(true, "journal: the last round is torn");
+        note(JournalLoss::TORN_TAIL,
+             file.path + " ends with a torn round at offset " + std::to_string(last.next_offset));
+    }
+
+    Disk& disk_;
+    RecoveredJournal found_;
+};
+
+}  // namespace
+
+Result<RecoveredJournal> recover_journal(Fiber& fiber, Disk& disk) {
+    return JournalReader(disk).run(fiber);
+}
+
+}  // namespace mortar

@@ -1,0 +1,38 @@
+// Reads the journal's directory at startup, and changes nothing.
+// A round is written only after the previous one is synced. So an invalid round with a valid one after it is corruption, and one
+// without may be a write that never finished.
+// Errors: UNSUPPORTED_FORMAT and those of Disk. Corruption is a result, not an error.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "core/env/env.h"
+#include "core/log/journal_format.h"
+
+namespace mortar {
+
+// In rising order of severity.
+enum class JournalLoss : std::uint8_t {
+    NONE,
+    TORN_TAIL,  // the last round is incomplete or corrupt
+    ROUNDS,     // synced rounds are corrupt or missing
+    MANIFEST,   // nothing says how far the logs reached
+};
+
+struct RecoveredJournal {
+    Manifest manifest;                     // with the number of the last file that exists
+    std::vector<JournalSection> sections;  // oldest first
+    // The last round may be only in the page cache, so the next file must repeat it.
+    ByteVector last_round;
+    // Where the last file ends without that round.
+    std::uint64_t end_offset = FIRST_ROUND_OFFSET;
+    std::uint64_t round_bytes = 0;
+    JournalLoss loss = JournalLoss::NONE;
+    std::string damage;  // the most severe finding, for people
+};
+
+Result<RecoveredJournal> recover_journal(Fiber& fiber, Disk& disk);
+
+}  // namespace mortar

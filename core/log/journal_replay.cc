@@ -1,0 +1,60 @@
+#include "core/log/journal_replay.h"
+
+#include <algorithm>
+
+#include "core/log/record.h"
+
+namespace mortar {
+
+JournalReplay::JournalReplay(const JournalEntry& entry, const std::optional<Checkpoint>& checkpoint,
+                             bool has_checkpoint_file, bool may_be_truncated) {
+    const bool was_truncated =
+        entry.progress.cut_id != 0 ||
+        std::ranges::any_of(entry.backlog, [](const auto& section) { return section.cut_id != 0; });
+    if (checkpoint) {
+        cut_id_ = checkpoint->cut_id;
+    } else if (may_be_truncated && (has_checkpoint_file || was_truncated)) {
+        cut_id_.reset();
+    }
+    const auto counts = [this](std::uint64_t cut_id) { return cut_id_.value_or(cut_id) == cut_id; };
+    is_cut_id_new_ = !counts(entry.progress.cut_id);
+    if (!is_cut_id_new_) {
+        stored_ = entry.progress.stored;
+        claimed_ = entry.progress.durable;
+    }
+    for (const JournalSection& section : entry.backlog) {
+        MORTAR_SOMETIMES(!counts(section.cut_id), "journal: records of before a cut are ignored");
+        if (!counts(section.cut_id)) continue;
+        if (section.last.last > claimed_.last) claimed_ = section.last;
+        if (cut_id_) sections_.push_back(section);
+    }
+}
+
+JournalReplay::Records JournalReplay::after(const LogEnd& end) const {
+    Records found{{}, {}, end};
+    // Records that were carried forward can follow later ones.
+    std::vector<const JournalSection*> sections;
+    for (const JournalSection& section : sections_) {
+        if (section.last.last > end.last) sections.push_back(&section);
+    }
+    std::ranges::stable_sort(sections, {}, [](const auto* each) { return each->previous.last; });
+    for (const JournalSection* section : sections) {
+        LogEnd previous = section->previous;
+        for (ByteSpan rest = section->records; !rest.empty();) {
+            const Result<Record> record = parse_record(rest);
+            if (!record.ok()) break;
+            const ByteSpan bytes = rest.first(record_bytes(*record));
+            rest = rest.subspan(bytes.size());
+            const bool continues = previous == found.end;
+            previous = {record->sequence, record->leader_epoch};
+            if (!continues) continue;
+            found.records.push_back(bytes);
+            found.end = previous;
+        }
+        if (found.owners.empty() || found.owners.back() != section->owner)
+            found.owners.push_back(section->owner);
+    }
+    return found;
+}
+
+}  // namespace mortar

@@ -1,0 +1,76 @@
+#include "core/log/journal_table.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/log/whole_file.h"
+
+namespace mortar {
+
+void JournalTable::load(const Manifest& manifest, std::vector<JournalSection> sections) {
+    for (const auto& [log, progress] : manifest.logs) {
+        JournalEntry& entry = entries_[log];
+        entry.progress = entry.saved = progress;
+    }
+    for (JournalSection& section : sections) {
+        JournalEntry& entry = entries_[section.log];
+        const bool is_stored = section.cut_id == entry.progress.cut_id &&
+                               section.last.last <= entry.progress.stored.last;
+        if (!is_stored) entry.backlog.push_back(std::move(section));
+    }
+}
+
+const JournalEntry* JournalTable::find(PartitionKey log) const {
+    const auto found = entries_.find(log);
+    return found == entries_.end() ? nullptr : &found->second;
+}
+
+std::vector<PartitionKey> JournalTable::written_logs() const {
+    std::vector<PartitionKey> logs;
+    for (const auto& [log, entry] : entries_) {
+        if (entry.progress.durable.last > Sequence(0) || !entry.backlog.empty())
+            logs.push_back(log);
+    }
+    return logs;
+}
+
+void JournalTable::forget_if(const std::function<bool(PartitionKey)>& is_deleted) {
+    std::erase_if(entries_, [&is_deleted](const auto& each) {
+        if (!is_deleted(each.first)) return false;
+        MORTAR_ASSERT(each.second.link == nullptr);
+        return true;
+    });
+}
+
+bool JournalTable::is_saved(PartitionKey log, Sequence through) const {
+    const JournalEntry* entry = find(log);
+    if (entry == nullptr || through == Sequence(0)) return true;
+    return entry->saved.cut_id == entry->progress.cut_id && entry->saved.durable.last >= through;
+}
+
+bool JournalTable::has_changed() const {
+    return std::ranges::any_of(
+        entries_, [](const auto& each) { return each.second.progress != each.second.saved; });
+}
+
+Result<void> JournalTable::save(Fiber& fiber, std::uint64_t first_file, std::uint64_t last_file,
+                                const std::function<bool()>& is_done) {
+    const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
+    if (is_done && is_done()) return {};
+    first_file_ = std::max(first_file_, first_file);
+    last_file_ = std::max(last_file_, last_file);
+    Manifest manifest{first_file_, last_file_, {}};
+    for (const auto& [log, entry] : entries_) {
+        if (entry.progress != LogProgress{})
+            manifest.logs.emplace_hint(manifest.logs.end(), log, entry.progress);
+    }
+    MORTAR_TRY(
+        replace_file(fiber, disk_, JOURNAL_DIRECTORY, MANIFEST_NAME, encode_manifest(manifest)));
+    for (auto& [log, entry] : entries_) {
+        const auto saved = manifest.logs.find(log);
+        entry.saved = saved == manifest.logs.end() ? LogProgress{} : saved->second;
+    }
+    return {};
+}
+
+}  // namespace mortar

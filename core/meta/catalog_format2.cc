@@ -1,0 +1,103 @@
+// The part of Catalog that storage format 2 adds: the format itself, retention, and the reuse of group ids.
+#include <string>
+
+#include "core/meta/catalog.h"
+
+namespace mortar {
+namespace {
+
+// A quarter of all ids.
+constexpr std::size_t RESTING_IDS_MAX = 16384;
+
+}  // namespace
+
+Result<void> Catalog::check(const FormatRaised& body) const {
+    if (body.format == format_ + 1 && body.format <= STORAGE_FORMAT_MAX) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT,
+                      "the cluster is at storage format " + std::to_string(format_));
+}
+
+Result<void> Catalog::check_retention(TopicId topic_id, const std::vector<Sequence>& list) const {
+    if (format_ < 2) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "retention needs storage format 2, and this cluster is at format 1");
+    }
+    const Topic* topic = find_topic(topic_id);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "no topic has that id");
+    if (list.empty() || list.size() == topic->partition_count) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT, "one sequence for each partition");
+}
+
+Result<void> Catalog::check(const RetentionSet& body) const {
+    return check_retention(body.topic_id, {});
+}
+
+Result<void> Catalog::check(const TopicAged& body) const {
+    return check_retention(body.topic_id, body.ends);
+}
+
+Result<void> Catalog::check(const TopicTrimmed& body) const {
+    if (body.through.empty()) return make_error(ErrorCode::INVALID_ARGUMENT, "nothing is trimmed");
+    return check_retention(body.topic_id, body.through);
+}
+
+void Catalog::take(const Mutation&, const FormatRaised& body) {
+    format_ = body.format;
+    for (std::uint32_t id = 1; id < next_group_; ++id) {
+        const GroupId group_id(static_cast<std::uint16_t>(id));
+        if (!groups_.contains(group_id)) release_group_id(group_id);
+    }
+}
+
+void Catalog::take(const Mutation&, const RetentionSet& body) {
+    topics_.at(body.topic_id).retention.apply(body);
+}
+
+void Catalog::take(const Mutation&, const TopicAged& body) {
+    topics_.at(body.topic_id).retention.apply(body);
+}
+
+void Catalog::take(const Mutation&, const TopicTrimmed& body) {
+    topics_.at(body.topic_id).retention.apply(body);
+}
+
+std::optional<GroupId> Catalog::next_group_id() const {
+    if (next_group_ <= GROUP_COUNT_MAX) return GroupId(static_cast<std::uint16_t>(next_group_));
+    if (format_ < 2) return std::nullopt;
+    return group_ids_.next_free([this](GroupId id) { return groups_.contains(id); });
+}
+
+void Catalog::release_group_id(GroupId group_id) {
+    if (format_ >= 2) group_ids_.release(group_id, ledger_.last);
+}
+
+bool Catalog::wants_ledger_compaction() const {
+    const std::size_t resting = group_ids_.resting_count();
+    const std::size_t free_count = GROUP_COUNT_MAX - groups_.size() - resting;
+    return resting >= RESTING_IDS_MAX || resting > free_count;
+}
+
+void Catalog::encode_format2(ByteWriter& writer) const {
+    writer.u16(format_);
+    group_ids_.encode(writer);
+    for (const auto& [topic_id, topic] : topics_) {
+        if (topic.retention == TopicRetention{}) continue;
+        writer.id(topic_id);
+        topic.retention.encode(writer);
+    }
+}
+
+Result<void> Catalog::decode_format2(ByteReader& reader) {
+    format_ = reader.u16();
+    if (format_ != 2) return make_error(ErrorCode::DAMAGED, "the state has an unknown format");
+    group_ids_.decode(reader);
+    while (reader.remaining() > 0) {
+        const auto topic = topics_.find(reader.id<TopicId>());
+        if (topic == topics_.end() ||
+            !topic->second.retention.decode(reader, topic->second.partition_count))
+            return make_error(ErrorCode::DAMAGED, "the state holds impossible retention");
+    }
+    return {};
+}
+
+}  // namespace mortar

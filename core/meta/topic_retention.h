@@ -1,0 +1,66 @@
+// A topic's retention state in the catalog, and the mutations that change it. They need storage format 2.
+// Age is counted by the leaders' monotonic clocks and never read from a wall clock, so no clock jump removes anything early.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "core/base/bytes.h"
+#include "core/base/retention_policy.h"
+
+namespace mortar {
+
+inline constexpr std::size_t AGE_MARK_COUNT_MAX = 32;
+
+struct RetentionSet {
+    TopicId topic_id;
+    RetentionPolicy policy;
+    bool operator==(const RetentionSet&) const = default;
+};
+// At least this much time has passed since the topic's previous TopicAged.
+struct TopicAged {
+    TopicId topic_id;
+    std::uint64_t elapsed_ms = 0;
+    std::vector<Sequence> ends;  // of a new mark, for each partition; or empty
+    bool operator==(const TopicAged&) const = default;
+};
+struct TopicTrimmed {
+    TopicId topic_id;
+    std::vector<Sequence> through;  // for each partition
+    bool operator==(const TopicTrimmed&) const = default;
+};
+
+// The messages up to these ends are at least so old.
+struct AgeMark {
+    std::uint64_t age_ms = 0;
+    std::vector<Sequence> ends;
+    bool operator==(const AgeMark&) const = default;
+};
+
+struct TopicRetention {
+    RetentionPolicy policy;
+    std::vector<Sequence>
+        trimmed;  // the last removed message of each partition; empty before the first trim
+    std::vector<AgeMark> marks;  // oldest first
+
+    Sequence trimmed_through(std::size_t partition) const {
+        return trimmed.empty() ? Sequence(0) : trimmed[partition];
+    }
+    // The last message that is older than max_age_ms.
+    Sequence too_old_through(std::size_t partition) const;
+
+    void apply(const RetentionSet& mutation);
+    void apply(const TopicAged& mutation);
+    void apply(const TopicTrimmed& mutation);
+
+    void encode(ByteWriter& writer) const;
+    // False if the bytes do not fit a topic with so many partitions.
+    bool decode(ByteReader& reader, std::size_t partition_count);
+    bool operator==(const TopicRetention&) const = default;
+};
+
+inline constexpr std::size_t RETENTION_POLICY_BYTES = 17;
+void encode_policy(ByteWriter& writer, const RetentionPolicy& policy);
+RetentionPolicy decode_policy(ByteReader& reader);
+
+}  // namespace mortar

@@ -1,0 +1,87 @@
+#include "core/node/disk_monitor.h"
+
+#include <algorithm>
+
+#include "core/fiber/deadline.h"
+#include "core/log/layout.h"
+#include "core/log/whole_file.h"
+#include "core/produce/admission.h"
+
+namespace mortar {
+namespace {
+
+constexpr const char* PROBE_PATH = "replica/probe";
+// A disk counts as failing for this long after an error.
+constexpr Duration FAILURE_MEMORY = seconds(5);
+// One probe that takes this long counts by itself.
+constexpr Duration PROBE_HANGS_AFTER = seconds(3);
+
+}  // namespace
+
+void DiskMonitor::run(Fiber& fiber) {
+    do {
+        const Result<DiskSpace> space = env_.disk.space(fiber);
+        if (space.ok()) {
+            space_ = *space;
+            options_.on_out_of_space(space->free_bytes < METADATA_SPACE_RESERVE_BYTES);
+            if (options_.has_journal()) keep_reserve(fiber);
+        }
+        if (!options_.has_peers) continue;
+        const Result<void> probed = probe(fiber);
+        // A blank node has no directory for the probe yet.
+        if ((!probed.ok() && !probed.is(ErrorCode::NOT_FOUND)) || options_.has_failed_log())
+            failing_until_ = deadline_after(env_.clock, FAILURE_MEMORY);
+    } while (
+        env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, SPACE_SAMPLE_INTERVAL)).ok());
+    probe_file_.reset();
+}
+
+peer::DiskReport DiskMonitor::report() const {
+    const MonoTime now = env_.clock.now();
+    // The fastest of several, so that one slow sync moves no leader.
+    Duration sync = *std::ranges::min_element(probes_);
+    if (probing_since_ != NEVER && now - probing_since_ >= PROBE_HANGS_AFTER)
+        sync = now - probing_since_;
+    return {space_ && is_space_low(*space_), now < failing_until_,
+            static_cast<std::uint32_t>(std::min<std::int64_t>(sync.to_ms(), UINT32_MAX))};
+}
+
+void DiskMonitor::keep_reserve(Fiber& fiber) {
+    if (space_->free_bytes < options_.reserve_bytes && has_reserve_.value_or(true)) {
+        const Result<void> removed = env_.disk.remove(fiber, RESERVE_PATH);
+        if (removed.ok()) env_.log.warn("disk_reserve_released");
+        if (removed.ok() || removed.is(ErrorCode::NOT_FOUND)) has_reserve_ = false;
+    }
+    if (has_reserve_.value_or(false) || space_->free_bytes < METADATA_SPACE_RESERVE_BYTES) return;
+    const Result<std::unique_ptr<File>> found = env_.disk.open(fiber, RESERVE_PATH, OpenMode::READ);
+    const Result<std::uint64_t> size = found.ok() ? (*found)->size(fiber) : found.error();
+    if (!size.ok() || *size < options_.reserve_bytes) {
+        // Not zeros, which a compressing file system would not store.
+        ByteVector bytes(options_.reserve_bytes);
+        Rng rng(options_.reserve_bytes);
+        for (std::size_t at = 0; at + sizeof(std::uint64_t) <= bytes.size();
+             at += sizeof(std::uint64_t))
+            store_be(&bytes[at], rng.next());
+        has_reserve_.reset();
+        if (!write_new_file(fiber, env_.disk, RESERVE_PATH, bytes, Durability::UNSYNCED).ok())
+            return;
+    }
+    has_reserve_ = true;
+}
+
+Result<void> DiskMonitor::probe(Fiber& fiber) {
+    static constexpr std::array<std::byte, SECTOR_BYTES> SECTOR{};
+    const ByteSpan part(SECTOR);
+    probing_since_ = env_.clock.now();
+    Result<void> synced = [&]() -> Result<void> {
+        if (probe_file_ == nullptr)
+            probe_file_ = MORTAR_TRY(env_.disk.open(fiber, PROBE_PATH, OpenMode::CREATE));
+        return probe_file_->write_and_sync(fiber, 0, std::span(&part, 1));
+    }();
+    probes_[probe_count_++ % probes_.size()] =
+        env_.clock.now() - std::exchange(probing_since_, NEVER);
+    if (!synced.ok()) probe_file_.reset();
+    return synced;
+}
+
+}  // namespace mortar

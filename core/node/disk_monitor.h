@@ -1,0 +1,53 @@
+// DiskMonitor watches this node's disk, whatever its role: free space, failures, and how long a sync takes.
+// It also keeps a reserve file, and removes it when the disk is completely full, so that a trim can still be written.
+#pragma once
+
+#include <array>
+#include <functional>
+#include <memory>
+#include <optional>
+
+#include "core/env/env.h"
+#include "core/peer/peer_messages.h"
+
+namespace mortar {
+
+inline constexpr const char* RESERVE_PATH = "journal/reserve";
+inline constexpr std::uint64_t RESERVE_BYTES_DEFAULT = 8u << 20;
+
+class DiskMonitor {
+  public:
+    struct Options {
+        // A single node has nobody to compare its syncs with.
+        bool has_peers = false;
+        std::uint64_t reserve_bytes = RESERVE_BYTES_DEFAULT;
+        std::function<bool()> has_journal;
+        // True while one of this node's logs is closed after an error.
+        std::function<bool()> has_failed_log;
+        // Too little is left even for the records of other nodes.
+        std::function<void(bool)> on_out_of_space;
+    };
+    DiskMonitor(Env& env, Options options) : env_(env), options_(std::move(options)) {}
+
+    // Until it is cancelled.
+    void run(Fiber& fiber);
+    peer::DiskReport report() const;
+    // Nothing before the first sample.
+    const std::optional<DiskSpace>& space() const { return space_; }
+
+  private:
+    void keep_reserve(Fiber& fiber);
+    Result<void> probe(Fiber& fiber);
+
+    Env& env_;
+    Options options_;
+    std::optional<DiskSpace> space_;
+    std::optional<bool> has_reserve_;
+    std::unique_ptr<File> probe_file_;
+    std::array<Duration, 3> probes_{};  // the latest durations
+    std::size_t probe_count_ = 0;
+    MonoTime probing_since_ = NEVER;
+    MonoTime failing_until_{};
+};
+
+}  // namespace mortar

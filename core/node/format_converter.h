@@ -1,0 +1,34 @@
+// FormatConverter moves this node's data directory to format 2 as soon as its metadata log holds the mutation for that. It creates
+// the journal and then raises the version in the identity file, which keeps older releases out. No existing file is rewritten.
+// Errors:   convert: those of Disk, CANCELLED.
+// Suspends: both.
+#pragma once
+
+#include "core/fiber/mutex.h"
+#include "core/log/journal.h"
+#include "core/meta/metadata_log.h"
+#include "core/node/data_folder.h"
+
+namespace mortar {
+
+class FormatConverter {
+  public:
+    FormatConverter(Env& env, DataFolder& folder, const MetadataLog& metadata, Journal& journal)
+        : env_(env), folder_(folder), metadata_(metadata), journal_(journal) {}
+
+    // Until the directory is converted, or it is cancelled.
+    void run(Fiber& fiber);
+    // For a leader that is about to propose the mutation.
+    Result<void> convert(Fiber& fiber);
+
+  private:
+    Env& env_;
+    DataFolder& folder_;
+    const MetadataLog& metadata_;
+    Journal& journal_;
+    // From then on the identity may say format 2, so the journal must not be made anew.
+    bool has_journal_ = false;
+    Mutex converting_;
+};
+
+}  // namespace mortar

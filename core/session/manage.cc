@@ -1,0 +1,62 @@
+#include "core/session/manage.h"
+
+namespace mortar {
+
+Result<void> raise_format(Fiber& fiber, MetadataLog& metadata,
+                          const ManageHandler::PrepareFormat& prepare) {
+    if (metadata.catalog().format() == STORAGE_FORMAT_MAX) return {};
+    MORTAR_TRY(prepare(fiber));
+    const Result<MutationId> committed = metadata.propose(fiber, FormatRaised{STORAGE_FORMAT_MAX});
+    // Another request may have been faster.
+    if (committed.ok() || committed.is(ErrorCode::INVALID_ARGUMENT)) return {};
+    return committed.error();
+}
+
+Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::string& name,
+                                                  TopicId meant, const wire::Manage& request) {
+    wire::DeclareResult result{{}, 0, wire::DeclareOutcome::IDEMPOTENT_OK};
+    wire::ManageResult& managed = result.managed.emplace();
+    if (request.action == wire::ManageAction::RAISE_FORMAT) {
+        MORTAR_TRY(raise_format(fiber, metadata_, prepare_format_));
+        managed.format = STORAGE_FORMAT_MAX;
+        return result;
+    }
+    MORTAR_TRY(check_topic_name(name, true));
+    const Topic* topic = metadata_.catalog().find_topic(name);
+    if (topic == nullptr || (meant != TopicId(0) && meant != topic->topic_id))
+        return make_error(ErrorCode::UNKNOWN_TOPIC);
+    result.topic_id = topic->topic_id;
+    result.partition_count = topic->partition_count;
+    if (request.action == wire::ManageAction::ALTER) {
+        MORTAR_TRY(alter(fiber, result.topic_id, request));
+    } else if (request.action == wire::ManageAction::PURGE) {
+        const Delivery::Purged purged =
+            MORTAR_TRY(delivery_.purge(fiber, result.topic_id, request.policy.drops_unsettled));
+        managed.removed_count = purged.removed_count;
+        managed.kept_count = purged.kept_count;
+    }
+    topic = metadata_.catalog().find_topic(result.topic_id);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+    managed.format = metadata_.catalog().format();
+    managed.policy = topic->retention.policy;
+    return result;
+}
+
+Result<void> ManageHandler::alter(Fiber& fiber, TopicId topic_id, const wire::Manage& request) {
+    const auto make = [&](const Catalog& catalog) -> Result<MutationBody> {
+        const Topic* topic = catalog.find_topic(topic_id);
+        if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+        const auto sets = [&request](std::uint8_t field) { return (request.fields & field) != 0; };
+        RetentionPolicy policy = topic->retention.policy;
+        if (sets(wire::ALTER_MAX_AGE)) policy.max_age_ms = request.policy.max_age_ms;
+        if (sets(wire::ALTER_MAX_BYTES)) policy.max_bytes = request.policy.max_bytes;
+        if (sets(wire::ALTER_WHEN_SETTLED)) policy.when_settled = request.policy.when_settled;
+        if (sets(wire::ALTER_DROPS_UNSETTLED))
+            policy.drops_unsettled = request.policy.drops_unsettled;
+        return MutationBody(RetentionSet{topic_id, policy});
+    };
+    MORTAR_TRY(metadata_.propose(fiber, make));
+    return {};
+}
+
+}  // namespace mortar

@@ -18,6 +18,7 @@ namespace {
 constexpr std::uint64_t FLIPS_MAX = 3;
 constexpr int TRIES = 32;
 constexpr std::uint64_t METADATA_EVERY = 3;  // strikes
+constexpr std::uint64_t JOURNAL_DRAW = 0x6A6F75726E616C;
 constexpr std::uint64_t METADATA_DRAW =
     0x6D65746164617461;  // so that segments are struck as without it
 // Of a segment or metadata log: another version there is a newer program's file, which no older one may touch (gate F3).
@@ -73,6 +74,8 @@ class Bitrot final : public Nemesis {
         MORTAR_SOMETIMES(is_withheld && !scene.control.is_blank(node),
                          "nemesis: no corruption while another broker is blank");
         if (is_withheld) return false;
+        Rng journal_rng(fault.draw ^ JOURNAL_DRAW);
+        if (journal_rng.one_in(2) && rot_format_2_file(scene, node, journal_rng)) return true;
         if (is_at_tail_) return rot_tail(scene, node, rng);
         Rng metadata_rng(fault.draw ^ METADATA_DRAW);
         const bool segment_rots = rot_one(scene, node, "topics", ".seg", 2, rng);
@@ -82,6 +85,20 @@ class Bitrot final : public Nemesis {
     }
 
   private:
+    bool rot_format_2_file(const FaultScene& scene, SimNode& node, Rng& rng) const {
+        const std::vector<std::string> journal = log_files(node.disk(), "journal", ".jnl");
+        if (journal.empty()) return false;
+        if (scene.control.before_journal_rot) scene.control.before_journal_rot(node);
+        if (!is_at_tail_ && rng.one_in(2)) {
+            return rng.one_in(2) ? rot_one(scene, node, "topics", "start.mqs", 1, rng)
+                                 : rot_one(scene, node, "journal", "manifest", 1, rng);
+        }
+        const bool has_rotted = is_at_tail_ ? rot_last_byte(scene, node, journal.back())
+                                            : rot_one(scene, node, "journal", ".jnl", 1, rng);
+        // Only a start reads the journal.
+        if (has_rotted && node.alive() && is_at_tail_) node.kill();
+        return has_rotted;
+    }
     static bool rot_tail(const FaultScene& scene, SimNode& node, Rng& rng) {
         const std::vector<std::string> files = rng.one_in(METADATA_EVERY)
                                                    ? log_files(node.disk(), "metadata", ".mml")

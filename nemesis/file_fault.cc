@@ -29,6 +29,13 @@ FileFault draw_files(const SimDisk& disk, Rng& rng) {
         const std::string& file = files[rng.below(files.size())];
         kinds.push_back({file.substr(0, file.rfind('/') + 1)});
     }
+    if (!disk.durable_files("journal").empty()) {
+        kinds.insert(kinds.end(), {{"journal"},
+                                   {"journal", ".jnl"},
+                                   {"journal", ".jnl"},
+                                   {"journal", "manifest"},
+                                   {"topics", "start"}});
+    }
     FileFault drawn = kinds[rng.below(kinds.size())];
     drawn.is_of_syncs_only = !rng.one_in(WRITES_TOO_ONE_IN);
     return drawn;

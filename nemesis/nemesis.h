@@ -47,6 +47,8 @@ struct FaultControl {
     std::function<void(SimNode&, std::uint64_t peer_version)> install = nullptr;
     // A file of the node holds other bytes than were written.
     std::function<void(SimNode&, const std::string& path)> on_rot = nullptr;
+    // The journal is about to be corrupted, and can be read whole for the last time.
+    std::function<void(SimNode&)> before_journal_rot = nullptr;
     // The dead node comes back at once, with an empty disk: what an operator installs must be installed again.
     std::function<void(SimNode&)> on_wiped = nullptr;
     // The broker has not been installed since its disk was new.
@@ -121,7 +123,7 @@ const Nemesis& wild_clock_nemesis();
 // 2 added faults of single files, outages of all brokers, and more churn.
 // 3 defaults to three brokers, adds wipe, upgrade, ambush and tail-rot to their swarm, leaves calm periods between faults, and
 // adds raw consumers and small limits.
-inline constexpr std::uint64_t SCENARIO_VERSION = 3;
+inline constexpr std::uint64_t SCENARIO_VERSION = 4;
 
 // In the order of the documents. With one broker: kill, power, torn, pause, reset; what else there is asks for a second
 // copy, or has one broker wait.

@@ -115,6 +115,8 @@ struct GroupView {
     std::vector<Delivery::PartitionState> partitions;
     GroupTotals totals;
     std::optional<MonoTime> lease_ended_at;  // of who says it, in true time; nothing while it holds
+    std::string topic = {};
+    std::vector<Sequence> trimmed = {};  // by partition
 };
 
 // What one broker says of its part in the cluster, at a moment between two steps.
@@ -207,6 +209,11 @@ class Checker {
     virtual void on_log_folder_synced(std::size_t /*broker*/, PartitionKey) {}
     // Its directory was renamed, which is the first step of its removal.
     virtual void on_log_removed(std::size_t /*broker*/, PartitionKey) {}
+    // The removal of a log's records up to `through` is committed.
+    virtual void on_trim_committed(const std::string& /*topic*/, PartitionKey,
+                                   Sequence /*through*/) {}
+    // A broker is about to remove them from its disk.
+    virtual void on_log_trimmed(std::size_t /*broker*/, PartitionKey, Sequence /*through*/) {}
     // A broker that was down starts with an empty disk.
     virtual void on_disk_replaced(std::size_t /*broker*/) {}
     // All brokers that are up, at one moment.
@@ -251,6 +258,10 @@ struct WorldView {
     // The broker is down, and will come back with an empty disk.
     std::function<bool(std::size_t broker)> has_lost_disk = nullptr;
     std::map<std::size_t, ReplacedDisk> replaced = {};  // by broker
+    // The last record whose removal by retention is committed.
+    std::function<Sequence(PartitionKey)> trimmed_through = [](PartitionKey) {
+        return Sequence(0);
+    };
 
     // The disk that a broker had before it became blank; null unless it still is.
     const ReplacedDisk* disk_before_blank(std::size_t broker) const {

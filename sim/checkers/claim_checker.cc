@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include "sim/checkers/checker.h"
+#include "sim/observe/journal_view.h"
 
 namespace mortar::sim {
 namespace {
@@ -45,6 +46,10 @@ class ClaimsDurable : public Checker {
                    checkpointed_through(world_.durable[broker], key));
         judge_file("has saved producer windows as of",
                    windows_through(world_.durable[broker], key));
+    }
+
+    void on_log_removed(std::size_t broker, PartitionKey key) override {
+        removed_.insert({broker, key});
     }
 
   private:
@@ -90,7 +95,9 @@ class ClaimsDurable : public Checker {
             if (is_beyond_judging(broker, each.log)) continue;
             judge(holds(broker, each.log, each.end.last), PROMISE,
                   [&] { return lacks(broker, "is installed with", each.log, each.end.last); });
-            const Sequence covered = checkpointed_through(world_.durable[broker], each.log);
+            const Sequence covered =
+                std::max(checkpointed_through(world_.durable[broker], each.log),
+                         manifested_through(world_.durable[broker], each.log));
             judge(covered >= each.end.last, PROMISE, [&] {
                 return Seen{fmt::format(
                     "broker{} is installed with {}:{}, its checkpoint covers {}", broker + 1,
@@ -116,7 +123,10 @@ class ClaimsDurable : public Checker {
     bool is_beyond_judging(std::size_t broker, PartitionKey key) const {
         if (world_.rotten.contains({broker, key})) return true;
         const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
-        return key != METADATA_LOG && world_.durable[broker].names(folder).empty();
+        if (key == METADATA_LOG || !world_.durable[broker].names(folder).empty()) return false;
+        // With a journal, a young log has no files either.
+        return !has_journal(world_.durable[broker]) || removed_.contains({broker, key}) ||
+               !world_.has_deleted || world_.has_deleted(broker, key);
     }
     // The checkers have no reader for the records of the metadata log.
     bool holds(std::size_t broker, PartitionKey key, Sequence sequence) {
@@ -133,6 +143,7 @@ class ClaimsDurable : public Checker {
 
     const WorldView& world_;
     std::shared_ptr<DurableLogs> logs_;
+    std::set<std::pair<std::size_t, PartitionKey>> removed_;
     std::map<LeaderEpoch, std::vector<peer::InstallBase>> bases_;
     std::set<std::pair<std::size_t, LeaderEpoch>> installed_;  // judged when they first said so
 };

@@ -24,6 +24,7 @@ class DeliveryOrder : public Checker {
             const GroupPartition where{
                 view.group, {view.topic_id, PartitionIndex(static_cast<std::uint16_t>(p))}};
             last_first_.try_emplace(where, view.start_after[p].value);
+            if (p < view.partitions.size()) expired_[where] = view.partitions[p].expired;
         }
     }
     void on_msg(const MsgSent& msg) override {
@@ -73,7 +74,7 @@ class DeliveryOrder : public Checker {
                                  "checker: a message was sent only to dead clients");
                 unsent.erase(sequence);
             }
-            judge(unsent.empty(), "what was passed over is delivered later",
+            judge(unsent.size() <= expired_[where], "what was passed over is delivered later",
                   [&, &where = where, &unsent = unsent] {
                       const std::uint64_t first = unsent.begin()->first;
                       return Seen{name_of(where) + " sequence " + std::to_string(first),
@@ -87,6 +88,7 @@ class DeliveryOrder : public Checker {
     // Passed over by a first delivery, by the broker's life in which that was.
     std::map<GroupPartition, std::map<std::uint64_t, std::uint64_t>> unsent_;
     std::map<GroupPartition, std::set<std::uint64_t>> to_nobody_;
+    std::map<GroupPartition, std::uint64_t> expired_;
     std::uint64_t lives_ = 0;
     std::map<PartitionKey, std::map<std::uint64_t, std::uint64_t>> digests_;
 };
@@ -123,9 +125,10 @@ class AtLeastOnce : public Checker {
                       });
                 const std::uint64_t start = view.start_after[state.partition.value].value;
                 const std::set<std::uint64_t>& seen = delivered_[where];
+                std::uint64_t missed = 0;
                 for (std::uint64_t s = start + 1; s <= last.value; ++s) {
-                    judge(seen.contains(s), "every committed record is delivered at least once",
-                          [&] {
+                    judge(seen.contains(s) || ++missed <= state.expired,
+                          "every committed record is delivered at least once", [&] {
                               return Seen{name_of(where) + " sequence " + std::to_string(s),
                                           about(where, s)};
                           });

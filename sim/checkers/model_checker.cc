@@ -27,7 +27,8 @@ class DeliveryModel : public Checker {
                   DurableLedger(world),
                   [this](const char* rule, Seen seen) {
                       judge(false, rule, [&seen] { return std::move(seen); });
-                  }} {
+                  },
+                  world.trimmed_through} {
         for (const auto& broker : brokers)
             broker->delivery_observer = &taps_.emplace_back(broker->node(), shared_);
     }

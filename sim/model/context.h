@@ -27,6 +27,11 @@ class Host {
     // The last message in this broker's log, committed or not. Nothing as above.
     virtual std::optional<std::uint64_t> log_end(std::uint64_t topic,
                                                  std::uint64_t partition) const = 0;
+    // The last message that retention has removed.
+    virtual std::uint64_t trimmed_through(std::uint64_t /*topic*/,
+                                          std::uint64_t /*partition*/) const {
+        return 0;
+    }
     // Bytes that the connection's socket has taken, and bytes that wait for it.
     virtual std::uint64_t written_bytes(Connection connection) const = 0;
     virtual std::uint64_t queued_bytes(Connection connection) const = 0;

@@ -32,6 +32,9 @@ void Progress::apply(const LedgerEntry& entry) {
         case PARKED:
             ++parked;
             break;
+        case EXPIRED:
+            ++expired;
+            break;
     }
     unsettled.erase(entry.sequence);
 }

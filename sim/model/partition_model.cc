@@ -244,7 +244,12 @@ PartitionModel::Verdict PartitionModel::on_settle(const Settle& request) {
     requested_.reset();
     Message* message = find(request.sequence);
     Verdict verdict{"UNKNOWN_DELIVERY"};
-    if (message == nullptr) return verdict;
+    const bool is_overdue =
+        !appended_at_.empty() && context_.now() - appended_at_.front() >= COMMIT_PATIENCE;
+    if (message == nullptr) {
+        verdict.may_be_read_only = is_overdue && !expiring_.empty();
+        return verdict;
+    }
     const bool is_current =
         message->state == State::LEASED && message->delivery_id == request.delivery_id;
     const bool is_too_late =
@@ -255,8 +260,7 @@ PartitionModel::Verdict PartitionModel::on_settle(const Settle& request) {
         message->is_in_handler = true;
         return {};
     }
-    verdict.may_be_read_only =
-        !appended_at_.empty() && context_.now() - appended_at_.front() >= COMMIT_PATIENCE;
+    verdict.may_be_read_only = is_overdue;
     if (message->is_acknowledged) return verdict;
     verdict.code = OK;
     if (request.kind == ACK) {
@@ -276,11 +280,30 @@ PartitionModel::Verdict PartitionModel::on_settle(const Settle& request) {
 
 bool PartitionModel::is_being_acknowledged(std::uint64_t sequence) const {
     const auto found = messages_.find(sequence);
-    return found != messages_.end() && found->second.is_acknowledged;
+    return found == messages_.end() ? expiring_.contains(sequence) : found->second.is_acknowledged;
+}
+
+void PartitionModel::on_expired(const LedgerEntry& entry) {
+    if (entry.sequence == next_first_) messages_[next_first_++];
+    Message* message = find(entry.sequence);
+    if (!context_.expect(message != nullptr &&
+                             (message->state == State::READY || message->state == State::BACKOFF),
+                         "only a message that waits for delivery expires", place(entry.sequence),
+                         "it is {}", message == nullptr ? "settled" : name_of(message->state)))
+        return;
+    set_state(entry.sequence, *message, State::SETTLING);
+    messages_.erase(entry.sequence);
+    expiring_.insert(entry.sequence);
+    journal_->uncommitted.push_back(entry);
+    appended_at_.push_back(context_.now());
 }
 
 bool PartitionModel::on_appended(const LedgerEntry& entry) {
     using enum LedgerEntry::Type;
+    if (entry.type == EXPIRED) {
+        on_expired(entry);
+        return false;
+    }
     const Place where = place(entry.sequence);
     Message* message = find(entry.sequence);
     if (!context_.expect(message != nullptr, "D1: a message is settled once", where,
@@ -327,6 +350,7 @@ void PartitionModel::on_committed() {
                     "D1, D4: an ACK or a failure counts only after a majority has synced it",
                     place(entry.sequence), "too few disks hold the entry of type {}",
                     static_cast<int>(entry.type));
+    if (expiring_.erase(entry.sequence) > 0) return;
     Message& message = messages_.at(entry.sequence);
     if (entry.type == INTENT) {
         message.is_intent_committed = true;

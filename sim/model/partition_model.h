@@ -38,7 +38,7 @@ class PartitionModel {
     };
     // From the owner. The request takes effect with the ledger entry that follows, unless it is PROGRESS.
     Verdict on_settle(const Settle& request);
-    // An ACK for the message waits for its commit.
+    // An ACK for the message, or its expiry, waits for its commit.
     bool is_being_acknowledged(std::uint64_t sequence) const;
     // Returns whether the entry is that of the latest on_settle.
     bool on_appended(const LedgerEntry& entry);
@@ -96,6 +96,7 @@ class PartitionModel {
                       std::uint64_t written);
     LedgerEntry entry_for(LedgerEntry::Type type, std::uint64_t sequence) const;
     LedgerEntry failure_of(std::uint64_t sequence, const Message& message, Next next) const;
+    void on_expired(const LedgerEntry& entry);
     void on_move_entry(const LedgerEntry& entry, Message& message);
     bool is_dead_letter_topic() const { return group_.topic % 2 == 0; }
 
@@ -110,6 +111,7 @@ class PartitionModel {
     std::map<std::uint64_t, Message> messages_;  // unsettled
     std::set<std::uint64_t> ready_;
     std::set<std::uint64_t> backing_off_;
+    std::set<std::uint64_t> expiring_;  // until that is committed
     std::optional<std::uint64_t> moving_;
     std::optional<LedgerEntry> requested_;  // by the latest on_settle
 

@@ -38,7 +38,9 @@ void TermModel::check_start(const GroupHistory& group) {
         const std::uint64_t end =
             is_loaded_ ? context_.host().log_end(group.topic, index).value_or(UINT64_MAX)
                        : UINT64_MAX;
-        context_.expect(group.start_after[index] <= (may_be_latest ? end : 0),
+        context_.expect(group.start_after[index] <=
+                            std::max(may_be_latest ? end : 0,
+                                     context_.host().trimmed_through(group.topic, index)),
                         "G2: a group starts at the beginning, or with LATEST at the end",
                         {group.name, group.topic, index}, "it starts after {}",
                         group.start_after[index]);

@@ -141,7 +141,10 @@ void DeliveryTap::on_deliveries_ended(LedgerKey key, const std::vector<Sequence>
 }
 
 void DeliveryTap::on_appended(const LedgerEvent& event, std::uint64_t mark) {
-    if (term() != nullptr) term_->on_appended(to_model(event), mark);
+    model::LedgerEntry entry = to_model(event);
+    const std::uint32_t count = event.type == LedgerEventType::EXPIRED ? event.count : 1;
+    for (std::uint32_t i = 0; i < count && term() != nullptr; ++i, ++entry.sequence)
+        term_->on_appended(entry, mark);
 }
 
 void DeliveryTap::on_committed(std::uint64_t mark) {
@@ -210,6 +213,10 @@ std::optional<std::uint64_t> DeliveryTap::log_end(std::uint64_t topic,
                                                   std::uint64_t partition) const {
     const Partition* log = intact_log(topic, partition);
     return log == nullptr || log->is_closed() ? std::nullopt : std::optional(log->end().last.value);
+}
+
+std::uint64_t DeliveryTap::trimmed_through(std::uint64_t topic, std::uint64_t partition) const {
+    return shared_.trimmed_through(partition_key_of(topic, partition)).value;
 }
 
 std::uint64_t DeliveryTap::written_bytes(model::Connection connection) const {

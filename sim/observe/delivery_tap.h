@@ -20,6 +20,7 @@ class DeliveryTap final : public DeliveryObserver, private model::Host {
         model::History history;
         DurableLedger ledger;
         std::function<void(const char* rule, Seen seen)> on_violation;
+        std::function<Sequence(PartitionKey)> trimmed_through;
     };
     DeliveryTap(SimNode& node, Shared& shared) : node_(node), shared_(shared) {}
     virtual ~DeliveryTap() = default;
@@ -62,6 +63,7 @@ class DeliveryTap final : public DeliveryObserver, private model::Host {
                                               std::uint64_t partition) const override;
     std::optional<std::uint64_t> log_end(std::uint64_t topic,
                                          std::uint64_t partition) const override;
+    std::uint64_t trimmed_through(std::uint64_t topic, std::uint64_t partition) const override;
     std::uint64_t written_bytes(model::Connection connection) const override;
     std::uint64_t queued_bytes(model::Connection connection) const override;
     bool is_durable(const model::LedgerEntry& entry) override;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/bytes.h"
+#include "sim/observe/journal_view.h"
 
 namespace mortar::sim {
 namespace {
@@ -27,7 +28,8 @@ void parse_ledger_record(ByteSpan value, const OnEntry& on_entry) {
         }
         entry.type = static_cast<model::LedgerEntry::Type>(type);
         entry.sequence = reader.u64();
-        const std::uint64_t count = entry.type == DELIVER || entry.type == ACK ? reader.u32() : 1;
+        const std::uint64_t count =
+            entry.type == DELIVER || entry.type == ACK || entry.type == EXPIRED ? reader.u32() : 1;
         if (entry.type == DELIVER) {
             (void)reader.u16();
             continue;
@@ -80,7 +82,14 @@ bool DurableLedger::holds(std::size_t broker, const Key& key, Read read) {
 }
 
 void DurableLedger::Disk::read_on(const Image& image) {
-    for (const std::string& name : image.names(LEDGER_DIRECTORY)) {
+    std::vector<std::string> names = image.names(LEDGER_DIRECTORY);
+    if (image.journal != nullptr) image.journal->refresh(image);
+    JournalView own;
+    if (image.journal == nullptr) own.refresh(image);
+    for (const PartitionKey log : (image.journal != nullptr ? *image.journal : own).logs()) {
+        if (log.topic_id == LEDGER_TOPIC) names.push_back(std::to_string(log.partition.value));
+    }
+    for (const std::string& name : names) {
         const auto on_value = [this](const SeenRecord& record, ByteSpan value) {
             parse_ledger_record(value, [&](const model::LedgerEntry& entry) {
                 entries.emplace(record.leader_epoch, entry);

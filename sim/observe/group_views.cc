@@ -17,6 +17,10 @@ std::vector<GroupView> group_views(Broker& broker, const ReplicaView& office) {
         view.topic_id = group.topic_id;
         view.member_count = group.members.size();
         view.start_after = group.start_after;
+        const Topic& topic = *broker.catalog().find_topic(group.topic_id);
+        view.topic = topic.name;
+        for (std::size_t i = 0; i < topic.partition_count; ++i)
+            view.trimmed.push_back(topic.retention.trimmed_through(i));
         view.partitions = broker.delivery()->group_state(group_id);
         view.totals = broker.delivery()->group_totals(group_id);
         if (view.partitions.size() == view.start_after.size()) views.push_back(std::move(view));

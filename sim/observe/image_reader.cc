@@ -1,12 +1,14 @@
 #include "sim/observe/image_reader.h"
 
 #include <algorithm>
+#include <charconv>
 #include <cstdlib>
 #include <cstring>
 
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
 #include "core/replica/replicated_log.h"
+#include "sim/observe/journal_view.h"
 
 namespace mortar::sim {
 namespace {
@@ -26,12 +28,12 @@ constexpr std::uint64_t WINDOW_BYTES_MIN = 2 * 1024;
 constexpr std::uint64_t WINDOW_BYTES_MAX = 16 * 1024;
 
 template <class T>
-T number(const std::vector<std::byte>& bytes, std::size_t at) {
+T number(ByteSpan bytes, std::size_t at) {
     return load_be<T>(bytes.data() + at);
 }
 
 // at: where the letter's value begins.
-SeenDeath death_of(const std::vector<std::byte>& bytes, std::size_t at) {
+SeenDeath death_of(ByteSpan bytes, std::size_t at) {
     const std::uint64_t hop_count = number<std::uint8_t>(bytes, at + ENVELOPE_HOPS_AT - 1);
     const std::size_t hop =
         at + ENVELOPE_HOPS_AT + ENVELOPE_HOP_BYTES * static_cast<std::size_t>(hop_count - 1);
@@ -68,6 +70,53 @@ Sequence checkpointed_through(const Image& image, PartitionKey key) {
 Sequence windows_through(const Image& image, PartitionKey key) {
     const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
     return Sequence(first_number_of(image, folder + "/producers.mqp"));
+}
+
+std::uint64_t read_cut_id(const Image& image, PartitionKey key) {
+    constexpr std::uint64_t CUT_ID_AT = 21;
+    const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
+    const std::vector<std::byte> bytes =
+        image.read(folder + "/checkpoint.mqc", CUT_ID_AT, sizeof(std::uint64_t));
+    return ByteReader(bytes).u64();
+}
+
+std::vector<std::byte> read_checked_file(const Image& image, const std::string& path,
+                                         std::uint64_t size_bytes) {
+    constexpr std::size_t CHECKSUM_AT = 4;
+    constexpr std::size_t VERSION_AT = 8;
+    const std::vector<std::byte> bytes = image.read(path, 0, size_bytes);
+    if (bytes.size() <= VERSION_AT ||
+        crc32c(ByteSpan(bytes).subspan(VERSION_AT)) != number<std::uint32_t>(bytes, CHECKSUM_AT))
+        return {};
+    return {bytes.begin() + VERSION_AT + 1, bytes.end()};
+}
+
+SeenEnd read_start_file(const Image& image, const std::string& path) {
+    const std::vector<std::byte> body = read_checked_file(image, path);
+    ByteReader reader(body);
+    const std::uint64_t trimmed = reader.u64();
+    return {trimmed, reader.u64()};
+}
+
+std::optional<ParsedRecord> parse_seen_record(ByteSpan bytes) {
+    if (bytes.size() < FIXED_BYTES) return std::nullopt;
+    const std::size_t record_bytes = std::size_t{number<std::uint32_t>(bytes, 0)} + 4;
+    const std::size_t key_bytes = number<std::uint16_t>(bytes, 10);
+    if (record_bytes > bytes.size() || record_bytes < FIXED_BYTES + key_bytes) return std::nullopt;
+    bytes = bytes.first(record_bytes);
+    if (crc32c(bytes.subspan(8)) != number<std::uint32_t>(bytes, 4)) return std::nullopt;
+    const ByteSpan value = bytes.subspan(FIXED_BYTES + key_bytes);
+    SeenRecord record;
+    record.sequence = number<std::uint64_t>(bytes, 16);
+    record.producer_id = number<std::uint64_t>(bytes, 24);
+    record.producer_seq = number<std::uint64_t>(bytes, 32);
+    record.leader_epoch = number<std::uint32_t>(bytes, 48);
+    record.digest =
+        payload_digest(bytes.data() + FIXED_BYTES, key_bytes, value.data(), value.size());
+    const std::uint64_t kind = number<std::uint8_t>(bytes, KIND_AT);
+    record.is_published = kind == 0 || kind == KIND_REPLAY;
+    if (kind == KIND_DEAD_LETTER) record.death = death_of(value, 0);
+    return ParsedRecord{record, value, record_bytes};
 }
 
 std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const std::byte* value,
@@ -110,6 +159,17 @@ std::string partition_folder(std::uint16_t topic_id, std::uint16_t partition) {
     return "topics/" + std::to_string(topic_id) + "/" + std::to_string(partition);
 }
 
+std::optional<PartitionKey> log_of_folder(std::string_view folder) {
+    constexpr std::string_view TOPICS = "topics/";
+    if (!folder.starts_with(TOPICS)) return std::nullopt;
+    PartitionKey key;
+    const char* end = folder.data() + folder.size();
+    const char* slash = std::from_chars(folder.data() + TOPICS.size(), end, key.topic_id.value).ptr;
+    if (slash == end || *slash != '/') return std::nullopt;
+    if (std::from_chars(slash + 1, end, key.partition.value).ptr != end) return std::nullopt;
+    return key;
+}
+
 std::optional<std::uint64_t> base_of_segment(const std::string& path) {
     constexpr std::size_t DIGITS = 20;
     constexpr std::string_view ENDING = ".seg";
@@ -123,6 +183,7 @@ void LogFollower::forget() {
     segments_.clear();
     records_.clear();
     folder_stamp_ = 0;
+    journaled_from_ = UINT64_MAX;
 }
 
 void LogFollower::forget_from(std::uint64_t base_sequence) {
@@ -130,11 +191,25 @@ void LogFollower::forget_from(std::uint64_t base_sequence) {
         return each.second.base_sequence >= base_sequence;
     });
     records_.erase(records_.lower_bound(base_sequence), records_.end());
+    if (base_sequence <= journaled_from_) journaled_from_ = UINT64_MAX;
     folder_stamp_ = 0;
 }
 
 std::uint64_t LogFollower::forget_changed(const Image& image) {
     list_segments(image);
+    if (std::exchange(has_new_start_, false)) {
+        forget();
+        return 0;
+    }
+    std::uint64_t from = forget_changed_segments(image);
+    if (!has_journal(image) && journaled_from_ == UINT64_MAX) return from;
+    from = std::min({from, journaled_from_, records_.empty() ? 0 : records_.rbegin()->first + 1});
+    records_.erase(records_.lower_bound(from), records_.end());
+    journaled_from_ = UINT64_MAX;
+    return from;
+}
+
+std::uint64_t LogFollower::forget_changed_segments(const Image& image) {
     std::uint64_t base_before = 0;
     for (const auto& [path, segment] : segments_) {
         if (segment.is_listed && segment.stamp != 0 && image.stamp(path) == segment.stamp) {
@@ -155,9 +230,11 @@ void LogFollower::list_segments(const Image& image) {
     folder_stamp_ = stamp;
     for (auto& [path, segment] : segments_)
         segment.is_listed = false;
+    const SeenEnd start = read_start_file(image, folder_ + "/start.mqs");
+    if (std::exchange(start_, start) != start) has_new_start_ = true;
     for (const std::string& name : image.names(folder_)) {
         const std::optional<std::uint64_t> base_sequence = base_of_segment(name);
-        if (!base_sequence) continue;
+        if (!base_sequence || (start.sequence != 0 && *base_sequence <= start.sequence)) continue;
         Segment& segment = segments_[folder_ + "/" + name];
         segment.base_sequence = *base_sequence;
         segment.is_listed = true;
@@ -167,6 +244,11 @@ void LogFollower::list_segments(const Image& image) {
 std::vector<SeenRecord> LogFollower::advance(const Image& image) {
     std::vector<SeenRecord> found;
     list_segments(image);
+    if (std::exchange(has_new_start_, false)) {
+        forget();
+        list_segments(image);
+    }
+    if (records_.empty()) add_trimmed(image, found);
     const auto next_listed = [this](auto from) {
         return std::find_if(from, segments_.end(),
                             [](const auto& each) { return each.second.is_listed; });
@@ -180,7 +262,40 @@ std::vector<SeenRecord> LogFollower::advance(const Image& image) {
         if (!is_closed) advance_segment(image, at->first, at->second, end_sequence, found);
         at = next;
     }
+    add_journaled(image, found);
     return found;
+}
+
+void LogFollower::add_trimmed(const Image& image, std::vector<SeenRecord>& found) {
+    if (start_.sequence == 0 || image.trimmed == nullptr) return;
+    const auto removed = image.trimmed->find(log_of_folder(folder_).value());
+    if (removed == image.trimmed->end()) return;
+    for (const auto& [sequence, record] : removed->second) {
+        if (sequence > start_.sequence) return;
+        records_.emplace_hint(records_.end(), sequence, record);
+        found.push_back(record);
+    }
+}
+
+void LogFollower::add_journaled(const Image& image, std::vector<SeenRecord>& found) {
+    const std::optional<PartitionKey> key = log_of_folder(folder_);
+    if (!key || !has_journal(image)) return;
+    if (image.journal == nullptr && own_journal_ == nullptr)
+        own_journal_ = std::make_shared<JournalView>();
+    JournalView& journal = image.journal != nullptr ? *image.journal : *own_journal_;
+    journal.refresh(image);
+    const std::uint64_t cut_id = read_cut_id(image, *key);
+    SeenEnd end = start_;
+    if (!records_.empty() && records_.rbegin()->first > end.sequence)
+        end = {records_.rbegin()->first, records_.rbegin()->second.leader_epoch};
+    while (const JournalView::Entry* next = journal.find(*key, cut_id, end.sequence + 1)) {
+        if (next->previous_epoch != end.leader_epoch) return;
+        end = {next->record.sequence, next->record.leader_epoch};
+        journaled_from_ = std::min(journaled_from_, end.sequence);
+        records_.emplace_hint(records_.end(), end.sequence, next->record);
+        found.push_back(next->record);
+        if (on_value_) on_value_(next->record, next->value);
+    }
 }
 
 void LogFollower::advance_segment(const Image& image, const std::string& path, Segment& segment,
@@ -217,29 +332,23 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
                 needs_more = true;
                 break;
             }
-            const std::size_t record_bytes = static_cast<std::size_t>(len) + 4;
-            const std::size_t key_bytes = number<std::uint16_t>(window, in + 10);
-            if (record_bytes < FIXED_BYTES + key_bytes) break;
-            const ByteSpan covered(window.data() + in + 8, record_bytes - 8);
-            if (crc32c(covered) != number<std::uint32_t>(window, in + 4)) break;
-            SeenRecord record;
-            record.sequence = number<std::uint64_t>(window, in + 16);
-            record.producer_id = number<std::uint64_t>(window, in + 24);
-            record.producer_seq = number<std::uint64_t>(window, in + 32);
-            record.leader_epoch = number<std::uint32_t>(window, in + 48);
-            record.digest = payload_digest(window.data() + in + FIXED_BYTES, key_bytes,
-                                           window.data() + in + FIXED_BYTES + key_bytes,
-                                           record_bytes - FIXED_BYTES - key_bytes);
-            const std::uint64_t kind = number<std::uint8_t>(window, in + KIND_AT);
-            record.is_published = kind == 0 || kind == KIND_REPLAY;
-            if (kind == KIND_DEAD_LETTER)
-                record.death = death_of(window, in + FIXED_BYTES + key_bytes);
+            const std::optional<ParsedRecord> parsed =
+                parse_seen_record(ByteSpan(window).subspan(in));
+            if (!parsed) break;
+            const SeenRecord& record = parsed->record;
             if (record.sequence < end_sequence) {
-                records_.emplace_hint(records_.end(), record.sequence, record);
-                found.push_back(record);
-                if (on_value_) on_value_(record, covered.subspan(FIXED_BYTES - 8 + key_bytes));
+                const bool is_known =
+                    record.sequence >= journaled_from_ && records_.contains(record.sequence);
+                if (record.sequence >= journaled_from_) journaled_from_ = record.sequence + 1;
+                if (is_known) {
+                    records_[record.sequence] = record;
+                } else {
+                    records_.emplace_hint(records_.end(), record.sequence, record);
+                    found.push_back(record);
+                    if (on_value_) on_value_(record, parsed->value);
+                }
             }
-            in += record_bytes;
+            in += parsed->size_bytes;
             after_last = offset + in;
         }
         const bool progressed = after_last != offset;

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -17,6 +18,11 @@
 #include "core/base/ids.h"
 
 namespace mortar::sim {
+
+class JournalView;
+struct SeenRecord;
+// What retention has removed from each log, by sequence.
+using TrimmedRecords = std::map<PartitionKey, std::map<std::uint64_t, SeenRecord>>;
 
 struct Image {
     std::function<std::vector<std::string>(const std::string& folder)> names;
@@ -27,6 +33,10 @@ struct Image {
     // Saves reading again what was read: the same number as long as the names in a folder, or the bytes of a file, are the same.
     // An image without it is read anew each time.
     std::function<std::uint64_t(const std::string& path)> stamp = {};
+    // Shared by all readers of the image. Without it each LogFollower reads the journal by itself.
+    std::shared_ptr<JournalView> journal = nullptr;
+    // Shown in the place of the records before a log's start.
+    const TrimmedRecords* trimmed = nullptr;
 };
 
 // Whose dead letter a record is: contract 7, MMDL, the last hop.
@@ -53,6 +63,23 @@ struct SeenRecord {
 std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const std::byte* value,
                              std::size_t value_bytes);
 
+struct ParsedRecord {
+    SeenRecord record;
+    std::span<const std::byte> value;
+    std::size_t size_bytes = 0;
+};
+// Nothing unless the bytes begin with an intact record.
+std::optional<ParsedRecord> parse_seen_record(std::span<const std::byte> bytes);
+
+struct SeenEnd {
+    std::uint64_t sequence = 0;
+    std::uint64_t leader_epoch = 0;
+    bool operator==(const SeenEnd&) const = default;
+};
+// The record before a log's first one; zeros without a valid file.
+SeenEnd read_start_file(const Image& image, const std::string& path);
+
+// A log is what retention has removed from it, its segments, and the journal's records that continue them.
 // Follows the log of one partition in one image as it grows. After anything but growth (a crash, a cut) it must forget:
 // all, from a segment on, or what has changed.
 class LogFollower {
@@ -79,6 +106,9 @@ class LogFollower {
         bool is_listed = false;
     };
     void list_segments(const Image& image);
+    std::uint64_t forget_changed_segments(const Image& image);
+    void add_trimmed(const Image& image, std::vector<SeenRecord>& found);
+    void add_journaled(const Image& image, std::vector<SeenRecord>& found);
     void advance_segment(const Image& image, const std::string& path, Segment& segment,
                          std::uint64_t end_sequence, std::vector<SeenRecord>& found);
 
@@ -87,6 +117,10 @@ class LogFollower {
     std::uint64_t folder_stamp_ = 0;           // of the names that are listed, 0 = none
     std::map<std::string, Segment> segments_;  // by path
     std::map<std::uint64_t, SeenRecord> records_;
+    SeenEnd start_;
+    bool has_new_start_ = false;
+    std::uint64_t journaled_from_ = UINT64_MAX;  // the records from here on are only in the journal
+    std::shared_ptr<JournalView> own_journal_;
 };
 
 // replica/state (contract 7, MMRS); nothing of a blank broker.
@@ -98,11 +132,18 @@ std::optional<SeenState> read_state(const Image& image);
 // The last record that a log's checkpoint (MMQC; of the metadata MMMD) and its producer windows (MMPW) cover; 0 without the file.
 Sequence checkpointed_through(const Image& image, PartitionKey key);
 Sequence windows_through(const Image& image, PartitionKey key);
+// 0 before the first truncation in storage format 2.
+std::uint64_t read_cut_id(const Image& image, PartitionKey key);
+// The body of a file that begins with magic, checksum and version; empty if it is absent or corrupt.
+std::vector<std::byte> read_checked_file(const Image& image, const std::string& path,
+                                         std::uint64_t size_bytes = UINT32_MAX);
 
 // What a segment's file is named by; nothing of any other file.
 std::optional<std::uint64_t> base_of_segment(const std::string& path);
 
 // topics/<topic_id>/<partition>
 std::string partition_folder(std::uint16_t topic_id, std::uint16_t partition);
+// Its inverse.
+std::optional<PartitionKey> log_of_folder(std::string_view folder);
 
 }  // namespace mortar::sim

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/base/assert.h"
 
@@ -12,17 +11,6 @@ namespace mortar::sim {
 std::optional<PartitionKey> log_of_path(const std::string& path) {
     if (path.find(".seg") == std::string::npos) return std::nullopt;
     return log_of_folder(std::string_view(path).substr(0, path.rfind('/')));
-}
-
-std::optional<PartitionKey> log_of_folder(std::string_view folder) {
-    constexpr std::string_view TOPICS = "topics/";
-    if (!folder.starts_with(TOPICS)) return std::nullopt;
-    PartitionKey key;
-    const char* end = folder.data() + folder.size();
-    const char* slash = std::from_chars(folder.data() + TOPICS.size(), end, key.topic_id.value).ptr;
-    if (slash == end || *slash != '/') return std::nullopt;
-    if (std::from_chars(slash + 1, end, key.partition.value).ptr != end) return std::nullopt;
-    return key;
 }
 
 void LogViews::note(const Broker& broker) {

@@ -20,8 +20,6 @@ namespace mortar::sim {
 
 // Of a segment, topics/<topic_id>/<partition>/...; nothing for another file.
 std::optional<PartitionKey> log_of_path(const std::string& path);
-// Of topics/<topic_id>/<partition> itself.
-std::optional<PartitionKey> log_of_folder(std::string_view folder);
 
 class LogViews {
   public:

@@ -145,6 +145,7 @@ model::Progress to_model(const Cursor& cursor) {
     progress.acknowledged = cursor.counts().acknowledged;
     progress.dead = cursor.counts().dead;
     progress.parked = cursor.counts().parked;
+    progress.expired = cursor.counts().expired;
     progress.failures = cursor.counts().retries;
     for (const UnsettledRun& run : cursor.unsettled()) {
         for (std::uint32_t i = 0; i < run.count; ++i) {

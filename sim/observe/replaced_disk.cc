@@ -23,13 +23,16 @@ Image copy_logs(const Image& image) {
                 copy->files[file] = image.read(file, 0, UINT32_MAX);
         }
     }
+    for (const std::string& file : list("journal"))
+        copy->files[file] = image.read(file, 0, UINT32_MAX);
     return {[copy](const std::string& directory) { return copy->directories[directory]; },
             [copy](const std::string& path, std::uint64_t offset, std::uint64_t count) {
                 const std::span<const std::byte> file = copy->files[path];
                 const auto rest = file.subspan(std::min<std::uint64_t>(offset, file.size()));
                 const auto part = rest.first(std::min<std::uint64_t>(count, rest.size()));
                 return std::vector<std::byte>(part.begin(), part.end());
-            }};
+            },
+            nullptr, nullptr, image.trimmed};
 }
 
 }  // namespace mortar::sim

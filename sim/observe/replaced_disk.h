@@ -10,7 +10,7 @@
 namespace mortar::sim {
 
 struct ReplacedDisk {
-    Image logs;                     // a copy of the directory `topics`
+    Image logs;                     // a copy of `topics` and `journal`
     std::set<PartitionKey> rotten;  // logs that a reader cannot follow to their end
 };
 

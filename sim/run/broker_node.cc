@@ -10,8 +10,21 @@ namespace {
 // Secret among the brokers, and no secret here.
 constexpr const char* PEER_KEY = "6d6f727461726d6f727461726d6f727461726d6f727461726d6f727461726d6f";
 
+constexpr Duration RETENTION_EVERY = milliseconds(400);
+constexpr std::uint64_t SMALL_RESERVE_BYTES = 16u << 10;
+
 std::string address_of(const std::string& host, std::uint16_t port) {
     return host + ":" + std::to_string(port);
+}
+
+JournalOptions journal_options(const Params& params) {
+    constexpr std::uint64_t BATCHES_PER_WRITE_BACK = 4;
+    JournalOptions options;
+    options.file_bytes = params["journal_file_bytes"];
+    options.clean_interval = milliseconds(static_cast<std::int64_t>(params["journal_clean_ms"]));
+    options.direct_bytes = params["journal_batch_bytes"];
+    options.write_back_bytes = options.window_bytes = options.direct_bytes * BATCHES_PER_WRITE_BACK;
+    return options;
 }
 
 void fill_view(ReplicaView& view, const Broker& broker, const SimClock& clock) {
@@ -52,6 +65,10 @@ BrokerOptions BrokerNode::options() const {
     options.checkpoint_every_bytes = params_["checkpoint_every_bytes"];
     options.ledger_bytes_min = params_["ledger_max_bytes"];
     options.peer_version_max = peer_version;
+    options.initial_format = params_["format"] == FORMAT_STARTS_AT_2 ? 2 : 1;
+    options.journal = journal_options(params_);
+    options.retention_interval = RETENTION_EVERY;
+    options.reserve_bytes = SMALL_RESERVE_BYTES;
     options.care.scrub_pause = milliseconds(static_cast<std::int64_t>(params_["scrub_pause_ms"]));
     const auto count = static_cast<std::size_t>(params_["nodes"]);
     if (count == 1) return options;
@@ -133,12 +150,27 @@ bool BrokerNode::has_deleted(PartitionKey key) const {
     return catalog.was_given_out(key.topic_id) && catalog.find_topic(key.topic_id) == nullptr;
 }
 
+std::uint16_t BrokerNode::newest_peer_version() const {
+    const bool knows_format_2 =
+        params_[SCENARIO_VERSION_PARAMETER] >= 4 || params_["format"] != FORMAT_STAYS_1;
+    return knows_format_2 ? peer::PEER_VERSION_MAX : peer::PEER_VERSION_OF_FORMAT_2 - 1;
+}
+
+std::vector<PartitionKey> BrokerNode::on_journal_rot() {
+    std::vector<PartitionKey> logs = cached_journal_->logs();
+    std::ranges::copy(durable_journal_->logs(), std::back_inserter(logs));
+    durable_journal_->forget();
+    cached_journal_->forget();
+    return logs;
+}
+
 Image BrokerNode::durable_image() {
     return {[this](const std::string& folder) { return node_.disk().durable_names(folder); },
             [this](const std::string& path, std::uint64_t offset, std::uint64_t count) {
                 return node_.disk().durable_read_part(path, offset, count);
             },
-            [this](const std::string& path) { return node_.disk().durable_stamp(path); }};
+            [this](const std::string& path) { return node_.disk().durable_stamp(path); },
+            durable_journal_, trimmed};
 }
 
 Image BrokerNode::cached_image() {
@@ -146,7 +178,8 @@ Image BrokerNode::cached_image() {
             [this](const std::string& path, std::uint64_t offset, std::uint64_t count) {
                 return node_.disk().cached_read_part(path, offset, count);
             },
-            [this](const std::string& path) { return node_.disk().cached_stamp(path); }};
+            [this](const std::string& path) { return node_.disk().cached_stamp(path); },
+            cached_journal_, trimmed};
 }
 
 std::string BrokerNode::fiber_names() const {

@@ -12,6 +12,7 @@
 #include "core/broker.h"
 #include "io-sim/node.h"
 #include "sim/checkers/checker.h"
+#include "sim/observe/journal_view.h"
 #include "sim/run/params.h"
 
 namespace mortar::sim {
@@ -29,7 +30,9 @@ class BrokerNode {
     // on_end: run ended by itself or after stop(); not when the node died.
     using OnEnd = std::function<void(BrokerNode&, const Result<void>&)>;
     BrokerNode(SimNode& node, std::size_t index, const Params& params, OnEnd on_end)
-        : node_(node), index_(index), params_(params), on_end_(std::move(on_end)) {}
+        : node_(node), index_(index), params_(params), on_end_(std::move(on_end)) {
+        peer_version = newest_peer_version();
+    }
 
     SimNode& node() { return node_; }
     std::size_t index() const { return index_; }
@@ -62,10 +65,16 @@ class BrokerNode {
     Image cached_image();
     std::string fiber_names() const;
 
+    // Scenario versions before 4 know no storage format 2.
+    std::uint16_t newest_peer_version() const;
+    // Its journal has changed at rest. Returns the logs that it is known to have held.
+    std::vector<PartitionKey> on_journal_rot();
+
     // Of the release that is installed; the next start goes by it.
     std::uint16_t peer_version = peer::PEER_VERSION_MAX;
 
     DeliveryObserver* delivery_observer = nullptr;
+    const TrimmedRecords* trimmed = nullptr;
 
     // As the run has seen it; ends with the life.
     bool serving = false;
@@ -82,6 +91,8 @@ class BrokerNode {
     const Params& params_;
     OnEnd on_end_;
     std::unique_ptr<Broker> broker_;
+    std::shared_ptr<JournalView> durable_journal_ = std::make_shared<JournalView>();
+    std::shared_ptr<JournalView> cached_journal_ = std::make_shared<JournalView>();
     bool is_bare_ = false;
     std::uint16_t running_peer_version_ = 0;
 };

@@ -106,6 +106,9 @@ const std::vector<CheckerInfo>& checker_list() {
          "the library sends what its application settled, and keeps its leases"},
         {29, "publish-results",
          "a publishing application gets one true result for each message, by its deadline"},
+        {30, "safe-retention",
+         "retention removes only what the policy names and every group has settled, after its "
+         "commit"},
     };
     return CHECKERS;
 }

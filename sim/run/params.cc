@@ -24,8 +24,9 @@ constexpr const char* PART_TITLES[] = {"world", "load", "consumers", "raw", "bro
 struct Draw {
     std::vector<std::uint64_t> values;
     bool is_range = false;
-    // In scenario versions before 3, which did not draw it.
+    // In the scenario versions that did not draw it.
     std::optional<std::uint64_t> earlier = {};
+    std::uint64_t since_version = 3;
 
     std::uint64_t operator()(Rng& rng) const {
         if (is_range) return values[0] + rng.below(values[1] - values[0] + 1);
@@ -54,7 +55,8 @@ Draw rarely(std::uint64_t value, std::size_t one_in, const std::vector<std::uint
         draw.values.push_back(usual[draw.values.size() % usual.size()]);
     return draw;
 }
-Draw earlier_always(std::uint64_t value, Draw draw) {
+Draw earlier_always(std::uint64_t value, Draw draw, std::uint64_t since_version = 3) {
+    draw.since_version = since_version;
     draw.earlier = value;
     return draw;
 }
@@ -190,7 +192,21 @@ std::vector<Row> broker_rows() {
          earlier_always(1048576, one_of({1048576, 1048576, 1048576, 6, 40}))},
         {BROKER, "scrub_pause_ms", "ms", "between two scrubs", 1, 3600000,
          one_of({500, 3000, 10000})},
+        {BROKER, "format", "", "storage format: 1, 2, or 3 = raised from 1 to 2 during the run", 1,
+         3, earlier_always(1, one_of({1, 2, 2, 2, 2, 2, 3, 3}), 4)},
+        {BROKER, "journal_file_bytes", "bytes", "size at which the journal is cleaned", 4096,
+         1073741824, one_of({16384, 131072, 4194304})},
+        {BROKER, "journal_clean_ms", "ms", "longest time between two cleanings", 10, 10000,
+         one_of({300, 3000, 10000})},
+        {BROKER, "journal_batch_bytes", "bytes", "size at which a batch skips the journal", 512,
+         16777216, one_of({2048, 16384, 262144})},
 
+        {OPERATOR, "retention", "", "0 none, 1 when settled, 2 by age, 3 by size, 4 purges", 0, 4,
+         earlier_always(0, one_of({0, 0, 1, 2, 3, 4}), 4)},
+        {OPERATOR, "retention_age_ms", "ms", "the age limit", 1, 3600000,
+         one_of({300, 3000, 8000})},
+        {OPERATOR, "retention_drops", "", "1 = limits and purges also remove unsettled messages", 0,
+         1, one_of({0, 0, 1})},
         {OPERATOR, "graceful_restarts", "", "orderly restarts of a broker", 0, 100,
          one_of({0, 0, 1, 3})},
         {OPERATOR, "low_disk_ms", "ms",
@@ -228,7 +244,7 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
         const Draw& draw = is_old_churn ? CHURN_OF_VERSION_1 : row.draw;
         Rng rng(stream_seed(seed, "params", row.name));
         std::uint64_t drawn = differs ? row.wide(rng) : draw(rng);
-        if (version < 3 && !differs) drawn = draw.earlier.value_or(drawn);
+        if (version < draw.since_version && !differs) drawn = draw.earlier.value_or(drawn);
         values_[row.name] = pin == pins.end() ? drawn : pin->second;
     }
 }

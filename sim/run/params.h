@@ -16,6 +16,10 @@
 namespace mortar::sim {
 
 inline constexpr const char* SCENARIO_VERSION_PARAMETER = "scenario_version";
+// The values of the parameter `format`.
+inline constexpr std::uint64_t FORMAT_STAYS_1 = 1;
+inline constexpr std::uint64_t FORMAT_STARTS_AT_2 = 2;
+inline constexpr std::uint64_t FORMAT_RAISED_LATER = 3;
 
 class Params {
   public:

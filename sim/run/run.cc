@@ -17,7 +17,9 @@
 #include "sim/run/low_disks.h"
 #include "sim/run/personality.h"
 #include "sim/run/phases.h"
+#include "sim/run/releases.h"
 #include "sim/run/traffic_watch.h"
+#include "sim/workload/operator_workload.h"
 #include "sim/workload/workload.h"
 
 namespace mortar::sim {
@@ -78,6 +80,10 @@ class Run {
             make_model_checker(state_.brokers, state_.params, state_.view, state_.violations));
         if (auto checker = workload_.make_producer_checker(state_.violations))
             state_.checkers.push_back(std::move(checker));
+        auto retention =
+            std::make_unique<RetentionChecker>(state_.view, state_.world, state_.violations);
+        retention_checker_ = retention.get();
+        state_.checkers.push_back(std::move(retention));
         if (!state_.is_cluster()) return;
         state_.view.has_deleted = [this](std::size_t broker, PartitionKey key) {
             return state_.brokers[broker]->has_deleted(key);
@@ -111,6 +117,10 @@ class Run {
         for (const auto& broker : state_.brokers)
             supervisor_.start(*broker);
         workload_.start();
+        if (state_.params["format"] != FORMAT_STAYS_1) {
+            operator_.emplace(state_.world, state_.params, state_.faults_end, *retention_checker_,
+                              [this] { releases_.upgrade_all(); });
+        }
         plan_the_faults();
         state_.run_while([this] { return state_.world.now() < state_.faults_end; },
                          state_.faults_end);
@@ -150,18 +160,14 @@ class Run {
             supervisor_.restart_gracefully(*state_.broker_of(node));
         };
         control.install = [this](SimNode& node, std::uint64_t peer_version) {
-            state_.tell(
-                fmt::format("{} gets the release of peer protocol {}", node.name(), peer_version));
-            state_.broker_of(node)->peer_version = static_cast<std::uint16_t>(peer_version);
+            releases_.install(*state_.broker_of(node), peer_version);
+        };
+        control.before_journal_rot = [this](SimNode& node) {
+            const Image image = state_.broker_of(node)->cached_image();
+            image.journal->refresh(image);
         };
         control.on_rot = [this](SimNode& node, const std::string& path) {
-            state_.tell(node.name() + " rots: " + path);
-            if (const auto key = log_of_path(path))
-                state_.view.rotten.insert({state_.broker_of(node)->index(), *key});
-            if (path.starts_with("metadata/"))
-                state_.view.rotten.insert({state_.broker_of(node)->index(), METADATA_LOG});
-            for (auto& checker : state_.checkers)
-                checker->on_rot(state_.broker_of(node)->index());
+            on_rot(*state_.broker_of(node), path);
         };
         control.is_blank = [this](SimNode& node) {
             return !read_state(state_.broker_of(node)->durable_image());
@@ -178,6 +184,18 @@ class Run {
         for (const auto& broker : state_.brokers)
             control.brokers.push_back(&broker->node());
         return control;
+    }
+
+    void on_rot(BrokerNode& broker, const std::string& path) {
+        state_.tell(broker.name() + " rots: " + path);
+        std::vector<PartitionKey> logs;
+        if (path.starts_with("journal/")) logs = broker.on_journal_rot();
+        if (path.starts_with("metadata/")) logs = {METADATA_LOG};
+        if (const auto key = log_of_folder(path.substr(0, path.rfind('/')))) logs = {*key};
+        for (const PartitionKey log : logs)
+            state_.view.rotten.insert({broker.index(), log});
+        for (auto& checker : state_.checkers)
+            checker->on_rot(broker.index());
     }
 
     void keep_replaced_disk(BrokerNode& broker) {
@@ -287,6 +305,7 @@ class Run {
         const bool is_sync = done.op == DiskOp::SYNC_DATA || done.op == DiskOp::SYNC_FOLDER;
         if (state_.probe && is_sync)
             state_.probe->on_synced(broker.name(), broker.durable_image(), std::string(done.path));
+        if (done.op == DiskOp::WRITE) state_.trims.on_written(broker, done.path);
         if (done.op == DiskOp::WRITE || done.op == DiskOp::RENAME || done.op == DiskOp::REMOVE)
             faults_.on_moment(broker.node(), {disk_op_name(done.op), done.path, done.fiber});
         if (done.op != DiskOp::SYNC_FOLDER && done.op != DiskOp::RENAME) return;
@@ -344,6 +363,7 @@ class Run {
         help_the_first_start();
         traffic_.end_dead_connections();
         leaders_.look();
+        state_.trims.look();
     }
 
     RunReport verdict() {
@@ -391,6 +411,9 @@ class Run {
     FaultRunner faults_;
     TrafficWatch traffic_{state_, leaders_, faults_};
     Supervisor supervisor_{state_, faults_, [this](SimNode& node) { on_down(node); }};
+    Releases releases_{state_, supervisor_};
+    RetentionChecker* retention_checker_ = nullptr;
+    std::optional<OperatorWorkload> operator_;
     bool had_respite_ = false;
 };
 

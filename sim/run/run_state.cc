@@ -26,8 +26,10 @@ RunState::RunState(const RunOptions& run_options, StackPool& stacks, const OnEnd
     for (std::size_t i = 0; i < count; ++i) {
         SimNode& node = world.add_node(broker_name(i, count));
         brokers.push_back(std::make_unique<BrokerNode>(node, i, params, on_end));
+        brokers.back()->trimmed = &trims.records();
         view.durable.push_back(brokers.back()->durable_image());
     }
+    view.trimmed_through = [this](PartitionKey log) { return trims.committed(log); };
     checkers = make_checkers(view, violations);
 }
 

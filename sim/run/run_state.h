@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "sim/observe/rare_watch.h"
+#include "sim/observe/trim_watch.h"
 #include "sim/run/broker_node.h"
 #include "sim/run/params.h"
 #include "sim/run/run.h"
@@ -53,6 +54,7 @@ struct RunState {
     std::optional<TraceProbe> probe;
     RareWatch rare_watch;
     std::vector<std::unique_ptr<Checker>> checkers;
+    TrimWatch trims{brokers, checkers};
     std::deque<std::string> story;
     std::string harness_fault;
 };

@@ -63,6 +63,11 @@ RunOptions scenario() {
                     {"lease_ms", 2000},
                     {"max_attempts", 5},
                     {"scrub_pause_ms", 3600000},
+                    {"format", FORMAT_RAISED_LATER},
+                    {"journal_file_bytes", 16384},
+                    {"journal_clean_ms", 3000},
+                    {"journal_batch_bytes", 2048},
+                    {"retention", 1},
                     {"write_back_per_mille", 300}};
     return options;
 }

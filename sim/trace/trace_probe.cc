@@ -69,8 +69,14 @@ void TraceProbe::on_synced(const std::string& broker, const Image& durable,
                            const std::string& path) {
     std::optional<PartitionKey> key = log_of_path(path);
     if (!key) key = log_of_folder(path);
-    if (!key) return;
-    const PartitionKey log = *key;
+    if (key) return on_log_synced(broker, durable, *key);
+    if (!path.ends_with(".jnl")) return;
+    durable.journal->refresh(durable);
+    for (const PartitionKey log : durable.journal->logs())
+        on_log_synced(broker, durable, log);
+}
+
+void TraceProbe::on_log_synced(const std::string& broker, const Image& durable, PartitionKey log) {
     const auto place = std::pair(broker, log);
     auto found = synced_.find(place);
     if (found == synced_.end()) {

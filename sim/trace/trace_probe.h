@@ -41,6 +41,7 @@ class TraceProbe {
     void finish(const std::vector<Fault>& faults, const std::vector<Violation>& violations);
 
   private:
+    void on_log_synced(const std::string& broker, const Image& durable, PartitionKey log);
     struct Seen {
         std::string role;
         std::string leader;  // whom it follows

@@ -1,0 +1,57 @@
+// JournalView reads the journal of one disk image for the checkers. It shares no parser with core.
+// Format: docs/file-formats.md, "Journal".
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+#include <tuple>
+#include <vector>
+
+#include "sim/observe/image_reader.h"
+
+namespace mortar::sim {
+
+class JournalView {
+  public:
+    struct Entry {
+        SeenRecord record;
+        std::uint32_t previous_epoch = 0;
+        std::span<const std::byte> value;
+        std::uint64_t round_offset = 0;
+    };
+
+    // Reads what is new, and forgets the files that a restart would not read.
+    void refresh(const Image& image);
+    // After a round has changed that is not the last one.
+    void forget() { *this = {}; }
+    // Null unless a restart would find that record.
+    const Entry* find(PartitionKey log, std::uint64_t cut_id, std::uint64_t sequence) const;
+    std::vector<PartitionKey> logs() const;
+
+  private:
+    struct File {
+        std::uint64_t stamp = 0;
+        std::uint64_t salt = 0;
+        std::uint64_t previous_end = 0;
+        std::uint64_t last_round_offset = 0;
+        std::uint64_t next_offset = 0;
+        std::vector<std::vector<std::byte>> rounds;
+        std::set<PartitionKey> logs;
+        std::map<std::tuple<PartitionKey, std::uint64_t, std::uint64_t>, Entry> entries;
+    };
+
+    void list_files(const Image& image);
+    static void read_on(const Image& image, const std::string& path, File& file);
+    static void add_round(File& file, std::uint64_t offset, std::vector<std::byte> sections);
+
+    std::map<std::uint64_t, File> files_;  // by number
+    std::map<std::uint64_t, std::string> paths_;
+    std::uint64_t directory_stamp_ = 0;
+};
+
+bool has_journal(const Image& image);
+// The last record that the manifest says is durable; 0 if its entry is from before the log's last truncation.
+Sequence manifested_through(const Image& image, PartitionKey log);
+
+}  // namespace mortar::sim

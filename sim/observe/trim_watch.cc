@@ -1,0 +1,44 @@
+#include "sim/observe/trim_watch.h"
+
+namespace mortar::sim {
+
+void TrimWatch::look() {
+    for (const auto& broker : brokers_) {
+        if (!broker->is_ready()) continue;
+        for (const auto& [topic_id, topic] : broker->broker()->catalog().topics()) {
+            for (std::size_t i = 0; i < topic.retention.trimmed.size(); ++i) {
+                const PartitionKey log{topic_id, PartitionIndex(static_cast<std::uint16_t>(i))};
+                if (topic.retention.trimmed[i] <= committed_[log]) continue;
+                committed_[log] = topic.retention.trimmed[i];
+                for (auto& checker : checkers_)
+                    checker->on_trim_committed(topic.name, log, committed_[log]);
+            }
+        }
+    }
+}
+
+Sequence TrimWatch::committed(PartitionKey log) {
+    look();
+    return committed_[log];
+}
+
+void TrimWatch::on_written(BrokerNode& broker, std::string_view path) {
+    if (!path.ends_with("/start.mqs.tmp")) return;
+    const std::string directory(path.substr(0, path.rfind('/')));
+    const PartitionKey log = log_of_folder(directory).value();
+    const SeenEnd start = read_start_file(broker.cached_image(), std::string(path));
+    for (auto& checker : checkers_)
+        checker->on_log_trimmed(broker.index(), log, Sequence(start.sequence));
+    std::map<std::uint64_t, SeenRecord>& kept = records_[log];
+    for (const auto& holder : brokers_) {
+        if (kept.size() >= start.sequence) return;
+        LogFollower copy(directory);
+        (void)copy.advance(holder->cached_image());
+        // Replicas that agree on a record agree on all before it. A corrupt one has gaps.
+        const auto last = copy.records().find(start.sequence);
+        if (last != copy.records().end() && last->second.leader_epoch == start.leader_epoch)
+            kept.insert(copy.records().begin(), std::next(last));
+    }
+}
+
+}  // namespace mortar::sim

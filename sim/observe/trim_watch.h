@@ -1,0 +1,35 @@
+// TrimWatch tells the checkers what retention removes, and keeps those records, so that every log still looks whole to them.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "sim/checkers/checker.h"
+#include "sim/run/broker_node.h"
+
+namespace mortar::sim {
+
+class TrimWatch {
+  public:
+    TrimWatch(const std::vector<std::unique_ptr<BrokerNode>>& brokers,
+              std::vector<std::unique_ptr<Checker>>& checkers)
+        : brokers_(brokers), checkers_(checkers) {}
+
+    const TrimmedRecords& records() const { return records_; }
+    // Reads the catalogs of the brokers that are up.
+    void look();
+    // The last record whose removal some broker has applied.
+    Sequence committed(PartitionKey log);
+    // A broker has written a file. A new start is not in place yet then, so the old segments still count.
+    void on_written(BrokerNode& broker, std::string_view path);
+
+  private:
+    const std::vector<std::unique_ptr<BrokerNode>>& brokers_;
+    std::vector<std::unique_ptr<Checker>>& checkers_;
+    TrimmedRecords records_;
+    std::map<PartitionKey, Sequence> committed_;
+};
+
+}  // namespace mortar::sim

@@ -1,0 +1,37 @@
+// OperatorWorkload raises the storage format, sets the retention of the main topics and their dead-letter topics, and purges them.
+#pragma once
+
+#include "core/client/admin.h"
+#include "io-sim/node.h"
+#include "sim/checkers/retention_checker.h"
+#include "sim/run/params.h"
+
+namespace mortar::sim {
+
+class OperatorWorkload {
+  public:
+    // The checker outlives it. upgrade_brokers installs the newest release on all of them.
+    OperatorWorkload(SimWorld& world, const Params& params, MonoTime faults_end,
+                     RetentionChecker& checker, std::function<void()> upgrade_brokers);
+    ~OperatorWorkload();
+    OperatorWorkload(const OperatorWorkload&) = delete;
+    OperatorWorkload& operator=(const OperatorWorkload&) = delete;
+
+  private:
+    Result<void> run(Fiber& fiber);
+    Result<void> raise_format(Fiber& fiber);
+    Result<void> manage_topic(Fiber& fiber, const std::string& topic);
+    Result<wire::ManageResult> send(Fiber& fiber, const std::string& topic, const wire::Manage& request);
+    Result<void> pause(Fiber& fiber, Duration at_most);
+    bool faults_on() const { return node_.world().now() < faults_end_; }
+
+    const Params& params_;
+    SimNode& node_;
+    MonoTime faults_end_;
+    RetentionChecker& checker_;
+    std::function<void()> upgrade_brokers_;
+    Rng rng_;
+    std::unique_ptr<client::Link> link_;
+};
+
+}  // namespace mortar::sim

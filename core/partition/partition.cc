@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/env/raise_alarm.h"
+#include "core/fiber/concurrently.h"
 #include "core/fiber/deadline.h"
 #include "core/log/journal.h"
 #include "core/log/tail_cache.h"
@@ -18,6 +19,8 @@ std::string partition_folder(PartitionKey key) {
 }
 
 namespace {
+
+constexpr std::size_t OPENING_FIBERS = 16;
 
 std::string partition_name(PartitionKey key) {
     return std::to_string(key.topic_id.value) + "/" + std::to_string(key.partition.value);
@@ -276,33 +279,36 @@ Result<PartitionTable::PartitionSet> PartitionTable::open_partitions(Fiber& fibe
                                                                      std::uint16_t count,
                                                                      OnDiskError on_disk_error) {
     PartitionSet opened;
-    for (std::uint16_t i = 0; i < count; ++i) {
-        const PartitionKey key{first.topic_id, first.partition.plus(i)};
-        Result<Opened> parts = open_log_and_windows(fiber, key, {});
+    opened.partitions.resize(count);
+    const auto open_one = [&](Fiber& own, std::size_t i) -> Result<void> {
+        const PartitionKey key{first.topic_id, first.partition.plus(static_cast<std::uint16_t>(i))};
+        std::unique_ptr<Partition>& partition = opened.partitions[i];
+        Result<Opened> parts = open_log_and_windows(own, key, {});
         if (parts.is(ErrorCode::IO_ERROR) && on_disk_error == OnDiskError::LEAVE_CLOSED) {
-            opened.partitions.push_back(make_closed(key, parts.error()));
+            partition = make_closed(key, parts.error());
             ++opened_count_;
-            continue;
+            return {};
         }
-        if (!parts.ok()) {
-            // All or none: what was opened has fibers that must end first.
-            for (const std::unique_ptr<Partition>& partition : opened.partitions) {
-                const Result<void> closed = close_log(fiber, *partition);
-                if (!closed.ok())
-                    env_.log.warn("partition_close_failed",
-                                  {{"reason", closed.error().to_string()}});
-            }
-            opened_count_ -= opened.partitions.size();
-            return std::move(parts).error();
-        }
-        opened.partitions.push_back(std::make_unique<Partition>(*this, key, std::move(parts->log),
-                                                                std::move(parts->windows)));
-        Partition& partition = *opened.partitions.back();
-        partition.raise_commit_floor(parts->known_committed);
-        attach(partition);
+        if (!parts.ok()) return std::move(parts).error();
+        partition = std::make_unique<Partition>(*this, key, std::move(parts->log),
+                                                std::move(parts->windows));
+        partition->raise_commit_floor(parts->known_committed);
+        attach(*partition);
         ++opened_count_;
+        return {};
+    };
+    const Result<void> all = run_concurrently(fiber, env_.scheduler, "partition.open", count,
+                                              is_journaled() ? OPENING_FIBERS : 1, open_one);
+    if (all.ok()) return opened;
+    // All or none: what was opened has fibers that must end first.
+    std::erase(opened.partitions, nullptr);
+    for (const std::unique_ptr<Partition>& partition : opened.partitions) {
+        const Result<void> closed = close_log(fiber, *partition);
+        if (!closed.ok())
+            env_.log.warn("partition_close_failed", {{"reason", closed.error().to_string()}});
     }
-    return opened;
+    opened_count_ -= opened.partitions.size();
+    return all.error();
 }
 
 void PartitionTable::report_unopened(PartitionKey key, const Error& error) {

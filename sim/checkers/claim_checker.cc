@@ -52,6 +52,8 @@ class ClaimsDurable : public Checker {
         removed_.insert({broker, key});
     }
 
+    void on_rot(std::size_t broker) override { rotted_.insert(broker); }
+
   private:
     std::optional<SeenState> state_of(std::size_t broker) const {
         return read_state(world_.durable[broker]);
@@ -95,6 +97,8 @@ class ClaimsDurable : public Checker {
             if (is_beyond_judging(broker, each.log)) continue;
             judge(holds(broker, each.log, each.end.last), PROMISE,
                   [&] { return lacks(broker, "is installed with", each.log, each.end.last); });
+            // The next start distrusts every log if the manifest has rotted.
+            if (rotted_.contains(broker) && has_corrupt_manifest(world_.durable[broker])) continue;
             const Sequence covered =
                 std::max(checkpointed_through(world_.durable[broker], each.log),
                          manifested_through(world_.durable[broker], each.log));
@@ -143,6 +147,7 @@ class ClaimsDurable : public Checker {
 
     const WorldView& world_;
     std::shared_ptr<DurableLogs> logs_;
+    std::set<std::size_t> rotted_;
     std::set<std::pair<std::size_t, PartitionKey>> removed_;
     std::map<LeaderEpoch, std::vector<peer::InstallBase>> bases_;
     std::set<std::pair<std::size_t, LeaderEpoch>> installed_;  // judged when they first said so

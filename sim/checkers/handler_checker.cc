@@ -49,7 +49,7 @@ void HandlerChecker::check_consumer(const std::string& group, ConsumerId consume
     if (progress.nacked.erase(message.sequence) > 0 && message.sequence < progress.next) return;
     while (progress.next < message.sequence && progress.acked.contains(progress.next))
         progress.next = progress.next.next();
-    judge(message.sequence == progress.next,
+    judge(follows(progress.next, message.sequence),
           "the owner of a partition handles each new message once and in order", [&] {
               return handler_saw(group, message, fmt::format("instead of {}", progress.next.value));
           });
@@ -63,7 +63,7 @@ void HandlerChecker::check_group(const std::string& group, const client::Message
         return handler_saw(group, message,
                            fmt::format("while {} is still being handled", progress.last.value));
     });
-    judge(is_first || message.sequence == progress.last.next(),
+    judge(is_first || follows(progress.last.next(), message.sequence),
           "while nothing fails, a group handles each message once and in order", [&] {
               return handler_saw(group, message, fmt::format("after {}", progress.last.value));
           });

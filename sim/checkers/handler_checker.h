@@ -33,7 +33,13 @@ class HandlerChecker final : public Checker {
     void on_member_fails(const std::string& group) { failed_groups_.insert(group); }
     void on_broker_down() override { has_faults_ = true; }
 
+    // Retention may then take messages out of the order.
+    void allow_expiry() { may_expire_ = true; }
+
   private:
+    bool follows(Sequence next, Sequence seen) const {
+        return may_expire_ ? seen >= next : seen == next;
+    }
     struct GroupProgress {
         Sequence last;
         bool is_in_handler = false;
@@ -52,6 +58,7 @@ class HandlerChecker final : public Checker {
                         const client::Message& message);
     void check_group(const std::string& group, const client::Message& message);
 
+    bool may_expire_ = false;
     bool has_faults_;
     std::optional<std::uint64_t> leader_epoch_;
     std::set<std::string> failed_groups_;

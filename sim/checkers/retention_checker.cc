@@ -35,18 +35,20 @@ void RetentionChecker::on_pub_ok(const PubRequest& request, const wire::PubResul
 void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey log,
                                          Sequence through) {
     const Asked& asked = asked_[topic];
-    judge(asked.max_age_ms > 0 || asked.has_other_reason, "a topic without a policy keeps everything",
-          [&] {
+    judge(asked.max_age_ms > 0 || asked.has_other_reason,
+          "a topic without a policy keeps everything", [&] {
               return Seen{fmt::format("{} is trimmed through {}", name_of(log), through.value),
                           about(log, through.value)};
           });
     const auto published = published_.find({log, through});
-    if (asked.has_other_reason || !world_.clocks_keep_margin || published == published_.end()) return;
+    if (asked.has_other_reason || !world_.clocks_keep_margin || published == published_.end())
+        return;
     const std::int64_t age_ms = (clock_.now() - published->second).to_ms();
     judge(age_ms * FASTEST_CLOCK_PERCENT / 100 >= static_cast<std::int64_t>(asked.max_age_ms),
           "no message is removed before its age limit", [&] {
-              return Seen{fmt::format("{} sequence {} is {} ms old", name_of(log), through.value, age_ms),
-                          about(log, through.value)};
+              return Seen{
+                  fmt::format("{} sequence {} is {} ms old", name_of(log), through.value, age_ms),
+                  about(log, through.value)};
           });
 }
 
@@ -64,15 +66,16 @@ void RetentionChecker::on_group_view(const GroupView& view) {
         if (state.next_first == Sequence(0)) continue;  // its ledger was never read
         const GroupPartition where{view.group, {view.topic_id, state.partition}};
         const Sequence trimmed = view.trimmed.at(state.partition.value);
-        judge(state.ack_floor >= trimmed, "a message is removed only after every group has settled it",
-              [&] {
+        judge(state.ack_floor >= trimmed,
+              "a message is removed only after every group has settled it", [&] {
                   return Seen{fmt::format("{}: ack_floor {}, trimmed through {}", name_of(where),
                                           state.ack_floor.value, trimmed.value),
                               about(where, trimmed.value)};
               });
         judge(state.expired == 0 || asked_[view.topic].drops_unsettled,
               "unsettled messages expire only where the operator allows it", [&] {
-                  return Seen{fmt::format("{}: {} expired", name_of(where), state.expired), about(where)};
+                  return Seen{fmt::format("{}: {} expired", name_of(where), state.expired),
+                              about(where)};
               });
     }
 }

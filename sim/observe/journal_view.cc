@@ -40,6 +40,12 @@ void JournalView::refresh(const Image& image) {
         read_on(image, paths_.at(number), file);
 }
 
+void JournalView::on_corrupted() {
+    directory_stamp_ = 0;
+    for (auto& [number, file] : files_)
+        file = {0, file.salt, file.previous_end, 0, 0, {}, {}, {}, true};
+}
+
 void JournalView::list_files(const Image& image) {
     const std::vector<std::byte> manifest = read_checked_file(image, MANIFEST_PATH);
     const std::uint64_t first_file = ByteReader(manifest).u64();
@@ -59,21 +65,34 @@ void JournalView::read_on(const Image& image, const std::string& path, File& fil
     const std::vector<std::byte> head = read_checked_file(image, path, JOURNAL_HEAD_SIZE);
     ByteReader reader(head);
     (void)reader.u64();  // number
-    const std::uint64_t salt = reader.u64();
+    // The broker goes on writing to a file whose head is corrupt.
+    const std::uint64_t salt = head.empty() ? file.salt : reader.u64();
+    const std::uint64_t previous_end = head.empty() ? file.previous_end : reader.u64();
     // A crash or a failed sync can take the last round away.
     if (salt != file.salt || file.rounds.empty() ||
         read_round(image, path, file.last_round_offset, salt) != file.rounds.back())
-        file = {0, salt, reader.u64(), 0, ROUND_ALIGNMENT, {}, {}, {}};
+        file = {0,
+                salt,
+                previous_end,
+                0,
+                ROUND_ALIGNMENT,
+                {},
+                {},
+                {},
+                salt == file.salt && file.has_holes};
     file.stamp = stamp;
-    if (head.empty()) return;
-    while (true) {
-        std::vector<std::byte> sections = read_round(image, path, file.next_offset, salt);
-        if (sections.empty()) return;
-        file.last_round_offset = file.next_offset;
-        std::uint64_t end = file.next_offset + ROUND_HEAD_SIZE + sections.size();
+    for (std::uint64_t at = file.next_offset;;) {
+        std::vector<std::byte> sections = read_round(image, path, at, salt);
+        if (sections.empty()) {
+            at += ROUND_ALIGNMENT;
+            if (!file.has_holes || image.read(path, at, 1).empty()) return;
+            continue;
+        }
+        file.last_round_offset = at;
+        std::uint64_t end = at + ROUND_HEAD_SIZE + sections.size();
         if (end % ROUND_ALIGNMENT != 0) end += MIN_GAP_AFTER_ROUND;
         file.next_offset = (end + ROUND_ALIGNMENT - 1) / ROUND_ALIGNMENT * ROUND_ALIGNMENT;
-        add_round(file, file.last_round_offset, std::move(sections));
+        add_round(file, std::exchange(at, file.next_offset), std::move(sections));
     }
 }
 
@@ -117,6 +136,10 @@ std::vector<PartitionKey> JournalView::logs() const {
 
 bool has_journal(const Image& image) {
     return !image.read(MANIFEST_PATH, 0, 1).empty();
+}
+
+bool has_corrupt_manifest(const Image& image) {
+    return has_journal(image) && read_checked_file(image, MANIFEST_PATH).empty();
 }
 
 Sequence manifested_through(const Image& image, PartitionKey log) {

@@ -23,8 +23,8 @@ class JournalView {
 
     // Reads what is new, and forgets the files that a restart would not read.
     void refresh(const Image& image);
-    // After a round has changed that is not the last one.
-    void forget() { *this = {}; }
+    // The files are read again, past any corrupt round.
+    void on_corrupted();
     // Null unless a restart would find that record.
     const Entry* find(PartitionKey log, std::uint64_t cut_id, std::uint64_t sequence) const;
     std::vector<PartitionKey> logs() const;
@@ -39,6 +39,7 @@ class JournalView {
         std::vector<std::vector<std::byte>> rounds;
         std::set<PartitionKey> logs;
         std::map<std::tuple<PartitionKey, std::uint64_t, std::uint64_t>, Entry> entries;
+        bool has_holes = false;
     };
 
     void list_files(const Image& image);
@@ -51,6 +52,7 @@ class JournalView {
 };
 
 bool has_journal(const Image& image);
+bool has_corrupt_manifest(const Image& image);
 // The last record that the manifest says is durable; 0 if its entry is from before the log's last truncation.
 Sequence manifested_through(const Image& image, PartitionKey log);
 

@@ -4,7 +4,7 @@ namespace mortar::sim {
 
 void TrimWatch::look() {
     for (const auto& broker : brokers_) {
-        if (!broker->is_ready()) continue;
+        if (broker->broker() == nullptr || !(broker->is_ready() || broker->serving)) continue;
         for (const auto& [topic_id, topic] : broker->broker()->catalog().topics()) {
             for (std::size_t i = 0; i < topic.retention.trimmed.size(); ++i) {
                 const PartitionKey log{topic_id, PartitionIndex(static_cast<std::uint16_t>(i))};

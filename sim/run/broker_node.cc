@@ -159,8 +159,8 @@ std::uint16_t BrokerNode::newest_peer_version() const {
 std::vector<PartitionKey> BrokerNode::on_journal_rot() {
     std::vector<PartitionKey> logs = cached_journal_->logs();
     std::ranges::copy(durable_journal_->logs(), std::back_inserter(logs));
-    durable_journal_->forget();
-    cached_journal_->forget();
+    durable_journal_->on_corrupted();
+    cached_journal_->on_corrupted();
     return logs;
 }
 

@@ -11,14 +11,16 @@ void Releases::install(BrokerNode& broker, std::uint64_t asked) {
     broker.peer_version = asked == 1 && may_go_back
                               ? static_cast<std::uint16_t>(1 + ++rollback_count_ % (newest - 1u))
                               : newest;
-    state_.tell(fmt::format("{} gets the release of peer protocol {}", broker.name(), broker.peer_version));
+    state_.tell(
+        fmt::format("{} gets the release of peer protocol {}", broker.name(), broker.peer_version));
 }
 
 void Releases::upgrade_all() {
     is_final_ = true;
     for (const auto& broker : state_.brokers) {
         broker->peer_version = broker->newest_peer_version();
-        if (broker->running_peer_version() != broker->peer_version) supervisor_.restart_gracefully(*broker);
+        if (broker->running_peer_version() != broker->peer_version)
+            supervisor_.restart_gracefully(*broker);
     }
 }
 

@@ -163,8 +163,9 @@ class Run {
             releases_.install(*state_.broker_of(node), peer_version);
         };
         control.before_journal_rot = [this](SimNode& node) {
-            const Image image = state_.broker_of(node)->cached_image();
-            image.journal->refresh(image);
+            BrokerNode& broker = *state_.broker_of(node);
+            for (const Image& image : {broker.cached_image(), broker.durable_image()})
+                image.journal->refresh(image);
         };
         control.on_rot = [this](SimNode& node, const std::string& path) {
             on_rot(*state_.broker_of(node), path);

@@ -70,7 +70,7 @@ void TraceProbe::on_synced(const std::string& broker, const Image& durable,
     std::optional<PartitionKey> key = log_of_path(path);
     if (!key) key = log_of_folder(path);
     if (key) return on_log_synced(broker, durable, *key);
-    if (!path.ends_with(".jnl")) return;
+    if (path.find(".jnl") == std::string::npos) return;
     durable.journal->refresh(durable);
     for (const PartitionKey log : durable.journal->logs())
         on_log_synced(broker, durable, log);

@@ -62,7 +62,8 @@ Result<void> OperatorWorkload::raise_format(Fiber& fiber) {
 Result<void> OperatorWorkload::manage_topic(Fiber& fiber, const std::string& topic) {
     const auto kind = static_cast<RetentionKind>(params_["retention"]);
     wire::Manage request{wire::ManageAction::ALTER, UINT8_MAX};
-    request.policy.drops_unsettled = params_["retention_drops"] != 0 && kind != RetentionKind::WHEN_SETTLED;
+    request.policy.drops_unsettled =
+        params_["retention_drops"] != 0 && kind != RetentionKind::WHEN_SETTLED;
     request.policy.when_settled = kind == RetentionKind::WHEN_SETTLED;
     if (kind == RetentionKind::AGE) request.policy.max_age_ms = params_["retention_age_ms"];
     if (kind == RetentionKind::SIZE) request.policy.max_bytes = params_["segment_max_bytes"];

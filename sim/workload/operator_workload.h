@@ -21,7 +21,8 @@ class OperatorWorkload {
     Result<void> run(Fiber& fiber);
     Result<void> raise_format(Fiber& fiber);
     Result<void> manage_topic(Fiber& fiber, const std::string& topic);
-    Result<wire::ManageResult> send(Fiber& fiber, const std::string& topic, const wire::Manage& request);
+    Result<wire::ManageResult> send(Fiber& fiber, const std::string& topic,
+                                    const wire::Manage& request);
     Result<void> pause(Fiber& fiber, Duration at_most);
     bool faults_on() const { return node_.world().now() < faults_end_; }
 

@@ -425,6 +425,7 @@ bool Workload::uses_released_client() const {
 
 std::unique_ptr<Checker> Workload::make_handler_checker(Violations& violations, bool has_faults) {
     auto checker = std::make_unique<HandlerChecker>(violations, has_faults);
+    if (params_["retention"] != 0 && params_["retention_drops"] != 0) checker->allow_expiry();
     // The released client reorders messages whose lease ends in its queue.
     if (!uses_released_client()) handlers_ = checker.get();
     return checker;

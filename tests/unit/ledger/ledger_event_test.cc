@@ -105,7 +105,7 @@ TEST(LedgerEvent, has_these_bytes) {
 }
 
 LedgerEvent random_event(Rng& rng, const std::string& state) {
-    LedgerEvent event = event_of(static_cast<LedgerEventType>(1 + rng.below(7)), rng.next());
+    LedgerEvent event = event_of(static_cast<LedgerEventType>(1 + rng.below(8)), rng.next());
     event.key = {GroupId(static_cast<std::uint16_t>(rng.next())),
                  PartitionIndex(static_cast<std::uint16_t>(rng.next()))};
     const auto number = static_cast<std::uint16_t>(rng.next());
@@ -115,6 +115,7 @@ LedgerEvent random_event(Rng& rng, const std::string& state) {
             event.count = static_cast<std::uint32_t>(rng.next());
             break;
         case LedgerEventType::ACK:
+        case LedgerEventType::EXPIRED:
             event.count = static_cast<std::uint32_t>(rng.next());
             break;
         case LedgerEventType::FAIL:

@@ -1,0 +1,39 @@
+// Runs a job for each of many items in a few fibers, so that their waits for the disk overlap.
+#pragma once
+
+#include <algorithm>
+#include <functional>
+#include <string>
+
+#include "core/fiber/group.h"
+
+namespace mortar {
+
+// Starts no further job after an error, and returns the first one when all have ended. With fiber_count 1 the caller runs them.
+inline Result<void> run_concurrently(Fiber& fiber, Scheduler& scheduler, const std::string& name,
+                                     std::size_t item_count, std::size_t fiber_count,
+                                     const std::function<Result<void>(Fiber&, std::size_t item)>& job) {
+    std::size_t next = 0;
+    Result<void> result;
+    const auto work = [&](Fiber& worker) {
+        while (result.ok() && next < item_count) {
+            Result<void> done = job(worker, next++);
+            if (result.ok()) result = std::move(done);
+        }
+    };
+    if (fiber_count == 1 || item_count == 1) {
+        work(fiber);
+        return result;
+    }
+    Group workers(scheduler);
+    for (std::size_t i = 0; i < std::min(fiber_count, item_count); ++i)
+        workers.spawn(name, work);
+    const Result<void> joined = workers.join(fiber);
+    if (!joined.ok()) {
+        result = joined;
+        workers.cancel_and_join(fiber);
+    }
+    return result;
+}
+
+}  // namespace mortar

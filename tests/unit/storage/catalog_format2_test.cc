@@ -1,0 +1,105 @@
+// What storage format 2 adds to the catalog: retention and the reuse of group ids.
+#include <gtest/gtest.h>
+
+#include <set>
+
+#include "core/deliver/size_limit.h"
+#include "core/meta/catalog.h"
+
+namespace mortar::catalog_format2_test {
+namespace {
+
+constexpr TopicId ORDERS(1);
+
+class CatalogFormat2 : public ::testing::Test {
+  protected:
+    CatalogFormat2() { commit(TopicCreated{"orders", 1}); }
+
+    void commit(MutationBody body) {
+        const Result<void> valid = catalog.validate(body);
+        ASSERT_TRUE(valid.ok()) << valid.error().to_string();
+        Mutation mutation;
+        mutation.mutation_id = catalog.last_mutation().next();
+        mutation.leader_epoch = LeaderEpoch(1);
+        mutation.body = std::move(body);
+        catalog.apply(mutation);
+    }
+    void reload() {
+        ByteVector bytes;
+        catalog.encode(bytes);
+        catalog = Catalog::decode(bytes).value();
+    }
+    GroupId create_and_delete_group() {
+        commit(GroupCreated{"tab", ORDERS, {Sequence(0)}});
+        const GroupId group_id = catalog.find_group("tab")->group_id;
+        commit(GroupDeleted{group_id});
+        return group_id;
+    }
+    void compact_ledger() {
+        commit(LedgerStarted{catalog.ledger().last + 1});
+        commit(LedgerEnded{catalog.ledger().first});
+    }
+    const TopicRetention& retention() const { return catalog.find_topic(ORDERS)->retention; }
+
+    Catalog catalog;
+};
+
+TEST_F(CatalogFormat2, retention_needs_the_raised_format) {
+    EXPECT_TRUE(catalog.validate(RetentionSet{ORDERS, {}}).is(ErrorCode::UPGRADE_REQUIRED));
+    commit(FormatRaised{2});
+    EXPECT_TRUE(catalog.validate(RetentionSet{ORDERS, {}}).ok());
+}
+
+TEST_F(CatalogFormat2, a_message_is_too_old_once_its_mark_has_the_age) {
+    commit(FormatRaised{2});
+    commit(RetentionSet{ORDERS, {.max_age_ms = 1000}});
+    commit(TopicAged{ORDERS, 5000, {Sequence(10)}});
+    commit(TopicAged{ORDERS, 999, {Sequence(20)}});
+    reload();
+    EXPECT_EQ(retention().too_old_through(0), Sequence(0));
+    commit(TopicAged{ORDERS, 1, {}});
+    EXPECT_EQ(retention().too_old_through(0), Sequence(10));
+}
+
+TEST_F(CatalogFormat2, a_new_group_starts_after_what_is_trimmed) {
+    commit(FormatRaised{2});
+    commit(TopicTrimmed{ORDERS, {Sequence(7)}});
+    reload();
+    commit(GroupCreated{"late", ORDERS, {Sequence(0)}});
+    EXPECT_EQ(catalog.find_group("late")->start_after, std::vector{Sequence(7)});
+}
+
+TEST_F(CatalogFormat2, an_id_returns_only_when_no_ledger_log_can_name_it) {
+    for (std::uint32_t i = 0; i < GROUP_COUNT_MAX; ++i)
+        create_and_delete_group();
+    const GroupCreated one_more{"tab", ORDERS, {Sequence(0)}};
+    commit(FormatRaised{2});
+    for (int i = 0; i < 2; ++i) {
+        reload();
+        EXPECT_TRUE(catalog.validate(one_more).is(ErrorCode::QUOTA_EXCEEDED));
+        EXPECT_TRUE(catalog.wants_ledger_compaction());
+        compact_ledger();
+    }
+    EXPECT_EQ(create_and_delete_group(), GroupId(1));
+}
+
+TEST_F(CatalogFormat2, groups_can_be_created_and_deleted_without_end) {
+    commit(FormatRaised{2});
+    commit(GroupCreated{"stays", ORDERS, {Sequence(0)}});
+    for (std::uint32_t i = 0; i < 3 * GROUP_COUNT_MAX; ++i) {
+        ASSERT_NE(create_and_delete_group(), catalog.find_group("stays")->group_id);
+        if (catalog.wants_ledger_compaction()) compact_ledger();
+    }
+}
+
+TEST(SizeLimit, takes_from_the_largest_partition_and_keeps_each_last_segment) {
+    const std::vector<std::vector<SegmentExtent>> segments = {
+        {{Sequence(10), 100}, {Sequence(20), 100}, {Sequence(30), 100}},
+        {{Sequence(5), 50}, {Sequence(6), 10}}};
+    EXPECT_EQ(plan_size_limit(segments, 360), (std::vector{Sequence(0), Sequence(0)}));
+    EXPECT_EQ(plan_size_limit(segments, 359), (std::vector{Sequence(10), Sequence(0)}));
+    EXPECT_EQ(plan_size_limit(segments, 1), (std::vector{Sequence(20), Sequence(5)}));
+}
+
+}  // namespace
+}  // namespace mortar::catalog_format2_test

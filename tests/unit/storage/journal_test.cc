@@ -1,0 +1,245 @@
+// Several logs that share a journal, through crashes and corruption.
+#include "core/log/journal.h"
+
+#include <gtest/gtest.h>
+
+#include "core/log/partition_log.h"
+#include "core/log/tail_cache.h"
+#include "io-sim/node.h"
+#include "io-sim/stack_pool.h"
+
+namespace mortar::journal_test {
+namespace {
+
+constexpr std::uint16_t LOG_COUNT = 8;
+constexpr const char* FIRST_FILE = "journal/00000000000000000001.jnl";
+
+class JournaledLogs : public ::testing::Test {
+  protected:
+    JournaledLogs() {
+        log_options.segment_max_bytes = 4096;
+        journal_options.window_bytes = 16384;
+        run([this](Fiber& fiber) {
+            journal = std::make_unique<Journal>(node.env(), journal_options);
+            ASSERT_TRUE(journal->create(fiber).ok());
+            open_logs(fiber);
+        });
+    }
+    ~JournaledLogs() override { node.kill(); }
+
+    void run(const std::function<void(Fiber&)>& body) {
+        bool has_ended = false;
+        node.scheduler().spawn("test", [&](Fiber& fiber) {
+            body(fiber);
+            has_ended = true;
+        });
+        const MonoTime limit = world.now() + seconds(10);
+        while (!has_ended && world.step(limit)) {
+        }
+        ASSERT_TRUE(has_ended);
+    }
+    void open_logs(Fiber& fiber) {
+        journal->enable();
+        log_options.journal = journal.get();
+        for (std::uint16_t i = 0; i < LOG_COUNT; ++i) {
+            log_options.key = {TopicId(1), PartitionIndex(i)};
+            const std::string name = "1/" + std::to_string(i);
+            logs.push_back(PartitionLog::open(fiber, node.env(), "topics/" + name, name, log_options,
+                                              std::make_shared<TailBudget>())
+                               .value());
+        }
+    }
+    // Loses everything that is not synced.
+    void crash_and_recover() {
+        node.power_loss({.kind = sim::PowerImage::Kind::NONE});
+        logs.clear();
+        journal.reset();
+        node.restart();
+        run([this](Fiber& fiber) {
+            journal = std::make_unique<Journal>(node.env(), journal_options);
+            const auto note = [this](Fiber&, JournalLoss found, const std::string&) {
+                loss = found;
+                return Result<void>();
+            };
+            ASSERT_TRUE(journal->recover(fiber, note).ok());
+            open_logs(fiber);
+        });
+    }
+    void append(std::size_t log, const std::string& value, std::uint64_t epoch = 1) {
+        Record record;
+        record.leader_epoch = LeaderEpoch(epoch);
+        record.value = as_byte_span(value);
+        ASSERT_TRUE(logs[log]->append(record).ok());
+    }
+    void commit() {
+        const MonoTime limit = world.now() + seconds(1);
+        const auto is_pending = [](const auto& log) { return log->flushed_sequence() < log->last_sequence(); };
+        while (std::ranges::any_of(logs, is_pending))
+            ASSERT_TRUE(world.step(limit));
+    }
+    void append_and_commit(std::size_t log, const std::string& value, std::uint64_t epoch = 1) {
+        run([&](Fiber&) { append(log, value, epoch); });
+        commit();
+    }
+    std::vector<std::string> values_of(std::size_t index) {
+        std::vector<std::string> values;
+        PartitionLog& log = *logs[index];
+        run([&](Fiber& fiber) {
+            for (Sequence at = log.trimmed().last.next(); at <= log.last_sequence(); at = at.next()) {
+                const RecordBatch batch = log.read(fiber, at, at, 1).value();
+                values.emplace_back(as_string_view(batch.records.front().value));
+            }
+        });
+        return values;
+    }
+    void clean() { world.run_for(journal_options.clean_interval + seconds(1)); }
+    void remove_files_in(const std::string& directory) {
+        run([&](Fiber& fiber) {
+            for (const std::string& path : node.disk().durable_files(directory))
+                ASSERT_TRUE(node.disk().remove(fiber, path).ok());
+            ASSERT_TRUE(node.disk().sync_folder(fiber, directory).ok());
+        });
+    }
+
+    sim::HeapStackPool stacks;
+    sim::SimWorld world{1, stacks};
+    sim::SimNode& node = world.add_node("node");
+    JournalOptions journal_options;
+    LogOptions log_options;
+    std::unique_ptr<Journal> journal;
+    std::vector<std::unique_ptr<PartitionLog>> logs;
+    JournalLoss loss = JournalLoss::NONE;
+};
+using Values = std::vector<std::string>;
+
+TEST_F(JournaledLogs, share_one_sync_and_survive_a_power_loss) {
+    run([this](Fiber&) {
+        for (std::size_t i = 0; i < LOG_COUNT; ++i)
+            append(i, std::to_string(i));
+    });
+    commit();
+    EXPECT_EQ(journal->stats().round_count, 1u);
+    EXPECT_TRUE(node.disk().cached_names("topics").empty());
+    crash_and_recover();
+    crash_and_recover();
+    EXPECT_EQ(loss, JournalLoss::NONE);
+    for (std::size_t i = 0; i < LOG_COUNT; ++i)
+        EXPECT_EQ(values_of(i), Values{std::to_string(i)});
+}
+
+TEST_F(JournaledLogs, are_in_their_segments_before_a_journal_file_is_freed) {
+    append_and_commit(3, "a");
+    clean();
+    EXPECT_FALSE(node.disk().cached_read(FIRST_FILE));
+    EXPECT_EQ(journal->stats().live_bytes, 0u);
+    crash_and_recover();
+    EXPECT_EQ(values_of(3), Values{"a"});
+}
+
+TEST_F(JournaledLogs, do_not_get_truncated_records_back) {
+    for (const char* value : {"a", "b", "c"})
+        append_and_commit(0, value);
+    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), Values{"a"});
+    append_and_commit(0, "d", 2);
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"a", "d"}));
+}
+
+TEST_F(JournaledLogs, write_a_busy_log_only_once) {
+    const std::string value(1000, 'x');
+    for (int i = 0; i < 20; ++i)
+        append_and_commit(0, value);
+    const std::uint64_t written_bytes = journal->stats().written_bytes;
+    for (int i = 0; i < 20; ++i)
+        append_and_commit(0, value);
+    EXPECT_EQ(journal->stats().written_bytes, written_bytes);
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), Values(40, value));
+}
+
+TEST_F(JournaledLogs, fall_back_to_their_segments_when_the_journal_fails) {
+    node.disk().faults().failing_files = {.prefix = "journal", .error_per_mille = 1000};
+    append_and_commit(0, "a");
+    append_and_commit(0, "b");
+    EXPECT_TRUE(journal->is_broken());
+    node.disk().faults().failing_files = {};
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"a", "b"}));
+}
+
+TEST_F(JournaledLogs, are_corrupt_and_not_empty_when_their_files_disappear) {
+    append_and_commit(2, "a");
+    clean();
+    remove_files_in("topics/1/2");
+    crash_and_recover();
+    EXPECT_EQ(logs[2]->faulty_from(), Sequence(1));
+    EXPECT_EQ(logs[2]->end().last, Sequence(1));
+    EXPECT_FALSE(logs[1]->faulty_from());
+}
+
+TEST_F(JournaledLogs, report_a_corrupt_round_before_a_valid_one) {
+    append_and_commit(0, "a");
+    append_and_commit(1, "b");
+    ASSERT_TRUE(node.disk().flip_bit(FIRST_FILE, FIRST_ROUND_OFFSET + ROUND_HEAD_BYTES, 0));
+    crash_and_recover();
+    EXPECT_EQ(loss, JournalLoss::ROUNDS);
+    EXPECT_EQ(values_of(1), Values{"b"});
+}
+
+TEST_F(JournaledLogs, report_a_corrupt_last_round_as_torn) {
+    append_and_commit(0, "a");
+    ASSERT_TRUE(node.disk().flip_bit(FIRST_FILE, FIRST_ROUND_OFFSET + ROUND_HEAD_BYTES, 0));
+    crash_and_recover();
+    EXPECT_EQ(loss, JournalLoss::TORN_TAIL);
+}
+
+TEST_F(JournaledLogs, report_a_journal_that_has_disappeared) {
+    append_and_commit(0, "a");
+    remove_files_in("journal");
+    crash_and_recover();
+    EXPECT_EQ(loss, JournalLoss::MANIFEST);
+}
+
+TEST_F(JournaledLogs, keep_their_sequences_across_a_trimmed_start) {
+    const std::string value(3000, 'x');  // one for each segment
+    for (int i = 0; i < 3; ++i)
+        append_and_commit(0, value);
+    for (const std::uint64_t through : {2u, 3u}) {
+        run([&](Fiber& fiber) {
+            ASSERT_EQ(logs[0]->plan_trim(Sequence(through)), Sequence(through));
+            ASSERT_TRUE(logs[0]->trim(fiber, Sequence(through), {}).ok());
+            EXPECT_TRUE(logs[0]->read(fiber, Sequence(1), Sequence(1), 1).is(ErrorCode::NOT_FOUND));
+        });
+        crash_and_recover();
+        EXPECT_EQ(values_of(0), Values(3 - through, value));
+        EXPECT_EQ(logs[0]->end(), (LogEnd{Sequence(3), LeaderEpoch(1)}));
+    }
+    append_and_commit(0, "next");
+    crash_and_recover();
+    EXPECT_EQ(logs[0]->last_sequence(), Sequence(4));
+    EXPECT_EQ(values_of(0), Values{"next"});
+}
+
+TEST_F(JournaledLogs, keep_a_record_s_extensions) {
+    run([this](Fiber&) {
+        Record record;
+        record.value = as_byte_span("value");
+        record.extensions = as_byte_span("a field of a later release");
+        ASSERT_TRUE(logs[0]->append(record).ok());
+    });
+    commit();
+    for (int i = 0; i < 2; ++i) {
+        crash_and_recover();
+        run([this](Fiber& fiber) {
+            const RecordBatch batch = logs[0]->read(fiber, Sequence(1), Sequence(1), 1).value();
+            EXPECT_EQ(as_string_view(batch.records[0].value), "value");
+            EXPECT_EQ(as_string_view(batch.records[0].extensions), "a field of a later release");
+        });
+        clean();
+    }
+}
+
+}  // namespace
+}  // namespace mortar::journal_test

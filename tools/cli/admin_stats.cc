@@ -92,6 +92,10 @@ AdminPage ask_admin_for_all(Fiber& fiber, Session& session, const char* filter,
     }
 }
 
+ordered_json field_or_null(const ordered_json& object, const char* name) {
+    return object.contains(name) ? object.at(name) : ordered_json();
+}
+
 std::string percent_encoded(std::string_view text) {
     std::string encoded;
     for (const char c : text)

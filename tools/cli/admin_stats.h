@@ -28,6 +28,9 @@ AdminPage ask_admin(Fiber& fiber, Session& session, const std::string& query, co
 // The members of that name on all pages of `filter=*`, as one array.
 AdminPage ask_admin_for_all(Fiber& fiber, Session& session, const char* filter, const char* member);
 
+// For fields that an older broker does not send.
+nlohmann::ordered_json field_or_null(const nlohmann::ordered_json& object, const char* name);
+
 // For names in a query.
 std::string percent_encoded(std::string_view text);
 

@@ -9,6 +9,7 @@
 
 #include "core/client/link.h"
 #include "io-real/loop.h"
+#include "tools/cli/retention_options.h"
 
 namespace mortar::cli {
 
@@ -60,8 +61,22 @@ int hangup_signal();
 struct TopicsCreate {
     std::string name;
     std::uint16_t partition_count = 0;
+    RetentionOptions retention;
 };
 int topics_create(Fiber& fiber, Session& session, const TopicsCreate& arguments);
+
+struct TopicsAlter {
+    std::string name;
+    RetentionOptions retention;
+};
+int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments);
+
+struct TopicsPurge {
+    std::string name;
+    bool drops_unsettled = false;
+    bool yes = false;
+};
+int topics_purge(Fiber& fiber, Session& session, const TopicsPurge& arguments);
 
 struct TopicsDelete {
     std::string name;
@@ -71,11 +86,13 @@ int topics_delete(Fiber& fiber, Session& session, const TopicsDelete& arguments)
 
 struct TopicsList {
     bool all = false;  // also the topics of dead letters
+    bool wide = false;
 };
 int topics_list(Fiber& fiber, Session& session, const TopicsList& arguments);
 
 struct GroupsList {
     std::string topic;  // empty: groups of all topics
+    bool wide = false;
 };
 int groups_list(Fiber& fiber, Session& session, const GroupsList& arguments);
 
@@ -99,8 +116,13 @@ int top(Fiber& fiber, Session& session, const Top& arguments);
 
 // columns: leader_id leader_epoch quorum_state
 int leader_get(Fiber& fiber, Session& session);
+struct BrokerStatus {
+    bool wide = false;
+};
 // columns: node_id uptime_s connections version
-int broker_status(Fiber& fiber, Session& session);
+int broker_status(Fiber& fiber, Session& session, const BrokerStatus& arguments);
+
+int cluster_upgrade(Fiber& fiber, Session& session);
 
 struct Produce {
     std::string topic;

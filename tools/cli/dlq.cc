@@ -279,7 +279,8 @@ int dlq_show(Fiber& fiber, Session& session, const DeadLetters& arguments) {
         fmt::print(
             stderr,
             "mortarmq: {} has no open dead letter {} in partition {}: `mortarmq dlq list {}` "
-            "shows them; one that was replayed is read again with a new --group\n",
+            "shows them; one that was replayed is read again with a new --group, "
+            "unless retention has removed it\n",
             reader.topic(), arguments.sequence, arguments.partition, reader.topic());
         return EXIT_REFUSED;
     }

@@ -65,9 +65,13 @@ int groups_list(Fiber& fiber, Session& session, const GroupsList& arguments) {
         rows.push_back({{"group", group.at("group")},
                         {"topic", group.at("topic")},
                         {"lag", group.at("lag")},
-                        {"state", group.at("state")}});
+                        {"state", group.at("state")},
+                        {"parked", field_or_null(group, "parked")},
+                        {"expired", field_or_null(group, "expired")}});
     }
-    print_table(session.options, {"group", "topic", "lag", "state"}, rows);
+    std::vector<const char*> columns = {"group", "topic", "lag", "state"};
+    if (arguments.wide) columns.insert(columns.end(), {"parked", "expired"});
+    print_table(session.options, columns, rows);
     return EXIT_DONE;
 }
 
@@ -89,6 +93,11 @@ int groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& argume
         const ordered_json& lag = group.at("lag");
         fmt::print(stderr, "{} has no members now, and is {} messages behind\n", arguments.name,
                    lag.is_null() ? "an unknown number of" : lag.dump());
+    }
+    const ordered_json expired = field_or_null(group, "expired");
+    if (expired.is_number() && expired != 0) {
+        fmt::print(stderr, "{} messages expired before {} settled them\n", expired.dump(),
+                   arguments.name);
     }
     print_table(session.options, {"member", "assignment_epoch", "ownership_epoch", "lag"}, rows);
     return EXIT_DONE;

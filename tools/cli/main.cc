@@ -8,6 +8,7 @@
 #include "tools/cli/cli.h"
 #include "tools/cli/completion.h"
 #include "tools/cli/format.h"
+#include "tools/cli/units.h"
 #include "tools/common/command_line.h"
 #include "tools/common/program.h"
 
@@ -36,6 +37,8 @@ constexpr const char* GLOBAL_OPTIONS_NOTE =
 struct Arguments {
     GlobalOptions global;
     TopicsCreate create;
+    TopicsAlter alter;
+    TopicsPurge purge;
     TopicsDelete remove;
     TopicsList list;
     GroupsList groups_list;
@@ -45,6 +48,7 @@ struct Arguments {
     Consume consume;
     DeadLetters dead_letters;
     Top top;
+    BrokerStatus status;
     std::string shell;  // of `completion`, which needs no broker
     Command command;
 };
@@ -89,8 +93,81 @@ void add_global_options(cmdline::App& app, GlobalOptions& global) {
     app.set_version_flag("--version", "mortarmq " MORTAR_VERSION);
 }
 
+using ParseLimit = mortar::Result<std::uint64_t> (*)(std::string_view);
+
+void add_limit(cmdline::App& command, const char* name, const char* type, ParseLimit parse,
+               std::optional<std::uint64_t>& limit, const char* description) {
+    const auto take = [name, parse, &limit](const std::string& text) {
+        const mortar::Result<std::uint64_t> parsed = parse(text);
+        if (!parsed.ok()) throw cmdline::validation_error(name, parsed.error().detail);
+        limit = *parsed;
+    };
+    command.add_text_option_function(name, take, description)->type_name(type);
+}
+
+// --NAME and --no-NAME.
+void add_switch(cmdline::App& command, const std::string& name, std::optional<bool>& value,
+                const char* description) {
+    // The count is negative for --NAME=false.
+    cmdline::Option* on = command.add_flag_function(
+        "--" + name, [&value](std::int64_t count) { value = count > 0; }, description);
+    command
+        .add_flag_function(
+            "--no-" + name, [&value](std::int64_t count) { value = count <= 0; },
+            "turn --" + name + " off")
+        ->excludes(on);
+}
+
+void add_retention_options(cmdline::App& command, RetentionOptions& retention) {
+    add_limit(command, "--max-age", "DURATION", parse_age_limit_ms, retention.max_age_ms,
+              "remove messages older than this, such as 90s, 30m, 12h or 7d; none for no limit");
+    add_limit(command, "--max-size", "SIZE", parse_size_limit, retention.max_bytes,
+              "remove the oldest messages beyond this size on each node, such as 512MiB or 10GB; "
+              "none for no limit");
+    add_switch(command, "when-settled", retention.when_settled,
+               "remove a message once every group has settled it");
+    add_switch(command, "drop-unsettled", retention.drops_unsettled,
+               "let --max-age and --max-size also remove messages that a group has not settled");
+}
+
+void add_alter_and_purge(cmdline::App& topics, Arguments& arguments) {
+    cmdline::App* alter = topics.add_subcommand("alter", "change a topic's retention");
+    alter->add_option("TOPIC", arguments.alter.name, "topic to change")->required();
+    add_retention_options(*alter, arguments.alter.retention);
+    alter->callback([&arguments] {
+        arguments.command = [&](mortar::Fiber& fiber, Session& session) {
+            return topics_alter(fiber, session, arguments.alter);
+        };
+    });
+    set_examples(
+        alter,
+        "  mortarmq topics alter orders --max-age 7d --max-size 10GiB\n"
+        "  mortarmq topics alter orders --max-age none --when-settled\n"
+        "  mortarmq topics alter orders.dlq --max-age 30d\n"
+        "\nOptions that are not given keep their value. Columns: result (altered), retention.\n");
+
+    cmdline::App* purge = topics.add_subcommand(
+        "purge", "remove a topic's messages and keep the topic and its groups");
+    purge->add_option("TOPIC", arguments.purge.name, "topic to purge")->required();
+    purge->add_flag("--drop-unsettled", arguments.purge.drops_unsettled,
+                    "also remove messages that a group has not settled or has parked");
+    purge->add_flag("--yes", arguments.purge.yes,
+                    "skip the confirmation; required if standard input is not a terminal");
+    purge->callback([&arguments] {
+        arguments.command = [&](mortar::Fiber& fiber, Session& session) {
+            return topics_purge(fiber, session, arguments.purge);
+        };
+    });
+    set_examples(purge,
+                 "  mortarmq topics purge orders             asks for confirmation\n"
+                 "  mortarmq topics purge orders --drop-unsettled --yes\n"
+                 "\nA topic without groups loses all its messages. Columns: result (purged), "
+                 "removed, kept.\n");
+}
+
 void add_topics(cmdline::App& app, Arguments& arguments) {
-    cmdline::App* topics = app.add_subcommand("topics", "create, delete and list topics");
+    cmdline::App* topics =
+        app.add_subcommand("topics", "create, alter, purge, delete and list topics");
     topics->require_subcommand(1, 1);
     set_examples(topics,
                  "  mortarmq topics create orders --partitions 4\n"
@@ -106,6 +183,7 @@ void add_topics(cmdline::App& app, Arguments& arguments) {
         ->add_option("--partitions", arguments.create.partition_count,
                      "number of partitions (default: the broker's partition_default_count)")
         ->range(1, 1024);
+    add_retention_options(*create, arguments.create.retention);
     create->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
             return topics_create(fiber, session, arguments.create);
@@ -114,7 +192,9 @@ void add_topics(cmdline::App& app, Arguments& arguments) {
     set_examples(create,
                  "  mortarmq topics create orders\n"
                  "  mortarmq topics create eu.orders --partitions 16\n"
+                 "  mortarmq topics create logs --max-size 10GiB --drop-unsettled\n"
                  "\nColumns: result (created, existed or mismatch), topic_id.\n");
+    add_alter_and_purge(*topics, arguments);
 
     cmdline::App* remove = topics->add_subcommand(
         "delete", "delete a topic with its messages, dead letters and groups");
@@ -133,6 +213,8 @@ void add_topics(cmdline::App& app, Arguments& arguments) {
 
     cmdline::App* list = topics->add_subcommand("list", "list topics");
     list->add_flag("--all", arguments.list.all, "include the dead-letter topics (NAME.dlq)");
+    list->add_flag("--wide", arguments.list.wide,
+                   "add the columns size, removed, retention and held_by");
     list->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
             return topics_list(fiber, session, arguments.list);
@@ -142,7 +224,9 @@ void add_topics(cmdline::App& app, Arguments& arguments) {
                  "  mortarmq topics list\n"
                  "  mortarmq topics list --all --json\n"
                  "  mortarmq --admin host:7190 topics list   query another node\n"
-                 "\nColumns: name, partitions, state, created_epoch.\n");
+                 "\nColumns: name, partitions, state, created_epoch. held_by is a group that keeps "
+                 "messages beyond\n"
+                 "the topic's age or size limit.\n");
 }
 
 void add_groups(cmdline::App& app, Arguments& arguments) {
@@ -156,6 +240,7 @@ void add_groups(cmdline::App& app, Arguments& arguments) {
     cmdline::App* list = groups->add_subcommand("list", "list consumer groups and their lag");
     list->add_option("--topic", arguments.groups_list.topic, "list only the groups of this topic")
         ->type_name("TOPIC");
+    list->add_flag("--wide", arguments.groups_list.wide, "add the columns parked and expired");
     list->callback([&arguments] {
         arguments.command = [&](mortar::Fiber& fiber, Session& session) {
             return groups_list(fiber, session, arguments.groups_list);
@@ -387,7 +472,13 @@ void add_node(cmdline::App& app, Arguments& arguments) {
     cmdline::App* broker = app.add_subcommand("broker", "query a node");
     broker->require_subcommand(1, 1);
     cmdline::App* status = broker->add_subcommand("status", "show the status of a node");
-    status->callback([&arguments] { arguments.command = mortar::cli::broker_status; });
+    status->add_flag("--wide", arguments.status.wide,
+                     "add the columns format, free, total and disk (ok, full or failing)");
+    status->callback([&arguments] {
+        arguments.command = [&](mortar::Fiber& fiber, Session& session) {
+            return broker_status(fiber, session, arguments.status);
+        };
+    });
     for (cmdline::App* command : {leader, get}) {
         set_examples(
             command,
@@ -402,6 +493,23 @@ void add_node(cmdline::App& app, Arguments& arguments) {
                      "  mortarmq broker status\n"
                      "  mortarmq --admin host:7190 broker status --json\n"
                      "\nColumns: node_id, uptime_s, connections, version.\n");
+    }
+}
+
+void add_cluster(cmdline::App& app, Arguments& arguments) {
+    cmdline::App* cluster = app.add_subcommand("cluster", "manage the whole cluster");
+    cluster->require_subcommand(1, 1);
+    cmdline::App* upgrade = cluster->add_subcommand(
+        "upgrade", "raise the storage format; this ends rollback to release 0.1.0");
+    upgrade->callback([&arguments] { arguments.command = cluster_upgrade; });
+    for (cmdline::App* command : {cluster, upgrade}) {
+        set_examples(command,
+                     "  mortarmq cluster upgrade\n"
+                     "\nRetention and purge need storage format 2. Every node must be up and run "
+                     "this release. The upgrade\n"
+                     "cannot be undone: release 0.1.0 cannot read the data afterwards. Running it "
+                     "again changes nothing.\n"
+                     "\nColumns: result (upgraded), format.\n");
     }
 }
 
@@ -516,6 +624,7 @@ int main(int argc, char** argv) {
     add_consume(app, arguments);
     add_dlq(app, arguments);
     add_node(app, arguments);
+    add_cluster(app, arguments);
     add_top(app, arguments);
     add_completion(app, arguments);
     const auto finish = [](int exit_code) {

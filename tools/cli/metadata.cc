@@ -10,7 +10,8 @@
 
 namespace mortar::cli {
 
-int confirm_deletion(const std::string& name, const std::string& what_goes, bool is_sure) {
+int confirm_deletion(const std::string& name, const std::string& what_goes, bool is_sure,
+                     const char* verb) {
     if (!is_sure && isatty(STDIN_FILENO) != 1) {
         fmt::print(stderr,
                    "mortarmq: nothing was deleted: nobody can be asked, the standard input is not "
@@ -19,11 +20,11 @@ int confirm_deletion(const std::string& name, const std::string& what_goes, bool
     }
     fmt::print(stderr, "{}\n", what_goes);
     if (is_sure) return EXIT_DONE;
-    fmt::print(stderr, "type the name again to delete it: ");
+    fmt::print(stderr, "type the name again to {} it: ", verb);
     std::string typed;
     std::getline(std::cin, typed);
     if (typed == name) return EXIT_DONE;
-    fmt::print(stderr, "mortarmq: not deleted\n");
+    fmt::print(stderr, "mortarmq: not {}d\n", verb);
     return EXIT_ARGUMENTS;
 }
 

@@ -10,7 +10,8 @@
 namespace mortar::cli {
 
 // EXIT_DONE when it may be deleted; else it has said why not. what_goes: a sentence for whoever is asked. is_sure: --yes.
-int confirm_deletion(const std::string& name, const std::string& what_goes, bool is_sure);
+int confirm_deletion(const std::string& name, const std::string& what_goes, bool is_sure,
+                     const char* verb = "delete");
 
 // Calls body with a link to the leader that is up, and closes it; the exit code of body, or of there being no broker.
 int with_link(Fiber& fiber, Session& session, const std::function<int(client::Link&)>& body);

@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 
 #include <cstdio>
-#include <initializer_list>
+#include <vector>
 
 #include "tools/cli/admin_stats.h"
 #include "tools/cli/table.h"
@@ -12,14 +12,32 @@ namespace mortar::cli {
 namespace {
 using nlohmann::ordered_json;
 
+ordered_json disk_state(const ordered_json& node, const ordered_json& storage) {
+    if (field_or_null(storage, "failing") == true) return "failing";
+    if (field_or_null(node, "disk_full") == true) return "full";
+    return storage.is_null() ? ordered_json() : ordered_json("ok");
+}
+
+void add_storage(ordered_json& row, const ordered_json& node, bool is_json) {
+    const ordered_json storage = field_or_null(node, "storage");
+    for (const char* name : {"format", "free_bytes", "total_bytes"})
+        row[name] = field_or_null(storage, name);
+    row["disk"] = disk_state(node, storage);
+    if (is_json) return;
+    row["free"] = size_column(field_or_null(storage, "free_bytes"));
+    row["total"] = size_column(field_or_null(storage, "total_bytes"));
+}
+
 // What a node does not know, as the leader during an election, is null in JSON and - in a column.
-int print_node(Fiber& fiber, Session& session, std::initializer_list<const char*> columns) {
+int print_node(Fiber& fiber, Session& session, const std::vector<const char*>& columns,
+               bool with_storage) {
     const AdminPage page = ask_admin(fiber, session, "node=self", "node");
     if (const auto* refusal = std::get_if<AdminRefusal>(&page)) return report(*refusal);
     const ordered_json& node = std::get<ordered_json>(page).at("node");
     ordered_json row;
     for (const char* column : columns)
-        row[column] = node.contains(column) ? node.at(column) : ordered_json();
+        row[column] = field_or_null(node, column);
+    if (with_storage) add_storage(row, node, session.options.json);
     // Not a column: those are frozen. Why there is no leader, with its number in the registry (0x600b, 0x600c).
     const bool has_leader = node.contains("leader_id") && !node.at("leader_id").is_null();
     const std::string trouble = has_leader ? std::string() : node.value("trouble", std::string());
@@ -36,11 +54,14 @@ int print_node(Fiber& fiber, Session& session, std::initializer_list<const char*
 }  // namespace
 
 int leader_get(Fiber& fiber, Session& session) {
-    return print_node(fiber, session, {"leader_id", "leader_epoch", "quorum_state"});
+    return print_node(fiber, session, {"leader_id", "leader_epoch", "quorum_state"}, false);
 }
 
-int broker_status(Fiber& fiber, Session& session) {
-    return print_node(fiber, session, {"node_id", "uptime_s", "connections", "version"});
+int broker_status(Fiber& fiber, Session& session, const BrokerStatus& arguments) {
+    std::vector<const char*> columns = {"node_id", "uptime_s", "connections", "version"};
+    if (arguments.wide && !session.options.json)
+        columns.insert(columns.end(), {"format", "free", "total", "disk"});
+    return print_node(fiber, session, columns, true);
 }
 
 }  // namespace mortar::cli

@@ -8,6 +8,8 @@
 #include <cstdlib>
 #include <vector>
 
+#include "tools/cli/units.h"
+
 namespace mortar::cli {
 
 namespace {
@@ -31,7 +33,12 @@ std::string as_column(const ordered_json& value) {
     return value.is_string() ? value.get<std::string>() : value.dump();
 }
 
-void print_table(const GlobalOptions& options, std::initializer_list<const char*> columns,
+ordered_json size_column(const ordered_json& bytes) {
+    if (!bytes.is_number_unsigned()) return nullptr;
+    return rounded_size_text(bytes.get<std::uint64_t>());
+}
+
+void print_table(const GlobalOptions& options, const std::vector<const char*>& columns,
                  const ordered_json& rows) {
     if (options.json) {
         fmt::print("{}\n", rows.dump());

@@ -1,13 +1,12 @@
-// topics: create, delete and list. Creating and deleting go over the wire, listing asks the admin server.
+// topics: create and delete, over the wire.
 #include <fmt/format.h>
 
 #include <cstdio>
+#include <nlohmann/json.hpp>
 
 #include "core/client/admin.h"
 #include "core/meta/catalog.h"
-#include "tools/cli/admin_stats.h"
 #include "tools/cli/metadata.h"
-#include "tools/cli/table.h"
 
 namespace mortar::cli {
 
@@ -22,17 +21,63 @@ void print_result(const Session& session, const std::string& result, std::uint16
     }
 }
 
+// The policy is a second request, which can fail after the topic was created.
+int set_first_policy(Fiber& fiber, Session& session, client::Link& link,
+                     const TopicsCreate& arguments, TopicId topic_id) {
+    print_result(session, "created", topic_id.value);
+    const RetentionPolicy policy = arguments.retention.applied_to({});
+    if (policy.keeps_everything()) return EXIT_DONE;
+    const Result<wire::ManageResult> altered =
+        client::manage(fiber, session.env, link, arguments.name,
+                       {wire::ManageAction::ALTER, arguments.retention.fields(), policy},
+                       session.connect_deadline());
+    if (altered.ok()) return EXIT_DONE;
+    const int exit_code = report(altered.error());
+    fmt::print(stderr,
+               "mortarmq: {0} was created, but {1}; set it with `mortarmq topics alter {0}`\n",
+               arguments.name,
+               altered.is(ErrorCode::UPGRADE_REQUIRED) ? "without retention"
+                                                       : "its retention may not be set");
+    return exit_code;
+}
+
+// `create` never changes an existing topic: a policy could remove messages that somebody relies on.
+int compare_policy(Fiber& fiber, Session& session, client::Link& link,
+                   const TopicsCreate& arguments, TopicId topic_id) {
+    RetentionPolicy present;
+    if (arguments.retention.fields() != 0) {
+        const Result<wire::ManageResult> found =
+            client::manage(fiber, session.env, link, arguments.name, {wire::ManageAction::DESCRIBE},
+                           session.connect_deadline());
+        // An older broker keeps everything.
+        if (!found.ok() && !found.is(ErrorCode::UPGRADE_REQUIRED)) return report(found.error());
+        if (found.ok()) present = found->policy;
+    }
+    const bool matches = arguments.retention.applied_to(present) == present;
+    print_result(session, matches ? "existed" : "mismatch", topic_id.value);
+    if (matches) return EXIT_DONE;
+    fmt::print(stderr,
+               "mortarmq: {0} exists with retention {1}, and was not changed; `mortarmq topics "
+               "alter {0}` changes it\n",
+               arguments.name, policy_text(present));
+    return EXIT_REFUSED;
+}
+
 }  // namespace
 
 int topics_create(Fiber& fiber, Session& session, const TopicsCreate& arguments) {
+    if (drops_without_limit(arguments.retention.applied_to({}))) {
+        fmt::print(stderr, "mortarmq: --drop-unsettled needs --max-age or --max-size\n");
+        return EXIT_ARGUMENTS;
+    }
     return with_link(fiber, session, [&](client::Link& link) {
         const MonoTime deadline = session.connect_deadline();
         Result<client::TopicInfo> created = client::create_topic(
             fiber, session.env, link, arguments.name, arguments.partition_count, deadline);
         if (created.ok()) {
-            print_result(session, created->existed ? "existed" : "created",
-                         created->topic_id.value);
-            return EXIT_DONE;
+            return created->existed
+                       ? compare_policy(fiber, session, link, arguments, created->topic_id)
+                       : set_first_policy(fiber, session, link, arguments, created->topic_id);
         }
         if (created.is(ErrorCode::TOPIC_EXISTS_MISMATCH)) {
             Result<client::TopicInfo> found =
@@ -61,22 +106,6 @@ int topics_delete(Fiber& fiber, Session& session, const TopicsDelete& arguments)
         print_result(session, "not_found", 0);
         return EXIT_REFUSED;
     });
-}
-
-int topics_list(Fiber& fiber, Session& session, const TopicsList& arguments) {
-    const AdminPage topics = ask_admin_for_all(fiber, session, "topic", "topics");
-    if (const auto* refusal = std::get_if<AdminRefusal>(&topics)) return report(*refusal);
-    ordered_json rows = ordered_json::array();
-    for (const ordered_json& topic : std::get<ordered_json>(topics)) {
-        const std::string name = topic.at("topic");
-        if (name.ends_with(DLQ_SUFFIX) && !arguments.all) continue;
-        rows.push_back({{"name", name},
-                        {"partitions", topic.at("partitions")},
-                        {"state", topic.at("state")},
-                        {"created_epoch", topic.at("created_epoch")}});
-    }
-    print_table(session.options, {"name", "partitions", "state", "created_epoch"}, rows);
-    return EXIT_DONE;
 }
 
 }  // namespace mortar::cli

@@ -207,6 +207,12 @@ Option* App::add_option_function(const std::string& name, const std::function<vo
     return wrap(app_->add_option_function<int>(name, take, description));
 }
 
+Option* App::add_text_option_function(const std::string& name,
+                                      const std::function<void(const std::string&)>& take,
+                                      const std::string& description) {
+    return wrap(app_->add_option_function<std::string>(name, take, description));
+}
+
 Option* App::add_flag(const std::string& name, bool& value, const std::string& description) {
     return wrap(app_->add_flag(name, value, description));
 }

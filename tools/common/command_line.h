@@ -83,6 +83,9 @@ class App {
     Option* add_option(const std::string& name, T& value, const std::string& description);
     Option* add_option_function(const std::string& name, const std::function<void(int)>& take,
                                 const std::string& description);
+    Option* add_text_option_function(const std::string& name,
+                                     const std::function<void(const std::string&)>& take,
+                                     const std::string& description);
     Option* add_flag(const std::string& name, bool& value, const std::string& description);
     Option* add_flag_function(const std::string& name, std::function<void(std::int64_t)> take,
                               const std::string& description);

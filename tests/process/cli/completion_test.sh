@@ -80,7 +80,7 @@ expect() {
     done
 }
 expect "mortarmq gr" "groups "
-expect "mortarmq topics " "create delete list "
+expect "mortarmq topics " "alter create delete list purge "
 expect "mortarmq --json groups " "delete describe list "
 expect "mortarmq groups describe " "billing "
 expect "mortarmq consume orders --group " "billing "

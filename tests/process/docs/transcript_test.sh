@@ -39,8 +39,8 @@ mkdir "$work/folder"
 # Times, versions, ports, what is random or just then under way differ from run to run.
 stable() {
     sed -E -e 's/\b[0-9]{13}\b/TIME/g' -e 's/\b[0-9]+ (ms|us)\b/N \1/g' -e 's/\b[0-9]+\.[0-9]+\.[0-9]+\b/VERSION/g' \
-        -e 's/\b[0-9a-f]{64}\b/RANDOM/g' -e 's/"(uptime_s|connections|in_flight)":[0-9]+/"\1":N/g' \
-        -e 's/^([0-9]+)	[0-9]+	[0-9]+	VERSION$/\1	N	N	VERSION/' \
+        -e 's/\b[0-9a-f]{64}\b/RANDOM/g' -e 's/"(uptime_s|connections|in_flight|free_bytes|total_bytes)":[0-9]+/"\1":N/g' \
+        -e 's/^([0-9]+)	[0-9]+	[0-9]+	VERSION(	|$)/\1	N	N	VERSION\2/' -e 's/\b[0-9]+\.[0-9][MGT]iB\b/SPACE/g' \
         -e "s/$addr/127.0.0.1:7188/g; s/$admin/127.0.0.1:7190/g" "$1"
 }
 diff -u --label "$2" --label seen <(stable "$work/shown") <(stable "$work/seen")

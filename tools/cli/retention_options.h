@@ -1,0 +1,30 @@
+// A topic's retention policy on the command line: the options that change it, and how it is printed.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "core/base/retention_policy.h"
+
+namespace mortar::cli {
+
+// An option that was not given leaves its part of the policy as it is.
+struct RetentionOptions {
+    std::optional<std::uint64_t> max_age_ms;  // 0: no limit
+    std::optional<std::uint64_t> max_bytes;   // 0: no limit
+    std::optional<bool> when_settled;
+    std::optional<bool> drops_unsettled;
+
+    // The wire::ALTER_ bits of the options that were given.
+    std::uint8_t fields() const;
+    RetentionPolicy applied_to(RetentionPolicy policy) const;
+};
+
+// Such a policy does nothing today, and would drop messages by surprise once somebody adds a limit.
+bool drops_without_limit(const RetentionPolicy& policy);
+
+// Such as max-age=7d,when-settled; none for a policy that keeps everything.
+std::string policy_text(const RetentionPolicy& policy);
+
+}  // namespace mortar::cli

@@ -9,6 +9,11 @@ add_test(NAME process.cli_cluster COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/cli_
 set_tests_properties(process.cli_cluster PROPERTIES TIMEOUT 300)
 add_test(NAME process.dlq COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/dlq_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dlq PROPERTIES TIMEOUT 300)
+foreach(scenario arguments when_settled size_limit age_limit held purge in_flight dead_letters upgrade older_broker)
+  add_test(NAME process.retention_${scenario} COMMAND ${OWN_NETWORK}
+    ${PROCESS_DIR}/cli/retention_test.py ${CMAKE_BINARY_DIR}/bin ${scenario})
+  set_tests_properties(process.retention_${scenario} PROPERTIES TIMEOUT 300 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+endforeach()
 add_test(NAME process.dump COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/dump_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dump PROPERTIES TIMEOUT 300)
 

@@ -32,12 +32,12 @@ class LocalBroker:
         self.address, self.peer, self.admin, self.websocket = (f"127.0.0.1:{port}" for port in free_ports(4))
         self.process = None
 
-    def start(self, **options):
+    def start(self, *arguments, **options):
         config = self.root / "broker.json"
         settings = {"listen_client": self.address, "listen_peer": self.peer, "listen_admin": self.admin}
         config.write_text(json.dumps({**settings, **options, "listen_ws": self.websocket, "data_dir": str(self.data)}))
         with self.log.open("a") as log:
-            command = [self.programs / "mortarmqd", "--config", config]
+            command = [self.programs / "mortarmqd", "--config", config, *arguments]
             if self.descriptor_limit:
                 command = ["prlimit", f"--nofile={self.descriptor_limit}", *command]
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
@@ -67,6 +67,6 @@ class LocalBroker:
         with opener.open(f"http://{self.admin}{path}", timeout=10) as response:
             return json.load(response)
 
-    def cli(self, *arguments, check=True):
+    def cli(self, *arguments, check=True, stdin=""):
         command = [self.programs / "mortarmq", "--addr", self.address, "--admin", self.admin, *arguments]
-        return subprocess.run(command, check=check, capture_output=True, text=True, timeout=60)
+        return subprocess.run(command, check=check, input=stdin, capture_output=True, text=True, timeout=60)

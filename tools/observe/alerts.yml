@@ -59,3 +59,36 @@ groups:
           severity: warning
         annotations:
           summary: "Messages of {{ $labels.topic }} die: mortarmq dlq list {{ $labels.topic }} shows them."
+
+      # Four times the broker's watermark.
+      - alert: MortarmqDiskLow
+        expr: mortarmq_disk_free_bytes < 0.2 * mortarmq_disk_size_bytes or mortarmq_disk_free_bytes < 1024 * 1024 * 1024
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is running out of disk space. Publishing stops below 5% or 256 MiB free; mortarmq topics list --wide --all shows what uses it."
+
+      # The watermark of core/produce/admission.h.
+      - alert: MortarmqDiskFull
+        expr: mortarmq_disk_free_bytes < 0.05 * mortarmq_disk_size_bytes or mortarmq_disk_free_bytes < 256 * 1024 * 1024
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is below the watermark: as leader it accepts no messages. Purge or delete topics, or add space."
+
+      # The gauge falls back to 0 a few seconds after a failure.
+      - alert: MortarmqDiskFailing
+        expr: max_over_time(mortarmq_disk_failing[10m]) == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "A write or sync failed on {{ $labels.instance }}. Check its disk and its log."
+
+      - alert: MortarmqMessagesExpiring
+        expr: sum by (job, topic, group) (increase(mortarmq_group_messages_expired_total[10m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Retention removed messages of {{ $labels.topic }} before group {{ $labels.group }} settled them."

@@ -123,3 +123,74 @@ tests:
             exp_annotations:
               summary: "Messages of orders die: mortarmq dlq list orders shows them."
       - {eval_time: 25m, alertname: MortarmqDeadLetters, exp_alerts: []}
+
+  - name: a large and a small disk fill up, and a third has room
+    interval: 30s
+    input_series:
+      - series: 'mortarmq_disk_size_bytes{job="mortarmq", instance="n1"}'
+        values: '100e9x60'
+      - series: 'mortarmq_disk_free_bytes{job="mortarmq", instance="n1"}'
+        values: '30e9x9 19e9x19 4e9x30'
+      - series: 'mortarmq_disk_size_bytes{job="mortarmq", instance="n2"}'
+        values: '2e9x60'
+      - series: 'mortarmq_disk_free_bytes{job="mortarmq", instance="n2"}'
+        values: '1.5e9x9 0.9e9x19 0.2e9x30'
+      - series: 'mortarmq_disk_size_bytes{job="mortarmq", instance="n3"}'
+        values: '100e9x60'
+      - series: 'mortarmq_disk_free_bytes{job="mortarmq", instance="n3"}'
+        values: '21e9x60'
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MortarmqDiskLow, exp_alerts: []}
+      - eval_time: 11m
+        alertname: MortarmqDiskLow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, instance: n1}
+            exp_annotations:
+              summary: "n1 is running out of disk space. Publishing stops below 5% or 256 MiB free; mortarmq topics list --wide --all shows what uses it."
+          - exp_labels: {severity: warning, job: mortarmq, instance: n2}
+            exp_annotations:
+              summary: "n2 is running out of disk space. Publishing stops below 5% or 256 MiB free; mortarmq topics list --wide --all shows what uses it."
+      - {eval_time: 14m, alertname: MortarmqDiskFull, exp_alerts: []}
+      - eval_time: 16m
+        alertname: MortarmqDiskFull
+        exp_alerts:
+          - exp_labels: {severity: critical, job: mortarmq, instance: n1}
+            exp_annotations:
+              summary: "The disk of n1 is below the watermark: as leader it accepts no messages. Purge or delete topics, or add space."
+          - exp_labels: {severity: critical, job: mortarmq, instance: n2}
+            exp_annotations:
+              summary: "The disk of n2 is below the watermark: as leader it accepts no messages. Purge or delete topics, or add space."
+
+  - name: one scrape sees a disk failure
+    interval: 30s
+    input_series:
+      - series: 'mortarmq_disk_failing{job="mortarmq", instance="n1"}'
+        values: '0x9 1 0x50'
+      - series: 'mortarmq_disk_failing{job="mortarmq", instance="n2"}'
+        values: '0x60'
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MortarmqDiskFailing, exp_alerts: []}
+      - eval_time: 9m
+        alertname: MortarmqDiskFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, job: mortarmq, instance: n1}
+            exp_annotations:
+              summary: "A write or sync failed on n1. Check its disk and its log."
+      - {eval_time: 20m, alertname: MortarmqDiskFailing, exp_alerts: []}
+
+  - name: messages expire for one group, and did so long ago for another
+    interval: 30s
+    input_series:
+      - series: 'mortarmq_group_messages_expired_total{job="mortarmq", instance="n1", topic="logs", group="slow"}'
+        values: '0x20 50x40'
+      - series: 'mortarmq_group_messages_expired_total{job="mortarmq", instance="n1", topic="logs", group="fast"}'
+        values: '9x60'
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MortarmqMessagesExpiring, exp_alerts: []}
+      - eval_time: 12m
+        alertname: MortarmqMessagesExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, topic: logs, group: slow}
+            exp_annotations:
+              summary: "Retention removed messages of logs before group slow settled them."
+      - {eval_time: 25m, alertname: MortarmqMessagesExpiring, exp_alerts: []}

@@ -40,20 +40,24 @@ TEST(Stats, answers_each_filter) {
     EXPECT_EQ(
         answer_admin(state, "GET", "/stats?topic=t5").body,
         R"({"topics":[{"topic":"t5","topic_id":5,"partitions":2,"state":"quarantined","created_epoch":3,)"
-        R"("committed":18,"partition_list":[{"partition":0,"last_seq":10,"commit_seq":9,"depth":4,)"
-        R"("write_count":7,"sync_count":6,"message_bytes":50,"non_idempotent":0,"state":"active"},)"
+        R"("committed":18,)"
+        R"("size_bytes":0,"removed":0,"retention":{"max_age_ms":null,"max_bytes":null,"when_settled":false,)"
+        R"("drop_unsettled":false,"held_by":null},"partition_list":[{"partition":0,"last_seq":10,"commit_seq":9,"depth":4,)"
+        R"("write_count":7,"sync_count":6,"message_bytes":50,"non_idempotent":0,"state":"active","first_seq":1,"size_bytes":0},)"
         R"({"partition":1,"last_seq":10,"commit_seq":9,"depth":4,)"
-        R"("write_count":7,"sync_count":6,"message_bytes":50,"non_idempotent":0,"state":"quarantined"}]}]})");
+        R"("write_count":7,"sync_count":6,"message_bytes":50,"non_idempotent":0,"state":"quarantined","first_seq":1,"size_bytes":0}]}]})");
     EXPECT_EQ(
         answer_admin(state, "GET", "/stats?partition=t1/1").body,
         R"({"topic":"t1","topic_id":1,"partitions":2,"state":"active","created_epoch":3,)"
-        R"("committed":18,"partition_list":[{"partition":1,"last_seq":10,"commit_seq":9,"depth":4,)"
-        R"("write_count":7,"sync_count":6,"message_bytes":50,"non_idempotent":0,"state":"active"}]})");
+        R"("committed":18,)"
+        R"("size_bytes":0,"removed":0,"retention":{"max_age_ms":null,"max_bytes":null,"when_settled":false,)"
+        R"("drop_unsettled":false,"held_by":null},"partition_list":[{"partition":1,"last_seq":10,"commit_seq":9,"depth":4,)"
+        R"("write_count":7,"sync_count":6,"message_bytes":50,"non_idempotent":0,"state":"active","first_seq":1,"size_bytes":0}]})");
     EXPECT_EQ(
         answer_admin(state, "GET", "/stats?group=%67").body,
         R"({"groups":[{"group":"g","group_id":1,"topic":"t1","lag":4,"state":"stable","membership_epoch":0,)"
         R"("assignment_epoch":0,"members":[17],"acknowledged":0,"dropped":0,"dead_letters":0,)"
-        R"("parked":0,"retries":0,"stalled":false,"in_flight":2,"waiting_retry":0,"not_yet_settled":0,"partition_list":[{"partition":0,"owner":17,)"
+        R"("parked":0,"retries":0,"stalled":false,"in_flight":2,"waiting_retry":0,"not_yet_settled":0,"expired":0,"partition_list":[{"partition":0,"owner":17,)"
         R"("ownership_epoch":1,"ack_floor":5,"lag":4,"in_flight":2,"parked":1}],)"
         R"("parked_list":[{"partition":0,"sequence":3,"reason":"path_overflow"}]}]})");
     EXPECT_EQ(
@@ -126,7 +130,7 @@ TEST(Stats, of_a_partition_that_is_not_open_are_null) {
     EXPECT_NE(
         topic.find(
             R"({"partition":0,"last_seq":null,"commit_seq":null,"depth":null,)"
-            R"("write_count":0,"sync_count":0,"message_bytes":0,"non_idempotent":0,"state":"closed"})"),
+            R"("write_count":0,"sync_count":0,"message_bytes":0,"non_idempotent":0,"state":"closed","first_seq":1,"size_bytes":0})"),
         std::string::npos)
         << topic;
     const std::string group = answer_admin(state, "GET", "/stats?group=g").body;

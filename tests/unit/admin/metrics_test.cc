@@ -148,6 +148,27 @@ mortarmq_group_retries_total{topic="a\"b\\c",group="q\"\\"} 11
 mortarmq_e2e_latency_ms{quantile="p50"} 50.069
 mortarmq_e2e_latency_ms{quantile="p90"} 90.177
 mortarmq_e2e_latency_ms{quantile="p99"} 99.090
+# HELP mortarmq_disk_free_bytes Free space on this node's data volume.
+# TYPE mortarmq_disk_free_bytes gauge
+# HELP mortarmq_disk_size_bytes Size of this node's data volume.
+# TYPE mortarmq_disk_size_bytes gauge
+# HELP mortarmq_disk_failing 1 if a write or sync has just failed on this node, else 0.
+# TYPE mortarmq_disk_failing gauge
+# HELP mortarmq_storage_format Storage format of the cluster.
+# TYPE mortarmq_storage_format gauge
+# HELP mortarmq_topic_size_bytes Size of the topic's segments on the leader.
+# TYPE mortarmq_topic_size_bytes gauge
+mortarmq_topic_size_bytes{topic="orders"} 0
+mortarmq_topic_size_bytes{topic="a\"b\\c"} 0
+# HELP mortarmq_topic_messages_removed_total Messages removed by retention or a purge.
+# TYPE mortarmq_topic_messages_removed_total counter
+mortarmq_topic_messages_removed_total{topic="orders"} 0
+mortarmq_topic_messages_removed_total{topic="a\"b\\c"} 0
+# HELP mortarmq_group_messages_expired_total Messages removed before the group had settled them.
+# TYPE mortarmq_group_messages_expired_total counter
+mortarmq_group_messages_expired_total{topic="orders",group="billing"} 0
+mortarmq_group_messages_expired_total{topic="orders",group="audit"} 0
+mortarmq_group_messages_expired_total{topic="a\"b\\c",group="q\"\\"} 0
 )");
 }
 
@@ -206,7 +227,7 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     });
     const std::string text = page();
     is_done = true;
-    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 30 + 4 + 100 * 5 + 100 * 100 * 2);
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 44 + 4 + 100 * 7 + 100 * 100 * 2);
     EXPECT_LE(at_once_max, 30u);
 }
 

@@ -65,6 +65,7 @@ sort "$work/out" | cmp -s - "$work/twice" || fail "a replayed message is not wha
 reject 6
 listed 6 2
 kill_broker
-"$bin/mortarmq-dump" "$work"/data/topics/2/*/*.seg >"$work/out"
+"$bin/mortarmq-dump" "$work/data" >"$work/dump" || fail "the dump of the data directory"
+sed -n '\|^# .*/topics/2/|,/^end log/p' "$work/dump" >"$work/out"
 [ "$(grep -c 'kind=dead_letter.* death=.* death=' "$work/out")" -eq 6 ] || fail "the dump shows no letters of two deaths"
 exit $status

@@ -19,7 +19,7 @@ dump() {
     code=$?
 }
 data_files() {
-    find "$work/data/topics" "$work/data/metadata" "$work/data/replica" -type f | LC_ALL=C sort
+    find "$work"/data/{topics,metadata,replica,journal} -type f -not -name reserve | LC_ALL=C sort
 }
 # The byte of file $1 at offset $2 becomes another one.
 flip() {
@@ -45,6 +45,9 @@ for file in $(data_files); do
     [ $code -eq 0 ] || fail "${file#"$work"/} of a stopped broker: exit $code"
     grep -q DAMAGE "$work/out" && fail "${file#"$work"/} of a stopped broker shows damage"
 done
+dump "$work/data"
+[ $code -eq 0 ] || fail "the directory of a stopped broker: exit $code"
+[ "$(grep -c '^record.* kind=client' "$work/out")" -eq 3000 ] || fail "the directory does not show each message once"
 segment=$(data_files | grep '\.seg$' | xargs ls -S | head -n 1)
 dump "$segment"
 grep -q 'value=' "$work/out" && fail "values are printed unasked"
@@ -60,6 +63,8 @@ for file in $(data_files); do
         # Each batch begins a sector, and what lies between says nothing: a byte of the first record.
         *.mml) offsets="0 540" ;;
         */topics/65535/*.seg) offsets="0 40" ;;
+        # Only the header, because a clean stop leaves no rounds.
+        *.jnl) offsets="0 9 32" ;;
         # The last 8 bytes of an entry are not used.
         *.idx) offsets="0 9 $((size - 9))" ;;
         *) offsets="0 9 $((size / 2)) $((size - 1))" ;;
@@ -74,8 +79,8 @@ for file in $(data_files); do
     cmp -s "$file" "${file/"$work/data"/"$work/sound"}" || fail "the test did not restore ${file#"$work"/}"
 done
 
-# A version of tomorrow: the byte behind the magic of 4.
-for file in "$segment" $(data_files | grep -v '\.seg$\|\.idx$'); do
+# A version of tomorrow: the byte behind the magic of 4. The journal's files have it elsewhere; see dump_directory_test.py.
+for file in "$segment" $(data_files | grep -v '\.seg$\|\.idx$\|/journal/'); do
     printf '\x63' | dd of="$file" bs=1 seek=4 conv=notrunc status=none
     dump "$file"
     [ $code -eq 3 ] || fail "${file#"$work"/} of version 99: exit $code"
@@ -94,14 +99,18 @@ code=$?
 
 start_broker || exit 3
 seq 1 20000 >"$work/lines"
-mq produce orders "$work/lines" >/dev/null 2>&1 &
+mq produce orders "$work/lines" --ack-log "$work/acks" >/dev/null 2>&1 &
 producer_pid=$!
 disown "$producer_pid"
-sleep 0.3
+wait_until 60 test -s "$work/acks" || fail "nothing is acknowledged"
 kill_broker
 kill -9 "$producer_pid" 2>/dev/null
 for file in $(data_files); do
     dump "$file"
     [ $code -eq 0 ] || [ $code -eq 1 ] || fail "${file#"$work"/} after kill -9: exit $code"
 done
+dump "$work/data"
+[ $code -eq 0 ] || fail "the directory after kill -9: exit $code"
+[ "$(grep -c '^record.* kind=client' "$work/out")" -ge $((3000 + $(acked_count "$work/acks"))) ] ||
+    fail "the directory after kill -9 lacks acknowledged messages"
 exit $status

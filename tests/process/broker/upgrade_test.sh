@@ -49,6 +49,7 @@ find_all() {
 # formats FOLDER...: `magic version` of all files, the highest of each; logs have the version of a record's head behind it.
 formats() {
     find "$@" -type f -not -path '*/auth/*' | while read -r file; do
+        [ "${file##*/}" != identity ] || awk 'NR == 1 { print "identity", $3 }' "$file"
         head -c 6 "$file" | tr '\0' ' ' | LC_ALL=C grep -qa '^MM' || continue
         read -r version head < <(od -An -tu1 -j 4 -N 2 "$file")
         case "$(head -c 4 "$file")" in MMQS | MMML) version=$version.$head ;; esac
@@ -65,8 +66,9 @@ judge_rollback() {
     done <"$work/then"
 }
 
-last=$(ls "$frozen" | sort -V | tail -n 1)
-for version in $(ls "$frozen" | sort -V); do
+releases=$(cd "$frozen" && ls -d [0-9]* | sort -V)
+last=$(tail -n 1 <<<"$releases")
+for version in $releases; do
     work=$root/$version-one nodes=1
     mkdir "$work" && tar -xzf "$frozen/$version/one.tar.gz" -C "$work" || exit 3
     formats "$work/data" >"$work/then"

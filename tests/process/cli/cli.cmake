@@ -16,6 +16,8 @@ foreach(scenario arguments when_settled size_limit age_limit held purge in_fligh
 endforeach()
 add_test(NAME process.dump COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/dump_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dump PROPERTIES TIMEOUT 300)
+add_test(NAME process.dump_directory COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/dump_directory_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.dump_directory PROPERTIES TIMEOUT 300)
 
 # Those of the contract that are built.
 foreach(program mortarmqd mortarmq sim mortarmq-bench mortarmq-hash-token mortarmq-dump mqtt_pub mqtt_sub mqtt-bridge)

@@ -26,6 +26,8 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0  # process.rolling_upgrade builds the first release
       - uses: ./.github/actions/prepare
         with:
           preset: release-and-asan

@@ -35,7 +35,8 @@ class Node:
         self.id, self.data, self.process = self.config["node_id"], directory / "data", None
 
     def start(self):
-        environment = os.environ | {"LD_PRELOAD": str(self.library), "MORTAR_HOLD_WRITES": str(self.directory / "hold")}
+        holding = {"LD_PRELOAD": str(self.library), "MORTAR_HOLD_WRITES": str(self.directory / "hold")}
+        environment = os.environ | (holding if self.library else {})
         with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen([self.broker, "--config", self.directory / "broker.json"], env=environment,
                                             stdin=subprocess.DEVNULL, stdout=log, stderr=log)
@@ -188,7 +189,7 @@ def publish_with_writes_held(cluster, a, b, c, topic, value):
 def temporary_cluster(programs, library):
     """Leaves no process or file behind. After a failure it prints the end of each node's log."""
     with tempfile.TemporaryDirectory() as directory:
-        cluster = Cluster(Path(directory), Path(programs).resolve(), Path(library).resolve())
+        cluster = Cluster(Path(directory), Path(programs).resolve(), library and Path(library).resolve())
         try:
             yield cluster
         except Exception:

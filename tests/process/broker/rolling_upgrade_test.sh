@@ -1,0 +1,35 @@
+#!/bin/bash
+# rolling_upgrade: builds the broker of release 0.1.0 from the git history, once, and runs rolling_upgrade.py with it.
+set -uo pipefail
+# shellcheck source=../lib/common.sh
+. "$(dirname "$0")/../lib/common.sh"
+release=6fef30c
+
+usage() {
+    cat <<'TXT'
+usage: rolling_upgrade_test.sh BUILD_DIRECTORY
+
+  The release is built in BUILD_DIRECTORY/released. If MORTAR_RELEASED_BIN is set, it names a directory with the release's
+  mortarmqd, and nothing is built. Exit 77 if there is neither that nor the git history.
+
+example: MORTAR_RELEASED_BIN=/opt/mortarmq-0.1.0/bin rolling_upgrade_test.sh build
+TXT
+}
+[ "${1:-}" = --help ] && { usage; exit 0; }
+[ $# -eq 1 ] || { usage >&2; exit 2; }
+build=$(realpath "$1")
+sources=$build/released/$release
+released_bin=${MORTAR_RELEASED_BIN:-$sources/build/bin}
+
+# A container's user may not own the checkout.
+history() { git -c safe.directory="$repo_root" -C "$repo_root" "$@"; }
+
+if [ -z "${MORTAR_RELEASED_BIN:-}" ] && [ ! -x "$released_bin/mortarmqd" ]; then
+    history cat-file -e "$release^{commit}" 2>/dev/null || skip "commit $release is not in the git history; set MORTAR_RELEASED_BIN"
+    mkdir -p "$sources" && history archive "$release" | tar -x -C "$sources" || exit 3
+    if ! (cd "$sources" && cmake --preset release && cmake --build build --target mortarmqd) >"$sources/build.log" 2>&1; then
+        tail -n 30 "$sources/build.log"
+        exit 3
+    fi
+fi
+exec python3 -B "$(dirname "$0")/rolling_upgrade.py" "$released_bin/mortarmqd" "$build/bin/mortarmqd"

@@ -6,6 +6,7 @@
 
 -- Fields as in docs/protocol.md: one without a type has as many bytes as its _len says, * stands before each field of a list with
 -- as many items as the _len before it says, a plain number is a count of bytes. The last text is for the info column.
+-- optional: fields that may follow; if it has flags, only when the low four bits of the frame's flags are these.
 local client = {
     name = "mortarmq",
     title = "MortarMQ",
@@ -14,7 +15,8 @@ local client = {
     ops = {
         [0x01] = { "CONNECT", "protocol_version u8, client_flags u16, token_len u16, token, reserved u32",
             "version {protocol_version}" },
-        [0x02] = { "DECLARE", "topic_len u16, topic, partition_count u16, flags u16", "{topic}" },
+        [0x02] = { "DECLARE", "topic_len u16, topic, partition_count u16, flags u16", "{topic}",
+            optional = { "", "action u8, fields u8, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8", "{action}", flags = 10 } },
         [0x03] = { "PUB", "topic_id u16, partition u16, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value",
             "topic {topic_id}/{partition} seq {producer_seq}, {value_len} bytes" },
         [0x04] = { "SUB", "group_len u16, group, topic_id u16, partition u16, start_policy u8, credit_count u16, credit_bytes u32, flags u16",
@@ -41,7 +43,8 @@ local client = {
     },
     -- Of OK, by request_op.
     results = {
-        [0x02] = { "", "topic_id u16, partition_count u16, created u8", "topic {topic_id}, {partition_count} partitions" },
+        [0x02] = { "", "topic_id u16, partition_count u16, created u8", "topic {topic_id}, {partition_count} partitions",
+            optional = { "", "format u16, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8, removed_count u64, kept_count u64" } },
         [0x03] = { "", "sequence u64, durability u8, leader_epoch u64, commit_seq u64, result_flags u8", "seq {sequence}" },
         [0x04] = { "", "subscription_id u16, member_id u64, membership_epoch u32, assignment_epoch u32",
             "subscription {subscription_id}", optional = { "", "lease_ms u32, revoke_wait_ms u32" } },
@@ -49,6 +52,7 @@ local client = {
             "{granted_count} messages, {granted_bytes} bytes" },
     },
     values = {
+        action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT" },
         start_policy = { [0] = "EARLIEST", "LATEST" },
         reason = { [0] = "RETRY", "REJECT", "REQUEUE" },
         state = { [0] = "ACTIVE", "LEAVE" },
@@ -78,7 +82,8 @@ local peer = {
         [5] = { "IDENTITY", identity, "node {node_id}" },
         [6] = { "PING", "", "" },
         [16] = { "HEARTBEAT", "leader_epoch u64, sent_at u64, is_in_office u8, metadata_commit_seq u64", "epoch {leader_epoch}" },
-        [17] = { "HEARTBEAT_OK", "leader_epoch u64, sent_at u64, installed_epoch u64", "epoch {leader_epoch}" },
+        [17] = { "HEARTBEAT_OK", "leader_epoch u64, sent_at u64, installed_epoch u64", "epoch {leader_epoch}",
+            optional = { "", "is_full u8, is_failing u8, sync_ms u32", "disk full {is_full}, failing {is_failing}, sync {sync_ms} ms" } },
         [18] = { "RELEASE", "leader_epoch u64, successor u16", "epoch {leader_epoch}, successor {successor}" },
         [19] = { "PRE_VOTE", "candidate_epoch u64", "epoch {candidate_epoch}" },
         [20] = { "PRE_VOTE_REPLY", "candidate_epoch u64, is_yes u8, is_blank u8, promised_epoch u64",
@@ -99,7 +104,8 @@ local peer = {
         [36] = { "FETCHED", "request_id u32, outcome u8, last u64, records_len u32, records", "{outcome} through {last}, {records_len} bytes" },
         [37] = { "EPOCH_END", "request_id u32, leader_epoch u64, " .. log .. ", at_most u64", "log {topic_id}/{partition} of epoch {at_most}" },
         [38] = { "EPOCH_END_REPLY", "request_id u32, outcome u8, " .. log_end, "{outcome} {last}" },
-        [39] = { "SNAPSHOT", "request_id u32, leader_epoch u64, file_offset u64, through u64", "through {through} from byte {file_offset}" },
+        [39] = { "SNAPSHOT", "request_id u32, leader_epoch u64, file_offset u64, through u64", "through {through} from byte {file_offset}",
+            optional = { "", log, "start of log {topic_id}/{partition}" } },
         [40] = { "SNAPSHOT_REPLY", "request_id u32, outcome u8, through u64, total_bytes u64, bytes_len u32, bytes",
             "{outcome} through {through}, {bytes_len} of {total_bytes} bytes" },
     },
@@ -111,7 +117,7 @@ local peer = {
 }
 
 local is_text = { topic = true, group = true, message = true, listen_client = true, listen_admin = true }
-local is_hex = { code = true, crc32c = true, flags = true, client_flags = true, result_flags = true }
+local is_hex = { code = true, crc32c = true, fields = true, flags = true, client_flags = true, result_flags = true }
 
 -- "a u16, *b u64, c" becomes {{name = "a", type = "u16"}, {name = "b", type = "u64", is_item = true}, {name = "c"}}.
 local function parse(text)
@@ -134,6 +140,8 @@ local function define(protocol)
         for _, field in ipairs(message.fields) do
             local name, id, values = field.name, protocol.name .. "." .. field.name, protocol.values[field.name]
             local bits = field.type and field.type:match("^u(%d+)$")
+            -- max_bytes has 32 bits in PULL and 64 in DECLARE, and a field takes any size up to its own.
+            if name == "max_bytes" then bits = "64" end
             -- The result of OK has fields of its own.
             if not by_name[name] and (bits or name ~= "result") then
                 if bits then
@@ -236,6 +244,9 @@ local function define(protocol)
         local seen = {}
         local offset, short = add_fields(head, tvb, 0, subtree, seen)
         if offset then offset, short = add_fields(message, tvb, offset, subtree, seen) end
+        local optional = offset and offset < tvb:len() and message.optional
+        if optional and optional.flags and seen.flags % 16 ~= optional.flags then optional = nil end
+        if optional then offset, short = add_fields(optional, tvb, offset, subtree, seen) end
         if not offset then
             subtree:add_proto_expert_info(malformed, "the frame ends before " .. short)
             info:append(message[1] .. " malformed")
@@ -244,6 +255,7 @@ local function define(protocol)
         if offset < tvb:len() then subtree:add(by_name.tail, tvb(offset)) end
         local result = message[1] == "OK" and protocol.results[seen.request_op]
         local text = message[1] .. " " .. describe(message, seen) .. (result and " " .. describe(result, seen) or "")
+        if optional then text = text:gsub(" $", "") .. ", " .. describe(optional, seen) end
         subtree:append_text(", " .. text)
         info:append((text:gsub(" $", "")))
         return tvb:len()

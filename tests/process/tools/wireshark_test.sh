@@ -47,7 +47,7 @@ all_whole() {
 # --- the fields stand there as in docs/protocol.md, and fit the golden frames
 while IFS= read -r fields; do
     grep -qF "\"$fields\"" "$root/tools/wireshark/mortarmq.lua" || fail "mortarmq.lua does not have: $fields"
-done < <(sed -nE 's/^\| (0x.. \| )?[A-Z_]+ \| (client \| |broker \| )?([a-z_]+ u[0-9]+, .*) \|$/\3/p' "$root/docs/protocol.md")
+done < <(sed -nE 's/^\| (0x.. \| )?[A-Z][A-Za-z_]+ \| (client \| |broker \| )?([a-z_]+ u[0-9]+, .*) \|$/\3/p' "$root/docs/protocol.md")
 python3 - "$root" "$work" <<'PY' || fail "golden frames"
 import re, sys
 root, work = sys.argv[1:]
@@ -73,6 +73,24 @@ dissect "$work/clients.pcap" -T fields -e mortarmq.op
 [ "$(sort -u "$work/out" | wc -l)" -eq 15 ] || fail "not all 15 ops"
 dissect "$work/clients.pcap" -Y 'mortarmq.op == 3 && mortarmq.producer_seq == 42' -T fields -e _ws.col.Info
 [ "$(cat "$work/out")" = "PUB topic 1/2 seq 42, 5 bytes" ] || fail "the info column"
+
+# --- optional fields. expect_fields PORT HEX FIELDS VALUES: the frame is taken apart, and these fields have these values.
+expect_fields() {
+    echo "000000 $(tr -d ' ' <<<"$2" | sed 's/../& /g')" >"$work/one.txt"
+    text2pcap -q -T "40000,$1" "$work/one.txt" "$work/one.pcap" >"$work/out" 2>&1 || fail "text2pcap"
+    # shellcheck disable=SC2046,SC2086
+    dissect "$work/one.pcap" -Y '!(_ws.lua.error || mortarmq.tail || mortarmq_peer.tail)' -T fields -E separator=';' $(printf -- '-e %s ' $3)
+    [ "$(cat "$work/out")" = "$4" ] || fail "expected $4"
+}
+policy="0000000000000005 0000000100000000 00 01"
+expect_fields 7188 "0000001c 02 0001 74 0000 000a 01 0f $policy" "_ws.col.Info mortarmq.max_bytes" "DECLARE t, ALTER;4294967296"
+expect_fields 7188 "0000002f 09 02 00000029 0001 0004 01 0002 $policy 0000000000000007 0000000000000008" \
+    "mortarmq.format mortarmq.removed_count mortarmq.kept_count" "2;7;8"
+expect_fields 7188 "00000021 0b 0001 0000000000000001 00000001 00000001 0000 0001 00000400 0000 00000000" mortarmq.max_bytes 1024
+expect_fields 7189 "00000023 11 00000000 0000000000000001 0000000000000002 0000000000000001 01 00 00000009" _ws.col.Info \
+    "HEARTBEAT_OK epoch 1, disk full 1, failing 0, sync 9 ms"
+expect_fields 7189 "00000025 27 00000000 00000001 0000000000000001 0000000000000000 0000000000000000 0003 0002" _ws.col.Info \
+    "SNAPSHOT through 0 from byte 0, start of log 3/2"
 
 # --- a real cluster
 dumpcap -q -i lo -B 64 -w "$work/real.pcap" -f 'udp or tcp port 7188 or 7189 or 7198 or 7199 or 7208 or 7209' 2>"$work/dumpcap" &

@@ -53,6 +53,7 @@ constexpr Elsewhere ELSEWHERE[] = {
     {ErrorCode::QUORUM_RECOVERED, "information, never an ERR"},
     {ErrorCode::UNCLEAN_ELECTION_REJECTED, ELECTIONS},
     {ErrorCode::ELECTION_TIMEOUT, ELECTIONS},
+    {ErrorCode::UPGRADE_REQUIRED, "needs a cluster in storage format 1: process.rolling_upgrade"},
 };
 
 // Provoked by the cases below.
@@ -105,7 +106,7 @@ TEST(ContractCodes, are_all_accounted_for) {
         ++counts[code];
     for (const Elsewhere& each : ELSEWHERE)
         ++counts[each.code];
-    EXPECT_EQ(counts.size(), 51u);
+    EXPECT_EQ(counts.size(), 52u);
     for (const ErrorInfo& info : all_errors()) {
         if (is_local(info.code)) continue;
         EXPECT_EQ(counts[info.code], 1) << info.name;

@@ -187,7 +187,8 @@ class LeaderPage {
             const std::string both =
                 labels + "," + label("partition", std::to_string(partition.partition.value));
             samples_.add(Metric::DEPTH, both,
-                         of_groups.floors.depth(partition.partition, *partition.last_seq));
+                         std::min(of_groups.floors.depth(partition.partition, *partition.last_seq),
+                                  partition.kept_count()));
             samples_.add(Metric::LAST_SEQ, both, partition.last_seq->value);
         }
         if (produced) samples_.add(Metric::PRODUCED, labels, *produced);

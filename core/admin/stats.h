@@ -107,6 +107,10 @@ struct PartitionStatus {
     bool is_closed = false;  // its log failed or could not be opened: it is tried again
     Sequence first_seq{1};   // earlier messages are removed
     std::uint64_t size_bytes = 0;
+
+    std::uint64_t kept_count() const {
+        return last_seq >= first_seq ? sequence_distance(first_seq, *last_seq) + 1 : 0;
+    }
 };
 
 struct TopicStatus {

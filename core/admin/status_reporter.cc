@@ -248,7 +248,8 @@ std::optional<TopicStatus> StatusReporter::topic(const std::string& name) const 
     const SlowestFloors floors = slowest_floors(sources_, *topic);
     for (PartitionStatus& partition : status.partitions) {
         if (partition.last_seq)
-            partition.depth = floors.depth(partition.partition, *partition.last_seq);
+            partition.depth = std::min(floors.depth(partition.partition, *partition.last_seq),
+                                       partition.kept_count());
     }
     return status;
 }

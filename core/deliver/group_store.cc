@@ -247,8 +247,9 @@ std::vector<Delivery::PartitionState> GroupStore::group_state(GroupId group_id) 
         const Partition* source = partitions_.find({it->second->topic_id(), state.partition});
         if (source != nullptr && source->is_end_known()) state.last_seq = source->commit_seq();
         const DeliveryBook& book = it->second->partition(state.partition).book();
-        state.ack_floor = book.settled().ack_floor();
-        state.settled_above_floor = book.settled().count_above_floor();
+        state.ack_floor = it->second->partition(state.partition).committed_floor();
+        state.settled_above_floor = book.settled().count_above_floor() +
+                                    sequence_distance(state.ack_floor, book.settled().ack_floor());
         state.in_flight = book.in_flight_count();
         state.waiting_retry = book.waiting_count();
         state.ready = book.ready_count();

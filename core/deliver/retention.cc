@@ -67,12 +67,15 @@ Result<void> RetentionService::enforce(Fiber& fiber, TopicId topic_id) {
     if (topic == nullptr || is_stopped_) return {};
     const RetentionPolicy& policy = topic->retention.policy;
     const Goal goal{beyond_limits(*topic), policy.drops_unsettled, policy.when_settled};
+    MORTAR_TRY(trim(fiber, topic_id, goal));
     holders_.erase(topic_id);
-    if (const auto holder = decide(*topic, goal).holder; holder && !goal.drops_unsettled) {
+    topic = metadata_.catalog().find_topic(topic_id);
+    if (topic == nullptr || is_stopped_) return {};
+    if (const std::optional<GroupId> holder = decide(*topic, goal).holder) {
         MORTAR_SOMETIMES(true, "retention: a group holds messages beyond a limit");
         holders_[topic_id] = *holder;
     }
-    return trim(fiber, topic_id, goal);
+    return {};
 }
 
 Result<Delivery::Purged> RetentionService::purge(Fiber& fiber, TopicId topic_id,
@@ -201,7 +204,7 @@ Result<void> RetentionService::expire(Fiber& fiber, TopicId topic_id, const Posi
         for (std::size_t i = 0; i < through.size(); ++i)
             mark = std::max(mark, progress->partition(partition_at(i)).expire_through(through[i]));
     }
-    const Result<void> committed = store_.wait_committed(fiber, mark);
+    Result<void> committed = store_.wait_committed(fiber, mark);
     if (!committed.is(ErrorCode::LOG_CLOSED)) return committed;
     return make_error(ErrorCode::MUTATION_FENCED, "outcome unknown: this node leads no more");
 }

@@ -10,9 +10,9 @@
 namespace mortar {
 
 // Starts no further job after an error, and returns the first one when all have ended. With fiber_count 1 the caller runs them.
-inline Result<void> run_concurrently(Fiber& fiber, Scheduler& scheduler, const std::string& name,
-                                     std::size_t item_count, std::size_t fiber_count,
-                                     const std::function<Result<void>(Fiber&, std::size_t item)>& job) {
+inline Result<void> run_concurrently(
+    Fiber& fiber, Scheduler& scheduler, const std::string& name, std::size_t item_count,
+    std::size_t fiber_count, const std::function<Result<void>(Fiber&, std::size_t item)>& job) {
     std::size_t next = 0;
     Result<void> result;
     const auto work = [&](Fiber& worker) {

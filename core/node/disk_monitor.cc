@@ -26,8 +26,7 @@ void DiskMonitor::run(Fiber& fiber) {
             options_.on_out_of_space(space->free_bytes < METADATA_SPACE_RESERVE_BYTES);
             if (options_.has_journal()) keep_reserve(fiber);
         }
-        if (!options_.has_peers) continue;
-        const Result<void> probed = probe(fiber);
+        const Result<void> probed = options_.has_peers ? probe(fiber) : Result<void>();
         // A blank node has no directory for the probe yet.
         if ((!probed.ok() && !probed.is(ErrorCode::NOT_FOUND)) || options_.has_failed_log())
             failing_until_ = deadline_after(env_.clock, FAILURE_MEMORY);

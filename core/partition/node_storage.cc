@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/env/raise_alarm.h"
+#include "core/log/journal_replay.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
 #include "core/partition/leftovers.h"
@@ -24,6 +25,20 @@ Result<void> reuse_file_as_commit_marker(Fiber& fiber, Env& env, const MetadataL
     const std::string marker = commit_marker_name(metadata.catalog().last_mutation());
     MORTAR_TRY(env.disk.rename(fiber, *file, join_path(METADATA_DIRECTORY, marker)));
     return env.disk.sync_folder(fiber, METADATA_DIRECTORY);
+}
+
+// A commit marker beyond the metadata says that this node has removed logs whose deletion it has yet to fetch. Its votes carry that
+// position, so these logs may look empty.
+void forget_removed_logs(Fiber& fiber, Env& env, JournalTable& table) {
+    std::set<PartitionKey> removed;
+    for (const auto& [key, entry] : table.entries()) {
+        const JournalReplay replay(entry, std::nullopt, false, true);
+        if (replay.after({}).end.last >= replay.claimed().last) continue;
+        if (env.disk.list(fiber, partition_folder(key)).is(ErrorCode::NOT_FOUND))
+            removed.insert(key);
+    }
+    MORTAR_SOMETIMES(!removed.empty(), "journal: it names a log whose deletion is not fetched yet");
+    table.forget_if([&removed](PartitionKey key) { return removed.contains(key); });
 }
 
 }  // namespace
@@ -58,6 +73,8 @@ Result<void> NodeStorage::open_journal(Fiber& fiber) {
     MORTAR_TRY(journal_.recover(fiber, std::bind_front(&NodeStorage::on_journal_loss, this)));
     journal_.table().forget_if(
         [this](PartitionKey key) { return is_deleted_log(key, metadata_->catalog()); });
+    if (metadata_->known_committed() > metadata_->end().last)
+        forget_removed_logs(fiber, env_, journal_.table());
     journal_.enable();
     return {};
 }
@@ -76,7 +93,7 @@ Result<void> NodeStorage::on_journal_loss(Fiber& fiber, JournalLoss loss,
         return promises_->mark(fiber, {LogMark{all, true, {}}});
     }
     if (is_cluster() || loss == JournalLoss::TORN_TAIL) return {};
-    const Result<void> accepted = env_.disk.remove(fiber, ACCEPT_LOSS_FILE_NAME);
+    Result<void> accepted = env_.disk.remove(fiber, ACCEPT_LOSS_FILE_NAME);
     if (!accepted.is(ErrorCode::NOT_FOUND)) return accepted;
     return make_error(
         ErrorCode::DAMAGED,

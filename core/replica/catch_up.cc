@@ -29,11 +29,11 @@ Result<LeaderEpoch> epoch_at(Fiber& fiber, ReplicatedLogs& logs, PartitionKey ke
     if (log == nullptr) return make_error(ErrorCode::NOT_FOUND, log_name(key) + " is gone");
     if (sequence > log->end().last || sequence < log->trimmed().last)
         return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
-    Result<LeaderEpoch> epoch = log->epoch_at(fiber, sequence);
+    Result<LeaderEpoch> found = log->epoch_at(fiber, sequence);
     log = logs.find(key);
-    if (!epoch.ok() && log != nullptr && sequence <= log->trimmed().last)
+    if (!found.ok() && log != nullptr && sequence <= log->trimmed().last)
         return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " was trimmed meanwhile");
-    return epoch;
+    return found;
 }
 
 }  // namespace

@@ -47,12 +47,13 @@ class LeaseBacked : public Checker {
     void on_group_view(const GroupView& view) override {
         if (!view.lease_ended_at) return;
         std::uint64_t sent = 0;
+        // Expiry also moves next_first, and needs no lease.
         for (const Delivery::PartitionState& state : view.partitions)
-            sent += state.next_first.value;
+            sent += state.next_first.value - state.expired;
         const std::uint64_t before =
             sent_.try_emplace({view.leader_epoch, *view.lease_ended_at, view.group_id}, sent)
                 .first->second;
-        judge(sent == before, "a leader without a lease delivers nothing", [&] {
+        judge(sent <= before, "a leader without a lease delivers nothing", [&] {
             return Seen{fmt::format("{}: {} more messages in leader_epoch {}", view.group,
                                     sent - before, view.leader_epoch.value),
                         {{}, 0, view.group}};

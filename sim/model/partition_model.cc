@@ -283,7 +283,13 @@ bool PartitionModel::is_being_acknowledged(std::uint64_t sequence) const {
     return found == messages_.end() ? expiring_.contains(sequence) : found->second.is_acknowledged;
 }
 
+std::uint64_t PartitionModel::committed_floor() const {
+    if (!expiring_.empty()) return floor_before_expiry_;
+    return (messages_.empty() ? next_first_ : messages_.begin()->first) - 1;
+}
+
 void PartitionModel::on_expired(const LedgerEntry& entry) {
+    floor_before_expiry_ = committed_floor();
     if (entry.sequence == next_first_) messages_[next_first_++];
     Message* message = find(entry.sequence);
     if (!context_.expect(message != nullptr &&
@@ -475,7 +481,7 @@ void PartitionModel::check_timers(bool may_delay_moves) {
 
 void PartitionModel::check_status(const Status& reported) const {
     const Progress& committed = journal_->committed;
-    Status status{.ack_floor = (messages_.empty() ? next_first_ : messages_.begin()->first) - 1,
+    Status status{.ack_floor = committed_floor(),
                   .next_first = next_first_,
                   .to_redeliver = ready_.size() + backing_off_.size(),
                   .unsettled = messages_.size(),

@@ -96,6 +96,7 @@ class PartitionModel {
                       std::uint64_t written);
     LedgerEntry entry_for(LedgerEntry::Type type, std::uint64_t sequence) const;
     LedgerEntry failure_of(std::uint64_t sequence, const Message& message, Next next) const;
+    std::uint64_t committed_floor() const;
     void on_expired(const LedgerEntry& entry);
     void on_move_entry(const LedgerEntry& entry, Message& message);
     bool is_dead_letter_topic() const { return group_.topic % 2 == 0; }
@@ -112,6 +113,7 @@ class PartitionModel {
     std::set<std::uint64_t> ready_;
     std::set<std::uint64_t> backing_off_;
     std::set<std::uint64_t> expiring_;  // until that is committed
+    std::uint64_t floor_before_expiry_ = 0;
     std::optional<std::uint64_t> moving_;
     std::optional<LedgerEntry> requested_;  // by the latest on_settle
 

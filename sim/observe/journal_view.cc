@@ -135,7 +135,7 @@ std::vector<PartitionKey> JournalView::logs() const {
 }
 
 bool has_journal(const Image& image) {
-    return !image.read(MANIFEST_PATH, 0, 1).empty();
+    return image.stamp ? image.stamp(MANIFEST_PATH) != 0 : !image.read(MANIFEST_PATH, 0, 1).empty();
 }
 
 bool has_corrupt_manifest(const Image& image) {

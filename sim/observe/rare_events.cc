@@ -267,6 +267,8 @@ const std::vector<RareEvent>& rare_events() {
          4},
         {BOTH, "journal: a busy log goes direct", "its records are written once", 4},
         {NONE, "journal: a log ends before what is claimed", "synced records have disappeared", 4},
+        {NONE, "journal: it names a log whose deletion is not fetched yet",
+         "the log is not reported as lost", 4},
         {THREE, "journal: a round failed", "its logs fall back to their segments", 4},
         {BOTH, "journal: a round holds several logs", "one sync for many partitions", 4},
         {THREE, "journal: a synced round is corrupt", "any log may have lost records", 4},

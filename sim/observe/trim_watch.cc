@@ -4,15 +4,18 @@ namespace mortar::sim {
 
 void TrimWatch::look() {
     for (const auto& broker : brokers_) {
-        if (broker->broker() == nullptr || !(broker->is_ready() || broker->serving)) continue;
-        for (const auto& [topic_id, topic] : broker->broker()->catalog().topics()) {
-            for (std::size_t i = 0; i < topic.retention.trimmed.size(); ++i) {
-                const PartitionKey log{topic_id, PartitionIndex(static_cast<std::uint16_t>(i))};
-                if (topic.retention.trimmed[i] <= committed_[log]) continue;
-                committed_[log] = topic.retention.trimmed[i];
-                for (auto& checker : checkers_)
-                    checker->on_trim_committed(topic.name, log, committed_[log]);
-            }
+        if (broker->is_ready()) read_catalog(broker->broker()->catalog());
+    }
+}
+
+void TrimWatch::read_catalog(const Catalog& catalog) {
+    for (const auto& [topic_id, topic] : catalog.topics()) {
+        for (std::size_t i = 0; i < topic.retention.trimmed.size(); ++i) {
+            const PartitionKey log{topic_id, PartitionIndex(static_cast<std::uint16_t>(i))};
+            if (topic.retention.trimmed[i] <= committed_[log]) continue;
+            committed_[log] = topic.retention.trimmed[i];
+            for (auto& checker : checkers_)
+                checker->on_trim_committed(topic.name, log, committed_[log]);
         }
     }
 }
@@ -24,6 +27,8 @@ Sequence TrimWatch::committed(PartitionKey log) {
 
 void TrimWatch::on_written(BrokerNode& broker, std::string_view path) {
     if (!path.ends_with("/start.mqs.tmp")) return;
+    // It may be starting or stopping.
+    read_catalog(broker.broker()->catalog());
     const std::string directory(path.substr(0, path.rfind('/')));
     const PartitionKey log = log_of_folder(directory).value();
     const SeenEnd start = read_start_file(broker.cached_image(), std::string(path));

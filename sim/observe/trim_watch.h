@@ -26,6 +26,8 @@ class TrimWatch {
     void on_written(BrokerNode& broker, std::string_view path);
 
   private:
+    void read_catalog(const Catalog& catalog);
+
     const std::vector<std::unique_ptr<BrokerNode>>& brokers_;
     std::vector<std::unique_ptr<Checker>>& checkers_;
     TrimmedRecords records_;

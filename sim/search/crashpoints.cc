@@ -79,6 +79,7 @@ RunOptions cluster_scenario() {
     options.pins["nodes"] = 3;
     options.pins["duration_s"] = 8;
     options.pins["churn"] = 1;
+    options.pins["retention"] = 0;  // the third would adopt a start, and fetch nothing
     options.pins["partitions"] = 2;
     const auto at_ms = [](std::int64_t ms) { return MonoTime{} + milliseconds(ms); };
     options.script = {

@@ -45,7 +45,7 @@ const std::vector<Choice>& choices() {
         {"low_disk_ms", {0}},
         {"retention", {0}},
         {"retention_drops", {0}},
-        {"format", {2, 1}},
+        {"format", {1}},
         {"window_bytes", {2097152}},
         {"unsettled_max", {1048576}},
         {"bursts_max", {1, 2, 4, 16}},

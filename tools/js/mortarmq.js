@@ -37,6 +37,7 @@ const ERRORS = [
   [0x2005, "UNKNOWN_GROUP", "refused", false],
   [0x2006, "MUTATION_FENCED", "unknown", true],
   [0x2007, "MUTATION_NOT_PACKABLE", "refused", false],
+  [0x2008, "UPGRADE_REQUIRED", "refused", false],
   [0x4001, "BACKPRESSURE", "not_executed", true],
   [0x4002, "QUOTA_EXCEEDED", "not_executed", false],
   [0x4003, "RATE_LIMITED", "not_executed", true],

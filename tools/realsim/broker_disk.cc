@@ -128,6 +128,7 @@ std::vector<std::byte> BrokerDisk::read(const std::string& path, std::uint64_t o
                                         std::uint64_t count, bool only_durable) const {
     const File file(data_dir_ + "/" + path, O_RDONLY);
     if (file.fd() < 0) return {};
+    count = std::min(count, static_cast<std::uint64_t>(file.status().st_size));
     std::vector<std::byte> bytes(count);
     const ssize_t got = ::pread(file.fd(), bytes.data(), count, static_cast<off_t>(offset));
     bytes.resize(got > 0 ? static_cast<std::size_t>(got) : 0);
@@ -159,7 +160,8 @@ sim::Image BrokerDisk::durable_image() const {
     return {[this](const std::string& folder) { return durable_names(folder); },
             [this](const std::string& path, std::uint64_t offset, std::uint64_t count) {
                 return read(path, offset, count, true);
-            }};
+            },
+            nullptr, durable_journal_};
 }
 
 sim::Image BrokerDisk::cached_image() const {

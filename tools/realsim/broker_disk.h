@@ -9,7 +9,7 @@
 #include <string>
 
 #include "io-sim/sim_disk.h"
-#include "sim/observe/image_reader.h"
+#include "sim/observe/journal_view.h"
 #include "tools/realsim/shared_disk.h"
 
 namespace mortar::realsim {
@@ -62,6 +62,7 @@ class BrokerDisk {
     std::string data_dir_;
     std::string shared_path_;
     SharedDisk* shared_;
+    std::shared_ptr<sim::JournalView> durable_journal_ = std::make_shared<sim::JournalView>();
     std::uint64_t capacity_bytes_ = sim::DiskFaults{}.capacity_bytes;  // as set last
 };
 

@@ -87,7 +87,7 @@ void print_report(const RealOptions& options, const RealReport& report,
     if (!report.kept_folder.empty()) {
         notes.where = fmt::format(
             "data: {0}/broker*/data, the brokers' logs: {0}/broker*/log, a picture: {0}/run.html\n"
-            "look: mortarmq-dump {0}/broker1/data/topics/*/*/*.seg\n",
+            "look: mortarmq-dump {0}/broker1/data\n",
             report.kept_folder);
     }
     notes.repeat = options.repeat;

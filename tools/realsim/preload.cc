@@ -131,7 +131,9 @@ void note_change(int fd, bool is_cut) {
     ChangedLog log{};
     const std::string link = "/proc/self/fd/" + std::to_string(fd);
     const ssize_t length = ::readlink(link.c_str(), log.path, sizeof(log.path) - 1);
-    if (length <= 0 || std::strstr(log.path, "/topics/") == nullptr) return;
+    if (length <= 0 ||
+        (std::strstr(log.path, "/topics/") == nullptr && std::strstr(log.path, ".jnl") == nullptr))
+        return;
     g_disk->take_lock();
     ChangedLog* const end = g_disk->changed + g_disk->changed_count;
     ChangedLog* const found = std::find_if(g_disk->changed, end, [&log](const ChangedLog& each) {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Searches every state of a model with spin. Without a guard the search must find a state that breaks the property named;
-# with all guards it must find none, and must have used every step of the model and met every REACH (reach.h).
+# with all guards it must find none, and must have used every step of the model and met every REACH (reach.pmh).
 # Each -D sets a bound or option of the model. -O is for the compiler: a short search takes less time than optimizing it.
 set -euo pipefail
 

@@ -48,7 +48,7 @@
  *           NO_FENCE             a log is reopened before a failed round is fenced off
  *           NO_REOPEN_WAIT       a log is reopened, from the synced rounds, while another round is being synced
  */
-#include "reach.h"
+#include "reach.pmh"
 
 #define LOGS 2
 #ifndef RECORDS

@@ -24,7 +24,7 @@
  *           NO_LATER_START         a replica that has itself trimmed the source's start counts as lacking that record
  *           NO_DURABLE_SETTLEMENT  the trim position follows settlements that are only in the leader's memory
  */
-#include "reach.h"
+#include "reach.pmh"
 
 #define NODES 3
 #ifndef RECORDS

@@ -232,9 +232,10 @@ TEST_F(BrokerTest, serves_publish_and_ends_in_good_order) {
     ASSERT_EQ(topic->partitions.size(), 2u);
     EXPECT_EQ(topic->partitions[0].commit_seq, Sequence(3));
     EXPECT_EQ(topic->partitions[0].depth, 3u);
-    // One after the other, each was written and synced alone; the retry needed neither.
-    EXPECT_EQ(topic->partitions[0].write_count, 3u);
-    EXPECT_EQ(topic->partitions[0].sync_count, 3u);
+    // One after the other, each was synced alone in the journal; the retry needed no round. The segment took them together.
+    EXPECT_EQ(broker->node_status().storage.value().journal_round_count, 3u);
+    EXPECT_EQ(topic->partitions[0].write_count, 1u);
+    EXPECT_EQ(topic->partitions[0].sync_count, 1u);
     EXPECT_EQ(topic->partitions[1].sync_count, 0u);
     EXPECT_EQ(broker->topics(TopicId(0), 10).size(), 2u);
     EXPECT_EQ(broker->topics(TopicId(1), 10).size(), 1u);
@@ -308,7 +309,8 @@ TEST_F(BrokerTest, leads_on_when_the_ledger_could_not_be_written) {
             EXPECT_EQ(consume(fiber, reader, conn, TopicId(1)), 5);
             // What was sent is not in the ledger yet.
             node.disk().faults().fails = [failing](const sim::DiskOperation& operation) {
-                return operation.path.starts_with(failing) &&
+                return (operation.path.starts_with(failing) ||
+                        operation.path.starts_with("journal")) &&
                        operation.op == sim::DiskOp::SYNC_DATA;
             };
         });
@@ -660,6 +662,7 @@ TEST_F(BrokerTest, removes_what_is_left_of_deleted_topics_and_leaves_what_it_doe
         EXPECT_EQ(consume(fiber, reader, conn, TopicId(1)), 3);
         EXPECT_EQ(publish(fiber, reader, conn, TopicId(3), 1).code, NO_ERROR);
     });
+    world.run_for(JournalOptions{}.clean_interval);  // until all logs have files
     node.disk().faults().fails = [](const sim::DiskOperation& operation) {
         return operation.op == sim::DiskOp::REMOVE;
     };

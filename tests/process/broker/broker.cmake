@@ -47,7 +47,7 @@ if(NOT MORTAR_ASAN)
   # Sanitizers do not work behind another preloaded library.
   add_library(hold_writes MODULE tests/process/broker/hold_writes.cc)
   target_link_libraries(hold_writes PRIVATE mortar_flags ${CMAKE_DL_LIBS})
-  foreach(scenario held_writes corrupt_creation frozen frozen_and_corrupt)
+  foreach(scenario held_writes held_writes_in_format_1 corrupt_creation frozen frozen_and_corrupt)
     add_test(NAME process.young_topic_${scenario} COMMAND ${OWN_NETWORK}
       ${PROCESS_DIR}/broker/young_topic_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:hold_writes> ${scenario})
     set_tests_properties(process.young_topic_${scenario} PROPERTIES TIMEOUT 300 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)

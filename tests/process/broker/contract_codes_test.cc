@@ -8,6 +8,7 @@
 #include <map>
 #include <thread>
 
+#include "core/log/journal.h"
 #include "core/wire/envelope.h"
 #include "io-real/real_disk.h"
 #include "tests/process/lib/mortarmqd.h"
@@ -344,13 +345,15 @@ TEST(ContractCodes, of_a_disk_that_does_not_answer) {
     const ByteVector first = client->pushes[0].payload;
     const ByteVector second = client->pushes[1].payload;
     const wire::Ack ack = ack_of(wire::decode_msg(first).value());
-    // All threads of the pool must be there before they can all be held: each PUB is a write for one of them.
+    // All threads of the pool must be there before they can all be held: each PUB is a write for one of them,
+    // if it is large enough to skip the journal.
+    const std::string large(JournalOptions{}.direct_bytes, 'w');
     constexpr std::uint16_t WRITES = 2 * RealDisk::THREADS;
     const TopicId warm = declare_topic(*client, "warm", WRITES);
     const auto thread_count = [&broker] { return disk_thread_count(broker.program().pid()); };
     for (int round = 0; round < 1000 && thread_count() < RealDisk::THREADS; ++round) {
         for (std::uint16_t p = 0; p < WRITES; ++p) {
-            wire::Pub pub = pub_of(warm, "warm");
+            wire::Pub pub = pub_of(warm, large);
             pub.partition = PartitionIndex(p);
             client->say(pub);
         }

@@ -33,13 +33,14 @@ class Node:
         self.directory, self.broker, self.library = directory, broker, library
         self.config = json.loads((directory / "broker.json").read_text())
         self.id, self.data, self.process = self.config["node_id"], directory / "data", None
+        self.arguments = []
 
     def start(self):
         holding = {"LD_PRELOAD": str(self.library), "MORTAR_HOLD_WRITES": str(self.directory / "hold")}
         environment = os.environ | (holding if self.library else {})
         with open(self.directory / "log", "ab") as log:
-            self.process = subprocess.Popen([self.broker, "--config", self.directory / "broker.json"], env=environment,
-                                            stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen([self.broker, "--config", self.directory / "broker.json", *self.arguments],
+                                            env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def hold(self, part_of_path):
         (self.directory / "hold").write_text(part_of_path)
@@ -71,7 +72,7 @@ class Node:
         return topics[0]["partition_list"][0]["last_seq"] if topics else None
 
     def segments_with(self, value):
-        return files_with(self.data.glob("topics/*/*/*.seg"), value)
+        return files_with([*self.data.glob("topics/*/*/*.seg"), *self.data.glob("journal/*.jnl")], value)
 
     def metadata_with(self, value):
         return files_with(self.data.glob("metadata/*.mml"), value)
@@ -174,7 +175,7 @@ def publish_with_writes_held(cluster, a, b, c, topic, value):
 
     Returns whether the message was acknowledged.
     """
-    a.hold("/topics/")
+    a.hold("/journal/" if (a.data / "journal").exists() else "/topics/")
     b.hold("/metadata/")
     cluster.create_topic(topic)
     wait_until(b.has_waited, "B tries to write the topic's creation")

@@ -284,7 +284,9 @@ def run(broker, log, attacker):
 
     def held():
         rss = re.search(r"VmRSS:\s*(\d+)", pathlib.Path(f"/proc/{broker.pid}/status").read_text())[1]
-        return len(os.listdir(f"/proc/{broker.pid}/fd")), int(rss) * 1024
+        # A partition opens its segment only when the journal is first written back.
+        targets = [os.path.realpath(each) for each in pathlib.Path(f"/proc/{broker.pid}/fd").iterdir()]
+        return sum(not target.endswith(".seg") for target in targets), int(rss) * 1024
 
     publishers, consumers = steady_pair(port, web), steady_pair(port, web)
     for consumer, group in zip(consumers, (b"plain", b"browser")):

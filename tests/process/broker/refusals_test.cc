@@ -52,7 +52,8 @@ class Refusals : public ::testing::Test {
     }
 
     // A folder with topics, messages, a group, and torn tails as kill -9 leaves them.
-    void make_data() {
+    enum class Records : std::uint8_t { IN_JOURNAL, IN_SEGMENTS };
+    void make_data(Records records = Records::IN_JOURNAL) {
         Broker broker(data_dir);
         const auto client = connected_client(broker.client_port());
         for (const char* name : {"first", "second"}) {
@@ -72,6 +73,12 @@ class Refusals : public ::testing::Test {
             const wire::Ack ack = ack_of(wire::decode_msg(delivered).value());
             EXPECT_EQ(client->ask(ack).code, ErrorCode{});
         }
+        // Four partitions and the ledger are in their segments when the first journal file is freed.
+        const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
+        while (records == Records::IN_SEGMENTS &&
+               std::filesystem::exists(data_dir + "/journal/00000000000000000001.jnl") &&
+               std::chrono::steady_clock::now() < deadline)
+            std::this_thread::sleep_for(Millis(20));
         broker.kill();
     }
 
@@ -224,7 +231,7 @@ TEST_F(Refusals, a_dev_folder_serves_one_node_with_or_without_dev) {
 
 // Contract F3, F4: every kind of file, in the last place that is read: by then nothing may have been changed.
 TEST_F(Refusals, F3_F4_files_of_a_future_version) {
-    make_data();
+    make_data(Records::IN_SEGMENTS);
     const std::string sound = root / "sound";
     std::filesystem::copy(data_dir, sound, std::filesystem::copy_options::recursive);
     struct Kind {
@@ -251,7 +258,7 @@ TEST_F(Refusals, F3_F4_files_of_a_future_version) {
 
 // An older program after a newer one: it names everything that stands in its way, also when only asked.
 TEST_F(Refusals, R2_a_rollback_and_what_it_cannot_undo) {
-    make_data();
+    make_data(Records::IN_SEGMENTS);
     std::vector<std::string> words = {"what the newer one wrote cannot be undone",
                                       "topics and groups (1 file",
                                       "what groups acknowledged (1 file", "messages (2 files"};

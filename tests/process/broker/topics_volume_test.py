@@ -27,7 +27,8 @@ class TopicsVolume(unittest.TestCase):
         lines = self.broker.root / "lines"
         lines.write_text("kept\n")
         self.broker.cli("produce", "t", lines)
-        self.broker.stop()
+        self.broker.process.terminate()
+        self.assertEqual(self.broker.process.wait(), 0)
 
     def expect_refusal(self, exit_code, text):
         self.assertRaises(AssertionError, self.broker.start)
@@ -43,6 +44,12 @@ class TopicsVolume(unittest.TestCase):
     def test_a_missing_volume_refuses_the_start(self):
         self.volume.rename(self.broker.root / "unmounted")
         self.expect_refusal(3, "topics: No such file or directory")
+
+    def test_an_empty_mount_point_is_not_served_as_an_empty_topic(self):
+        self.volume.rename(self.broker.root / "unmounted")
+        self.volume.mkdir()
+        self.broker.start()
+        self.assertIn("partition_quarantined partition=1/", self.broker.log.read_text())
 
     def test_a_used_volume_is_refused_in_a_new_data_directory(self):
         shutil.rmtree(self.broker.data)

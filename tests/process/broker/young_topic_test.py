@@ -73,13 +73,23 @@ def unpack_frozen(cluster):
     return a, b, c
 
 
+def use_format_1(cluster):
+    for node in cluster.nodes:
+        node.arguments = ["--initial-format", "1"]
+
+
+def held_writes_in_format_1(cluster):
+    use_format_1(cluster)
+    held_writes(cluster)
+
+
 def held_writes(cluster):
     """The record needs B's confirmation, which B must not give before it has synced the topic's creation."""
     a, b, c = cluster.start_new()
     was_acknowledged_early = publish_with_writes_held(cluster, a, b, c, TOPIC, RECORD)
     expected = [RECORD]
     if not was_acknowledged_early:
-        assert not list(b.data.glob("topics/*")), "B wrote to the topic before it had synced the creation"
+        assert not list(b.data.glob("topics/*")) and not b.segments_with(RECORD), "B wrote to the topic before it had synced the creation"
         # Now B and C commit without A, and with the second record the first.
         b.release()
         wait_until(lambda: cluster.leader(quorum_state=0) or cluster.leader(quorum_state=1), "a majority confirms again")
@@ -96,6 +106,7 @@ def held_writes(cluster):
 
 def corrupt_creation(cluster):
     """A and C hold the record. A power failure tears A's tail, and then the creation is corrupted on C."""
+    use_format_1(cluster)
     a, b, c = cluster.start_new()
     cluster.create_topic(TOPIC)
     wait_until(lambda: all(node.metadata_with(TOPIC.encode()) for node in cluster.nodes), "all nodes have the topic")
@@ -130,7 +141,7 @@ def frozen_and_corrupt(cluster):
 
 
 if __name__ == "__main__":
-    scenarios = {each.__name__: each for each in (held_writes, corrupt_creation, frozen, frozen_and_corrupt)}
+    scenarios = {each.__name__: each for each in (held_writes, held_writes_in_format_1, corrupt_creation, frozen, frozen_and_corrupt)}
     if len(sys.argv) != 4 or sys.argv[3] not in scenarios:
         sys.exit(f"{__doc__}SCENARIO is one of {', '.join(scenarios)}")
     with temporary_cluster(sys.argv[1], sys.argv[2]) as made:

@@ -201,9 +201,13 @@ def in_flight(broker):
         try:
             wait_until(lambda: any(g["in_flight"] == 5 for g in broker.get("/stats?group=*")["groups"]), "deliveries")
             expect(run(broker, "topics purge t --yes --drop-unsettled", says="in flight"), "purged\t0\t5\n")
+            run(broker, "topics alter t --max-age 1ms --drop-unsettled")
+            wait_until(lambda: topic(broker)["retention"]["held_by"] == "g", "the holder is named")
         finally:
             consumer.terminate()
-    expect(run(broker, "topics purge t --yes --drop-unsettled"), "purged\t5\t0\n")
+    wait_until(lambda: topic(broker)["removed"] == 5, "the returned messages expire")
+    run(broker, "groups delete g --yes")
+    expect(broker.get("/stats?topic=t")["topics"][0]["partition_list"][0]["depth"], 0)
 
 
 def dead_letters(broker):

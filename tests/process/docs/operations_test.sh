@@ -146,7 +146,8 @@ mq topics create unsure >"$work/output" 2>&1 || fail "no topic"
 
 for name in mq1 mq2 mq3; do on $name 'fallocate -l 200M /var/other-files'; done
 for _ in $(seq 300); do
-    on mq1 "curl -s 'mq{1,2,3}:7190/stats?node=self'" | grep -q '"disk_full":true' && break
+    # Only a leader that refuses messages logs this.
+    for name in mq1 mq2 mq3; do on $name 'journalctl -u mortarmqd'; done | grep 'error disk_full' >/dev/null && break
     sleep 0.1
 done
 refused STORAGE_HIGH_WATERMARK produce unsure --timeout 2 <<<"a line"

@@ -240,7 +240,8 @@ TEST(GroupOfOne, gets_everything_and_comes_back_by_itself_after_a_restart_of_the
     EXPECT_EQ(group.repeated_count(), 0u);
     group.restart_broker();
     group.publish(200);
-    EXPECT_TRUE(group.run_until([&] { return group.is_all_handled(); }, seconds(5)));
+    // The simulator may lose the killed broker's FIN. The consumer then waits until its PULL times out.
+    EXPECT_TRUE(group.run_until([&] { return group.is_all_handled(); }, seconds(20)));
     EXPECT_EQ(member.consumer->stats().subscriptions, 2u);
     group.leave(member);
     EXPECT_TRUE(group.run_until([&] { return member.is_done; }, seconds(1)));

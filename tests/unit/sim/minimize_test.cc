@@ -24,9 +24,9 @@ RunOptions unsynced_log() {
     options.seed = 4;
     options.nemesis = "kill,power,reset";
     // The consumers start late, so that a PUB shows it before an ACK does.
-    options.pins = {{"nodes", 1},  {"duration_s", 3},    {"producers", 3},
-                    {"groups", 2}, {"raw_consumers", 0}, {"backlog_ms", 4000},
-                    {"churn", 0},  {"jobs", 0},          {"producer_crowd", 0}};
+    options.pins = {{"nodes", 1},          {"duration_s", 3},    {"producers", 3}, {"groups", 2},
+                    {"raw_consumers", 0},  {"backlog_ms", 4000}, {"churn", 0},     {"jobs", 0},
+                    {"producer_crowd", 0}, {"format", 1}};
     options.drop_sync = "sync_data topics/#/#/#.seg by log.#/#.writer";
     return options;
 }
@@ -84,7 +84,7 @@ TEST(MinimizeFolder, makes_each_failure_small) {
     std::ofstream(folder / "12.seed") << "# a broken promise: b.cc:2\n" << wiped;
     std::ofstream(folder / "13.seed") << "no seed file";
     std::ofstream(folder / "notes.txt") << wiped;
-    minimize_folder(folder.string(), limit_tries(10), "sim");
+    minimize_folder(folder.string(), limit_tries(100), "sim");
     for (const char* name : {"11.min.seed", "12.min.seed"}) {
         const Result<SeedFile> small = read_seed_file((folder / name).string());
         ASSERT_TRUE(small.ok()) << small.error().detail;

@@ -43,11 +43,13 @@ TEST(SeedFile, without_a_version_draws_what_the_first_release_drew) {
     EXPECT_EQ(parse_seed_file("x.seed", "seed 7\n")->options.pins, (Pins{{"scenario_version", 1}}));
     EXPECT_EQ(parse_seed_file("x.seed", "version 2\nseed 7\n")->options.pins,
               (Pins{{"scenario_version", 2}}));
-    EXPECT_EQ(parse_seed_file("x.seed", "version 3\nseed 7\n")->options.pins, Pins{});
-    for (const std::string version : {"0", "4", "two"}) {
+    EXPECT_EQ(parse_seed_file("x.seed", "version 3\nseed 7\n")->options.pins,
+              (Pins{{"scenario_version", 3}}));
+    EXPECT_EQ(parse_seed_file("x.seed", "version 4\nseed 7\n")->options.pins, Pins{});
+    for (const std::string version : {"0", "5", "two"}) {
         const Result<SeedFile> file = parse_seed_file("x.seed", "seed 7\nversion " + version);
         ASSERT_TRUE(file.is(ErrorCode::INVALID_ARGUMENT)) << version;
-        EXPECT_NE(file.error().detail.find("versions 1 to 3"), std::string::npos);
+        EXPECT_NE(file.error().detail.find("versions 1 to 4"), std::string::npos);
     }
 }
 

@@ -97,8 +97,15 @@ TEST(SizeLimit, takes_from_the_largest_partition_and_keeps_each_last_segment) {
         {{Sequence(10), 100}, {Sequence(20), 100}, {Sequence(30), 100}},
         {{Sequence(5), 50}, {Sequence(6), 10}}};
     EXPECT_EQ(plan_size_limit(segments, 360), (std::vector{Sequence(0), Sequence(0)}));
-    EXPECT_EQ(plan_size_limit(segments, 359), (std::vector{Sequence(10), Sequence(0)}));
+    EXPECT_EQ(plan_size_limit(segments, 300), (std::vector{Sequence(10), Sequence(0)}));
     EXPECT_EQ(plan_size_limit(segments, 1), (std::vector{Sequence(20), Sequence(5)}));
+}
+
+TEST(SizeLimit, keeps_a_segment_that_holds_most_of_what_fits) {
+    EXPECT_EQ(plan_size_limit({{{Sequence(40), 800}, {Sequence(41), 20}}}, 256),
+              std::vector{Sequence(0)});
+    EXPECT_EQ(plan_size_limit({{{Sequence(40), 800}, {Sequence(50), 200}}}, 256),
+              std::vector{Sequence(40)});
 }
 
 }  // namespace

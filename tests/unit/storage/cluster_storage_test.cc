@@ -25,7 +25,8 @@ class ClusterStorage : public testing::ClusterWorld {
         options.token = testing::TOKEN;
         return options;
     }
-    void as_client(const std::function<void(Fiber&, const client::ClientEnv&, client::Link&)>& body) {
+    void as_client(
+        const std::function<void(Fiber&, const client::ClientEnv&, client::Link&)>& body) {
         bool has_ended = false;
         app.scheduler().spawn("test", [&](Fiber& fiber) {
             client::Link link(client::client_env(app.env()), link_options());
@@ -122,7 +123,7 @@ TEST_F(ClusterStorage, a_jump_of_the_wall_clock_removes_nothing_early) {
     manage({wire::ManageAction::ALTER, wire::ALTER_MAX_AGE, {.max_age_ms = 60'000}});
     publish(5);
     for (sim::SimNode* node : nodes)
-        node->clock().set_wall_offset(seconds(365 * 24 * 3600));
+        node->clock().set_wall_offset(seconds(std::int64_t{365} * 24 * 3600));
     EXPECT_FALSE(run_until([&] { return orders(0).removed > 0; }, seconds(59)));
     EXPECT_TRUE(run_until([&] { return orders(0).removed == 5; }, seconds(15)));
 }

@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
 #include "core/log/partition_log.h"
 #include "core/log/tail_cache.h"
 #include "io-sim/node.h"
@@ -20,7 +22,7 @@ class JournaledLogs : public ::testing::Test {
         log_options.segment_max_bytes = 4096;
         journal_options.window_bytes = 16384;
         run([this](Fiber& fiber) {
-            journal = std::make_unique<Journal>(node.env(), journal_options);
+            journal = std::make_unique<Journal>(*env, journal_options);
             ASSERT_TRUE(journal->create(fiber).ok());
             open_logs(fiber);
         });
@@ -44,7 +46,7 @@ class JournaledLogs : public ::testing::Test {
         for (std::uint16_t i = 0; i < LOG_COUNT; ++i) {
             log_options.key = {TopicId(1), PartitionIndex(i)};
             const std::string name = "1/" + std::to_string(i);
-            logs.push_back(PartitionLog::open(fiber, node.env(), "topics/" + name, name, log_options,
+            logs.push_back(PartitionLog::open(fiber, *env, "topics/" + name, name, log_options,
                                               std::make_shared<TailBudget>())
                                .value());
         }
@@ -55,8 +57,9 @@ class JournaledLogs : public ::testing::Test {
         logs.clear();
         journal.reset();
         node.restart();
+        env.emplace(node.env());
         run([this](Fiber& fiber) {
-            journal = std::make_unique<Journal>(node.env(), journal_options);
+            journal = std::make_unique<Journal>(*env, journal_options);
             const auto note = [this](Fiber&, JournalLoss found, const std::string&) {
                 loss = found;
                 return Result<void>();
@@ -73,7 +76,9 @@ class JournaledLogs : public ::testing::Test {
     }
     void commit() {
         const MonoTime limit = world.now() + seconds(1);
-        const auto is_pending = [](const auto& log) { return log->flushed_sequence() < log->last_sequence(); };
+        const auto is_pending = [](const auto& log) {
+            return log->flushed_sequence() < log->last_sequence();
+        };
         while (std::ranges::any_of(logs, is_pending))
             ASSERT_TRUE(world.step(limit));
     }
@@ -85,7 +90,8 @@ class JournaledLogs : public ::testing::Test {
         std::vector<std::string> values;
         PartitionLog& log = *logs[index];
         run([&](Fiber& fiber) {
-            for (Sequence at = log.trimmed().last.next(); at <= log.last_sequence(); at = at.next()) {
+            for (Sequence at = log.trimmed().last.next(); at <= log.last_sequence();
+                 at = at.next()) {
                 const RecordBatch batch = log.read(fiber, at, at, 1).value();
                 values.emplace_back(as_string_view(batch.records.front().value));
             }
@@ -104,6 +110,7 @@ class JournaledLogs : public ::testing::Test {
     sim::HeapStackPool stacks;
     sim::SimWorld world{1, stacks};
     sim::SimNode& node = world.add_node("node");
+    std::optional<Env> env{node.env()};
     JournalOptions journal_options;
     LogOptions log_options;
     std::unique_ptr<Journal> journal;

@@ -272,8 +272,12 @@ Result<Declare> decode_declare(ByteSpan payload) {
     declare.topic = in.text("topic", in.u16("topic_len"));
     declare.partition_count = in.u16("partition_count");
     declare.flags = in.u16("flags");
+    // Without the tail the flag is ignored, as it is in wire version 1.
+    const bool has_tail =
+        payload.size() >= DECLARE_FIXED_BYTES + declare.topic.size() + MANAGE_BYTES;
     if ((declare.flags & (DECLARE_FLAGS_DEFINED | DECLARE_FLAG_MANAGE)) ==
-        (DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE)) {
+            (DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE) &&
+        has_tail) {
         Manage& manage = declare.manage.emplace();
         manage.action = in.one_of("action", ManageAction::RAISE_FORMAT);
         manage.fields = in.u8("fields");

@@ -1,5 +1,5 @@
 // partition_log: the segments of one partition as one log: append, read, recover, cut.
-// Shape:    sequences are dense from 1, leader_epochs do not fall. Segments roll at segment_max_bytes; a checkpoint (MMQC)
+// Shape:    sequences are dense after trimmed(), leader_epochs do not fall. Segments roll at segment_max_bytes; a checkpoint (MMQC)
 //           bounds recovery.
 //           cut ends the log before a sequence: first the checkpoint is taken back, then the last segment is replaced by an
 //           empty one, which takes the names of those before it, one after the other, until it has the one of the first
@@ -129,7 +129,8 @@ class PartitionLog {
 
     // Takes away what stands behind keep_through (<= last_sequence()). Nobody else appends meanwhile.
     virtual Result<void> cut(Fiber& fiber, Sequence keep_through) = 0;
-    // Flushes all and writes a checkpoint: what turns out bad later is damage. LOG_CLOSED, DAMAGED, those of Disk.
+    // Flushes all and writes a checkpoint, or with a journal the manifest: what turns out bad later is damage. LOG_CLOSED, DAMAGED,
+    // those of Disk.
     virtual Result<void> make_durable(Fiber& fiber) = 0;
     // The record before the first one. Reads of earlier records give NOT_FOUND.
     virtual LogEnd trimmed() const { return {}; }

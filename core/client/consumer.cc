@@ -178,6 +178,8 @@ Result<void> Consumer::subscribe(Fiber& fiber) {
     sub.credit_count = options_.credit_count;
     sub.credit_bytes = options_.credit_bytes;
     if (options_.requests_renew) sub.flags = wire::SUB_FLAG_RENEW;
+    if (options_.requests_renew && link_.wire_version() > wire::WIRE_VERSION)
+        sub.flags |= wire::SUB_FLAG_PROPERTIES;
     auto waiter = std::make_shared<AckWaiter>();
     // The answer is taken in the link's fiber: NOTICEs may stand right behind it.
     link_.send(wire::Op::SUB, encoded(sub), [this, waiter](Result<ByteSpan> answer) {
@@ -431,6 +433,12 @@ void Consumer::on_msg(const wire::Msg& msg) {
     message.session = link_.session();
     message.key = as_string_view(msg.key);
     message.value = as_string_view(msg.value);
+    if (msg.properties) {
+        Result<std::vector<wire::Header>> headers = wire::decode_headers(msg.properties->headers);
+        if (!headers.ok()) return link_.restart(headers.error());
+        message.timestamp_unix_ms = msg.properties->timestamp_unix_ms;
+        message.headers = std::move(headers).value();
+    }
     queue_.push_back(std::move(message));
     messages_.notify_one();
 }

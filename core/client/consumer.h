@@ -28,6 +28,7 @@
 
 #include "core/client/admin.h"
 #include "core/client/holdings.h"
+#include "core/wire/headers.h"
 
 namespace mortar::client {
 
@@ -85,6 +86,8 @@ struct Message {
     std::uint64_t session = 0;  // of the consumer, in which it was delivered
     std::string key;
     std::string value;
+    std::uint64_t timestamp_unix_ms = 0;  // when it was first stored; 0 from a 0.1.0 broker
+    std::vector<wire::Header> headers = {};
 };
 
 struct ConsumerStats {

@@ -161,6 +161,11 @@ Result<ByteVector> Link::request(Fiber& fiber, wire::Op op, ByteVector frame) {
         if (fatal_) return *fatal_;
         return make_error(ErrorCode::CONNECTION_CLOSED, "not connected");
     }
+    if (!wire::op_known(static_cast<std::uint8_t>(op), wire_version_)) {
+        return make_error(
+            ErrorCode::UPGRADE_REQUIRED,
+            fmt::format("the broker at {} runs a release without {}", broker_, wire::op_name(op)));
+    }
     struct Waiting {
         Event answered;
         std::optional<Result<ByteVector>> answer;
@@ -195,7 +200,12 @@ void Link::run(Fiber& fiber) {
         if (!wait_before(fiber, attempt.pause).ok()) return;
         const MonoTime began = env_.clock.now();
         broker_ = attempt.address;
+        wire_version_ = options_.wire_version;
         Error why = serve_session(fiber, attempt);
+        if (why.code == ErrorCode::UNSUPPORTED_VERSION && wire_version_ != wire::WIRE_VERSION) {
+            wire_version_ = wire::WIRE_VERSION;
+            why = serve_session(fiber, attempt);
+        }
         if (fiber.is_cancelled()) return;
         env_.log.debug("client_disconnected",
                        {{"broker", attempt.address}, {"reason", why.to_string()}});
@@ -284,6 +294,7 @@ void Link::fail_pending(const Error& why) {
 
 void Link::send_connect(Duration patience) {
     wire::Connect connect;
+    connect.protocol_version = wire_version_;
     connect.token = as_byte_span(options_.token);
     ByteVector frame;
     wire::encode(frame, connect);
@@ -326,7 +337,7 @@ Result<void> Link::dispatch(const wire::FrameView& frame) {
         return make_error(ErrorCode::MALFORMED_PAYLOAD,
                           "the broker pushed something before CONNECT's OK");
     if (frame.op == static_cast<std::uint8_t>(wire::Op::MSG)) {
-        const wire::Msg msg = MORTAR_TRY(wire::decode_msg(frame.payload));
+        const wire::Msg msg = MORTAR_TRY(wire::decode_msg_of(wire_version_, frame.payload));
         if (handler_ != nullptr) handler_->on_msg(msg);
         return {};
     }
@@ -340,7 +351,7 @@ Result<void> Link::dispatch(const wire::FrameView& frame) {
 }
 
 Result<void> Link::dispatch_ok(ByteSpan payload) {
-    const wire::Ok ok = MORTAR_TRY(wire::decode_ok(payload));
+    const wire::Ok ok = MORTAR_TRY(wire::decode_ok_of(wire_version_, payload));
     if (pending_.empty() || pending_.front().op != ok.request_op) {
         return make_error(ErrorCode::MALFORMED_PAYLOAD,
                           fmt::format("OK for {} out of turn", wire::op_name(ok.request_op)));

@@ -58,6 +58,8 @@ struct LinkOptions {
     std::string rng_name = "client";
     Duration connect_timeout = seconds(5);   // TCP, then CONNECT's answer: each
     Duration request_timeout = seconds(10);  // the broker answers within 2 s, or it is gone
+    // A broker that refuses it is asked for version 1 at once.
+    std::uint8_t wire_version = wire::WIRE_VERSION_MAX;
 };
 
 // A session that had a request answered with OK, or lasted so long without a refusal for lack of a quorum, was a good one: the
@@ -106,6 +108,8 @@ class Link {
     bool is_up() const { return up_; }
     // Number of the present or, while down, of the last session; 0 before the first.
     std::uint64_t session() const { return session_; }
+    // Of the present session.
+    std::uint8_t wire_version() const { return wire_version_; }
     // TIMED_OUT names the addresses and the last reason.
     Result<void> wait_up(Fiber& fiber, MonoTime deadline);
     // The address of the present or the last attempt; empty before the first.
@@ -121,7 +125,7 @@ class Link {
     // answer may take (a PULL waits).
     void send(wire::Op op, ByteVector frame, Answer answer, wire::SharedBytes tail = {},
               Duration extra_wait = {});
-    // CONNECTION_CLOSED at once while the link is down.
+    // CONNECTION_CLOSED at once while the link is down, and UPGRADE_REQUIRED for an op that its broker does not know.
     Result<ByteVector> request(Fiber& fiber, wire::Op op, ByteVector frame);
     // Ends the session; the link connects again.
     void restart(Error why);
@@ -200,6 +204,7 @@ class Link {
     // Of the present session.
     std::unique_ptr<Conn> conn_;
     std::optional<Error> end_reason_;
+    std::uint8_t wire_version_ = wire::WIRE_VERSION;
     bool came_up_ = false;
     bool proven_ = false;
     bool has_no_leader_ = false;

@@ -27,6 +27,17 @@ Error forgotten_error() {
                       "only if a second copy does no harm");
 }
 
+// contract L4
+Result<void> check_letter(std::string_view letter) {
+    MORTAR_TRY(wire::decode_envelope(as_byte_span(letter)));
+    // Contract L1: only topics of dead letters hold more.
+    if (letter.size() <= wire::MAX_VALUE_LEN) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT,
+                      fmt::format("with its envelope the dead letter has {} bytes, at most {} "
+                                  "are possible: publish its original value as a new message",
+                                  letter.size(), wire::MAX_VALUE_LEN));
+}
+
 }  // namespace
 
 Producer::Producer(const ClientEnv& env, LinkOptions link, ProducerOptions options)
@@ -67,30 +78,27 @@ Result<Published> Producer::publish(Fiber& fiber, std::string_view topic, std::s
 
 Result<void> Producer::publish_async(Fiber& fiber, std::string_view topic, std::string key,
                                      std::string value, Callback callback) {
-    MORTAR_TRY(check_sizes(key, value));
-    Entry entry;
-    entry.key = std::move(key);
-    entry.value = std::make_shared<const std::string>(std::move(value));
-    entry.callback = std::move(callback);
-    return accept(fiber, topic, std::move(entry));
+    return send_async(fiber, topic, {std::move(key), std::move(value)}, std::move(callback));
 }
 
-// contract L4
 Result<void> Producer::replay_async(Fiber& fiber, std::string_view topic, std::string key,
                                     std::string letter, Callback callback) {
-    MORTAR_TRY(check_sizes(key, {}));
-    MORTAR_TRY(wire::decode_envelope(as_byte_span(letter)));
-    // Contract L1: only topics of dead letters hold more.
-    if (letter.size() > wire::MAX_VALUE_LEN) {
-        return make_error(ErrorCode::INVALID_ARGUMENT,
-                          fmt::format("with its envelope the dead letter has {} bytes, at most {} "
-                                      "are possible: publish its original value as a new message",
-                                      letter.size(), wire::MAX_VALUE_LEN));
-    }
+    return send_async(fiber, topic, {std::move(key), std::move(letter), {}, true},
+                      std::move(callback));
+}
+
+Result<void> Producer::send_async(Fiber& fiber, std::string_view topic, Outgoing message,
+                                  Callback callback) {
+    MORTAR_TRY(check_sizes(message.key, message.is_replay ? std::string_view() : message.value));
     Entry entry;
-    entry.flags = wire::PUB_FLAG_REPLAY;
-    entry.key = std::move(key);
-    entry.value = std::make_shared<const std::string>(std::move(letter));
+    if (message.is_replay) {
+        MORTAR_TRY(check_letter(message.value));
+        entry.flags = wire::PUB_FLAG_REPLAY;
+        entry.timestamp_unix_ms = message.timestamp_unix_ms;
+    }
+    entry.headers = MORTAR_TRY(wire::encode_headers(message.headers, message.value.size()));
+    entry.key = std::move(message.key);
+    entry.value = std::make_shared<const std::string>(std::move(message.value));
     entry.callback = std::move(callback);
     return accept(fiber, topic, std::move(entry));
 }
@@ -230,16 +238,31 @@ void Producer::send_entry(Partition& partition, Entry& entry) {
     pub.flags = entry.flags;
     pub.key = as_byte_span(entry.key);
     pub.value = as_byte_span(*entry.value);
-    ByteVector head;
-    wire::encode_head(head, pub);
     entry.state = State::SENT;
     ++partition.unanswered;
-    const std::uint64_t number = entry.number;
-    link_.send(wire::Op::PUB, std::move(head),
-               [this, &partition, number](Result<ByteSpan> answer) {
-                   on_answer(partition, number, std::move(answer));
-               },
-               {entry.value, pub.value});
+    Link::Answer answer = [this, &partition, number = entry.number](Result<ByteSpan> result) {
+        on_answer(partition, number, std::move(result));
+    };
+    const bool is_version_1 = link_.wire_version() == wire::WIRE_VERSION;
+    if (is_version_1 && !entry.headers.empty()) {
+        // That broker would drop the headers. A lookup takes the PUB's turn, so that the refusal comes in order, from the leader.
+        link_.send(
+            wire::Op::DECLARE, encoded(wire::Declare{"", 0, wire::DECLARE_FLAG_LOOKUP}),
+            [answer = std::move(answer)](const Result<ByteSpan>& result) {
+                const bool is_from_leader = result.ok() || result.is(ErrorCode::INVALID_TOPIC);
+                answer(is_from_leader ? make_error(ErrorCode::UPGRADE_REQUIRED,
+                                                   "the broker runs a release without headers")
+                                      : result.error());
+            });
+    } else if (!is_version_1 && (!entry.headers.empty() || entry.timestamp_unix_ms != 0)) {
+        pub.flags |= wire::PUB_FLAG_PROPERTIES;
+        pub.properties = {entry.timestamp_unix_ms, entry.headers};
+        link_.send(wire::Op::PUB, encoded(pub), std::move(answer));
+    } else {
+        ByteVector head;
+        wire::encode_head(head, pub);
+        link_.send(wire::Op::PUB, std::move(head), std::move(answer), {entry.value, pub.value});
+    }
 }
 
 void Producer::on_answer(Partition& partition, std::uint64_t number, Result<ByteSpan> answer) {
@@ -343,6 +366,7 @@ void Producer::settle(Entry& entry, Result<Published> result) {
     buffered_bytes_ -= entry.bytes();
     entry.value = std::make_shared<const std::string>();
     entry.key.clear();
+    entry.headers = ByteVector();
     resolve_entry(entry, std::move(result));
     space_.notify_all();
 }

@@ -19,6 +19,7 @@
 #include <memory>
 
 #include "core/client/admin.h"
+#include "core/wire/headers.h"
 
 namespace mortar::client {
 
@@ -34,6 +35,15 @@ struct ProducerOptions {
     std::size_t partition_window = PARTITION_WINDOW_MAX;  // at most PARTITION_WINDOW_MAX
     std::size_t buffered_count_max = 16 * 1024;
     std::size_t buffered_bytes_max = 64 * 1024 * 1024;
+};
+
+struct Outgoing {
+    std::string key = {};
+    std::string value = {};
+    std::vector<wire::Header> headers = {};
+    // The value is a dead letter as it was delivered. Pass its headers and its timestamp on too.
+    bool is_replay = false;
+    std::uint64_t timestamp_unix_ms = 0;  // only of a replay
 };
 
 struct Published {
@@ -71,6 +81,9 @@ class Producer : private LinkHandler {
     // is_replayed set. MALFORMED_PAYLOAD when it is none, DLQ_PATH_OVERFLOW when it died too often.
     Result<void> replay_async(Fiber& fiber, std::string_view topic, std::string key,
                               std::string letter, Callback callback);
+    // The general form of those two. INVALID_HEADERS; the callback gets UPGRADE_REQUIRED if the cluster cannot store headers.
+    Result<void> send_async(Fiber& fiber, std::string_view topic, Outgoing message,
+                            Callback callback);
     // Waits until every message accepted so far was answered. TIMED_OUT.
     Result<void> flush(Fiber& fiber, MonoTime deadline = NEVER);
     // Answers what is left with CONNECTION_CLOSED; flush first to wait for it. Idempotent.
@@ -99,11 +112,13 @@ class Producer : private LinkHandler {
         std::uint16_t flags = 0;  // of the PUB
         std::string key;
         std::shared_ptr<const std::string> value;
+        ByteVector headers;
+        std::uint64_t timestamp_unix_ms = 0;
         Callback callback;  // may be null
         bool resolved =
             false;  // the caller knows; when it timed out, the message may still be under way
         MonoTime deadline;
-        std::size_t bytes() const { return key.size() + value->size(); }
+        std::size_t bytes() const { return key.size() + value->size() + headers.size(); }
     };
     // What the answers under way decide before the partition goes on.
     enum class Reset : std::uint8_t {

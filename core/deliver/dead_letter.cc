@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/log/extensions.h"
 
 namespace mortar {
 namespace {
@@ -56,6 +57,7 @@ std::string_view park_reason(PartitionKey source) {
 struct DeadLetterWriter::Letter {
     ByteVector key;
     ByteVector value;  // empty: its path is full
+    ByteVector extensions;
 };
 
 DeadLetterWriter::DeadLetterWriter(Env& env, PartitionTable& partitions, const Admission& admission,
@@ -135,13 +137,16 @@ Result<DeadLetterWriter::Letter> DeadLetterWriter::make_letter(Fiber& fiber,
     envelope.hops.push_back({death.source.topic_id, death.source.partition, death.sequence,
                              death.group_id, death.failures, death.first_failure_unix_ms,
                              death.last_failure_unix_ms, death.reason});
+    ByteVector extensions = MORTAR_TRY(admission_.extensions_for(properties_of(record)));
     return Letter{{record.key.begin(), record.key.end()},
-                  wire::encode_envelope(envelope.hops, envelope.original)};
+                  wire::encode_envelope(envelope.hops, envelope.original),
+                  std::move(extensions)};
 }
 
 Result<Sequence> DeadLetterWriter::append(PartitionKey twin_key, const Letter& letter) {
     Partition* twin = MORTAR_TRY(find_served(twin_key));
-    const std::size_t bytes = record_bytes(letter.key.size(), letter.value.size());
+    const std::size_t bytes =
+        record_bytes(letter.key.size(), letter.value.size()) + letter.extensions.size();
     MORTAR_TRY(check_append(*twin, bytes));
     Record record;
     record.timestamp_unix_ms = env_.clock.wall_unix_ms();
@@ -149,6 +154,7 @@ Result<Sequence> DeadLetterWriter::append(PartitionKey twin_key, const Letter& l
     record.kind = RecordKind::DEAD_LETTER;
     record.key = letter.key;
     record.value = letter.value;
+    record.extensions = letter.extensions;
     const Result<Sequence> sequence = twin->append(record);
     if (!sequence.ok()) return unavailable("the partition's log failed");
     MORTAR_SOMETIMES(true, "dead letter: appended");

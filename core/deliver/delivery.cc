@@ -6,6 +6,7 @@
 #include "core/base/assert.h"
 #include "core/deliver/dead_letter_mover.h"
 #include "core/deliver/dispatcher.h"
+#include "core/deliver/group_admin.h"
 #include "core/deliver/group_store.h"
 #include "core/deliver/retention.h"
 #include "core/group/coordinator.h"
@@ -59,6 +60,12 @@ class DeliveryService final : public Delivery {
     std::optional<GroupId> retention_holder(TopicId topic_id) const override {
         return retention_.holder_of(topic_id);
     }
+    Result<wire::GroupDescription> describe_group(Fiber& fiber, const std::string& name) override {
+        return admin_.describe(fiber, name);
+    }
+    Result<wire::SeekResult> seek(Fiber& fiber, const wire::Seek& request) override {
+        return admin_.seek(fiber, request);
+    }
     void stop() override;
     void close(Fiber& fiber) override;
 
@@ -107,6 +114,8 @@ class DeliveryService final : public Delivery {
     Dispatcher dispatcher_;
     GroupCoordinator coordinator_;
     RetentionService retention_;
+    TopicView view_;
+    GroupAdmin admin_;
 };
 
 DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable& partitions,
@@ -123,7 +132,9 @@ DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable
       coordinator_(
           {env, timers_, fibers_, metadata, partitions, store_, dispatcher_, options_.observer},
           options_.has_peers, options_.delivery_lease),
-      retention_(env, metadata, partitions, store_, options_.retention_interval) {
+      retention_(env, metadata, partitions, store_, options_.retention_interval),
+      view_(env.clock, metadata, partitions, options_.has_peers),
+      admin_(env.clock, metadata, store_, view_) {
     if (options_.observer != nullptr)
         options_.observer->on_term_started(options_.leader_epoch, partitions);
     fibers_.spawn("deliver.timers",
@@ -216,6 +227,7 @@ Result<void> DeliveryService::remove_group(Fiber& fiber, GroupId group_id) {
 void DeliveryService::stop() {
     if (options_.observer != nullptr) options_.observer->on_term_ended();
     retention_.stop();
+    admin_.stop();
     mover_.stop();
     store_.stop();
     coordinator_.stop();

@@ -23,6 +23,7 @@
 #include "core/produce/publish.h"
 #include "core/wire/messages.h"
 #include "core/wire/outbox.h"
+#include "core/wire/queries.h"
 
 namespace mortar {
 
@@ -55,6 +56,7 @@ struct DeliveryOptions {
     std::function<void(const Error&)> on_ledger_failed;
     // An event was not committed in time.
     std::function<void(const ReplicatedLog& ledger)> on_overdue;
+    BacklogPace* backlog_pace = nullptr;
     DeliveryObserver* observer = nullptr;  // must outlive the connections
 };
 
@@ -125,6 +127,14 @@ class Delivery {
         return make_error(ErrorCode::UPGRADE_REQUIRED);
     }
     virtual std::optional<GroupId> retention_holder(TopicId) const { return std::nullopt; }
+
+    // See GroupAdmin.
+    virtual Result<wire::GroupDescription> describe_group(Fiber&, const std::string&) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED);
+    }
+    virtual Result<wire::SeekResult> seek(Fiber&, const wire::Seek&) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED);
+    }
 
     // For /stats and tests: state of one group, all partitions.
     struct PartitionState {

@@ -3,21 +3,14 @@
 
 #include "core/base/assert.h"
 #include "core/deliver/dispatcher.h"
+#include "core/deliver/original_value.h"
 #include "core/fiber/deadline.h"
 #include "core/group/observer.h"
+#include "core/log/extensions.h"
 #include "core/wire/codec.h"
-#include "core/wire/envelope.h"
 
 namespace mortar {
 namespace {
-
-// Contract L4: of a replay consumers get the value that was published first. What is counted against credit is what is sent.
-void take_out_of_envelope(Record& record) {
-    if (record.kind != RecordKind::REPLAY) return;
-    const Result<wire::Envelope> envelope = wire::decode_envelope(record.value);
-    MORTAR_ASSERT(envelope.ok());  // admission looked at it
-    record.value = envelope->original;
-}
 
 std::uint32_t message_bytes(const Record& record) {
     return static_cast<std::uint32_t>(record.key.size() + record.value.size());
@@ -285,6 +278,8 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
         if (run.max_bytes != 0)
             read_bytes = std::min(
                 read_bytes, run.max_bytes - std::min<std::uint64_t>(run.sent_bytes, run.max_bytes));
+        const bool is_backlog =
+            range->through.plus(BacklogPace::BACKLOG_COUNT_MIN) < stored->readable_seq();
         const std::uint64_t life = source.life();
         DeliveryObserver* observer = options_.observer;
         if (observer != nullptr) observer->on_read_started(consumer.member->member_id());
@@ -309,13 +304,25 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
             consumer.reread.arm(deadline_after(env_.clock, READ_RETRY_DELAY));
             return {};
         }
+        const std::uint64_t bytes_before = run.sent_bytes;
+        const std::uint32_t count_before = run.sent_count;
         send_batch(run, source, partition, std::move(batch).value());
+        if (is_backlog)
+            MORTAR_TRY(
+                pace_backlog(fiber, run.sent_bytes - bytes_before, run.sent_count - count_before));
         if (run.has_no_credit || run.exceeds_window) return {};
         env_.scheduler.yield(fiber);
         // A client that settles as fast as it gets could keep one PULL going, and the answers to all behind it wait.
         if (run.end_requested && run.sent_bytes >= DISPATCH_OUTBOX_BYTES_MAX) run.is_full = true;
     }
     return {};
+}
+
+Result<void> Dispatcher::pace_backlog(Fiber& fiber, std::uint64_t bytes, std::uint32_t count) {
+    if (options_.backlog_pace == nullptr) return {};
+    const MonoTime now = env_.clock.now();
+    const MonoTime until = options_.backlog_pace->on_delivered(now, bytes, count);
+    return until > now ? env_.scheduler.sleep_until(fiber, until) : Result<void>();
 }
 
 void Dispatcher::send_batch(PullRun& run, GroupPartition& source, PartitionIndex partition,
@@ -382,6 +389,10 @@ void Dispatcher::send_message(PullRun& run, GroupPartition& source, PartitionInd
     if (record.kind == RecordKind::REPLAY) message.flags |= wire::MSG_FLAG_REPLAYED;
     message.key = record.key;
     message.value = record.value;
+    if (consumer.member->wants_properties()) {
+        message.flags |= wire::MSG_FLAG_PROPERTIES;
+        message.properties = properties_of(record);
+    }
     Outbox& outbox = consumer.outbox();
     if (record.value.size() <= Outbox::COPY_BYTES_MAX) {
         scratch_.clear();
@@ -394,7 +405,13 @@ void Dispatcher::send_message(PullRun& run, GroupPartition& source, PartitionInd
     } else {
         ByteVector head;
         wire::encode_head(head, message);
-        outbox.push(std::move(head), record.value, owner);
+        if (message.properties) {
+            scratch_.clear();
+            wire::encode(scratch_, *message.properties);
+            outbox.push(std::move(head), record.value, owner, scratch_);
+        } else {
+            outbox.push(std::move(head), record.value, owner);
+        }
     }
     consumer.on_queued(delivery_id);
 }

@@ -56,11 +56,16 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
                              sub.start_policy,
                              {sub.credit_count, sub.credit_bytes}};
     const bool renews = (sub.flags & wire::SUB_FLAG_RENEW) != 0;
+    const bool wants_properties = (sub.flags & wire::SUB_FLAG_PROPERTIES) != 0;
     if (sub.partition != ANY_PARTITION)
         return reply.error(make_error(ErrorCode::UNKNOWN_PARTITION,
                                       "SUB takes partition 0xFFFF: the group assigns"));
+    const MutationId before = metadata_.catalog().last_mutation();
     const Result<std::shared_ptr<GroupMember>> joined = join(fiber, session, request);
     if (joined.is(ErrorCode::CANCELLED)) return;  // the node stops
+    if (joined.is(ErrorCode::UNKNOWN_TOPIC) && was_created_since(request, before))
+        return reply.error(
+            make_error(ErrorCode::MUTATION_FENCED, "the group was moved meanwhile: retry"));
     if (!joined.ok()) return reply.error(joined.error());
     const std::shared_ptr<GroupMember>& consumer = *joined;
     if (session->is_closed()) {
@@ -73,6 +78,7 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
         MORTAR_SOMETIMES(true, "SUB took longer than its client was told to wait");
         return end_member(*consumer, EndReason::LEFT);
     }
+    consumer->set_wants_properties(wants_properties);
     consumer->start(std::move(reply), renews ? std::optional(terms_) : std::nullopt);
     carry_out(groups_.at(consumer->group_id()));
 }
@@ -115,6 +121,11 @@ Result<std::shared_ptr<GroupMember>> GroupCoordinator::join(
     subscriptions->add(consumer);
     listener_.on_joined(consumer, request.credit);
     return consumer;
+}
+
+bool GroupCoordinator::was_created_since(const SubRequest& request, MutationId before) const {
+    const ConsumerGroup* group = metadata_.catalog().find_group(request.group);
+    return group != nullptr && group->topic_id == request.topic_id && group->created_by > before;
 }
 
 Result<void> GroupCoordinator::check_group(const LiveGroup& group) const {

@@ -137,6 +137,8 @@ class GroupCoordinator {
     Result<MutationBody> make_group(const Catalog& catalog, const SubRequest& request);
     std::shared_ptr<LiveGroup> open_group(const ConsumerGroup& group);
     // Still there, and this node goes on.
+    // A SEEK replaces a group, which a SUB under way must not take for a deletion.
+    bool was_created_since(const SubRequest& request, MutationId before) const;
     Result<void> check_group(const LiveGroup& group) const;
     Result<void> wait_until_left(Fiber& fiber, LiveGroup& group, MemberId member_id);
     Result<SubscriptionId> take_subscription_id();

@@ -92,6 +92,9 @@ class GroupMember {
     const Membership& membership() const { return membership_; }
     const MemberOwnership& ownership() const { return ownership_; }
     std::optional<EndReason> ended() const { return ended_; }
+    // Its MSGs carry the timestamp and the headers.
+    bool wants_properties() const { return wants_properties_; }
+    void set_wants_properties(bool wants) { wants_properties_ = wants; }
 
     // Liveness. A member does not time out for silence while its PULL waits.
     void on_heard() { membership_.on_heard(clock_.now()); }
@@ -124,6 +127,7 @@ class GroupMember {
     std::optional<wire::SubTerms> terms_;
     std::optional<MonoTime> renewed_at_;
     std::optional<EndReason> ended_;
+    bool wants_properties_ = false;
     OnTimeout on_timeout_;
     Timer expiry_;
 };

@@ -143,10 +143,17 @@ struct FormatRaised {
     std::uint16_t format = 0;
     bool operator==(const FormatRaised&) const = default;
 };
+// A group without members starts again at other positions. It keeps its name and gets a new id, so no ledger event of its
+// earlier life applies to it.
+struct GroupMoved {
+    GroupId group_id;
+    std::vector<Sequence> start_after;
+    bool operator==(const GroupMoved&) const = default;
+};
 using MutationBody =
     std::variant<TopicCreated, TopicDeleted, GroupCreated, GroupDeleted, MemberJoined, MembersLeft,
                  PartitionsReleased, TargetsChanged, LedgerStarted, LedgerEnded, FormatRaised,
-                 RetentionSet, TopicAged, TopicTrimmed>;
+                 RetentionSet, TopicAged, TopicTrimmed, GroupMoved>;
 
 struct Mutation {
     MutationId mutation_id;
@@ -208,6 +215,7 @@ class Catalog {
     Result<void> check(const RetentionSet& body) const;
     Result<void> check(const TopicAged& body) const;
     Result<void> check(const TopicTrimmed& body) const;
+    Result<void> check(const GroupMoved& body) const;
     Result<void> check_retention(TopicId topic_id, const std::vector<Sequence>& list) const;
     void take(const Mutation& mutation, const TopicCreated& body);
     void take(const Mutation& mutation, const TopicDeleted& body);
@@ -223,6 +231,7 @@ class Catalog {
     void take(const Mutation& mutation, const RetentionSet& body);
     void take(const Mutation& mutation, const TopicAged& body);
     void take(const Mutation& mutation, const TopicTrimmed& body);
+    void take(const Mutation& mutation, const GroupMoved& body);
     std::optional<GroupId> next_group_id() const;
     void release_group_id(GroupId group_id);
     void encode_format2(ByteWriter& writer) const;

@@ -1,4 +1,4 @@
-// The part of Catalog that storage format 2 adds: the format itself, retention, and the reuse of group ids.
+// The part of Catalog that storage format 2 adds: the format itself, retention, moving groups, and the reuse of group ids.
 #include <string>
 
 #include "core/meta/catalog.h"
@@ -39,6 +39,30 @@ Result<void> Catalog::check(const TopicAged& body) const {
 Result<void> Catalog::check(const TopicTrimmed& body) const {
     if (body.through.empty()) return make_error(ErrorCode::INVALID_ARGUMENT, "nothing is trimmed");
     return check_retention(body.topic_id, body.through);
+}
+
+Result<void> Catalog::check(const GroupMoved& body) const {
+    if (format_ < 2) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "moving a group needs storage format 2: run mortarmq cluster upgrade");
+    }
+    const ConsumerGroup* group = find_group(body.group_id);
+    if (group == nullptr) return make_error(ErrorCode::UNKNOWN_GROUP, "no group has that id");
+    if (!group->members.empty())
+        return make_error(ErrorCode::GROUP_EXISTS_MISMATCH,
+                          "the group has members: stop them first");
+    if (body.start_after.size() != group->start_after.size())
+        return make_error(ErrorCode::INVALID_ARGUMENT, "one start for each partition");
+    if (next_group_id()) return {};
+    return make_error(ErrorCode::QUOTA_EXCEEDED,
+                      "all 65535 group ids are in use, and a move takes one");
+}
+
+void Catalog::take(const Mutation& mutation, const GroupMoved& body) {
+    const ConsumerGroup& group = groups_.at(body.group_id);
+    const GroupCreated successor{group.name, group.topic_id, body.start_after};
+    take(mutation, GroupDeleted{body.group_id});
+    take(mutation, successor);
 }
 
 void Catalog::take(const Mutation&, const FormatRaised& body) {

@@ -39,6 +39,10 @@ struct Describe {
     std::string operator()(const GroupDeleted& body) const {
         return "group_id=" + std::to_string(body.group_id.value);
     }
+    std::string operator()(const GroupMoved& body) const {
+        return "group_id=" + std::to_string(body.group_id.value) +
+               " start_after=" + list_of(body.start_after);
+    }
     std::string operator()(const MemberJoined& body) const {
         return "group_id=" + std::to_string(body.group_id.value) +
                " targets=" + list_of(body.targets);

@@ -24,7 +24,7 @@ constexpr std::uint64_t SINGLE_SYNCS_MAX = 32;
 // Or ends what is half done: consuming goes on while the disk is full.
 bool makes_room(const MutationBody& body) {
     return std::holds_alternative<TopicDeleted>(body) ||
-           std::holds_alternative<GroupDeleted>(body) ||
+           std::holds_alternative<GroupDeleted>(body) || std::holds_alternative<GroupMoved>(body) ||
            std::holds_alternative<MembersLeft>(body) ||
            std::holds_alternative<PartitionsReleased>(body) ||
            std::holds_alternative<TargetsChanged>(body) ||

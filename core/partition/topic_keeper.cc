@@ -118,6 +118,12 @@ void TopicKeeper::on_applied(const Mutation& mutation) {
             group_created->topic_id;
     } else if (const auto* group_deleted = std::get_if<GroupDeleted>(&mutation.body)) {
         change.deleted_groups.push_back(group_deleted->group_id);
+    } else if (const auto* moved = std::get_if<GroupMoved>(&mutation.body)) {
+        change.deleted_groups.push_back(moved->group_id);
+        for (const auto& [group_id, group] : metadata_.catalog().groups()) {
+            if (group.created_by == mutation.mutation_id)
+                topic_of_group_[group_id] = group.topic_id;
+        }
     } else if (const auto* started = std::get_if<LedgerStarted>(&mutation.body)) {
         change.ledger_started = ledger_log(started->generation);
         ledgers_.insert(*change.ledger_started);

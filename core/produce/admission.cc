@@ -5,7 +5,9 @@
 
 #include "core/base/hash.h"
 #include "core/fiber/deadline.h"
+#include "core/log/extensions.h"
 #include "core/wire/envelope.h"
+#include "core/wire/headers.h"
 
 namespace mortar {
 namespace {
@@ -25,6 +27,10 @@ Result<void> check_fields(const wire::Pub& pub) {
                           "PUB: key is over 255 or value over 16776192 bytes");
     }
     if (is_replay(pub)) MORTAR_TRY(check_replay(pub.value));
+    if (pub.properties) MORTAR_TRY(wire::check_headers(pub.properties->headers, pub.value.size()));
+    if (pub.properties && pub.properties->timestamp_unix_ms != 0 && !is_replay(pub))
+        return make_error(ErrorCode::MALFORMED_PAYLOAD,
+                          "PUB timestamp_unix_ms: must be 0 except in a replay");
     if ((pub.producer_id == ProducerId(0)) != (pub.producer_seq == ProducerSeq(0))) {
         return make_error(
             ErrorCode::PRODUCER_SEQ_INVALID,
@@ -80,6 +86,13 @@ Result<Partition*> Admission::find(const wire::Pub& pub, PartitionIndex index) {
                           "the partition is damaged here and is being repaired: retry");
     if (partition->is_quarantined()) return make_error(ErrorCode::DIVERGENT_COMMITTED);
     return partition;
+}
+
+Result<ByteVector> Admission::extensions_for(const wire::Properties& properties) const {
+    if (metadata_.catalog().format() >= 2) return encode_extensions(properties);
+    if (properties.headers.empty()) return ByteVector();
+    return make_error(ErrorCode::UPGRADE_REQUIRED,
+                      "headers need storage format 2: run mortarmq cluster upgrade");
 }
 
 Result<void> Admission::check_room(const Partition& partition, std::size_t record_bytes) const {

@@ -36,6 +36,8 @@ class Admission {
         : env_(env), metadata_(metadata), partitions_(partitions), has_peers_(has_peers) {}
 
     Result<Partition*> route(const wire::Pub& pub);
+    // Storage format 1 has no room for them: it drops the timestamp, and refuses headers with UPGRADE_REQUIRED.
+    Result<ByteVector> extensions_for(const wire::Properties& properties) const;
     Result<void> check_room(const Partition& partition, std::size_t record_bytes) const;
 
     // Until cancelled.

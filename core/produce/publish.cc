@@ -53,8 +53,11 @@ void Publisher::handle_pub(const wire::Pub& pub, Reply reply) {
     if (verdict.kind == WindowVerdict::Kind::DUPLICATE) {
         return answer_duplicate(partition, verdict.sequence, std::move(reply));
     }
-    const Result<void> room =
-        admission_.check_room(partition, record_bytes(pub.key.size(), pub.value.size()));
+    const Result<ByteVector> extensions =
+        pub.properties ? admission_.extensions_for(*pub.properties) : ByteVector();
+    if (!extensions.ok()) return reply.error(extensions.error());
+    const std::size_t bytes = record_bytes(pub.key.size(), pub.value.size()) + extensions->size();
+    const Result<void> room = admission_.check_room(partition, bytes);
     if (!room.ok()) return reply.error(room.error());
     if (term_.check_append) {
         const Result<void> allowed = term_.check_append(partition);
@@ -72,18 +75,20 @@ void Publisher::handle_pub(const wire::Pub& pub, Reply reply) {
     record.kind = is_replay(pub) ? RecordKind::REPLAY : RecordKind::CLIENT;
     record.key = pub.key;
     record.value = pub.value;
+    record.extensions = *extensions;
     const Result<Sequence> sequence = partition.append(record);
     if (!sequence.ok())
         return reply.error(make_error(ErrorCode::QUORUM_LOST, "the partition's log failed: retry"));
-    if (term_.pace != nullptr)
-        term_.pace->on_appended(record_bytes(pub.key.size(), pub.value.size()));
+    if (term_.pace != nullptr) term_.pace->on_appended(bytes);
+    const MonoTime now = env_.clock.now();
+    backlog_pace_.on_published(now, bytes, pending_count_);
 
     // Stage 3 is the log writer's; stage 4 begins in on_committed.
-    wait_for_commit(partition, {std::move(reply), *sequence,
-                                deadline_after(env_.clock, QUORUM_TIMEOUT), false});
+    wait_for_commit(partition, {std::move(reply), *sequence, now + QUORUM_TIMEOUT, false});
 }
 
 void Publisher::end_term() {
+    pending_count_ = 0;
     for (const PartitionKey key : std::exchange(waiting_, {})) {
         Partition* partition = partitions_.find(key);
         if (partition == nullptr) continue;
@@ -128,6 +133,7 @@ void Publisher::wait_for_commit(Partition& partition, PendingPub pub) {
         --at;
     if (at != pending.end()) pub.deadline = std::min(pub.deadline, at->deadline);
     pending.insert(at, std::move(pub));
+    ++pending_count_;
 }
 
 void Publisher::on_committed(Partition& partition) {
@@ -136,6 +142,7 @@ void Publisher::on_committed(Partition& partition) {
     while (!pending.empty() && pending.front().sequence <= commit_seq) {
         PendingPub pub = std::move(pending.front());
         pending.pop_front();
+        --pending_count_;
         answer_ok(partition, pub.sequence, pub.deduplicated, std::move(pub.reply));
     }
 }
@@ -160,6 +167,7 @@ void Publisher::on_removed(Partition& partition) {
 void Publisher::fail_pending(Partition& partition, const Error& error) {
     std::deque<PendingPub> pending = std::exchange(partition.pending(), {});
     waiting_.erase(partition.key());
+    pending_count_ -= pending.size();
     for (PendingPub& pub : pending)
         pub.reply.error(error);
 }
@@ -185,6 +193,7 @@ bool Publisher::answer_overdue_of(Partition& partition, MonoTime now) {
     while (!pending.empty() && pending.front().deadline <= now) {
         PendingPub pub = std::move(pending.front());
         pending.pop_front();
+        --pending_count_;
         pub.reply.error(outcome_unknown("it was not confirmed in time"));
         any_overdue = true;
     }

@@ -20,6 +20,7 @@
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition.h"
 #include "core/produce/admission.h"
+#include "core/produce/backlog_pace.h"
 #include "core/produce/pace.h"
 #include "core/wire/messages.h"
 #include "core/wire/outbox.h"
@@ -47,6 +48,7 @@ class Publisher : public PartitionObserver {
     // This node leads no more: what waits for its commit may get it from the next leader.
     void end_term();
     bool has_pending() const;
+    BacklogPace& backlog_pace() { return backlog_pace_; }
     const Admission& admission() const { return admission_; }
 
     void on_committed(Partition& partition) override;
@@ -67,6 +69,8 @@ class Publisher : public PartitionObserver {
     PartitionTable& partitions_;
     Term term_;
     Admission admission_;
+    BacklogPace backlog_pace_;
+    std::size_t pending_count_ = 0;  // over all partitions
     std::set<PartitionKey>
         waiting_;        // every partition with pending PUBs, and some that had them of late
     Event first_waits_;  // waiting_ was empty

@@ -120,6 +120,7 @@ void Connection::handle_connect(Fiber& fiber, const wire::FrameView& frame) {
     }
     if (!judged.ok()) return reply.error(judged.error());
     connected_ = true;
+    dispatch_.set_version(std::to_integer<std::uint8_t>(frame.payload.front()));
     reply.ok();
 }
 

@@ -44,8 +44,11 @@ bool Dispatch::open_request(const wire::FrameView& frame, Reply& reply) {
         handle_err(frame);
         return false;
     }
-    reply = replies_->open(op, wire::FRAME_HEAD_BYTES + frame.payload.size());
-    if (!wire::op_known(frame.op)) {
+    // A query is small and its result is not. Counted as a whole frame, only two are unanswered at a time.
+    const bool is_query = frame.op > wire::LAST_OP;
+    reply = replies_->open(
+        op, is_query ? wire::MAX_FRAME_LEN : wire::FRAME_HEAD_BYTES + frame.payload.size());
+    if (!wire::op_known(frame.op, version_)) {
         reply.error(make_error(ErrorCode::UNKNOWN_OP,
                                "op " + std::to_string(frame.op) + " is not in this version"));
         return false;
@@ -92,7 +95,7 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
                             start_declare(declare, std::move(r));
                         });
         case Op::PUB:
-            return with(wire::decode_pub(frame.payload), allowed, reply,
+            return with(wire::decode_pub_of(version_, frame.payload), allowed, reply,
                         [&serving](const wire::Pub& pub, Reply r) {
                             serving->publisher.handle_pub(pub, std::move(r));
                         });
@@ -135,6 +138,14 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
                         [this, &serving](const wire::Credit& credit, Reply r) {
                             serving->delivery.handle_credit(session_, credit, std::move(r));
                         });
+        case Op::LIST:
+        case Op::DESCRIBE:
+        case Op::LOCATE:
+        case Op::READ:
+        case Op::SEEK:
+            return with(
+                decode_query(reply.op(), frame.payload), allowed, reply,
+                [this](const QueryRequest& query, Reply r) { start_query(query, std::move(r)); });
         case Op::ERR:
         case Op::OK:
         case Op::MSG:
@@ -199,8 +210,18 @@ void Dispatch::start_sub(const wire::Sub& sub, Reply reply) {
           [this, sub, group = std::string(sub.group)](Fiber& fiber, Serving& serving, Reply r) {
               wire::Sub owned = sub;
               owned.group = group;
+              if (version_ == wire::WIRE_VERSION)
+                  owned.flags &= static_cast<std::uint16_t>(~wire::SUB_FLAG_PROPERTIES);
               serving.delivery.handle_sub(fiber, session_, owned, std::move(r));
           });
+}
+
+void Dispatch::start_query(QueryRequest query, Reply reply) {
+    start(std::move(reply), [query = std::move(query), arrived_at = context_.env.clock.now()](
+                                Fiber& fiber, Serving& serving, Reply r) {
+        if (serving.queries == nullptr) return r.error(make_error(ErrorCode::UPGRADE_REQUIRED));
+        serving.queries->handle(fiber, query, arrived_at, std::move(r));
+    });
 }
 
 void Dispatch::start_leave(const wire::Heartbeat& heartbeat, Reply reply) {

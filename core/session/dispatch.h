@@ -1,6 +1,6 @@
 // dispatch: the one switch from op to handler, for one connection that has connected.
 // Shape:    every request gets its slot in arrival order. What never suspends runs at once, in the
-//           reader; what may suspend (DECLARE, SUB, LEAVE) queues for one fiber of the connection,
+//           reader; what may suspend (DECLARE, SUB, LEAVE, queries) queues for one fiber of the connection,
 //           which lives while there is some. The reader waits before any other request until all in
 //           the queue have started.
 // Owns:     the queue, and the deadlines of what is in it or under way.
@@ -42,6 +42,8 @@ class Dispatch {
 
     // Any frame but CONNECT before the connection is authenticated.
     void handle_early(const wire::FrameView& frame);
+    // The wire version of its CONNECT.
+    void set_version(std::uint8_t version) { version_ = version; }
     // Any frame afterwards.
     void handle(Fiber& fiber, const wire::FrameView& frame);
     // The session is closed: what has not started by now never does, and nobody waits for it.
@@ -69,6 +71,7 @@ class Dispatch {
     void handle_err(const wire::FrameView& frame);
     void start_declare(const wire::Declare& declare, Reply reply);
     void start_sub(const wire::Sub& sub, Reply reply);
+    void start_query(QueryRequest query, Reply reply);
     void start_leave(const wire::Heartbeat& heartbeat, Reply reply);
     // In its turn, in the fiber of suspending requests.
     void start(Reply reply, Work work);
@@ -88,6 +91,7 @@ class Dispatch {
     std::weak_ptr<Serving> entered_;  // whose subscriptions the session holds
     std::deque<Request> queue_;       // not started yet
     Event started_;                   // the queue became empty
+    std::uint8_t version_ = wire::WIRE_VERSION;
     bool has_fiber_ = false;
     bool closed_ = false;
     std::deque<Deadline> deadlines_;  // earliest first

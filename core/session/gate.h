@@ -12,6 +12,7 @@
 #include "core/produce/pace.h"
 #include "core/produce/publish.h"
 #include "core/session/declare.h"
+#include "core/session/query.h"
 
 namespace mortar {
 
@@ -19,6 +20,7 @@ struct Serving {
     Delivery& delivery;
     Publisher& publisher;
     DeclareHandler& declare;
+    QueryHandler* queries = nullptr;
 };
 
 class Gate {

@@ -43,6 +43,7 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     term.on_overdue = [this](const Partition& log) { replica_->on_quorum_timeout(log); };
     term.pace = pace_.get();
     publisher_ = std::make_unique<Publisher>(env_, metadata_, partitions_, term);
+    delivery.backlog_pace = &publisher_->backlog_pace();
     delivery_ = Delivery::open(env_, metadata_, partitions_, publisher_->admission(),
                                std::move(term), std::move(delivery));
     declare_ = std::make_unique<DeclareHandler>(metadata_, partitions_, keeper_,
@@ -52,7 +53,11 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
             metadata_, *delivery_, std::bind_front(&LeaderOffice::prepare_format, this));
         declare_->set_manager(manage_.get());
     }
-    serving_ = std::make_unique<Serving>(Serving{*delivery_, *publisher_, *declare_});
+    queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *delivery_,
+                                              !replica_->is_single(),
+                                              [this] { return check(wire::Op::READ); });
+    serving_ =
+        std::make_unique<Serving>(Serving{*delivery_, *publisher_, *declare_, queries_.get()});
     keeper_.set_delivery(delivery_.get());
     publisher_->start(fibers_);
     if (!replica_->is_single())
@@ -105,6 +110,7 @@ void LeaderOffice::close_office(Fiber& fiber) {
     keeper_.release_delivery(fiber);
     delivery_->close(fiber);
     serving_.reset();
+    queries_.reset();
     declare_.reset();
     manage_.reset();
     publisher_.reset();

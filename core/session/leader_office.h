@@ -61,7 +61,8 @@ class LeaderOffice final : public Office, public Gate {
     std::unique_ptr<Publisher> publisher_;
     std::unique_ptr<ManageHandler> manage_;
     std::unique_ptr<DeclareHandler> declare_;
-    std::unique_ptr<Serving> serving_;  // of the three, while there is a term
+    std::unique_ptr<QueryHandler> queries_;
+    std::unique_ptr<Serving> serving_;  // of those above, while there is a term
     Group fibers_;
     std::size_t door_count_ = 0;  // doors that somebody holds
     Event all_out_;

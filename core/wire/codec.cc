@@ -4,188 +4,27 @@
 #include <array>
 #include <string>
 
+#include "core/wire/fields.h"
+
 namespace mortar::wire {
 namespace {
 
-// Walks a payload and remembers the first field that is wrong; later fields then read as zero.
-class FieldReader {
-  public:
-    FieldReader(std::string_view message, ByteSpan payload)
-        : message_(message), at_(payload.data()), left_(payload.size()) {}
-
-    std::uint8_t u8(const char* field) { return number<std::uint8_t>(field); }
-    std::uint16_t u16(const char* field) { return number<std::uint16_t>(field); }
-    std::uint32_t u32(const char* field) { return number<std::uint32_t>(field); }
-    std::uint64_t u64(const char* field) { return number<std::uint64_t>(field); }
-    template <class Id>
-    Id id(const char* field) {
-        return Id(number<typename Id::rep>(field));
-    }
-    template <class Enum>
-    Enum one_of(const char* field, Enum last) {
-        const std::uint8_t value = u8(field);
-        if (value > static_cast<std::uint8_t>(last)) [[unlikely]] {
-            fail(field, std::to_string(value) + " is not a defined value");
-            return Enum{};
-        }
-        return static_cast<Enum>(value);
-    }
-    void zero32(const char* field) {
-        if (u32(field) != 0) [[unlikely]]
-            fail(field, "must be 0");
-    }
-    template <class Length>
-    std::size_t length(const char* field, std::size_t length_max) {
-        const std::size_t value = number<Length>(field);
-        if (value > length_max) [[unlikely]] {
-            fail(field,
-                 std::to_string(value) + " is above the limit " + std::to_string(length_max));
-            return 0;
-        }
-        return value;
-    }
-    ByteSpan bytes(const char* field, std::size_t count) {
-        if (count > left_) [[unlikely]] {
-            fail(field, "its length says " + std::to_string(count) + " bytes, the frame has " +
-                            std::to_string(left_) + " left");
-            return {};
-        }
-        const ByteSpan view(at_, count);
-        at_ += count;
-        left_ -= count;
-        return view;
-    }
-    std::string_view text(const char* field, std::size_t count) {
-        return as_string_view(bytes(field, count));
-    }
-
-    // For ops without flags, and behind known flags only: nothing may follow.
-    template <class Message>
-    Result<Message> finish(const Message& message) {
-        if (field_ == nullptr && left_ > 0) [[unlikely]]
-            fail("tail", std::to_string(left_) + " bytes behind the last field");
-        return finish_with_tail(message);
-    }
-    template <class Message>
-    Result<Message> finish_flagged(const Message& message, std::uint16_t flags,
-                                   std::uint16_t flags_defined) {
-        const bool has_unknown_flag = (flags & ~flags_defined) != 0;
-        return has_unknown_flag ? finish_with_tail(message) : finish(message);
-    }
-    template <class Message>
-    Result<Message> finish_with_tail(const Message& message) {
-        if (field_ != nullptr) [[unlikely]]
-            return malformed();
-        return message;
-    }
-
-    void fail(const char* field, std::string what) {
-        if (field_ != nullptr) return;
-        field_ = field;
-        what_ = std::move(what);
-        left_ = 0;
-    }
-
-  private:
-    template <class T>
-    T number(const char* field) {
-        if (left_ < sizeof(T)) [[unlikely]] {
-            fail(field, "the frame ends before it");
-            return 0;
-        }
-        const T value = load_be<T>(at_);
-        at_ += sizeof(T);
-        left_ -= sizeof(T);
-        return value;
-    }
-    Error malformed() const {
-        std::string detail(message_);
-        detail.append(" ").append(field_).append(": ").append(what_);
-        return make_error(ErrorCode::MALFORMED_PAYLOAD, std::move(detail));
-    }
-
-    std::string_view message_;
-    const std::byte* at_;
-    std::size_t left_;
-    const char* field_ = nullptr;  // the first wrong one
-    std::string what_;
-};
-
-// Appends one frame: grows out once, then writes fields by place. The body stands behind them,
-// written by finish_with_body or by the gather write of the caller.
-class FrameWriter {
-  public:
-    enum class Body : bool { FOLLOWS_HERE, WRITTEN_BY_CALLER };
-
-    FrameWriter(ByteVector& out, Op op, std::size_t field_bytes, std::size_t body_bytes = 0,
-                Body body = Body::FOLLOWS_HERE)
-        : out_(out) {
-        const std::size_t frame_len = 1 + field_bytes + body_bytes;
-        MORTAR_ASSERT(frame_len <= MAX_FRAME_LEN);
-        const std::size_t start = out.size();
-        const std::size_t head_end = start + LENGTH_BYTES + 1 + field_bytes;
-        const std::size_t total = head_end + (body == Body::FOLLOWS_HERE ? body_bytes : 0);
-        // An exact reserve each time would copy a batch once a frame.
-        if (total > out.capacity())
-            out.reserve(start == 0 ? total : std::max(total, out.capacity() * 2));
-        out.resize(head_end);
-        at_ = out.data() + start;
-        end_ = out.data() + head_end;
-        u32(static_cast<std::uint32_t>(frame_len));
-        u8(static_cast<std::uint8_t>(op));
-    }
-
-    FrameWriter& u8(std::uint8_t value) { return number(value); }
-    FrameWriter& u16(std::uint16_t value) { return number(value); }
-    FrameWriter& u32(std::uint32_t value) { return number(value); }
-    FrameWriter& u64(std::uint64_t value) { return number(value); }
-    template <class Tag, class Rep>
-    FrameWriter& id(StrongId<Tag, Rep> value) {
-        return number(value.value);
-    }
-    template <class Enum>
-    FrameWriter& code(Enum value) {
-        return number(static_cast<std::uint8_t>(value));
-    }
-    FrameWriter& bytes(ByteSpan view) {
-        if (!view.empty()) std::memcpy(at_, view.data(), view.size());
-        at_ += view.size();
-        return *this;
-    }
-    FrameWriter& text(std::string_view view) { return bytes(as_byte_span(view)); }
-    // The field bytes promised are all written.
-    void finish() const { MORTAR_ASSERT(at_ == end_); }
-    void finish_with_body(ByteSpan view) {
-        finish();
-        out_.insert(out_.end(), view.begin(), view.end());
-    }
-
-  private:
-    template <class T>
-    FrameWriter& number(T value) {
-        store_be(at_, value);
-        at_ += sizeof(T);
-        return *this;
-    }
-
-    ByteVector& out_;
-    std::byte* at_ = nullptr;
-    std::byte* end_ = nullptr;
-};
-
-std::uint16_t length16(std::size_t size, std::size_t size_max) {
-    MORTAR_ASSERT(size <= size_max);
-    return static_cast<std::uint16_t>(size);
-}
-std::uint32_t length32(std::size_t size, std::size_t size_max) {
-    MORTAR_ASSERT(size <= size_max);
-    return static_cast<std::uint32_t>(size);
-}
-
 constexpr std::size_t NAME_LEN_MAX = 0xFFFF;  // of the u16 in front of it
 
+// The value, and the properties that follow it.
+template <class Message>
+std::size_t body_bytes(const Message& message) {
+    if (!message.properties) return message.value.size();
+    return message.value.size() + PROPERTIES_FIXED_BYTES + message.properties->headers.size();
+}
+
+void write_policy(FrameWriter& to, const RetentionPolicy& policy) {
+    to.u64(policy.max_age_ms).u64(policy.max_bytes);
+    to.u8(policy.when_settled ? 1 : 0).u8(policy.drops_unsettled ? 1 : 0);
+}
+
 FrameWriter write_fields(ByteVector& out, const Pub& pub, FrameWriter::Body body) {
-    FrameWriter to(out, Op::PUB, PUB_FIXED_BYTES + pub.key.size(), pub.value.size(), body);
+    FrameWriter to(out, Op::PUB, PUB_FIXED_BYTES + pub.key.size(), body_bytes(pub), body);
     to.id(pub.topic_id).id(pub.partition).id(pub.producer_id).id(pub.producer_seq).u16(pub.flags);
     to.u16(length16(pub.key.size(), MAX_KEY_LEN)).bytes(pub.key);
     to.u32(length32(pub.value.size(), MAX_VALUE_LEN));
@@ -193,7 +32,7 @@ FrameWriter write_fields(ByteVector& out, const Pub& pub, FrameWriter::Body body
 }
 
 FrameWriter write_fields(ByteVector& out, const Msg& msg, FrameWriter::Body body) {
-    FrameWriter to(out, Op::MSG, MSG_FIXED_BYTES + msg.key.size(), msg.value.size(), body);
+    FrameWriter to(out, Op::MSG, MSG_FIXED_BYTES + msg.key.size(), body_bytes(msg), body);
     to.id(msg.subscription_id).id(msg.topic_id).id(msg.partition).id(msg.sequence);
     to.id(msg.delivery_id).u16(msg.attempt).id(msg.ownership_epoch);
     to.id(msg.producer_id).id(msg.producer_seq).u16(msg.flags);
@@ -221,10 +60,11 @@ FrameWriter start_ok(ByteVector& out, Op request_op, std::size_t result_bytes) {
 }  // namespace
 
 std::string_view op_name(std::uint8_t op) {
-    static constexpr std::array<std::string_view, LAST_OP + 1> NAMES = {
-        "unknown", "CONNECT", "DECLARE", "PUB",  "SUB",       "ACK",    "NACK",        "PING",
-        "ERR",     "OK",      "MSG",     "PULL", "HEARTBEAT", "NOTICE", "CONTROL_ACK", "CREDIT"};
-    return op_known(op) ? NAMES[op] : NAMES[NO_OP];
+    static constexpr std::array<std::string_view, LAST_OP_OF_VERSION_2 + 1> NAMES = {
+        "unknown",     "CONNECT", "DECLARE", "PUB",      "SUB",    "ACK",       "NACK",
+        "PING",        "ERR",     "OK",      "MSG",      "PULL",   "HEARTBEAT", "NOTICE",
+        "CONTROL_ACK", "CREDIT",  "LIST",    "DESCRIBE", "LOCATE", "READ",      "SEEK"};
+    return op_known(op, WIRE_VERSION_MAX) ? NAMES[op] : NAMES[NO_OP];
 }
 
 ByteVector OwnershipEpochs::pack(std::span<const OwnershipEpoch> epochs) {
@@ -234,32 +74,21 @@ ByteVector OwnershipEpochs::pack(std::span<const OwnershipEpoch> epochs) {
     return packed;
 }
 
-namespace {
-
-RetentionPolicy read_policy(FieldReader& in) {
-    RetentionPolicy policy;
-    policy.max_age_ms = in.u64("max_age_ms");
-    policy.max_bytes = in.u64("max_bytes");
-    policy.when_settled = in.one_of("when_settled", std::uint8_t{1}) != 0;
-    policy.drops_unsettled = in.one_of("drops_unsettled", std::uint8_t{1}) != 0;
-    return policy;
-}
-
-void write_policy(FrameWriter& to, const RetentionPolicy& policy) {
-    to.u64(policy.max_age_ms).u64(policy.max_bytes);
-    to.u8(policy.when_settled ? 1 : 0).u8(policy.drops_unsettled ? 1 : 0);
-}
-
-}  // namespace
-
 Result<Connect> decode_connect(ByteSpan payload) {
+    return decode_connect_up_to(payload, WIRE_VERSION);
+}
+
+Result<Connect> decode_connect_up_to(ByteSpan payload, std::uint8_t version_max) {
     FieldReader in("CONNECT", payload);
     Connect connect;
     connect.protocol_version = in.u8("protocol_version");
-    if (!payload.empty() && connect.protocol_version != WIRE_VERSION)
+    if (!payload.empty() &&
+        (connect.protocol_version < WIRE_VERSION || connect.protocol_version > version_max))
         return make_error(ErrorCode::UNSUPPORTED_VERSION,
                           "CONNECT protocol_version " + std::to_string(connect.protocol_version) +
-                              ": this broker speaks " + std::to_string(WIRE_VERSION));
+                              ": this broker speaks " +
+                              (version_max > WIRE_VERSION ? "1 to " : "") +
+                              std::to_string(version_max));
     connect.client_flags = in.u16("client_flags");
     connect.token = in.bytes("token", in.length<std::uint16_t>("token_len", MAX_TOKEN_LEN));
     in.zero32("reserved");
@@ -287,6 +116,10 @@ Result<Declare> decode_declare(ByteSpan payload) {
 }
 
 Result<Pub> decode_pub(ByteSpan payload) {
+    return decode_pub_of(WIRE_VERSION, payload);
+}
+
+Result<Pub> decode_pub_of(std::uint8_t version, ByteSpan payload) {
     FieldReader in("PUB", payload);
     Pub pub;
     pub.topic_id = in.id<TopicId>("topic_id");
@@ -296,7 +129,10 @@ Result<Pub> decode_pub(ByteSpan payload) {
     pub.flags = in.u16("flags");
     pub.key = in.bytes("key", in.length<std::uint16_t>("key_len", MAX_KEY_LEN));
     pub.value = in.bytes("value", in.length<std::uint32_t>("value_len", MAX_VALUE_LEN));
-    return in.finish_flagged(pub, pub.flags, PUB_FLAGS_DEFINED);
+    if (version == WIRE_VERSION || (pub.flags & PUB_FLAG_PROPERTIES) == 0)
+        return in.finish_flagged(pub, pub.flags, PUB_FLAGS_DEFINED);
+    pub.properties = read_properties(in);
+    return in.finish_flagged(pub, pub.flags, PUB_FLAGS_DEFINED | PUB_FLAG_PROPERTIES);
 }
 
 Result<Sub> decode_sub(ByteSpan payload) {
@@ -354,16 +190,24 @@ Result<Err> decode_err(ByteSpan payload) {
 }
 
 Result<Ok> decode_ok(ByteSpan payload) {
+    return decode_ok_of(WIRE_VERSION, payload);
+}
+
+Result<Ok> decode_ok_of(std::uint8_t version, ByteSpan payload) {
     FieldReader in("OK", payload);
     Ok ok;
-    ok.request_op = in.one_of("request_op", Op::CREDIT);
-    if (!op_known(static_cast<std::uint8_t>(ok.request_op)) || !is_request(ok.request_op))
+    ok.request_op = in.one_of("request_op", Op{last_op(version)});
+    if (!op_known(static_cast<std::uint8_t>(ok.request_op), version) || !is_request(ok.request_op))
         in.fail("request_op", "is not an op that is answered by OK");
     ok.result = in.bytes("result", in.length<std::uint32_t>("result_len", MAX_OK_RESULT_LEN));
     return in.finish(ok);
 }
 
 Result<Msg> decode_msg(ByteSpan payload) {
+    return decode_msg_of(WIRE_VERSION, payload);
+}
+
+Result<Msg> decode_msg_of(std::uint8_t version, ByteSpan payload) {
     FieldReader in("MSG", payload);
     Msg msg;
     msg.subscription_id = in.id<SubscriptionId>("subscription_id");
@@ -378,7 +222,10 @@ Result<Msg> decode_msg(ByteSpan payload) {
     msg.flags = in.u16("flags");
     msg.key = in.bytes("key", in.length<std::uint16_t>("key_len", MAX_KEY_LEN));
     msg.value = in.bytes("value", in.length<std::uint32_t>("value_len", MAX_MSG_VALUE_LEN));
-    return in.finish_flagged(msg, msg.flags, MSG_FLAGS_DEFINED);
+    if (version == WIRE_VERSION || (msg.flags & MSG_FLAG_PROPERTIES) == 0)
+        return in.finish_flagged(msg, msg.flags, MSG_FLAGS_DEFINED);
+    msg.properties = read_properties(in);
+    return in.finish_flagged(msg, msg.flags, MSG_FLAGS_DEFINED | MSG_FLAG_PROPERTIES);
 }
 
 Result<Pull> decode_pull(ByteSpan payload) {
@@ -534,6 +381,7 @@ void encode(ByteVector& out, const Declare& declare) {
 
 void encode(ByteVector& out, const Pub& pub) {
     write_fields(out, pub, FrameWriter::Body::FOLLOWS_HERE).finish_with_body(pub.value);
+    if (pub.properties) encode(out, *pub.properties);
 }
 
 void encode(ByteVector& out, const Sub& sub) {
@@ -575,6 +423,7 @@ void encode(ByteVector& out, const Ok& ok) {
 
 void encode(ByteVector& out, const Msg& msg) {
     write_fields(out, msg, FrameWriter::Body::FOLLOWS_HERE).finish_with_body(msg.value);
+    if (msg.properties) encode(out, *msg.properties);
 }
 
 void encode(ByteVector& out, const Pull& pull) {
@@ -611,6 +460,13 @@ void encode(ByteVector& out, const Credit& credit) {
     FrameWriter to(out, Op::CREDIT, CREDIT_BYTES);
     to.id(credit.subscription_id).id(credit.membership_epoch).id(credit.ownership_epoch);
     to.code(credit.mode).u16(credit.credit_count).u32(credit.credit_bytes).u32(0).finish();
+}
+
+void encode(ByteVector& out, const Properties& properties) {
+    ByteWriter to(out);
+    to.u64(properties.timestamp_unix_ms);
+    to.u32(length32(properties.headers.size(), MAX_FRAME_LEN));
+    to.bytes(properties.headers);
 }
 
 void encode_head(ByteVector& out, const Pub& pub) {

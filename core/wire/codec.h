@@ -32,6 +32,12 @@ Result<Notice> decode_notice(ByteSpan payload);
 Result<ControlAck> decode_control_ack(ByteSpan payload);
 Result<Credit> decode_credit(ByteSpan payload);
 
+// The functions above read version 1. These read the version of a connection.
+Result<Connect> decode_connect_up_to(ByteSpan payload, std::uint8_t version_max);
+Result<Pub> decode_pub_of(std::uint8_t version, ByteSpan payload);
+Result<Ok> decode_ok_of(std::uint8_t version, ByteSpan payload);
+Result<Msg> decode_msg_of(std::uint8_t version, ByteSpan payload);
+
 // Of OK.result; a tail behind the known fields is ignored.
 Result<DeclareResult> decode_declare_result(ByteSpan result);
 // Of the same bytes. UPGRADE_REQUIRED if the broker has ignored DECLARE_FLAG_MANAGE.
@@ -59,7 +65,10 @@ void encode(ByteVector& out, const Notice& notice);
 void encode(ByteVector& out, const ControlAck& control_ack);
 void encode(ByteVector& out, const Credit& credit);
 
-// Everything but the bytes of value.
+// The part of a PUB, a MSG or a message of a READ that follows its value.
+void encode(ByteVector& out, const Properties& properties);
+
+// Everything before the bytes of value.
 void encode_head(ByteVector& out, const Pub& pub);
 void encode_head(ByteVector& out, const Msg& msg);
 

@@ -1,4 +1,4 @@
-// messages: the 15 ops as plain structs in byte order, their flag bits, enums and every limit.
+// messages: the 15 ops of version 1 as plain structs in byte order, their flag bits, enums and every limit.
 // Shape:  reserved fields are no members: written as 0, checked to be 0. Byte fields are views.
 // Units:  `*_bytes` in bytes, `*_ms` in milliseconds; ownership_epochs_len on the wire is a count.
 // Owns:   nothing. A decoded message borrows the payload it was decoded from.
@@ -18,6 +18,8 @@
 namespace mortar::wire {
 
 inline constexpr std::uint8_t WIRE_VERSION = 1;
+// Version 2 adds the ops of queries.h and the flags that are named PROPERTIES.
+inline constexpr std::uint8_t WIRE_VERSION_MAX = 2;
 inline constexpr std::uint32_t MAX_FRAME_LEN = 16 * 1024 * 1024;  // op byte + payload
 inline constexpr std::uint32_t MAX_VALUE_LEN = MAX_FRAME_LEN - 1024;
 inline constexpr std::uint32_t MAX_KEY_LEN = 255;
@@ -25,6 +27,8 @@ inline constexpr std::uint32_t MAX_TOPIC_LEN = 255;
 inline constexpr std::uint32_t MAX_ERR_MESSAGE = 512;
 inline constexpr std::uint32_t MAX_OK_RESULT_LEN = MAX_FRAME_LEN - 6;
 inline constexpr std::uint32_t MAX_TOKEN_LEN = 4096;
+// Encoded. They also count towards MAX_VALUE_LEN.
+inline constexpr std::uint32_t MAX_HEADERS_LEN = 64 * 1024;
 // A dead letter's value carries an envelope head of at most this size in front of the original
 // (contract L1).
 inline constexpr std::uint32_t MAX_ENVELOPE_HEAD_LEN = 512;
@@ -57,15 +61,24 @@ enum class Op : std::uint8_t {
     NOTICE = 0x0D,
     CONTROL_ACK = 0x0E,
     CREDIT = 0x0F,
+    LIST = 0x10,
+    DESCRIBE = 0x11,
+    LOCATE = 0x12,
+    READ = 0x13,
+    SEEK = 0x14,
 };
 inline constexpr std::uint8_t FIRST_OP = 0x01;
 inline constexpr std::uint8_t LAST_OP = 0x0F;
+inline constexpr std::uint8_t LAST_OP_OF_VERSION_2 = 0x14;
 // request_op of an ERR for bytes of which no op was read.
 inline constexpr std::uint8_t NO_OP = 0x00;
 
+constexpr std::uint8_t last_op(std::uint8_t version) {
+    return version == WIRE_VERSION ? LAST_OP : LAST_OP_OF_VERSION_2;
+}
 // False: the peer gets UNKNOWN_OP and the connection ends.
-constexpr bool op_known(std::uint8_t op) {
-    return op >= FIRST_OP && op <= LAST_OP;
+constexpr bool op_known(std::uint8_t op, std::uint8_t version = WIRE_VERSION) {
+    return op >= FIRST_OP && op <= last_op(version);
 }
 // False for a known op: MALFORMED_PAYLOAD (contract S1).
 constexpr bool client_may_send(Op op) {
@@ -108,6 +121,10 @@ inline constexpr std::uint16_t NACK_FLAGS_DEFINED = 0;
 inline constexpr std::uint16_t MSG_FLAG_LAST = 1 << 0;
 inline constexpr std::uint16_t MSG_FLAG_REPLAYED = 1 << 1;
 inline constexpr std::uint16_t MSG_FLAGS_DEFINED = MSG_FLAG_LAST | MSG_FLAG_REPLAYED;
+// Only in version 2. The PUB and the MSG end with Properties, and the SUB asks for such MSGs.
+inline constexpr std::uint16_t PUB_FLAG_PROPERTIES = 1 << 1;
+inline constexpr std::uint16_t SUB_FLAG_PROPERTIES = 1 << 1;
+inline constexpr std::uint16_t MSG_FLAG_PROPERTIES = 1 << 2;
 inline constexpr std::uint8_t RESULT_FLAG_DEDUPLICATED = 1 << 0;
 
 enum class StartPolicy : std::uint8_t { EARLIEST = 0, LATEST = 1 };
@@ -175,6 +192,12 @@ struct Declare {
         {};  // with DECLARE_FLAG_MANAGE; partition_count is then as for DELETE
 };
 
+struct Properties {
+    // When the message was first stored. In a PUB it is 0, except that a replay passes its dead letter's on.
+    std::uint64_t timestamp_unix_ms = 0;
+    ByteSpan headers = {};  // see headers.h; the handler validates them, not the decoder
+};
+
 struct Pub {
     TopicId topic_id;
     PartitionIndex partition;
@@ -183,6 +206,7 @@ struct Pub {
     std::uint16_t flags = 0;
     ByteSpan key;
     ByteSpan value;
+    std::optional<Properties> properties = {};  // with PUB_FLAG_PROPERTIES
 };
 
 struct Sub {
@@ -242,6 +266,7 @@ struct Msg {
     std::uint16_t flags = 0;
     ByteSpan key;
     ByteSpan value;
+    std::optional<Properties> properties = {};  // with MSG_FLAG_PROPERTIES
 };
 
 struct Pull {
@@ -348,6 +373,7 @@ inline constexpr std::size_t HEARTBEAT_BYTES = 19;
 inline constexpr std::size_t NOTICE_BYTES = 39;
 inline constexpr std::size_t CONTROL_ACK_BYTES = 28;
 inline constexpr std::size_t CREDIT_BYTES = 25;
+inline constexpr std::size_t PROPERTIES_FIXED_BYTES = 12;
 inline constexpr std::size_t DECLARE_RESULT_BYTES = 5;
 inline constexpr std::size_t MANAGE_BYTES = 20;
 inline constexpr std::size_t MANAGE_RESULT_BYTES = 36;
@@ -358,7 +384,8 @@ inline constexpr std::size_t CREDIT_RESULT_BYTES = 20;
 
 // covers SIZ-04: what may be published can be delivered, as a dead letter too.
 static_assert(1 + PUB_FIXED_BYTES + MAX_KEY_LEN + MAX_VALUE_LEN <= MAX_FRAME_LEN);
-static_assert(1 + MSG_FIXED_BYTES + MAX_KEY_LEN + MAX_MSG_VALUE_LEN <= MAX_FRAME_LEN);
+static_assert(1 + MSG_FIXED_BYTES + MAX_KEY_LEN + MAX_MSG_VALUE_LEN + PROPERTIES_FIXED_BYTES <=
+              MAX_FRAME_LEN);
 static_assert(1 + OK_FIXED_BYTES + MAX_OK_RESULT_LEN == MAX_FRAME_LEN);
 static_assert(1 + CONNECT_FIXED_BYTES + MAX_TOKEN_LEN <= PRE_CONNECT_FRAME_LEN_MAX);
 

@@ -61,6 +61,25 @@ void Outbox::push(ByteVector head, ByteSpan value, std::shared_ptr<const void> o
     ready_.notify_one();
 }
 
+void Outbox::push(ByteVector head, ByteSpan value, std::shared_ptr<const void> owner,
+                  ByteSpan trailer) {
+    if (observer_ != nullptr) {
+        ByteVector rest(value.begin(), value.end());
+        rest.insert(rest.end(), trailer.begin(), trailer.end());
+        observer_->on_push(*this, head, rest);
+    }
+    if (finished_) return;
+    MORTAR_ASSERT(owner != nullptr && !value.empty() && !trailer.empty());
+    if (!gather(head, false)) {
+        count(head.size());
+        parts_.push_back({std::move(head), {}, nullptr, false});
+    }
+    count(value.size() + trailer.size());
+    parts_.push_back({{}, value, std::move(owner), false});
+    parts_.push_back({ByteVector(trailer.begin(), trailer.end()), {}, nullptr, true});
+    ready_.notify_one();
+}
+
 bool Outbox::gather(ByteSpan bytes, bool ends_frame) {
     if (bytes.size() > COPY_BYTES_MAX || parts_.empty()) return false;
     Part& last = parts_.back();

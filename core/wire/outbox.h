@@ -83,6 +83,8 @@ class Outbox {
     void append(ByteSpan frames);
     // A frame in two parts: head (owned) and value (borrowed from owner).
     void push(ByteVector head, ByteSpan value, std::shared_ptr<const void> owner);
+    // The same with a third part, which is copied.
+    void push(ByteVector head, ByteSpan value, std::shared_ptr<const void> owner, ByteSpan trailer);
     // No more pushes are taken; the writer sends what is queued, then closes the connection.
     void finish();
     bool is_finished() const { return finished_; }

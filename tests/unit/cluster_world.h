@@ -36,7 +36,8 @@ inline wire::Connect connect_message() {
 
 class ClusterWorld : public ::testing::Test {
   protected:
-    explicit ClusterWorld(std::uint64_t seed = 1) : world(seed, stacks) {
+    explicit ClusterWorld(std::uint64_t seed = 1, std::uint16_t format = STORAGE_FORMAT_MAX)
+        : world(seed, stacks), initial_format(format) {
         world.network().set_speed({});
         world.set_log_sink([this](const sim::SimNode&, LogLevel, std::string_view line) {
             lines.emplace_back(line);
@@ -68,6 +69,7 @@ class ClusterWorld : public ::testing::Test {
             options.config.peers.push_back({id, name(peer) + ":7189", name(peer) + ":7188"});
             options.config.leader_priority.push_back(id);
         }
+        options.initial_format = initial_format;
         options.peer_version_max = peer_versions.at(i);
         brokers[i] = std::make_unique<Broker>(nodes[i]->env(), std::move(options));
         nodes[i]->scheduler().spawn("test.broker", [this, i](Fiber& fiber) {
@@ -107,6 +109,7 @@ class ClusterWorld : public ::testing::Test {
 
     sim::HeapStackPool stacks;
     sim::SimWorld world;
+    std::uint16_t initial_format;
     std::array<sim::SimNode*, NODES> nodes{};
     std::array<std::unique_ptr<Broker>, NODES> brokers;
     // Of the releases that are installed; from the next start on.

@@ -36,7 +36,7 @@ constexpr const char* ELECTIONS = "for operators, in log and /stats: clients get
 // Codes that no client can get from one node of this version, or not in a test's time.
 constexpr Elsewhere ELSEWHERE[] = {
     {ErrorCode::GROUP_ASSIGNMENT_LIMIT, NEVER_SENT},
-    {ErrorCode::UNKNOWN_GROUP, NEVER_SENT},
+    {ErrorCode::UNKNOWN_GROUP, "wire version 2: the Queries unit tests"},
     {ErrorCode::RATE_LIMITED, NEVER_SENT},
     {ErrorCode::INTERNAL, "what no handler foresaw: ReplyQueue's unit tests"},
     {ErrorCode::PRODUCER_EPOCH_STALE, "answers PUBs of a leader that lost leadership"},
@@ -55,6 +55,8 @@ constexpr Elsewhere ELSEWHERE[] = {
     {ErrorCode::UNCLEAN_ELECTION_REJECTED, ELECTIONS},
     {ErrorCode::ELECTION_TIMEOUT, ELECTIONS},
     {ErrorCode::UPGRADE_REQUIRED, "needs a cluster in storage format 1: process.rolling_upgrade"},
+    {ErrorCode::INVALID_HEADERS, "wire version 2: the Queries unit tests"},
+    {ErrorCode::OUT_OF_RANGE, "wire version 2: the Queries unit tests"},
 };
 
 // Provoked by the cases below.

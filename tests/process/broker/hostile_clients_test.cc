@@ -112,7 +112,7 @@ std::vector<Bad> bad_things() {
     add("a PING with a payload", op_frame(0x07, as_byte_span("x")), true,
         ErrorCode::MALFORMED_PAYLOAD);
     wire::Connect newer;
-    newer.protocol_version = wire::WIRE_VERSION + 1;
+    newer.protocol_version = wire::WIRE_VERSION_MAX + 1;
     add("another version", frame_of(newer), false, ErrorCode::UNSUPPORTED_VERSION);
     wire::Connect stranger;
     stranger.token = as_byte_span("guess");

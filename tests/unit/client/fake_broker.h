@@ -171,6 +171,7 @@ class FakeBroker {
         return Fault{};
     };
     std::string token;
+    std::uint8_t wire_version_max = wire::WIRE_VERSION_MAX;
     std::map<std::string, Topic, std::less<>> topics;
     std::set<std::string, std::less<>> groups;  // for DECLARE alone
     std::vector<SeenFrame> seen;
@@ -344,7 +345,10 @@ class FakeBroker {
         if (is_of_member && !session.subscribed) return refuse(out, ErrorCode::UNKNOWN_MEMBER, op);
         switch (op) {
             case wire::Op::CONNECT: {
-                if (as_string_view(wire::decode_connect(payload)->token) != token) {
+                const Result<wire::Connect> connect =
+                    wire::decode_connect_up_to(payload, wire_version_max);
+                if (!connect.ok()) return refuse(out, connect.error().code, op);
+                if (as_string_view(connect->token) != token) {
                     return refuse(out, ErrorCode::AUTH_FAILED, op);
                 }
                 session.connected = true;

@@ -47,6 +47,8 @@ inline Result<ByteVector> reencode(std::uint8_t op, ByteSpan payload) {
             return encode_again(wire::decode_control_ack(payload));
         case wire::Op::CREDIT:
             return encode_again(wire::decode_credit(payload));
+        default:
+            break;
     }
     return make_error(ErrorCode::UNKNOWN_OP);
 }

@@ -214,7 +214,7 @@ TEST(Op, knows_15_of_256_numbers) {
     for (int op = 0; op < 256; ++op) {
         const auto number = static_cast<std::uint8_t>(op);
         if (op_known(number)) ++known;
-        EXPECT_EQ(op_known(number), op_name(number) != "unknown");
+        EXPECT_EQ(op_known(number, WIRE_VERSION_MAX), op_name(number) != "unknown");
     }
     EXPECT_EQ(known, 15);
     EXPECT_FALSE(op_known(0x00));

@@ -1,0 +1,161 @@
+#include "core/client/queries.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace mortar::client {
+namespace {
+
+template <class Request>
+Result<ByteVector> query(Fiber& fiber, const QueryContext& context, wire::Op op,
+                         const Request& request) {
+    const auto encode = [&request] {
+        ByteVector frame;
+        wire::encode(frame, request);
+        return frame;
+    };
+    return request_until(fiber, context.env, context.link, op, encode, context.deadline);
+}
+
+Result<std::vector<wire::Location>> locate_once(Fiber& fiber, const QueryContext& context,
+                                                const wire::Locate& request) {
+    return wire::decode_locate_result(MORTAR_TRY(query(fiber, context, wire::Op::LOCATE, request)));
+}
+
+Result<std::vector<wire::Location>> locate_in(Fiber& fiber, const QueryContext& context,
+                                              const TopicInfo& topic, const StartPoint& start) {
+    wire::Locate request{topic.topic_id, start.partition, start.origin, start.value};
+    if (start.origin != wire::Origin::TIME || start.partition != ANY_PARTITION)
+        return locate_once(fiber, context, request);
+    // A search by time reads the disk, and one request for all partitions might not finish in time.
+    std::vector<wire::Location> locations;
+    for (std::uint16_t index = 0; index < topic.partition_count; ++index) {
+        request.partition = PartitionIndex(index);
+        for (const wire::Location& location : MORTAR_TRY(locate_once(fiber, context, request)))
+            locations.push_back(location);
+    }
+    return locations;
+}
+
+Result<TopicInfo> find_topic(Fiber& fiber, const QueryContext& context, std::string_view name) {
+    return lookup_topic(fiber, context.env, context.link, name, context.deadline);
+}
+
+std::vector<wire::Position> positions_of(const std::vector<wire::Location>& locations) {
+    std::vector<wire::Position> positions;
+    positions.reserve(locations.size());
+    for (const wire::Location& location : locations)
+        positions.push_back(location.position);
+    return positions;
+}
+
+Result<Message> to_message(TopicId topic_id, const wire::StoredMessage& stored) {
+    Message message;
+    message.topic_id = topic_id;
+    message.partition = stored.partition;
+    message.sequence = stored.sequence;
+    message.is_replayed = (stored.flags & wire::MSG_FLAG_REPLAYED) != 0;
+    message.producer_id = stored.producer_id;
+    message.producer_seq = stored.producer_seq;
+    message.key = as_string_view(stored.key);
+    message.value = as_string_view(stored.value);
+    message.timestamp_unix_ms = stored.properties.timestamp_unix_ms;
+    message.headers = MORTAR_TRY(wire::decode_headers(stored.properties.headers));
+    return message;
+}
+
+}  // namespace
+
+Result<std::vector<wire::ListEntry>> list(Fiber& fiber, const QueryContext& context,
+                                          wire::Subject subject) {
+    std::vector<wire::ListEntry> entries;
+    while (true) {
+        const wire::List request{subject, entries.empty() ? std::uint16_t{0} : entries.back().id};
+        const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::LIST, request));
+        const wire::ListResult page = MORTAR_TRY(wire::decode_list_result(result));
+        entries.insert(entries.end(), page.entries.begin(), page.entries.end());
+        if (!page.has_more || page.entries.empty()) return entries;
+    }
+}
+
+Result<wire::TopicDescription> describe_topic(Fiber& fiber, const QueryContext& context,
+                                              std::string_view name) {
+    MORTAR_TRY(check_name("topic", name));
+    const wire::Describe request{wire::Subject::TOPIC, std::string(name)};
+    return wire::decode_topic_description(
+        MORTAR_TRY(query(fiber, context, wire::Op::DESCRIBE, request)));
+}
+
+Result<wire::GroupDescription> describe_group(Fiber& fiber, const QueryContext& context,
+                                              std::string_view name) {
+    MORTAR_TRY(check_name("group", name));
+    const wire::Describe request{wire::Subject::GROUP, std::string(name)};
+    return wire::decode_group_description(
+        MORTAR_TRY(query(fiber, context, wire::Op::DESCRIBE, request)));
+}
+
+Result<std::vector<wire::Location>> locate(Fiber& fiber, const QueryContext& context,
+                                           std::string_view topic, const StartPoint& start) {
+    const TopicInfo info = MORTAR_TRY(find_topic(fiber, context, topic));
+    return locate_in(fiber, context, info, start);
+}
+
+Result<Sought> seek_group(Fiber& fiber, const QueryContext& context, std::string_view group,
+                          std::string_view topic, const StartPoint& start) {
+    MORTAR_TRY(check_name("group", group));
+    const TopicInfo info = MORTAR_TRY(find_topic(fiber, context, topic));
+    Sought sought{{}, MORTAR_TRY(locate_in(fiber, context, info, start))};
+    const wire::Seek request{std::string(group), info.topic_id, positions_of(sought.locations)};
+    const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::SEEK, request));
+    sought.result = MORTAR_TRY(wire::decode_seek_result(result));
+    return sought;
+}
+
+Reader::Reader(TopicId topic_id, std::vector<wire::Location> cursors)
+    : topic_id_(topic_id), cursors_(std::move(cursors)) {
+    drop_finished();
+}
+
+Result<Reader> Reader::open(Fiber& fiber, const QueryContext& context, std::string_view topic,
+                            const StartPoint& start, bool follows) {
+    const TopicInfo info = MORTAR_TRY(find_topic(fiber, context, topic));
+    std::vector<wire::Location> cursors = MORTAR_TRY(locate_in(fiber, context, info, start));
+    for (wire::Location& cursor : cursors)
+        cursor.last_seq = follows ? Sequence(UINT64_MAX) : cursor.last_seq;
+    return Reader(info.topic_id, std::move(cursors));
+}
+
+Result<std::vector<Message>> Reader::read(Fiber& fiber, const QueryContext& context, Duration wait,
+                                          std::uint16_t count_max) {
+    std::vector<Message> messages;
+    if (is_at_end()) return messages;
+    const auto wait_ms = std::clamp<std::int64_t>(wait.to_ms(), 0, wire::READ_WAIT_MS_MAX);
+    const wire::Read request{topic_id_, count_max, 0, static_cast<std::uint16_t>(wait_ms),
+                             positions_of(cursors_)};
+    const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::READ, request));
+    std::vector<wire::Location> cursors = cursors_;
+    auto cursor = cursors.begin();
+    for (const wire::StoredMessage& stored : MORTAR_TRY(wire::decode_read_result(result))) {
+        while (cursor != cursors.end() && cursor->position.partition != stored.partition)
+            ++cursor;
+        if (cursor == cursors.end() || cursor->position.sequence != stored.sequence)
+            return make_error(ErrorCode::MALFORMED_PAYLOAD,
+                              "READ result: a message is out of order");
+        cursor->position.sequence = stored.sequence.next();
+        if (stored.sequence <= cursor->last_seq)
+            messages.push_back(MORTAR_TRY(to_message(topic_id_, stored)));
+    }
+    // So that a busy partition cannot starve those after it.
+    std::rotate(cursors.begin(), std::next(cursor), cursors.end());
+    cursors_ = std::move(cursors);
+    drop_finished();
+    return messages;
+}
+
+void Reader::drop_finished() {
+    std::erase_if(cursors_, [](const wire::Location& each) {
+        return each.position.sequence > each.last_seq;
+    });
+}
+
+}  // namespace mortar::client

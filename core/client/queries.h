@@ -1,0 +1,69 @@
+// The requests of wire version 2: list, describe, locate, read without a group, and seek.
+// Each takes a started Link and is sent until it is decided or the deadline passes.
+// Errors:   the broker's; UPGRADE_REQUIRED if it runs an older release; those of admin.h.
+// Suspends: all that take Fiber&.
+#pragma once
+
+#include "core/client/admin.h"
+#include "core/client/consumer.h"
+#include "core/wire/queries.h"
+
+namespace mortar::client {
+
+// What every query needs.
+struct QueryContext {
+    const ClientEnv& env;
+    Link& link;
+    MonoTime deadline;
+};
+
+struct StartPoint {
+    wire::Origin origin = wire::Origin::EARLIEST;
+    std::uint64_t value = 0;                   // see wire::Origin
+    PartitionIndex partition = ANY_PARTITION;  // all
+};
+
+// Topics include the dead-letter topics.
+Result<std::vector<wire::ListEntry>> list(Fiber& fiber, const QueryContext& context,
+                                          wire::Subject subject);
+Result<wire::TopicDescription> describe_topic(Fiber& fiber, const QueryContext& context,
+                                              std::string_view name);
+// UNKNOWN_GROUP if there is none.
+Result<wire::GroupDescription> describe_group(Fiber& fiber, const QueryContext& context,
+                                              std::string_view name);
+// OUT_OF_RANGE for a sequence that a partition does not hold.
+Result<std::vector<wire::Location>> locate(Fiber& fiber, const QueryContext& context,
+                                           std::string_view topic, const StartPoint& start);
+
+struct Sought {
+    wire::SeekResult result;
+    std::vector<wire::Location> locations;
+};
+// Moves a group that has no members, or creates it there. GROUP_EXISTS_MISMATCH while it has members.
+Result<Sought> seek_group(Fiber& fiber, const QueryContext& context, std::string_view group,
+                          std::string_view topic, const StartPoint& start);
+
+// Reads each partition in order, once, across failovers. The broker keeps nothing for it, and retention does not wait for it.
+// A waiting read delays the responses behind it, so give it a link of its own.
+class Reader {
+  public:
+    // Without follows, it ends at the messages that were the last ones at this call.
+    static Result<Reader> open(Fiber& fiber, const QueryContext& context, std::string_view topic,
+                               const StartPoint& start, bool follows);
+
+    bool is_at_end() const { return cursors_.empty(); }
+    // Empty at the end, or if nothing came within `wait` or a second. OUT_OF_RANGE if retention has overtaken it.
+    // count_max: 0 for the broker's limit. The fields of a Message that are about its delivery stay unset.
+    Result<std::vector<Message>> read(Fiber& fiber, const QueryContext& context, Duration wait,
+                                      std::uint16_t count_max = 0);
+
+  private:
+    Reader(TopicId topic_id, std::vector<wire::Location> cursors);
+    void drop_finished();
+
+    TopicId topic_id_;
+    // In the order in which the next READ names them. last_seq is where each ends.
+    std::vector<wire::Location> cursors_;
+};
+
+}  // namespace mortar::client

@@ -1,0 +1,99 @@
+#include "core/deliver/group_admin.h"
+
+#include <algorithm>
+
+#include "core/fiber/deadline.h"
+
+namespace mortar {
+
+Result<void> GroupAdmin::prepare(Fiber& fiber, const std::string& name) {
+    if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
+    MORTAR_TRY(check_group_name(name));
+    return store_.wait_loaded(fiber, deadline_after(clock_, QUORUM_TIMEOUT));
+}
+
+Result<const ConsumerGroup*> GroupAdmin::open(const std::string& name) {
+    if (is_stopped_) return make_error(ErrorCode::METADATA_READ_ONLY, "this node leads no more");
+    const ConsumerGroup* group = metadata_.catalog().find_group(name);
+    if (group == nullptr)
+        return make_error(ErrorCode::UNKNOWN_GROUP, "there is no group of that name");
+    MORTAR_TRY(store_.open_group(*group));
+    return group;
+}
+
+Result<wire::GroupDescription> GroupAdmin::describe(Fiber& fiber, const std::string& name) {
+    MORTAR_TRY(prepare(fiber, name));
+    const TopicId topic_id = MORTAR_TRY(open(name))->topic_id;
+    const std::vector<PartitionIndex> partitions = MORTAR_TRY(view_.all_partitions(topic_id));
+    MORTAR_TRY(view_.wait_for_ends(fiber, topic_id, partitions));
+    const ConsumerGroup& group = *MORTAR_TRY(open(name));
+    wire::GroupDescription result{group.group_id,
+                                  MORTAR_TRY(view_.find(group.topic_id))->name,
+                                  static_cast<std::uint16_t>(group.members.size()),
+                                  {}};
+    for (const Delivery::PartitionState& state : store_.group_state(group.group_id)) {
+        const Sequence last =
+            std::max(state.last_seq.value_or(Sequence()), Sequence(state.next_first.value - 1));
+        const std::uint64_t lag =
+            sequence_distance(state.ack_floor, last) - state.settled_above_floor;
+        result.partitions.push_back({state.ack_floor.next(), last, lag, state.in_flight,
+                                     group.ownership[state.partition.value].owner});
+    }
+    return result;
+}
+
+Result<wire::SeekResult> GroupAdmin::seek(Fiber& fiber, const wire::Seek& request) {
+    MORTAR_TRY(prepare(fiber, request.group));
+    MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, partitions_of(request.positions)));
+    wire::SeekResult result;
+    MORTAR_TRY(metadata_.propose(fiber, [&](const Catalog& catalog) {
+        result.is_created = catalog.find_group(request.group) == nullptr;
+        return plan(request);
+    }));
+    MORTAR_SOMETIMES(!result.is_created, "seek: a group is moved");
+    result.group_id = MORTAR_TRY(open(request.group))->group_id;
+    return result;
+}
+
+Result<MutationBody> GroupAdmin::plan(const wire::Seek& request) {
+    const ConsumerGroup* group = metadata_.catalog().find_group(request.group);
+    std::vector<std::optional<Sequence>> named(
+        MORTAR_TRY(view_.find(request.topic_id))->partition_count);
+    for (const wire::Position& position : request.positions) {
+        MORTAR_TRY(view_.range_at(request.topic_id, position));
+        named[position.partition.value] = Sequence(position.sequence.value - 1);
+    }
+    std::vector<Sequence> start_after(named.size());
+    if (group != nullptr) {
+        if (group->topic_id != request.topic_id)
+            return make_error(ErrorCode::GROUP_EXISTS_MISMATCH,
+                              "the group belongs to another topic");
+        MORTAR_TRY(metadata_.catalog().validate(GroupMoved{group->group_id, start_after}));
+    }
+    for (std::size_t i = 0; i < named.size(); ++i) {
+        if (const std::optional<Sequence> start = named[i]) {
+            start_after[i] = *start;
+        } else if (group != nullptr) {
+            start_after[i] =
+                MORTAR_TRY(kept_start(*group, PartitionIndex(static_cast<std::uint16_t>(i))));
+        }
+    }
+    if (group != nullptr) return MutationBody(GroupMoved{group->group_id, std::move(start_after)});
+    return MutationBody(GroupCreated{request.group, request.topic_id, std::move(start_after)});
+}
+
+// The new group knows only a start, so it would redeliver what is settled beyond it and forget what is parked.
+Result<Sequence> GroupAdmin::kept_start(const ConsumerGroup& group, PartitionIndex partition) {
+    MORTAR_TRY(open(group.name));
+    const DeliveryBook& book = store_.find(group.group_id)->partition(partition).book();
+    const Sequence trimmed =
+        MORTAR_TRY(view_.find(group.topic_id))->retention.trimmed_through(partition.value);
+    if (book.settled().count_above_floor() == 0 && book.parked_above(trimmed, 1).empty())
+        return book.settled().ack_floor();
+    return make_error(ErrorCode::GROUP_EXISTS_MISMATCH,
+                      "partition " + std::to_string(partition.value) +
+                          " has parked messages, or messages settled out of order, which a seek "
+                          "would forget: give it a position too");
+}
+
+}  // namespace mortar

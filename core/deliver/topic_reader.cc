@@ -1,0 +1,145 @@
+#include "core/deliver/topic_reader.h"
+
+#include <algorithm>
+
+#include "core/deliver/original_value.h"
+#include "core/fiber/deadline.h"
+#include "core/log/extensions.h"
+
+namespace mortar {
+namespace {
+
+// A waiting READ polls, because it may watch a thousand partitions and must also notice the end of the term.
+constexpr Duration READ_POLL_INTERVAL = milliseconds(10);
+// Read and copied before others get their turn.
+constexpr std::uint64_t READ_STEP_BYTES = 128u << 10;
+
+wire::StoredMessage to_stored_message(PartitionIndex partition, Record record) {
+    take_out_of_envelope(record);
+    const bool is_replayed = record.kind == RecordKind::REPLAY;
+    return {partition,
+            record.sequence,
+            record.producer_id,
+            record.producer_seq,
+            is_replayed ? wire::MSG_FLAG_REPLAYED : std::uint16_t{0},
+            record.key,
+            record.value,
+            properties_of(record)};
+}
+
+}  // namespace
+
+Result<std::vector<wire::Location>> TopicReader::locate(Fiber& fiber, const wire::Locate& request) {
+    std::vector<PartitionIndex> partitions{request.partition};
+    if (request.partition == ANY_PARTITION)
+        partitions = MORTAR_TRY(view_.all_partitions(request.topic_id));
+    MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, partitions));
+    std::vector<wire::Location> locations;
+    for (const PartitionIndex partition : partitions) {
+        const PartitionKey key{request.topic_id, partition};
+        const Sequence sequence = MORTAR_TRY(resolve(fiber, key, request));
+        locations.push_back({{partition, sequence}, MORTAR_TRY(view_.range_of(key)).last});
+    }
+    return locations;
+}
+
+Result<Sequence> TopicReader::resolve(Fiber& fiber, PartitionKey key, const wire::Locate& request) {
+    const TopicView::Range range = MORTAR_TRY(view_.range_of(key));
+    const Sequence end = range.last.next();
+    switch (request.origin) {
+        case wire::Origin::EARLIEST:
+            return range.first;
+        case wire::Origin::LATEST:
+            return end;
+        case wire::Origin::SEQUENCE:
+            MORTAR_TRY(view_.range_at(key.topic_id, {key.partition, Sequence(request.value)}));
+            return Sequence(request.value);
+        case wire::Origin::TIME:
+            return first_at_or_after(fiber, key, request.value);
+        case wire::Origin::LAST:
+            return Sequence(end.value -
+                            std::min(request.value, sequence_distance(range.first, end)));
+    }
+    MORTAR_UNREACHABLE();
+}
+
+// A binary search, so it reads about 30 records of a billion.
+Result<Sequence> TopicReader::first_at_or_after(Fiber& fiber, PartitionKey key,
+                                                std::uint64_t unix_ms) {
+    Sequence low;
+    Sequence high = MORTAR_TRY(view_.range_of(key)).last.next();
+    while (true) {
+        // Retention may advance during a read.
+        low = std::max(low, MORTAR_TRY(view_.range_of(key)).first);
+        if (low >= high) return low;
+        const Sequence middle = low.plus(sequence_distance(low, high) / 2);
+        const Result<RecordBatch> batch =
+            read_records(fiber, key.topic_id, {key.partition, middle}, 1, 1);
+        if (!batch.ok() && !batch.is(ErrorCode::OUT_OF_RANGE)) return batch.error();
+        if (batch.ok() && batch->records.front().timestamp_unix_ms >= unix_ms) {
+            high = middle;
+        } else {
+            low = middle.next();
+        }
+    }
+}
+
+Result<wire::ReadResultWriter> TopicReader::read(Fiber& fiber, const wire::Read& request,
+                                                 MonoTime arrived_at) {
+    const MonoTime deadline =
+        arrived_at + milliseconds(std::min(request.wait_ms, wire::READ_WAIT_MS_MAX));
+    MORTAR_TRY(view_.find(request.topic_id));
+    MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, partitions_of(request.positions)));
+    wire::ReadResultWriter result;
+    while (true) {
+        for (const wire::Position& position : request.positions) {
+            if (!MORTAR_TRY(read_partition(fiber, request, position, result))) break;
+        }
+        if (result.count() > 0 || env_.clock.now() >= deadline) return result;
+        MORTAR_TRY(env_.scheduler.sleep_until(
+            fiber, std::min(deadline, deadline_after(env_.clock, READ_POLL_INTERVAL))));
+        MORTAR_TRY(check_lease_());
+    }
+}
+
+Result<bool> TopicReader::read_partition(Fiber& fiber, const wire::Read& request,
+                                         wire::Position position, wire::ReadResultWriter& result) {
+    const std::size_t count_max =
+        request.max_msgs == 0 ? wire::READ_COUNT_DEFAULT : request.max_msgs;
+    const std::size_t bytes_max = request.max_bytes == 0
+                                      ? wire::READ_BYTES_MAX
+                                      : std::min(request.max_bytes, wire::READ_BYTES_MAX);
+    while (position.sequence <= MORTAR_TRY(view_.range_at(request.topic_id, position)).last) {
+        const RecordBatch batch =
+            MORTAR_TRY(read_records(fiber, request.topic_id, position, count_max - result.count(),
+                                    std::min<std::uint64_t>(bytes_max, READ_STEP_BYTES)));
+        for (const Record& record : batch.records) {
+            const wire::StoredMessage message = to_stored_message(position.partition, record);
+            const std::size_t bytes =
+                result.bytes().size() + wire::ReadResultWriter::size_of(message);
+            if (result.count() > 0 && bytes > bytes_max) return false;
+            result.add(message);
+            if (result.count() == count_max || bytes >= bytes_max) return false;
+        }
+        position.sequence = batch.records.back().sequence.next();
+        env_.scheduler.yield(fiber);
+    }
+    return true;
+}
+
+Result<RecordBatch> TopicReader::read_records(Fiber& fiber, TopicId topic_id,
+                                              const wire::Position& from, std::uint64_t count_max,
+                                              std::uint64_t bytes_max) {
+    const TopicView::Range range = MORTAR_TRY(view_.range_at(topic_id, from));
+    if (from.sequence <= range.last) {
+        const Sequence through = std::min(range.last, from.sequence.plus(count_max - 1));
+        Result<RecordBatch> batch = range.partition->read(fiber, from.sequence, through, bytes_max);
+        if (batch.ok() || batch.is(ErrorCode::CANCELLED)) return batch;
+        // A deletion, retention or corruption has an error of its own.
+        MORTAR_TRY(view_.range_at(topic_id, from));
+    }
+    return make_error(ErrorCode::QUORUM_LOST, "partition " + log_name({topic_id, from.partition}) +
+                                                  " cannot be read at present: retry");
+}
+
+}  // namespace mortar

@@ -1,0 +1,246 @@
+// The bytes of each mutation, as catalog.h declares them.
+#include "core/meta/catalog.h"
+#include "core/meta/stored_name.h"
+
+namespace mortar {
+namespace {
+
+template <class Id>
+void put_ids(ByteWriter& writer, const std::vector<Id>& ids) {
+    writer.u16(static_cast<std::uint16_t>(ids.size()));
+    for (const Id id : ids)
+        writer.id(id);
+}
+template <class Id>
+std::vector<Id> take_ids(ByteReader& reader) {
+    const std::size_t count = reader.u16();
+    std::vector<Id> ids;
+    if (count * sizeof(typename Id::rep) > reader.remaining()) {
+        (void)reader.bytes(reader.remaining() + 1);  // marks it failed
+        return ids;
+    }
+    ids.reserve(count);
+    for (std::size_t i = 0; i < count; ++i)
+        ids.push_back(reader.id<Id>());
+    return ids;
+}
+
+void put(ByteWriter& writer, const TopicCreated& body) {
+    put_name(writer, body.name);
+    writer.u16(body.partition_count);
+}
+void put(ByteWriter& writer, const TopicDeleted& body) {
+    writer.id(body.topic_id);
+}
+void put(ByteWriter& writer, const GroupCreated& body) {
+    put_name(writer, body.name);
+    writer.id(body.topic_id);
+    put_ids(writer, body.start_after);
+}
+void put(ByteWriter& writer, const GroupDeleted& body) {
+    writer.id(body.group_id);
+}
+void put(ByteWriter& writer, const MemberJoined& body) {
+    writer.id(body.group_id);
+    put_ids(writer, body.targets);
+}
+void put(ByteWriter& writer, const MembersLeft& body) {
+    writer.id(body.group_id);
+    put_ids(writer, body.left);
+    put_ids(writer, body.targets);
+}
+void put(ByteWriter& writer, const PartitionsReleased& body) {
+    writer.id(body.group_id);
+    put_ids(writer, body.partitions);
+}
+void put(ByteWriter& writer, const TargetsChanged& body) {
+    writer.id(body.group_id);
+    put_ids(writer, body.targets);
+}
+void put(ByteWriter& writer, const LedgerStarted& body) {
+    writer.u64(body.generation);
+}
+void put(ByteWriter& writer, const LedgerEnded& body) {
+    writer.u64(body.generation);
+}
+void put(ByteWriter& writer, const FormatRaised& body) {
+    writer.u16(body.format);
+}
+void put(ByteWriter& writer, const RetentionSet& body) {
+    writer.id(body.topic_id);
+    encode_policy(writer, body.policy);
+}
+void put(ByteWriter& writer, const TopicAged& body) {
+    writer.id(body.topic_id);
+    writer.u64(body.elapsed_ms);
+    put_ids(writer, body.ends);
+}
+void put(ByteWriter& writer, const TopicTrimmed& body) {
+    writer.id(body.topic_id);
+    put_ids(writer, body.through);
+}
+void put(ByteWriter& writer, const GroupMoved& body) {
+    writer.id(body.group_id);
+    put_ids(writer, body.start_after);
+}
+
+void take_body(ByteReader& reader, TopicCreated& body) {
+    body.name = take_name(reader);
+    body.partition_count = reader.u16();
+}
+void take_body(ByteReader& reader, TopicDeleted& body) {
+    body.topic_id = reader.id<TopicId>();
+}
+void take_body(ByteReader& reader, GroupCreated& body) {
+    body.name = take_name(reader);
+    body.topic_id = reader.id<TopicId>();
+    body.start_after = take_ids<Sequence>(reader);
+}
+void take_body(ByteReader& reader, GroupDeleted& body) {
+    body.group_id = reader.id<GroupId>();
+}
+void take_body(ByteReader& reader, MemberJoined& body) {
+    body.group_id = reader.id<GroupId>();
+    body.targets = take_ids<MemberId>(reader);
+}
+void take_body(ByteReader& reader, MembersLeft& body) {
+    body.group_id = reader.id<GroupId>();
+    body.left = take_ids<MemberId>(reader);
+    body.targets = take_ids<MemberId>(reader);
+}
+void take_body(ByteReader& reader, PartitionsReleased& body) {
+    body.group_id = reader.id<GroupId>();
+    body.partitions = take_ids<PartitionIndex>(reader);
+}
+void take_body(ByteReader& reader, TargetsChanged& body) {
+    body.group_id = reader.id<GroupId>();
+    body.targets = take_ids<MemberId>(reader);
+}
+void take_body(ByteReader& reader, LedgerStarted& body) {
+    body.generation = reader.u64();
+}
+void take_body(ByteReader& reader, LedgerEnded& body) {
+    body.generation = reader.u64();
+}
+void take_body(ByteReader& reader, FormatRaised& body) {
+    body.format = reader.u16();
+}
+void take_body(ByteReader& reader, RetentionSet& body) {
+    body.topic_id = reader.id<TopicId>();
+    body.policy = decode_policy(reader);
+}
+void take_body(ByteReader& reader, TopicAged& body) {
+    body.topic_id = reader.id<TopicId>();
+    body.elapsed_ms = reader.u64();
+    body.ends = take_ids<Sequence>(reader);
+}
+void take_body(ByteReader& reader, TopicTrimmed& body) {
+    body.topic_id = reader.id<TopicId>();
+    body.through = take_ids<Sequence>(reader);
+}
+void take_body(ByteReader& reader, GroupMoved& body) {
+    body.group_id = reader.id<GroupId>();
+    body.start_after = take_ids<Sequence>(reader);
+}
+
+template <class Body>
+Result<MutationBody> decode_as(ByteSpan payload) {
+    ByteReader reader(payload);
+    Body body;
+    take_body(reader, body);
+    if (!reader.finished())
+        return make_error(ErrorCode::DAMAGED, "the payload of a mutation has the wrong length");
+    return MutationBody(std::move(body));
+}
+
+// Upper bound of the variable part, before anything is copied or squeezed into a length field.
+struct PayloadSize {
+    std::size_t operator()(const TopicCreated& body) const { return 4 + body.name.size(); }
+    std::size_t operator()(const TopicDeleted&) const { return 2; }
+    std::size_t operator()(const GroupCreated& body) const {
+        return 6 + body.name.size() + 8 * body.start_after.size();
+    }
+    std::size_t operator()(const GroupDeleted&) const { return 2; }
+    std::size_t operator()(const MemberJoined& body) const { return 4 + 8 * body.targets.size(); }
+    std::size_t operator()(const MembersLeft& body) const {
+        return 6 + 8 * (body.left.size() + body.targets.size());
+    }
+    std::size_t operator()(const PartitionsReleased& body) const {
+        return 4 + 2 * body.partitions.size();
+    }
+    std::size_t operator()(const TargetsChanged& body) const { return 4 + 8 * body.targets.size(); }
+    std::size_t operator()(const LedgerStarted&) const { return 8; }
+    std::size_t operator()(const LedgerEnded&) const { return 8; }
+    std::size_t operator()(const FormatRaised&) const { return 2; }
+    std::size_t operator()(const RetentionSet&) const { return 2 + RETENTION_POLICY_BYTES; }
+    std::size_t operator()(const TopicAged& body) const { return 12 + 8 * body.ends.size(); }
+    std::size_t operator()(const TopicTrimmed& body) const { return 4 + 8 * body.through.size(); }
+    std::size_t operator()(const GroupMoved& body) const { return 4 + 8 * body.start_after.size(); }
+};
+
+}  // namespace
+
+void encode_mutation(ByteVector& into, const MutationBody& body) {
+    ByteWriter writer(into);
+    std::visit([&writer](const auto& each) { put(writer, each); }, body);
+}
+
+Result<MutationBody> decode_mutation(std::uint16_t type, ByteSpan payload) {
+    switch (type) {
+        case 1:
+            return decode_as<TopicCreated>(payload);
+        case 2:
+            return decode_as<TopicDeleted>(payload);
+        case 3:
+            return decode_as<GroupCreated>(payload);
+        case 4:
+            return decode_as<GroupDeleted>(payload);
+        case 5:
+            return decode_as<MemberJoined>(payload);
+        case 6:
+            return decode_as<MembersLeft>(payload);
+        case 7:
+            return decode_as<PartitionsReleased>(payload);
+        case 8:
+            return decode_as<TargetsChanged>(payload);
+        case 9:
+            return decode_as<LedgerStarted>(payload);
+        case 10:
+            return decode_as<LedgerEnded>(payload);
+        case 11:
+            return decode_as<FormatRaised>(payload);
+        case 12:
+            return decode_as<RetentionSet>(payload);
+        case 13:
+            return decode_as<TopicAged>(payload);
+        case 14:
+            return decode_as<TopicTrimmed>(payload);
+        case 15:
+            return decode_as<GroupMoved>(payload);
+        default:
+            return make_error(ErrorCode::DAMAGED,
+                              "unknown type of mutation: " + std::to_string(type));
+    }
+}
+
+std::uint16_t mutation_type(const MutationBody& body) {
+    return static_cast<std::uint16_t>(body.index() + 1);
+}
+
+std::string_view mutation_name(const MutationBody& body) {
+    static constexpr std::string_view NAMES[] = {
+        "topic_created",  "topic_deleted", "group_created",       "group_deleted",
+        "member_joined",  "members_left",  "partitions_released", "targets_changed",
+        "ledger_started", "ledger_ended",  "format_raised",       "retention_set",
+        "topic_aged",     "topic_trimmed", "group_moved"};
+    static_assert(std::size(NAMES) == std::variant_size_v<MutationBody>);
+    return NAMES[body.index()];
+}
+
+Result<void> check_packable(const MutationBody& body) {
+    if (std::visit(PayloadSize{}, body) <= MUTATION_PAYLOAD_BYTES_MAX) return {};
+    return make_error(ErrorCode::MUTATION_NOT_PACKABLE,
+                      "the change does not fit in one metadata record of 65536 bytes");
+}
+
+}  // namespace mortar

@@ -1,0 +1,105 @@
+#include "core/session/query.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace mortar {
+namespace {
+
+template <class Map, class Describe>
+wire::ListResult page_of(const Map& by_id, std::uint16_t after_id, const Describe& describe) {
+    wire::ListResult page;
+    auto at = by_id.upper_bound(typename Map::key_type(after_id));
+    for (; at != by_id.end() && page.entries.size() < wire::LIST_PAGE_COUNT_MAX; ++at)
+        page.entries.push_back(describe(at->second));
+    page.has_more = at != by_id.end();
+    return page;
+}
+
+// CANCELLED gets no response, because the node is stopping.
+void refuse_query(Reply& reply, const Error& error) {
+    if (error.code != ErrorCode::CANCELLED) reply.error(error);
+}
+
+}  // namespace
+
+Result<QueryRequest> decode_query(wire::Op op, ByteSpan payload) {
+    if (op == wire::Op::LIST) return QueryRequest(MORTAR_TRY(wire::decode_list(payload)));
+    if (op == wire::Op::DESCRIBE) return QueryRequest(MORTAR_TRY(wire::decode_describe(payload)));
+    if (op == wire::Op::LOCATE) return QueryRequest(MORTAR_TRY(wire::decode_locate(payload)));
+    if (op == wire::Op::READ) return QueryRequest(MORTAR_TRY(wire::decode_read(payload)));
+    MORTAR_ASSERT(op == wire::Op::SEEK);
+    return QueryRequest(MORTAR_TRY(wire::decode_seek(payload)));
+}
+
+QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
+                           Delivery& delivery, bool has_peers,
+                           std::function<Result<void>()> check_lease)
+    : metadata_(metadata),
+      partitions_(partitions),
+      delivery_(delivery),
+      view_(env.clock, metadata, partitions, has_peers),
+      reader_(env, view_, std::move(check_lease)) {}
+
+void QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at,
+                          Reply reply) {
+    if (const auto* read = std::get_if<wire::Read>(&query)) {
+        const Result<wire::ReadResultWriter> result = reader_.read(fiber, *read, arrived_at);
+        return result.ok() ? reply.ok(result->bytes()) : refuse_query(reply, result.error());
+    }
+    const Result<ByteVector> result = serve(fiber, query);
+    return result.ok() ? reply.ok(*result) : refuse_query(reply, result.error());
+}
+
+Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query) {
+    if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
+    if (const auto* request = std::get_if<wire::List>(&query))
+        return wire::encode_result(list(*request));
+    if (const auto* request = std::get_if<wire::Locate>(&query))
+        return wire::encode_result(MORTAR_TRY(reader_.locate(fiber, *request)));
+    if (const auto* request = std::get_if<wire::Seek>(&query))
+        return wire::encode_result(MORTAR_TRY(delivery_.seek(fiber, *request)));
+    const auto& request = std::get<wire::Describe>(query);
+    if (request.subject == wire::Subject::GROUP)
+        return wire::encode_result(MORTAR_TRY(delivery_.describe_group(fiber, request.name)));
+    return wire::encode_result(MORTAR_TRY(describe_topic(fiber, request.name)));
+}
+
+wire::ListResult QueryHandler::list(const wire::List& request) const {
+    const Catalog& catalog = metadata_.catalog();
+    if (request.subject == wire::Subject::TOPIC) {
+        return page_of(catalog.topics(), request.after_id, [](const Topic& topic) {
+            return wire::ListEntry{topic.topic_id.value, topic.name, topic.partition_count, {}};
+        });
+    }
+    return page_of(catalog.groups(), request.after_id, [&catalog](const ConsumerGroup& group) {
+        return wire::ListEntry{group.group_id.value, group.name,
+                               static_cast<std::uint16_t>(group.members.size()),
+                               catalog.find_topic(group.topic_id)->name};
+    });
+}
+
+Result<wire::TopicDescription> QueryHandler::describe_topic(Fiber& fiber, const std::string& name) {
+    MORTAR_TRY(check_topic_name(name, true));
+    const Topic* topic = metadata_.catalog().find_topic(name);
+    if (topic == nullptr)
+        return make_error(ErrorCode::UNKNOWN_TOPIC, "there is no topic of that name");
+    const TopicId topic_id = topic->topic_id;
+    const std::vector<PartitionIndex> partitions = MORTAR_TRY(view_.all_partitions(topic_id));
+    MORTAR_TRY(view_.wait_for_ends(fiber, topic_id, partitions));
+    topic = MORTAR_TRY(view_.find(topic_id));
+    wire::TopicDescription result{topic_id, topic->retention.policy, {}};
+    for (const PartitionIndex index : partitions) {
+        const Sequence trimmed = topic->retention.trimmed_through(index.value);
+        wire::PartitionDescription described{trimmed.next(), trimmed, 0,
+                                             view_.range_of({topic_id, index}).ok()};
+        if (const Partition* partition = partitions_.find({topic_id, index})) {
+            described.last_seq = std::max(trimmed, partition->readable_seq());
+            described.size_bytes = partition->log().stats().size_bytes;
+        }
+        result.partitions.push_back(described);
+    }
+    return result;
+}
+
+}  // namespace mortar

@@ -1,0 +1,296 @@
+#include "core/wire/queries.h"
+
+#include <bitset>
+
+#include "core/wire/codec.h"
+#include "core/wire/fields.h"
+
+namespace mortar::wire {
+namespace {
+
+void put_text(ByteWriter& to, std::string_view text) {
+    to.u16(length16(text.size(), UINT16_MAX));
+    to.bytes(as_byte_span(text));
+}
+
+template <class Item, class Put>
+void put_list(ByteWriter& to, const std::vector<Item>& items, const Put& put) {
+    to.u16(length16(items.size(), UINT16_MAX));
+    for (const Item& item : items)
+        put(item);
+}
+
+template <class Take>
+auto take_list(FieldReader& in, const char* field, std::size_t count_max, const Take& take) {
+    std::vector<decltype(take())> items;
+    const std::size_t count = in.length<std::uint16_t>(field, count_max);
+    while (items.size() < count && !in.has_failed())
+        items.push_back(take());
+    return items;
+}
+
+bool take_bool(FieldReader& in, const char* field) {
+    return in.one_of(field, std::uint8_t{1}) != 0;
+}
+
+void put_position(ByteWriter& to, const Position& position) {
+    to.id(position.partition);
+    to.id(position.sequence);
+}
+
+Position take_position(FieldReader& in) {
+    return {in.id<PartitionIndex>("partition"), in.id<Sequence>("sequence")};
+}
+
+std::vector<Position> take_positions(FieldReader& in) {
+    std::vector<Position> positions =
+        take_list(in, "positions_len", POSITION_COUNT_MAX, [&] { return take_position(in); });
+    // A larger index is in no topic, which the handler reports.
+    std::bitset<POSITION_COUNT_MAX> seen;
+    for (const Position& position : positions) {
+        const std::size_t index = position.partition.value;
+        if (index >= seen.size()) continue;
+        if (seen[index]) in.fail("positions", "name partition " + std::to_string(index) + " twice");
+        seen[index] = true;
+    }
+    return positions;
+}
+
+template <class Write>
+ByteVector written(const Write& write) {
+    ByteVector bytes;
+    ByteWriter to(bytes);
+    write(to);
+    return bytes;
+}
+
+template <class Write>
+void put_request(ByteVector& out, Op op, const Write& write) {
+    const ByteVector payload = written(write);
+    FrameWriter(out, op, 0, payload.size()).finish_with_body(payload);
+}
+
+// No flag is defined. As in version 1, an unknown one is ignored and permits a tail.
+template <class Request>
+Result<Request> finish_request(FieldReader& in, const Request& request) {
+    return in.finish_flagged(request, in.u16("flags"), 0);
+}
+
+}  // namespace
+
+void encode(ByteVector& out, const List& list) {
+    put_request(out, Op::LIST, [&](ByteWriter& to) {
+        to.u8(static_cast<std::uint8_t>(list.subject));
+        to.u16(list.after_id);
+        to.u16(0);
+    });
+}
+
+Result<List> decode_list(ByteSpan payload) {
+    FieldReader in("LIST", payload);
+    return finish_request(in, List{in.one_of("subject", Subject::GROUP), in.u16("after_id")});
+}
+
+ByteVector encode_result(const ListResult& result) {
+    return written([&](ByteWriter& to) {
+        to.u8(result.has_more ? 1 : 0);
+        put_list(to, result.entries, [&](const ListEntry& entry) {
+            to.u16(entry.id);
+            put_text(to, entry.name);
+            to.u16(entry.count);
+            put_text(to, entry.topic);
+        });
+    });
+}
+
+Result<ListResult> decode_list_result(ByteSpan result) {
+    FieldReader in("LIST result", result);
+    ListResult list;
+    list.has_more = take_bool(in, "has_more");
+    list.entries = take_list(in, "entries_len", UINT16_MAX, [&] {
+        return ListEntry{in.u16("id"), std::string(in.text("name", in.u16("name_len"))),
+                         in.u16("count"), std::string(in.text("topic", in.u16("topic_len")))};
+    });
+    return in.finish_with_tail(list);
+}
+
+void encode(ByteVector& out, const Describe& describe) {
+    put_request(out, Op::DESCRIBE, [&](ByteWriter& to) {
+        to.u8(static_cast<std::uint8_t>(describe.subject));
+        put_text(to, describe.name);
+        to.u16(0);
+    });
+}
+
+Result<Describe> decode_describe(ByteSpan payload) {
+    FieldReader in("DESCRIBE", payload);
+    return finish_request(in, Describe{in.one_of("subject", Subject::GROUP),
+                                       std::string(in.text("name", in.u16("name_len")))});
+}
+
+ByteVector encode_result(const TopicDescription& result) {
+    return written([&](ByteWriter& to) {
+        to.id(result.topic_id);
+        to.u64(result.policy.max_age_ms);
+        to.u64(result.policy.max_bytes);
+        to.u8(result.policy.when_settled ? 1 : 0);
+        to.u8(result.policy.drops_unsettled ? 1 : 0);
+        put_list(to, result.partitions, [&](const PartitionDescription& partition) {
+            to.id(partition.first_seq);
+            to.id(partition.last_seq);
+            to.u64(partition.size_bytes);
+            to.u8(partition.is_available ? 1 : 0);
+        });
+    });
+}
+
+Result<TopicDescription> decode_topic_description(ByteSpan result) {
+    FieldReader in("DESCRIBE result", result);
+    TopicDescription topic;
+    topic.topic_id = in.id<TopicId>("topic_id");
+    topic.policy = read_policy(in);
+    topic.partitions = take_list(in, "partitions_len", UINT16_MAX, [&] {
+        return PartitionDescription{in.id<Sequence>("first_seq"), in.id<Sequence>("last_seq"),
+                                    in.u64("size_bytes"), take_bool(in, "is_available")};
+    });
+    return in.finish_with_tail(topic);
+}
+
+ByteVector encode_result(const GroupDescription& result) {
+    return written([&](ByteWriter& to) {
+        to.id(result.group_id);
+        put_text(to, result.topic);
+        to.u16(result.member_count);
+        put_list(to, result.partitions, [&](const CursorDescription& cursor) {
+            to.id(cursor.next_seq);
+            to.id(cursor.last_seq);
+            to.u64(cursor.lag);
+            to.u64(cursor.in_flight);
+            to.id(cursor.owner);
+        });
+    });
+}
+
+Result<GroupDescription> decode_group_description(ByteSpan result) {
+    FieldReader in("DESCRIBE result", result);
+    GroupDescription group;
+    group.group_id = in.id<GroupId>("group_id");
+    group.topic = in.text("topic", in.u16("topic_len"));
+    group.member_count = in.u16("member_count");
+    group.partitions = take_list(in, "partitions_len", UINT16_MAX, [&] {
+        return CursorDescription{in.id<Sequence>("next_seq"), in.id<Sequence>("last_seq"),
+                                 in.u64("lag"), in.u64("in_flight"), in.id<MemberId>("owner")};
+    });
+    return in.finish_with_tail(group);
+}
+
+void encode(ByteVector& out, const Locate& locate) {
+    put_request(out, Op::LOCATE, [&](ByteWriter& to) {
+        to.id(locate.topic_id);
+        to.id(locate.partition);
+        to.u8(static_cast<std::uint8_t>(locate.origin));
+        to.u64(locate.value);
+        to.u16(0);
+    });
+}
+
+Result<Locate> decode_locate(ByteSpan payload) {
+    FieldReader in("LOCATE", payload);
+    return finish_request(in, Locate{in.id<TopicId>("topic_id"), in.id<PartitionIndex>("partition"),
+                                     in.one_of("origin", Origin::LAST), in.u64("value")});
+}
+
+ByteVector encode_result(const std::vector<Location>& result) {
+    return written([&](ByteWriter& to) {
+        put_list(to, result, [&](const Location& location) {
+            put_position(to, location.position);
+            to.id(location.last_seq);
+        });
+    });
+}
+
+Result<std::vector<Location>> decode_locate_result(ByteSpan result) {
+    FieldReader in("LOCATE result", result);
+    return in.finish_with_tail(take_list(in, "locations_len", UINT16_MAX, [&] {
+        return Location{take_position(in), in.id<Sequence>("last_seq")};
+    }));
+}
+
+void encode(ByteVector& out, const Read& read) {
+    put_request(out, Op::READ, [&](ByteWriter& to) {
+        to.id(read.topic_id);
+        to.u16(read.max_msgs);
+        to.u32(read.max_bytes);
+        to.u16(read.wait_ms);
+        put_list(to, read.positions, [&](const Position& each) { put_position(to, each); });
+        to.u16(0);
+    });
+}
+
+Result<Read> decode_read(ByteSpan payload) {
+    FieldReader in("READ", payload);
+    return finish_request(in, Read{in.id<TopicId>("topic_id"), in.u16("max_msgs"),
+                                   in.u32("max_bytes"), in.u16("wait_ms"), take_positions(in)});
+}
+
+std::size_t ReadResultWriter::size_of(const StoredMessage& message) {
+    return STORED_MESSAGE_FIXED_BYTES + message.key.size() + message.value.size() +
+           message.properties.headers.size();
+}
+
+void ReadResultWriter::add(const StoredMessage& message) {
+    MORTAR_ASSERT(count_ < UINT16_MAX);
+    store_be(bytes_.data(), ++count_);
+    ByteWriter to(bytes_);
+    put_position(to, {message.partition, message.sequence});
+    to.id(message.producer_id);
+    to.id(message.producer_seq);
+    to.u16(message.flags);
+    put_text(to, as_string_view(message.key));
+    to.u32(length32(message.value.size(), MAX_MSG_VALUE_LEN));
+    to.bytes(message.value);
+    encode(bytes_, message.properties);
+}
+
+Result<std::vector<StoredMessage>> decode_read_result(ByteSpan result) {
+    FieldReader in("READ result", result);
+    return in.finish_with_tail(take_list(in, "messages_len", UINT16_MAX, [&] {
+        return StoredMessage{in.id<PartitionIndex>("partition"),
+                             in.id<Sequence>("sequence"),
+                             in.id<ProducerId>("producer_id"),
+                             in.id<ProducerSeq>("producer_seq"),
+                             in.u16("flags"),
+                             in.bytes("key", in.u16("key_len")),
+                             in.bytes("value", in.u32("value_len")),
+                             read_properties(in)};
+    }));
+}
+
+void encode(ByteVector& out, const Seek& seek) {
+    put_request(out, Op::SEEK, [&](ByteWriter& to) {
+        put_text(to, seek.group);
+        to.id(seek.topic_id);
+        put_list(to, seek.positions, [&](const Position& each) { put_position(to, each); });
+        to.u16(0);
+    });
+}
+
+Result<Seek> decode_seek(ByteSpan payload) {
+    FieldReader in("SEEK", payload);
+    return finish_request(in, Seek{std::string(in.text("group", in.u16("group_len"))),
+                                   in.id<TopicId>("topic_id"), take_positions(in)});
+}
+
+ByteVector encode_result(const SeekResult& result) {
+    return written([&](ByteWriter& to) {
+        to.id(result.group_id);
+        to.u8(result.is_created ? 1 : 0);
+    });
+}
+
+Result<SeekResult> decode_seek_result(ByteSpan result) {
+    FieldReader in("SEEK result", result);
+    return in.finish_with_tail(SeekResult{in.id<GroupId>("group_id"), take_bool(in, "is_created")});
+}
+
+}  // namespace mortar::wire

@@ -1,0 +1,155 @@
+// The ops that wire version 2 adds, and their codec. docs/protocol.md gives the layouts and the rules.
+// encode appends a request's whole frame, and encode_result returns the result of its OK. A result may have a tail, which is ignored.
+// Owns:   a decoded struct owns its fields, except that a StoredMessage borrows from the result.
+// Errors: MALFORMED_PAYLOAD.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/base/result.h"
+#include "core/wire/messages.h"
+
+namespace mortar::wire {
+
+inline constexpr std::size_t LIST_PAGE_COUNT_MAX = 1024;
+inline constexpr std::size_t POSITION_COUNT_MAX = 1024;
+inline constexpr std::uint16_t READ_COUNT_DEFAULT = 4096;
+inline constexpr std::uint32_t READ_BYTES_MAX = 1u << 20;
+inline constexpr std::uint16_t READ_WAIT_MS_MAX = 1000;
+
+enum class Subject : std::uint8_t { TOPIC = 0, GROUP = 1 };
+
+struct List {
+    Subject subject = Subject::TOPIC;
+    std::uint16_t after_id = 0;
+};
+struct ListEntry {
+    std::uint16_t id = 0;
+    std::string name;
+    std::uint16_t count = 0;  // a topic's partitions, or a group's members
+    std::string topic;        // of a group
+    bool operator==(const ListEntry&) const = default;
+};
+struct ListResult {
+    bool has_more = false;
+    std::vector<ListEntry> entries;  // ascending by id
+};
+
+struct Describe {
+    Subject subject = Subject::TOPIC;
+    std::string name;
+};
+struct PartitionDescription {
+    Sequence first_seq;  // last_seq + 1 if the partition is empty
+    Sequence last_seq;
+    std::uint64_t size_bytes = 0;
+    bool is_available = true;  // otherwise last_seq may be too low
+};
+struct TopicDescription {
+    TopicId topic_id;
+    RetentionPolicy policy = {};
+    std::vector<PartitionDescription> partitions;
+};
+struct CursorDescription {
+    Sequence next_seq;  // the first unsettled message
+    Sequence last_seq;
+    std::uint64_t lag = 0;  // unsettled messages
+    std::uint64_t in_flight = 0;
+    MemberId owner;  // 0: none
+};
+struct GroupDescription {
+    GroupId group_id;
+    std::string topic;
+    std::uint16_t member_count = 0;
+    std::vector<CursorDescription> partitions;
+};
+
+// What `Locate::value` is: unused, unused, a sequence, a Unix time in milliseconds, or a number of messages before the end.
+enum class Origin : std::uint8_t { EARLIEST = 0, LATEST = 1, SEQUENCE = 2, TIME = 3, LAST = 4 };
+struct Locate {
+    TopicId topic_id;
+    PartitionIndex partition = ANY_PARTITION;  // all
+    Origin origin = Origin::EARLIEST;
+    std::uint64_t value = 0;
+};
+// The next message to read or deliver in a partition.
+struct Position {
+    PartitionIndex partition;
+    Sequence sequence;
+    bool operator==(const Position&) const = default;
+};
+struct Location {
+    Position position;
+    Sequence last_seq;
+};
+
+struct Read {
+    TopicId topic_id;
+    std::uint16_t max_msgs = 0;   // 0: READ_COUNT_DEFAULT
+    std::uint32_t max_bytes = 0;  // 0: READ_BYTES_MAX
+    std::uint16_t wait_ms = 0;
+    std::vector<Position> positions;
+};
+struct StoredMessage {
+    PartitionIndex partition;
+    Sequence sequence;
+    ProducerId producer_id;
+    ProducerSeq producer_seq;
+    std::uint16_t flags = 0;  // MSG_FLAG_REPLAYED
+    ByteSpan key;
+    ByteSpan value;
+    Properties properties = {};
+};
+inline constexpr std::size_t STORED_MESSAGE_FIXED_BYTES = 34 + PROPERTIES_FIXED_BYTES;
+static_assert(sizeof(std::uint16_t) + STORED_MESSAGE_FIXED_BYTES + MAX_KEY_LEN +
+                  MAX_MSG_VALUE_LEN <=
+              MAX_OK_RESULT_LEN);
+
+// Builds the result of a READ.
+class ReadResultWriter {
+  public:
+    static std::size_t size_of(const StoredMessage& message);
+    void add(const StoredMessage& message);
+    std::size_t count() const { return count_; }
+    const ByteVector& bytes() const { return bytes_; }
+
+  private:
+    ByteVector bytes_ = ByteVector(sizeof(count_));
+    std::uint16_t count_ = 0;
+};
+
+struct Seek {
+    std::string group;
+    TopicId topic_id;
+    std::vector<Position> positions;
+};
+struct SeekResult {
+    GroupId group_id;
+    bool is_created = false;
+};
+
+void encode(ByteVector& out, const List& list);
+void encode(ByteVector& out, const Describe& describe);
+void encode(ByteVector& out, const Locate& locate);
+void encode(ByteVector& out, const Read& read);
+void encode(ByteVector& out, const Seek& seek);
+Result<List> decode_list(ByteSpan payload);
+Result<Describe> decode_describe(ByteSpan payload);
+Result<Locate> decode_locate(ByteSpan payload);
+Result<Read> decode_read(ByteSpan payload);
+Result<Seek> decode_seek(ByteSpan payload);
+
+ByteVector encode_result(const ListResult& result);
+ByteVector encode_result(const TopicDescription& result);
+ByteVector encode_result(const GroupDescription& result);
+ByteVector encode_result(const std::vector<Location>& result);
+ByteVector encode_result(const SeekResult& result);
+Result<ListResult> decode_list_result(ByteSpan result);
+Result<TopicDescription> decode_topic_description(ByteSpan result);
+Result<GroupDescription> decode_group_description(ByteSpan result);
+Result<std::vector<Location>> decode_locate_result(ByteSpan result);
+Result<std::vector<StoredMessage>> decode_read_result(ByteSpan result);
+Result<SeekResult> decode_seek_result(ByteSpan result);
+
+}  // namespace mortar::wire

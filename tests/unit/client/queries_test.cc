@@ -1,0 +1,339 @@
+// Headers, timestamps, reading and seeking, through the client library and three whole brokers.
+#include "core/client/queries.h"
+
+#include "core/client/producer.h"
+#include "tests/unit/cluster_world.h"
+
+namespace mortar::queries_test {
+namespace {
+
+using client::Message;
+using wire::Origin;
+using Headers = std::vector<wire::Header>;
+using Values = std::vector<std::string>;
+
+Headers trace_headers() {
+    return {{"trace", "4bf9"}, {"raw", std::string("\0\xff", 2)}, {"trace", ""}};
+}
+
+class Queries : public testing::ClusterWorld {
+  protected:
+    explicit Queries(std::uint16_t format = STORAGE_FORMAT_MAX) : ClusterWorld(1, format) {}
+    ~Queries() override { app.kill(); }
+
+    client::LinkOptions link_options(const std::string& name) const {
+        return {{"n0:7188,n1:7188,n2:7188"}, std::string(testing::TOKEN), name};
+    }
+    // Runs the body with a producer and the topic "t".
+    void run(std::uint16_t partition_count, const std::function<void()>& body) {
+        bool is_done = false;
+        app.scheduler().spawn("app", [&](Fiber& own) {
+            fiber = &own;
+            producer.start();
+            topic_id =
+                client::create_topic(own, env, link(), "t", partition_count, NEVER)->topic_id;
+            body();
+            is_done = true;
+        });
+        EXPECT_TRUE(run_until([&] { return is_done; }, seconds(300)));
+    }
+    client::Link& link() { return producer.link(); }
+    client::QueryContext context() { return {env, link(), env.clock.now() + seconds(30)}; }
+    void pause(Duration time) {
+        EXPECT_TRUE(env.scheduler.sleep_until(*fiber, env.clock.now() + time).ok());
+    }
+
+    Result<void> send(client::Outgoing message) {
+        Result<void> outcome;
+        MORTAR_TRY(producer.send_async(*fiber, "t", std::move(message),
+                                       [&](const Result<client::Published>& result) {
+                                           if (!result.ok()) outcome = result.error();
+                                       }));
+        MORTAR_TRY(producer.flush(*fiber));
+        return outcome;
+    }
+    void publish(const Values& values) {
+        for (const std::string& value : values)
+            EXPECT_TRUE(send({"", value}).ok());
+    }
+    std::vector<Message> read_all(const client::StartPoint& start, std::string_view topic = "t") {
+        client::Reader reader =
+            client::Reader::open(*fiber, context(), topic, start, false).value();
+        std::vector<Message> messages;
+        while (!reader.is_at_end()) {
+            const std::vector<Message> more = reader.read(*fiber, context(), {}).value();
+            messages.insert(messages.end(), more.begin(), more.end());
+        }
+        return messages;
+    }
+    Values read_values(const client::StartPoint& start) {
+        Values values;
+        for (const Message& message : read_all(start))
+            values.push_back(message.value);
+        return values;
+    }
+    // Joins the group, gives every message that comes to the handler, and leaves.
+    void consume(const std::function<void(client::Consumer&, const Message&)>& handler,
+                 std::uint8_t wire_version = wire::WIRE_VERSION_MAX) {
+        client::LinkOptions options = link_options("consumer" + std::to_string(++consumer_count));
+        options.wire_version = wire_version;
+        client::Consumer consumer(env, options, {"t", "g"});
+        consumer.start();
+        while (true) {
+            const Result<Message> message = consumer.next(*fiber, env.clock.now() + seconds(5));
+            if (!message.ok()) break;
+            handler(consumer, *message);
+        }
+        consumer.close(*fiber);
+    }
+    Values consume_values() {
+        Values values;
+        consume([&](client::Consumer& consumer, const Message& message) {
+            values.push_back(message.value);
+            consumer.ack(message);
+        });
+        return values;
+    }
+    Result<client::Sought> seek(const client::StartPoint& start) {
+        return client::seek_group(*fiber, context(), "g", "t", start);
+    }
+    void fail_over() {
+        const std::size_t leader = leader_of(testing::NODES - 1).value_or(NodeId()).value;
+        // A node cannot be killed from a fiber.
+        world.at(world.now(), [this, leader] { kill(leader); });
+        pause(milliseconds(1));
+    }
+
+    sim::SimNode& app = world.add_node("app");
+    client::ClientEnv env = client::client_env(app.env());
+    client::Producer producer{env, link_options("producer")};
+    Fiber* fiber = nullptr;
+    TopicId topic_id;
+    int consumer_count = 0;
+};
+
+TEST_F(Queries, headers_and_the_timestamp_survive_a_dead_letter_a_failover_and_a_replay) {
+    run(1, [&] {
+        const std::uint64_t before = env.clock.wall_unix_ms();
+        const std::string value(5000, 'v');
+        ASSERT_TRUE(send({"k", value, trace_headers()}).ok());
+        std::vector<Message> seen;
+        consume([&](client::Consumer& consumer, const Message& message) {
+            seen.push_back(message);
+            consumer.nack(message, wire::NackReason::REJECT);
+        });
+        fail_over();
+        const Message letter = read_all({}, "t.dlq").at(0);
+        seen.push_back(letter);
+        ASSERT_TRUE(
+            send({letter.key, letter.value, letter.headers, true, letter.timestamp_unix_ms}).ok());
+        seen.push_back(read_all({Origin::LAST, 1}).at(0));
+        EXPECT_TRUE(seen.back().is_replayed);
+        EXPECT_EQ(seen.back().value, value);
+        consume([&](client::Consumer&, const Message& message) { seen.push_back(message); });
+        ASSERT_EQ(seen.size(), 4u);
+        EXPECT_GE(seen[0].timestamp_unix_ms, before);
+        EXPECT_LT(seen[0].timestamp_unix_ms, before + 1000);
+        for (const Message& message : seen) {
+            EXPECT_EQ(message.headers, trace_headers());
+            EXPECT_EQ(message.timestamp_unix_ms, seen[0].timestamp_unix_ms);
+        }
+    });
+}
+
+TEST_F(Queries, a_version_1_connection_gets_no_properties_and_stores_no_headers) {
+    run(1, [&] {
+        ASSERT_TRUE(send({"", "new", trace_headers()}).ok());
+        client::LinkOptions options = link_options("old");
+        options.wire_version = wire::WIRE_VERSION;
+        client::Producer old(env, options);
+        old.start();
+        std::vector<ErrorCode> codes;
+        for (const Headers& headers : {Headers(), trace_headers(), Headers()}) {
+            ASSERT_TRUE(old.send_async(*fiber, "t", {"", "old", headers},
+                                       [&](const Result<client::Published>& result) {
+                                           codes.push_back(result.ok() ? ErrorCode{}
+                                                                       : result.error().code);
+                                       })
+                            .ok());
+        }
+        ASSERT_TRUE(old.flush(*fiber).ok());
+        EXPECT_EQ(codes, (std::vector<ErrorCode>{{}, ErrorCode::UPGRADE_REQUIRED, {}}));
+        EXPECT_TRUE(client::list(*fiber, {env, old.link(), NEVER}, wire::Subject::TOPIC)
+                        .is(ErrorCode::UPGRADE_REQUIRED));
+        old.close(*fiber);
+        Values values;
+        consume(
+            [&](client::Consumer&, const Message& message) {
+                values.push_back(message.value);
+                EXPECT_TRUE(message.headers.empty());
+                EXPECT_EQ(message.timestamp_unix_ms, 0u);
+            },
+            wire::WIRE_VERSION);
+        EXPECT_EQ(values, (Values{"new", "old", "old"}));
+    });
+}
+
+TEST_F(Queries, the_broker_names_what_is_wrong_with_headers_and_keeps_the_connection) {
+    run(1, [&] {
+        const auto refusal = [&](const std::string& headers) {
+            wire::Pub pub;
+            pub.topic_id = topic_id;
+            pub.flags = wire::PUB_FLAG_PROPERTIES;
+            pub.properties = {0, as_byte_span(headers)};
+            return link().request(*fiber, wire::Op::PUB, client::encoded(pub)).error().to_string();
+        };
+        using namespace std::string_literals;
+        const std::uint64_t session = link().session();
+        EXPECT_EQ(refusal("\1a\0\0\0\0\0"s), "INVALID_HEADERS: header 2 has an empty name");
+        EXPECT_EQ(refusal("\1a\0\5x"s), "INVALID_HEADERS: header 1 extends beyond headers_len");
+        EXPECT_EQ(refusal("\1\n\0\0"s),
+                  "INVALID_HEADERS: header 1 has a control character in its name");
+        EXPECT_EQ(refusal("\1\377\0\0"s), "INVALID_HEADERS: header 1 has a name that is not UTF-8");
+        EXPECT_EQ(refusal(std::string(65537, 'x')),
+                  "INVALID_HEADERS: the headers take 65537 bytes, and the limit is 65536");
+        EXPECT_EQ(link().session(), session);
+        EXPECT_TRUE(read_values({}).empty());
+    });
+}
+
+TEST_F(Queries, the_largest_message_with_headers_can_be_read_as_a_dead_letter) {
+    run(1, [&] {
+        const Headers headers{{"h", std::string(wire::MAX_HEADERS_LEN - 4, 'h')}};
+        std::string value(wire::MAX_VALUE_LEN - wire::MAX_HEADERS_LEN, 'v');
+        EXPECT_TRUE(send({"", value + "v", headers}).is(ErrorCode::INVALID_HEADERS));
+        ASSERT_TRUE(send({std::string(255, 'k'), value, headers}).ok());
+        consume([](client::Consumer& consumer, const Message& message) {
+            consumer.nack(message, wire::NackReason::REJECT);
+        });
+        EXPECT_TRUE(read_all({}, "t.dlq").at(0).headers == headers);
+    });
+}
+
+TEST_F(Queries, reading_starts_at_a_sequence_a_time_or_the_last_messages) {
+    run(1, [&] {
+        publish({"a", "b"});
+        pause(seconds(1));
+        const std::uint64_t between = env.clock.wall_unix_ms();
+        publish({"c", "d", "e"});
+        EXPECT_EQ(read_values({Origin::SEQUENCE, 2}), (Values{"b", "c", "d", "e"}));
+        EXPECT_EQ(read_values({Origin::TIME, between}), (Values{"c", "d", "e"}));
+        EXPECT_EQ(read_values({Origin::TIME, 0}).size(), 5u);
+        EXPECT_EQ(read_values({Origin::TIME, UINT64_MAX}), Values());
+        EXPECT_EQ(read_values({Origin::LAST, 2}), (Values{"d", "e"}));
+        EXPECT_EQ(read_values({Origin::LAST, UINT64_MAX}).size(), 5u);
+        EXPECT_EQ(read_values({Origin::LATEST}), Values());
+        EXPECT_EQ(client::locate(*fiber, context(), "t", {Origin::SEQUENCE, 7}).error().detail,
+                  "sequence 7 is out of range: partition 0 holds 1 to 5");
+        EXPECT_TRUE(client::locate(*fiber, context(), "t", {Origin::EARLIEST, 0, PartitionIndex(1)})
+                        .is(ErrorCode::UNKNOWN_PARTITION));
+    });
+}
+
+TEST_F(Queries, a_following_reader_takes_partitions_in_turn_and_continues_after_a_failover) {
+    run(3, [&] {
+        client::Reader reader = client::Reader::open(*fiber, context(), "t", {}, true).value();
+        EXPECT_TRUE(reader.read(*fiber, context(), seconds(5))->empty());
+        publish({"1", "2", "3", "4", "5", "6"});
+        Values seen;
+        for (int i = 0; i < 6; ++i) {
+            if (i == 2) fail_over();
+            const Message message = reader.read(*fiber, context(), seconds(1), 1)->at(0);
+            seen.push_back(std::to_string(message.partition.value) + "/" +
+                           std::to_string(message.sequence.value));
+        }
+        EXPECT_EQ(seen, (Values{"1/1", "2/1", "0/1", "1/2", "2/2", "0/2"}));
+    });
+}
+
+TEST_F(Queries, a_reader_that_retention_overtakes_is_told) {
+    run(1, [&] {
+        publish({"a", "b"});
+        client::Reader reader = client::Reader::open(*fiber, context(), "t", {}, true).value();
+        ASSERT_TRUE(
+            client::manage(*fiber, env, link(), "t", {wire::ManageAction::PURGE}, NEVER).ok());
+        EXPECT_EQ(
+            reader.read(*fiber, context(), {}).error().to_string(),
+            "OUT_OF_RANGE: sequence 1 is out of range: partition 0 is empty and continues at 3");
+        EXPECT_TRUE(seek({Origin::SEQUENCE, 2}).is(ErrorCode::OUT_OF_RANGE));
+        publish({"c"});
+        EXPECT_EQ(read_values({Origin::TIME, 0}), Values{"c"});
+    });
+}
+
+TEST_F(Queries, a_seek_creates_rewinds_and_skips_and_outlasts_a_failover) {
+    run(1, [&] {
+        publish({"a", "b", "c"});
+        EXPECT_TRUE(seek({Origin::SEQUENCE, 3})->result.is_created);
+        EXPECT_EQ(consume_values(), Values{"c"});
+        EXPECT_FALSE(seek({Origin::LAST, 2})->result.is_created);
+        fail_over();
+        EXPECT_EQ(client::describe_group(*fiber, context(), "g")->partitions.at(0).lag, 2u);
+        EXPECT_EQ(consume_values(), (Values{"b", "c"}));
+        publish({"d"});
+        ASSERT_TRUE(seek({Origin::LATEST}).ok());
+        publish({"e"});
+        EXPECT_EQ(consume_values(), Values{"e"});
+    });
+}
+
+TEST_F(Queries, a_seek_is_refused_with_members_or_if_another_partition_would_forget_acks) {
+    run(2, [&] {
+        publish({"a", "b", "c", "d"});
+        consume([&](client::Consumer& consumer, const Message& message) {
+            EXPECT_EQ(seek({}).error().detail, "the group has members: stop them first");
+            if (message.partition.value == 0 || message.sequence.value == 2) consumer.ack(message);
+        });
+        EXPECT_TRUE(
+            seek({Origin::EARLIEST, 0, PartitionIndex(0)}).is(ErrorCode::GROUP_EXISTS_MISMATCH));
+        const auto lags = [&] {
+            const wire::GroupDescription group =
+                client::describe_group(*fiber, context(), "g").value();
+            return std::pair(group.partitions.at(0).lag, group.partitions.at(1).lag);
+        };
+        EXPECT_EQ(lags(), std::pair(0ul, 1ul));
+        ASSERT_TRUE(seek({Origin::EARLIEST, 0, PartitionIndex(1)}).ok());
+        EXPECT_EQ(lags(), std::pair(0ul, 2ul));
+    });
+}
+
+TEST_F(Queries, listing_and_describing_show_topics_and_groups) {
+    run(2, [&] {
+        publish({"a", "b"});
+        ASSERT_TRUE(seek({}).ok());
+        using Entries = std::vector<wire::ListEntry>;
+        EXPECT_EQ(*client::list(*fiber, context(), wire::Subject::TOPIC),
+                  (Entries{{1, "t", 2, ""}, {2, "t.dlq", 2, ""}}));
+        EXPECT_EQ(*client::list(*fiber, context(), wire::Subject::GROUP),
+                  (Entries{{1, "g", 0, "t"}}));
+        const wire::PartitionDescription partition =
+            client::describe_topic(*fiber, context(), "t")->partitions.at(1);
+        EXPECT_EQ(partition.first_seq, Sequence(1));
+        EXPECT_EQ(partition.last_seq, Sequence(1));
+        EXPECT_TRUE(client::describe_topic(*fiber, context(), "x").is(ErrorCode::UNKNOWN_TOPIC));
+        EXPECT_TRUE(client::describe_group(*fiber, context(), "x").is(ErrorCode::UNKNOWN_GROUP));
+        for (std::size_t i = 0; i < wire::LIST_PAGE_COUNT_MAX / 2; ++i)
+            ASSERT_TRUE(
+                client::create_topic(*fiber, env, link(), "t" + std::to_string(i), 1, NEVER).ok());
+        EXPECT_EQ(client::list(*fiber, context(), wire::Subject::TOPIC)->size(),
+                  wire::LIST_PAGE_COUNT_MAX + 2);
+    });
+}
+
+class QueriesInFormat1 : public Queries {
+  protected:
+    QueriesInFormat1() : Queries(1) {}
+};
+
+TEST_F(QueriesInFormat1, refuse_only_what_would_be_stored_in_a_new_form) {
+    run(1, [&] {
+        EXPECT_TRUE(send({"", "a", trace_headers()}).is(ErrorCode::UPGRADE_REQUIRED));
+        publish({"b"});
+        EXPECT_EQ(read_values({}), Values{"b"});
+        EXPECT_TRUE(seek({}).ok());
+        EXPECT_TRUE(seek({}).is(ErrorCode::UPGRADE_REQUIRED));
+    });
+}
+
+}  // namespace
+}  // namespace mortar::queries_test

@@ -6,6 +6,7 @@ import concurrent.futures
 import importlib
 import re
 import resource
+import shutil
 import sys
 import time
 import traceback
@@ -40,17 +41,21 @@ def main():
     parser.add_argument("programs", metavar="PROGRAMS", help="the directory of mortarmqd and mortarmq")
     parser.add_argument("--tier", action="append", choices=("default", "full", "long"), help="may be given more than once")
     parser.add_argument("--only", metavar="REGEX", default="", help="only the scenarios of these tiers whose name matches")
+    parser.add_argument("--skip", metavar="REGEX", help="leave out the scenarios whose name matches")
     parser.add_argument("--jobs", type=int, default=3, help="scenarios that run at the same time (default 3)")
     parser.add_argument("--websocket", action="store_true", help="give the driver WebSocket addresses")
     parser.add_argument("--list", action="store_true", help="print the scenarios and run nothing")
     split = sys.argv.index("--") if "--" in sys.argv else len(sys.argv)
     options, command = parser.parse_args(sys.argv[1:split]), sys.argv[split + 1:]
     names = [name for name, (tier, _) in SCENARIOS.items() if tier in (options.tier or ["default"]) and re.search(options.only, name)]
+    names = [name for name in names if not (options.skip and re.search(options.skip, name))]
     if options.list:
         print(*names, sep="\n")
         return 0
     if not names or not command:
         parser.error("no driver is given" if names else "no scenario matches")
+    if not shutil.which(command[0]):
+        parser.error(f"the driver {command[0]} is not an executable program")
     descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))  # for the crowd
     with concurrent.futures.ThreadPoolExecutor(options.jobs) as pool:

@@ -47,10 +47,10 @@ class Node(LocalBroker):
 
     def __init__(self, programs):
         super().__init__(programs)
-        self.settings = {}
+        self.arguments, self.settings = (), {}
 
     def start(self):
-        super().start(**self.settings)
+        super().start(*self.arguments, **self.settings)
 
     def status(self):
         try:
@@ -69,14 +69,14 @@ class World(contextlib.ExitStack):
         self.nodes, self.drivers, self.notes = [], [], []
         self.groups = itertools.count()
 
-    def start(self, nodes=1, partitions=1, advertise_unreachable=False, **settings):
+    def start(self, nodes=1, partitions=1, advertise_unreachable=False, arguments=(), **settings):
         """Starts a broker or a cluster, with the topic t."""
         self.nodes = [self.enter_context(contextlib.closing(Node(self.programs))) for _ in range(nodes)]
         key = secrets.token_hex(32)
         peers = [{"node_id": number, "addr": node.peer, "client_addr": self.closed_port() if advertise_unreachable else node.address}
                  for number, node in enumerate(self.nodes, 1)]
         for number, node in enumerate(self.nodes, 1):
-            node.settings = settings
+            node.arguments, node.settings = arguments, settings
             if nodes > 1:
                 node.settings = settings | {"node_id": number, "peers": peers}
                 node.data.mkdir(mode=0o700)

@@ -109,7 +109,7 @@ TEST(ContractCodes, are_all_accounted_for) {
         ++counts[code];
     for (const Elsewhere& each : ELSEWHERE)
         ++counts[each.code];
-    EXPECT_EQ(counts.size(), 52u);
+    EXPECT_EQ(counts.size(), 54u);
     for (const ErrorInfo& info : all_errors()) {
         if (is_local(info.code)) continue;
         EXPECT_EQ(counts[info.code], 1) << info.name;
@@ -164,7 +164,7 @@ TEST(ContractCodes, of_the_session) {
     expect_closing(broker, ErrorCode::MALFORMED_PAYLOAD, raw_frame(2, 0x07, 1), true);
     expect_closing(broker, ErrorCode::NOT_AUTHENTICATED, frame_of(pub_of(TopicId(1), "x")), false);
     wire::Connect newer;  // contract F5
-    newer.protocol_version = 2;
+    newer.protocol_version = wire::WIRE_VERSION_MAX + 1;
     expect_closing(broker, ErrorCode::UNSUPPORTED_VERSION, frame_of(newer), false);
     wire::Connect stranger;
     stranger.token = as_byte_span("not a token");

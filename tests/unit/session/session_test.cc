@@ -402,7 +402,7 @@ TEST_F(SessionTest, S3_checks_the_version_before_the_token) {
         wire::Connect connect;
         connect.token = as_byte_span("wrong");
         ByteVector frame = frame_of(connect);
-        frame[wire::FRAME_HEAD_BYTES] = std::byte{2};
+        frame[wire::FRAME_HEAD_BYTES] = std::byte{wire::WIRE_VERSION_MAX + 1};
         EXPECT_EQ(c.ask(fiber, frame).code, ErrorCode::UNSUPPORTED_VERSION);
     });
 }

@@ -53,8 +53,11 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} falls behind on {{ $labels.topic }}: {{ $value }} messages wait in its slowest partition."
 
+      # The leader reports this counter, so a failover continues it in another series.
       - alert: MortarmqDeadLetters
-        expr: sum by (job, topic) (increase(mortarmq_topic_messages_dlq_total[10m])) > 0
+        expr: >
+          max by (job, topic) (mortarmq_topic_messages_dlq_total)
+          > min by (job, topic) (min_over_time(mortarmq_topic_messages_dlq_total[10m]))
         labels:
           severity: warning
         annotations:
@@ -87,7 +90,9 @@ groups:
           summary: "A write or sync failed on {{ $labels.instance }}. Check its disk and its log."
 
       - alert: MortarmqMessagesExpiring
-        expr: sum by (job, topic, group) (increase(mortarmq_group_messages_expired_total[10m])) > 0
+        expr: >
+          max by (job, topic, group) (mortarmq_group_messages_expired_total)
+          > min by (job, topic, group) (min_over_time(mortarmq_group_messages_expired_total[10m]))
         labels:
           severity: warning
         annotations:

@@ -194,3 +194,43 @@ tests:
             exp_annotations:
               summary: "Retention removed messages of logs before group slow settled them."
       - {eval_time: 25m, alertname: MortarmqMessagesExpiring, exp_alerts: []}
+
+  - name: messages die and expire during a failover
+    interval: 30s
+    input_series:
+      - series: 'mortarmq_topic_messages_dlq_total{job="mortarmq", instance="n1", topic="orders"}'
+        values: '0 0 0 stale'
+      - series: 'mortarmq_topic_messages_dlq_total{job="mortarmq", instance="n2", topic="orders"}'
+        values: '_ _ _ 7x40'
+      - series: 'mortarmq_group_messages_expired_total{job="mortarmq", instance="n1", topic="logs", group="slow"}'
+        values: '0 0 0 stale'
+      - series: 'mortarmq_group_messages_expired_total{job="mortarmq", instance="n2", topic="logs", group="slow"}'
+        values: '_ _ _ 7x40'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: MortarmqDeadLetters
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, topic: orders}
+            exp_annotations:
+              summary: "Messages of orders die: mortarmq dlq list orders shows them."
+      - eval_time: 3m
+        alertname: MortarmqMessagesExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, topic: logs, group: slow}
+            exp_annotations:
+              summary: "Retention removed messages of logs before group slow settled them."
+      - {eval_time: 15m, alertname: MortarmqDeadLetters, exp_alerts: []}
+      - {eval_time: 15m, alertname: MortarmqMessagesExpiring, exp_alerts: []}
+
+  - name: a failover without new dead letters, and a counter that steps back
+    interval: 30s
+    input_series:
+      - series: 'mortarmq_topic_messages_dlq_total{job="mortarmq", instance="n1", topic="orders"}'
+        values: '7 7 7 stale _ _ 7x20'
+      - series: 'mortarmq_topic_messages_dlq_total{job="mortarmq", instance="n2", topic="orders"}'
+        values: '_ _ _ 7 7 7 stale'
+      - series: 'mortarmq_group_messages_expired_total{job="mortarmq", instance="n1", topic="logs", group="slow"}'
+        values: '50x3 48x20'
+    alert_rule_test:
+      - {eval_time: 5m, alertname: MortarmqDeadLetters, exp_alerts: []}
+      - {eval_time: 5m, alertname: MortarmqMessagesExpiring, exp_alerts: []}

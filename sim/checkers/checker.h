@@ -21,6 +21,7 @@
 #include "core/deliver/delivery.h"
 #include "core/env/clock.h"
 #include "core/peer/peer_codec.h"
+#include "core/session/query.h"
 #include "core/wire/messages.h"
 #include "sim/observe/durable_logs.h"
 #include "sim/observe/image_reader.h"
@@ -65,6 +66,17 @@ class Violations {
     std::vector<Violation> all_;
 };
 
+struct SeenProperties {
+    std::uint64_t timestamp_unix_ms = 0;
+    std::uint64_t headers_digest = 0;  // 0: no headers
+    bool operator==(const SeenProperties&) const = default;
+};
+inline SeenProperties seen_properties(const wire::Properties& properties) {
+    const ByteSpan headers = properties.headers;
+    return {properties.timestamp_unix_ms,
+            headers.empty() ? 0 : payload_digest(nullptr, 0, headers.data(), headers.size())};
+}
+
 struct PubRequest {
     ConnId conn = 0;
     PartitionKey asked;  // partition may be ANY_PARTITION
@@ -72,11 +84,14 @@ struct PubRequest {
     ProducerSeq producer_seq;
     std::uint64_t digest = 0;
     bool is_replay = false;  // consumers get only the original inside its envelope
+    SeenProperties properties = {};
 };
 
 struct GroupPartition {
     std::string group;
     PartitionKey key;
+    // A SEEK replaces a group by another of the same name. 0 until the member's first NOTICE.
+    GroupId group_id = {};
     auto operator<=>(const GroupPartition&) const = default;
 };
 
@@ -92,6 +107,15 @@ struct MsgSent {
     std::uint64_t payload_bytes = 0;
     ProducerId producer_id = {};
     ProducerSeq producer_seq = {};
+    std::uint16_t flags = 0;
+    bool wants_properties = false;  // by the flag of its SUB, on a version 2 connection
+    std::optional<SeenProperties> properties = {};
+};
+
+// A LIST, DESCRIBE, LOCATE, READ or SEEK.
+struct Query {
+    std::uint64_t id = 0;  // rises in the order of sending
+    QueryRequest request;
 };
 
 // A request of a consumer, as it leaves the client.
@@ -173,6 +197,11 @@ class Checker {
     virtual void on_topic_deleted(TopicId) {}  // the OK enters the send path
     virtual void on_sub(const wire::Sub&) {}
     virtual void on_sub_ok(ConnId, const std::string& /*group*/, TopicId, const wire::SubResult&) {}
+    virtual void on_group_delete_sent(const std::string& /*group*/) {}
+    virtual void on_query(const Query&) {}
+    // The result is known to decode.
+    virtual void on_query_ok(const Query&, ByteSpan /*result*/) {}
+    virtual void on_query_error(const Query&, ErrorCode) {}
     virtual void on_notice(ConnId, const wire::Notice&) {}
     virtual void on_credit(ConnId, const GroupPartition&, std::uint32_t /*count*/,
                            std::uint64_t /*bytes*/) {}

@@ -269,6 +269,11 @@ class NeverBack : public Checker {
         forward(answered_commit_[{request.conn, request.asked}], result.commit_seq, "commit_seq",
                 request.asked);
     }
+    void on_query(const Query& query) override {
+        if (const auto* seek = std::get_if<wire::Seek>(&query.request))
+            replaced_groups_.insert(seek->group);
+    }
+    void on_group_delete_sent(const std::string& group) override { replaced_groups_.insert(group); }
     void on_sub_ok(ConnId conn, const std::string& group, TopicId,
                    const wire::SubResult& result) override {
         // Members that joined together hear of the last one's epoch. A leader that stood still may send an answer of then when
@@ -279,7 +284,10 @@ class NeverBack : public Checker {
         MORTAR_SOMETIMES(result.membership_epoch.value < newest,
                          "checker: a deposed leader answers a SUB late");
         newest = std::max<std::uint64_t>(newest, result.membership_epoch.value);
-        forward(membership_[{broker, group}], result.membership_epoch, "membership_epoch", group);
+        // The successor of a group counts from the start, and the result does not say which of the two it is from.
+        if (!replaced_groups_.contains(group))
+            forward(membership_[{broker, group}], result.membership_epoch, "membership_epoch",
+                    group);
         judge(members_.insert(result.member_id.value).second, "member_id is never reused", [&] {
             return Seen{group + " member " + std::to_string(result.member_id.value), about(group)};
         });
@@ -315,7 +323,7 @@ class NeverBack : public Checker {
     }
     void on_group_view(const GroupView& view) override {
         for (const Delivery::PartitionState& state : view.partitions) {
-            const GroupPartition where{view.group, {view.topic_id, state.partition}};
+            const GroupPartition where{view.group, {view.topic_id, state.partition}, view.group_id};
             forward(floor_[where], state.ack_floor, "ack_floor", where);
             // Of a log that could not be opened nothing is told; once it is open, it must hold what was told before.
             MORTAR_SOMETIMES(!state.last_seq && state.ack_floor > Sequence(0),
@@ -365,6 +373,7 @@ class NeverBack : public Checker {
     std::map<std::string, std::uint64_t> newest_membership_;                   // by group
     std::map<std::pair<ConnId, GroupPartition>, std::uint64_t> ownership_;
     std::map<GroupPartition, std::uint64_t> floor_;
+    std::set<std::string> replaced_groups_;
     std::set<std::uint64_t> members_;
     std::set<std::uint64_t> deliveries_;
     std::map<std::pair<GroupPartition, std::uint64_t>, Failures> failures_;

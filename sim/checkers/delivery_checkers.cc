@@ -20,9 +20,12 @@ class DeliveryOrder : public Checker {
         }
     }
     void on_group_view(const GroupView& view) override {
+        group_ids_[view.group] = view.group_id;
         for (std::size_t p = 0; p < view.start_after.size(); ++p) {
             const GroupPartition where{
-                view.group, {view.topic_id, PartitionIndex(static_cast<std::uint16_t>(p))}};
+                view.group,
+                {view.topic_id, PartitionIndex(static_cast<std::uint16_t>(p))},
+                view.group_id};
             last_first_.try_emplace(where, view.start_after[p].value);
             if (p < view.partitions.size()) expired_[where] = view.partitions[p].expired;
         }
@@ -66,7 +69,8 @@ class DeliveryOrder : public Checker {
     void on_end(const std::map<PartitionKey, Sequence>&,
                 const std::vector<std::string>& draining) override {
         for (auto& [where, unsent] : unsent_) {
-            if (std::find(draining.begin(), draining.end(), where.group) == draining.end())
+            if (std::find(draining.begin(), draining.end(), where.group) == draining.end() ||
+                where.group_id < group_ids_[where.group])
                 continue;
             // As often as the group's limit, and it is a dead letter that no client has seen.
             for (const std::uint64_t sequence : to_nobody_[where]) {
@@ -84,6 +88,7 @@ class DeliveryOrder : public Checker {
     }
 
   private:
+    std::map<std::string, GroupId> group_ids_;
     std::map<GroupPartition, std::uint64_t> last_first_;
     // Passed over by a first delivery, by the broker's life in which that was.
     std::map<GroupPartition, std::map<std::uint64_t, std::uint64_t>> unsent_;
@@ -113,7 +118,7 @@ class AtLeastOnce : public Checker {
             const GroupView& view = found->second;
             for (const Delivery::PartitionState& state : view.partitions) {
                 const PartitionKey key{view.topic_id, state.partition};
-                const GroupPartition where{group, key};
+                const GroupPartition where{group, key, view.group_id};
                 const auto log = logs.find(key);
                 const Sequence last = log == logs.end() ? Sequence(0) : log->second;
                 judge(state.ack_floor >= last && state.ack_floor <= state.last_seq,
@@ -205,8 +210,9 @@ class OneOwner : public Checker {
         groups_[result.member_id] = group;
     }
     void on_notice(ConnId conn, const wire::Notice& notice) override {
-        const std::pair place(
-            conn, GroupPartition{groups_[notice.member_id], {notice.topic_id, notice.partition}});
+        const std::pair place(conn, GroupPartition{groups_[notice.member_id],
+                                                   {notice.topic_id, notice.partition},
+                                                   notice.group_id});
         if (notice.kind == wire::NoticeKind::REVOKE) {
             revoked_.insert(place);
         } else {
@@ -336,8 +342,15 @@ class LatestIsLatest : public Checker {
         answered = std::max(answered, result.sequence);
     }
     void on_sub(const wire::Sub& sub) override {
-        if (sub.start_policy == wire::StartPolicy::LATEST)
+        if (sub.start_policy == wire::StartPolicy::LATEST) {
             answered_before_.try_emplace(std::string(sub.group), answered_);
+        } else {
+            answered_before_[std::string(sub.group)].clear();
+        }
+    }
+    void on_query(const Query& query) override {
+        if (const auto* seek = std::get_if<wire::Seek>(&query.request))
+            answered_before_[seek->group].clear();
     }
     void on_msg(const MsgSent& msg) override {
         const auto before = answered_before_.find(msg.where.group);

@@ -35,6 +35,11 @@ class DeliveryModel : public Checker {
 
     void on_disk_replaced(std::size_t broker) override { shared_.ledger.on_disk_replaced(broker); }
 
+    void on_query(const Query& query) override {
+        if (const auto* seek = std::get_if<wire::Seek>(&query.request))
+            shared_.history.sought.insert(seek->group);
+    }
+
     void on_idle() override {
         std::uint64_t total = 0;
         for (DeliveryTap& tap : taps_) {

@@ -64,6 +64,7 @@ struct History {
     std::map<std::uint64_t, GroupHistory> groups;  // by id, which is never reused
     // Group names that some SUB has given, and whether with LATEST.
     std::set<std::pair<std::string, bool>> start_policies;
+    std::set<std::string> sought;  // group names that some SEEK has given
 };
 
 }  // namespace mortar::sim::model

@@ -32,14 +32,15 @@ void TermModel::on_group_opened(const GroupHistory& identity, std::uint64_t prev
 }
 
 void TermModel::check_start(const GroupHistory& group) {
-    const bool may_be_latest = history_.start_policies.contains({group.name, true});
+    const bool may_start_late = history_.start_policies.contains({group.name, true}) ||
+                                history_.sought.contains(group.name);
     for (std::uint64_t index = 0; index < group.start_after.size(); ++index) {
         // A new leader may not have heard yet how much is committed.
         const std::uint64_t end =
             is_loaded_ ? context_.host().log_end(group.topic, index).value_or(UINT64_MAX)
                        : UINT64_MAX;
         context_.expect(group.start_after[index] <=
-                            std::max(may_be_latest ? end : 0,
+                            std::max(may_start_late ? end : 0,
                                      context_.host().trimmed_through(group.topic, index)),
                         "G2: a group starts at the beginning, or with LATEST at the end",
                         {group.name, group.topic, index}, "it starts after {}",

@@ -166,7 +166,9 @@ void DeliveryTap::on_response(const Outbox& outbox, std::uint64_t slot, ByteSpan
         return term_->on_response(*connection, slot, response_to_model(frame));
     if (term_ != nullptr || static_cast<wire::Op>(frame[wire::LENGTH_BYTES]) != wire::Op::OK)
         return;
-    const wire::Op op = wire::decode_ok(frame.subspan(wire::FRAME_HEAD_BYTES))->request_op;
+    const wire::Op op =
+        wire::decode_ok_of(wire::WIRE_VERSION_MAX, frame.subspan(wire::FRAME_HEAD_BYTES))
+            ->request_op;
     if (op == wire::Op::ACK || op == wire::Op::NACK || op == wire::Op::SUB)
         on_violation(NOTHING_AFTER_TERM, {}, std::string(wire::op_name(op)) + " gets OK");
 }
@@ -187,7 +189,8 @@ void DeliveryTap::on_push(const Outbox& outbox, ByteSpan frame, ByteSpan value) 
     const ByteSpan payload = frame.subspan(wire::FRAME_HEAD_BYTES);
     if (static_cast<wire::Op>(frame[wire::LENGTH_BYTES]) == wire::Op::NOTICE)
         return term_->on_notice(*connection, to_model(wire::decode_notice(payload).value()));
-    model::Delivery delivery = to_model(wire::decode_msg(payload).value());
+    model::Delivery delivery =
+        to_model(wire::decode_msg_of(wire::WIRE_VERSION_MAX, payload).value());
     delivery.stream_end = outbox.end_place() + frame.size();
     term_->on_delivery(*connection, delivery);
 }

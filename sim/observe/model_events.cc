@@ -162,7 +162,7 @@ model::Response response_to_model(ByteSpan frame) {
     const ByteSpan payload = frame.subspan(wire::FRAME_HEAD_BYTES);
     if (static_cast<wire::Op>(frame[wire::LENGTH_BYTES]) == wire::Op::ERR)
         return {error_name(static_cast<ErrorCode>(wire::decode_err(payload)->code)), {}};
-    const wire::Ok ok = wire::decode_ok(payload).value();
+    const wire::Ok ok = wire::decode_ok_of(wire::WIRE_VERSION_MAX, payload).value();
     if (ok.request_op == wire::Op::SUB) {
         model::Subscribed result{credentials_of(wire::decode_sub_result(ok.result).value()), {}};
         if (const std::optional<wire::SubTerms> terms = wire::decode_sub_terms(ok.result)) {

@@ -28,6 +28,26 @@ bool cut_frames(ByteVector& bytes, Each each) {
     return sound;
 }
 
+template <class T>
+Result<void> without_value(const Result<T>& result) {
+    return result.ok() ? Result<void>() : result.error();
+}
+
+Result<void> check_query_result(const QueryRequest& request, ByteSpan result) {
+    if (const auto* describe = std::get_if<wire::Describe>(&request)) {
+        return describe->subject == wire::Subject::TOPIC
+                   ? without_value(wire::decode_topic_description(result))
+                   : without_value(wire::decode_group_description(result));
+    }
+    if (std::holds_alternative<wire::List>(request))
+        return without_value(wire::decode_list_result(result));
+    if (std::holds_alternative<wire::Locate>(request))
+        return without_value(wire::decode_locate_result(result));
+    if (std::holds_alternative<wire::Read>(request))
+        return without_value(wire::decode_read_result(result));
+    return without_value(wire::decode_seek_result(result));
+}
+
 }  // namespace
 
 void Tap::on_client_bytes(ConnId conn, ByteSpan bytes) {
@@ -41,28 +61,38 @@ void Tap::on_client_bytes(ConnId conn, ByteSpan bytes) {
 }
 
 void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload) {
-    if (!wire::op_known(op) || !wire::is_request(static_cast<wire::Op>(op))) return;
+    if (!std::exchange(connection.has_sent_frame, true) && wire::Op{op} == wire::Op::CONNECT) {
+        const auto connect = wire::decode_connect_up_to(payload, wire::WIRE_VERSION_MAX);
+        if (connect.ok()) connection.version = connect->protocol_version;
+    }
+    if (!wire::op_known(op, connection.version) || !wire::is_request(wire::Op{op})) return;
     Request request;
     request.op = static_cast<wire::Op>(op);
     using Kind = ConsumerRequest::Kind;
     ConsumerRequest told;
     switch (request.op) {
         case wire::Op::PUB: {
-            const Result<wire::Pub> pub = wire::decode_pub(payload);
+            const Result<wire::Pub> pub = wire::decode_pub_of(connection.version, payload);
             if (!pub.ok()) break;
-            request.pub = {.conn = id,
-                           .asked = {pub->topic_id, pub->partition},
-                           .producer_id = pub->producer_id,
-                           .producer_seq = pub->producer_seq,
-                           .digest = payload_digest(pub->key.data(), pub->key.size(),
-                                                    pub->value.data(), pub->value.size()),
-                           .is_replay = (pub->flags & wire::PUB_FLAG_REPLAY) != 0};
+            request.pub = {
+                .conn = id,
+                .asked = {pub->topic_id, pub->partition},
+                .producer_id = pub->producer_id,
+                .producer_seq = pub->producer_seq,
+                .digest = payload_digest(pub->key.data(), pub->key.size(), pub->value.data(),
+                                         pub->value.size()),
+                .is_replay = (pub->flags & wire::PUB_FLAG_REPLAY) != 0,
+                .properties = seen_properties(pub->properties.value_or(wire::Properties{}))};
             tell([&](Checker& checker) { checker.on_pub(request.pub); });
             break;
         }
         case wire::Op::DECLARE: {
             const Result<wire::Declare> declare = wire::decode_declare(payload);
             if (!declare.ok()) break;
+            if (declare->flags == (wire::DECLARE_FLAG_DELETE | wire::DECLARE_FLAG_GROUP))
+                tell([&](Checker& checker) {
+                    checker.on_group_delete_sent(std::string(declare->topic));
+                });
             constexpr std::uint16_t DELETES_TOPIC = wire::DECLARE_FLAG_DELETE;
             request.deletes_topic =
                 declare->flags == DELETES_TOPIC && declare->partition_count != 0;
@@ -79,6 +109,8 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             // The broker's default may be anything.
             request.credit_count = sub->credit_count != 0 ? sub->credit_count : UINT16_MAX;
             request.credit_bytes = sub->credit_bytes;
+            request.wants_properties = connection.version > wire::WIRE_VERSION &&
+                                       (sub->flags & wire::SUB_FLAG_PROPERTIES) != 0;
             tell([&](Checker& checker) { checker.on_sub(*sub); });
             break;
         }
@@ -128,6 +160,17 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             });
             break;
         }
+        case wire::Op::LIST:
+        case wire::Op::DESCRIBE:
+        case wire::Op::LOCATE:
+        case wire::Op::READ:
+        case wire::Op::SEEK: {
+            const Result<QueryRequest> decoded = decode_query(request.op, payload);
+            if (!decoded.ok()) break;
+            const Query& query = request.query.emplace(Query{++last_query_id_, *decoded});
+            tell([&](Checker& checker) { checker.on_query(query); });
+            break;
+        }
         default:
             break;
     }
@@ -139,8 +182,14 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
 GroupPartition Tap::where(const Connection& connection, SubscriptionId subscription_id,
                           TopicId topic_id, PartitionIndex partition) const {
     const auto found = connection.subscriptions.find(subscription_id);
-    return {found == connection.subscriptions.end() ? std::string() : found->second.first,
-            {topic_id, partition}};
+    if (found == connection.subscriptions.end()) return {{}, {topic_id, partition}};
+    return {found->second.group, {topic_id, partition}, found->second.group_id};
+}
+
+void Tap::note_group_id(Connection& connection, const wire::Notice& notice) {
+    for (auto& [id, subscription] : connection.subscriptions) {
+        if (subscription.member_id == notice.member_id) subscription.group_id = notice.group_id;
+    }
 }
 
 void Tap::on_broker_bytes(ConnId conn, ByteSpan bytes) {
@@ -159,20 +208,25 @@ void Tap::on_broker_bytes(ConnId conn, ByteSpan bytes) {
 void Tap::on_bytes_to_nobody(Connection& connection, ByteSpan bytes) {
     connection.from_broker.insert(connection.from_broker.end(), bytes.begin(), bytes.end());
     cut_frames(connection.from_broker, [&](std::uint8_t op, ByteSpan payload) {
-        const Result<wire::Ok> answer = wire::decode_ok(payload);
+        const Result<wire::Ok> answer = wire::decode_ok_of(connection.version, payload);
         if (wire::Op{op} == wire::Op::MSG) {
-            const Result<wire::Msg> msg = wire::decode_msg(payload);
+            const Result<wire::Msg> msg = wire::decode_msg_of(connection.version, payload);
             if (!msg.ok()) return;
             const GroupPartition from =
                 where(connection, msg->subscription_id, msg->topic_id, msg->partition);
             tell([&](Checker& checker) { checker.on_msg_to_nobody(from, msg->sequence); });
+        } else if (wire::Op{op} == wire::Op::NOTICE) {
+            const Result<wire::Notice> notice = wire::decode_notice(payload);
+            if (notice.ok()) note_group_id(connection, *notice);
+        } else if (wire::Op{op} == wire::Op::ERR && !connection.waiting.empty()) {
+            connection.waiting.pop_front();
         } else if (wire::Op{op} == wire::Op::OK && answer.ok() && !connection.waiting.empty()) {
             const Request request = std::move(connection.waiting.front());
             connection.waiting.pop_front();
             const Result<wire::SubResult> joined = wire::decode_sub_result(answer->result);
             if (request.op == wire::Op::SUB && joined.ok())
                 connection.subscriptions[joined->subscription_id] = {request.group,
-                                                                     request.topic_id};
+                                                                     joined->member_id};
         }
     });
 }
@@ -187,7 +241,7 @@ void Tap::broker_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
     tell([&](Checker& checker) { checker.on_broker_frame(id); });
     switch (static_cast<wire::Op>(op)) {
         case wire::Op::OK: {
-            const Result<wire::Ok> answer = wire::decode_ok(payload);
+            const Result<wire::Ok> answer = wire::decode_ok_of(connection.version, payload);
             return answer.ok() ? answer_ok(id, connection, *answer) : malformed(answer.error());
         }
         case wire::Op::ERR: {
@@ -197,10 +251,11 @@ void Tap::broker_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
         case wire::Op::NOTICE: {
             const Result<wire::Notice> notice = wire::decode_notice(payload);
             if (!notice.ok()) return malformed(notice.error());
+            note_group_id(connection, *notice);
             return tell([&](Checker& checker) { checker.on_notice(id, *notice); });
         }
         case wire::Op::MSG: {
-            const Result<wire::Msg> msg = wire::decode_msg(payload);
+            const Result<wire::Msg> msg = wire::decode_msg_of(connection.version, payload);
             if (!msg.ok()) return malformed(msg.error());
             MsgSent sent;
             sent.conn = id;
@@ -215,6 +270,11 @@ void Tap::broker_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             sent.producer_id = msg->producer_id;
             sent.producer_seq = msg->producer_seq;
             sent.payload_bytes = msg->key.size() + msg->value.size();
+            sent.flags = msg->flags;
+            const auto subscription = connection.subscriptions.find(msg->subscription_id);
+            sent.wants_properties = subscription != connection.subscriptions.end() &&
+                                    subscription->second.wants_properties;
+            if (msg->properties) sent.properties = seen_properties(*msg->properties);
             return tell([&](Checker& checker) { checker.on_msg(sent); });
         }
         default:
@@ -230,6 +290,7 @@ void Tap::answer_ok(ConnId id, Connection& connection, const wire::Ok& ok) {
     }
     const Request request = std::move(connection.waiting.front());
     connection.waiting.pop_front();
+    if (request.query) return answer_query(id, *request.query, ok.result);
     switch (request.op) {
         case wire::Op::PUB: {
             const Result<wire::PubResult> result = wire::decode_pub_result(ok.result);
@@ -251,7 +312,8 @@ void Tap::answer_ok(ConnId id, Connection& connection, const wire::Ok& ok) {
                     checker.on_malformed(id, result.error().to_string());
                 });
             }
-            connection.subscriptions[result->subscription_id] = {request.group, request.topic_id};
+            connection.subscriptions[result->subscription_id] = {request.group, result->member_id,
+                                                                 request.wants_properties};
             tell([&](Checker& checker) {
                 checker.on_sub_ok(id, request.group, request.topic_id, *result);
                 checker.on_credit(id, {request.group, {request.topic_id, ANY_PARTITION}},
@@ -287,6 +349,14 @@ void Tap::answer_ok(ConnId id, Connection& connection, const wire::Ok& ok) {
     }
 }
 
+void Tap::answer_query(ConnId id, const Query& query, ByteSpan result) {
+    const Result<void> decoded = check_query_result(query.request, result);
+    if (!decoded.ok())
+        return tell(
+            [&](Checker& checker) { checker.on_malformed(id, decoded.error().to_string()); });
+    tell([&](Checker& checker) { checker.on_query_ok(query, result); });
+}
+
 void Tap::answer_error(ConnId id, Connection& connection, const wire::Err& err) {
     const ErrorInfo* info = find_error(err.code);
     if (info == nullptr || is_local(info->code)) {
@@ -314,6 +384,8 @@ void Tap::answer_error(ConnId id, Connection& connection, const wire::Err& err) 
     if (request.op == wire::Op::PUB) {
         tell([&](Checker& checker) { checker.on_pub_error(request.pub, err.code); });
     }
+    if (request.query)
+        tell([&](Checker& checker) { checker.on_query_error(*request.query, info->code); });
 }
 
 void Tap::on_end(ConnId conn) {

@@ -39,20 +39,32 @@ class Tap {
         OwnershipEpoch ownership_epoch;
         DeliveryId delivery_id;
         bool progress = false;
+        bool wants_properties = false;  // SUB
+        std::optional<Query> query;
+    };
+    struct Subscription {
+        std::string group;
+        MemberId member_id;
+        bool wants_properties = false;
+        GroupId group_id = {};
     };
     struct Connection {
+        std::uint8_t version = wire::WIRE_VERSION;
+        bool has_sent_frame = false;
         ByteVector from_client;
         ByteVector from_broker;
         bool client_garbage = false;  // the client broke the framing: nothing after it is a request
         bool ended_by_error = false;
         std::deque<Request> waiting;
-        std::map<SubscriptionId, std::pair<std::string, TopicId>> subscriptions;
+        std::map<SubscriptionId, Subscription> subscriptions;
     };
 
     void client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload);
     void on_bytes_to_nobody(Connection& connection, ByteSpan bytes);
     void broker_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload);
     void answer_ok(ConnId id, Connection& connection, const wire::Ok& ok);
+    void answer_query(ConnId id, const Query& query, ByteSpan result);
+    static void note_group_id(Connection& connection, const wire::Notice& notice);
     void answer_error(ConnId id, Connection& connection, const wire::Err& err);
     GroupPartition where(const Connection& connection, SubscriptionId subscription_id,
                          TopicId topic_id, PartitionIndex partition) const;
@@ -67,6 +79,7 @@ class Tap {
     std::map<ConnId, Connection> ended_;  // a broker may still say something into the void
     std::uint64_t acked_pubs_ = 0;
     std::uint64_t acked_messages_ = 0;
+    std::uint64_t last_query_id_ = 0;
 };
 
 }  // namespace mortar::sim

@@ -6,6 +6,7 @@
 #include "core/ledger/ledger_event.h"
 #include "core/peer/peer_codec.h"
 #include "core/wire/codec.h"
+#include "core/wire/queries.h"
 
 namespace mortar::sim {
 namespace {
@@ -87,7 +88,7 @@ void TraceRecorder::on_frame(Connection& connection, const TraceWay& way, ByteSp
     if (way.is_between_brokers) return between_brokers(connection, frame, event);
     const auto op = static_cast<std::uint8_t>(frame[wire::LENGTH_BYTES]);
     const ByteSpan payload = frame.subspan(wire::FRAME_HEAD_BYTES);
-    if (wire::op_known(op)) event.what = wire::op_name(op);
+    if (wire::op_known(op, wire::WIRE_VERSION_MAX)) event.what = wire::op_name(op);
     if (way.is_from_broker) {
         from_broker(connection, op, payload, event);
     } else {
@@ -97,7 +98,8 @@ void TraceRecorder::on_frame(Connection& connection, const TraceWay& way, ByteSp
 
 void TraceRecorder::from_client(Connection& connection, std::uint8_t op, ByteSpan payload,
                                 TraceEvent& event) {
-    if (!wire::op_known(op) || !wire::is_request(static_cast<wire::Op>(op))) return;
+    if (!wire::op_known(op, wire::WIRE_VERSION_MAX) || !wire::is_request(static_cast<wire::Op>(op)))
+        return;
     connection.waiting.push_back(trace_.events.size());
     const auto group_of = [&connection](SubscriptionId id) {
         const auto found = connection.groups.find(id.value);
@@ -147,6 +149,26 @@ void TraceRecorder::from_client(Connection& connection, std::uint8_t op, ByteSpa
             event.delivery_id = nack->delivery_id.value;
             return;
         }
+        case wire::Op::DESCRIBE: {
+            const Result<wire::Describe> describe = wire::decode_describe(payload);
+            if (describe.ok()) event.text = describe->name;
+            return;
+        }
+        case wire::Op::READ: {
+            const Result<wire::Read> read = wire::decode_read(payload);
+            if (!read.ok()) return;
+            for (const wire::Position& from : read->positions)
+                event.logs.push_back(one_record({read->topic_id, from.partition}, from.sequence));
+            return;
+        }
+        case wire::Op::SEEK: {
+            const Result<wire::Seek> seek = wire::decode_seek(payload);
+            if (!seek.ok()) return;
+            event.group = seek->group;
+            for (const wire::Position& to : seek->positions)
+                event.logs.push_back(one_record({seek->topic_id, to.partition}, to.sequence));
+            return;
+        }
         default:
             return;
     }
@@ -154,10 +176,10 @@ void TraceRecorder::from_client(Connection& connection, std::uint8_t op, ByteSpa
 
 void TraceRecorder::from_broker(Connection& connection, std::uint8_t op, ByteSpan payload,
                                 TraceEvent& event) {
-    if (!wire::op_known(op)) return;
+    if (!wire::op_known(op, wire::WIRE_VERSION_MAX)) return;
     switch (static_cast<wire::Op>(op)) {
         case wire::Op::OK: {
-            const Result<wire::Ok> ok = wire::decode_ok(payload);
+            const Result<wire::Ok> ok = wire::decode_ok_of(wire::WIRE_VERSION_MAX, payload);
             if (!ok.ok()) return;
             const auto request =
                 answer(connection, static_cast<std::uint8_t>(ok->request_op), event);
@@ -199,7 +221,7 @@ void TraceRecorder::from_broker(Connection& connection, std::uint8_t op, ByteSpa
 // "PUB OK", with what the request said of log and group. Which event that was.
 std::optional<std::size_t> TraceRecorder::answer(Connection& connection, std::uint8_t request_op,
                                                  TraceEvent& event) {
-    if (wire::op_known(request_op))
+    if (wire::op_known(request_op, wire::WIRE_VERSION_MAX))
         event.what = std::string(wire::op_name(request_op)) + " " + event.what;
     if (connection.waiting.empty()) return std::nullopt;
     const std::size_t index = connection.waiting.front();

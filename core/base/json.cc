@@ -2,21 +2,13 @@
 
 #include <nlohmann/json.hpp>
 
-#include <algorithm>
-
+#include "core/base/json_syntax.h"
+#include "core/base/text_input.h"
 #include "core/base/utf8.h"
 
 namespace mortar {
 namespace {
 using Kind = JsonValue::Kind;
-
-std::string place_of(std::string_view text, std::size_t offset) {
-    const std::string_view before = text.substr(0, std::min(offset, text.size()));
-    const auto line = 1 + std::count(before.begin(), before.end(), '\n');
-    const std::size_t line_start = before.rfind('\n') + 1;  // npos + 1 is 0
-    return "line " + std::to_string(line) + ", column " +
-           std::to_string(before.size() - line_start + 1);
-}
 
 // Builds the tree from the parser's events. False ends the parse; problem_ says why when it was not the syntax.
 class Builder : public nlohmann::json_sax<nlohmann::json> {
@@ -118,13 +110,14 @@ const JsonValue* JsonValue::find(std::string_view key) const {
 }
 
 Result<JsonValue> parse_json(std::string_view text) {
+    text = MORTAR_TRY(decode_text(text));
     Builder builder;
     if (nlohmann::json::sax_parse(text, &builder)) return std::move(builder.root());
     if (!builder.problem().empty())
         return make_error(ErrorCode::INVALID_ARGUMENT, builder.problem());
     // The parser counts from 1 and names the first character that it could not use.
     const std::size_t offset = builder.position() == 0 ? 0 : builder.position() - 1;
-    return make_error(ErrorCode::INVALID_ARGUMENT, "not JSON at " + place_of(text, offset));
+    return make_error(ErrorCode::INVALID_ARGUMENT, describe_json_error(text, offset));
 }
 
 std::string_view json_kind_name(Kind kind) {

@@ -37,8 +37,44 @@ TEST(Json, refuses_what_others_let_pass) {
 }
 
 TEST(Json, names_the_place_of_an_error) {
-    EXPECT_EQ(parse_json("{\n  \"a\": x\n}").error().detail, "not JSON at line 2, column 8");
+    EXPECT_EQ(parse_json("{\n  \"a\": x\n}").error().detail,
+              "not JSON at line 2, column 8: a value that is not a plain number must be in double "
+              "quotes");
     EXPECT_EQ(parse_json("{\"a\":1,\"a\":2}").error().detail, "key twice: a");
+}
+
+TEST(Json, names_the_mistake_and_its_place) {
+    const std::pair<std::string_view, std::string_view> cases[] = {
+        {"{\n  \"a\": 1,\n}", "line 2, column 9: trailing comma"},
+        {"[1,\r\n]", "line 1, column 3: trailing comma"},
+        {"// node 1\n{}", "line 1, column 1: JSON has no comments"},
+        {"{\"a\": \"//\" /* b */}", "line 1, column 12: JSON has no comments"},
+        {"{\"a\": 1}\n# b", "line 2, column 1: JSON has no comments"},
+        {"{'a': 1}", "line 1, column 2: single quotes"},
+        {"{\n“a”: 1}", "line 2, column 1: curly quotes"},
+        {"{\"a\": \"b”\n}", "curly quotes"},
+        {"{\"a”: \"b\"}", "curly quotes"},
+        {"{\"a\": 1\n \"b\": 2}", "line 2, column 2: a comma is missing"},
+        {"{\"a\" = 1}", "a colon must follow"},
+        {"{name: 1}", "a key must be in double quotes"},
+        {"{\"a\": 30s}", "must be in double quotes"},
+        {"{\"a\": 010}", "must not begin with 0"},
+        {"{\"a\": True}", "lower case"},
+        {"{\"a\": }", "a value is missing"},
+        {"{\"a\": \"C:\\data\"}", "backslash"},
+        {"{\"a\": \"caf\xE9\"}", "not UTF-8"},
+        {"{\"a\":\xC2\xA0 1}", "no-break space"},
+        {"{\"a\": \"b", "no closing quote"},
+        {"{\"a\": 1", "ends early"},
+        {"{} {}", "more text follows"},
+        {" \n", "is empty"},
+        {"\xFF\xFE{", "UTF-16"},
+    };
+    for (const auto& [text, expected] : cases) {
+        const std::string detail = parse_json(text).error().detail;
+        EXPECT_NE(detail.find(expected), std::string::npos) << text << " gave " << detail;
+    }
+    EXPECT_TRUE(parse_json("\xEF\xBB\xBF{}\r\n").ok());
 }
 
 TEST(Json, keeps_numbers_apart) {

@@ -53,7 +53,7 @@ TEST(Config, each_refusal_says_what_is_wrong) {
         const char* message;
     };
     const Row rows[] = {
-        {"", "not JSON at line 1, column 1"},
+        {"", "not JSON at line 1, column 1: the text is empty"},
         {"[]", "the configuration is not a JSON object"},
         {"{\"node_id\":1,\n\"node_id\":1}", "key twice: node_id"},
         {"{\"listen_clinet\":\"a:1\"}", "unknown key: listen_clinet (did you mean listen_client?)"},

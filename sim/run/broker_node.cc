@@ -111,7 +111,9 @@ void BrokerNode::start() {
     restart_asked = false;
     stopped.reset();
     running_peer_version_ = peer_version;
-    broker_ = std::make_unique<Broker>(node_.env(), options());
+    BrokerOptions configured = options();
+    if (configure) configure(configured);
+    broker_ = std::make_unique<Broker>(node_.env(), std::move(configured));
     node_.scheduler().spawn("broker.main", [this](Fiber& fiber) {
         // While its disk is broken an operator does not get far either, and tries again with the next start.
         Result<void> ended = is_bare_ ? install_secrets(fiber) : Result<void>();

@@ -73,6 +73,8 @@ class BrokerNode {
     // Of the release that is installed; the next start goes by it.
     std::uint16_t peer_version = peer::PEER_VERSION_MAX;
 
+    // Changes the options of each start; may be null.
+    std::function<void(BrokerOptions&)> configure = nullptr;
     DeliveryObserver* delivery_observer = nullptr;
     const TrimmedRecords* trimmed = nullptr;
 

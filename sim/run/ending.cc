@@ -33,9 +33,9 @@ void Ending::heal_and_drain() {
     judge_service();
     if (state_.violations.any()) return;
     const MonoTime limit = state_.world.now() + DRAIN_WITHIN;
-    state_.run_while([this] { return !workload_.producers_done(); }, limit);
+    state_.run_while([this] { return !clients_.producers_done(); }, limit);
     if (state_.violations.any()) return;
-    judge_liveness(workload_.producers_done(), "after the last fault every PUB is decided",
+    judge_liveness(clients_.producers_done(), "after the last fault every PUB is decided",
                    "producers still wait: " + all_fiber_names());
     state_.run_while([this] { return !drained(); }, limit);
     if (state_.violations.any()) return;
@@ -50,14 +50,14 @@ void Ending::heal_and_drain() {
     leaders_.logs().note(*leading.broker());
     leaders_.logs().show(leading, leading.cached_image());
     drained_ends_ = leaders_.logs().last_sequences();
-    for (const std::string& failure : workload_.failures()) {
+    for (const std::string& failure : clients_.failures()) {
         state_.violations.report(13, "clients get through after every honest crash", failure);
     }
-    workload_.finish_consumers();
-    state_.run_while([this] { return !workload_.consumers_done(); },
+    clients_.finish_consumers();
+    state_.run_while([this] { return !clients_.consumers_done(); },
                      state_.world.now() + LEAVE_WITHIN);
     if (state_.violations.any()) return;
-    judge_liveness(workload_.consumers_done(), "consumers leave within 30 s", "they do not");
+    judge_liveness(clients_.consumers_done(), "consumers leave within 30 s", "they do not");
     const auto is_compacting = [this] {
         BrokerNode* now = leaders_.leader();
         return now == nullptr || is_ledger_moving(*now->broker()) || is_first_compaction_due(*now);
@@ -69,10 +69,12 @@ void Ending::heal_and_drain() {
 
 bool Ending::drained() {
     BrokerNode* leading = serving() ? leaders_.leader() : nullptr;
-    if (leading == nullptr || !is_drained(*leading->broker())) return false;
-    MORTAR_SOMETIMES(!workload_.all_groups_joined(),
+    if (leading == nullptr) return false;
+    if (!clients_.drains_groups()) return true;
+    if (!is_drained(*leading->broker())) return false;
+    MORTAR_SOMETIMES(!clients_.all_groups_joined(),
                      "drain: all is settled, but a group has not joined yet");
-    return workload_.all_groups_joined();
+    return clients_.all_groups_joined();
 }
 
 // Later compactions also depend on the size of the cursors.
@@ -90,7 +92,7 @@ bool Ending::is_first_compaction_due(BrokerNode& leader) const {
 std::string Ending::drain_state() {
     BrokerNode* leading = leaders_.leader();
     if (leading == nullptr) return "nobody leads";
-    return (workload_.all_groups_joined() ? "" : "not all groups have joined; ") +
+    return (clients_.all_groups_joined() ? "" : "not all groups have joined; ") +
            describe_groups(*leading->broker());
 }
 
@@ -139,7 +141,7 @@ void Ending::stop_gracefully() {
         leaders_.logs().note(*leaders_.seen_leader()->broker());
         leaders_.logs().show(*leaders_.seen_leader(), leaders_.seen_leader()->cached_image());
         for (auto& checker : state_.checkers)
-            checker->on_end(drained_ends_, workload_.groups());
+            checker->on_end(drained_ends_, clients_.groups());
         const std::uint64_t restarts = state_.report.broker_restarts;
         const auto went_down = [&] { return state_.report.broker_restarts != restarts; };
         for (const auto& broker : state_.brokers) {

@@ -4,20 +4,20 @@
 #include <map>
 
 #include "sim/run/leader_watch.h"
+#include "sim/run/scenario.h"
 #include "sim/run/supervisor.h"
-#include "sim/workload/workload.h"
 
 namespace mortar::sim {
 
 class Ending {
   public:
     // look: shows the checkers the present state.
-    Ending(RunState& state, LeaderWatch& leaders, Supervisor& supervisor, Workload& workload,
+    Ending(RunState& state, LeaderWatch& leaders, Supervisor& supervisor, Clients& clients,
            std::function<void()> look)
         : state_(state),
           leaders_(leaders),
           supervisor_(supervisor),
-          workload_(workload),
+          clients_(clients),
           look_(std::move(look)) {}
 
     void run();
@@ -53,7 +53,7 @@ class Ending {
     RunState& state_;
     LeaderWatch& leaders_;
     Supervisor& supervisor_;
-    Workload& workload_;
+    Clients& clients_;
     std::function<void()> look_;
     std::map<PartitionKey, Sequence> drained_ends_;  // when every group had settled everything
 };

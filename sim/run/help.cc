@@ -7,15 +7,22 @@
 #include "sim/run/checker_names.h"
 #include "sim/run/params.h"
 #include "sim/run/run.h"
+#include "sim/run/scenario.h"
 
 namespace mortar::sim {
+
+std::map<std::string, std::uint64_t> RunOptions::effective_pins() const {
+    std::map<std::string, std::uint64_t> all = pins;
+    if (scenario != nullptr) all.merge(scenario->default_pins(seed));
+    return all;
+}
 
 bool known_nemeses(const std::string& nemesis) {
     return parse_families(nemesis, 1).ok();
 }
 
 std::vector<std::string> possible_families(const RunOptions& options) {
-    const Params params(options.seed, options.pins);
+    const Params params(options.seed, options.effective_pins());
     const auto nodes = static_cast<std::size_t>(params["nodes"]);
     // The drawn ones of a swarm are among all of them.
     std::vector<std::string> names;
@@ -124,13 +131,14 @@ std::string checker_label(int number) {
 }
 
 std::string reproduce_line(const std::string& program, const RunOptions& options) {
+    const std::string scenario = options.scenario == nullptr ? "" : options.scenario->arguments();
     if (!options.script.empty() && !options.seed_file.empty())
-        return fmt::format("{} replay {}", program, options.seed_file);
+        return fmt::format("{} replay {}{}", program, options.seed_file, scenario);
     std::string line =
         fmt::format("{} --seed {} --nemesis {}", program, options.seed, options.nemesis);
     for (const auto& [name, value] : options.pins)
         line += fmt::format(" --set {}={}", name, value);
-    return line;
+    return line + scenario;
 }
 
 }  // namespace mortar::sim

@@ -19,8 +19,8 @@
 #include "sim/run/phases.h"
 #include "sim/run/releases.h"
 #include "sim/run/traffic_watch.h"
+#include "sim/run/workload_clients.h"
 #include "sim/workload/operator_workload.h"
-#include "sim/workload/workload.h"
 
 namespace mortar::sim {
 namespace {
@@ -56,7 +56,8 @@ class Run {
                  [this](BrokerNode& broker, const Result<void>& ended) {
                      supervisor_.on_end(broker, ended);
                  }),
-          workload_(state_.world, state_.params, state_.faults_end),
+          clients_(options.scenario != nullptr ? options.scenario->make_clients(state_)
+                                               : std::make_unique<WorkloadClients>(state_)),
           faults_(state_.world, fault_control()) {
         for (const auto& broker : state_.brokers)
             watch_disk(*broker);
@@ -73,13 +74,8 @@ class Run {
             g_current.on_alarm(log, alarm, detail);
         });
         set_assert_context(assert_context);
-        state_.checkers.push_back(workload_.make_handler_checker(
-            state_.violations, options.nemesis != "none" || !options.script.empty()));
-        state_.checkers.push_back(workload_.make_library_checker(state_.violations, state_.view));
         state_.checkers.push_back(
             make_model_checker(state_.brokers, state_.params, state_.view, state_.violations));
-        if (auto checker = workload_.make_producer_checker(state_.violations))
-            state_.checkers.push_back(std::move(checker));
         auto retention =
             std::make_unique<RetentionChecker>(state_.view, state_.world, state_.violations);
         retention_checker_ = retention.get();
@@ -116,8 +112,8 @@ class Run {
         prepare();
         for (const auto& broker : state_.brokers)
             supervisor_.start(*broker);
-        workload_.start();
-        if (state_.params["format"] != FORMAT_STAYS_1) {
+        clients_->start(run_control());
+        if (state_.options.scenario == nullptr && state_.params["format"] != FORMAT_STAYS_1) {
             operator_.emplace(state_.world, state_.params, state_.faults_end, *retention_checker_,
                               [this] { releases_.upgrade_all(); });
         }
@@ -125,7 +121,9 @@ class Run {
         state_.run_while([this] { return state_.world.now() < state_.faults_end; },
                          state_.faults_end);
         state_.tell("faults end");
-        Ending(state_, leaders_, supervisor_, workload_, [this] { look(); }).run();
+        state_.run_while([this] { return clients_->holds_run_open(); }, NEVER);
+        Ending(state_, leaders_, supervisor_, *clients_, [this] { look(); }).run();
+        clients_->on_run_ended();
         return verdict();
     }
 
@@ -146,6 +144,19 @@ class Run {
         };
         watches_.push_back(std::make_unique<DiskWatch>(broker.node(), state_.options, state_.report,
                                                        state_.violations, std::move(events)));
+    }
+
+    RunControl run_control() {
+        RunControl control;
+        control.on_death = [this](SimNode& node, Duration back_after) {
+            on_down(node);
+            faults_.bring_back(node, back_after);
+        };
+        control.stop_faults = [this] {
+            had_respite_ = true;
+            faults_.skip_until(NEVER);
+        };
+        return control;
     }
 
     FaultControl fault_control() {
@@ -224,17 +235,13 @@ class Run {
             [this](const SendInfo& send, ByteSpan bytes) { traffic_.on_send(send, bytes); });
         state_.world.network().set_receive_hook([this](const SendInfo& receive, std::size_t bytes) {
             if (state_.probe) state_.probe->on_receive(receive, bytes);
-            workload_.on_bytes_read(*receive.node);
+            clients_->on_bytes_read(*receive.node);
         });
         for (const auto& broker : state_.brokers)
             broker->install();
         state_.world.run_for(SETUP);
         for (std::size_t i = 0; i < watches_.size(); ++i)
             watches_[i]->start(i == state_.options.crash.broker);
-        workload_.set_on_death([this](SimNode& node, Duration back_after) {
-            on_down(node);
-            faults_.bring_back(node, back_after);
-        });
         schedule_view();
         schedule_low_disks(state_.world, state_.params, state_.faults_end);
         Rng jumps = state_.world.stream("run", "wall_jumps");
@@ -261,7 +268,7 @@ class Run {
 
     void plan_the_faults() {
         std::vector<std::string> clients;
-        for (const SimNode* node : workload_.nodes())
+        for (const SimNode* node : clients_->nodes())
             clients.push_back(node->name());
         FaultPlan plan = plan_run(state_.options, state_.params, std::move(clients));
         state_.view.clocks_keep_margin = plan.clocks_keep_margin;
@@ -333,7 +340,7 @@ class Run {
     void on_down(SimNode& node) {
         state_.tell(node.name() + " down");
         BrokerNode* broker = state_.broker_of(node);
-        if (broker == nullptr) return workload_.on_node_down(node);
+        if (broker == nullptr) return clients_->on_node_down(node);
         leaders_.on_down(*broker);
         ++state_.report.broker_restarts;
         state_.rare_watch.on_down(broker->index(), broker->is_ready());
@@ -346,7 +353,7 @@ class Run {
     void on_up(SimNode& node) {
         state_.tell(node.name() + " up");
         BrokerNode* broker = state_.broker_of(node);
-        if (broker == nullptr) return workload_.on_node_up(node);
+        if (broker == nullptr) return clients_->on_node_up(node);
         supervisor_.start(*broker);
     }
 
@@ -408,7 +415,7 @@ class Run {
     RunState state_;
     std::vector<std::unique_ptr<DiskWatch>> watches_;  // by broker
     LeaderWatch leaders_{state_};
-    Workload workload_;
+    std::unique_ptr<Clients> clients_;
     FaultRunner faults_;
     TrafficWatch traffic_{state_, leaders_, faults_};
     Supervisor supervisor_{state_, faults_, [this](SimNode& node) { on_down(node); }};

@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -39,6 +40,7 @@ struct CrashPlan {
     std::uint64_t again_after = 0;  // crash the next life too, at its n-th operation; 0 = no
 };
 
+class Scenario;
 class Trace;
 
 struct RunOptions {
@@ -54,6 +56,10 @@ struct RunOptions {
     bool record_syncs = false;  // fill RunReport::sync_sites
     std::string drop_sync;      // a site from RunReport::sync_sites whose syncs do nothing
     Trace* trace = nullptr;     // is filled, when there is one
+    std::shared_ptr<const Scenario> scenario = nullptr;  // null: the built-in workload
+
+    // The pins, and the scenario's defaults for the other parameters.
+    std::map<std::string, std::uint64_t> effective_pins() const;
 };
 
 struct RunReport {
@@ -81,6 +87,8 @@ struct RunReport {
     // "sync_data topics/#/#/#.seg by log.#/#.writer" -> its calls, as operation numbers that CrashPlan takes
     std::map<std::string, std::vector<std::uint64_t>> sync_sites;
     std::string story;  // the last events before the end, for people
+    // What the clients of a scenario did on the way to a violation of their own: time and text.
+    std::vector<std::pair<MonoTime, std::string>> client_history;
 
     std::uint64_t fault_count() const;
     // One line without spaces in fields, for sweeps: parse(line()) == *this, violations shortened to the first.

@@ -16,7 +16,7 @@ constexpr std::uint64_t STEPS_MAX = 20'000'000;
 
 RunState::RunState(const RunOptions& run_options, StackPool& stacks, const OnEnd& on_end)
     : options(run_options),
-      params(options.seed, options.pins),
+      params(options.seed, options.effective_pins()),
       steps_max(options.steps_max != 0 ? options.steps_max : STEPS_MAX * params["nodes"]),
       world(options.seed, stacks),
       faults_end(MonoTime{} + SETUP + faults_last(params)),

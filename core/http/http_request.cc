@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <limits>
 
+#include "core/base/text_input.h"
+
 namespace mortar {
 namespace {
 namespace http = boost::beast::http;
@@ -37,6 +39,18 @@ std::optional<std::string> percent_decoded(std::string_view text) {
     }
     return decoded;
 }
+
+// A server must accept the absolute form, http://host/path (RFC 9112, 3.2.2).
+std::string in_origin_form(std::string_view target) {
+    for (const std::string_view scheme : {"http://", "https://"}) {
+        if (!equals_ignoring_case(target.substr(0, scheme.size()), scheme)) continue;
+        const std::size_t end = std::min(target.find_first_of("/?", scheme.size()), target.size());
+        if (end == scheme.size()) break;
+        const std::string_view rest = target.substr(end);
+        return (rest.starts_with('/') ? "" : "/") + std::string(rest);
+    }
+    return std::string(target);
+}
 }  // namespace
 
 HttpHead parse_http_head(ByteSpan bytes, HttpRequest& request, std::size_t& head_bytes) {
@@ -58,7 +72,7 @@ HttpHead parse_http_head(ByteSpan bytes, HttpRequest& request, std::size_t& head
     if (error || used != head_bytes || !parser.is_header_done()) return HttpHead::MALFORMED;
     const auto& message = parser.get();
     request.method = std::string(message.method_string());
-    request.target = std::string(message.target());
+    request.target = in_origin_form(std::string(message.target()));
     request.origin = std::string(message[http::field::origin]);
     request.keep_alive = parser.keep_alive();
     request.has_body = !parser.is_done();

@@ -5,6 +5,20 @@
 namespace mortar::http_request_test {
 namespace {
 
+TEST(HttpHead, reduces_an_absolute_target_to_its_path_and_query) {
+    const auto target_of = [](const std::string& target) {
+        HttpRequest request;
+        std::size_t used = 0;
+        const std::string head = "GET " + target + " HTTP/1.1\r\n\r\n";
+        EXPECT_EQ(parse_http_head(as_byte_span(head), request, used), HttpHead::COMPLETE);
+        return request.target;
+    };
+    EXPECT_EQ(target_of("http://mq1:7190/healthz"), "/healthz");
+    EXPECT_EQ(target_of("HTTPS://[::1]/stats?node=self"), "/stats?node=self");
+    EXPECT_EQ(target_of("http://mq1?a=/b"), "/?a=/b");
+    EXPECT_FALSE(parse_http_target(target_of("http:///healthz")).has_value());
+}
+
 TEST(HttpHead, is_strict) {
     HttpRequest request;
     std::size_t used = 0;

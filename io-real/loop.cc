@@ -10,6 +10,7 @@
 #include <thread>
 #include <utility>
 
+#include "io-real/cpu_quota.h"
 #include "io-real/os_error.h"
 #include "io-real/threads.h"
 
@@ -19,9 +20,12 @@ namespace {
 // Looks at the inbox this often between two polls of the sockets while spinning.
 constexpr int SPINS_PER_POLL = 8;
 
-// A spin pays only when the thread it waits for runs elsewhere.
+// A spin pays only when the thread it waits for runs elsewhere. Under a quota of less than two
+// CPUs it would use up the time that this thread needs.
 Duration useful_spin(Duration asked) {
-    return std::thread::hardware_concurrency() > 1 ? asked : Duration{};
+    if (asked == Duration{} || std::thread::hardware_concurrency() < 2) return {};
+    const std::optional<double> quota = cpu_quota();
+    return quota && *quota < 2 ? Duration{} : asked;
 }
 
 }  // namespace

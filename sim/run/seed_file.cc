@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/base/text_input.h"
 #include "nemesis/nemesis.h"
 #include "sim/observe/rare_events.h"
 #include "sim/run/broker_node.h"
@@ -21,8 +22,6 @@ namespace mortar::sim {
 namespace {
 
 constexpr std::size_t SEED_FILE_BYTES_MAX = 1 << 20;
-constexpr std::string_view UTF8_BOM = "\xEF\xBB\xBF";
-constexpr std::string_view BLANKS = " \t\r";
 constexpr std::string_view FAULT_LINE = "fault AT_US FAMILY NODE DURATION_US DRAW";
 
 Result<Fault> read_fault(const std::string& text) {
@@ -62,11 +61,19 @@ Result<void> check_targets(const std::string& name, const RunOptions& options) {
     return {};
 }
 
-// Without a trailing comment, with spaces for tabs, and with `pin NAME=VALUE` as `pin NAME VALUE`.
+// Without a trailing comment, with spaces for tabs, with `seed=1`, `seed: 1` and `pin NAME=VALUE` as
+// plain words, and with no spaces in a list.
 std::string normalized(std::string line) {
     line.erase(std::min(line.find('#'), line.size()));
     std::ranges::replace(line, '\t', ' ');
+    const std::size_t key_end = std::min(line.find_first_of(" =:"), line.size());
+    const std::size_t value = std::min(line.find_first_not_of(" =:", key_end), line.size());
+    line.replace(key_end, value - key_end, " ");
     if (line.starts_with("pin ")) std::ranges::replace(line, '=', ' ');
+    if (line.starts_with("nemesis ") || line.starts_with("drawn-from ")) {
+        for (std::size_t at = 0; (at = line.find(", ", at)) != std::string::npos;)
+            line.erase(at + 1, 1);
+    }
     return line;
 }
 
@@ -175,17 +182,14 @@ Result<SeedFile> read_seed_file(const std::string& path) {
 
 Result<SeedFile> parse_seed_file(const std::string& name, const std::string& text) {
     SeedFile file;
-    if (text.starts_with("\xFF\xFE") || text.starts_with("\xFE\xFF"))
-        return make_error(ErrorCode::INVALID_ARGUMENT, name + " is UTF-16: save it as UTF-8");
-    std::istringstream in(text.starts_with(UTF8_BOM) ? text.substr(UTF8_BOM.size()) : text);
-    std::string line;
+    const Result<std::vector<TextLine>> lines = nonblank_lines(text);
+    if (!lines.ok())
+        return make_error(ErrorCode::INVALID_ARGUMENT, name + ": " + lines.error().detail);
     bool has_seed = false;
     bool has_nemesis = false;
     std::optional<std::uint64_t> version;
-    for (int number = 1; std::getline(in, line); ++number) {
-        line.erase(line.find_last_not_of(BLANKS) + 1);
-        line.erase(0, line.find_first_not_of(BLANKS));
-        if (line.empty()) continue;
+    for (const auto& [number, trimmed] : *lines) {
+        const std::string line(trimmed);
         if (line[0] == '#') {
             if (!file.story.empty()) file.story += '\n';
             file.story += line.substr(line.find_first_not_of("# ") == std::string::npos

@@ -62,7 +62,12 @@ TEST(SeedFile, reads_files_as_editors_save_them) {
     EXPECT_EQ(format_seed_file(parse_seed_file("x.seed", edited).value()),
               format_seed_file(parse_seed_file("x.seed", plain).value()));
     EXPECT_EQ(parse_seed_file("x.seed", "\xFF\xFEs").error().detail,
-              "x.seed is UTF-16: save it as UTF-8");
+              "x.seed: the text is UTF-16; save it as UTF-8");
+    const std::string clean = format_seed_file(
+        parse_seed_file("x.seed", "seed 1\nnemesis kill,power\npin nodes 3\n").value());
+    for (const char* typed : {"seed 1 # found at night\nnemesis kill,power\npin nodes=3\n   \n",
+                              "seed=1\rnemesis: kill, power\rpin nodes = 3\xC2\xA0"})
+        EXPECT_EQ(format_seed_file(parse_seed_file("x.seed", typed).value()), clean) << typed;
 }
 
 TEST(SeedFile, holds_a_schedule_of_faults) {

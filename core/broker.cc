@@ -121,7 +121,8 @@ void Broker::stop() {
 Result<void> Broker::start(Fiber& fiber) {
     // A port that is taken, a missing token file: found out before anything on disk changes.
     MORTAR_TRY(listen());
-    FolderSecrets secrets = MORTAR_TRY(check_folder(fiber, env_.disk, options_.config));
+    FolderSecrets secrets =
+        MORTAR_TRY(check_folder(fiber, env_.disk, options_.config, options_.read_secret_file));
     parts_->auth.token_digests = std::move(secrets.token_digests);
     parts_->peer_key = secrets.peer_key;
     MORTAR_TRY(env_.disk.make_folders(fiber, ""));
@@ -131,6 +132,7 @@ Result<void> Broker::start(Fiber& fiber) {
     MORTAR_TRY(refuse_newer_formats(fiber, env_.disk));
     MORTAR_TRY(recover(fiber));
     MORTAR_TRY(parts_->folder->sign(fiber));
+    if (options_.run_marker != nullptr) unclean_end_ = options_.run_marker->begin_run(fiber);
     return serve(fiber);
 }
 
@@ -301,6 +303,7 @@ Result<void> Broker::shut_down(Fiber& fiber) {
     Result<void> result = parts.storage.close(fiber);
     if (parts.admin != nullptr) parts.admin->stop(fiber);
     if (parts.client_listener != nullptr) parts.client_listener->close();
+    if (options_.run_marker != nullptr) options_.run_marker->end_run(fiber);
     parts.folder.reset();
     if (parts.server != nullptr) env_.log.info("stopped");
     return result;
@@ -317,6 +320,14 @@ void Broker::stop_playing(Fiber& fiber) {
     }
     parts.playing.cancel_and_join(fiber);
     if (parts.links != nullptr) parts.links->stop(fiber);
+}
+
+void Broker::set_token_digests(std::vector<Sha256Digest> digests) {
+    parts_->auth.token_digests = std::move(digests);
+}
+
+std::size_t Broker::token_digest_count() const {
+    return parts_->auth.token_digests.size();
 }
 
 const Catalog& Broker::catalog() const {
@@ -353,7 +364,9 @@ StatusReporter Broker::reporter() const {
 }
 
 NodeStatus Broker::node_status() const {
-    return reporter().node_status();
+    NodeStatus status = reporter().node_status();
+    status.unclean_end = unclean_end_;
+    return status;
 }
 
 std::optional<TopicStatus> Broker::topic(const std::string& name) const {

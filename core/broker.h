@@ -26,6 +26,8 @@
 #include "core/meta/catalog.h"
 #include "core/node/config.h"
 #include "core/node/disk_monitor.h"
+#include "core/node/run_marker.h"
+#include "core/node/secrets.h"
 #include "core/replica/node.h"
 #include "core/session/limits.h"
 
@@ -50,6 +52,8 @@ struct BrokerOptions {
     std::uint16_t peer_version_max = peer::PEER_VERSION_MAX;
     // Called once, when clients are let in. May be null; must not suspend.
     std::function<void()> on_ready = nullptr;
+    SecretFileReader read_secret_file = nullptr;
+    RunMarker* run_marker = nullptr;  // must outlive the broker
 };
 
 struct BrokerParts;
@@ -68,6 +72,9 @@ class Broker : public AdminState {
     bool is_ready() const { return ready_; }
     // Once ready; the ports are those really bound.
     const std::string& client_address() const { return client_address_; }
+    // Once ready. New digests apply to later connections; open ones stay.
+    void set_token_digests(std::vector<Sha256Digest> digests);
+    std::size_t token_digest_count() const;
     // What is committed and how far groups are, for checkers; once ready.
     const Catalog& catalog() const;
     // Nothing while this node does not lead.
@@ -110,6 +117,7 @@ class Broker : public AdminState {
     Event stop_asked_;
     std::string client_address_;
     std::string admin_address_;
+    std::optional<UncleanEnd> unclean_end_;
     std::unique_ptr<BrokerParts> parts_;
 };
 

@@ -277,6 +277,11 @@ Result<std::vector<DirEntry>> list_at(const std::string& path, bool is_root) {
     return entries;
 }
 
+bool has_parent_component(std::string_view path) {
+    return path == ".." || path.starts_with("../") || path.ends_with("/..") ||
+           path.find("/../") != std::string_view::npos;
+}
+
 std::string parent_of(const std::string& path) {
     const std::size_t slash = path.find_last_of('/');
     if (slash == std::string::npos) return ".";
@@ -331,7 +336,7 @@ void RealDisk::limit_open_files(std::size_t descriptors_max) {
 
 std::string RealDisk::full(const std::string& path) const {
     if (path.empty()) return root_;
-    MORTAR_ASSERT(path.front() != '/' && path.find("..") == std::string::npos);
+    MORTAR_ASSERT(path.front() != '/' && !has_parent_component(path));
     return root_ + "/" + path;
 }
 

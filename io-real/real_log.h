@@ -28,6 +28,7 @@ class RealLog final : public Log {
     RealLog& operator=(const RealLog&) = delete;
 
     bool enabled(LogLevel level) const override { return level <= level_; }
+    void set_level(LogLevel level) { level_ = level; }
     void write(LogLevel level, std::string_view event,
                std::initializer_list<LogField> fields) override;
 

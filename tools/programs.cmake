@@ -20,7 +20,9 @@ mortar_program(config_doc tools/docgen/config_doc.cc)
 mortar_program(mortarmq-hash-token tools/hash_token/main.cc)
 target_link_libraries(mortarmq-hash-token PRIVATE mortar_tools_common PkgConfig::SODIUM)
 
-mortar_program(mortarmqd tools/mortarmqd/main.cc tools/mortarmqd/descriptor_budget.cc)
+file(GLOB MORTARMQD_SOURCES CONFIGURE_DEPENDS tools/mortarmqd/*.cc)
+mortar_program(mortarmqd ${MORTARMQD_SOURCES})
+mortar_compile_in_batches(mortarmqd 14)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 target_link_libraries(mortarmqd PRIVATE mortar_tools_common mortar_io_real mortar_command_line PkgConfig::SYSTEMD)
 

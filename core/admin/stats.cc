@@ -335,6 +335,16 @@ void write_storage(JsonWriter& writer, const NodeStatus& node) {
     writer.end_object();
 }
 
+void write_unclean_end(JsonWriter& writer, const NodeStatus& node) {
+    if (!node.unclean_end) return;
+    const UncleanEnd& end = *node.unclean_end;
+    writer.key("unclean_end").begin_object();
+    writer.key("cause").string(end.cause).key("place").string(end.place);
+    writer.key("version").string(end.version);
+    writer.key("started_at").string(end.started_at).key("ended_at").string(end.ended_at);
+    writer.end_object();
+}
+
 HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
     if (query.value != "self" && query.value != std::to_string(node.node_id.value)) {
         return http_refusal(HTTP_NOT_FOUND, "this is node " + std::to_string(node.node_id.value) +
@@ -391,6 +401,7 @@ HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
     writer.key("closed_partitions").number(node.closed_partition_count);
     writer.key("disk_full").boolean(node.is_disk_full);
     write_storage(writer, node);
+    write_unclean_end(writer, node);
     writer.key("producers_held_to_bytes_per_second");
     if (node.producers_held_to > 0) {
         writer.number(node.producers_held_to);

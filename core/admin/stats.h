@@ -19,6 +19,7 @@
 #include "core/base/retention_policy.h"
 #include "core/deliver/conservation.h"
 #include "core/http/http_server.h"
+#include "core/node/run_marker.h"
 
 namespace mortar {
 
@@ -89,6 +90,7 @@ struct NodeStatus {
         std::string reason;
     };
     std::vector<UnavailableGroup> unavailable_groups;  // their cursors cannot be decoded
+    std::optional<UncleanEnd> unclean_end;             // of the previous run
 };
 
 struct PartitionStatus {

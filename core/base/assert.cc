@@ -4,10 +4,12 @@
 #include <cstdlib>
 
 #include "core/base/alarm.h"
+#include "core/base/assert_hook.h"
 
 namespace mortar {
 namespace {
 AssertContext g_context = nullptr;
+AssertHook g_assert_hook = nullptr;
 SometimesHook g_sometimes = nullptr;
 AlarmHook g_alarm = nullptr;
 }  // namespace
@@ -16,7 +18,12 @@ void set_assert_context(AssertContext context) {
     g_context = context;
 }
 
+void set_assert_hook(AssertHook hook) {
+    g_assert_hook = hook;
+}
+
 void assert_failed(const char* expression, const char* file, int line) {
+    if (g_assert_hook != nullptr) g_assert_hook(expression, file, line);
     char text[256] = "";
     if (g_context != nullptr) g_context(text, sizeof text);
     std::fprintf(stderr, "MORTAR_ASSERT failed: %s at %s:%d %s\n", expression, file, line, text);

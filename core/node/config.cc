@@ -7,6 +7,9 @@
 #include <optional>
 
 #include "core/base/json.h"
+#include "core/base/quantity.h"
+#include "core/base/text_input.h"
+#include "core/node/override_value.h"
 
 namespace mortar {
 namespace {
@@ -18,6 +21,7 @@ constexpr std::size_t HOST_BYTES_MAX = 253;
 constexpr std::size_t ORIGIN_BYTES_MAX = 300;
 constexpr std::size_t ORIGIN_COUNT_MAX = 64;
 constexpr std::string_view COMMENT_KEY = "_comment";
+constexpr std::string_view SCHEMA_KEY = "$schema";
 constexpr std::string_view OFF = "off";
 constexpr std::string_view LEVELS[] = {"error", "warn", "info",
                                        "debug"};  // in the order of LogLevel
@@ -43,12 +47,23 @@ Error wrong_type(std::string_view key, const JsonValue& value, std::string_view 
     return refused(key, value, "is " + std::string(json_kind_name(value.kind)), allowed);
 }
 
+bool has_unit(std::string_view key) {
+    return key.ends_with("_ms") || key.ends_with("_bytes");
+}
+
 Result<std::uint64_t> take_number(std::string_view key, const JsonValue& value,
                                   std::string_view allowed, std::uint64_t low, std::uint64_t high) {
-    if (!value.is(Kind::UNSIGNED)) return wrong_type(key, value, allowed);
-    if (value.number < low || value.number > high)
-        return refused(key, value, "is out of range", allowed);
-    return value.number;
+    std::uint64_t number = value.number;
+    if (value.is(Kind::STRING) && has_unit(key)) {
+        const Result<std::uint64_t> parsed = key.ends_with("_ms") ? parse_duration_ms(value.text, 1)
+                                                                  : parse_size_bytes(value.text, 1);
+        if (!parsed.ok()) return invalid(std::string(key) + ": " + parsed.error().detail);
+        number = *parsed;
+    } else if (!value.is(Kind::UNSIGNED)) {
+        return wrong_type(key, value, allowed);
+    }
+    if (number < low || number > high) return refused(key, value, "is out of range", allowed);
+    return number;
 }
 
 Result<std::string> take_string(std::string_view key, const JsonValue& value,
@@ -87,21 +102,31 @@ std::size_t edit_distance(std::string_view a, std::string_view b) {
     return row[b.size()];
 }
 
+constexpr std::size_t KEY_BYTES_MAX = 64;  // nobody mistypes a longer one
+
 template <class Names>
-Error unknown_key(std::string_view prefix, const std::string& key, const Names& known) {
+std::string_view closest_name(std::string_view key, const Names& known) {
     constexpr std::size_t CLOSE = 3;
-    constexpr std::size_t KEY_BYTES_MAX = 64;  // nobody mistypes a longer one
-    std::string text = "unknown key: " + std::string(prefix) + key.substr(0, KEY_BYTES_MAX);
     std::string_view best;
     std::size_t best_distance = CLOSE + 1;
     for (const std::string_view name : known) {
         if (key.size() > KEY_BYTES_MAX) break;
-        const std::size_t distance = edit_distance(key, name);
+        // A key without its unit, such as segment_max, or in capitals.
+        const bool is_same = equals_ignoring_case(key, name);
+        const bool lacks_unit = name == std::string(key) + "_bytes";
+        const std::size_t distance = is_same || lacks_unit ? 0 : edit_distance(key, name);
         if (distance < best_distance && distance < name.size() / 2 + 1) {
             best = name;
             best_distance = distance;
         }
     }
+    return best;
+}
+
+template <class Names>
+Error unknown_key(std::string_view prefix, const std::string& key, const Names& known) {
+    std::string text = "unknown key: " + std::string(prefix) + key.substr(0, KEY_BYTES_MAX);
+    const std::string_view best = closest_name(key, known);
     if (!best.empty()) text.append(" (did you mean ").append(best).append("?)");
     return invalid(std::move(text));
 }
@@ -142,6 +167,7 @@ Result<void> take_peers(Config& config, const JsonValue& value) {
         return refused("peers", value, "has " + std::to_string(value.items.size()) + " entries",
                        ALLOWED);
     }
+    config.peers.clear();
     for (std::size_t i = 0; i < value.items.size(); ++i) {
         PeerConfig peer = MORTAR_TRY(take_peer("peers[" + std::to_string(i) + "]", value.items[i]));
         for (const PeerConfig& other : config.peers) {
@@ -163,6 +189,7 @@ Result<void> take_peers(Config& config, const JsonValue& value) {
 Result<void> take_priority(Config& config, const JsonValue& value) {
     constexpr std::string_view ALLOWED = "an array that names the node_id of each peer once";
     if (!value.is(Kind::ARRAY)) return wrong_type("leader_priority", value, ALLOWED);
+    config.leader_priority.clear();
     for (const JsonValue& item : value.items) {
         const std::uint64_t number =
             MORTAR_TRY(take_number("leader_priority", item, ALLOWED, 0, 65535));
@@ -204,14 +231,12 @@ void print_node_id(JsonWriter& writer, const Config& config) {
     writer.number(config.node_id.value);
 }
 
-Result<void> take_data_dir(Config& config, const JsonValue& value) {
+Result<std::string> take_path(std::string_view key, const JsonValue& value) {
     constexpr std::string_view ALLOWED = "a path of 1..4096 bytes";
-    config.data_dir = MORTAR_TRY(take_string("data_dir", value, ALLOWED));
-    if (config.data_dir.empty() || config.data_dir.size() > PATH_BYTES_MAX ||
-        config.data_dir.find('\0') != std::string::npos) {
-        return refused("data_dir", value, "is not a path", ALLOWED);
-    }
-    return {};
+    std::string path = MORTAR_TRY(take_string(key, value, ALLOWED));
+    if (path.empty() || path.size() > PATH_BYTES_MAX || path.find('\0') != std::string::npos)
+        return refused(key, value, "is not a path", ALLOWED);
+    return path;
 }
 
 Result<void> take_metrics_enabled(Config& config, const JsonValue& value) {
@@ -225,14 +250,16 @@ void print_metrics_enabled(JsonWriter& writer, const Config& config) {
 
 Result<void> take_log_level(Config& config, const JsonValue& value) {
     constexpr std::string_view ALLOWED = "error, warn, info, debug";
-    const std::string name = MORTAR_TRY(take_string("log_level", value, ALLOWED));
-    const auto* level = std::find(std::begin(LEVELS), std::end(LEVELS), name);
+    std::string name = MORTAR_TRY(take_string("log_level", value, ALLOWED));
+    if (equals_ignoring_case(name, "warning")) name = "warn";
+    const auto* level = std::ranges::find_if(
+        LEVELS, [&name](std::string_view each) { return equals_ignoring_case(each, name); });
     if (level == std::end(LEVELS)) return refused("log_level", value, "is not a level", ALLOWED);
     config.log_level = static_cast<LogLevel>(level - std::begin(LEVELS));
     return {};
 }
 void print_log_level(JsonWriter& writer, const Config& config) {
-    writer.string(LEVELS[static_cast<std::size_t>(config.log_level)]);
+    writer.string(log_level_name(config.log_level));
 }
 
 Result<void> take_listen_ws(Config& config, const JsonValue& value) {
@@ -312,7 +339,10 @@ constexpr std::string_view PRIORITY_SCHEMA =
     R"("items":{"type":"integer","minimum":0,"maximum":65535}})";
 constexpr std::string_view PATH_SCHEMA = R"({"type":"string","minLength":1,"maxLength":4096})";
 constexpr std::string_view BOOLEAN_SCHEMA = R"({"type":"boolean"})";
-constexpr std::string_view LEVEL_SCHEMA = R"({"enum":["error","warn","info","debug"]})";
+constexpr std::string_view LEVEL_SCHEMA =
+    R"({"anyOf":[{"enum":["error","warn","info","debug"]},{"type":"string","pattern":)"
+    R"("^([Ee][Rr][Rr][Oo][Rr]|[Ww][Aa][Rr][Nn]([Ii][Nn][Gg])?|[Ii][Nn][Ff][Oo]|[Dd][Ee][Bb][Uu][Gg])$"}]})";
+constexpr std::string_view QUANTITY_PATTERN = "^[ +]*[0-9.][0-9A-Za-z._ ]*$";
 constexpr std::string_view ORIGINS_SCHEMA =
     R"({"type":"array","maxItems":64,"items":{"type":"string","pattern":"^https?://."}})";
 
@@ -347,6 +377,11 @@ Result<void> address_into(const Key& key, Config& config, const JsonValue& value
     config.*member = MORTAR_TRY(take_address(key.name, value, false));
     return {};
 }
+template <std::string Config::*member>
+Result<void> path_into(const Key& key, Config& config, const JsonValue& value) {
+    config.*member = MORTAR_TRY(take_path(key.name, value));
+    return {};
+}
 template <Result<void> (*take)(Config&, const JsonValue&)>
 Result<void> plain(const Key&, Config& config, const JsonValue& value) {
     return take(config, value);
@@ -360,6 +395,10 @@ constexpr Key number_key(std::string_view name, std::string_view about, std::str
 template <std::string Config::*member>
 constexpr Key address_key(std::string_view name, std::string_view about) {
     return {name, about, {}, 0, 0, address_into<member>, print_text<member>, ADDRESS_SCHEMA, true};
+}
+template <std::string Config::*member>
+constexpr Key path_key(std::string_view name, std::string_view about, bool has_default) {
+    return {name, about, {}, 0, 0, path_into<member>, print_text<member>, PATH_SCHEMA, has_default};
 }
 template <Result<void> (*take)(Config&, const JsonValue&)>
 constexpr Key plain_key(std::string_view name, std::string_view about,
@@ -380,8 +419,7 @@ constexpr Key KEYS[] = {
                              print_priority, PRIORITY_SCHEMA, false),
     address_key<&Config::listen_client>("listen_client", "address for clients"),
     address_key<&Config::listen_peer>("listen_peer", "address for the other nodes"),
-    plain_key<take_data_dir>("data_dir", "the data directory", print_text<&Config::data_dir>,
-                             PATH_SCHEMA),
+    path_key<&Config::data_dir>("data_dir", "the data directory", true),
     number_key<&Config::segment_max_bytes>("segment_max_bytes",
                                            "size at which a log begins a new file, 1 MiB..1 GiB",
                                            "1048576..1073741824", 1u << 20, 1u << 30),
@@ -413,14 +451,79 @@ constexpr Key KEYS[] = {
     plain_key<take_ws_origins>("ws_origins",
                                "origins that WebSocket accepts; an empty list rejects all",
                                print_ws_origins, ORIGINS_SCHEMA),
+    path_key<&Config::client_digests_file>(
+        "client_digests_file",
+        "file with the digests of the client tokens; default: data_dir/auth/client.sha256", false),
+    path_key<&Config::peer_key_file>(
+        "peer_key_file", "file with the key that the nodes share; default: data_dir/auth/peer.key",
+        false),
 };
-static_assert(std::size(KEYS) == 18);
 
 constexpr std::array<std::string_view, std::size(KEYS)> key_names() {
     std::array<std::string_view, std::size(KEYS)> names{};
     for (std::size_t i = 0; i < names.size(); ++i)
         names[i] = KEYS[i].name;
     return names;
+}
+
+std::string value_text(const Key& key, const Config& config) {
+    std::string text;
+    JsonWriter writer(text);
+    key.print(writer, config);
+    return text;
+}
+
+Result<const Key*> find_key(const std::string& name) {
+    const Key* key = std::ranges::find(KEYS, name, &Key::name);
+    if (key == std::end(KEYS)) return unknown_key("", name, key_names());
+    return key;
+}
+
+Result<void> take_file(Config& config, std::string_view text) {
+    if (text.size() > CONFIG_BYTES_MAX) return invalid("the configuration is larger than 1 MiB");
+    const Result<JsonValue> parsed = parse_json(text);
+    if (!parsed.ok()) {
+        const std::string& why = parsed.error().detail;
+        return invalid(why.ends_with("comments") ? why + "; put them into a \"_comment\" key"
+                                                 : why);
+    }
+    if (!parsed->is(Kind::OBJECT)) return invalid("the configuration is not a JSON object");
+    for (std::size_t i = 0; i < parsed->keys.size(); ++i) {
+        const std::string& name = parsed->keys[i];
+        const JsonValue& value = parsed->items[i];
+        if (name == COMMENT_KEY) {
+            if (!value.is(Kind::ARRAY) && !value.is(Kind::STRING))
+                return wrong_type(name, value, "a string or an array");
+        } else if (name == SCHEMA_KEY) {
+            MORTAR_TRY(take_string(name, value, "the path or URL of config.schema.json"));
+        } else {
+            const Key* key = MORTAR_TRY(find_key(name));
+            MORTAR_TRY(key->take(*key, config, value));
+        }
+    }
+    return {};
+}
+
+Result<void> take_override(Config& config, const ConfigOverride& setting) {
+    const Key* key = MORTAR_TRY(find_key(setting.key));
+    OverrideType type = OverrideType::TEXT;
+    if (key->schema.empty() || key->schema == NODE_ID_SCHEMA) {
+        // take_number reads a quantity from a string.
+        type = has_unit(key->name) ? OverrideType::TEXT : OverrideType::NUMBER;
+    } else if (key->schema == BOOLEAN_SCHEMA) {
+        type = OverrideType::BOOLEAN;
+    } else if (key->schema == PEERS_SCHEMA) {
+        type = OverrideType::PEERS;
+    } else if (key->schema.starts_with(R"({"type":"array")")) {
+        type = OverrideType::LIST;
+    }
+    const JsonValue value = MORTAR_TRY(parse_override_value(setting.text, type));
+    return key->take(*key, config, value);
+}
+
+Result<void> from_source(std::string_view source, Result<void> result) {
+    if (result.ok() || source.empty()) return result;
+    return invalid(std::string(source) + ": " + result.error().detail);
 }
 
 // --- what holds between keys
@@ -506,6 +609,7 @@ std::string print(const Config& config, bool is_default_text) {
     }
     for (const Key& key : KEYS) {
         if (is_default_text && !key.is_in_default_text) continue;
+        if (value_text(key, config) == R"("")") continue;  // an optional path that is not set
         writer.key(key.name);
         key.print(writer, config);
     }
@@ -515,24 +619,12 @@ std::string print(const Config& config, bool is_default_text) {
 }
 }  // namespace
 
-Result<Config> parse_config(std::string_view text) {
-    if (text.size() > CONFIG_BYTES_MAX) return invalid("the configuration is larger than 1 MiB");
-    const Result<JsonValue> parsed = parse_json(text);
-    if (!parsed.ok()) return invalid(parsed.error().detail);
-    if (!parsed->is(Kind::OBJECT)) return invalid("the configuration is not a JSON object");
+Result<Config> parse_config(std::string_view text, const std::vector<ConfigOverride>& overrides,
+                            std::string_view file_name) {
     Config config;
-    for (std::size_t i = 0; i < parsed->keys.size(); ++i) {
-        const std::string& name = parsed->keys[i];
-        const JsonValue& value = parsed->items[i];
-        if (name == COMMENT_KEY) {
-            if (!value.is(Kind::ARRAY)) return wrong_type(COMMENT_KEY, value, "an array");
-            continue;
-        }
-        const Key* key = std::find_if(std::begin(KEYS), std::end(KEYS),
-                                      [&name](const Key& each) { return each.name == name; });
-        if (key == std::end(KEYS)) return unknown_key("", name, key_names());
-        MORTAR_TRY(key->take(*key, config, value));
-    }
+    MORTAR_TRY(from_source(file_name, take_file(config, text)));
+    for (const ConfigOverride& setting : overrides)
+        MORTAR_TRY(from_source(setting.source, take_override(config, setting)));
     fill_peers(config);
     MORTAR_TRY(check_peers(config));
     MORTAR_TRY(check_listeners(config));
@@ -557,6 +649,23 @@ std::string default_config_text() {
     return print(Config{}, true);
 }
 
+std::string differing_config_keys(const Config& left, const Config& right) {
+    std::string names;
+    for (const Key& key : KEYS) {
+        if (value_text(key, left) != value_text(key, right))
+            names.append(names.empty() ? "" : ",").append(key.name);
+    }
+    return names;
+}
+
+std::string_view closest_config_key(std::string_view name) {
+    return closest_name(name, key_names());
+}
+
+std::string_view log_level_name(LogLevel level) {
+    return LEVELS[static_cast<std::size_t>(level)];
+}
+
 std::vector<ConfigKeyInfo> all_config_keys() {
     std::vector<ConfigKeyInfo> keys;
     for (const Key& key : KEYS) {
@@ -565,19 +674,17 @@ std::vector<ConfigKeyInfo> all_config_keys() {
         info.about = key.about;
         info.schema = key.schema;
         if (key.schema.empty()) {
-            JsonWriter(info.schema)
-                .begin_object()
-                .key("type")
-                .string("integer")
-                .key("minimum")
-                .number(key.low)
-                .key("maximum")
-                .number(key.high)
-                .end_object();
+            JsonWriter writer(info.schema);
+            writer.begin_object().key("type");
+            if (has_unit(key.name)) {
+                writer.begin_array().string("integer").string("string").end_array();
+                writer.key("pattern").string(QUANTITY_PATTERN);
+            } else {
+                writer.string("integer");
+            }
+            writer.key("minimum").number(key.low).key("maximum").number(key.high).end_object();
         }
-        if (!key.is_in_default_text) continue;
-        JsonWriter writer(info.default_value);
-        key.print(writer, Config{});
+        if (key.is_in_default_text) info.default_value = value_text(key, Config{});
     }
     return keys;
 }

@@ -1,4 +1,4 @@
-// config: the 18 keys: read strictly, checked, printed. Nothing of it changes while the broker runs.
+// config: the keys: read strictly, checked, printed. Only log_level changes while the broker runs.
 // Shape:    one table of keys (config.cc) drives reading, messages, printing, the page in docs/ and the schema for editors.
 //           Config holds effective values: peers and leader_priority are filled in.
 // Units:    *_ms, *_bytes; addresses are host:port, IPv6 in brackets.
@@ -45,16 +45,34 @@ struct Config {
     std::string listen_admin = "127.0.0.1:7190";
     std::vector<std::string> ws_origins = {"http://localhost:*", "https://localhost:*",
                                            "http://127.0.0.1:*", "https://127.0.0.1:*"};
+    std::string client_digests_file;  // empty = in data_dir/auth
+    std::string peer_key_file;        // empty = in data_dir/auth
     bool operator==(const Config&) const = default;
 };
 
-Result<Config> parse_config(std::string_view text);
+// A value from outside the file: plain text, with commas between the items of a list, or a JSON array.
+struct ConfigOverride {
+    std::string source;  // the variable or option, for errors
+    std::string key;
+    std::string text;
+};
+
+// Later overrides win. Errors in `text` begin with `file_name`, if there is one.
+Result<Config> parse_config(std::string_view text,
+                            const std::vector<ConfigOverride>& overrides = {},
+                            std::string_view file_name = {});
 // What --dev runs with: the defaults, every listener on 127.0.0.1.
 Config dev_config();
 // The effective values as JSON that parse_config reads back to the same Config.
 std::string print_config(const Config& config);
 // A file to start from: the defaults, each key explained in _comment.
 std::string default_config_text();
+
+// Separated by commas; empty if the two are equal.
+std::string differing_config_keys(const Config& left, const Config& right);
+// The key that `name` is, or is probably a misspelling of; else empty.
+std::string_view closest_config_key(std::string_view name);
+std::string_view log_level_name(LogLevel level);
 
 // A key as docs and editors show it.
 struct ConfigKeyInfo {

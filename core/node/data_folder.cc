@@ -11,11 +11,6 @@ namespace {
 constexpr const char* LOCK_PATH = "LOCK";
 constexpr const char* IDENTITY_NAME = "identity";
 constexpr const char* IDENTITY_TMP = "identity.tmp";
-constexpr const char* TOKENS_PATH = "auth/client.sha256";
-constexpr const char* AUTH_FOLDER = "auth";
-constexpr const char* PEER_KEY_NAME = "peer.key";
-// Neither others nor the group may anything; 0400 is good, too.
-constexpr std::uint32_t PERMISSIONS_REFUSED = 0177;
 constexpr std::uint64_t SMALL_FILE_BYTES_MAX = 1u << 20;
 constexpr std::string_view FIRST_LINE = "mortarmq identity ";
 
@@ -29,13 +24,6 @@ std::string_view take_line(std::string_view& text) {
     const std::string_view line = text.substr(0, end);
     text.remove_prefix(std::min(end + 1, text.size()));
     return line;
-}
-
-std::string_view trimmed(std::string_view text) {
-    constexpr std::string_view BLANKS = " \t\r";
-    const std::size_t first = text.find_first_not_of(BLANKS);
-    if (first == std::string_view::npos) return {};
-    return text.substr(first, text.find_last_not_of(BLANKS) - first + 1);
 }
 
 // The volume of topics/ is mounted or linked before the first start.
@@ -77,11 +65,6 @@ Result<void> check_identity(const NodeIdentity& identity, const Config& config) 
                               std::to_string(config.peers.size()) + " nodes; use another data_dir");
     }
     return {};
-}
-
-bool is_loopback_address(const std::string& address) {
-    const Result<ListenAddress> parsed = parse_address(address);
-    return parsed.ok() && is_loopback_host(parsed->host);
 }
 }  // namespace
 
@@ -151,95 +134,8 @@ Result<void> DataFolder::raise_format(Fiber& fiber, Disk& disk, std::uint16_t fo
     return {};
 }
 
-Result<std::vector<Sha256Digest>> parse_client_digests(std::string_view text,
-                                                       const std::string& path) {
-    std::vector<Sha256Digest> digests;
-    for (std::size_t number = 1; !text.empty(); ++number) {
-        std::string_view line = take_line(text);
-        line = trimmed(line.substr(0, line.find('#')));
-        if (line.empty()) continue;
-        Sha256Digest digest;
-        const std::string place = path + ", line " + std::to_string(number);
-        if (!from_hex(line, digest)) {
-            return make_error(
-                ErrorCode::INVALID_CONFIG,
-                place +
-                    ": not a SHA-256 digest (64 hex digits); make one with mortarmq-hash-token");
-        }
-        if (digests.size() == CLIENT_DIGEST_COUNT_MAX) {
-            return make_error(ErrorCode::INVALID_CONFIG, place + ": more than 1000 digests");
-        }
-        digests.push_back(digest);
-    }
-    return digests;
-}
-
-Result<std::vector<Sha256Digest>> load_client_tokens(Fiber& fiber, Disk& disk,
-                                                     const Config& config) {
-    const Result<ByteVector> bytes =
-        read_whole_file(fiber, disk, TOKENS_PATH, SMALL_FILE_BYTES_MAX);
-    const std::string path = config.data_dir + "/" + TOKENS_PATH;
-    const std::string advice =
-        "make a token with `mortarmq-hash-token --new` and put its digest line into " + path;
-    if (bytes.is(ErrorCode::NOT_FOUND)) {
-        const bool is_private = is_loopback_address(config.listen_client) &&
-                                (config.listen_ws.empty() || is_loopback_address(config.listen_ws));
-        if (!is_private) {
-            return make_error(
-                ErrorCode::INVALID_CONFIG,
-                "listen_client \"" + config.listen_client + "\"" +
-                    (config.listen_ws.empty() ? "" : " or listen_ws \"" + config.listen_ws + "\"") +
-                    " can be reached by other machines, but clients need no token; " + advice);
-        }
-        return std::vector<Sha256Digest>();
-    }
-    if (!bytes.ok()) return bytes.error();
-    std::vector<Sha256Digest> digests =
-        MORTAR_TRY(parse_client_digests(as_string_view(*bytes), path));
-    if (digests.empty()) {
-        return make_error(ErrorCode::INVALID_CONFIG,
-                          path + " holds no digest, so nobody could connect; " + advice);
-    }
-    return digests;
-}
-
-Result<SecretKey> load_peer_key(Fiber& fiber, Disk& disk, const Config& config) {
-    const std::string path = config.data_dir + "/" + AUTH_FOLDER + "/" + PEER_KEY_NAME;
-    const Result<std::vector<DirEntry>> entries = disk.list(fiber, AUTH_FOLDER);
-    if (!entries.ok() && !entries.is(ErrorCode::NOT_FOUND)) return entries.error();
-    const DirEntry* entry = nullptr;
-    for (std::size_t i = 0; entries.ok() && i < entries->size(); ++i) {
-        if ((*entries)[i].name == PEER_KEY_NAME) entry = &(*entries)[i];
-    }
-    if (entry == nullptr) {
-        return make_error(ErrorCode::INVALID_CONFIG,
-                          path + " is missing, and a cluster needs it: copy the whole folder " +
-                              AUTH_FOLDER +
-                              " from another node; only for a new cluster make it once with `mkdir "
-                              "-p " +
-                              config.data_dir + "/" + AUTH_FOLDER +
-                              "; head -c32 "
-                              "/dev/urandom | od -An -tx1 | tr -d ' \\n' > " +
-                              path + "; chmod 600 " + path + "`, then copy it to the other nodes");
-    }
-    if ((entry->permissions & PERMISSIONS_REFUSED) != 0) {
-        return make_error(ErrorCode::INVALID_CONFIG,
-                          path + " can be read or changed by others; `chmod 600 " + path +
-                              "`, and make a new one if somebody may have read it");
-    }
-    const ByteVector bytes = MORTAR_TRY(
-        read_whole_file(fiber, disk, join_path(AUTH_FOLDER, PEER_KEY_NAME), SMALL_FILE_BYTES_MAX));
-    std::string_view text = as_string_view(bytes);
-    const std::string_view line = trimmed(take_line(text));
-    SecretKey key;
-    if (!trimmed(text).empty() || !from_hex(line, key)) {
-        return make_error(ErrorCode::INVALID_CONFIG,
-                          path + " is not a key: it must hold 64 hex digits and nothing else");
-    }
-    return key;
-}
-
-Result<FolderSecrets> check_folder(Fiber& fiber, Disk& disk, const Config& config) {
+Result<FolderSecrets> check_folder(Fiber& fiber, Disk& disk, const Config& config,
+                                   const SecretFileReader& read_file) {
     const Result<ByteVector> bytes =
         read_whole_file(fiber, disk, IDENTITY_NAME, SMALL_FILE_BYTES_MAX);
     if (bytes.ok()) {
@@ -249,8 +145,9 @@ Result<FolderSecrets> check_folder(Fiber& fiber, Disk& disk, const Config& confi
         return bytes.error();
     }
     FolderSecrets secrets;
-    secrets.token_digests = MORTAR_TRY(load_client_tokens(fiber, disk, config));
-    if (config.peers.size() > 1) secrets.peer_key = MORTAR_TRY(load_peer_key(fiber, disk, config));
+    secrets.token_digests = MORTAR_TRY(load_client_tokens(fiber, disk, config, read_file));
+    if (config.peers.size() > 1)
+        secrets.peer_key = MORTAR_TRY(load_peer_key(fiber, disk, config, read_file));
     return secrets;
 }
 

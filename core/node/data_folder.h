@@ -5,8 +5,6 @@
 //             node_id 0
 //             cluster_id 0123456789abcdef0123456789abcdef
 //             mode dev        (or: normal)
-//           data_dir/auth/client.sha256 holds the digests of the tokens that clients may use; data_dir/auth/peer.key the
-//           key by which the nodes of a cluster know each other.
 // Owns:     the lock, until destroyed.
 // Errors:   LOCKED (another process), INVALID_CONFIG (another node's folder; a --dev folder in a cluster; tokens; the key), DAMAGED
 //           (the identity is unreadable, or missing next to data), UNSUPPORTED_FORMAT, those of Disk.
@@ -23,6 +21,7 @@
 #include "core/base/hash.h"
 #include "core/env/env.h"
 #include "core/node/config.h"
+#include "core/node/secrets.h"
 
 namespace mortar {
 
@@ -55,24 +54,13 @@ class DataFolder {
     NodeIdentity identity_;
 };
 
-inline constexpr std::size_t CLIENT_DIGEST_COUNT_MAX = 1000;
-
-// One digest in hex a line; # begins a comment.
-Result<std::vector<Sha256Digest>> parse_client_digests(std::string_view text,
-                                                       const std::string& path);
-// Of the tokens that may connect. None without the file: then the empty token may, and only this machine can reach the
-// listeners (contract S3).
-Result<std::vector<Sha256Digest>> load_client_tokens(Fiber& fiber, Disk& disk,
-                                                     const Config& config);
-// What the nodes of a cluster know each other by: 64 hex digits, in a file that nobody else may read. Asked for with more
-// than one peer only.
-Result<SecretKey> load_peer_key(Fiber& fiber, Disk& disk, const Config& config);
 struct FolderSecrets {
     std::vector<Sha256Digest> token_digests;
     SecretKey peer_key{};  // of a cluster
 };
 // What a start refuses because of the configuration and what stands in the folder: tokens, the key of a cluster, and whose
 // folder it is. Changes nothing; the folder need not be there.
-Result<FolderSecrets> check_folder(Fiber& fiber, Disk& disk, const Config& config);
+Result<FolderSecrets> check_folder(Fiber& fiber, Disk& disk, const Config& config,
+                                   const SecretFileReader& read_file = nullptr);
 
 }  // namespace mortar

@@ -7,10 +7,14 @@ namespace mortar {
 bool is_token_accepted(const ClientAuth& auth, ByteSpan token) {
     if (auth.token_digests.empty()) return token.empty();
     const Sha256Digest digest = sha256(token);
+    // `echo TOKEN | sha256sum` hashes the line end too.
+    const std::string line = std::string(as_string_view(token)) + "\n";
+    const Sha256Digest line_digest = token.empty() ? digest : sha256(as_byte_span(line));
     bool accepted = false;
     for (const Sha256Digest& known : auth.token_digests) {
         const bool equal = equal_constant_time(known, digest);
-        accepted = accepted || equal;
+        const bool equal_as_line = equal_constant_time(known, line_digest);
+        accepted = accepted || equal || equal_as_line;
     }
     return accepted;
 }

@@ -20,7 +20,9 @@ inline std::string render_config_schema() {
     writer.key("type").string("object");
     writer.key("additionalProperties").boolean(false);
     writer.key("properties").begin_object();
-    writer.key("_comment").begin_object().key("type").string("array").end_object();
+    writer.key("$schema").begin_object().key("type").string("string").end_object();
+    writer.key("_comment").begin_object().key("type");
+    writer.begin_array().string("array").string("string").end_array().end_object();
     for (const ConfigKeyInfo& info : all_config_keys()) {
         writer.key(info.name).begin_object();
         writer.key("description").string(info.about);
@@ -41,8 +43,8 @@ inline std::string render_config_doc() {
 Generated from the table in `core/node/config.cc` by `config_doc > docs/configuration.md`; do not edit.
 
 `mortarmqd --config FILE` reads one JSON file at startup, and refuses to start if the file has an unknown key or an invalid value.
-Omitted keys take their defaults. To change a setting, edit the file and restart the node. `--check-config` validates the
-configuration and prints the effective values:
+Omitted keys take their defaults. To change a setting, edit the file and restart the node; the log level and the client tokens can be
+[reloaded](operations.md#reload-tokens-and-the-log-level). `--check-config` validates the configuration and prints the effective values:
 
 ```console
 $ mortarmqd --print-default-config > broker.json
@@ -50,12 +52,12 @@ $ mortarmqd --config broker.json --check-config
 mortarmqd: listen_client "0.0.0.0:7188" can be reached by other machines, but clients need no token; make a token with `mortarmq-hash-token --new` and put its digest line into ./data/auth/client.sha256
 $ mkdir -p data/auth
 $ (umask 077; mortarmq-hash-token --new > new-token)
-$ sed -n 's/^digest //p' new-token > data/auth/client.sha256
+$ grep digest new-token > data/auth/client.sha256
 $ mortarmqd --config broker.json --check-config | grep partition_default_count
   "partition_default_count": 4,
 $ sed -i 's/"partition_default_count"/"partition_defaul_count"/' broker.json
 $ mortarmqd --config broker.json --check-config
-mortarmqd: unknown key: partition_defaul_count (did you mean partition_default_count?)
+mortarmqd: broker.json: unknown key: partition_defaul_count (did you mean partition_default_count?)
 ```
 
 | Key | Default | Meaning |
@@ -67,29 +69,60 @@ mortarmqd: unknown key: partition_defaul_count (did you mean partition_default_c
         text += fmt::format("| `{}` | {} | {} |\n", info.name, value, info.about);
     }
     text += R"DOC(
-A top-level array named `_comment` is ignored. Addresses have the form `host:port`, with IPv6 hosts in brackets. Editors that support
+| Kind of value | Accepted forms |
+|---|---|
+| Keys that end in `_ms` | Milliseconds, or a string with `ms`, `s`, `m`, `h` or `d`: `"30s"`, `"1m30s"` |
+| Keys that end in `_bytes` | Bytes, or a string with a unit: `"64MiB"`. `KB`, `MB` and `GB` are powers of 1000; `KiB`, `MiB`, `GiB`, `K`, `M` and `G` are powers of 1024 |
+| Addresses | `host:port`, with IPv6 hosts in brackets |
+| Paths | Absolute, relative to the working directory, or beginning with `~` or `~user`. If release 0.1.0 stored data in a directory literally named `~`, that one stays in use |
+
+The file is UTF-8, with or without a byte order mark. The top-level keys `_comment` and `$schema` are ignored. Editors that support
 JSON Schema can validate and complete the file with `tools/config.schema.json`. The schema checks each key on its own; only
 `--check-config` finds conflicts between keys, such as colliding listeners or a `peers` list without this node.
 
 With the Debian package, a `data_dir` outside `/var/lib/mortarmq` [must be allowed in the systemd unit](operations.md#use-another-data-directory).
 
+## Environment variables
+
+Each key can be set as `MORTARMQ_` followed by its name in capitals. A variable overrides the file, and with at least one variable
+the file is optional. Empty variables are ignored, and a name that looks like a misspelled key gets a warning.
+
+```sh
+export MORTARMQ_NODE_ID=1 MORTARMQ_PEERS=1=mq1:7189,2=mq2:7189,3=mq3:7189 MORTARMQ_DATA_DIR=/data
+export MORTARMQ_CLIENT_DIGESTS_FILE=/run/secrets/client.sha256 MORTARMQ_PEER_KEY_FILE=/run/secrets/peer.key
+mortarmqd
+```
+
+Write a list with commas, or as a JSON array. Peers with a `client_addr` need the JSON form.
+
+## Development mode
+
+`mortarmqd --dev` runs one node without a file. Variables apply to it too, and these options override them:
+
+| Option | Default | Meaning |
+|---|---|---|
+| `--data-dir` | `./data` | The data directory |
+| `--host` | `127.0.0.1` | The address of all listeners. Any other than loopback, such as `0.0.0.0` in a container, needs a token |
+| `--port` | `7188` | The client port. The admin port is two higher and the WebSocket port three. With 0, the log shows the free ports that were picked |
+
 ## Tokens and keys
 
-Secrets are kept in `data_dir/auth`, not in the configuration file.
+Secrets are kept in files of their own: in `data_dir/auth`, or wherever `client_digests_file` and `peer_key_file` say. A file that
+is named by one of these keys must exist. In both files, `#` starts a comment, and blank lines are ignored.
 
 | File | Contents |
 |---|---|
-| `client.sha256` | The SHA-256 digests of the accepted client tokens, one on each line; `#` starts a comment. Without this file, clients need no token, and the broker starts only if `listen_client` and `listen_ws` are loopback addresses. |
-| `peer.key` | 64 hex digits, identical on all three nodes and readable only by the file's owner. A single node does not need it. |
+| `client.sha256` | The SHA-256 digests of up to 1,000 client tokens, one on each line, alone or as `mortarmq-hash-token`, `sha256sum` or `openssl sha256` print them. A digest of the token with a final newline works too. Without this file, clients need no token, and the broker starts only if `listen_client` and `listen_ws` are loopback addresses. |
+| `peer.key` | 64 hex digits, identical on all three nodes. Its mode must be 0600, 0400, 0640 or 0440. A single node does not need it. |
 
-`mortarmq-hash-token --new` generates a token and its digest. Clients present the token (`mortarmq --token-file`), and the broker
-stores only the digest.
+`mortarmq-hash-token --new` prints a token and its digest. Clients present the token, and the broker stores only the digest.
 
 To rotate a token without downtime ([Operations](operations.md#rotate-a-client-token) has the commands):
 
-1. Add the new digest to `client.sha256` on every node and do a rolling restart. Both tokens are now valid.
+1. Add the new digest to `client.sha256` on every node and send the broker SIGHUP. Both tokens are now valid.
 2. Give the new token to all clients.
-3. Remove the old digest on every node and do another rolling restart. Clients with the old token now get AUTH_FAILED.
+3. Remove the old digest on every node and do a rolling restart, which also closes the connections that used it. Clients with the
+   old token now get AUTH_FAILED.
 )DOC";
     return text;
 }

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "core/base/hash.h"
+#include "core/base/token_file.h"
 #include "tools/common/program.h"
 
 namespace {
@@ -17,12 +18,12 @@ constexpr int DONE = 0;
 constexpr int OUTPUT_LOST = 1;
 constexpr int BAD_ARGUMENTS = 2;
 constexpr std::size_t TOKEN_RANDOM_BYTES = 32;
-constexpr std::size_t TOKEN_BYTES_MAX = 4096;  // what CONNECT can carry
 
 constexpr char HELP[] =
     "usage: mortarmq-hash-token [--new]\n"
     "\nPrints the digest of a client token, as a line for data_dir/auth/client.sha256.\n"
-    "Without arguments, reads one token from standard input and ignores the trailing newline.\n"
+    "Without arguments, reads a token file from standard input: the token alone, or the output\n"
+    "of --new. Blanks around the token and a byte order mark are ignored.\n"
     "\n  --new       generate a token from 32 random bytes; print `token ...` and `digest ...`\n"
     "  --help      print this help\n"
     "  --version   print the version\n"
@@ -45,23 +46,27 @@ int make_new() {
 }
 
 int hash_input() {
-    std::string token;
-    char buffer[1024];
-    while (token.size() <= TOKEN_BYTES_MAX) {
-        const std::size_t count = std::fread(buffer, 1, sizeof buffer, stdin);
-        if (count == 0) break;
-        token.append(buffer, count);
-    }
-    if (token.ends_with('\n')) token.pop_back();
-    if (token.ends_with('\r')) token.pop_back();
-    if (token.empty() || token.size() > TOKEN_BYTES_MAX || token.find('\n') != std::string::npos) {
-        std::fprintf(stderr, "mortarmq-hash-token: a token is one line of 1..%zu bytes\n",
-                     TOKEN_BYTES_MAX);
+    std::string text(mortar::TOKEN_FILE_SIZE_MAX + 1, '\0');
+    text.resize(std::fread(text.data(), 1, text.size(), stdin));
+    const mortar::Result<std::string> token =
+        text.size() > mortar::TOKEN_FILE_SIZE_MAX
+            ? mortar::make_error(mortar::ErrorCode::INVALID_ARGUMENT, "the file is too long")
+            : mortar::parse_token_file(text);
+    if (!token.ok()) {
+        std::fprintf(stderr, "mortarmq-hash-token: a token is one line of 1..%zu bytes; %s\n",
+                     mortar::TOKEN_LENGTH_MAX, token.error().detail.c_str());
         return BAD_ARGUMENTS;
     }
-    std::printf("%s\n", digest_line(token).c_str());
+    if (*token != mortar::verbatim_token(text)) {
+        std::fputs(
+            "mortarmq-hash-token: note: this is the digest of the token alone, without the "
+            "blanks, labels or byte order mark around it\n",
+            stderr);
+    }
+    std::printf("%s\n", digest_line(*token).c_str());
     return DONE;
 }
+
 int run(int argument_count, char** arguments) {
     if (argument_count == 1) return hash_input();
     const std::string_view argument = arguments[1];

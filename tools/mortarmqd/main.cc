@@ -17,7 +17,12 @@
 #include "io-real/real_env.h"
 #include "tools/common/command_line.h"
 #include "tools/common/program.h"
+#include "tools/mortarmqd/crash_log.h"
 #include "tools/mortarmqd/descriptor_budget.h"
+#include "tools/mortarmqd/reloader.h"
+#include "tools/mortarmqd/running_file.h"
+#include "tools/mortarmqd/secret_reader.h"
+#include "tools/mortarmqd/settings.h"
 
 namespace {
 
@@ -35,17 +40,19 @@ constexpr const char* EXAMPLES =
     "\nExamples:\n"
     "  mortarmqd --dev                              one node on 127.0.0.1, data in ./data\n"
     "  mortarmqd --dev --data-dir /tmp/mq           the same with another data directory\n"
+    "  mortarmqd --dev --port 8188                  the same on ports 8188 to 8191\n"
     "  mortarmqd --print-default-config > mq.json   write the default configuration\n"
     "  mortarmqd --config mq.json --check-config    validate it and print the effective values\n"
     "  mortarmqd --config mq.json                   run; SIGTERM or Ctrl-C shuts down cleanly\n"
-    "\nExit codes: 0 stopped, 2 invalid arguments or configuration, 3 environment error (port, "
+    "\nEach configuration key can also be set as MORTARMQ_KEY, such as MORTARMQ_LOG_LEVEL=debug,\n"
+    "which overrides the file. SIGHUP reloads the client tokens and the log level.\n"
+    "\nExit codes: 0 stopped, 2 invalid arguments or configuration, 3 environment error (address, "
+    "port, "
     "lock, permissions), 4 data refused.\n";
 
 struct Arguments {
-    std::string config_path;
-    std::string data_dir;
+    mortar::SettingsArguments settings;
     std::uint16_t initial_format = mortar::STORAGE_FORMAT_MAX;
-    bool dev = false;
     bool check_config = false;
     bool print_default_config = false;
 };
@@ -54,10 +61,10 @@ constexpr std::string_view DAMAGE_ADVICE =
     "restore the data_dir from a backup, or start with an empty one; mortarmq-dump shows what is "
     "damaged";
 
+// ADDRESS_INVALID is an environment error: an interface or a name may appear late at boot.
 int exit_code_of(ErrorCode code) {
     switch (code) {
         case ErrorCode::INVALID_CONFIG:
-        case ErrorCode::ADDRESS_INVALID:
             return EXIT_CONFIG;
         case ErrorCode::UNSUPPORTED_FORMAT:
         case ErrorCode::DAMAGED:
@@ -91,22 +98,6 @@ bool check_data_dir(const std::string& path) {
     return false;
 }
 
-Result<Config> load_config(const Arguments& arguments) {
-    Config config;
-    if (arguments.dev) {
-        config = mortar::dev_config();
-        if (!arguments.data_dir.empty()) config.data_dir = arguments.data_dir;
-    } else {
-        const Result<std::string> text =
-            mortar::read_text_file(arguments.config_path, mortar::CONFIG_BYTES_MAX);
-        if (!text.ok())
-            return mortar::make_error(ErrorCode::INVALID_CONFIG,
-                                      "--config: " + text.error().detail);
-        config = MORTAR_TRY(mortar::parse_config(*text));
-    }
-    return config;
-}
-
 mortar::RealEnvOptions env_options(const Config& config) {
     mortar::RealEnvOptions options;
     options.root = config.data_dir;
@@ -123,7 +114,10 @@ int check_config(const Config& config) {
     env.scheduler().spawn("check", [&](mortar::Fiber& fiber) {
         mortar::Disk& disk = env.env().disk;
         const auto check = [&]() -> Result<void> {
-            MORTAR_TRY(mortar::check_folder(fiber, disk, config));
+            MORTAR_TRY(mortar::check_folder(fiber, disk, config,
+                                            [](mortar::Fiber&, const std::string& path) {
+                                                return mortar::read_secret_file(path);
+                                            }));
             MORTAR_TRY(mortar::refuse_newer_formats(fiber, disk));
             MORTAR_TRY(mortar::load_promise(fiber, disk));
             return {};
@@ -139,7 +133,8 @@ int check_config(const Config& config) {
     return EXIT_STOPPED;
 }
 
-int serve(Config config, const Arguments& arguments) {
+int serve(const Config& loaded, const mortar::Settings& settings, const Arguments& arguments) {
+    Config config = loaded;
     // People look for their data later, and from other folders.
     std::error_code failed;
     const std::filesystem::path absolute = std::filesystem::absolute(config.data_dir, failed);
@@ -151,28 +146,40 @@ int serve(Config config, const Arguments& arguments) {
     if (!connections_max.ok()) return fail(connections_max.error());
     std::optional<Result<void>> ended;
     {
+        mortar::ThreadPool file_thread(env.scheduler(), 1);
+        mortar::RunningFile running_file(env.env(), config.data_dir);
+        mortar::Reloader reloader(env, file_thread, settings, loaded);
+        std::optional<mortar::Broker> broker;
         mortar::BrokerOptions options;
         options.config = config;
-        options.is_dev = arguments.dev;
+        options.is_dev = arguments.settings.dev;
         options.initial_format = arguments.initial_format;
         options.connection_count_max = *connections_max;
-        // To whom started us, when it asked for that; else nothing happens.
-        options.on_ready = [] { sd_notify(0, "READY=1"); };
-        mortar::Broker broker(env.env(), std::move(options));
+        options.read_secret_file = mortar::secret_reader_on(file_thread);
+        options.run_marker = &running_file;
+        options.on_ready = [&] {
+            // To whom started us, when it asked for that; else nothing happens.
+            sd_notify(0, "READY=1");
+            env.scheduler().spawn("reload",
+                                  [&](mortar::Fiber& fiber) { reloader.run(fiber, *broker); });
+        };
+        broker.emplace(env.env(), std::move(options));
         const Result<void> caught =
-            env.scheduler().catch_signals({SIGTERM, SIGINT}, [&broker](int) {
+            env.scheduler().catch_signals({SIGTERM, SIGINT, SIGHUP}, [&](int number) {
+                if (number == SIGHUP) return reloader.request();
                 sd_notify(0, "STOPPING=1");
-                broker.stop();
+                broker->stop();
             });
         if (!caught.ok()) return fail(caught.error());
         env.scheduler().spawn("broker.run", [&broker, &ended, &env](mortar::Fiber& fiber) {
-            ended = broker.run(fiber);
+            ended = broker->run(fiber);
             env.scheduler().stop();
         });
         env.run();
         // It stops already; a signal from now on must not turn the exit code into "killed".
         std::signal(SIGTERM, SIG_IGN);
         std::signal(SIGINT, SIG_IGN);
+        file_thread.stop();
         env.shutdown();
     }
     if (!ended->ok()) return fail(ended->error());
@@ -192,6 +199,9 @@ void keep_freed_memory() {
 int main(int argc, char** argv) {
     keep_freed_memory();
     mortar::open_standard_files();
+    mortar::install_crash_log();
+    // Until the event loop takes it over. A blocked signal is queued even if it is ignored.
+    std::signal(SIGHUP, SIG_IGN);
     const auto finish = [](int exit_code) {
         return mortar::finish_output("mortarmqd", exit_code, EXIT_ENVIRONMENT);
     };
@@ -199,10 +209,22 @@ int main(int argc, char** argv) {
     mortar::cmdline::App app("mortarmqd: the MortarMQ broker");
     app.footer(EXAMPLES);
     app.set_version_flag("--version", "mortarmqd " MORTAR_VERSION);
-    auto* config = app.add_option("--config", arguments.config_path, "JSON configuration file");
-    auto* dev = app.add_flag("--dev", arguments.dev,
+    auto* config =
+        app.add_option("--config", arguments.settings.config_path, "JSON configuration file");
+    auto* dev = app.add_flag("--dev", arguments.settings.dev,
                              "run a single node on 127.0.0.1 without a configuration file");
-    app.add_option("--data-dir", arguments.data_dir, "data directory for --dev (default: ./data)")
+    app.add_option("--data-dir", arguments.settings.data_dir,
+                   "data directory for --dev (default: ./data)")
+        ->needs(dev);
+    app.add_option("--host", arguments.settings.host,
+                   "address that --dev listens on (default: 127.0.0.1); other than loopback, it "
+                   "needs a token")
+        ->type_name("HOST")
+        ->needs(dev);
+    app.add_option("--port", arguments.settings.port,
+                   "client port for --dev (default: 7188); admin is PORT+2, WebSocket PORT+3; 0 "
+                   "picks free ports")
+        ->type_name("PORT")
         ->needs(dev);
     app.add_option("--initial-format", arguments.initial_format,
                    "storage format of a new cluster (default: 2); 1 allows a rollback to 0.1.0")
@@ -221,13 +243,14 @@ int main(int argc, char** argv) {
         std::fputs(mortar::default_config_text().c_str(), stdout);
         return finish(EXIT_STOPPED);
     }
-    if (arguments.config_path.empty() && !arguments.dev) {
+    const mortar::Settings settings(arguments.settings);
+    if (!settings.has_source()) {
         std::fprintf(stderr, "mortarmqd: give --config FILE or --dev; --help shows examples\n");
         return EXIT_CONFIG;
     }
-    const Result<Config> loaded = load_config(arguments);
+    const Result<Config> loaded = settings.load();
     if (!loaded.ok()) return fail(loaded.error());
     if (!check_data_dir(loaded->data_dir)) return EXIT_ENVIRONMENT;
     if (arguments.check_config) return finish(check_config(*loaded));
-    return serve(*loaded, arguments);
+    return serve(*loaded, settings, arguments);
 }

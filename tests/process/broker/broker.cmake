@@ -16,6 +16,11 @@ set_tests_properties(process.descriptor_limit PROPERTIES TIMEOUT 300)
 add_test(NAME process.topics_volume COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/topics_volume_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.topics_volume PROPERTIES TIMEOUT 300)
 add_test(NAME process.broker_arguments COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/broker_arguments_test.sh ${CMAKE_BINARY_DIR}/bin)
+foreach(name settings reload)
+  add_test(NAME process.${name} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/${name}_test.py ${CMAKE_BINARY_DIR}/bin)
+  set_tests_properties(process.${name} PROPERTIES TIMEOUT 300)
+endforeach()
+add_test(NAME process.package_scripts COMMAND ${PROCESS_DIR}/broker/package_scripts_test.sh)
 add_test(NAME process.dashboard COMMAND ${PROCESS_DIR}/broker/dashboard_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dashboard PROPERTIES TIMEOUT 300)
 
@@ -44,6 +49,13 @@ add_test(NAME process.partition COMMAND ${PROCESS_DIR}/broker/partition_test.sh 
 set_tests_properties(process.partition PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 77)
 
 if(NOT MORTAR_ASAN)
+  # A sanitizer prints its own report after the broker's.
+  add_executable(crashing_program tests/process/broker/crashing_program.cc tools/mortarmqd/crash_log.cc)
+  target_link_libraries(crashing_program PRIVATE mortar_client mortar_flags Threads::Threads)
+  add_test(NAME process.crash COMMAND ${OWN_NETWORK}
+    python3 -B ${PROCESS_DIR}/broker/crash_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:crashing_program>)
+  set_tests_properties(process.crash PROPERTIES TIMEOUT 300)
+
   # Sanitizers do not work behind another preloaded library.
   add_library(hold_writes MODULE tests/process/broker/hold_writes.cc)
   target_link_libraries(hold_writes PRIVATE mortar_flags ${CMAKE_DL_LIBS})

@@ -40,13 +40,13 @@ for arguments in (["--print-default-config"], ["--dev", "--data-dir", folder.nam
 
 numbers = 0
 for key, about in schema["properties"].items():
-    if about.get("type") == "integer":
+    if "integer" in about.get("type", ""):
         numbers += 1
         for value in about["minimum"], about["maximum"]:
             expect(True, {key: value})
-        for value in about["minimum"] - 1, about["maximum"] + 1, "1", 1.5, None:
+        for value in about["minimum"] - 1, about["maximum"] + 1, "one", 1.5, None:
             expect(False, {key: value})
-    for value in about.get("enum", []):
+    for value in about.get("anyOf", [{}])[0].get("enum", []):
         expect(True, {key: value})
 assert numbers == 8, numbers
 
@@ -54,6 +54,8 @@ peer = {"node_id": 0, "addr": "a.example:7189"}
 for config in (
     {},
     {"_comment": ["anything", 1]},
+    {"_comment": "a string", "$schema": "config.schema.json"},
+    {"delivery_lease_ms": "30s", "segment_max_bytes": "64MiB", "log_level": "INFO"},
     {"listen_client": "[::1]:7188"},
     {"listen_peer": "localhost:0"},
     {"listen_ws": "off"},
@@ -67,7 +69,9 @@ for config in (
     expect(True, config)
 for config in (
     {"listen_clinet": "127.0.0.1:7188"},
-    {"_comment": "a string"},
+    {"_comment": 1},
+    {"node_id": "1"},
+    {"peer_key_file": ""},
     {"listen_client": "7188"},
     {"listen_admin": "a b:1"},
     {"listen_ws": "on"},

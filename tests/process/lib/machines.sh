@@ -37,7 +37,11 @@ start() {
 touch /run/journal
 case "$*" in
     daemon-reload) ;;
-    "enable --now mortarmqd.service" | "start mortarmqd") start ;;
+    "start mortarmqd.service" | "start mortarmqd") start ;;
+    "reload mortarmqd")
+        before=$(grep -c ' reload' /run/journal)
+        kill -HUP "$(cat /run/mortarmqd.pid)" || exit 1
+        while running && [ "$(grep -c ' reload' /run/journal)" -eq "$before" ]; do sleep 0.02; done ;;
     "stop mortarmqd") stop ;;
     "restart mortarmqd") stop; start ;;
     *) echo "systemctl: nobody thought of: $*" >&2; exit 1 ;;
@@ -55,6 +59,8 @@ host=$(sed -n "s/.* ${2%%:*} # //p" /etc/hosts)
 from=${2#*:}
 nsenter -t "$host" -m tar -C "$(dirname "$from")" -c "$(basename "$from")" | tar -C "$3" --no-same-owner -px
 SH
+    cp "$work/programs/systemctl" "$work/programs/deb-systemd-invoke"
+    echo '#!/bin/sh' >"$work/programs/deb-systemd-helper"
     cp "$machines_root/tools/package/postinst" "$work/programs/mortarmq.postinst"
     chmod a+rx "$work/programs"/*
     touch "$work/hosts"

@@ -59,7 +59,10 @@ TEST(Config, each_refusal_says_what_is_wrong) {
         {"{\"listen_clinet\":\"a:1\"}", "unknown key: listen_clinet (did you mean listen_client?)"},
         {"{\"node-id\":1}", "unknown key: node-id (did you mean node_id?)"},
         {"{\"colour\":1}", "unknown key: colour"},
-        {"{\"_comment\":\"x\"}", "_comment: \"x\" is a string; allowed: an array"},
+        {"{\"_comment\":1}", "_comment: 1 is a whole number; allowed: a string or an array"},
+        {"{\"delivery_lease_ms\":\"2h\"}",
+         "delivery_lease_ms: \"2h\" is out of range; allowed: 100..3600000"},
+        {"{\"LOG_LEVEL\":1}", "unknown key: LOG_LEVEL (did you mean log_level?)"},
         {"{\"node_id\":65536}", "node_id: 65536 is out of range; allowed: a whole number 0..65535"},
         {"{\"node_id\":\"0\"}", "node_id: \"0\" is a string; allowed: a whole number 0..65535"},
         {"{\"node_id\":-1}",
@@ -177,6 +180,50 @@ TEST(Config, each_refusal_says_what_is_wrong) {
     EXPECT_NE(parse_config(same).error().detail.find("names the address b:1 twice"),
               std::string::npos);
     EXPECT_FALSE(parse_config(std::string(CONFIG_BYTES_MAX + 1, ' ')).ok());
+}
+
+TEST(Config, takes_units_and_a_level_in_any_case) {
+    const Result<Config> config =
+        parse_config(R"({"$schema": "config.schema.json", "_comment": "ours",
+        "delivery_lease_ms": "45s", "segment_max_bytes": "8MiB", "log_level": "WARNING"})");
+    ASSERT_TRUE(config.ok()) << config.error().detail;
+    EXPECT_EQ(config->delivery_lease_ms, 45'000u);
+    EXPECT_EQ(config->segment_max_bytes, 8u << 20);
+    EXPECT_EQ(config->log_level, LogLevel::WARN);
+}
+
+TEST(Config, every_key_can_be_overridden_with_its_printed_value) {
+    const Config wanted =
+        *parse_config(R"({"node_id": 4, "client_digests_file": "d", "peer_key_file": "k"})");
+    const JsonValue printed = *parse_json(print_config(wanted));
+    std::vector<ConfigOverride> overrides;
+    for (const ConfigKeyInfo& key : all_config_keys()) {
+        const JsonValue* value = printed.find(key.name);
+        ASSERT_NE(value, nullptr) << key.name;
+        std::string text = value->text;
+        if (!value->is(JsonValue::Kind::STRING)) JsonWriter(text).value(*value);
+        overrides.push_back({"V", std::string(key.name), text});
+    }
+    const Result<Config> config = parse_config(print_config(dev_config()), overrides);
+    ASSERT_TRUE(config.ok()) << config.error().detail;
+    EXPECT_EQ(differing_config_keys(*config, wanted), "");
+}
+
+TEST(Config, overrides_take_lists_and_flags_as_people_type_them) {
+    const Result<Config> config =
+        parse_config("{}", {{"V", "peers", "0=a:1, 1=b:1, 2@[::1]:1"},
+                            {"V", "leader_priority", "2,0,1"},
+                            {"V", "ws_origins", "https://a.org,http://b:*"},
+                            {"V", "metrics_enabled", "No"},
+                            {"V", "partition_default_count", "010"}});
+    ASSERT_TRUE(config.ok()) << config.error().detail;
+    EXPECT_EQ(config->peers[2], (PeerConfig{NodeId(2), "[::1]:1", ""}));
+    EXPECT_EQ(config->leader_priority.front(), NodeId(2));
+    EXPECT_EQ(config->ws_origins.back(), "http://b:*");
+    EXPECT_FALSE(config->metrics_enabled);
+    EXPECT_EQ(config->partition_default_count, 10);
+    EXPECT_EQ(parse_config("{}", {{"V", "peers", "a:1"}}).error().detail,
+              "V: 'a:1' is not NODE_ID=HOST:PORT");
 }
 
 TEST(Config, dev_listens_on_loopback_only) {

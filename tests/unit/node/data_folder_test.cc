@@ -173,7 +173,7 @@ TEST_F(DataFolderTest, the_empty_token_is_for_loopback_only) {
     });
 }
 
-TEST_F(DataFolderTest, the_key_of_a_cluster_is_64_hex_digits_in_a_file_of_the_owner_alone) {
+TEST_F(DataFolderTest, the_key_of_a_cluster_is_64_hex_digits_in_a_private_file) {
     run_on(node, [&](Fiber& fiber) {
         const auto refusal = [&] {
             const auto loaded = load_peer_key(fiber, env.disk, config);
@@ -191,19 +191,18 @@ TEST_F(DataFolderTest, the_key_of_a_cluster_is_64_hex_digits_in_a_file_of_the_ow
         const SecretKey key = sha256(as_byte_span("k"));
         write_file(fiber, "auth", "peer.key", to_hex(key));
         EXPECT_EQ(*load_peer_key(fiber, env.disk, config), key);
-        for (const std::uint32_t permissions : {0640u, 0604u, 0620u, 0777u, 0644u, 0601u}) {
+        for (const std::uint32_t permissions : {0660u, 0604u, 0620u, 0777u, 0644u, 0601u}) {
             node.disk().set_permissions("auth/peer.key", permissions);
             EXPECT_NE(refusal().find("`chmod 600 " + path + "`"), std::string::npos) << permissions;
         }
-        node.disk().set_permissions("auth/peer.key", 0400);
+        node.disk().set_permissions("auth/peer.key", 0440);
         write_file(fiber, "auth", "peer.key", " " + to_hex(key) + " \r\n");
         EXPECT_EQ(*load_peer_key(fiber, env.disk, config), key);
-        for (const std::string& bad :
-             {std::string(), to_hex(key).substr(1), to_hex(key) + "00", to_hex(key) + "\nmore",
-              "\n" + to_hex(key), std::string(64, 'x')}) {
+        for (const std::string& bad : {std::string(), to_hex(key).substr(1), to_hex(key) + "00",
+                                       to_hex(key) + "\nmore", std::string(64, 'x')}) {
             write_file(fiber, "auth", "peer.key", bad);
-            EXPECT_EQ(refusal(),
-                      path + " is not a key: it must hold 64 hex digits and nothing else");
+            EXPECT_TRUE(refusal().starts_with(
+                path + " is not a key: it must hold 64 hex digits and nothing else, but "));
         }
     });
 }

@@ -25,7 +25,7 @@ Result<wire::GroupDescription> GroupAdmin::describe(Fiber& fiber, const std::str
     MORTAR_TRY(prepare(fiber, name));
     const TopicId topic_id = MORTAR_TRY(open(name))->topic_id;
     const std::vector<PartitionIndex> partitions = MORTAR_TRY(view_.all_partitions(topic_id));
-    MORTAR_TRY(view_.wait_for_ends(fiber, topic_id, partitions));
+    MORTAR_TRY(view_.wait_for_available_ends(fiber, topic_id, partitions));
     const ConsumerGroup& group = *MORTAR_TRY(open(name));
     wire::GroupDescription result{group.group_id,
                                   MORTAR_TRY(view_.find(group.topic_id))->name,
@@ -46,12 +46,19 @@ Result<wire::SeekResult> GroupAdmin::seek(Fiber& fiber, const wire::Seek& reques
     MORTAR_TRY(prepare(fiber, request.group));
     MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, partitions_of(request.positions)));
     wire::SeekResult result;
-    MORTAR_TRY(metadata_.propose(fiber, [&](const Catalog& catalog) {
+    const MutationId mutation_id = MORTAR_TRY(metadata_.propose(fiber, [&](const Catalog& catalog) {
         result.is_created = catalog.find_group(request.group) == nullptr;
         return plan(request);
     }));
     MORTAR_SOMETIMES(!result.is_created, "seek: a group is moved");
-    result.group_id = MORTAR_TRY(open(request.group))->group_id;
+    // It is committed, so no error from here on may say that nothing was done.
+    const Result<const ConsumerGroup*> group = open(request.group);
+    if (!group.ok() || (*group)->created_by != mutation_id) {
+        MORTAR_SOMETIMES(true, "seek: its leader or its group is gone before the response");
+        return make_error(ErrorCode::MUTATION_FENCED,
+                          "the group or the leader changed just after the seek: send it again");
+    }
+    result.group_id = (*group)->group_id;
     return result;
 }
 

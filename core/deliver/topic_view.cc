@@ -48,16 +48,28 @@ Result<TopicView::Range> TopicView::range_at(TopicId topic_id,
 
 Result<void> TopicView::wait_for_ends(Fiber& fiber, TopicId topic_id,
                                       std::span<const PartitionIndex> partitions) const {
+    const Skipped skipped = MORTAR_TRY(wait_for_available_ends(fiber, topic_id, partitions));
+    return skipped.empty() ? Result<void>() : skipped.begin()->second;
+}
+
+Result<TopicView::Skipped> TopicView::wait_for_available_ends(
+    Fiber& fiber, TopicId topic_id, std::span<const PartitionIndex> partitions) const {
     const MonoTime deadline = deadline_after(clock_, QUORUM_TIMEOUT);
+    Skipped skipped;
     std::vector<wire::Position> ends;
     for (const PartitionIndex index : partitions) {
-        const Partition* partition = partitions_.find({topic_id, index});
-        if (partition != nullptr && partition->end().last > partition->readable_seq())
-            ends.push_back({index, partition->end().last});
+        const Result<Range> range = range_of({topic_id, index});
+        if (!range.ok()) {
+            skipped.emplace(index, range.error());
+        } else if (range->partition->end().last > range->last) {
+            ends.push_back({index, range->partition->end().last});
+        }
     }
+    MORTAR_SOMETIMES(!ends.empty(), "query: waits for the end to be committed");
     for (const wire::Position& end : ends) {
         while (true) {
             const Result<Range> range = range_of({topic_id, end.partition});
+            if (!range.ok()) skipped.emplace(end.partition, range.error());
             if (!range.ok() || range->last >= end.sequence) break;
             const Result<void> woken = range->partition->committed().wait(fiber, deadline);
             if (woken.is(ErrorCode::TIMED_OUT))
@@ -66,7 +78,7 @@ Result<void> TopicView::wait_for_ends(Fiber& fiber, TopicId topic_id,
             MORTAR_TRY(woken);
         }
     }
-    return {};
+    return skipped;
 }
 
 Result<std::vector<PartitionIndex>> TopicView::all_partitions(TopicId topic_id) const {

@@ -1,9 +1,10 @@
 // TopicView says which messages of a topic a client may see: those that are committed and that retention has not removed.
 // Errors:   UNKNOWN_TOPIC, UNKNOWN_PARTITION, METADATA_QUARANTINED, OUT_OF_RANGE; QUORUM_LOST for a partition that is closed
 //           or being repaired, and DIVERGENT_COMMITTED for a corrupt one without peers.
-// Suspends: wait_for_ends. Pointers are valid until the next suspension.
+// Suspends: the waits. Pointers are valid until the next suspension.
 #pragma once
 
+#include <map>
 #include <span>
 
 #include "core/meta/metadata_log.h"
@@ -29,9 +30,14 @@ class TopicView {
     // The position must be a message of the range, or follow its last one.
     Result<Range> range_at(TopicId topic_id, const wire::Position& position) const;
     // A new leader may not know yet how much was committed. Afterwards the ranges include every message that was acknowledged
-    // before the call. Unavailable partitions are skipped.
+    // before the call.
     Result<void> wait_for_ends(Fiber& fiber, TopicId topic_id,
                                std::span<const PartitionIndex> partitions) const;
+    // The same, except that it skips unavailable partitions and returns why, by partition. One that comes back meanwhile stays
+    // skipped, because its range may still be short.
+    using Skipped = std::map<PartitionIndex, Error>;
+    Result<Skipped> wait_for_available_ends(Fiber& fiber, TopicId topic_id,
+                                            std::span<const PartitionIndex> partitions) const;
     Result<std::vector<PartitionIndex>> all_partitions(TopicId topic_id) const;
 
   private:

@@ -86,13 +86,15 @@ Result<wire::TopicDescription> QueryHandler::describe_topic(Fiber& fiber, const 
         return make_error(ErrorCode::UNKNOWN_TOPIC, "there is no topic of that name");
     const TopicId topic_id = topic->topic_id;
     const std::vector<PartitionIndex> partitions = MORTAR_TRY(view_.all_partitions(topic_id));
-    MORTAR_TRY(view_.wait_for_ends(fiber, topic_id, partitions));
+    const TopicView::Skipped skipped =
+        MORTAR_TRY(view_.wait_for_available_ends(fiber, topic_id, partitions));
     topic = MORTAR_TRY(view_.find(topic_id));
     wire::TopicDescription result{topic_id, topic->retention.policy, {}};
     for (const PartitionIndex index : partitions) {
         const Sequence trimmed = topic->retention.trimmed_through(index.value);
-        wire::PartitionDescription described{trimmed.next(), trimmed, 0,
-                                             view_.range_of({topic_id, index}).ok()};
+        wire::PartitionDescription described{
+            trimmed.next(), trimmed, 0,
+            !skipped.contains(index) && view_.range_of({topic_id, index}).ok()};
         if (const Partition* partition = partitions_.find({topic_id, index})) {
             described.last_seq = std::max(trimmed, partition->readable_seq());
             described.size_bytes = partition->log().stats().size_bytes;

@@ -123,7 +123,7 @@ const Nemesis& wild_clock_nemesis();
 // 2 added faults of single files, outages of all brokers, and more churn.
 // 3 defaults to three brokers, adds wipe, upgrade, ambush and tail-rot to their swarm, leaves calm periods between faults, and
 // adds raw consumers and small limits.
-inline constexpr std::uint64_t SCENARIO_VERSION = 4;
+inline constexpr std::uint64_t SCENARIO_VERSION = 5;
 
 // In the order of the documents. With one broker: kill, power, torn, pause, reset; what else there is asks for a second
 // copy, or has one broker wait.

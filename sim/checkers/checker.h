@@ -85,6 +85,7 @@ struct PubRequest {
     std::uint64_t digest = 0;
     bool is_replay = false;  // consumers get only the original inside its envelope
     SeenProperties properties = {};
+    std::size_t payload_bytes = 0;  // key, value and headers
 };
 
 struct GroupPartition {
@@ -198,6 +199,8 @@ class Checker {
     virtual void on_sub(const wire::Sub&) {}
     virtual void on_sub_ok(ConnId, const std::string& /*group*/, TopicId, const wire::SubResult&) {}
     virtual void on_group_delete_sent(const std::string& /*group*/) {}
+    // A retention policy or a purge was sent that removes unsettled messages too.
+    virtual void on_expiry_allowed() {}
     virtual void on_query(const Query&) {}
     // The result is known to decode.
     virtual void on_query_ok(const Query&, ByteSpan /*result*/) {}
@@ -316,5 +319,11 @@ std::unique_ptr<Checker> make_claim_checker(const WorldView& world,
 // Among them too: those of consumers, and 24.
 std::vector<std::unique_ptr<Checker>> make_delivery_checkers(Violations& violations);
 std::unique_ptr<Checker> make_alarm_checker(Violations& violations);
+// And those of wire version 2: 31, 32 and 33.
+std::unique_ptr<Checker> make_properties_checker(Violations& violations);
+std::unique_ptr<Checker> make_query_checker(const WorldView& world,
+                                            std::shared_ptr<DurableLogs> logs,
+                                            Violations& violations);
+std::unique_ptr<Checker> make_seek_checker(const WorldView& world, Violations& violations);
 
 }  // namespace mortar::sim

@@ -477,6 +477,9 @@ std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world,
     checkers.push_back(std::make_unique<DeletedIsGone>(violations));
     checkers.push_back(make_claim_checker(world, logs, violations));
     checkers.push_back(make_alarm_checker(violations));
+    checkers.push_back(make_properties_checker(violations));
+    checkers.push_back(make_query_checker(world, logs, violations));
+    checkers.push_back(make_seek_checker(world, violations));
     for (auto& checker : make_delivery_checkers(violations))
         checkers.push_back(std::move(checker));
     // Of two that fire at one event, the lower one is reported.

@@ -67,6 +67,11 @@ void LibraryChecker::judge_message(const App& app, const client::Message& messag
               sent.digest == payload_digest(key.data(), key.size(), value.data(), value.size()),
           "a handler gets a message as the broker sent it",
           [&] { return seen_in(app, position, "differs"); });
+    const Result<ByteVector> headers = wire::encode_headers(message.headers, 0);
+    judge(headers.ok() && seen_properties({message.timestamp_unix_ms, *headers}) ==
+                              sent.properties.value_or(SeenProperties{}),
+          "a handler gets headers and timestamp as the broker sent them",
+          [&] { return seen_in(app, position, "differs"); });
     judge(assigned_[app.node->index()].contains(message.partition),
           "a handler gets messages only between on_assigned and on_revoked",
           [&] { return seen_in(app, position, "is handed out"); });

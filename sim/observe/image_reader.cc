@@ -15,7 +15,10 @@ namespace {
 
 constexpr std::size_t HEAD_BYTES = 6;
 constexpr std::size_t FIXED_BYTES = 56;
+constexpr std::size_t VALUE_LENGTH_AT = 12;
 constexpr std::size_t KIND_AT = 52;
+constexpr std::uint8_t EXTENSION_OF_HEADERS = 1;
+constexpr std::uint8_t EXTENSION_OF_FIRST_TIME = 2;
 constexpr std::uint64_t KIND_DEAD_LETTER = 1;
 constexpr std::uint64_t KIND_REPLAY = 2;
 constexpr std::size_t ENVELOPE_HOPS_AT = 6;
@@ -39,6 +42,25 @@ SeenDeath death_of(ByteSpan bytes, std::size_t at) {
         at + ENVELOPE_HOPS_AT + ENVELOPE_HOP_BYTES * static_cast<std::size_t>(hop_count - 1);
     return {number<std::uint16_t>(bytes, hop), number<std::uint16_t>(bytes, hop + 2),
             number<std::uint64_t>(bytes, hop + 4), number<std::uint16_t>(bytes, hop + 12)};
+}
+
+void read_extensions(ByteSpan extensions, SeenRecord& record) {
+    ByteReader reader(extensions);
+    while (reader.remaining() > 0 && !reader.failed()) {
+        const std::uint8_t type = reader.u8();
+        const ByteSpan bytes = reader.bytes(reader.u32());
+        if (type == EXTENSION_OF_HEADERS)
+            record.headers_digest = payload_digest(nullptr, 0, bytes.data(), bytes.size());
+        if (type == EXTENSION_OF_FIRST_TIME)
+            record.first_timestamp_unix_ms = ByteReader(bytes).u64();
+    }
+}
+
+ByteSpan original_of(ByteSpan envelope) {
+    if (envelope.size() < ENVELOPE_HOPS_AT) return {};
+    const std::size_t hop_count = number<std::uint8_t>(envelope, ENVELOPE_HOPS_AT - 1);
+    return envelope.subspan(
+        std::min(envelope.size(), ENVELOPE_HOPS_AT + ENVELOPE_HOP_BYTES * hop_count));
 }
 
 // Behind magic, version and checksum.
@@ -102,20 +124,29 @@ std::optional<ParsedRecord> parse_seen_record(ByteSpan bytes) {
     if (bytes.size() < FIXED_BYTES) return std::nullopt;
     const std::size_t record_bytes = std::size_t{number<std::uint32_t>(bytes, 0)} + 4;
     const std::size_t key_bytes = number<std::uint16_t>(bytes, 10);
-    if (record_bytes > bytes.size() || record_bytes < FIXED_BYTES + key_bytes) return std::nullopt;
+    const std::size_t value_bytes = number<std::uint32_t>(bytes, VALUE_LENGTH_AT);
+    const std::size_t value_end = FIXED_BYTES + key_bytes + value_bytes;
+    if (record_bytes > bytes.size() || record_bytes < value_end) return std::nullopt;
     bytes = bytes.first(record_bytes);
     if (crc32c(bytes.subspan(8)) != number<std::uint32_t>(bytes, 4)) return std::nullopt;
-    const ByteSpan value = bytes.subspan(FIXED_BYTES + key_bytes);
+    const ByteSpan value = bytes.subspan(FIXED_BYTES + key_bytes, value_bytes);
     SeenRecord record;
     record.sequence = number<std::uint64_t>(bytes, 16);
     record.producer_id = number<std::uint64_t>(bytes, 24);
     record.producer_seq = number<std::uint64_t>(bytes, 32);
+    record.timestamp_unix_ms = number<std::uint64_t>(bytes, 40);
     record.leader_epoch = number<std::uint32_t>(bytes, 48);
     record.digest =
         payload_digest(bytes.data() + FIXED_BYTES, key_bytes, value.data(), value.size());
     const std::uint64_t kind = number<std::uint8_t>(bytes, KIND_AT);
     record.is_published = kind == 0 || kind == KIND_REPLAY;
     if (kind == KIND_DEAD_LETTER) record.death = death_of(value, 0);
+    if (kind == KIND_REPLAY) {
+        const ByteSpan original = original_of(value);
+        record.original_digest =
+            payload_digest(bytes.data() + FIXED_BYTES, key_bytes, original.data(), original.size());
+    }
+    read_extensions(bytes.subspan(value_end), record);
     return ParsedRecord{record, value, record_bytes};
 }
 

@@ -295,6 +295,22 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "retention: unsettled messages expire", "the topic has opted in", 4},
         {BOTH, "windows: taken from the start file", "deduplication outlives the trimmed records",
          4},
+
+        // Wire version 2.
+        {BOTH, "seek: a group is moved", "committed, and not answered yet: a moment for an ambush",
+         5},
+        {NONE, "seek: its leader or its group is gone before the response",
+         "its outcome must be reported as unknown", 5},
+        {BOTH, "query: waits for the end to be committed",
+         "it must include what an earlier leader acknowledged", 5},
+        {BOTH, "checker: a SEEK took effect without its OK",
+         "the response was lost, or is on its way", 5},
+        {BOTH, "checker: a SEEK keeps the place in a partition", "it names only some partitions",
+         5},
+        {BOTH, "checker: retention has overtaken a query", "it gets OUT_OF_RANGE", 5},
+        {BOTH, "checker: a dead letter has headers", "they are compared with its message's", 5},
+        {BOTH, "checker: a replay has headers and an earlier time",
+         "both have survived a dead letter", 5},
     };
     return EVENTS;
 }

@@ -1,5 +1,6 @@
 #include "sim/observe/tap.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -74,6 +75,7 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
         case wire::Op::PUB: {
             const Result<wire::Pub> pub = wire::decode_pub_of(connection.version, payload);
             if (!pub.ok()) break;
+            const wire::Properties properties = pub->properties.value_or(wire::Properties{});
             request.pub = {
                 .conn = id,
                 .asked = {pub->topic_id, pub->partition},
@@ -82,23 +84,14 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
                 .digest = payload_digest(pub->key.data(), pub->key.size(), pub->value.data(),
                                          pub->value.size()),
                 .is_replay = (pub->flags & wire::PUB_FLAG_REPLAY) != 0,
-                .properties = seen_properties(pub->properties.value_or(wire::Properties{}))};
+                .properties = seen_properties(properties),
+                .payload_bytes = pub->key.size() + pub->value.size() + properties.headers.size()};
             tell([&](Checker& checker) { checker.on_pub(request.pub); });
             break;
         }
         case wire::Op::DECLARE: {
             const Result<wire::Declare> declare = wire::decode_declare(payload);
-            if (!declare.ok()) break;
-            if (declare->flags == (wire::DECLARE_FLAG_DELETE | wire::DECLARE_FLAG_GROUP))
-                tell([&](Checker& checker) {
-                    checker.on_group_delete_sent(std::string(declare->topic));
-                });
-            constexpr std::uint16_t DELETES_TOPIC = wire::DECLARE_FLAG_DELETE;
-            request.deletes_topic =
-                declare->flags == DELETES_TOPIC && declare->partition_count != 0;
-            if (!request.deletes_topic) break;
-            request.topic_id = TopicId(declare->partition_count);
-            tell([&](Checker& checker) { checker.on_topic_delete_sent(request.topic_id); });
+            if (declare.ok()) client_declare(*declare, request);
             break;
         }
         case wire::Op::SUB: {
@@ -177,6 +170,21 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
     if (request.op != wire::Op::PUB)
         tell([&](Checker& checker) { checker.on_consumer_request(id, told); });
     connection.waiting.push_back(std::move(request));
+}
+
+void Tap::client_declare(const wire::Declare& declare, Request& request) {
+    const std::string name(declare.topic);
+    if (declare.manage && declare.manage->policy.drops_unsettled)
+        tell([&](Checker& checker) { checker.on_expiry_allowed(); });
+    if (declare.flags == (wire::DECLARE_FLAG_DELETE | wire::DECLARE_FLAG_GROUP))
+        return tell([&](Checker& checker) { checker.on_group_delete_sent(name); });
+    request.topic = name;
+    if (declare.flags != wire::DECLARE_FLAG_DELETE) return;
+    // Without an id it deletes whichever topic has the name when it arrives.
+    request.deletes_topic = declare.partition_count != 0;
+    request.topic_id = request.deletes_topic ? TopicId(declare.partition_count) : topic_ids_[name];
+    if (request.topic_id != TopicId(0))
+        tell([&](Checker& checker) { checker.on_topic_delete_sent(request.topic_id); });
 }
 
 GroupPartition Tap::where(const Connection& connection, SubscriptionId subscription_id,
@@ -303,6 +311,8 @@ void Tap::answer_ok(ConnId id, Connection& connection, const wire::Ok& ok) {
             return tell([&](Checker& checker) { checker.on_pub_ok(request.pub, *result); });
         }
         case wire::Op::DECLARE:
+            if (const auto declared = wire::decode_declare_result(ok.result); declared.ok())
+                topic_ids_[request.topic] = std::max(topic_ids_[request.topic], declared->topic_id);
             if (!request.deletes_topic) return;
             return tell([&](Checker& checker) { checker.on_topic_deleted(request.topic_id); });
         case wire::Op::SUB: {

@@ -31,6 +31,7 @@ class Tap {
         PubRequest pub;
         std::string group;  // SUB
         TopicId topic_id;   // SUB; DECLARE that deletes a topic
+        std::string topic;  // DECLARE
         bool deletes_topic = false;
         std::uint32_t credit_count = 0;
         std::uint32_t credit_bytes = 0;
@@ -60,6 +61,7 @@ class Tap {
     };
 
     void client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload);
+    void client_declare(const wire::Declare& declare, Request& request);
     void on_bytes_to_nobody(Connection& connection, ByteSpan bytes);
     void broker_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload);
     void answer_ok(ConnId id, Connection& connection, const wire::Ok& ok);
@@ -80,6 +82,7 @@ class Tap {
     std::uint64_t acked_pubs_ = 0;
     std::uint64_t acked_messages_ = 0;
     std::uint64_t last_query_id_ = 0;
+    std::map<std::string, TopicId> topic_ids_;  // as DECLAREs have returned them
 };
 
 }  // namespace mortar::sim

@@ -17,11 +17,12 @@ struct RawTopic {
     TopicId topic_id;
     std::uint16_t partition_count = 1;
     std::uint64_t value_bytes_max = 100;
-    std::uint64_t backlog = 0;       // tiny messages that are still to be published at once
-    std::uint64_t large_bursts = 0;  // that are still to come; each overfills a socket
-    std::uint64_t crowds = 0;        // attempts that are left to open more than 64 subscriptions
-    std::uint64_t last_group = 10;   // those up to here are shared
-    std::uint64_t last_number = 0;   // makes values unique
+    std::uint64_t backlog = 0;          // tiny messages that are still to be published at once
+    std::uint64_t large_bursts = 0;     // that are still to come; each overfills a socket
+    std::uint64_t crowds = 0;           // attempts that are left to open more than 64 subscriptions
+    std::uint64_t last_group = 10;      // those up to here are shared
+    std::uint64_t last_number = 0;      // makes values unique
+    bool sets_version_2_flags = false;  // which their version 1 connections must ignore
     bool is_over = false;
 };
 

@@ -63,6 +63,11 @@ void RawConsumer::publish_one(std::uint64_t partition, std::size_t bytes) {
         pub.flags = wire::PUB_FLAG_REPLAY;
         pub.value = envelope;
     }
+    if (topic_.sets_version_2_flags && rng_.one_in(4)) {
+        using namespace std::string_view_literals;
+        pub.flags |= wire::PUB_FLAG_PROPERTIES;
+        pub.properties = wire::Properties{0, as_byte_span("\1n\0\1v"sv)};
+    }
     send(wire::Op::PUB, pub);
 }
 
@@ -83,6 +88,7 @@ void RawConsumer::subscribe(std::uint64_t group, wire::StartPolicy start) {
     sub.credit_count = static_cast<std::uint16_t>(one_of({0, 1, 2, 5, 20, 20, UINT16_MAX}));
     sub.credit_bytes = draw_credit_bytes();
     sub.flags = !rng_.one_in(is_done_ ? 4 : 2) ? wire::SUB_FLAG_RENEW : 0;
+    if (topic_.sets_version_2_flags && rng_.one_in(2)) sub.flags |= wire::SUB_FLAG_PROPERTIES;
     // The other one of the two topics, which are deleted together.
     if (rng_.chance_per_mille(habits_.mistakes_per_mille) && !subscriptions_.empty())
         sub.topic_id = group == 3 ? topic_.topic_id : topic_.topic_id.next();

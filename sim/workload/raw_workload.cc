@@ -13,6 +13,7 @@ RawWorkload::RawWorkload(SimWorld& world, const Params& params, MonoTime faults_
     topic_.backlog = params["raw_backlog"];
     topic_.large_bursts = params["raw_large_bursts"];
     topic_.crowds = params["raw_crowd"] * 3;
+    topic_.sets_version_2_flags = params["version_1_per_mille"] != 0;
 }
 
 RawWorkload::~RawWorkload() {

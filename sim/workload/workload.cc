@@ -6,8 +6,10 @@
 #include "sim/checkers/handler_checker.h"
 #include "sim/checkers/library_checker.h"
 #include "sim/run/broker_node.h"
+#include "sim/workload/header_source.h"
 #include "sim/workload/hostile.h"
 #include "sim/workload/job_workload.h"
+#include "sim/workload/query_workload.h"
 #include "sim/workload/raw_workload.h"
 
 namespace mortar::sim {
@@ -71,6 +73,8 @@ Workload::Workload(SimWorld& world, const Params& params, MonoTime faults_end)
         raw_ = std::make_unique<RawWorkload>(world, params, faults_end);
     if (params["jobs"] != 0 || params["producer_crowd"] != 0)
         jobs_ = std::make_unique<JobWorkload>(world, params, faults_end);
+    if (params["queries"] != 0)
+        queries_ = std::make_unique<QueryWorkload>(world, params, faults_end);
 }
 
 bool Workload::consumes() const {
@@ -106,6 +110,7 @@ void Workload::start() {
     };
     if (raw_ != nullptr) raw_->start(link_options("raw"), on_failure);
     if (jobs_ != nullptr) jobs_->start(link_options("jobs"), on_failure);
+    if (queries_ != nullptr) queries_->start(link_options("queries"), on_failure);
     const std::vector<std::string> addresses =
         client_addresses(static_cast<std::size_t>(params_["nodes"]));
     for (std::size_t i = 0; i < hostile_nodes_.size(); ++i) {
@@ -138,14 +143,17 @@ bool Workload::producers_done() const {
     const auto is_done = [](const auto& app) { return app->done; };
     return std::all_of(producers_.begin(), producers_.end(), is_done) &&
            std::all_of(churns_.begin(), churns_.end(), is_done) &&
-           (raw_ == nullptr || raw_->is_done()) && (jobs_ == nullptr || jobs_->is_done());
+           (raw_ == nullptr || raw_->is_done()) && (jobs_ == nullptr || jobs_->is_done()) &&
+           (queries_ == nullptr || queries_->are_queries_done());
 }
 bool Workload::consumers_done() const {
     return std::all_of(consumers_.begin(), consumers_.end(),
-                       [](const auto& app) { return app->done; });
+                       [](const auto& app) { return app->done; }) &&
+           (queries_ == nullptr || queries_->is_consumer_done());
 }
 void Workload::finish_consumers() {
     finishing_ = true;
+    if (queries_ != nullptr) queries_->finish_consumer();
 }
 std::vector<std::string> Workload::groups() const {
     std::set<std::string> names;
@@ -198,8 +206,10 @@ void Workload::run_producer(Fiber& fiber, ProducerApp& app) {
     Rng rng = env.rng.stream("app.producer");
     client::ProducerOptions options;
     options.idempotent = !rng.chance_per_mille(params_["plain_per_mille"]);
-    app.producer = std::make_unique<client::Producer>(client::client_env(env),
-                                                      link_options("producer"), options);
+    HeaderSource headers(params_, env.rng.stream("app.headers"));
+    client::LinkOptions link = link_options("producer");
+    link.wire_version = headers.wire_version();
+    app.producer = std::make_unique<client::Producer>(client::client_env(env), link, options);
     client::Producer& producer = *app.producer;
     producer.start();
 
@@ -215,12 +225,19 @@ void Workload::run_producer(Fiber& fiber, ProducerApp& app) {
             const std::string topic = topic_name(rng.below(params_["topics"]));
             const std::string key = rng.one_in(3) ? "" : "k" + std::to_string(rng.below(8));
             const std::size_t bytes = rng.below(params_["value_bytes_max"] + 1);
-            const Result<void> accepted = producer.publish_async(
-                fiber, topic, key, unique_value(app.index, ++next_number_, bytes),
-                [this, idempotent = options.idempotent](Result<client::Published> published) {
-                    if (published.ok()) {
+            client::Outgoing message{key, unique_value(app.index, ++next_number_, bytes),
+                                     headers.next()};
+            const bool has_headers = !message.headers.empty();
+            const Result<void> accepted = producer.send_async(
+                fiber, topic, std::move(message),
+                [this, &app, has_headers,
+                 idempotent = options.idempotent](Result<client::Published> published) {
+                    if (has_headers && published.is(ErrorCode::UPGRADE_REQUIRED)) {
+                        app.had_headers_refused = true;
+                    } else if (published.ok()) {
                         ++published_;
-                    } else if (idempotent && !published.is(ErrorCode::CONNECTION_CLOSED)) {
+                    } else if (idempotent && !published.is(ErrorCode::CONNECTION_CLOSED) &&
+                               !(app.had_headers_refused && published.is(ErrorCode::SEQ_EXPIRED))) {
                         failures_.push_back("an idempotent PUB failed: " +
                                             published.error().to_string());
                     }
@@ -404,8 +421,9 @@ void Workload::run_consumer(Fiber& fiber, ConsumerApp& app) {
             options.lease = milliseconds(static_cast<std::int64_t>(params_["lease_ms"]));
         if (libraries_ != nullptr) libraries_->watch_callbacks(*app.node, options);
         app.consumer_id = ++last_consumer_id_;
-        app.consumer = std::make_unique<client::Consumer>(client::client_env(env),
-                                                          link_options("consumer"), options);
+        client::LinkOptions link = link_options("consumer");
+        link.wire_version = draw_wire_version(params_, rng);
+        app.consumer = std::make_unique<client::Consumer>(client::client_env(env), link, options);
         app.consumer->start();
         if (libraries_ != nullptr)
             libraries_->on_consumer_started(*app.node, options.group, *app.consumer,

@@ -22,6 +22,7 @@ namespace mortar::sim {
 class HandlerChecker;
 class JobWorkload;
 class LibraryChecker;
+class QueryWorkload;
 class RawWorkload;
 
 std::string topic_name(std::uint64_t index);
@@ -66,6 +67,8 @@ class Workload {
         SimNode* node = nullptr;
         std::uint64_t index = 0;
         std::unique_ptr<client::Producer> producer;
+        // An earlier copy of the refused PUB may still be stored once the format is raised, so the outcome of those behind it is unknown.
+        bool had_headers_refused = false;
         bool done = false;
     };
     struct ConsumerApp {
@@ -116,8 +119,9 @@ class Workload {
     std::set<std::uint64_t> joined_groups_;
     std::vector<SimNode*> hostile_nodes_;
     SimNode* intruder_ = nullptr;
-    std::unique_ptr<RawWorkload> raw_;   // null without raw consumers
-    std::unique_ptr<JobWorkload> jobs_;  // null without publishing jobs
+    std::unique_ptr<RawWorkload> raw_;        // null without raw consumers
+    std::unique_ptr<JobWorkload> jobs_;       // null without publishing jobs
+    std::unique_ptr<QueryWorkload> queries_;  // null without queries
     std::vector<std::string> failures_;
     std::uint64_t published_ = 0;
     std::uint64_t settled_ = 0;

@@ -1,0 +1,308 @@
+// 32: READ, LOCATE, DESCRIBE and LIST show the committed log, including all that any client had been told of before it asked.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <unordered_map>
+
+#include "core/base/assert.h"
+#include "sim/checkers/checker.h"
+#include "sim/checkers/subjects.h"
+
+namespace mortar::sim {
+namespace {
+
+class QueriesTrue : public Checker {
+  public:
+    QueriesTrue(const WorldView& world, std::shared_ptr<DurableLogs> logs, Violations& violations)
+        : Checker(32, violations), world_(world), logs_(std::move(logs)) {}
+
+    void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
+        if (request.asked.partition == ANY_PARTITION) return;
+        note_committed(request.asked, result.sequence.value);
+        acked_[request.asked][result.sequence.value] = request;
+    }
+    void on_msg(const MsgSent& msg) override { note_committed(msg.where.key, msg.sequence.value); }
+    void on_topic_delete_sent(TopicId topic_id) override {
+        doomed_.insert({topic_id, topic_id.next()});
+    }
+    void on_topic_deleted(TopicId topic_id) override { known_.deleted.insert(topic_id); }
+
+    // A deposed leader that still believes in its lease shows an older state.
+    void on_query(const Query& query) override {
+        before_[query.id] = world_.clocks_keep_margin ? known_ : Known{};
+    }
+
+    void on_query_ok(const Query& query, ByteSpan result) override {
+        const Known before = std::move(before_.extract(query.id).mapped());
+        if (const auto* read = std::get_if<wire::Read>(&query.request)) {
+            judge_read(*read, *wire::decode_read_result(result), before);
+        } else if (const auto* locate = std::get_if<wire::Locate>(&query.request)) {
+            const auto locations = wire::decode_locate_result(result);
+            for (const wire::Location& location : *locations)
+                judge_location(*locate, location, before);
+        } else if (const auto* list = std::get_if<wire::List>(&query.request)) {
+            judge_list(*list, *wire::decode_list_result(result), before);
+        } else if (const auto* describe = std::get_if<wire::Describe>(&query.request)) {
+            if (describe->subject == wire::Subject::TOPIC)
+                judge_description(*wire::decode_topic_description(result), before);
+        }
+    }
+
+    void on_query_error(const Query& query, ErrorCode code) override {
+        const Known before = std::move(before_.extract(query.id).mapped());
+        if (code != ErrorCode::OUT_OF_RANGE) return;
+        if (const auto* read = std::get_if<wire::Read>(&query.request))
+            judge_out_of_range(read->topic_id, read->positions, before);
+        if (const auto* seek = std::get_if<wire::Seek>(&query.request))
+            judge_out_of_range(seek->topic_id, seek->positions, before);
+    }
+
+    void on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
+                     const std::vector<SeenRecord>&) override {
+        for (const auto& entry : read_[key]) {
+            const auto stored = log.find(entry.first);
+            expect(stored != log.end() && entry.second == content_of(stored->second), AS_STORED,
+                   key, entry.first, "was read, and the log has another message or none");
+        }
+        for (const TimeBound& bound : time_bounds_[key]) {
+            const auto stored = log.find(bound.sequence);
+            if (stored == log.end()) continue;
+            expect((stored->second.timestamp_unix_ms < bound.unix_ms) == bound.is_earlier,
+                   "LOCATE finds the first message that was stored at or after a time", key,
+                   bound.sequence, bound.is_earlier ? "was passed over" : "was stored earlier");
+        }
+    }
+
+  private:
+    // What clients have been told.
+    struct Known {
+        std::map<PartitionKey, std::uint64_t> ends;
+        std::set<TopicId> deleted;
+
+        std::uint64_t end_of(PartitionKey log) const {
+            const auto found = ends.find(log);
+            return found == ends.end() ? 0 : found->second;
+        }
+    };
+    struct Content {
+        std::uint64_t digest = 0;
+        std::uint64_t producer_id = 0;
+        std::uint64_t producer_seq = 0;
+        bool is_replay = false;
+        bool operator==(const Content&) const = default;
+    };
+    struct TimeBound {
+        std::uint64_t sequence = 0;
+        std::uint64_t unix_ms = 0;
+        bool is_earlier = false;
+    };
+    static constexpr const char* AS_STORED = "a READ returns messages as they are stored";
+    static constexpr const char* UP_TO_DATE =
+        "a query includes every message that was acknowledged or delivered before it";
+
+    static Content content_of(const SeenRecord& record) {
+        return {record.original_digest.value_or(record.digest), record.producer_id,
+                record.producer_seq, record.original_digest.has_value()};
+    }
+
+    void expect(bool holds, const char* promise, PartitionKey log, std::uint64_t sequence,
+                const char* otherwise) {
+        judge(holds, promise, [&] {
+            return Seen{
+                fmt::format("partition {} sequence {} {}", name_of(log), sequence, otherwise),
+                about(log, sequence)};
+        });
+    }
+
+    void note_committed(PartitionKey log, std::uint64_t sequence) {
+        std::uint64_t& end = known_.ends[log];
+        end = std::max(end, sequence);
+    }
+
+    // The trims of a topic that is gone may not have been seen.
+    bool may_be_trimmed(PartitionKey log, std::uint64_t sequence) const {
+        return sequence == 0 || doomed_.contains(log.topic_id) ||
+               sequence <= world_.trimmed_through(log).value;
+    }
+
+    void judge_committed(PartitionKey log, std::uint64_t sequence) {
+        if (sequence <= known_.end_of(log) || may_be_trimmed(log, sequence)) return;
+        const auto is_on_majority = [&](DurableLogs::Read read) {
+            std::size_t copies = 0;
+            for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
+                if (world_.rotten.contains({broker, log}) || world_.replaced.contains(broker) ||
+                    logs_->find(broker, log, Sequence(sequence), read) != nullptr)
+                    ++copies;
+            }
+            return copies > world_.durable.size() / 2;
+        };
+        expect(
+            is_on_majority(DurableLogs::Read::ON) || is_on_majority(DurableLogs::Read::FROM_START),
+            "a query shows only committed messages", log, sequence, "is not on a majority");
+        note_committed(log, sequence);
+    }
+
+    void judge_read(const wire::Read& read, const std::vector<wire::StoredMessage>& messages,
+                    const Known& before) {
+        const std::size_t count_max = read.max_msgs == 0 ? wire::READ_COUNT_DEFAULT : read.max_msgs;
+        const std::size_t bytes_max = read.max_bytes == 0
+                                          ? wire::READ_BYTES_MAX
+                                          : std::min(read.max_bytes, wire::READ_BYTES_MAX);
+        std::size_t count = 0;
+        std::size_t bytes = sizeof(std::uint16_t);
+        for (const wire::Position& position : read.positions) {
+            const PartitionKey log{read.topic_id, position.partition};
+            std::uint64_t next = position.sequence.value;
+            for (; count < messages.size() && messages[count].partition == position.partition;
+                 ++count, ++next) {
+                expect(messages[count].sequence.value == next,
+                       "a READ returns messages in order from its position, without gaps", log,
+                       next, "is not the next one");
+                judge_content(log, messages[count]);
+                bytes += wire::ReadResultWriter::size_of(messages[count]);
+            }
+            if (next > position.sequence.value) judge_committed(log, next - 1);
+            if (next > before.end_of(log)) continue;
+            const auto left = acked_[log].find(next);
+            const std::size_t left_bytes =
+                left == acked_[log].end() ? bytes_max : left->second.payload_bytes;
+            const bool is_full =
+                count == count_max ||
+                (count > 0 && bytes + wire::STORED_MESSAGE_FIXED_BYTES + left_bytes > bytes_max);
+            expect(is_full, UP_TO_DATE, log, next, "is left out of a READ that has room");
+            break;
+        }
+        judge(count == messages.size() && count <= count_max && (count <= 1 || bytes <= bytes_max),
+              "a READ serves its positions in turn, within its limits", [&] {
+                  return Seen{
+                      fmt::format("topic {}: {} messages, of which {} with {} bytes are in turn",
+                                  read.topic_id.value, messages.size(), count, bytes)};
+              });
+    }
+
+    void judge_content(PartitionKey log, const wire::StoredMessage& message) {
+        const std::uint64_t sequence = message.sequence.value;
+        const Content content{payload_digest(message.key.data(), message.key.size(),
+                                             message.value.data(), message.value.size()),
+                              message.producer_id.value, message.producer_seq.value,
+                              message.flags == wire::MSG_FLAG_REPLAYED};
+        expect(read_[log].emplace(sequence, content).first->second == content, AS_STORED, log,
+               sequence, "differs from an earlier READ");
+        const auto acked = acked_[log].find(sequence);
+        if (acked == acked_[log].end() || acked->second.is_replay) return;
+        expect(acked->second.digest == content.digest, AS_STORED, log, sequence,
+               "differs from its PUB");
+    }
+
+    void judge_end(PartitionKey log, Sequence last, const Known& before) {
+        expect(last.value >= before.end_of(log), UP_TO_DATE, log, last.value,
+               "is given as the last one");
+        judge_committed(log, last.value);
+    }
+
+    void judge_location(const wire::Locate& locate, const wire::Location& location,
+                        const Known& before) {
+        const PartitionKey log{locate.topic_id, location.position.partition};
+        const std::uint64_t found = location.position.sequence.value;
+        const std::uint64_t last = location.last_seq.value;
+        const std::uint64_t end = before.end_of(log);
+        judge_end(log, location.last_seq, before);
+        bool is_right = found >= 1 && found <= last + 1;
+        const bool may_be_first = may_be_trimmed(log, found - 1);
+        switch (locate.origin) {
+            case wire::Origin::EARLIEST:
+                is_right = is_right && may_be_first;
+                break;
+            case wire::Origin::LATEST:
+                is_right = is_right && found == last + 1;
+                break;
+            case wire::Origin::SEQUENCE:
+                is_right = is_right && found == locate.value;
+                break;
+            case wire::Origin::LAST: {
+                const std::uint64_t count = last + 1 - found;
+                is_right =
+                    is_right && (count == locate.value || (count < locate.value && may_be_first));
+                break;
+            }
+            case wire::Origin::TIME:
+                // It holds for any order of the timestamps that the neighbors lie on either side.
+                if (may_be_first) break;
+                time_bounds_[log].push_back({found - 1, locate.value, true});
+                if (found <= end) time_bounds_[log].push_back({found, locate.value, false});
+                break;
+        }
+        expect(is_right, "LOCATE finds the position that its origin names", log, found,
+               "is not it");
+    }
+
+    void judge_description(const wire::TopicDescription& topic, const Known& before) {
+        for (std::size_t i = 0; i < topic.partitions.size(); ++i) {
+            const wire::PartitionDescription& partition = topic.partitions[i];
+            const PartitionKey log{topic.topic_id, PartitionIndex(static_cast<std::uint16_t>(i))};
+            expect(may_be_trimmed(log, partition.first_seq.value - 1) &&
+                       partition.first_seq <= partition.last_seq.next(),
+                   "DESCRIBE gives the first message that retention has kept", log,
+                   partition.first_seq.value, "is not it");
+            if (partition.is_available) judge_end(log, partition.last_seq, before);
+        }
+    }
+
+    void judge_list(const wire::List& list, const wire::ListResult& page, const Known& before) {
+        std::set<TopicId> listed;
+        std::uint16_t last_id = list.after_id;
+        for (const wire::ListEntry& entry : page.entries) {
+            judge(entry.id > last_id, "LIST is in order of id, after the one that was given",
+                  [&] { return Seen{fmt::format("{} follows {}", entry.id, last_id)}; });
+            last_id = entry.id;
+            listed.insert(TopicId(entry.id));
+        }
+        if (list.subject != wire::Subject::TOPIC) return;
+        const auto expect_listed = [&](TopicId topic_id, bool is_due) {
+            judge(listed.contains(topic_id) == is_due, "LIST has the topics that exist", [&] {
+                return Seen{
+                    fmt::format("topic {} is {}", topic_id.value, is_due ? "missing" : "deleted")};
+            });
+        };
+        for (const TopicId topic_id : before.deleted)
+            expect_listed(topic_id, false);
+        for (const auto& entry : before.ends) {
+            const TopicId topic_id = entry.first.topic_id;
+            if (topic_id.value > list.after_id && !page.has_more && !doomed_.contains(topic_id))
+                expect_listed(topic_id, true);
+        }
+    }
+
+    void judge_out_of_range(TopicId topic_id, const std::vector<wire::Position>& positions,
+                            const Known& before) {
+        const bool is_right = std::ranges::any_of(positions, [&](const wire::Position& position) {
+            const PartitionKey log{topic_id, position.partition};
+            const bool is_trimmed = may_be_trimmed(log, position.sequence.value);
+            MORTAR_SOMETIMES(is_trimmed && position.sequence.value > 0,
+                             "checker: retention has overtaken a query");
+            return is_trimmed || position.sequence.value > before.end_of(log) + 1;
+        });
+        judge(is_right,
+              "OUT_OF_RANGE is only for a sequence that is neither stored nor the next one",
+              [&] { return Seen{fmt::format("topic {} holds all positions", topic_id.value)}; });
+    }
+
+    const WorldView& world_;
+    std::shared_ptr<DurableLogs> logs_;
+    Known known_;
+    std::map<std::uint64_t, Known> before_;  // by the id of an unanswered query
+    std::set<TopicId> doomed_;               // their deletion was sent
+    std::map<PartitionKey, std::unordered_map<std::uint64_t, PubRequest>> acked_;
+    std::map<PartitionKey, std::map<std::uint64_t, Content>> read_;
+    std::map<PartitionKey, std::vector<TimeBound>> time_bounds_;
+};
+
+}  // namespace
+
+std::unique_ptr<Checker> make_query_checker(const WorldView& world,
+                                            std::shared_ptr<DurableLogs> logs,
+                                            Violations& violations) {
+    return std::make_unique<QueriesTrue>(world, std::move(logs), violations);
+}
+
+}  // namespace mortar::sim

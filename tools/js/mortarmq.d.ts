@@ -13,7 +13,7 @@ export interface ConnectOptions {
   connectTimeoutMs?: number;
   /** The default time limit of `close`. Default 30,000. */
   closeTimeoutMs?: number;
-  /** The limit on the keys and values of unconfirmed messages. One message always fits. Default 64 MiB. */
+  /** The limit on the keys, values and headers of unconfirmed messages. One message always fits. Default 64 MiB. */
   bufferBytes?: number;
   /** A WebSocket class to use instead of the global one. With it, `host:port` always means WebSocket. */
   WebSocket?: new (url: string) => unknown;
@@ -27,9 +27,17 @@ export interface ConnectOptions {
 /** Resolves once the leader responds. Fails with TIMED_OUT, AUTH_FAILED, UNSUPPORTED_VERSION or INVALID_ARGUMENT. */
 export function connect(options?: ConnectOptions | string | string[]): Promise<Client>;
 
+/** A string stands for its UTF-8. */
+export type Data = string | ArrayBuffer | ArrayBufferView;
+
 export interface PublishOptions {
   /** At most 255 bytes. Messages with the same key go to the same partition. */
-  key?: string | ArrayBuffer | ArrayBufferView;
+  key?: Data;
+  /**
+   * A name has 1 to 255 bytes and no control character. Together they take at most 65,536 bytes, including 3 for each header.
+   * Otherwise the publish fails with INVALID_HEADERS, and with UPGRADE_REQUIRED if the cluster cannot store headers.
+   */
+  headers?: Record<string, Data> | Iterable<readonly [string, Data]>;
 }
 
 export interface Receipt {
@@ -56,6 +64,57 @@ export interface ConsumeOptions {
   handler?: (message: Message) => unknown;
   /** Receives what the handler threw. Default `console.error`. */
   onError?: (error: unknown, message: Message) => void;
+  /** Called between messages, before any message of these partitions. A promise is awaited. */
+  onAssigned?: (partitions: number[]) => unknown;
+  /** Called between messages. A rebalance waits for it, up to `rebalanceTimeoutMs`. Also called after a lost connection, but not by `close`. */
+  onRevoked?: (partitions: number[]) => unknown;
+}
+
+/** Give one of `start`, `sequence`, `time` and `last`. */
+export interface Position {
+  start?: "earliest" | "latest";
+  /** The same in each partition, or by partition. Fails with OUT_OF_RANGE unless it is stored or is the next one. */
+  sequence?: number | Record<number, number> | Map<number, number>;
+  /** The first message stored at or after this time. A number is in Unix milliseconds. */
+  time?: Date | number;
+  /** So many messages before the end of each partition. */
+  last?: number;
+  /** Only this partition. */
+  partition?: number;
+}
+
+export interface ReadOptions extends Position {
+  /** Wait for new messages. Otherwise the reader ends at the messages that were the last ones when it was opened. */
+  follow?: boolean;
+}
+
+/** A limit of 0 means none. */
+export interface Retention {
+  maxAgeMs: number;
+  maxBytes: number;
+  /** A message is removed once every group has settled it. */
+  whenSettled: boolean;
+  /** The two limits also remove messages that a group still needs. */
+  dropsUnsettled: boolean;
+}
+
+export interface TopicDescription {
+  name: string;
+  id: number;
+  retention: Retention;
+  /** An empty partition has `firstSequence` = `lastSequence` + 1. */
+  partitions: { partition: number; firstSequence: number; lastSequence: number; sizeBytes: number; isAvailable: boolean }[];
+}
+
+export interface GroupDescription {
+  name: string;
+  id: number;
+  topic: string;
+  memberCount: number;
+  /** The number of unsettled messages. */
+  lag: number;
+  /** `nextSequence` is the first unsettled message, and `owner` a member's id. */
+  partitions: { partition: number; nextSequence: number; lastSequence: number; lag: number; inFlight: number; owner: string | null }[];
 }
 
 export interface CloseOptions {
@@ -70,7 +129,9 @@ export class Client {
    * of the calls. The key and the value are copied. After an error, `outcome` is `unknown` if the message may be stored.
    * Fails with LIMIT_REACHED while 16,384 messages or `bufferBytes` are unconfirmed.
    */
-  publish(topic: string, value: string | ArrayBuffer | ArrayBufferView, options?: PublishOptions): Promise<Receipt>;
+  publish(topic: string, value: Data, options?: PublishOptions): Promise<Receipt>;
+  /** Publishes a dead letter of this topic again, with its key, headers and timestamp. Acknowledge the letter afterwards. */
+  replay(topic: string, letter: StoredMessage): Promise<Receipt>;
   /** Resolves once every earlier publish, ack and nack has its result, which only the promise of that call reports. */
   flush(): Promise<void>;
   /** 0 partitions means the broker's default. Fails with TOPIC_EXISTS_MISMATCH if the topic exists with another count. */
@@ -81,9 +142,24 @@ export class Client {
   deleteTopic(name: string): Promise<boolean>;
   /** Deletes a group and its position, if it exists. Fails with GROUP_EXISTS_MISMATCH while it has members. */
   deleteGroup(name: string): Promise<void>;
+  /** Includes the dead-letter topics. */
+  listTopics(): Promise<{ name: string; id: number; partitionCount: number }[]>;
+  listGroups(): Promise<{ name: string; id: number; topic: string; memberCount: number }[]>;
+  /** Fails with UNKNOWN_TOPIC if there is none. */
+  describeTopic(name: string): Promise<TopicDescription>;
+  /** Fails with UNKNOWN_GROUP if there is none. */
+  describeGroup(name: string): Promise<GroupDescription>;
+  /** Changes the given parts of the retention policy, and resolves with the whole. */
+  alterTopic(name: string, changes: Partial<Retention>): Promise<Retention>;
+  /** Removes the topic's messages. Without `force` it keeps those that a group still needs. */
+  purgeTopic(name: string, options?: { force?: boolean }): Promise<{ removed: number; kept: number }>;
+  /** Moves a group that has no members, or creates it there. Resolves with the next sequence by partition. */
+  seekGroup(topic: string, group: string, position: Position): Promise<Record<number, number>>;
+  /** Opens a reader without a group, by default at the earliest message. */
+  read(topic: string, options?: ReadOptions): Promise<Reader>;
   /** Joins a group. Delivery is at least once. */
   consume(topic: string, group: string, options?: ConsumeOptions): Consumer;
-  /** Closes all consumers, flushes, and disconnects. Publishes that are unconfirmed at the time limit fail with CONNECTION_CLOSED. */
+  /** Closes all consumers and readers, flushes, and disconnects. Publishes that are unconfirmed at the time limit fail with CONNECTION_CLOSED. */
   close(options?: CloseOptions): Promise<void>;
 }
 
@@ -105,8 +181,43 @@ export class Consumer implements AsyncIterable<Message> {
   readonly ended: Promise<MortarError | undefined>;
 }
 
-export class Message {
+/**
+ * Yields the messages of each partition once and in order, and waits through outages. Leaving the loop closes it. The loop throws
+ * OUT_OF_RANGE if retention overtakes the reader.
+ */
+export class Reader implements AsyncIterable<StoredMessage> {
   private constructor();
+  [Symbol.asyncIterator](): AsyncIterator<StoredMessage>;
+  /** The next sequence of each partition. Pass it as `sequence` to continue in another reader, or to move a group here. */
+  readonly positions: Record<number, number>;
+  close(): Promise<void>;
+}
+
+/** Iteration gives all headers in order. A name may repeat. */
+export class MessageHeaders implements Iterable<[string, Uint8Array]> {
+  private constructor();
+  [Symbol.iterator](): Iterator<[string, Uint8Array]>;
+  readonly size: number;
+  has(name: string): boolean;
+  /** The last value of this name, as UTF-8. */
+  get(name: string): string | undefined;
+  getBytes(name: string): Uint8Array | undefined;
+  getAll(name: string): string[];
+}
+
+export interface DeadLetter {
+  /** The value that was published. */
+  value: Uint8Array;
+  readonly text: string;
+  /** Where the message was stored and how it failed, each time that it was dead-lettered. The oldest comes first. */
+  deaths: {
+    topicId: number; partition: number; sequence: number; groupId: number; failures: number; firstFailure: Date; lastFailure: Date;
+    reason: "failed" | "rejected";
+  }[];
+}
+
+export class StoredMessage {
+  protected constructor();
   /** The key as UTF-8. Invalid bytes become U+FFFD. */
   readonly key: string;
   readonly keyBytes: Uint8Array;
@@ -115,11 +226,21 @@ export class Message {
   readonly text: string;
   readonly partition: number;
   readonly sequence: number;
+  readonly headers: MessageHeaders;
+  /** When the message was first stored. Null from a 0.1.0 broker. */
+  readonly timestamp: Date | null;
+  readonly isReplayed: boolean;
+  /** Decodes a message of a dead-letter topic. Throws INVALID_ARGUMENT for any other. */
+  deadLetter(): DeadLetter;
+}
+
+/** One delivery to a group. */
+export class Message extends StoredMessage {
+  private constructor();
   /** 1 for the first delivery to this group. */
   readonly attempt: number;
   /** If this attempt fails, the message is dead-lettered. */
   readonly isLastAttempt: boolean;
-  readonly isReplayed: boolean;
   /** Resolves with true once the group will not get the message again, and with false if it may. Never rejects. */
   ack(): Promise<boolean>;
   /** Redeliver after a backoff (`retry`, the default) or at once (`requeue`), or dead-letter (`reject`). The first ack or nack counts. */

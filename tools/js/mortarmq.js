@@ -87,6 +87,56 @@ const isConnectionLoss = (error) => error.name === "CONNECTION_CLOSED";
 
 const messageOf = (error) => (error instanceof Error ? error.message : String(error));
 
+// ---- assignment.js
+// Which changes of a member's partitions the application's rebalance callbacks have yet to see.
+
+class Assignment {
+  #isObserved;
+  #onChange;
+  #owned = new Set();
+  #known = new Set(); // what the application has been told that it owns
+  #lost = new Set(); // of those, the ones that it has not released, even if they have come back
+
+  constructor(isObserved, onChange) {
+    this.#isObserved = isObserved;
+    this.#onChange = onChange;
+  }
+
+  // Without lost partitions, all known ones are owned.
+  get isReported() { return this.#lost.size === 0 && this.#owned.size === this.#known.size; }
+
+  awaitsRelease(partition) { return this.#lost.has(partition); }
+
+  assign(partition) {
+    if (!this.#isObserved) return;
+    this.#owned.add(partition);
+    this.#onChange();
+  }
+
+  revoke(partition) {
+    this.#owned.delete(partition);
+    if (!this.#known.has(partition)) return;
+    this.#lost.add(partition);
+    this.#onChange();
+  }
+
+  revokeAll() {
+    for (const partition of this.#owned) this.revoke(partition);
+  }
+
+  // Reports one change. The callbacks must not reject.
+  async report({ onAssigned, onRevoked }) {
+    const isRevoke = this.#lost.size > 0;
+    const partitions = (isRevoke ? [...this.#lost] : [...this.#owned].filter((each) => !this.#known.has(each))).sort((a, b) => a - b);
+    for (const partition of partitions) this.#known.add(partition);
+    await (isRevoke ? onRevoked : onAssigned)([...partitions]);
+    for (const partition of isRevoke ? partitions : []) {
+      this.#known.delete(partition);
+      this.#lost.delete(partition);
+    }
+  }
+}
+
 // ---- bytes.js
 // Frames as bytes: big-endian integers and UTF-8 text.
 
@@ -160,13 +210,13 @@ class FieldReader {
 }
 
 // ---- protocol.js
-// The requests, results and events of protocol version 1.
+// The requests, results and events of the wire protocol. Those of queries are in queries.js.
 
 const Op = {
   CONNECT: 1, DECLARE: 2, PUB: 3, SUB: 4, ACK: 5, NACK: 6, PING: 7, ERR: 8, OK: 9, MSG: 10, PULL: 11, HEARTBEAT: 12, NOTICE: 13,
-  CONTROL_ACK: 14,
+  CONTROL_ACK: 14, LIST: 16, DESCRIBE: 17, LOCATE: 18, READ: 19, SEEK: 20,
 };
-const Declare = { CREATE: 0, DELETE: 1, LOOKUP: 2, GROUP: 4 };
+const Declare = { CREATE: 0, DELETE: 1, LOOKUP: 2, GROUP: 4, MANAGE: 8 };
 const MemberState = { ACTIVE: 0, LEAVE: 1 };
 const NoticeResult = { OK: 0, STALE: 1 };
 const NackReason = { retry: 0, reject: 1, requeue: 2 };
@@ -177,10 +227,16 @@ const VALUE_BYTES_MAX = 16 * 1024 * 1024 - 1024;
 const FRAME_BYTES_MAX = 17 * 1024 * 1024; // above any frame that a broker sends
 const FRAME_TIME_LIMIT_MS = 45000; // the broker closes a connection after so long without a complete frame
 
-const PROTOCOL_VERSION = 1;
-const NAME_BYTES_MAX = 255;
+const PROTOCOL_VERSION = 2;
 const ANY_PARTITION = 0xffff;
+
+const NAME_BYTES_MAX = 255;
+const PUB_FLAGS_OFFSET = 20;
+const PUB_FLAG_REPLAY = 1;
+const PUB_FLAG_PROPERTIES = 2;
+const PROPERTIES_HEAD_BYTES = 12;
 const SUB_FLAG_RENEW = 1;
+const SUB_FLAG_PROPERTIES = 2;
 const ACK_FLAG_PROGRESS = 1;
 
 function encodeName(what, name) {
@@ -189,8 +245,8 @@ function encodeName(what, name) {
   throw invalidArgument(`a ${what} name must have 1 to ${NAME_BYTES_MAX} bytes, not ${bytes.length}`);
 }
 
-const connectFrame = (token) =>
-  new FrameWriter(Op.CONNECT, 9 + token.length).u8(PROTOCOL_VERSION).u16(0).u16(token.length).bytes(token).u32(0).frame;
+const connectFrame = (version, token) =>
+  new FrameWriter(Op.CONNECT, 9 + token.length).u8(version).u16(0).u16(token.length).bytes(token).u32(0).frame;
 
 const pingFrame = () => new FrameWriter(Op.PING, 0).frame;
 
@@ -199,18 +255,28 @@ const declareFrame = (name, flags, countOrId = 0) =>
 
 const readTopic = (result) => ({ id: result.u16(), partitionCount: result.u16(), existed: result.u8() === 1 });
 
-// Copies the key and the value. addressPub completes the frame.
-const draftPub = (key, value) =>
-  new FrameWriter(Op.PUB, 28 + key.length + value.length).seek(20).u16(0).u16(key.length).bytes(key).u32(value.length).bytes(value);
+// Copies its arguments. addressPub completes the frame.
+function draftPub(key, value, extras) {
+  const flags = extras ? PUB_FLAG_PROPERTIES | (extras.isReplay ? PUB_FLAG_REPLAY : 0) : 0;
+  const draft = new FrameWriter(Op.PUB, 28 + key.length + value.length + (extras ? PROPERTIES_HEAD_BYTES + extras.headers.length : 0))
+    .seek(PUB_FLAGS_OFFSET).u16(flags).u16(key.length).bytes(key).u32(value.length).bytes(value);
+  return extras ? draft.u64(extras.timestampMs).u32(extras.headers.length).bytes(extras.headers) : draft;
+}
+
+// The PUB of a replay without headers, for version 1.
+function withoutProperties(frame) {
+  const payload = frame.subarray(HEAD_BYTES, -PROPERTIES_HEAD_BYTES);
+  return new FrameWriter(Op.PUB, payload.length).bytes(payload).seek(PUB_FLAGS_OFFSET).u16(PUB_FLAG_REPLAY).frame;
+}
 
 const addressPub = (draft, topicId, partition, producerId, producerSeq) =>
   draft.seek(0).u16(topicId).u16(partition).bytes(producerId).u64(producerSeq).frame;
 
 const readReceipt = (result, partition) => ({ partition, sequence: result.u64(), isDuplicate: (result.skip(17).u8() & 1) !== 0 });
 
-const subFrame = (group, topicId, isLatest, credit) =>
+const subFrame = (group, topicId, isLatest, credit, version) =>
   new FrameWriter(Op.SUB, 15 + group.length).u16(group.length).bytes(group).u16(topicId).u16(ANY_PARTITION).u8(isLatest ? 1 : 0)
-    .u16(credit).u32(FRAME_BYTES_MAX).u16(SUB_FLAG_RENEW).frame;
+    .u16(credit).u32(FRAME_BYTES_MAX).u16(SUB_FLAG_RENEW | (version > 1 ? SUB_FLAG_PROPERTIES : 0)).frame;
 
 // `renewal` is null if the broker does not renew leases on a heartbeat, as in version 0.1.0.
 const readSubscription = (result) => ({
@@ -225,6 +291,11 @@ const pullFrame = (member, maxBytes, waitMs) => memberRequest(Op.PULL, 14, membe
 
 const heartbeatFrame = (member, state) => memberRequest(Op.HEARTBEAT, 1, member).u8(state).frame;
 
+const readContent = (reader, hasProperties) => ({
+  key: reader.bytes(reader.u16()), value: reader.bytes(reader.u32()),
+  timestampMs: hasProperties ? reader.u64() : null, headers: hasProperties ? reader.bytes(reader.u32()) : NO_BYTES,
+});
+
 // `address` and `ownershipEpoch` are the bytes that an ACK or NACK repeats.
 function readMessage(reader) {
   const address = reader.bytes(22);
@@ -234,7 +305,7 @@ function readMessage(reader) {
   const flags = reader.skip(16).u16();
   return {
     address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(2).u16(), sequence: fields.u64(),
-    isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, key: reader.bytes(reader.u16()), value: reader.bytes(reader.u32()),
+    isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, content: readContent(reader, (flags & 4) !== 0),
   };
 }
 
@@ -576,6 +647,8 @@ const PING_BEFORE_LARGE_FRAME_AFTER_MS = 500;
 const UNAVAILABLE_MS = 5000; // a leader that refuses everything for so long may be cut off from the other nodes
 const EMPTY_RESULT = new FieldReader(NO_BYTES);
 
+const leaderProbe = () => declareFrame(encodeText("leader"), Declare.LOOKUP);
+
 // These two decide where a request is retried. The error table decides whether it is.
 const meansNotLeader = (error) => ["STALE_LEADER_EPOCH", "LEASE_EXPIRED", "PRODUCER_EPOCH_STALE"].includes(error.name);
 const meansUnavailable = (error) => [
@@ -600,9 +673,10 @@ class Connection {
   isEnded = false;
 
   // Throws if the platform refuses the address, as a page served over https does with ws://.
-  constructor(settings, url, events) {
+  constructor(settings, url, version, events) {
     const { net, token } = settings;
     this.url = url;
+    this.version = version;
     this.#events = events;
     const transportEvents = {
       onOpen: () => this.#shakeHands(token),
@@ -633,6 +707,16 @@ class Connection {
     this.#transport.send(frame);
   }
 
+  // In place of a request that version 1 lacks. A lookup takes its turn, so that the refusal comes in order and from the leader.
+  refuseInTurn(feature, onResponse) {
+    this.send(leaderProbe(), (error) => {
+      const refusal = error && error.name !== "UNKNOWN_TOPIC"
+        ? new MortarError(error.name, error.message, "not_executed", error.isRetryable)
+        : new MortarError("UPGRADE_REQUIRED", `the broker at ${this.url} runs a release without ${feature}`, "refused");
+      onResponse(refusal, EMPTY_RESULT);
+    });
+  }
+
   call(frame) { return new Promise((resolve) => this.send(frame, resolve)); }
 
   // Resolves early if the connection ends.
@@ -656,10 +740,10 @@ class Connection {
   }
 
   #shakeHands(token) {
-    this.send(connectFrame(token), (error) => {
+    this.send(connectFrame(this.version, token), (error) => {
       if (error) return this.end(error);
       // Every node accepts CONNECT, but only the leader looks up a topic.
-      this.send(declareFrame(encodeText("leader"), Declare.LOOKUP), (refusal) => {
+      this.send(leaderProbe(), (refusal) => {
         if (refusal && refusal.name !== "UNKNOWN_TOPIC") this.end(refusal);
         else this.#events.onReady?.();
       });
@@ -797,12 +881,12 @@ class LeaderSearch {
     });
   }
 
-  #attempt(candidate) {
+  #attempt(candidate, version = PROTOCOL_VERSION) {
     candidate.attempts += 1;
     candidate.startedAt = now();
     candidate.dueAt = now() + backoffMs(1, OVERLAP_AFTER_MS, OVERLAP_AFTER_MS);
     try {
-      const connection = new Connection(this.#settings, candidate.url, {
+      const connection = new Connection(this.#settings, candidate.url, version, {
         onReady: () => {
           this.#attempts.delete(connection);
           this.stop();
@@ -811,7 +895,13 @@ class LeaderSearch {
         },
         onEnd: (error) => {
           this.#attempts.delete(connection);
-          if (!this.#isStopped) this.#onFailed(candidate, error, connection.hasResponded);
+          if (this.#isStopped) return;
+          if (error.name === "UNSUPPORTED_VERSION" && version > 1) {
+            this.#attempt(candidate, 1);
+            this.#schedule();
+            return;
+          }
+          this.#onFailed(candidate, error, connection.hasResponded);
         },
       });
       this.#attempts.add(connection);
@@ -876,7 +966,7 @@ class Link {
   constructor(settings, events) {
     this.#settings = settings;
     this.#events = events;
-    this.#stallDetector = new StallDetector(events.onMessage !== undefined);
+    this.#stallDetector = new StallDetector(events.hasDownloads ?? false);
     this.#search = this.#startSearch(0);
   }
 
@@ -896,7 +986,8 @@ class Link {
   }
 
   // Sends a request until its response is final or the deadline passes.
-  async request(frame, read, deadline) {
+  async request(frame, read, deadline, traits = {}) {
+    const { needsVersion2, waitMs, effect } = traits;
     let mayBeExecuted = false;
     let lastError = "";
     for (let failures = 1; ; ++failures) {
@@ -904,15 +995,19 @@ class Link {
         throw new MortarError(error.name, error.message, mayBeExecuted ? "unknown" : error.outcome);
       });
       if (!connection || (failures > 1 && now() >= deadline)) break;
-      const response = new Promise((resolve) => connection.send(frame, (error, result) => resolve(error ?? { value: read(result) })));
+      const response = new Promise((resolve) => {
+        const onResponse = (error, result) => resolve(error ?? { value: read(result) });
+        if (needsVersion2 && connection.version === 1) connection.refuseInTurn("this call", onResponse);
+        else connection.send(frame, onResponse, waitMs);
+      });
       if (!(await resolvesBy(response, deadline))) {
-        mayBeExecuted = true;
+        mayBeExecuted = effect !== "none";
         break;
       }
       const answer = await response;
       if (!(answer instanceof MortarError)) return answer.value;
-      if (!shouldRetry(answer)) throw answer;
-      mayBeExecuted ||= answer.outcome === "unknown";
+      if (!shouldRetry(answer)) throw mayBeExecuted && effect === "change" ? new MortarError(answer.name, answer.message, "unknown") : answer;
+      mayBeExecuted ||= effect !== "none" && answer.outcome === "unknown";
       lastError = `; last error: ${answer}`;
       await connection.pause(Math.min(backoffMs(failures), deadline - now()));
     }
@@ -954,27 +1049,129 @@ class Link {
   }
 }
 
-// ---- message.js
-// A message as the application sees it.
+// ---- dead_letter.js
+// The envelope that is the value of a dead letter (docs/file-formats.md).
 
-class Message {
-  #keyBytes;
+const HOP_BYTES = 35;
+const DEATH_REASONS = ["failed", "rejected"];
+
+function decodeDeadLetter(envelope) {
+  const reader = new FieldReader(envelope);
+  if (reader.left < 6 || decodeText(reader.bytes(4)) !== "MMDL") throw invalidArgument("this message is not a dead letter: those are in the topic NAME.dlq");
+  const version = reader.u8();
+  const count = reader.u8();
+  if (version !== 1) throw invalidArgument(`this dead letter has version ${version}, and the client knows only version 1`);
+  const deaths = Array.from({ length: reader.left < count * HOP_BYTES ? 0 : count }, () => ({
+    topicId: reader.u16(), partition: reader.u16(), sequence: reader.u64(), groupId: reader.u16(), failures: reader.u32(),
+    firstFailure: new Date(reader.u64()), lastFailure: new Date(reader.u64()), reason: DEATH_REASONS[reader.u8()],
+  }));
+  if (deaths.length === 0 || deaths.some(({ reason }) => !reason)) throw invalidArgument("this dead letter's envelope is malformed");
+  const value = reader.bytes(reader.left);
+  return { value, deaths, get text() { return decodeText(value); } };
+}
+
+// ---- headers.js
+// A message's headers, and their encoding.
+
+const HEADERS_BYTES_MAX = 65536;
+const HEADER_NAME_BYTES_MAX = 255;
+const FORBIDDEN_IN_NAME = /[\p{Cc}\p{Cs}]/u;
+
+const invalidHeaders = (text) => new MortarError("INVALID_HEADERS", text, "refused");
+
+class MessageHeaders {
+  #pairs = [];
+
+  constructor(encoded) {
+    const reader = new FieldReader(encoded);
+    while (reader.left > 0) this.#pairs.push([decodeText(reader.bytes(reader.u8())), reader.bytes(reader.u16())]);
+  }
+
+  get size() { return this.#pairs.length; }
+
+  has(name) { return this.#valuesOf(name).length > 0; }
+  get(name) { return this.getAll(name).pop(); }
+  getAll(name) { return this.#valuesOf(name).map(decodeText); }
+  getBytes(name) { return this.#valuesOf(name).pop(); }
+
+  [Symbol.iterator]() { return this.#pairs.values(); }
+
+  #valuesOf(name) { return this.#pairs.filter(([each]) => each === name).map(([, value]) => value); }
+}
+
+function encodeHeader(number, pair) {
+  if (!Array.isArray(pair) || pair.length !== 2) throw invalidArgument(`header ${number} must be a [name, value] pair`);
+  const [name, value] = pair;
+  if (typeof name !== "string") throw invalidArgument(`the name of header ${number} must be a string, not ${typeof name}`);
+  const forbidden = FORBIDDEN_IN_NAME.exec(name)?.[0].charCodeAt(0);
+  if (forbidden !== undefined) {
+    const kind = forbidden < 0xd800 ? "a control character" : "a lone surrogate, which is not UTF-8,";
+    throw invalidHeaders(`header ${number} has ${kind} in its name: U+${forbidden.toString(16).toUpperCase().padStart(4, "0")}`);
+  }
+  const nameBytes = encodeText(name);
+  if (nameBytes.length < 1 || nameBytes.length > HEADER_NAME_BYTES_MAX)
+    throw invalidHeaders(`the name of header ${number} has ${nameBytes.length} bytes, and must have 1 to ${HEADER_NAME_BYTES_MAX}`);
+  return [nameBytes, toBytes(`value of header ${JSON.stringify(name)}`, value, NO_BYTES)];
+}
+
+function encodeHeaders(headers) {
+  if (headers === undefined || headers === null) return NO_BYTES;
+  if (typeof headers !== "object") throw invalidArgument(`headers must be an object or [name, value] pairs, not ${typeof headers}`);
+  const pairs = [];
+  let size = 0;
+  for (const pair of Symbol.iterator in headers ? headers : Object.entries(headers)) {
+    const [name, value] = encodeHeader(pairs.length + 1, pair);
+    pairs.push([name, value]);
+    size += 3 + name.length + value.length;
+    if (size > HEADERS_BYTES_MAX) throw invalidHeaders(`the headers take ${size} bytes up to header ${pairs.length}; the limit is ${HEADERS_BYTES_MAX}`);
+  }
+  const encoded = new Uint8Array(size);
+  let at = 0;
+  for (const [name, value] of pairs) {
+    encoded[at++] = name.length;
+    encoded.set(name, at);
+    at += name.length;
+    encoded[at++] = value.length >>> 8;
+    encoded[at++] = value.length;
+    encoded.set(value, at);
+    at += value.length;
+  }
+  return encoded;
+}
+
+// ---- message.js
+// Messages as the application sees them.
+
+class StoredMessage {
+  #content;
+  #headers;
+
+  constructor({ partition, sequence, isReplayed, content }) {
+    this.key = decodeText(content.key);
+    this.value = content.value;
+    this.partition = partition;
+    this.sequence = sequence;
+    this.isReplayed = isReplayed;
+    this.#content = content;
+  }
+
+  get keyBytes() { return this.#content.key; }
+  get text() { return decodeText(this.value); }
+  get headers() { return (this.#headers ??= new MessageHeaders(this.#content.headers)); }
+  get timestamp() { return this.#content.timestampMs === null ? null : new Date(this.#content.timestampMs); }
+
+  deadLetter() { return decodeDeadLetter(this.value); }
+}
+
+class Message extends StoredMessage {
   #settle;
 
   constructor(frame, settle) {
-    this.key = decodeText(frame.key);
-    this.value = frame.value;
-    this.partition = frame.partition;
-    this.sequence = frame.sequence;
+    super(frame);
     this.attempt = frame.attempt;
     this.isLastAttempt = frame.isLastAttempt;
-    this.isReplayed = frame.isReplayed;
-    this.#keyBytes = frame.key;
     this.#settle = settle;
   }
-
-  get keyBytes() { return this.#keyBytes; }
-  get text() { return decodeText(this.value); }
 
   ack() { return this.#settle(null); }
 
@@ -1125,6 +1322,7 @@ class Subscription {
   #member;
   #terms;
   #credit;
+  #assignment;
   #onFatal;
   #ticker;
   #owned = new Set();
@@ -1136,10 +1334,11 @@ class Subscription {
   #activeAt = now();
   #renewedAt = now();
 
-  constructor(connection, { member, renewal }, settings, onFatal) {
+  constructor(connection, { member, renewal }, settings, assignment, onFatal) {
     this.#connection = connection;
     this.#member = member;
     this.#credit = settings.credit;
+    this.#assignment = assignment;
     this.#onFatal = onFatal;
     this.#terms = {
       isRenewed: renewal !== null,
@@ -1147,7 +1346,7 @@ class Subscription {
       revokeWaitMs: Math.min(settings.rebalanceTimeoutMs, renewal ? renewal.revokeWaitMs - REVOKE_MARGIN_MS : REVOKE_WAIT_WITHOUT_RENEWAL_MS),
     };
     this.deliveries = new Deliveries(connection, this.#terms, () => {
-      this.#finishRevokes();
+      this.finishRevokes();
       this.pull();
     });
     this.#ticker = setInterval(() => this.#tick(), Math.min(SUBSCRIPTION_TICK_MS, this.#terms.leaseMs / RENEWALS_PER_LEASE));
@@ -1182,14 +1381,16 @@ class Subscription {
     if (!notice.isRevoke) {
       this.#revoking.delete(partition);
       this.#owned.add(partition);
+      this.#assignment.assign(partition);
       this.#confirm(notice, NoticeResult.OK);
       return this.pull();
     }
     if (!this.#owned.has(partition)) return this.#confirm(notice, NoticeResult.STALE);
     // Queued messages go to the next owner. Those in the application's hands get time to be settled.
     this.deliveries.unqueue(partition);
+    this.#assignment.revoke(partition);
     this.#revoking.set(partition, { notice, deadline: now() + this.#terms.revokeWaitMs });
-    this.#finishRevokes();
+    this.finishRevokes();
   }
 
   // Asks for messages when the queue is empty or half of the credit is free.
@@ -1219,9 +1420,9 @@ class Subscription {
 
   #confirm(notice, result) { this.#connection.send(controlAckFrame(notice, result), (error) => this.#onRefused(error)); }
 
-  #finishRevokes() {
+  finishRevokes() {
     for (const [partition, { notice, deadline }] of this.#revoking) {
-      if (this.deliveries.isBusyWith(partition) && now() < deadline) continue;
+      if ((this.deliveries.isBusyWith(partition) || this.#assignment.awaitsRelease(partition)) && now() < deadline) continue;
       this.deliveries.forget(partition);
       this.#owned.delete(partition);
       this.#revoking.delete(partition);
@@ -1237,7 +1438,7 @@ class Subscription {
   }
 
   #tick() {
-    this.#finishRevokes();
+    this.finishRevokes();
     this.deliveries.maintainLeases();
     const at = now();
     const { isRenewed, leaseMs } = this.#terms;
@@ -1263,6 +1464,7 @@ class GroupMember {
   #topic;
   #group;
   #link;
+  #assignment;
   #topicId = null;
   #subscription = null;
   #unconfirmedAcks = new Set(); // if one of these messages comes again, it is acknowledged without the application
@@ -1274,11 +1476,14 @@ class GroupMember {
     this.#events = events;
     this.#topic = encodeName("topic", topic);
     this.#group = encodeName("group", group);
+    this.#assignment = new Assignment(settings.reportsChanges, events.onChange);
     this.#link = new Link(client, {
+      hasDownloads: true,
       onUp: (connection) => this.#join(connection),
       onDown: () => {
         this.#subscription?.stop();
         this.#subscription = null;
+        this.#assignment.revokeAll();
       },
       onFatal: events.onFatal,
       // The connection may only be slow, and a message that is still on its way has not failed.
@@ -1292,6 +1497,13 @@ class GroupMember {
         else events.onChange();
       },
     });
+  }
+
+  get hasUnreportedChange() { return !this.#assignment.isReported; }
+
+  async reportChange() {
+    await this.#assignment.report(this.#settings);
+    this.#subscription?.finishRevokes();
   }
 
   // The next message, or null if there is none now.
@@ -1364,10 +1576,10 @@ class GroupMember {
 
   #subscribe(connection) {
     const { isLatest, credit } = this.#settings;
-    return new Promise((resolve) => connection.send(subFrame(this.#group, this.#topicId ?? 0, isLatest, credit), (error, result) => {
+    return new Promise((resolve) => connection.send(subFrame(this.#group, this.#topicId ?? 0, isLatest, credit, connection.version), (error, result) => {
       if (!error) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
-        this.#subscription = new Subscription(connection, readSubscription(result), this.#settings, this.#events.onFatal);
+        this.#subscription = new Subscription(connection, readSubscription(result), this.#settings, this.#assignment, this.#events.onFatal);
         if (this.#isDraining) this.#subscription.drain();
         this.#subscription.pull();
         this.hasJoined = true;
@@ -1494,6 +1706,32 @@ function duration(name, value) {
   throw invalidArgument(`${name} must be 0 or more milliseconds, not ${value}`);
 }
 
+function wholeNumber(name, value, most = Number.MAX_SAFE_INTEGER) {
+  if (typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= most) return value;
+  throw invalidArgument(`${name} must be a whole number from 0 to ${most}, not ${typeof value === "number" ? value : typeof value}`);
+}
+
+// For a flag that removes messages, where the string "false" must not count as true.
+function strictFlag(name, value) {
+  if (typeof value === "boolean") return value;
+  throw invalidArgument(`${name} must be true or false, not ${typeof value}`);
+}
+
+// For a call that cannot be undone, in which a misspelled option must not be ignored.
+function refuseUnknownOptions(call, options, known) {
+  if (typeof options !== "object" || options === null) throw invalidArgument(`${call} takes its options as an object: write { ${known[0]}: ... }`);
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined) throw invalidArgument(`${call} has no option ${JSON.stringify(unknown)}; its options are ${known.join(", ")}`);
+}
+
+// The fields of the request in order, with undefined for those that stay.
+function retentionFields(changes) {
+  const names = (["maxAgeMs", "maxBytes", "whenSettled", "dropsUnsettled"]);
+  refuseUnknownOptions("alterTopic", changes, [...names]);
+  if (names.every((name) => changes[name] === undefined)) throw invalidArgument(`give at least one of ${names.join(", ")}`);
+  return names.map((name, index) => (changes[name] === undefined ? undefined : Number((index < 2 ? wholeNumber : strictFlag)(name, changes[name]))));
+}
+
 function clientSettings(options, { net, diagnostics, crypto }) {
   const { addresses, token = "", timeoutMs = 120000, connectTimeoutMs = 10000, closeTimeoutMs, WebSocket = globalThis.WebSocket } = options;
   const warn = warner(options.onWarning);
@@ -1518,14 +1756,19 @@ function clientSettings(options, { net, diagnostics, crypto }) {
 }
 
 function consumerSettings({ warn }, options) {
-  const { start = "earliest", credit = 256, leaseMs = 30000, rebalanceTimeoutMs = 60000, handler, onError } = options;
-  warnOfUnknownOptions(warn, "consume", options, ["handler", "onError", "start", "credit", "rebalanceTimeoutMs", "leaseMs"]);
+  const { start = "earliest", credit = 256, leaseMs = 30000, rebalanceTimeoutMs = 60000, handler, onError, onAssigned, onRevoked } = options;
+  warnOfUnknownOptions(warn, "consume", options, ["handler", "onError", "start", "credit", "rebalanceTimeoutMs", "leaseMs", "onAssigned", "onRevoked"]);
   if (start !== "earliest" && start !== "latest") warn(`consume takes start: ${JSON.stringify(start)} as "earliest"; the other choice is "latest"`);
   if (!(credit >= 1)) throw invalidArgument(`credit must be 1 or more, not ${credit}`);
-  if (handler && typeof handler !== "function") throw invalidArgument(`handler must be a function, not ${typeof handler}`);
+  for (const [name, callback] of Object.entries({ handler, onAssigned, onRevoked })) {
+    if (callback && typeof callback !== "function") throw invalidArgument(`${name} must be a function, not ${typeof callback}`);
+  }
   return {
     handler,
     onError: guarded(onError ?? ((error) => console.error(error))),
+    reportsChanges: Boolean(onAssigned || onRevoked),
+    onAssigned: guarded(onAssigned),
+    onRevoked: guarded(onRevoked),
     isLatest: start === "latest",
     credit: Math.min(Math.floor(credit), CREDIT_MAX),
     leaseMs: duration("leaseMs", leaseMs),
@@ -1556,6 +1799,7 @@ class Consumer {
   #changed = new Condition();
   #yieldedAt = now();
   #current = null; // the message that the handler or the body of the loop is working on
+  #isReporting = false; // a rebalance callback is running
   #isClosing = false;
   #isEnded = false;
   #isEndObserved = false;
@@ -1623,7 +1867,7 @@ class Consumer {
       this.#member.drain();
       this.#changed.notifyAll();
       const handlerDeadline = Math.min(deadline - Math.min(LEAVE_RESERVE_MS, timeoutMs / 4), this.#hasHandler ? Infinity : now() + loopWaitMs);
-      while (this.#current && !this.#isEnded && now() < handlerDeadline) await this.#changed.wait(handlerDeadline);
+      while ((this.#current || this.#isReporting) && !this.#isEnded && now() < handlerDeadline) await this.#changed.wait(handlerDeadline);
       await this.#member.leave(deadline);
     } else {
       while (!this.#isEnded && now() < deadline) await this.#changed.wait(deadline);
@@ -1661,7 +1905,14 @@ class Consumer {
         this.#yieldedAt = now();
         continue;
       }
-      this.#current = this.#member.take();
+      if (!this.#isReporting && this.#member.hasUnreportedChange) {
+        this.#isReporting = true;
+        await this.#member.reportChange();
+        this.#isReporting = false;
+        this.#changed.notifyAll();
+        continue;
+      }
+      this.#current = this.#isReporting ? null : this.#member.take();
       if (this.#current) return this.#current;
       await this.#changed.wait();
       this.#yieldedAt = now();
@@ -1752,10 +2003,13 @@ class PartitionQueue {
     const { frame } = publication.draft;
     publication.isInFlight = true;
     this.#inFlightCount += 1;
-    connection.send(frame, (error, result) => {
+    const onResult = (error, result) => {
       this.#onResponse(connection, publication, error ?? readReceipt(result, this.#index));
       onResponse(frame.length);
-    });
+    };
+    if (connection.version > 1 || publication.kind === "plain") connection.send(frame, onResult);
+    else if (publication.kind === "replay") connection.send(withoutProperties(frame), onResult);
+    else connection.refuseInTurn("headers", onResult); // that broker would drop them
     return frame.length;
   }
 
@@ -1933,19 +2187,39 @@ class Producer {
     this.#link = link;
   }
 
-  publish(topic, value, key) {
+  publish(topic, value, key, headers) {
+    const encoded = encodeHeaders(headers);
+    return this.#accept(topic, value, key, encoded.length > 0 ? { headers: encoded, timestampMs: 0, isReplay: false } : null);
+  }
+
+  replay(topic, letter) {
+    if (!(letter instanceof StoredMessage)) throw invalidArgument("replay takes a message of a dead-letter topic, as it was received");
+    letter.deadLetter();
+    const extras = { headers: encodeHeaders(letter.headers), timestampMs: letter.timestamp?.getTime() ?? 0, isReplay: true };
+    const size = letter.value.length + extras.headers.length;
+    if (size > VALUE_BYTES_MAX) {
+      throw invalidArgument(`the dead letter has ${size} bytes with its envelope and headers; the limit is ${VALUE_BYTES_MAX}: `
+        + "publish its original value as a new message");
+    }
+    return this.#accept(topic, letter.value, letter.keyBytes, extras);
+  }
+
+  #accept(topic, value, key, extras) {
     if (this.#finalError) throw new MortarError(this.#finalError.name, this.#finalError.message, this.#finalError.outcome);
     if (typeof value === "string" && value.length <= VALUE_BYTES_MAX) this.#checkRoom(value.length); // before the cost of encoding it
     const keyBytes = toBytes("key", key, keyScratch);
     const valueBytes = toBytes("value", value, valueScratch);
     if (keyBytes.length > KEY_BYTES_MAX) throw invalidArgument(`the key has ${keyBytes.length} bytes; the limit is ${KEY_BYTES_MAX}`);
     if (valueBytes.length > VALUE_BYTES_MAX) throw invalidArgument(`the value has ${valueBytes.length} bytes; the limit is ${VALUE_BYTES_MAX}`);
-    const size = keyBytes.length + valueBytes.length;
+    const contentSize = valueBytes.length + (extras?.headers.length ?? 0);
+    if (contentSize > VALUE_BYTES_MAX) throw invalidHeaders(`the value and headers take ${contentSize} bytes; the limit is ${VALUE_BYTES_MAX}`);
+    const size = keyBytes.length + contentSize;
     this.#checkRoom(size);
     const router = this.#routers.get(topic) ?? this.#addRouter(topic);
     return new Promise((resolve, reject) => {
       const publication = {
-        topic, router, queue: null, draft: draftPub(keyBytes, valueBytes), size, keyHash: keyBytes.length > 0 ? hashKey(keyBytes) : null,
+        topic, router, queue: null, draft: draftPub(keyBytes, valueBytes, extras), size, keyHash: keyBytes.length > 0 ? hashKey(keyBytes) : null,
+        kind: !extras ? "plain" : extras.headers.length > 0 ? "headers" : "replay",
         serial: ++this.#lastSerial, deadline: now() + this.#settings.timeoutMs,
         number: 0, isInFlight: false, mayBeStored: false, isSettled: false, resolve, reject,
       };
@@ -2083,10 +2357,248 @@ class Producer {
   }
 }
 
+// ---- start_point.js
+// Where a reader starts, or where a group is moved to.
+
+const Origin = { earliest: 0, latest: 1, sequence: 2, time: 3, last: 4 };
+const POSITION_OPTIONS = ["start", "sequence", "time", "last", "partition"];
+const PARTITION_INDEX_MAX = 1023;
+
+function unixMs(time) {
+  const ms = time instanceof Date ? Math.max(time.getTime(), 0) : time;
+  if (typeof ms === "number" && ms >= 0 && ms <= Number.MAX_SAFE_INTEGER) return Math.floor(ms);
+  throw invalidArgument(`time must be a valid Date or Unix milliseconds, not ${typeof time === "string" ? "a string" : time}`);
+}
+
+function startPoint({ start, sequence, time, last, partition }, isRequired) {
+  const given = Object.entries({ start, sequence, time, last }).filter(([, value]) => value !== undefined).map(([name]) => name);
+  if (given.length > 1 || (isRequired && given.length === 0))
+    throw invalidArgument(`give one of start, sequence, time and last${given.length > 0 ? ", not " : ""}${given.join(" and ")}`);
+  const index = partition === undefined ? ANY_PARTITION : wholeNumber("partition", partition, PARTITION_INDEX_MAX);
+  const at = (origin, value) => ({ origin, values: new Map([[index, value]]) });
+  if (typeof sequence === "object" && sequence !== null) {
+    const entries = sequence instanceof Map ? [...sequence] : Object.entries(sequence);
+    if (partition !== undefined || entries.length === 0)
+      throw invalidArgument("an object of sequences must name at least one partition, and replaces the option partition");
+    const values = new Map(entries.map(([each, value]) => [wholeNumber("partition", Number(each), PARTITION_INDEX_MAX), wholeNumber("sequence", value)]));
+    return { origin: Origin.sequence, values };
+  }
+  if (sequence !== undefined) return at(Origin.sequence, wholeNumber("sequence", sequence));
+  if (time !== undefined) return at(Origin.time, unixMs(time));
+  if (last !== undefined) return at(Origin.last, wholeNumber("last", last));
+  if (start === undefined || start === "earliest" || start === "latest") return at(Origin[start ?? "earliest"], 0);
+  throw invalidArgument(`start must be "earliest" or "latest", not ${String(start)}`);
+}
+
+// ---- queries.js
+// The calls that need wire version 2: listing, describing, retention, positions and reading. One instance serves one call.
+
+const Subject = { TOPIC: 0, GROUP: 1 };
+const Action = { ALTER: 1, PURGE: 2 };
+const READ_WAIT_MS = 1000;
+
+const readName = (result) => decodeText(result.bytes(result.u16()));
+
+const readRows = (result, readRow) => Array.from({ length: result.u16() }, (_, index) => readRow(index));
+
+const readRetention = (result) => ({ maxAgeMs: result.u64(), maxBytes: result.u64(), whenSettled: result.u8() === 1, dropsUnsettled: result.u8() === 1 });
+
+const describeFrame = (subject, name) => new FrameWriter(Op.DESCRIBE, 5 + name.length).u8(subject).u16(name.length).bytes(name).frame;
+
+function withPositions(writer, positions) {
+  writer.u16(positions.size);
+  for (const [partition, sequence] of positions) writer.u16(partition).u64(sequence);
+  return writer.frame;
+}
+
+class Queries {
+  #link;
+  #deadline;
+
+  constructor(link, deadline) {
+    this.#link = link;
+    this.#deadline = deadline;
+  }
+
+  async listTopics() {
+    return (await this.#list(Subject.TOPIC)).map(({ id, name, count }) => ({ name, id, partitionCount: count }));
+  }
+
+  async listGroups() {
+    return (await this.#list(Subject.GROUP)).map(({ id, name, count, topic }) => ({ name, id, topic, memberCount: count }));
+  }
+
+  describeTopic(name) {
+    return this.#ask(describeFrame(Subject.TOPIC, encodeName("topic", name)), (result) => ({
+      name, id: result.u16(), retention: readRetention(result),
+      partitions: readRows(result, (partition) => ({
+        partition, firstSequence: result.u64(), lastSequence: result.u64(), sizeBytes: result.u64(), isAvailable: result.u8() === 1,
+      })),
+    }));
+  }
+
+  async describeGroup(name) {
+    const group = await this.#ask(describeFrame(Subject.GROUP, encodeName("group", name)), (result) => ({
+      name, id: result.u16(), topic: readName(result), memberCount: result.u16(),
+      partitions: readRows(result, (partition) => ({
+        partition, nextSequence: result.u64(), lastSequence: result.u64(), lag: result.u64(), inFlight: result.u64(),
+        owner: result.bytes(8).reduce((id, byte) => (id << 8n) | BigInt(byte), 0n).toString().replace(/^0$/, "") || null,
+      })),
+    }));
+    return { ...group, lag: group.partitions.reduce((sum, { lag }) => sum + lag, 0) };
+  }
+
+  alter(name, policy) {
+    const selected = policy.reduce((bits, value, index) => (value === undefined ? bits : bits | (1 << index)), 0);
+    return this.#manage(name, Action.ALTER, selected, policy, readRetention);
+  }
+
+  purge(name, force) {
+    return this.#manage(name, Action.PURGE, 0, [0, 0, 0, Number(force)], (result) => ({ removed: result.skip(18).u64(), kept: result.u64() }));
+  }
+
+  async locate(name, { origin, values }) {
+    const { id, partitionCount } = await this.#lookUp(encodeName("topic", name));
+    const located = { topicId: id, positions: new Map(), ends: new Map() };
+    const time = origin === Origin.time ? values.get(ANY_PARTITION) : undefined;
+    // A search by time reads the disk, and one request for all partitions might not finish in time.
+    for (const [partition, value] of time === undefined ? values : Array.from({ length: partitionCount }, (_, index) => [index, time])) {
+      const { frame } = new FrameWriter(Op.LOCATE, 15).u16(id).u16(partition).u8(origin).u64(value);
+      for (const [index, sequence, last] of await this.#ask(frame, (result) => readRows(result, () => [result.u16(), result.u64(), result.u64()]))) {
+        located.positions.set(index, sequence);
+        located.ends.set(index, last);
+      }
+    }
+    return located;
+  }
+
+  async seek(topic, group, start) {
+    const name = encodeName("group", group);
+    const { topicId, positions } = await this.locate(topic, start);
+    const writer = new FrameWriter(Op.SEEK, 8 + name.length + 10 * positions.size).u16(name.length).bytes(name).u16(topicId);
+    await this.#ask(withPositions(writer, positions), () => null, { effect: "change" });
+    return Object.fromEntries(positions);
+  }
+
+  read(topicId, positions) {
+    const writer = new FrameWriter(Op.READ, 14 + 10 * positions.size).u16(topicId).u16(0).u32(0).u16(READ_WAIT_MS);
+    return this.#ask(withPositions(writer, positions), (result) => {
+      const expected = new Map(positions);
+      return readRows(result, () => {
+        const partition = result.u16();
+        const sequence = result.u64();
+        if (expected.get(partition) !== sequence) throw new Error("a message is out of order");
+        expected.set(partition, sequence + 1);
+        const isReplayed = (result.skip(16).u16() & 2) !== 0;
+        // The application may keep or transfer a value's buffer, so messages must not share one.
+        const { key, value, headers, timestampMs } = readContent(result, true);
+        return { partition, sequence, isReplayed, content: { key: key.slice(), value: value.slice(), headers: headers.slice(), timestampMs } };
+      });
+    }, { waitMs: READ_WAIT_MS });
+  }
+
+  async #list(subject) {
+    const entries = [];
+    for (;;) {
+      const { hasMore, page } = await this.#ask(new FrameWriter(Op.LIST, 5).u8(subject).u16(entries.at(-1)?.id ?? 0).frame, (result) => ({
+        hasMore: result.u8() === 1,
+        page: readRows(result, () => ({ id: result.u16(), name: readName(result), count: result.u16(), topic: readName(result) })),
+      }));
+      entries.push(...page);
+      if (!hasMore || page.length === 0) return entries;
+    }
+  }
+
+  async #manage(topic, action, selected, [maxAgeMs = 0, maxBytes = 0, whenSettled = 0, dropsUnsettled = 0], read) {
+    const name = encodeName("topic", topic);
+    const { id } = await this.#lookUp(name); // with the id, a retry cannot change a newer topic of the same name
+    const { frame } = new FrameWriter(Op.DECLARE, 26 + name.length).u16(name.length).bytes(name).u16(id).u16(Declare.MANAGE | Declare.LOOKUP)
+      .u8(action).u8(selected).u64(maxAgeMs).u64(maxBytes).u8(whenSettled).u8(dropsUnsettled);
+    return this.#ask(frame, (result) => read(result.skip(7)), { effect: "change" });
+  }
+
+  #lookUp(name) { return this.#ask(declareFrame(name, Declare.LOOKUP), readTopic); }
+
+  #ask(frame, read, traits = {}) { return this.#link.request(frame, read, this.#deadline, { needsVersion2: true, effect: "none", ...traits }); }
+}
+
+// ---- reader.js
+// Reads a topic without a group. It has its own connection, because a waiting READ delays later responses.
+
+const EMPTY_READ_PAUSE_MS = 20; // in case the broker does not wait
+
+class Reader {
+  #settings;
+  #topicId;
+  #ends;
+  #onEnded;
+  #returned;
+  #unread; // the positions of the unfinished partitions, in the order in which the next READ names them
+  #queue = []; // the last comes first
+  #link = null;
+  #fetching = null;
+  #isClosed = false;
+
+  constructor(settings, { topicId, positions, ends }, follows, onEnded) {
+    this.#settings = settings;
+    this.#topicId = topicId;
+    this.#ends = follows ? null : ends;
+    this.#onEnded = onEnded;
+    this.#returned = positions;
+    this.#unread = new Map([...positions].filter(([partition, sequence]) => this.#isWanted(partition, sequence)));
+  }
+
+  get positions() { return Object.fromEntries(this.#returned); }
+
+  [Symbol.asyncIterator]() {
+    return {
+      next: async () => {
+        while (this.#queue.length === 0 && this.#unread.size > 0) await (this.#fetching ??= this.#fetch().finally(() => { this.#fetching = null; }));
+        const message = this.#queue.pop();
+        if (message) this.#returned.set(message.partition, message.sequence + 1);
+        else await this.close();
+        return message ? { value: message, done: false } : { value: undefined, done: true };
+      },
+      return: async () => {
+        await this.close();
+        return { value: undefined, done: true };
+      },
+    };
+  }
+
+  async close() {
+    this.#isClosed = true;
+    this.#queue = [];
+    this.#unread.clear();
+    this.#link?.close();
+    this.#onEnded();
+  }
+
+  #isWanted(partition, sequence) { return sequence <= (this.#ends?.get(partition) ?? Infinity); }
+
+  async #fetch() {
+    const link = (this.#link ??= new Link(this.#settings, { hasDownloads: true, onUp() {}, onDown() {}, onFatal() {} }));
+    const startedAt = now();
+    const frames = await new Queries(link, Infinity).read(this.#topicId, this.#unread).catch(async (error) => {
+      if (this.#isClosed) return [];
+      await this.close();
+      throw error;
+    });
+    if (this.#isClosed) return;
+    for (const { partition, sequence } of frames) {
+      this.#unread.delete(partition); // moving to the back keeps a busy partition from starving the others
+      if (this.#isWanted(partition, sequence + 1)) this.#unread.set(partition, sequence + 1);
+    }
+    this.#queue = frames.filter(({ partition, sequence }) => this.#isWanted(partition, sequence)).map((frame) => new StoredMessage(frame)).reverse();
+    if (this.#unread.size === 0) link.close();
+    else if (frames.length === 0 && now() - startedAt < EMPTY_READ_PAUSE_MS) await link.connection?.pause(EMPTY_READ_PAUSE_MS);
+  }
+}
+
 // ---- client.js
 // The entry point: connecting, topic administration and closing.
 
-const PUBLISH_OPTIONS = ["key"];
+const PUBLISH_OPTIONS = ["key", "headers"];
 
 function nullIfUnknownTopic(error) {
   if (error.name === "UNKNOWN_TOPIC") return null;
@@ -2098,6 +2610,7 @@ class Client {
   #link;
   #producer;
   #consumers = new Set();
+  #readers = new Set();
 
   constructor(settings) {
     this.#settings = settings;
@@ -2121,12 +2634,14 @@ class Client {
   publish(topic, value, options = {}) {
     try {
       warnOfUnknownOptions(this.#settings.warn, "publish", options, PUBLISH_OPTIONS);
-      const { key = "" } = options;
-      return this.#producer.publish(topic, value, key);
+      const { key = "", headers } = options;
+      return this.#producer.publish(topic, value, key, headers);
     } catch (error) {
       return Promise.reject(error);
     }
   }
+
+  async replay(topic, letter) { return this.#producer.replay(topic, letter); }
 
   async flush() {
     const deadline = now() + this.#settings.timeoutMs;
@@ -2161,6 +2676,36 @@ class Client {
     await this.#declare(encodeName("group", name), Declare.DELETE | Declare.GROUP).catch(nullIfUnknownTopic);
   }
 
+  listTopics() { return this.#queries().listTopics(); }
+
+  listGroups() { return this.#queries().listGroups(); }
+
+  async describeTopic(name) { return this.#queries().describeTopic(name); }
+
+  describeGroup(name) { return this.#queries().describeGroup(name); }
+
+  async alterTopic(name, changes) { return this.#queries().alter(name, retentionFields(changes)); }
+
+  async purgeTopic(name, options = {}) {
+    refuseUnknownOptions("purgeTopic", options, ["force"]);
+    return this.#queries().purge(name, strictFlag("force", options.force ?? false));
+  }
+
+  async seekGroup(topic, group, position) {
+    refuseUnknownOptions("seekGroup", position, POSITION_OPTIONS);
+    return this.#queries().seek(topic, group, startPoint(position, true));
+  }
+
+  async read(topic, options = {}) {
+    if (typeof options !== "object" || options === null) throw invalidArgument('read takes its options as an object: write { start: "latest" }');
+    warnOfUnknownOptions(this.#settings.warn, "read", options, [...POSITION_OPTIONS, "follow"]);
+    const located = await this.#queries().locate(topic, startPoint(options, false));
+    if (this.#link.finalError) throw this.#link.finalError;
+    const reader = new Reader(this.#settings, located, Boolean(options.follow), () => this.#readers.delete(reader));
+    this.#readers.add(reader);
+    return reader;
+  }
+
   consume(topic, group, options = {}) {
     const consumer = new Consumer(this.#settings, topic, group, options, () => this.#consumers.delete(consumer));
     this.#consumers.add(consumer);
@@ -2176,8 +2721,11 @@ class Client {
     await this.#producer.flush(deadline);
     this.#producer.abort(error);
     this.#link.close();
+    for (const reader of this.#readers) reader.close();
     await Promise.all([...this.#consumers].map((consumer) => consumer.close({ timeoutMs: 0 }))); // started meanwhile
   }
+
+  #queries() { return new Queries(this.#link, now() + this.#settings.timeoutMs); }
 
   #declare(name, flags, countOrId = 0, deadline = now() + this.#settings.timeoutMs) {
     return this.#link.request(declareFrame(name, flags, countOrId), readTopic, deadline);
@@ -2196,4 +2744,4 @@ async function connect(options = {}) {
   return client;
 }
 
-export { Client, connect, Consumer, MortarError, Message };
+export { Client, connect, Consumer, MortarError, MessageHeaders, Message, StoredMessage, Reader };

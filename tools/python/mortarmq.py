@@ -180,15 +180,187 @@ def deadline_error(what: str, cause: MortarError | None, is_in_doubt: bool = Fal
     return (Unreachable if cause else TimedOut)(CODES["TIMED_OUT"], text, "unknown" if is_in_doubt else "not_executed")
 
 
-# ---- _types.py
-"""The values that calls return."""
-
-from typing import NamedTuple
+# ---- _headers.py
+"""A message's headers, and their encoding."""
 
 
-class Message(NamedTuple):
-    """One delivery of a message. `attempt` is 1 for the first delivery to a group."""
+import re
+import struct
+from typing import Iterable, Iterator, Mapping, Tuple, Union
 
+
+Data = Union[bytes, bytearray, memoryview, str]
+HeadersLike = Union[Mapping[str, Data], Iterable[Tuple[str, Data]]]
+
+_HEADERS_BYTES_MAX = 65536
+_HEADER_NAME_BYTES_MAX = 255
+_FORBIDDEN_IN_NAME = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+
+
+class Headers(Mapping[str, bytes]):
+    """A read-only mapping. A name may repeat: indexing gives its last value, and `pairs` has all headers in order."""
+
+    __slots__ = ("_last", "pairs")
+
+    def __init__(self, pairs: Iterable[tuple[str, bytes]] = ()) -> None:
+        self.pairs = tuple(pairs)
+        self._last = dict(self.pairs)
+
+    def get_all(self, name: str) -> list[bytes]:
+        return [value for each, value in self.pairs if each == name]
+
+    def __getitem__(self, name: str) -> bytes:
+        return self._last[name]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._last)
+
+    def __len__(self) -> int:
+        return len(self._last)
+
+    def __eq__(self, other: object) -> bool:
+        return self.pairs == other.pairs if isinstance(other, Headers) else super().__eq__(other)
+
+    def __hash__(self) -> int:
+        return hash(self.pairs)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return Headers, (self.pairs,)
+
+    def __repr__(self) -> str:
+        return f"Headers({list(self.pairs)})"
+
+
+NO_HEADERS = Headers()
+
+
+def _encode_header(number: int, pair: tuple[str, Data]) -> tuple[bytes, bytes]:
+    if not isinstance(pair, (tuple, list)) or len(pair) != 2:
+        raise TypeError(f"header {number} must be a (name, value) pair")
+    name, value = pair
+    if not isinstance(name, str):
+        raise TypeError(f"the name of header {number} must be a str, not {type(name).__name__}")
+    if forbidden := _FORBIDDEN_IN_NAME.search(name):
+        kind = "a control character" if forbidden[0] < "\ud800" else "a surrogate, which is not UTF-8,"
+        raise refusal("INVALID_HEADERS", f"header {number} has {kind} in its name: {forbidden[0]!r}")
+    if not 1 <= len(encoded := name.encode()) <= _HEADER_NAME_BYTES_MAX:
+        raise refusal("INVALID_HEADERS",
+                      f"the name of header {number} has {len(encoded)} bytes, and must have 1 to {_HEADER_NAME_BYTES_MAX}")
+    try:
+        return encoded, value.encode() if isinstance(value, str) else bytes(memoryview(value))
+    except TypeError:
+        raise TypeError(f"the value of header {name!r} must be bytes or str, not {type(value).__name__}") from None
+
+
+def encode_headers(headers: HeadersLike) -> bytes:
+    if isinstance(headers, (str, bytes)) or not hasattr(headers, "__iter__"):
+        raise TypeError(f"headers must be a mapping or (name, value) pairs, not {type(headers).__name__}")
+    pairs = headers.pairs if isinstance(headers, Headers) else headers.items() if hasattr(headers, "items") else headers
+    parts, size = [], 0
+    for number, pair in enumerate(pairs, 1):
+        name, value = _encode_header(number, pair)
+        if (size := size + 3 + len(name) + len(value)) > _HEADERS_BYTES_MAX:
+            raise refusal("INVALID_HEADERS", f"the headers take {size} bytes up to header {number}, and the limit is {_HEADERS_BYTES_MAX}")
+        parts += [bytes([len(name)]), name, len(value).to_bytes(2, "big"), value]
+    return b"".join(parts)
+
+
+def decode_headers(data: bytes) -> Headers:
+    pairs, offset = [], 0
+    while offset < len(data):
+        name_end = offset + 1 + data[offset]
+        end = name_end + 2 + struct.unpack_from(">H", data, name_end)[0]
+        pairs.append((data[offset + 1:name_end].decode(errors="replace"), data[name_end + 2:end]))
+        offset = end
+    return Headers(pairs) if pairs else NO_HEADERS
+
+
+# ---- _dead_letter.py
+"""The envelope that is the value of a dead letter (docs/file-formats.md)."""
+
+
+import struct
+from typing import Literal, NamedTuple
+
+_ENVELOPE_HEAD = struct.Struct(">4sBB")
+_HOP = struct.Struct(">HHQHIQQB")
+
+
+class Death(NamedTuple):
+    """One dead-lettering: where the message was stored, and how it failed in that group. The times are Unix milliseconds."""
+
+    topic_id: int
+    partition: int
+    sequence: int
+    group_id: int
+    failures: int
+    first_failure_ms: int
+    last_failure_ms: int
+    reason: Literal["failed", "rejected"]
+
+
+class DeadLetter(NamedTuple):
+    """The value that was published, and its deaths from the oldest on."""
+
+    value: bytes
+    deaths: tuple[Death, ...]
+
+    @property
+    def text(self) -> str:
+        """The value decoded as UTF-8."""
+        return self.value.decode()
+
+
+def decode_dead_letter(envelope: bytes) -> DeadLetter:
+    if len(envelope) < _ENVELOPE_HEAD.size or not envelope.startswith(b"MMDL"):
+        raise ValueError("this message is not a dead letter: those are in the topic NAME.dlq")
+    _, version, count = _ENVELOPE_HEAD.unpack_from(envelope)
+    if version != 1:
+        raise ValueError(f"this dead letter has version {version}, and the client knows only version 1")
+    end = _ENVELOPE_HEAD.size + count * _HOP.size
+    hops = list(_HOP.iter_unpack(envelope[_ENVELOPE_HEAD.size:end])) if end <= len(envelope) else []
+    if not hops or any(hop[-1] > 1 for hop in hops):
+        raise ValueError("this dead letter's envelope is malformed")
+    return DeadLetter(envelope[end:], tuple(Death._make((*hop[:-1], "rejected" if hop[-1] else "failed")) for hop in hops))
+
+
+# ---- _messages.py
+"""Messages as the application receives them."""
+
+
+from datetime import datetime, timedelta, timezone
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+
+UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+
+
+class _Content:
+    __slots__ = ()
+
+    if TYPE_CHECKING:
+        @property
+        def value(self) -> bytes: ...
+
+        @property
+        def timestamp_ms(self) -> int | None: ...
+
+    @property
+    def text(self) -> str:
+        """The value decoded as UTF-8."""
+        return self.value.decode()
+
+    @property
+    def timestamp(self) -> datetime | None:
+        """When the message was first stored, in UTC. None from a 0.1.0 broker."""
+        return None if self.timestamp_ms is None else UNIX_EPOCH + timedelta(milliseconds=self.timestamp_ms)
+
+    def dead_letter(self) -> DeadLetter:
+        """Decodes a message of a dead-letter topic. Raises ValueError for any other."""
+        return decode_dead_letter(self.value)
+
+
+class _MessageFields(NamedTuple):
     subscription_id: int
     topic_id: int
     partition: int
@@ -202,10 +374,13 @@ class Message(NamedTuple):
     key: bytes
     value: bytes
 
-    @property
-    def text(self) -> str:
-        """The value decoded as UTF-8."""
-        return self.value.decode()
+
+class Message(_MessageFields, _Content):
+    """One delivery of a message. `attempt` is 1 for the first delivery to a group."""
+
+    # These are not fields of the tuple, because programs unpack its twelve.
+    headers: Headers = NO_HEADERS
+    timestamp_ms: int | None = None
 
     @property
     def is_last_attempt(self) -> bool:
@@ -216,6 +391,34 @@ class Message(NamedTuple):
     def is_replayed(self) -> bool:
         """The message was a dead letter and has been replayed."""
         return bool(self.flags & 2)
+
+    def _replace(self, **fields: Any) -> Message:
+        message = super()._replace(**fields)
+        vars(message).update(vars(self))
+        return message
+
+
+class _StoredFields(NamedTuple):
+    partition: int
+    sequence: int
+    key: bytes
+    value: bytes
+    headers: Headers
+    timestamp_ms: int
+    is_replayed: bool
+
+
+class StoredMessage(_StoredFields, _Content):
+    """A message that was read without a group. There is nothing to acknowledge."""
+
+    __slots__ = ()
+
+
+# ---- _types.py
+"""The values that calls return."""
+
+
+from typing import NamedTuple
 
 
 class Receipt(NamedTuple):
@@ -233,8 +436,77 @@ class TopicInfo(NamedTuple):
     existed: bool
 
 
+class TopicSummary(NamedTuple):
+    name: str
+    topic_id: int
+    partition_count: int
+
+
+class GroupSummary(NamedTuple):
+    name: str
+    group_id: int
+    topic: str
+    member_count: int
+
+
+class Retention(NamedTuple):
+    """`max_age` is in seconds. A limit of 0 means none."""
+
+    max_age: float
+    max_bytes: int
+    when_settled: bool
+    drops_unsettled: bool
+
+
+class TopicPartition(NamedTuple):
+    """An empty partition has first_sequence = last_sequence + 1."""
+
+    partition: int
+    first_sequence: int
+    last_sequence: int
+    size_bytes: int
+    is_available: bool
+
+
+class TopicDescription(NamedTuple):
+    name: str
+    topic_id: int
+    retention: Retention
+    partitions: list[TopicPartition]
+
+
+class GroupPartition(NamedTuple):
+    """`next_sequence` is the first unsettled message, `lag` the number of those, and `owner` a member's id."""
+
+    partition: int
+    next_sequence: int
+    last_sequence: int
+    lag: int
+    in_flight: int
+    owner: int | None
+
+
+class GroupDescription(NamedTuple):
+    name: str
+    group_id: int
+    topic: str
+    member_count: int
+    partitions: list[GroupPartition]
+
+    @property
+    def lag(self) -> int:
+        return sum(partition.lag for partition in self.partitions)
+
+
+class PurgeResult(NamedTuple):
+    """`kept` counts the messages that a group still needs."""
+
+    removed: int
+    kept: int
+
+
 # ---- _wire.py
-"""Encodes requests and decodes responses of wire protocol version 1 (docs/protocol.md)."""
+"""Encodes requests and decodes responses of the wire protocol (docs/protocol.md). Those of queries are in _calls.py."""
 
 
 import functools
@@ -243,7 +515,10 @@ from typing import NamedTuple
 
 
 CONNECT, DECLARE, PUB, SUB, ACK, NACK, PING, ERR, OK, MSG, PULL, HEARTBEAT, NOTICE, CONTROL_ACK = range(1, 15)
-DECLARE_CREATE, DECLARE_DELETE, DECLARE_LOOKUP, DECLARE_GROUP = 0, 1, 2, 4
+LIST, DESCRIBE, LOCATE, READ, SEEK = range(16, 21)
+WIRE_VERSION = 2
+DECLARE_CREATE, DECLARE_DELETE, DECLARE_LOOKUP, DECLARE_GROUP, DECLARE_MANAGE = 0, 1, 2, 4, 8
+ANY_PARTITION = 0xFFFF
 NACK_REASONS = {"retry": 0, "reject": 1, "requeue": 2}
 START_POLICIES = {"earliest": 0, "latest": 1}
 FRAME_BYTES_MAX = 16 << 20
@@ -254,11 +529,13 @@ NAME_BYTES_MAX = 255
 PARTITIONS_MAX = 1024
 FRAME_HEAD = struct.Struct(">IB")
 
-_SUB_RENEW = _ACK_PROGRESS = _NOTICE_REVOKE = 1
+_SUB_RENEW = _ACK_PROGRESS = _NOTICE_REVOKE = _PUB_REPLAY = 1
+_PUB_PROPERTIES, _SUB_PROPERTIES, _MSG_PROPERTIES = 2, 2, 4
 # The widest window that every message fits in. Each PULL limits what is prefetched.
 _CREDIT_COUNT, _CREDIT_BYTES = 0xFFFF, 32 << 20
 _PUB_HEAD = struct.Struct(">IBHHQQHH")
-_MSG_HEAD = struct.Struct(">HHHQQHQQQHH")
+_MSG_HEAD = struct.Struct(">HHHQQHQQQH")
+_PROPERTIES_HEAD = struct.Struct(">QI")
 
 
 class Subscription(NamedTuple):
@@ -267,6 +544,14 @@ class Subscription(NamedTuple):
     identity: bytes  # what PULL and HEARTBEAT start with
     lease: float | None
     revoke_wait: float | None
+
+
+class Extras(NamedTuple):
+    """What a publish has besides its key and value."""
+
+    headers: bytes
+    timestamp_ms: int = 0
+    is_replay: bool = False
 
 
 class Notice(NamedTuple):
@@ -279,26 +564,33 @@ def encode_frame(op: int, payload: bytes = b"") -> bytes:
     return FRAME_HEAD.pack(1 + len(payload), op) + payload
 
 
-def _sized(data: bytes) -> bytes:
+def sized(data: bytes) -> bytes:
     return struct.pack(">H", len(data)) + data
 
 
-def encode_connect(token: bytes) -> bytes:
-    return encode_frame(CONNECT, struct.pack(">BH", 1, 0) + _sized(token) + bytes(4))
+def encode_connect(version: int, token: bytes) -> bytes:
+    return encode_frame(CONNECT, struct.pack(">BH", version, 0) + sized(token) + bytes(4))
 
 
-def encode_declare(name: str, flags: int, count_or_id: int = 0) -> bytes:
-    return encode_frame(DECLARE, _sized(name.encode()) + struct.pack(">HH", count_or_id, flags))
+def encode_declare(name: str, flags: int, count_or_id: int = 0, tail: bytes = b"") -> bytes:
+    return encode_frame(DECLARE, sized(name.encode()) + struct.pack(">HH", count_or_id, flags) + tail)
 
 
-def encode_pub(topic_id: int, partition: int, producer_id: int, producer_seq: int, key: bytes, value: bytes) -> bytes:
-    head = _PUB_HEAD.pack(29 + len(key) + len(value), PUB, topic_id, partition, producer_id, producer_seq, 0, len(key))
-    return b"".join((head, key, len(value).to_bytes(4, "big"), value))
+def encode_pub(topic_id: int, partition: int, producer_id: int, producer_seq: int, key: bytes, value: bytes, extras: Extras | None,
+               version: int) -> bytes:
+    flags, tail = 0, b""
+    if extras:
+        flags = _PUB_REPLAY if extras.is_replay else 0
+        if version > 1:
+            flags, tail = flags | _PUB_PROPERTIES, _PROPERTIES_HEAD.pack(extras.timestamp_ms, len(extras.headers)) + extras.headers
+    head = _PUB_HEAD.pack(29 + len(key) + len(value) + len(tail), PUB, topic_id, partition, producer_id, producer_seq, flags, len(key))
+    return b"".join((head, key, len(value).to_bytes(4, "big"), value, tail))
 
 
-def encode_sub(group: str, topic_id: int, start: str) -> bytes:
-    fields = struct.pack(">HHBHIH", topic_id, 0xFFFF, START_POLICIES[start], _CREDIT_COUNT, _CREDIT_BYTES, _SUB_RENEW)
-    return encode_frame(SUB, _sized(group.encode()) + fields)
+def encode_sub(group: str, topic_id: int, start: str, version: int) -> bytes:
+    flags = _SUB_RENEW | (_SUB_PROPERTIES if version > 1 else 0)
+    fields = struct.pack(">HHBHIH", topic_id, ANY_PARTITION, START_POLICIES[start], _CREDIT_COUNT, _CREDIT_BYTES, flags)
+    return encode_frame(SUB, sized(group.encode()) + fields)
 
 
 def encode_pull(subscription: Subscription, count: int, size: int, wait: float) -> bytes:
@@ -336,11 +628,28 @@ def decode_subscription(result: bytes) -> Subscription:
     return Subscription(result[:18], lease_ms / 1000, revoke_wait_ms / 1000)
 
 
+def decode_content(data: bytes, offset: int, has_properties: bool) -> tuple[bytes, bytes, Headers, int, int]:
+    """Returns the key, the value, the headers, the timestamp, and the offset after them."""
+    key_end = offset + 2 + struct.unpack_from(">H", data, offset)[0]
+    end = value_end = key_end + 4 + struct.unpack_from(">I", data, key_end)[0]
+    headers, timestamp_ms = NO_HEADERS, 0
+    if has_properties:
+        timestamp_ms, size = _PROPERTIES_HEAD.unpack_from(data, value_end)
+        end += _PROPERTIES_HEAD.size + size
+        if size:
+            headers = decode_headers(data[end - size:end])
+    if end > len(data):
+        raise struct.error("a message is truncated")
+    return data[offset + 2:key_end], data[key_end + 4:value_end], headers, timestamp_ms, end
+
+
 def decode_message(payload: bytes) -> Message:
-    *fields, key_length = _MSG_HEAD.unpack_from(payload)
-    key_end = _MSG_HEAD.size + key_length
-    value_length, = struct.unpack_from(">I", payload, key_end)
-    return Message._make((*fields, payload[_MSG_HEAD.size:key_end], payload[key_end + 4:key_end + 4 + value_length]))
+    *fields, flags = _MSG_HEAD.unpack_from(payload)
+    key, value, headers, timestamp_ms, _ = decode_content(payload, _MSG_HEAD.size, bool(flags & _MSG_PROPERTIES))
+    message = Message._make((*fields, flags & ~_MSG_PROPERTIES, key, value))
+    if flags & _MSG_PROPERTIES:
+        message.headers, message.timestamp_ms = headers, timestamp_ms
+    return message
 
 
 def decode_notice(payload: bytes) -> Notice:
@@ -363,10 +672,11 @@ def hash_key(key: bytes) -> int:
 
 import math
 import time
-from typing import Collection, Union
+from datetime import timedelta
+from typing import Collection
 
 
-Data = Union[bytes, bytearray, memoryview, str]
+U64_MAX = (1 << 64) - 1
 
 
 def to_bytes(what: str, data: Data, size_max: int) -> bytes:
@@ -416,6 +726,23 @@ def check_count(what: str, count: int, least: int, most: float = math.inf) -> in
     return count
 
 
+def check_flag(what: str, flag: bool) -> bool:
+    """For a flag that removes messages, where the str "false" must not count as true."""
+    if not isinstance(flag, bool):
+        raise TypeError(f"{what} must be True or False, not {type(flag).__name__}")
+    return flag
+
+
+def age_ms(age: float | timedelta) -> int:
+    """A very short age becomes 1, because 0 means no limit."""
+    seconds = age.total_seconds() if isinstance(age, timedelta) else age
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
+        raise TypeError(f"max_age must be seconds or a timedelta, not {type(age).__name__}")
+    if not 0 <= seconds <= U64_MAX // 2000:
+        raise ValueError(f"max_age must be a positive, finite number of seconds, or 0 for no limit, not {seconds}")
+    return max(round(seconds * 1000), int(seconds > 0))
+
+
 def check_choice(what: str, choice: str, choices: Collection[str]) -> str:
     if choice not in choices:
         raise ValueError(f"{what} must be one of {', '.join(map(repr, choices))}, not {choice!r}")
@@ -429,6 +756,63 @@ def check_message(message: Message) -> Message:
     if not all(isinstance(field, int) and 0 <= field < limit for field, limit in zip(message, limits)):
         raise ValueError("this Message was not received from a broker")
     return message
+
+
+# ---- _assignment.py
+"""Which changes of a member's partitions the application's rebalance callbacks have yet to see."""
+
+
+from typing import NamedTuple
+
+
+class Change(NamedTuple):
+    is_revoke: bool
+    partitions: list[int]
+
+
+class Assignment:
+    def __init__(self, is_observed: bool) -> None:
+        self._is_observed = is_observed
+        self._owned: set[int] = set()
+        self._known: set[int] = set()  # what the application has been told that it owns
+        self._lost: set[int] = set()  # of those, the ones that it has not released, even if they have come back
+        self._running: Change | None = None
+
+    @property
+    def is_reported(self) -> bool:
+        return not (self._running or self._lost or self._owned != self._known)
+
+    def awaits_release(self, partition: int) -> bool:
+        return partition in self._lost
+
+    def assign(self, partition: int) -> None:
+        if self._is_observed:
+            self._owned.add(partition)
+
+    def revoke(self, partition: int) -> None:
+        self._owned.discard(partition)
+        if partition in self._known:
+            self._lost.add(partition)
+
+    def revoke_all(self) -> None:
+        self._owned.clear()
+        self._lost |= self._known
+
+    def begin(self) -> Change | None:
+        """The next change to report, unless one is being reported."""
+        if self._running or self.is_reported:
+            return None
+        self._running = Change(bool(self._lost), sorted(self._lost or self._owned - self._known))
+        self._known.update(self._running.partitions)
+        return self._running
+
+    def end(self, change: Change, was_reported: bool) -> None:
+        if change is not self._running:
+            return
+        self._running = None
+        if change.is_revoke == was_reported:  # they were released, or the application never learned of them
+            self._known.difference_update(change.partitions)
+            self._lost.difference_update(change.partitions)
 
 
 # ---- _loop.py
@@ -803,6 +1187,7 @@ class Link:
     def __init__(self, loop: Loop, cluster: Cluster, owner: LinkOwner) -> None:
         self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
         self.is_up = False
+        self.version = WIRE_VERSION  # of the current connection or attempt
         self.session = 0  # counts the connections
         self.failure: MortarError | None = None  # the latest, until a leader serves a request again
         self._dialer: Dialer | None = None
@@ -837,6 +1222,16 @@ class Link:
         self._unanswered.append((frame[4], start, end, handler, context))
         self._output += frame
 
+    def refuse_in_turn(self, feature: str, handler: ResponseHandler, context: Any) -> None:
+        """In place of a request that version 1 lacks. A lookup takes its turn, so that the refusal comes in order and from the leader."""
+        def on_response(_context: Any, response: Response) -> None:
+            if isinstance(response, bytes) or response.name == "UNKNOWN_TOPIC":
+                handler(context, refusal("UPGRADE_REQUIRED", f"the broker at {self._route.address} runs a release without {feature}"))
+            else:
+                handler(context, type(response)(response.code, response.text, "not_executed"))
+
+        self.send(encode_declare("leader", DECLARE_LOOKUP), on_response)
+
     def tick(self, is_needed: bool) -> None:
         """Connects if needed, and keeps an existing connection alive."""
         if self._socket:
@@ -868,7 +1263,7 @@ class Link:
     def _on_connected(self, connection: socket.socket) -> None:
         self._dialer, self._socket = None, connection
         self._loop.watch(connection, selectors.EVENT_READ, self._on_ready)
-        self.send(encode_connect(self._cluster.token), self._on_greeted)
+        self.send(encode_connect(self.version, self._cluster.token), self._on_greeted)
 
     def _on_greeted(self, _context: Any, response: Response) -> None:
         if isinstance(response, bytes):
@@ -988,7 +1383,12 @@ class Link:
         self._drop(ConnectionLost(CODES["CONNECTION_CLOSED"], f"{self._route.address}: {reason}"), None, was_silent)
 
     def _drop(self, error: MortarError, response: str | None, was_silent: bool = False, is_fatal: bool = False) -> None:
-        now = self._loop.now
+        if error.name == "UNSUPPORTED_VERSION" and self.version > 1:
+            self.version = 1
+            self._disconnect(describe(error))
+            self._loop.tick_again()
+            return
+        now, self.version = self._loop.now, WIRE_VERSION  # the next node may be newer
         self.failure, self._down_since = error, min(self._down_since, now)
         if not self._is_outage_reported and now - self._down_since >= _REPORT_OUTAGE_SECONDS:
             self._is_outage_reported = True
@@ -1014,19 +1414,30 @@ class Link:
 
 
 # ---- _admin.py
-"""Administrative calls: each is a DECLARE that is resent until the leader has judged it or its deadline passes."""
+"""Runs administrative calls and queries. Each request of a call is resent until the leader has judged it or the deadline passes."""
 
 
+import struct
+from typing import Any, Generator, Literal, NamedTuple, TypeVar
+
+
+
+class Request(NamedTuple):
+    frame: bytes
+    effect: Literal["none", "create", "delete", "change"] = "none"
+    needs_version_2: bool = False
+
+
+_Result = TypeVar("_Result")
+Steps = Generator[Request, bytes, _Result]  # yields each request, and is sent its result
 
 
 class Call:
     """A deadline of None allows one attempt, however long it takes."""
 
-    def __init__(self, what: str, name: str, flags: int, partition_count: int, deadline: float | None, promise: Promise) -> None:
-        self.what, self.name, self.flags, self.deadline, self.promise = what, name, flags, deadline, promise
-        # A deletion names the id that a lookup returned, so that a resend cannot delete a newer topic of the same name.
-        self.needs_id = bool(flags & DECLARE_DELETE)
-        self.count_or_id = partition_count
+    def __init__(self, what: str, steps: Steps[Any], deadline: float | None, promise: Promise) -> None:
+        self.what, self.steps, self.deadline, self.promise = what, steps, deadline, promise
+        self.request = next(steps)
         self.is_sent = self.is_in_doubt = False
         self.failures, self.retry_at = 0, 0.0
         self.refusal: MortarError | None = None
@@ -1042,9 +1453,11 @@ class Admin:
             if call.deadline is not None and self._loop.is_due(call.deadline):
                 self._time_out(call, self._link.failure or call.refusal)
             elif self._link.is_up and not call.is_sent and self._loop.is_due(call.retry_at):
-                flags = call.flags ^ DECLARE_DELETE | DECLARE_LOOKUP if call.needs_id else call.flags
                 call.is_sent = True
-                self._link.send(encode_declare(call.name, flags, call.count_or_id), self._on_response, call)
+                if call.request.needs_version_2 and self._link.version == 1:
+                    self._link.refuse_in_turn("this call", self._on_response, call)
+                else:
+                    self._link.send(call.request.frame, self._on_response, call)
 
     def on_down(self, error: MortarError) -> None:
         for call in [call for call in self.calls if call.deadline is None]:
@@ -1059,28 +1472,34 @@ class Admin:
             return
         call.is_sent = False
         if isinstance(response, bytes):
-            topic = decode_topic(response)
-            if call.needs_id:
-                call.needs_id, call.count_or_id, call.is_in_doubt = False, topic.topic_id, False
-            else:
-                self.calls.remove(call)
-                call.promise.set_result(topic._replace(existed=True) if call.flags else topic)
+            self._advance(call, response)
             return
         call.is_in_doubt |= response.outcome == "unknown"
         if not isinstance(response, Refused):
             return
-        if response.name == "UNKNOWN_TOPIC" and self._may_have_run(call):
-            self.calls.remove(call)  # an earlier attempt deleted it
-            call.promise.set_result(None)
+        if response.name == "UNKNOWN_TOPIC" and call.request.effect == "delete" and call.is_in_doubt:
+            self._advance(call, b"")  # an earlier attempt deleted it
         elif response.code in SEND_AGAIN and call.deadline is not None:
             call.failures += 1
             call.refusal, call.retry_at = response, self._loop.now + retry_pause(call.failures)
         else:
-            self._fail(call, final_error(call.what, response, self._may_have_run(call) and response.outcome != "refused"))
+            # A group that refuses a seek may have got its members after an earlier attempt moved it.
+            is_decided = response.outcome == "refused" and call.request.effect != "change"
+            self._fail(call, final_error(call.what, response, self._may_have_run(call) and not is_decided))
+
+    def _advance(self, call: Call, result: bytes) -> None:
+        try:
+            call.request = call.steps.send(result)
+            call.is_in_doubt, call.failures, call.refusal = False, 0, None
+        except StopIteration as end:
+            self.calls.remove(call)
+            call.promise.set_result(end.value)
+        except struct.error as error:
+            self._fail(call, MortarError(CODES["MALFORMED_PAYLOAD"], f"cannot {call.what}: the response is malformed ({error})", "unknown"))
 
     @staticmethod
     def _may_have_run(call: Call) -> bool:
-        return (call.is_sent or call.is_in_doubt) and not call.needs_id and not call.flags & DECLARE_LOOKUP
+        return (call.is_sent or call.is_in_doubt) and call.request.effect != "none"
 
     def _time_out(self, call: Call, cause: MortarError | None) -> None:
         self._fail(call, deadline_error(call.what, cause, self._may_have_run(call)))
@@ -1106,11 +1525,13 @@ from collections import deque
 class Entry:
     """One published message. A deadline of None allows one attempt, however long it takes."""
 
-    __slots__ = ("cause", "deadline", "is_in_doubt", "is_in_flight", "key", "number", "promise", "room", "seq", "size", "topic", "value")
+    __slots__ = (
+        "cause", "deadline", "extras", "is_in_doubt", "is_in_flight", "key", "number", "promise", "room", "seq", "size", "topic", "value",
+    )
 
-    def __init__(self, topic: str, key: bytes, value: bytes, deadline: float | None, promise: Promise) -> None:
-        self.topic, self.key, self.value, self.deadline = topic, key, value, deadline
-        self.size = len(key) + len(value)
+    def __init__(self, topic: str, key: bytes, value: bytes, extras: Extras | None, deadline: float | None, promise: Promise) -> None:
+        self.topic, self.key, self.value, self.extras, self.deadline = topic, key, value, extras, deadline
+        self.size = len(key) + len(value) + (len(extras.headers) if extras else 0)
         self.promise: Promise | None = promise  # None once the application has its result
         self.room: Promise | None = None  # set while the caller waits for room
         self.number = 0  # orders the calls
@@ -1164,7 +1585,7 @@ class Buffer:
 
     def release(self, entry: Entry, result: Receipt | MortarError) -> None:
         """The entry will not be sent again."""
-        entry.key = entry.value = b""
+        entry.key, entry.value, entry.extras = b"", b"", None
         self._released_count += 1
         self._released_bytes += entry.size
         self.report(entry, result)
@@ -1186,6 +1607,211 @@ class Buffer:
         self._waiting_count -= 1
         self._waiting_bytes -= entry.size
         room.set_result(None)
+
+
+# ---- _start.py
+"""Where a reader starts, or where a group is moved to."""
+
+
+from datetime import datetime, timedelta
+from typing import Mapping, NamedTuple, Union
+
+
+Sequences = Union[int, Mapping[int, int]]
+Moment = Union[datetime, float]
+_YEAR_10000 = 253402300800
+
+
+class StartPoint(NamedTuple):
+    origin: str
+    values: dict[int, int]  # by partition, which may be ANY_PARTITION
+
+
+def _unix_ms(moment: Moment) -> int:
+    if isinstance(moment, datetime):
+        return max(((moment if moment.tzinfo else moment.astimezone()) - UNIX_EPOCH) // timedelta(milliseconds=1), 0)
+    if isinstance(moment, bool) or not isinstance(moment, (int, float)):
+        raise TypeError(f"time must be a datetime or Unix seconds, not {type(moment).__name__}")
+    if not 0 <= moment < _YEAR_10000:
+        raise ValueError(f"time must be Unix seconds (not milliseconds) from 0 to {_YEAR_10000}, not {moment}")
+    return round(moment * 1e6) // 1000
+
+
+def _check_partition(partition: int) -> int:
+    return check_count("partition", partition, 0, PARTITIONS_MAX - 1)
+
+
+def start_point(start: str | None, sequence: Sequences | None, time: Moment | None, last: int | None, partition: int | None,
+                default: str | None = None) -> StartPoint:
+    given = [name for name, value in (("start", start), ("sequence", sequence), ("time", time), ("last", last)) if value is not None]
+    if len(given) > 1 or not (given or default):
+        raise ValueError(f"give one of start, sequence, time and last{', not ' if given else ''}{' and '.join(given)}")
+    index = ANY_PARTITION if partition is None else _check_partition(partition)
+    if isinstance(sequence, Mapping):
+        if partition is not None or not sequence:
+            raise ValueError("a mapping of sequences must name at least one partition, and replaces the argument partition")
+        values = {_check_partition(each): check_count("sequence", value, 0, U64_MAX) for each, value in sequence.items()}
+        return StartPoint("sequence", values)
+    if sequence is not None:
+        return StartPoint("sequence", {index: check_count("sequence", sequence, 0, U64_MAX)})
+    if time is not None:
+        return StartPoint("time", {index: _unix_ms(time)})
+    if last is not None:
+        return StartPoint("last", {index: check_count("last", last, 0, U64_MAX)})
+    return StartPoint(check_choice("start", str(default) if start is None else start, START_POLICIES), {index: 0})
+
+
+# ---- _calls.py
+"""The requests of each administrative call and query, and the decoding of their results."""
+
+
+import struct
+from typing import Any, NamedTuple
+
+
+_SUBJECT_TOPIC, _SUBJECT_GROUP = 0, 1
+_ALTER, _PURGE = 1, 2
+_ORIGINS = {"earliest": 0, "latest": 1, "sequence": 2, "time": 3, "last": 4}
+_READ_WAIT_MS = 1000
+_NO_FLAGS = bytes(2)
+_STORED_HEAD = struct.Struct(">HQ16xH")
+
+
+class Located(NamedTuple):
+    """By partition, the next sequence to read and the last one that is stored."""
+
+    topic_id: int
+    positions: dict[int, int]
+    ends: dict[int, int]
+
+
+class _Fields:
+    def __init__(self, result: bytes) -> None:
+        self._result, self._offset = result, 0
+
+    def take(self, layout: str) -> tuple[Any, ...]:
+        fields = struct.unpack_from(">" + layout, self._result, self._offset)
+        self._offset += struct.calcsize(">" + layout)
+        return fields
+
+    def count(self) -> int:
+        return int(self.take("H")[0])
+
+    def name(self) -> str:
+        return str(self.take(f"{self.count()}s")[0], errors="replace")
+
+    def rows(self, layout: str) -> list[tuple[Any, ...]]:
+        return [self.take(layout) for _ in range(self.count())]
+
+    def retention(self) -> Retention:
+        max_age_ms, *others = self.take("QQ??")
+        return Retention(max_age_ms / 1000, *others)
+
+
+def _query(op: int, payload: bytes) -> Request:
+    return Request(encode_frame(op, payload + _NO_FLAGS), "change" if op == SEEK else "none", needs_version_2=True)
+
+
+def _encode_positions(positions: dict[int, int]) -> bytes:
+    return struct.pack(">H", len(positions)) + b"".join(struct.pack(">HQ", *position) for position in positions.items())
+
+
+def lookup_steps(name: str, flags: int = 0) -> Steps[TopicInfo]:
+    return decode_topic((yield Request(encode_declare(name, flags | DECLARE_LOOKUP))))._replace(existed=True)
+
+
+def create_steps(name: str, partitions: int) -> Steps[TopicInfo]:
+    return decode_topic((yield Request(encode_declare(name, DECLARE_CREATE, partitions), "create")))
+
+
+def delete_steps(name: str, flags: int) -> Steps[None]:
+    # With the id, a resend cannot delete a newer topic or group of the same name.
+    found = yield from lookup_steps(name, flags)
+    yield Request(encode_declare(name, flags | DECLARE_DELETE, found.topic_id), "delete")
+
+
+def _manage_steps(name: str, action: int, selected: int, policy: list[int]) -> Steps[_Fields]:
+    topic = yield from lookup_steps(name)
+    frame = encode_declare(name, DECLARE_MANAGE | DECLARE_LOOKUP, topic.topic_id, struct.pack(">BBQQBB", action, selected, *policy))
+    fields = _Fields((yield Request(frame, "change", needs_version_2=True)))
+    fields.take("HHBH")
+    return fields
+
+
+def alter_steps(name: str, policy: list[int | None]) -> Steps[Retention]:
+    """`policy` has the fields of the request in order, with None for those that stay."""
+    selected = sum(1 << index for index, value in enumerate(policy) if value is not None)
+    return (yield from _manage_steps(name, _ALTER, selected, [value or 0 for value in policy])).retention()
+
+
+def purge_steps(name: str, force: bool) -> Steps[PurgeResult]:
+    fields = yield from _manage_steps(name, _PURGE, 0, [0, 0, 0, force])
+    fields.retention()
+    return PurgeResult(*fields.take("QQ"))
+
+
+def _list_steps(subject: int) -> Steps[list[tuple[int, str, int, str]]]:
+    entries: list[tuple[int, str, int, str]] = []
+    while True:
+        fields = _Fields((yield _query(LIST, struct.pack(">BH", subject, entries[-1][0] if entries else 0))))
+        has_more, count = fields.take("?H")
+        entries += [(fields.count(), fields.name(), fields.count(), fields.name()) for _ in range(count)]
+        if not (has_more and count):
+            return entries
+
+
+def list_topics_steps() -> Steps[list[TopicSummary]]:
+    entries = yield from _list_steps(_SUBJECT_TOPIC)
+    return [TopicSummary(name, topic_id, count) for topic_id, name, count, _ in entries]
+
+
+def list_groups_steps() -> Steps[list[GroupSummary]]:
+    entries = yield from _list_steps(_SUBJECT_GROUP)
+    return [GroupSummary(name, group_id, topic, count) for group_id, name, count, topic in entries]
+
+
+def describe_topic_steps(name: str) -> Steps[TopicDescription]:
+    fields = _Fields((yield _query(DESCRIBE, bytes([_SUBJECT_TOPIC]) + sized(name.encode()))))
+    return TopicDescription(name, fields.count(), fields.retention(),
+                            [TopicPartition(index, *row) for index, row in enumerate(fields.rows("QQQ?"))])
+
+
+def describe_group_steps(name: str) -> Steps[GroupDescription]:
+    fields = _Fields((yield _query(DESCRIBE, bytes([_SUBJECT_GROUP]) + sized(name.encode()))))
+    return GroupDescription(name, fields.count(), fields.name(), fields.count(),
+                            [GroupPartition._make((index, *row[:-1], row[-1] or None)) for index, row in enumerate(fields.rows("QQQQQ"))])
+
+
+def locate_steps(name: str, start: StartPoint) -> Steps[Located]:
+    topic = yield from lookup_steps(name)
+    values, located = start.values, Located(topic.topic_id, {}, {})
+    if start.origin == "time" and ANY_PARTITION in values:
+        # A search by time reads the disk, and one request for all partitions might not finish in time.
+        values = dict.fromkeys(range(topic.partition_count), values[ANY_PARTITION])
+    for partition, value in values.items():
+        result = yield _query(LOCATE, struct.pack(">HHBQ", topic.topic_id, partition, _ORIGINS[start.origin], value))
+        for index, sequence, last in _Fields(result).rows("HQQ"):
+            located.positions[index], located.ends[index] = sequence, last
+    return located
+
+
+def seek_steps(topic: str, group: str, start: StartPoint) -> Steps[dict[int, int]]:
+    topic_id, positions, _ = yield from locate_steps(topic, start)
+    yield _query(SEEK, sized(group.encode()) + struct.pack(">H", topic_id) + _encode_positions(positions))
+    return positions
+
+
+def read_steps(topic_id: int, positions: dict[int, int]) -> Steps[list[StoredMessage]]:
+    result = yield _query(READ, struct.pack(">HHIH", topic_id, 0, 0, _READ_WAIT_MS) + _encode_positions(positions))
+    messages, offset, expected = [], 2, dict(positions)
+    for _ in range(_Fields(result).count()):
+        partition, sequence, flags = _STORED_HEAD.unpack_from(result, offset)
+        if expected.get(partition) != sequence:
+            raise struct.error("a message is out of order")
+        expected[partition] += 1
+        key, value, headers, timestamp_ms, offset = decode_content(result, offset + _STORED_HEAD.size, has_properties=True)
+        messages.append(StoredMessage(partition, sequence, key, value, headers, timestamp_ms, bool(flags & 2)))
+    return messages
 
 
 # ---- _futures.py
@@ -1545,6 +2171,7 @@ class GroupOptions(NamedTuple):
     rebalance_timeout: float
     # For Client.receive: the member acts only for a waiting receive and the message that each thread received last.
     is_on_demand: bool = False
+    reports_changes: bool = False
 
 
 class Membership:
@@ -1553,6 +2180,7 @@ class Membership:
         self._loop, self._options, self._on_trouble = loop, options, on_trouble
         self.link = Link(loop, cluster, self)
         self.holdings, self.settler = Holdings(), Settler(loop, self.link)
+        self.assignment = Assignment(options.reports_changes)
         self.subscription: Subscription | None = None
         self.has_reached_leader = self._has_joined = False
         self.joined_at = self.pulled_at = -math.inf  # pulled_at: when the latest PULL ended
@@ -1621,7 +2249,9 @@ class Membership:
             wait = min(self._options.rebalance_timeout, limit - _REVOKE_MARGIN_SECONDS if limit else _REVOKE_GRACE_SECONDS)
             self._revoked[notice.partition] = notice, self._loop.now + wait
             self.holdings.drop(notice.partition, in_hand_too=False)
+            self.assignment.revoke(notice.partition)
         else:
+            self.assignment.assign(notice.partition)
             self.link.send(notice.confirmation)
 
     def on_down(self, error: MortarError, is_fatal: bool) -> None:
@@ -1635,6 +2265,7 @@ class Membership:
         self.is_leaving = self._is_joining = self._is_pulling = False
         self._retry_at = 0.0
         self._revoked.clear()
+        self.assignment.revoke_all()
         self.holdings.clear()
         self.settler.on_down()
 
@@ -1655,7 +2286,7 @@ class Membership:
         if self._revoked:
             busy = {partition for partition, _ in self.holdings.held} | {each.message.partition for each in self.settler.pending}
             for partition, (_, deadline) in list(self._revoked.items()):
-                if partition not in busy or self._loop.is_due(deadline):
+                if not (partition in busy or self.assignment.awaits_release(partition)) or self._loop.is_due(deadline):
                     self._give_back(partition)
 
     def _give_back(self, partition: int) -> None:
@@ -1665,7 +2296,8 @@ class Membership:
     def _on_looked_up(self, _context: Any, response: Response) -> None:
         if isinstance(response, bytes):
             self.has_reached_leader = True
-            self.link.send(encode_sub(self._options.group, decode_topic(response).topic_id, self._options.start), self._on_subscribed)
+            frame = encode_sub(self._options.group, decode_topic(response).topic_id, self._options.start, self.link.version)
+            self.link.send(frame, self._on_subscribed)
         else:
             self._on_join_failed(response)
 
@@ -1729,11 +2361,12 @@ _HANDLER_POLL_SECONDS = 0.05  # nothing reports that a thread has ended
 
 
 class Receiver:
-    """A waiting receive. Its promise gets a message, or None at the deadline."""
+    """A waiting receive. Its promise gets a message, a change of partitions, or None at the deadline."""
 
     def __init__(self, taker: Taker, deadline: float, promise: Promise) -> None:
         self.taker, self.deadline, self.promise = taker, deadline, promise
         self.delivery: Delivery | None = None
+        self.change: Change | None = None
         # For Client.receive, whose None means that the leader had no message for this long.
         self.quiet_seconds: float | None = None
         self.leader_deadline: float | None = math.inf  # for reaching a leader the first time; None allows one attempt
@@ -1773,8 +2406,13 @@ class Member:
         """The caller was interrupted or cancelled, and does not take its message."""
         if receiver.delivery:
             self._group.holdings.put_back(receiver.delivery)
+        elif receiver.change:
+            self._group.assignment.end(receiver.change, was_reported=False)
         elif receiver in self._receivers:
             self._receivers.remove(receiver)
+
+    def end_change(self, change: Change) -> None:
+        self._group.assignment.end(change, was_reported=True)
 
     def wait_joined(self, deadline: float, promise: Promise) -> None:
         if self.end:
@@ -1824,20 +2462,23 @@ class Member:
         is_done = bool(self._closes) and self._advance_close()
         group.link.flush()
         # Only now, so that the broker has the previous ACK and blames the right message if the handler kills the process.
-        for receiver, delivery in served:
-            receiver.promise.set_result(delivery.message)
+        for receiver, result in served:
+            receiver.promise.set_result(result)
         self._end_waits()
         if is_done:
             self.abort(closed_error("the consumer is closed"))
 
-    def _hand_out(self) -> list[tuple[Receiver, Delivery]]:
-        served = []
-        while self._receivers and self._group.holdings.queue:
+    def _hand_out(self) -> list[tuple[Receiver, Message | Change]]:
+        served: list[tuple[Receiver, Message | Change]] = []
+        if self._receivers and (change := self._group.assignment.begin()):
+            self._receivers[0].change = change
+            return [(self._receivers.popleft(), change)]
+        while self._receivers and self._group.holdings.queue and self._group.assignment.is_reported:
             receiver = self._receivers.popleft()
             receiver.delivery = delivery = self._group.holdings.hand_out(receiver.taker)
             if not self._options.is_on_demand:
                 self._group.mark_in_progress(delivery)
-            served.append((receiver, delivery))
+            served.append((receiver, delivery.message))
         return served
 
     def _quiet_until(self, receiver: Receiver) -> float:
@@ -1955,8 +2596,13 @@ class Lane:
                 self._last_seq = entry.seq = self._last_seq + 1
             self.unsent.popleft()
             entry.is_in_flight = True
-            frame = encode_pub(self._topic_id, self._partition, self._producer_id, entry.seq, entry.key, entry.value)
-            context.link.send(frame, self._on_response, entry)
+            version = context.link.version
+            if entry.extras and entry.extras.headers and version == 1:  # that broker would drop them
+                context.link.refuse_in_turn("headers", self._on_response, entry)
+            else:
+                frame = encode_pub(self._topic_id, self._partition, self._producer_id, entry.seq, entry.key, entry.value, entry.extras,
+                                   version)
+                context.link.send(frame, self._on_response, entry)
             count += 1
         self.in_flight += count
         return count > 0
@@ -2215,6 +2861,118 @@ class Producer:
             self._unresolved.pop(topic, None)
 
 
+# ---- _reading.py
+"""The I/O thread's side of a reader without a group. It has its own connection, because a waiting READ delays later responses."""
+
+
+import math
+from collections import deque
+
+
+_EMPTY_READ_SECONDS = 0.02  # in case the broker does not wait
+_DOWNLOAD_PING_SECONDS = 10.0
+
+
+class EndOfTopic(Exception):
+    """Internal: a reader that does not follow has returned all its messages."""
+
+
+class Reading:
+    def __init__(self, loop: Loop, cluster: Cluster, topic: str, located: Located, follow: bool) -> None:
+        self._loop, self._what, self._topic_id = loop, f"read topic {topic!r}", located.topic_id
+        self._link = Link(loop, cluster, self)
+        self._admin = Admin(loop, self._link)
+        self._ends = {partition: math.inf if follow else end for partition, end in located.ends.items()}
+        # Of the unfinished partitions, in the order in which the next READ names them.
+        self._positions = {partition: at for partition, at in located.positions.items() if at <= self._ends[partition]}
+        self.messages: deque[StoredMessage] = deque()  # the application's threads take from the left
+        self._waiters: list[tuple[float, Promise]] = []
+        self._read_at = self._ping_at = 0.0
+        self._error: MortarError | None = None
+
+    @property
+    def is_finished(self) -> bool:
+        """It needs no more ticks."""
+        return bool(self._error) or not self._positions
+
+    def wait(self, deadline: float, promise: Promise) -> None:
+        """The promise gets True once there is a message, or False at the deadline."""
+        self._waiters.append((deadline, promise))
+        if not (self.is_finished or self.messages or self._admin.calls):
+            self._start_read()
+        self._end_waits()
+
+    def withdraw(self, promise: Promise) -> None:
+        self._waiters = [waiter for waiter in self._waiters if waiter[1] is not promise]
+
+    def close(self, promise: Promise | None = None) -> None:
+        self.abort(closed_error("the reader is closed"))
+        if promise:
+            promise.set_result(None)
+
+    def abort(self, error: MortarError) -> None:
+        self._error = self._error or error
+        self.messages.clear()
+        self._admin.calls.clear()
+        self._link.close()
+        self._end_waits()
+
+    def tick(self) -> None:
+        if not self.is_finished:
+            if self._waiters and not (self.messages or self._admin.calls) and self._loop.is_due(self._read_at):
+                self._start_read()
+            self._link.tick(is_needed=bool(self._admin.calls))
+            self._admin.tick()
+            # The broker closes a connection that sends nothing, even while a large response is on its way.
+            if self._link.is_receiving and self._link.is_up and self._loop.is_due(self._ping_at):
+                self._ping_at = self._loop.now + _DOWNLOAD_PING_SECONDS
+                self._link.send(encode_frame(PING))
+            self._link.flush()
+        if self.is_finished:
+            self._link.close()
+        self._end_waits()
+
+    def set_result(self, messages: list[StoredMessage]) -> None:
+        """The result of a READ."""
+        for message in messages:
+            # Moving to the back keeps a busy partition from starving the others.
+            self._positions.pop(message.partition, None)
+            if message.sequence < self._ends[message.partition]:
+                self._positions[message.partition] = message.sequence + 1
+        self.messages.extend([message for message in messages if message.sequence <= self._ends[message.partition]])
+        if messages:
+            self._read_at = 0.0
+
+    def set_exception(self, error: BaseException) -> None:
+        assert isinstance(error, MortarError)
+        self._error = self._error or error
+
+    def on_event(self, op: int, payload: bytes) -> None:
+        """This link has no subscription."""
+
+    def on_down(self, error: MortarError, is_fatal: bool) -> None:
+        if is_fatal:
+            self._admin.fail_all(error)
+
+    def _start_read(self) -> None:
+        self._read_at, self._ping_at = self._loop.now + _EMPTY_READ_SECONDS, self._loop.now + _DOWNLOAD_PING_SECONDS
+        self._admin.calls.append(Call(self._what, read_steps(self._topic_id, dict(self._positions)), math.inf, self))
+
+    def _end_waits(self) -> None:
+        waiters, self._waiters = self._waiters, []
+        for deadline, promise in waiters:
+            if self.messages:
+                promise.set_result(True)
+            elif self._error:
+                promise.set_exception(type(self._error)(self._error.code, self._error.text, self._error.outcome))
+            elif not self._positions:
+                promise.set_exception(EndOfTopic())
+            elif self._loop.is_due(deadline):
+                promise.set_result(False)
+            else:
+                self._waiters.append((deadline, promise))
+
+
 # ---- _engine.py
 """Everything that runs on one client's I/O thread, from its first call until it is closed."""
 
@@ -2236,6 +2994,7 @@ class Engine:
         self._link = Link(self.loop, cluster, self)
         self._producer, self._admin = Producer(self.loop, self._link, buffer), Admin(self.loop, self._link)
         self._members: list[Member] = []
+        self._readings: list[Reading] = []
         # For each flush: its deadline, and what it waits for, each with the collection that holds it until it is done.
         self._flushes: list[tuple[float, list[tuple[Any, Container[Any]]], Promise]] = []
         self._close: CloseRequest | None = None
@@ -2269,12 +3028,16 @@ class Engine:
             self._admin.fail_all(self._end)
 
     def add_member(self, member: Member) -> None:
-        if not self.has_thread:
-            member.abort(MortarError(CODES["LIMIT_REACHED"], "cannot consume: the client's thread could not be started"))
-        elif self._end or self._close:
-            member.abort(self._end or closed_error("the client is closed"))
+        if error := self._cannot("consume"):
+            member.abort(error)
         else:
             self._members.append(member)
+
+    def add_reading(self, reading: Reading) -> None:
+        if error := self._cannot("read"):
+            reading.abort(error)
+        else:
+            self._readings.append(reading)
 
     def flush(self, deadline: float, promise: Promise) -> None:
         collections: list[dict[Any, None]] = [self.buffer.unreported, *(member.settler.pending for member in self._members)]
@@ -2308,6 +3071,11 @@ class Engine:
             self._producer.on_down(error)
             self._admin.on_down(error)
 
+    def _cannot(self, verb: str) -> MortarError | None:
+        if not self.has_thread:
+            return MortarError(CODES["LIMIT_REACHED"], f"cannot {verb}: the client's thread could not be started")
+        return self._end or (closed_error("the client is closed") if self._close else None)
+
     def _run(self) -> None:
         error: MortarError = closed_error("the client is closed")
         try:
@@ -2328,6 +3096,8 @@ class Engine:
         self._end = error
         for member in self._members:
             member.abort(error)
+        for reading in self._readings:
+            reading.abort(error)
         self._link.close()
         self._producer.fail_all(error)
         self._admin.fail_all(error)
@@ -2342,6 +3112,10 @@ class Engine:
             member.tick()
             if member.is_closed:
                 self._members.remove(member)
+        for reading in list(self._readings):
+            reading.tick()
+            if reading.is_finished:
+                self._readings.remove(reading)
         self._end_flushes()
         # Handlers can publish until their consumers are closed, which is by the same deadline.
         if self._close and not self._members:
@@ -2392,12 +3166,14 @@ import sys
 import threading
 import time
 import weakref
-from typing import Any, Callable, Iterable, Literal
+from datetime import timedelta
+from typing import Any, Callable, Iterable, List, Literal
 
 
 Start = Literal["earliest", "latest"]
 NackReason = Literal["retry", "reject", "requeue"]
 ErrorHandler = Callable[[Exception, Message], object]
+RebalanceHandler = Callable[[List[int]], object]
 
 # Set while a handler of run() is executing. A close from there cannot wait, because it waits for that handler.
 in_handler: contextvars.ContextVar[bool] = contextvars.ContextVar("mortarmq.in_handler", default=False)
@@ -2481,14 +3257,32 @@ class BaseClient:
     def _deadline(self) -> float | None:
         return time.monotonic() + self._call_seconds if self._call_seconds else None
 
-    def _start_publish(self, engine: Engine, topic: str, value: Data, key: Data | None, promise: Promise,
+    def _start_publish(self, engine: Engine, topic: str, value: Data, key: Data | None, headers: HeadersLike | None, promise: Promise,
                        make_room: Callable[[], Promise] | None = None) -> Any:
         """Returns make_room() if the caller must wait for room in the buffer."""
-        key = b"" if key is None else to_bytes("key", key, KEY_BYTES_MAX)
-        entry = Entry(check_name("topic", topic), key, to_bytes("value", value, VALUE_BYTES_MAX), self._deadline(), promise)
+        key, value, extras = b"" if key is None else to_bytes("key", key, KEY_BYTES_MAX), to_bytes("value", value, VALUE_BYTES_MAX), None
+        if headers is not None and (encoded := encode_headers(headers)):
+            if (size := len(encoded) + len(value)) > VALUE_BYTES_MAX:
+                raise refusal("INVALID_HEADERS", f"the value and headers take {size} bytes, and the limit is {VALUE_BYTES_MAX}")
+            extras = Extras(encoded)
+        entry = Entry(check_name("topic", topic), key, value, extras, self._deadline(), promise)
         room = entry.room = make_room() if not engine.buffer.reserve(entry.size) and make_room else None
         engine.submit(engine.publish, entry)
         return room
+
+    def _start_replay(self, topic: str, letter: Message | StoredMessage, promise: Promise) -> None:
+        if not isinstance(letter, (Message, StoredMessage)):
+            raise TypeError(f"expected a message of a dead-letter topic, not {type(letter).__name__}")
+        letter.dead_letter()
+        extras = Extras(encode_headers(letter.headers), check_count("timestamp_ms", letter.timestamp_ms or 0, 0, U64_MAX), is_replay=True)
+        if (size := len(letter.value) + len(extras.headers)) > VALUE_BYTES_MAX:
+            raise refusal("MALFORMED_PAYLOAD", f"the dead letter has {size} bytes with its envelope and headers, and the limit is "
+                                               f"{VALUE_BYTES_MAX}: publish its original value as a new message")
+        key = to_bytes("key", letter.key, KEY_BYTES_MAX)
+        entry = Entry(check_name("topic", topic), key, letter.value, extras, self._deadline(), promise)
+        engine = self._engine()
+        engine.buffer.reserve(entry.size)
+        engine.submit(engine.publish, entry)
 
     def _start_flush(self, timeout: float | None, promise: Promise) -> None:
         deadline = deadline_after("timeout", timeout)
@@ -2498,20 +3292,51 @@ class BaseClient:
             promise.set_result(None)
 
     def _start_create_topic(self, name: str, partitions: int, promise: Promise) -> None:
-        self._declare("create", "topic", name, DECLARE_CREATE, promise, check_count("partitions", partitions, 0, PARTITIONS_MAX))
+        steps = create_steps(check_name("topic", name), check_count("partitions", partitions, 0, PARTITIONS_MAX))
+        self._call(f"create topic {name!r}", steps, promise)
 
     def _start_lookup_topic(self, name: str, promise: Promise) -> None:
-        self._declare("look up", "topic", name, DECLARE_LOOKUP, promise)
+        self._call(f"look up topic {name!r}", lookup_steps(check_name("topic", name)), promise)
 
     def _start_delete_topic(self, name: str, promise: Promise) -> None:
-        self._declare("delete", "topic", name, DECLARE_DELETE, promise)
+        self._call(f"delete topic {name!r}", delete_steps(check_name("topic", name), 0), promise)
 
     def _start_delete_group(self, name: str, promise: Promise) -> None:
-        self._declare("delete", "group", name, DECLARE_DELETE | DECLARE_GROUP, promise)
+        self._call(f"delete group {name!r}", delete_steps(check_name("group", name), DECLARE_GROUP), promise)
 
-    def _declare(self, verb: str, kind: str, name: str, flags: int, promise: Promise, partitions: int = 0) -> None:
-        call = Call(f"{verb} {kind} {name!r}", check_name(kind, name), flags, partitions, self._deadline(), promise)
-        engine = self._engine()
+    def _start_list_topics(self, promise: Promise) -> None:
+        self._call("list topics", list_topics_steps(), promise)
+
+    def _start_list_groups(self, promise: Promise) -> None:
+        self._call("list groups", list_groups_steps(), promise)
+
+    def _start_describe_topic(self, name: str, promise: Promise) -> None:
+        self._call(f"describe topic {name!r}", describe_topic_steps(check_name("topic", name)), promise)
+
+    def _start_describe_group(self, name: str, promise: Promise) -> None:
+        self._call(f"describe group {name!r}", describe_group_steps(check_name("group", name)), promise)
+
+    def _start_alter_topic(self, name: str, max_age: float | timedelta | None, max_bytes: int | None, when_settled: bool | None,
+                           drops_unsettled: bool | None, promise: Promise) -> None:
+        policy = [None if max_age is None else age_ms(max_age),
+                  None if max_bytes is None else check_count("max_bytes", max_bytes, 0, U64_MAX),
+                  None if when_settled is None else check_flag("when_settled", when_settled),
+                  None if drops_unsettled is None else check_flag("drops_unsettled", drops_unsettled)]
+        if all(value is None for value in policy):
+            raise ValueError("give at least one of max_age, max_bytes, when_settled and drops_unsettled")
+        self._call(f"alter topic {name!r}", alter_steps(check_name("topic", name), policy), promise)
+
+    def _start_purge_topic(self, name: str, force: bool, promise: Promise) -> None:
+        self._call(f"purge topic {name!r}", purge_steps(check_name("topic", name), check_flag("force", force)), promise)
+
+    def _start_locate(self, topic: str, start: StartPoint, promise: Promise) -> None:
+        self._call(f"read topic {topic!r}", locate_steps(check_name("topic", topic), start), promise)
+
+    def _start_seek_group(self, topic: str, group: str, start: StartPoint, promise: Promise) -> None:
+        self._call(f"seek group {group!r}", seek_steps(check_name("topic", topic), check_name("group", group), start), promise)
+
+    def _call(self, what: str, steps: Steps[Any], promise: Promise) -> None:
+        call, engine = Call(what, steps, self._deadline(), promise), self._engine()
         engine.submit(engine.call, call)
 
     def _close_request(self, timeout: float | None, closer: Taker, has_failed: bool) -> CloseRequest:
@@ -2550,6 +3375,10 @@ class MemberHandle:
         if not self.is_inherited:
             self.engine.loop.post(self.member.withdraw, receiver)
 
+    def end_change(self, change: Change) -> None:
+        if not self.is_inherited:
+            self.engine.loop.post(self.member.end_change, change)
+
     def wait_joined(self, timeout: float | None, promise: Promise) -> None:
         self._check_process()
         self.engine.loop.post(self.member.wait_joined, deadline_after("timeout", timeout), promise)
@@ -2584,10 +3413,19 @@ def nack_verdict(reason: str) -> str:
 
 
 class BaseConsumer:
-    def __init__(self, client: BaseClient, options: GroupOptions) -> None:
-        self._client = client
+    def __init__(self, client: BaseClient, options: GroupOptions, on_assigned: RebalanceHandler | None,
+                 on_revoked: RebalanceHandler | None) -> None:
+        for name, callback in (("on_assigned", on_assigned), ("on_revoked", on_revoked)):
+            if callback is not None and not callable(callback):
+                raise TypeError(f"{name} must be a function, not {type(callback).__name__}")
+        self._client, self._on_assigned, self._on_revoked = client, on_assigned, on_revoked
+        options = options._replace(reports_changes=on_assigned is not None or on_revoked is not None)
         self._handle = MemberHandle(client._engine(), client._cluster, options)
         weakref.finalize(self, self._handle.abandon).atexit = False
+
+    def _report(self, change: Change) -> object:
+        callback = self._on_revoked if change.is_revoke else self._on_assigned
+        return None if callback is None else callback(list(change.partitions))
 
     def _on_handler_failed(self, error: BaseException, message: Message, on_error: ErrorHandler | None) -> bool:
         """Counts the failure. Returns whether to go on with the next message."""
@@ -2614,6 +3452,143 @@ class LoopGuard:
             self._guarded._handle.settle_if_held(self._current, "retry")
 
 
+# ---- _reader.py
+"""A reader without a group as the application sees it, for threads and for asyncio."""
+
+
+import contextlib
+import os
+import weakref
+from typing import TYPE_CHECKING, Any, Callable
+
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+
+def _abandon_reading(engine: Engine, reading: Reading) -> None:
+    if engine.pid == os.getpid():
+        engine.loop.post(reading.close)
+
+
+class BaseReader:
+    def __init__(self, client: BaseClient, topic: str, located: Located, follow: bool) -> None:
+        self._client = client  # collecting it would close the reader
+        self._engine = client._engine()
+        self._reading = Reading(self._engine.loop, client._cluster, topic, located, follow)
+        self._positions, self._ends, self._follow = dict(located.positions), located.ends, follow
+        self._engine.submit(self._engine.add_reading, self._reading)
+        weakref.finalize(self, _abandon_reading, self._engine, self._reading).atexit = False
+
+    @property
+    def positions(self) -> dict[int, int]:
+        """The next sequence of each partition. Pass it as `sequence` to continue in another reader, or to move a group here."""
+        return dict(self._positions)
+
+    @property
+    def is_at_end(self) -> bool:
+        """A reader that does not follow has returned all its messages."""
+        return not self._follow and all(self._positions[partition] > end for partition, end in self._ends.items())
+
+    def _take(self) -> StoredMessage | None:
+        try:
+            message = self._reading.messages.popleft()
+        except IndexError:
+            return None
+        self._positions[message.partition] = message.sequence + 1
+        return message
+
+    def _start_wait(self, deadline: float, promise: Promise) -> None:
+        if self._engine.pid != os.getpid():
+            raise RuntimeError("this reader belongs to the parent process: call read() again after a fork")
+        self._engine.loop.post(self._reading.wait, deadline, promise)
+
+    def _withdraw(self, promise: Promise) -> None:
+        self._engine.loop.post(self._reading.withdraw, promise)
+
+    def _start_close(self, promise: Promise) -> None:
+        if self._engine.pid == os.getpid():
+            self._engine.loop.post(self._reading.close, promise)
+        else:
+            promise.set_result(None)
+
+
+class Reader(BaseReader):
+    """Returns the messages of each partition once and in order, and waits through outages. Made by Client.read."""
+
+    def receive(self, timeout: float | None = None) -> StoredMessage | None:
+        """The next message, or None at the end or after `timeout` seconds. Raises Closed after close(), or the error that ended it."""
+        deadline = deadline_after("timeout", timeout)
+        with contextlib.suppress(EndOfTopic):
+            while not (message := self._take()):
+                self._start_wait(deadline, waiter := Waiter())
+                if not waiter.wait():
+                    break
+            return message
+        return None
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> StoredMessage:
+        with contextlib.suppress(Closed):
+            if message := self._take() or self.receive():
+                return message
+        raise StopIteration
+
+    def close(self) -> None:
+        self._start_close(waiter := Waiter())
+        waiter.wait()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+
+class AsyncReader(BaseReader):
+    """The calls of Reader for asyncio, made by AsyncClient.read."""
+
+    def __init__(self, client: BaseClient, topic: str, located: Located, follow: bool, new_promise: Callable[[], Any]) -> None:
+        super().__init__(client, topic, located, follow)
+        self._new_promise = new_promise
+
+    async def receive(self, timeout: float | None = None) -> StoredMessage | None:
+        """The next message, or None at the end or after `timeout` seconds. Cancelling it loses no message."""
+        deadline = deadline_after("timeout", timeout)
+        with contextlib.suppress(EndOfTopic):
+            while not (message := self._take()):
+                self._start_wait(deadline, promise := self._new_promise())
+                try:
+                    if not await promise.future:
+                        break
+                finally:
+                    if promise.future.cancelled():
+                        self._withdraw(promise)
+            return message
+        return None
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> StoredMessage:
+        with contextlib.suppress(Closed):
+            if message := self._take() or await self.receive():
+                return message
+        raise StopAsyncIteration
+
+    async def close(self) -> None:
+        self._start_close(promise := self._new_promise())
+        await promise.future
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+
 # ---- _async_client.py
 """The asyncio interface. Connections run on the I/O thread here too, so a blocked event loop does not stop heartbeats."""
 
@@ -2623,6 +3598,7 @@ import contextlib
 import inspect
 import sys
 from collections import deque
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, cast
 
 
@@ -2675,16 +3651,21 @@ class AsyncClient(BaseClient):
 
     _mailbox: _Mailbox | None = None
 
-    async def publish(self, topic: str, value: Data, key: Data | None = b"") -> Receipt:
+    async def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
         """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
-        return cast(Receipt, await self._wait_for(self._start_publish, self._engine(), topic, value, key))
+        return cast(Receipt, await self._wait_for(self._start_publish, self._engine(), topic, value, key, headers))
 
-    async def publish_async(self, topic: str, value: Data, key: Data | None = b"") -> asyncio.Future[Receipt]:
+    async def publish_async(self, topic: str, value: Data, key: Data | None = b"", *,
+                            headers: HeadersLike | None = None) -> asyncio.Future[Receipt]:
         """Starts a publish and returns its future. Waits only while the buffer is full, and at most until the deadline."""
         promise = self._promise()
-        if room := self._start_publish(self._engine(), topic, value, key, promise, self._promise):
+        if room := self._start_publish(self._engine(), topic, value, key, headers, promise, self._promise):
             await room.future
         return promise.future
+
+    async def replay(self, topic: str, letter: Message | StoredMessage) -> Receipt:
+        """Publishes a dead letter of this topic again, with its key, headers and timestamp. Acknowledge the letter afterwards."""
+        return cast(Receipt, await self._wait_for(self._start_replay, topic, letter))
 
     async def flush(self, timeout: float | None = None) -> None:
         """Waits until every earlier publish and acknowledgement has its result. A failed publish raises only from its future."""
@@ -2705,10 +3686,51 @@ class AsyncClient(BaseClient):
         """Deletes the group's position. It must have no members."""
         await self._wait_for(self._start_delete_group, name)
 
+    async def list_topics(self) -> list[TopicSummary]:
+        """Includes the dead-letter topics."""
+        return cast("list[TopicSummary]", await self._wait_for(self._start_list_topics))
+
+    async def list_groups(self) -> list[GroupSummary]:
+        return cast("list[GroupSummary]", await self._wait_for(self._start_list_groups))
+
+    async def describe_topic(self, name: str) -> TopicDescription:
+        return cast(TopicDescription, await self._wait_for(self._start_describe_topic, name))
+
+    async def describe_group(self, name: str) -> GroupDescription:
+        return cast(GroupDescription, await self._wait_for(self._start_describe_group, name))
+
+    async def alter_topic(self, name: str, *, max_age: float | timedelta | None = None, max_bytes: int | None = None,
+                          when_settled: bool | None = None, drops_unsettled: bool | None = None) -> Retention:
+        """Changes the given parts of the retention policy, and returns the whole. A limit of 0 removes the limit."""
+        return cast(Retention, await self._wait_for(self._start_alter_topic, name, max_age, max_bytes, when_settled, drops_unsettled))
+
+    async def purge_topic(self, name: str, *, force: bool = False) -> PurgeResult:
+        """Removes the topic's messages. Without `force` it keeps those that a group still needs."""
+        return cast(PurgeResult, await self._wait_for(self._start_purge_topic, name, force))
+
+    async def seek_group(self, topic: str, group: str, *, start: Start | None = None, sequence: Sequences | None = None,
+                         time: Moment | None = None, last: int | None = None, partition: int | None = None) -> dict[int, int]:
+        """Moves a group that has no members, or creates it, at a position as in read(). Returns the next sequence by partition."""
+        point = start_point(start, sequence, time, last, partition)
+        return cast("dict[int, int]", await self._wait_for(self._start_seek_group, topic, group, point))
+
+    async def read(self, topic: str, *, start: Start | None = None, sequence: Sequences | None = None, time: Moment | None = None,
+                   last: int | None = None, partition: int | None = None, follow: bool = False) -> AsyncReader:
+        """Reads without a group, from the earliest message unless one of `start`, `sequence`, `time` and `last` is given.
+
+        `sequence` and `last` apply to each partition. Without `follow` the reader ends at the messages that are the last ones now.
+        """
+        point = start_point(start, sequence, time, last, partition, default="earliest")
+        return AsyncReader(self, topic, await self._wait_for(self._start_locate, topic, point), follow, self._promise)
+
     def consume(self, topic: str, group: str, *, start: Start = "earliest", prefetch: int = 256,
-                rebalance_timeout: float | None = 60) -> AsyncConsumer:
-        """Joins a group in the background. `start` applies only if this creates the group."""
-        return AsyncConsumer(self, group_options(topic, group, start, prefetch, rebalance_timeout))
+                rebalance_timeout: float | None = 60, on_assigned: RebalanceHandler | None = None,
+                on_revoked: RebalanceHandler | None = None) -> AsyncConsumer:
+        """Joins a group in the background. `start` applies only if this creates the group.
+
+        on_assigned(partitions) and on_revoked(partitions) run inside a receive, between messages.
+        """
+        return AsyncConsumer(self, group_options(topic, group, start, prefetch, rebalance_timeout), on_assigned, on_revoked)
 
     async def close(self, timeout: float | None = None) -> None:
         """Waits for running handlers, flushes and disconnects, within `timeout` or else close_timeout. A later call connects again."""
@@ -2745,14 +3767,23 @@ class AsyncConsumer(BaseConsumer):
 
     async def receive(self, timeout: float | None = None) -> Message | None:
         """The next message, or None after `timeout` seconds. Cancelling it loses no message."""
-        promise = self._client._promise()
-        receiver = Receiver(asyncio.current_task(), deadline_after("timeout", timeout), promise)
-        try:
-            self._handle.receive(receiver)
-            return cast("Message | None", await promise.future)
-        except BaseException:
-            self._handle.withdraw(receiver)
-            raise
+        deadline = deadline_after("timeout", timeout)
+        while True:
+            promise = self._client._promise()
+            receiver = Receiver(asyncio.current_task(), deadline, promise)
+            try:
+                self._handle.receive(receiver)
+                result = await promise.future
+            except BaseException:
+                self._handle.withdraw(receiver)
+                raise
+            if not isinstance(result, Change):
+                return cast("Message | None", result)
+            try:
+                if inspect.isawaitable(pending := self._report(result)):
+                    await pending
+            finally:
+                self._handle.end_change(result)
 
     def __aiter__(self) -> AsyncIterator[Message]:
         """Yields messages until close(). If the loop is left by an exception or break, its unsettled message counts as failed."""
@@ -2828,6 +3859,7 @@ class _AsyncMessageIterator(LoopGuard):
 import sys
 import threading
 import time
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Callable, Iterator, cast
 
 
@@ -2841,13 +3873,18 @@ def _wait_for(start: Callable[..., object], *arguments: Any) -> Any:
     return waiter.wait()
 
 
-def _receive(handle: MemberHandle, receiver: Receiver, waiter: Waiter) -> Message | None:
+def _receive(handle: MemberHandle, receiver: Receiver, waiter: Waiter) -> Any:
     try:
         handle.receive(receiver)
-        return cast("Message | None", waiter.wait())
+        return waiter.wait()
     except BaseException:
         handle.withdraw(receiver)
         raise
+
+
+def _check_not_awaitable(what: str, result: object) -> None:
+    if hasattr(result, "__await__"):
+        raise TypeError(f"{what} returned {type(result).__name__}, which nothing awaits: use AsyncClient")
 
 
 def _is_unwinding() -> bool:
@@ -2861,17 +3898,21 @@ class Client(BaseClient):
     _subscription: GroupOptions | None = None
     _subscriber: MemberHandle | None = None
 
-    def publish(self, topic: str, value: Data, key: Data | None = b"") -> Receipt:
+    def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
         """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
-        return cast(Receipt, _wait_for(self._start_publish, self._engine(), topic, value, key))
+        return cast(Receipt, _wait_for(self._start_publish, self._engine(), topic, value, key, headers))
 
-    def publish_async(self, topic: str, value: Data, key: Data | None = b"") -> PublishFuture:
+    def publish_async(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> PublishFuture:
         """Starts a publish and returns its future. Blocks only while the buffer is full, and at most until the deadline."""
         engine = self._engine()
         future = PublishFuture(engine.callbacks)
-        if room := self._start_publish(engine, topic, value, key, future, Waiter):
+        if room := self._start_publish(engine, topic, value, key, headers, future, Waiter):
             room.wait()
         return future
+
+    def replay(self, topic: str, letter: Message | StoredMessage) -> Receipt:
+        """Publishes a dead letter of this topic again, with its key, headers and timestamp. Acknowledge the letter afterwards."""
+        return cast(Receipt, _wait_for(self._start_replay, topic, letter))
 
     def flush(self, timeout: float | None = None) -> None:
         """Waits until every earlier publish and acknowledgement has its result. A failed publish raises only from its future."""
@@ -2892,10 +3933,51 @@ class Client(BaseClient):
         """Deletes the group's position. It must have no members."""
         _wait_for(self._start_delete_group, name)
 
+    def list_topics(self) -> list[TopicSummary]:
+        """Includes the dead-letter topics."""
+        return cast("list[TopicSummary]", _wait_for(self._start_list_topics))
+
+    def list_groups(self) -> list[GroupSummary]:
+        return cast("list[GroupSummary]", _wait_for(self._start_list_groups))
+
+    def describe_topic(self, name: str) -> TopicDescription:
+        return cast(TopicDescription, _wait_for(self._start_describe_topic, name))
+
+    def describe_group(self, name: str) -> GroupDescription:
+        return cast(GroupDescription, _wait_for(self._start_describe_group, name))
+
+    def alter_topic(self, name: str, *, max_age: float | timedelta | None = None, max_bytes: int | None = None,
+                    when_settled: bool | None = None, drops_unsettled: bool | None = None) -> Retention:
+        """Changes the given parts of the retention policy, and returns the whole. A limit of 0 removes the limit."""
+        return cast(Retention, _wait_for(self._start_alter_topic, name, max_age, max_bytes, when_settled, drops_unsettled))
+
+    def purge_topic(self, name: str, *, force: bool = False) -> PurgeResult:
+        """Removes the topic's messages. Without `force` it keeps those that a group still needs."""
+        return cast(PurgeResult, _wait_for(self._start_purge_topic, name, force))
+
+    def seek_group(self, topic: str, group: str, *, start: Start | None = None, sequence: Sequences | None = None,
+                   time: Moment | None = None, last: int | None = None, partition: int | None = None) -> dict[int, int]:
+        """Moves a group that has no members, or creates it, at a position as in read(). Returns the next sequence by partition."""
+        point = start_point(start, sequence, time, last, partition)
+        return cast("dict[int, int]", _wait_for(self._start_seek_group, topic, group, point))
+
+    def read(self, topic: str, *, start: Start | None = None, sequence: Sequences | None = None, time: Moment | None = None,
+             last: int | None = None, partition: int | None = None, follow: bool = False) -> Reader:
+        """Reads without a group, from the earliest message unless one of `start`, `sequence`, `time` and `last` is given.
+
+        `sequence` and `last` apply to each partition. Without `follow` the reader ends at the messages that are the last ones now.
+        """
+        point = start_point(start, sequence, time, last, partition, default="earliest")
+        return Reader(self, topic, _wait_for(self._start_locate, topic, point), follow)
+
     def consume(self, topic: str, group: str, *, start: Start = "earliest", prefetch: int = 256,
-                rebalance_timeout: float | None = 60) -> Consumer:
-        """Joins a group in the background. `start` applies only if this creates the group."""
-        return Consumer(self, group_options(topic, group, start, prefetch, rebalance_timeout))
+                rebalance_timeout: float | None = 60, on_assigned: RebalanceHandler | None = None,
+                on_revoked: RebalanceHandler | None = None) -> Consumer:
+        """Joins a group in the background. `start` applies only if this creates the group.
+
+        on_assigned(partitions) and on_revoked(partitions) run inside a receive, between messages.
+        """
+        return Consumer(self, group_options(topic, group, start, prefetch, rebalance_timeout), on_assigned, on_revoked)
 
     def subscribe(self, topic: str, group: str, rebalance_timeout: float | None = 60) -> None:
         """Sets the group that receive() reads, and leaves the previous one. The first receive() joins it."""
@@ -2922,7 +4004,7 @@ class Client(BaseClient):
         if seconds:
             receiver.quiet_seconds, receiver.leader_deadline = seconds, self._deadline()
         try:
-            return _receive(handle, receiver, waiter)
+            return cast("Message | None", _receive(handle, receiver, waiter))
         except Closed:
             return None
 
@@ -2964,8 +4046,16 @@ class Consumer(BaseConsumer):
 
     def receive(self, timeout: float | None = None) -> Message | None:
         """The next message, or None after `timeout` seconds. Raises Closed after close(), or the error that ended the consumer."""
-        waiter = Waiter()
-        return _receive(self._handle, Receiver(threading.current_thread(), deadline_after("timeout", timeout), waiter), waiter)
+        deadline = deadline_after("timeout", timeout)
+        while True:
+            waiter = Waiter()
+            result = _receive(self._handle, Receiver(threading.current_thread(), deadline, waiter), waiter)
+            if not isinstance(result, Change):
+                return cast("Message | None", result)
+            try:
+                _check_not_awaitable("the rebalance callback", self._report(result))
+            finally:
+                self._handle.end_change(result)
 
     def __iter__(self) -> Iterator[Message]:
         """Yields messages until close(). If the loop is left by an exception or break, its unsettled message counts as failed."""
@@ -2979,8 +4069,7 @@ class Consumer(BaseConsumer):
         for message in self:
             token = in_handler.set(True)
             try:
-                if hasattr(result := handler(message), "__await__"):
-                    raise TypeError(f"the handler returned {type(result).__name__}, which nothing awaits: use AsyncClient")
+                _check_not_awaitable("the handler", handler(message))
             except BaseException as error:
                 if not self._on_handler_failed(error, message, on_error):
                     raise
@@ -3041,6 +4130,8 @@ class _MessageIterator(LoopGuard):
 __version__ = "0.1.0"
 __all__ = [
     "ACK", "CONNECT", "CONTROL_ACK", "DECLARE", "ERR", "JOIN_AGAIN", "MSG", "NOTICE", "OK", "PUB", "PULL", "SEND_AGAIN", "SUB",
-    "AsyncClient", "AsyncConsumer", "Client", "Closed", "Consumer", "Message", "MortarError", "PublishFuture", "Receipt", "Refused",
-    "TimedOut", "TopicInfo", "Unreachable",
+    "AsyncClient", "AsyncConsumer", "AsyncReader", "Client", "Closed", "Consumer", "DeadLetter", "Death", "GroupDescription",
+    "GroupPartition", "GroupSummary", "Headers", "Message", "MortarError", "PublishFuture", "PurgeResult", "Reader", "Receipt",
+    "Refused", "Retention", "StoredMessage", "TimedOut", "TopicDescription", "TopicInfo", "TopicPartition", "TopicSummary",
+    "Unreachable",
 ]

@@ -19,3 +19,5 @@ mortar_javascript_test(scenarios_full full ${js_scenarios} --tier full -- ${js_d
 mortar_javascript_test(scenarios_websocket full ${js_scenarios} --tier default --tier full --websocket -- ${js_driver} ws)
 mortar_javascript_test(websockets full ${js_tests} WebSockets)
 mortar_javascript_test(package full ${PROCESS_DIR}/clients/javascript_package_test.sh ${CMAKE_BINARY_DIR}/bin)
+
+include(${PROCESS_DIR}/clients/python.cmake)

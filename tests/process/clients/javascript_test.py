@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What is particular to the JavaScript client: its package, its API (javascript_cases.mjs) and its WebSocket transports.
+"""What is particular to the JavaScript client: its package, its API (the .mjs files named below) and its WebSocket transports.
 
 usage: javascript_test.py BIN_DIRECTORY [TEST...]
 """
@@ -33,12 +33,18 @@ class Package(unittest.TestCase):
 
 
 class Api(unittest.TestCase):
-    def test_cases(self):
+    def run_cases(self, cases):
         broker = LocalBroker(sys.argv[1])
         self.addCleanup(broker.close)
         broker.start()
         environment = {**os.environ, "TCP": broker.address, "WS": broker.websocket}
-        subprocess.run(["node", HERE / "javascript_cases.mjs"], env=environment, check=True, timeout=500)
+        subprocess.run(["node", HERE / cases], env=environment, check=True, timeout=500)
+
+    def test_cases(self):
+        self.run_cases("javascript_cases.mjs")
+
+    def test_version_2(self):
+        self.run_cases("javascript_version_2.mjs")
 
 
 class WebSockets(unittest.TestCase):

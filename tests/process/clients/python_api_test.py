@@ -282,9 +282,9 @@ class Consuming(BrokerTest):
         script = "\n".join(blocks).replace("127.0.0.1:7188", self.broker.address).replace("range(1000)", "range(20)")
         script = script.replace("timeout=5", "timeout=0.2")
         script = script.replace("handle_order", "(lambda _: consumer.close())")
-        self.assertEqual(len(blocks), 5)
+        self.assertEqual(len(blocks), 7)
         self.assertEqual(self.python(script.replace("seconds=5", "seconds=0.2")).wait(), 0)
-        self.assertEqual(self.world.committed("orders"), 23)
+        self.assertEqual(self.world.committed("orders"), 24)
 
 
 class Subscribe(BrokerTest):

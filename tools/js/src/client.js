@@ -2,13 +2,16 @@
 import { Consumer, WHEN_SETTLED } from "./consumer.js";
 import { MortarError, connectionClosed, invalidArgument } from "./errors.js";
 import { Link } from "./link.js";
-import { clientSettings, closeSettings, warnOfUnknownOptions } from "./options.js";
+import { clientSettings, closeSettings, refuseUnknownOptions, retentionFields, strictFlag, warnOfUnknownOptions } from "./options.js";
 import { loadPlatform } from "./platform.js";
 import { Producer } from "./producer.js";
 import { Declare, declareFrame, encodeName, readTopic } from "./protocol.js";
+import { Queries } from "./queries.js";
+import { Reader } from "./reader.js";
+import { POSITION_OPTIONS, startPoint } from "./start_point.js";
 import { now, resolvesBy } from "./time.js";
 
-const PUBLISH_OPTIONS = ["key"];
+const PUBLISH_OPTIONS = ["key", "headers"];
 
 /** @param {MortarError} error */
 function nullIfUnknownTopic(error) {
@@ -23,6 +26,8 @@ export class Client {
   #producer;
   /** @type {Set<Consumer>} */
   #consumers = new Set();
+  /** @type {Set<Reader>} */
+  #readers = new Set();
 
   /** @param {import("./options.js").ClientSettings} settings */
   constructor(settings) {
@@ -52,12 +57,15 @@ export class Client {
   publish(topic, value, options = {}) {
     try {
       warnOfUnknownOptions(this.#settings.warn, "publish", options, PUBLISH_OPTIONS);
-      const { key = "" } = options;
-      return this.#producer.publish(topic, value, key);
+      const { key = "", headers } = options;
+      return this.#producer.publish(topic, value, key, headers);
     } catch (error) {
       return Promise.reject(error);
     }
   }
+
+  /** @type {(topic: string, letter: unknown) => Promise<import("../mortarmq.js").Receipt>} */
+  async replay(topic, letter) { return this.#producer.replay(topic, letter); }
 
   async flush() {
     const deadline = now() + this.#settings.timeoutMs;
@@ -96,6 +104,46 @@ export class Client {
     await this.#declare(encodeName("group", name), Declare.DELETE | Declare.GROUP).catch(nullIfUnknownTopic);
   }
 
+  listTopics() { return this.#queries().listTopics(); }
+
+  listGroups() { return this.#queries().listGroups(); }
+
+  /** @param {string} name */
+  async describeTopic(name) { return this.#queries().describeTopic(name); }
+
+  /** @param {string} name */
+  describeGroup(name) { return this.#queries().describeGroup(name); }
+
+  /**
+   * @param {string} name
+   * @param {Partial<import("../mortarmq.js").Retention>} changes
+   */
+  async alterTopic(name, changes) { return this.#queries().alter(name, retentionFields(changes)); }
+
+  /** @type {(name: string, options?: { force?: boolean }) => Promise<{ removed: number, kept: number }>} */
+  async purgeTopic(name, options = {}) {
+    refuseUnknownOptions("purgeTopic", options, ["force"]);
+    return this.#queries().purge(name, strictFlag("force", options.force ?? false));
+  }
+
+  /** @type {(topic: string, group: string, position: import("../mortarmq.js").Position) => Promise<Record<number, number>>} */
+  async seekGroup(topic, group, position) {
+    refuseUnknownOptions("seekGroup", position, POSITION_OPTIONS);
+    return this.#queries().seek(topic, group, startPoint(position, true));
+  }
+
+  /** @type {(topic: string, options?: import("../mortarmq.js").ReadOptions) => Promise<Reader>} */
+  async read(topic, options = {}) {
+    if (typeof options !== "object" || options === null) throw invalidArgument('read takes its options as an object: write { start: "latest" }');
+    warnOfUnknownOptions(this.#settings.warn, "read", options, [...POSITION_OPTIONS, "follow"]);
+    const located = await this.#queries().locate(topic, startPoint(options, false));
+    if (this.#link.finalError) throw this.#link.finalError;
+    /** @type {Reader} */
+    const reader = new Reader(this.#settings, located, Boolean(options.follow), () => this.#readers.delete(reader));
+    this.#readers.add(reader);
+    return reader;
+  }
+
   /**
    * @param {string} topic
    * @param {string} group
@@ -118,8 +166,11 @@ export class Client {
     await this.#producer.flush(deadline);
     this.#producer.abort(error);
     this.#link.close();
+    for (const reader of this.#readers) reader.close();
     await Promise.all([...this.#consumers].map((consumer) => consumer.close({ timeoutMs: 0 }))); // started meanwhile
   }
+
+  #queries() { return new Queries(this.#link, now() + this.#settings.timeoutMs); }
 
   /** @type {(name: Uint8Array, flags: number, countOrId?: number, deadline?: number) => Promise<ReturnType<typeof readTopic>>} */
   #declare(name, flags, countOrId = 0, deadline = now() + this.#settings.timeoutMs) {

@@ -14,6 +14,8 @@ const PING_BEFORE_LARGE_FRAME_AFTER_MS = 500;
 const UNAVAILABLE_MS = 5000; // a leader that refuses everything for so long may be cut off from the other nodes
 const EMPTY_RESULT = new FieldReader(NO_BYTES);
 
+const leaderProbe = () => declareFrame(encodeText("leader"), Declare.LOOKUP);
+
 // These two decide where a request is retried. The error table decides whether it is.
 /** @param {MortarError} error */
 export const meansNotLeader = (error) => ["STALE_LEADER_EPOCH", "LEASE_EXPIRED", "PRODUCER_EPOCH_STALE"].includes(error.name);
@@ -56,11 +58,13 @@ export class Connection {
    * Throws if the platform refuses the address, as a page served over https does with ws://.
    * @param {import("./options.js").ClientSettings} settings
    * @param {string} url
+   * @param {number} version of the wire protocol
    * @param {ConnectionEvents} events
    */
-  constructor(settings, url, events) {
+  constructor(settings, url, version, events) {
     const { net, token } = settings;
     this.url = url;
+    this.version = version;
     this.#events = events;
     /** @type {import("./tcp_transport.js").TransportEvents} */
     const transportEvents = {
@@ -101,6 +105,17 @@ export class Connection {
     this.#transport.send(frame);
   }
 
+  // In place of a request that version 1 lacks. A lookup takes its turn, so that the refusal comes in order and from the leader.
+  /** @type {(feature: string, onResponse: OnResponse) => void} */
+  refuseInTurn(feature, onResponse) {
+    this.send(leaderProbe(), (error) => {
+      const refusal = error && error.name !== "UNKNOWN_TOPIC"
+        ? new MortarError(error.name, error.message, "not_executed", error.isRetryable)
+        : new MortarError("UPGRADE_REQUIRED", `the broker at ${this.url} runs a release without ${feature}`, "refused");
+      onResponse(refusal, EMPTY_RESULT);
+    });
+  }
+
   /** @type {(frame: Uint8Array) => Promise<MortarError | null>} */
   call(frame) { return new Promise((resolve) => this.send(frame, resolve)); }
 
@@ -128,10 +143,10 @@ export class Connection {
 
   /** @param {Uint8Array} token */
   #shakeHands(token) {
-    this.send(connectFrame(token), (error) => {
+    this.send(connectFrame(this.version, token), (error) => {
       if (error) return this.end(error);
       // Every node accepts CONNECT, but only the leader looks up a topic.
-      this.send(declareFrame(encodeText("leader"), Declare.LOOKUP), (refusal) => {
+      this.send(leaderProbe(), (refusal) => {
         if (refusal && refusal.name !== "UNKNOWN_TOPIC") this.end(refusal);
         else this.#events.onReady?.();
       });

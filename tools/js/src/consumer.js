@@ -20,6 +20,7 @@ export class Consumer {
   #yieldedAt = now();
   /** @type {Received | null} */
   #current = null; // the message that the handler or the body of the loop is working on
+  #isReporting = false; // a rebalance callback is running
   #isClosing = false;
   #isEnded = false;
   #isEndObserved = false;
@@ -97,7 +98,7 @@ export class Consumer {
       this.#member.drain();
       this.#changed.notifyAll();
       const handlerDeadline = Math.min(deadline - Math.min(LEAVE_RESERVE_MS, timeoutMs / 4), this.#hasHandler ? Infinity : now() + loopWaitMs);
-      while (this.#current && !this.#isEnded && now() < handlerDeadline) await this.#changed.wait(handlerDeadline);
+      while ((this.#current || this.#isReporting) && !this.#isEnded && now() < handlerDeadline) await this.#changed.wait(handlerDeadline);
       await this.#member.leave(deadline);
     } else {
       while (!this.#isEnded && now() < deadline) await this.#changed.wait(deadline);
@@ -136,7 +137,14 @@ export class Consumer {
         this.#yieldedAt = now();
         continue;
       }
-      this.#current = this.#member.take();
+      if (!this.#isReporting && this.#member.hasUnreportedChange) {
+        this.#isReporting = true;
+        await this.#member.reportChange();
+        this.#isReporting = false;
+        this.#changed.notifyAll();
+        continue;
+      }
+      this.#current = this.#isReporting ? null : this.#member.take();
       if (this.#current) return this.#current;
       await this.#changed.wait();
       this.#yieldedAt = now();

@@ -1,4 +1,5 @@
 // A member of a group across connections: it subscribes again after every reconnect.
+import { Assignment } from "./assignment.js";
 import { shouldRetry } from "./connection.js";
 import { Link } from "./link.js";
 import { Message } from "./message.js";
@@ -11,7 +12,7 @@ const JOIN_BACKOFF_MS_MAX = 1000;
 
 /**
  * @typedef {object} MemberEvents
- * @property {() => void} onChange the member has joined, or a message has arrived
+ * @property {() => void} onChange the member has joined, its partitions have changed, or a message has arrived
  * @property {(message: Message) => void} onSettling the application has called ack or nack
  * @property {(error: Error) => void} onWaiting a SUB was refused and will be repeated
  * @property {(error: import("./errors.js").MortarError) => void} onFatal
@@ -23,6 +24,7 @@ export class GroupMember {
   #topic;
   #group;
   #link;
+  #assignment;
   /** @type {number | null} */
   #topicId = null;
   /** @type {Subscription | null} */
@@ -44,11 +46,14 @@ export class GroupMember {
     this.#events = events;
     this.#topic = encodeName("topic", topic);
     this.#group = encodeName("group", group);
+    this.#assignment = new Assignment(settings.reportsChanges, events.onChange);
     this.#link = new Link(client, {
+      hasDownloads: true,
       onUp: (connection) => this.#join(connection),
       onDown: () => {
         this.#subscription?.stop();
         this.#subscription = null;
+        this.#assignment.revokeAll();
       },
       onFatal: events.onFatal,
       // The connection may only be slow, and a message that is still on its way has not failed.
@@ -62,6 +67,13 @@ export class GroupMember {
         else events.onChange();
       },
     });
+  }
+
+  get hasUnreportedChange() { return !this.#assignment.isReported; }
+
+  async reportChange() {
+    await this.#assignment.report(this.#settings);
+    this.#subscription?.finishRevokes();
   }
 
   // The next message, or null if there is none now.
@@ -140,10 +152,10 @@ export class GroupMember {
   /** @type {(connection: import("./connection.js").Connection) => Promise<import("./errors.js").MortarError | null>} */
   #subscribe(connection) {
     const { isLatest, credit } = this.#settings;
-    return new Promise((resolve) => connection.send(subFrame(this.#group, this.#topicId ?? 0, isLatest, credit), (error, result) => {
+    return new Promise((resolve) => connection.send(subFrame(this.#group, this.#topicId ?? 0, isLatest, credit, connection.version), (error, result) => {
       if (!error) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
-        this.#subscription = new Subscription(connection, readSubscription(result), this.#settings, this.#events.onFatal);
+        this.#subscription = new Subscription(connection, readSubscription(result), this.#settings, this.#assignment, this.#events.onFatal);
         if (this.#isDraining) this.#subscription.drain();
         this.#subscription.pull();
         this.hasJoined = true;

@@ -2,4 +2,6 @@
 export { Client, connect } from "./client.js";
 export { Consumer } from "./consumer.js";
 export { MortarError } from "./errors.js";
-export { Message } from "./message.js";
+export { MessageHeaders } from "./headers.js";
+export { Message, StoredMessage } from "./message.js";
+export { Reader } from "./reader.js";

@@ -2,7 +2,7 @@
 // handshake is not cut short.
 import { Connection, meansNotLeader } from "./connection.js";
 import { MortarError, invalidArgument, messageOf } from "./errors.js";
-import { leaderHint } from "./protocol.js";
+import { PROTOCOL_VERSION, leaderHint } from "./protocol.js";
 import { backoffMs, callAt, now } from "./time.js";
 
 const NEXT_ADDRESS_AFTER_MS = 500;
@@ -71,13 +71,13 @@ export class LeaderSearch {
   }
 
   /** @param {Candidate} candidate */
-  #attempt(candidate) {
+  #attempt(candidate, version = PROTOCOL_VERSION) {
     candidate.attempts += 1;
     candidate.startedAt = now();
     candidate.dueAt = now() + backoffMs(1, OVERLAP_AFTER_MS, OVERLAP_AFTER_MS);
     try {
       /** @type {Connection} */
-      const connection = new Connection(this.#settings, candidate.url, {
+      const connection = new Connection(this.#settings, candidate.url, version, {
         onReady: () => {
           this.#attempts.delete(connection);
           this.stop();
@@ -86,7 +86,13 @@ export class LeaderSearch {
         },
         onEnd: (error) => {
           this.#attempts.delete(connection);
-          if (!this.#isStopped) this.#onFailed(candidate, error, connection.hasResponded);
+          if (this.#isStopped) return;
+          if (error.name === "UNSUPPORTED_VERSION" && version > 1) {
+            this.#attempt(candidate, 1);
+            this.#schedule();
+            return;
+          }
+          this.#onFailed(candidate, error, connection.hasResponded);
         },
       });
       this.#attempts.add(connection);

@@ -11,7 +11,14 @@ const FLAPPING_BACKOFF_MS_MAX = 1000;
 /**
  * @typedef {Omit<import("./connection.js").ConnectionEvents, "onReady" | "onEnd"> & {
  *   onUp(connection: import("./connection.js").Connection): void, onDown(error: MortarError): void, onFatal(error: MortarError): void,
+ *   hasDownloads?: boolean,
  * }} LinkEvents
+ */
+/**
+ * @typedef {object} RequestTraits
+ * @property {boolean} [needsVersion2]
+ * @property {number} [waitMs] how long the broker may hold it on purpose
+ * @property {"none" | "change"} [effect] `change`: the refusal of a retry says nothing about an earlier attempt
  */
 
 export class Link {
@@ -34,7 +41,7 @@ export class Link {
   constructor(settings, events) {
     this.#settings = settings;
     this.#events = events;
-    this.#stallDetector = new StallDetector(events.onMessage !== undefined);
+    this.#stallDetector = new StallDetector(events.hasDownloads ?? false);
     this.#search = this.#startSearch(0);
   }
 
@@ -60,9 +67,11 @@ export class Link {
    * @param {Uint8Array} frame
    * @param {(result: import("./bytes.js").FieldReader) => T} read
    * @param {number} deadline
+   * @param {RequestTraits} [traits]
    * @returns {Promise<T>}
    */
-  async request(frame, read, deadline) {
+  async request(frame, read, deadline, traits = {}) {
+    const { needsVersion2, waitMs, effect } = traits;
     let mayBeExecuted = false;
     let lastError = "";
     for (let failures = 1; ; ++failures) {
@@ -71,15 +80,20 @@ export class Link {
       });
       if (!connection || (failures > 1 && now() >= deadline)) break;
       /** @type {Promise<{ value: T } | MortarError>} */
-      const response = new Promise((resolve) => connection.send(frame, (error, result) => resolve(error ?? { value: read(result) })));
+      const response = new Promise((resolve) => {
+        /** @type {import("./connection.js").OnResponse} */
+        const onResponse = (error, result) => resolve(error ?? { value: read(result) });
+        if (needsVersion2 && connection.version === 1) connection.refuseInTurn("this call", onResponse);
+        else connection.send(frame, onResponse, waitMs);
+      });
       if (!(await resolvesBy(response, deadline))) {
-        mayBeExecuted = true;
+        mayBeExecuted = effect !== "none";
         break;
       }
       const answer = await response;
       if (!(answer instanceof MortarError)) return answer.value;
-      if (!shouldRetry(answer)) throw answer;
-      mayBeExecuted ||= answer.outcome === "unknown";
+      if (!shouldRetry(answer)) throw mayBeExecuted && effect === "change" ? new MortarError(answer.name, answer.message, "unknown") : answer;
+      mayBeExecuted ||= effect !== "none" && answer.outcome === "unknown";
       lastError = `; last error: ${answer}`;
       await connection.pause(Math.min(backoffMs(failures), deadline - now()));
     }

@@ -1,10 +1,34 @@
-// A message as the application sees it.
+// Messages as the application sees them.
 import { decodeText } from "./bytes.js";
+import { decodeDeadLetter } from "./dead_letter.js";
 import { invalidArgument } from "./errors.js";
+import { MessageHeaders } from "./headers.js";
 import { NackReason } from "./protocol.js";
 
-export class Message {
-  #keyBytes;
+export class StoredMessage {
+  #content;
+  /** @type {MessageHeaders | undefined} */
+  #headers;
+
+  /** @param {{ partition: number, sequence: number, isReplayed: boolean, content: import("./protocol.js").Content }} frame */
+  constructor({ partition, sequence, isReplayed, content }) {
+    this.key = decodeText(content.key);
+    this.value = content.value;
+    this.partition = partition;
+    this.sequence = sequence;
+    this.isReplayed = isReplayed;
+    this.#content = content;
+  }
+
+  get keyBytes() { return this.#content.key; }
+  get text() { return decodeText(this.value); }
+  get headers() { return (this.#headers ??= new MessageHeaders(this.#content.headers)); }
+  get timestamp() { return this.#content.timestampMs === null ? null : new Date(this.#content.timestampMs); }
+
+  deadLetter() { return decodeDeadLetter(this.value); }
+}
+
+export class Message extends StoredMessage {
   #settle;
 
   /**
@@ -12,19 +36,11 @@ export class Message {
    * @param {(nackReason: number | null) => Promise<boolean>} settle
    */
   constructor(frame, settle) {
-    this.key = decodeText(frame.key);
-    this.value = frame.value;
-    this.partition = frame.partition;
-    this.sequence = frame.sequence;
+    super(frame);
     this.attempt = frame.attempt;
     this.isLastAttempt = frame.isLastAttempt;
-    this.isReplayed = frame.isReplayed;
-    this.#keyBytes = frame.key;
     this.#settle = settle;
   }
-
-  get keyBytes() { return this.#keyBytes; }
-  get text() { return decodeText(this.value); }
 
   ack() { return this.#settle(null); }
 

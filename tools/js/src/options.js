@@ -58,6 +58,36 @@ function duration(name, value) {
   throw invalidArgument(`${name} must be 0 or more milliseconds, not ${value}`);
 }
 
+/** @type {(name: string, value: unknown, most?: number) => number} */
+export function wholeNumber(name, value, most = Number.MAX_SAFE_INTEGER) {
+  if (typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= most) return value;
+  throw invalidArgument(`${name} must be a whole number from 0 to ${most}, not ${typeof value === "number" ? value : typeof value}`);
+}
+
+// For a flag that removes messages, where the string "false" must not count as true.
+/** @type {(name: string, value: unknown) => boolean} */
+export function strictFlag(name, value) {
+  if (typeof value === "boolean") return value;
+  throw invalidArgument(`${name} must be true or false, not ${typeof value}`);
+}
+
+// For a call that cannot be undone, in which a misspelled option must not be ignored.
+/** @type {(call: string, options: unknown, known: string[]) => void} */
+export function refuseUnknownOptions(call, options, known) {
+  if (typeof options !== "object" || options === null) throw invalidArgument(`${call} takes its options as an object: write { ${known[0]}: ... }`);
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined) throw invalidArgument(`${call} has no option ${JSON.stringify(unknown)}; its options are ${known.join(", ")}`);
+}
+
+// The fields of the request in order, with undefined for those that stay.
+/** @param {Partial<import("../mortarmq.js").Retention>} changes */
+export function retentionFields(changes) {
+  const names = /** @type {const} */ (["maxAgeMs", "maxBytes", "whenSettled", "dropsUnsettled"]);
+  refuseUnknownOptions("alterTopic", changes, [...names]);
+  if (names.every((name) => changes[name] === undefined)) throw invalidArgument(`give at least one of ${names.join(", ")}`);
+  return names.map((name, index) => (changes[name] === undefined ? undefined : Number((index < 2 ? wholeNumber : strictFlag)(name, changes[name]))));
+}
+
 /**
  * @param {import("../mortarmq.js").ConnectOptions} options
  * @param {import("./platform.js").Platform} platform
@@ -90,14 +120,19 @@ export function clientSettings(options, { net, diagnostics, crypto }) {
  * @param {import("../mortarmq.js").ConsumeOptions} options
  */
 export function consumerSettings({ warn }, options) {
-  const { start = "earliest", credit = 256, leaseMs = 30000, rebalanceTimeoutMs = 60000, handler, onError } = options;
-  warnOfUnknownOptions(warn, "consume", options, ["handler", "onError", "start", "credit", "rebalanceTimeoutMs", "leaseMs"]);
+  const { start = "earliest", credit = 256, leaseMs = 30000, rebalanceTimeoutMs = 60000, handler, onError, onAssigned, onRevoked } = options;
+  warnOfUnknownOptions(warn, "consume", options, ["handler", "onError", "start", "credit", "rebalanceTimeoutMs", "leaseMs", "onAssigned", "onRevoked"]);
   if (start !== "earliest" && start !== "latest") warn(`consume takes start: ${JSON.stringify(start)} as "earliest"; the other choice is "latest"`);
   if (!(credit >= 1)) throw invalidArgument(`credit must be 1 or more, not ${credit}`);
-  if (handler && typeof handler !== "function") throw invalidArgument(`handler must be a function, not ${typeof handler}`);
+  for (const [name, callback] of Object.entries({ handler, onAssigned, onRevoked })) {
+    if (callback && typeof callback !== "function") throw invalidArgument(`${name} must be a function, not ${typeof callback}`);
+  }
   return {
     handler,
     onError: guarded(onError ?? ((error) => console.error(error))),
+    reportsChanges: Boolean(onAssigned || onRevoked),
+    onAssigned: guarded(onAssigned),
+    onRevoked: guarded(onRevoked),
     isLatest: start === "latest",
     credit: Math.min(Math.floor(credit), CREDIT_MAX),
     leaseMs: duration("leaseMs", leaseMs),

@@ -3,7 +3,7 @@
 //
 // A message gets its number when it is first sent. It may move to a new producer id only if no attempt can have stored it.
 import { shouldRetry } from "./connection.js";
-import { addressPub, readReceipt } from "./protocol.js";
+import { addressPub, readReceipt, withoutProperties } from "./protocol.js";
 import { backoffMs } from "./time.js";
 
 const PARTITION_WINDOW = 1024;
@@ -75,10 +75,14 @@ export class PartitionQueue {
     const { frame } = publication.draft;
     publication.isInFlight = true;
     this.#inFlightCount += 1;
-    connection.send(frame, (error, result) => {
+    /** @type {import("./connection.js").OnResponse} */
+    const onResult = (error, result) => {
       this.#onResponse(connection, publication, error ?? readReceipt(result, this.#index));
       onResponse(frame.length);
-    });
+    };
+    if (connection.version > 1 || publication.kind === "plain") connection.send(frame, onResult);
+    else if (publication.kind === "replay") connection.send(withoutProperties(frame), onResult);
+    else connection.refuseInTurn("headers", onResult); // that broker would drop them
     return frame.length;
   }
 

@@ -1,6 +1,8 @@
 // Publishing: every message's deadline and result, the bound on memory, and the order in which partitions send.
 import { toBytes } from "./bytes.js";
 import { MortarError, invalidArgument } from "./errors.js";
+import { encodeHeaders, invalidHeaders } from "./headers.js";
+import { StoredMessage } from "./message.js";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX, draftPub, encodeName } from "./protocol.js";
 import { Condition, callAt, now } from "./time.js";
 import { TopicRouter, hashKey } from "./topic_router.js";
@@ -18,7 +20,8 @@ const valueScratch = new Uint8Array(64 * 1024);
  * @property {TopicRouter} router
  * @property {Queue | null} queue
  * @property {import("./bytes.js").FrameWriter} draft
- * @property {number} size of key and value
+ * @property {"plain" | "replay" | "headers"} kind a replay with headers counts as `headers`
+ * @property {number} size of key, value and headers
  * @property {number | null} keyHash
  * @property {number} serial
  * @property {number} deadline
@@ -61,21 +64,43 @@ export class Producer {
     this.#link = link;
   }
 
-  /** @type {(topic: string, value: unknown, key: unknown) => Promise<import("../mortarmq.js").Receipt>} */
-  publish(topic, value, key) {
+  /** @type {(topic: string, value: unknown, key: unknown, headers: unknown) => Promise<import("../mortarmq.js").Receipt>} */
+  publish(topic, value, key, headers) {
+    const encoded = encodeHeaders(headers);
+    return this.#accept(topic, value, key, encoded.length > 0 ? { headers: encoded, timestampMs: 0, isReplay: false } : null);
+  }
+
+  /** @type {(topic: string, letter: unknown) => Promise<import("../mortarmq.js").Receipt>} */
+  replay(topic, letter) {
+    if (!(letter instanceof StoredMessage)) throw invalidArgument("replay takes a message of a dead-letter topic, as it was received");
+    letter.deadLetter();
+    const extras = { headers: encodeHeaders(letter.headers), timestampMs: letter.timestamp?.getTime() ?? 0, isReplay: true };
+    const size = letter.value.length + extras.headers.length;
+    if (size > VALUE_BYTES_MAX) {
+      throw invalidArgument(`the dead letter has ${size} bytes with its envelope and headers; the limit is ${VALUE_BYTES_MAX}: `
+        + "publish its original value as a new message");
+    }
+    return this.#accept(topic, letter.value, letter.keyBytes, extras);
+  }
+
+  /** @type {(topic: string, value: unknown, key: unknown, extras: import("./protocol.js").Extras | null) => Promise<import("../mortarmq.js").Receipt>} */
+  #accept(topic, value, key, extras) {
     if (this.#finalError) throw new MortarError(this.#finalError.name, this.#finalError.message, this.#finalError.outcome);
     if (typeof value === "string" && value.length <= VALUE_BYTES_MAX) this.#checkRoom(value.length); // before the cost of encoding it
     const keyBytes = toBytes("key", key, keyScratch);
     const valueBytes = toBytes("value", value, valueScratch);
     if (keyBytes.length > KEY_BYTES_MAX) throw invalidArgument(`the key has ${keyBytes.length} bytes; the limit is ${KEY_BYTES_MAX}`);
     if (valueBytes.length > VALUE_BYTES_MAX) throw invalidArgument(`the value has ${valueBytes.length} bytes; the limit is ${VALUE_BYTES_MAX}`);
-    const size = keyBytes.length + valueBytes.length;
+    const contentSize = valueBytes.length + (extras?.headers.length ?? 0);
+    if (contentSize > VALUE_BYTES_MAX) throw invalidHeaders(`the value and headers take ${contentSize} bytes; the limit is ${VALUE_BYTES_MAX}`);
+    const size = keyBytes.length + contentSize;
     this.#checkRoom(size);
     const router = this.#routers.get(topic) ?? this.#addRouter(topic);
     return new Promise((resolve, reject) => {
       /** @type {Publication} */
       const publication = {
-        topic, router, queue: null, draft: draftPub(keyBytes, valueBytes), size, keyHash: keyBytes.length > 0 ? hashKey(keyBytes) : null,
+        topic, router, queue: null, draft: draftPub(keyBytes, valueBytes, extras), size, keyHash: keyBytes.length > 0 ? hashKey(keyBytes) : null,
+        kind: !extras ? "plain" : extras.headers.length > 0 ? "headers" : "replay",
         serial: ++this.#lastSerial, deadline: now() + this.#settings.timeoutMs,
         number: 0, isInFlight: false, mayBeStored: false, isSettled: false, resolve, reject,
       };

@@ -1,12 +1,12 @@
-// The requests, results and events of protocol version 1.
-import { FieldReader, FrameWriter, decodeText, encodeText } from "./bytes.js";
+// The requests, results and events of the wire protocol. Those of queries are in queries.js.
+import { FieldReader, FrameWriter, HEAD_BYTES, NO_BYTES, decodeText, encodeText } from "./bytes.js";
 import { brokerError, invalidArgument } from "./errors.js";
 
 export const Op = {
   CONNECT: 1, DECLARE: 2, PUB: 3, SUB: 4, ACK: 5, NACK: 6, PING: 7, ERR: 8, OK: 9, MSG: 10, PULL: 11, HEARTBEAT: 12, NOTICE: 13,
-  CONTROL_ACK: 14,
+  CONTROL_ACK: 14, LIST: 16, DESCRIBE: 17, LOCATE: 18, READ: 19, SEEK: 20,
 };
-export const Declare = { CREATE: 0, DELETE: 1, LOOKUP: 2, GROUP: 4 };
+export const Declare = { CREATE: 0, DELETE: 1, LOOKUP: 2, GROUP: 4, MANAGE: 8 };
 export const MemberState = { ACTIVE: 0, LEAVE: 1 };
 export const NoticeResult = { OK: 0, STALE: 1 };
 export const NackReason = { retry: 0, reject: 1, requeue: 2 };
@@ -17,14 +17,22 @@ export const VALUE_BYTES_MAX = 16 * 1024 * 1024 - 1024;
 export const FRAME_BYTES_MAX = 17 * 1024 * 1024; // above any frame that a broker sends
 export const FRAME_TIME_LIMIT_MS = 45000; // the broker closes a connection after so long without a complete frame
 
-const PROTOCOL_VERSION = 1;
+export const PROTOCOL_VERSION = 2;
+export const ANY_PARTITION = 0xffff;
+
 const NAME_BYTES_MAX = 255;
-const ANY_PARTITION = 0xffff;
+const PUB_FLAGS_OFFSET = 20;
+const PUB_FLAG_REPLAY = 1;
+const PUB_FLAG_PROPERTIES = 2;
+const PROPERTIES_HEAD_BYTES = 12;
 const SUB_FLAG_RENEW = 1;
+const SUB_FLAG_PROPERTIES = 2;
 const ACK_FLAG_PROGRESS = 1;
 
 /** @typedef {{ id: number, memberId: Uint8Array, membershipEpoch: number, assignmentEpoch: number }} Member */
 /** @typedef {ReturnType<typeof readMessage>} MessageFrame */
+/** @typedef {ReturnType<typeof readContent>} Content */
+/** @typedef {{ headers: Uint8Array, timestampMs: number, isReplay: boolean }} Extras what a publish has besides its key and value */
 /** @typedef {ReturnType<typeof readNotice>} Notice */
 
 /** @type {(what: string, name: string) => Uint8Array} */
@@ -34,9 +42,9 @@ export function encodeName(what, name) {
   throw invalidArgument(`a ${what} name must have 1 to ${NAME_BYTES_MAX} bytes, not ${bytes.length}`);
 }
 
-/** @param {Uint8Array} token */
-export const connectFrame = (token) =>
-  new FrameWriter(Op.CONNECT, 9 + token.length).u8(PROTOCOL_VERSION).u16(0).u16(token.length).bytes(token).u32(0).frame;
+/** @type {(version: number, token: Uint8Array) => Uint8Array} */
+export const connectFrame = (version, token) =>
+  new FrameWriter(Op.CONNECT, 9 + token.length).u8(version).u16(0).u16(token.length).bytes(token).u32(0).frame;
 
 export const pingFrame = () => new FrameWriter(Op.PING, 0).frame;
 
@@ -47,10 +55,21 @@ export const declareFrame = (name, flags, countOrId = 0) =>
 /** @param {FieldReader} result */
 export const readTopic = (result) => ({ id: result.u16(), partitionCount: result.u16(), existed: result.u8() === 1 });
 
-// Copies the key and the value. addressPub completes the frame.
-/** @type {(key: Uint8Array, value: Uint8Array) => FrameWriter} */
-export const draftPub = (key, value) =>
-  new FrameWriter(Op.PUB, 28 + key.length + value.length).seek(20).u16(0).u16(key.length).bytes(key).u32(value.length).bytes(value);
+// Copies its arguments. addressPub completes the frame.
+/** @type {(key: Uint8Array, value: Uint8Array, extras: Extras | null) => FrameWriter} */
+export function draftPub(key, value, extras) {
+  const flags = extras ? PUB_FLAG_PROPERTIES | (extras.isReplay ? PUB_FLAG_REPLAY : 0) : 0;
+  const draft = new FrameWriter(Op.PUB, 28 + key.length + value.length + (extras ? PROPERTIES_HEAD_BYTES + extras.headers.length : 0))
+    .seek(PUB_FLAGS_OFFSET).u16(flags).u16(key.length).bytes(key).u32(value.length).bytes(value);
+  return extras ? draft.u64(extras.timestampMs).u32(extras.headers.length).bytes(extras.headers) : draft;
+}
+
+// The PUB of a replay without headers, for version 1.
+/** @param {Uint8Array} frame */
+export function withoutProperties(frame) {
+  const payload = frame.subarray(HEAD_BYTES, -PROPERTIES_HEAD_BYTES);
+  return new FrameWriter(Op.PUB, payload.length).bytes(payload).seek(PUB_FLAGS_OFFSET).u16(PUB_FLAG_REPLAY).frame;
+}
 
 /** @type {(draft: FrameWriter, topicId: number, partition: number, producerId: Uint8Array, producerSeq: number) => Uint8Array} */
 export const addressPub = (draft, topicId, partition, producerId, producerSeq) =>
@@ -59,10 +78,10 @@ export const addressPub = (draft, topicId, partition, producerId, producerSeq) =
 /** @type {(result: FieldReader, partition: number) => import("../mortarmq.js").Receipt} */
 export const readReceipt = (result, partition) => ({ partition, sequence: result.u64(), isDuplicate: (result.skip(17).u8() & 1) !== 0 });
 
-/** @type {(group: Uint8Array, topicId: number, isLatest: boolean, credit: number) => Uint8Array} */
-export const subFrame = (group, topicId, isLatest, credit) =>
+/** @type {(group: Uint8Array, topicId: number, isLatest: boolean, credit: number, version: number) => Uint8Array} */
+export const subFrame = (group, topicId, isLatest, credit, version) =>
   new FrameWriter(Op.SUB, 15 + group.length).u16(group.length).bytes(group).u16(topicId).u16(ANY_PARTITION).u8(isLatest ? 1 : 0)
-    .u16(credit).u32(FRAME_BYTES_MAX).u16(SUB_FLAG_RENEW).frame;
+    .u16(credit).u32(FRAME_BYTES_MAX).u16(SUB_FLAG_RENEW | (version > 1 ? SUB_FLAG_PROPERTIES : 0)).frame;
 
 // `renewal` is null if the broker does not renew leases on a heartbeat, as in version 0.1.0.
 /** @param {FieldReader} result */
@@ -81,6 +100,15 @@ export const pullFrame = (member, maxBytes, waitMs) => memberRequest(Op.PULL, 14
 /** @type {(member: Member, state: number) => Uint8Array} */
 export const heartbeatFrame = (member, state) => memberRequest(Op.HEARTBEAT, 1, member).u8(state).frame;
 
+/**
+ * @param {FieldReader} reader
+ * @param {boolean} hasProperties
+ */
+export const readContent = (reader, hasProperties) => ({
+  key: reader.bytes(reader.u16()), value: reader.bytes(reader.u32()),
+  timestampMs: hasProperties ? reader.u64() : null, headers: hasProperties ? reader.bytes(reader.u32()) : NO_BYTES,
+});
+
 // `address` and `ownershipEpoch` are the bytes that an ACK or NACK repeats.
 /** @param {FieldReader} reader */
 export function readMessage(reader) {
@@ -91,7 +119,7 @@ export function readMessage(reader) {
   const flags = reader.skip(16).u16();
   return {
     address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(2).u16(), sequence: fields.u64(),
-    isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, key: reader.bytes(reader.u16()), value: reader.bytes(reader.u32()),
+    isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, content: readContent(reader, (flags & 4) !== 0),
   };
 }
 

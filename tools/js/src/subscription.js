@@ -21,6 +21,7 @@ export class Subscription {
   #member;
   #terms;
   #credit;
+  #assignment;
   #onFatal;
   #ticker;
   /** @type {Set<number>} */
@@ -38,12 +39,14 @@ export class Subscription {
    * @param {import("./connection.js").Connection} connection
    * @param {ReturnType<typeof import("./protocol.js").readSubscription>} result of SUB
    * @param {import("./options.js").ConsumerSettings} settings
+   * @param {import("./assignment.js").Assignment} assignment
    * @param {(error: import("./errors.js").MortarError) => void} onFatal
    */
-  constructor(connection, { member, renewal }, settings, onFatal) {
+  constructor(connection, { member, renewal }, settings, assignment, onFatal) {
     this.#connection = connection;
     this.#member = member;
     this.#credit = settings.credit;
+    this.#assignment = assignment;
     this.#onFatal = onFatal;
     this.#terms = {
       isRenewed: renewal !== null,
@@ -51,7 +54,7 @@ export class Subscription {
       revokeWaitMs: Math.min(settings.rebalanceTimeoutMs, renewal ? renewal.revokeWaitMs - REVOKE_MARGIN_MS : REVOKE_WAIT_WITHOUT_RENEWAL_MS),
     };
     this.deliveries = new Deliveries(connection, this.#terms, () => {
-      this.#finishRevokes();
+      this.finishRevokes();
       this.pull();
     });
     this.#ticker = setInterval(() => this.#tick(), Math.min(SUBSCRIPTION_TICK_MS, this.#terms.leaseMs / RENEWALS_PER_LEASE));
@@ -88,14 +91,16 @@ export class Subscription {
     if (!notice.isRevoke) {
       this.#revoking.delete(partition);
       this.#owned.add(partition);
+      this.#assignment.assign(partition);
       this.#confirm(notice, NoticeResult.OK);
       return this.pull();
     }
     if (!this.#owned.has(partition)) return this.#confirm(notice, NoticeResult.STALE);
     // Queued messages go to the next owner. Those in the application's hands get time to be settled.
     this.deliveries.unqueue(partition);
+    this.#assignment.revoke(partition);
     this.#revoking.set(partition, { notice, deadline: now() + this.#terms.revokeWaitMs });
-    this.#finishRevokes();
+    this.finishRevokes();
   }
 
   // Asks for messages when the queue is empty or half of the credit is free.
@@ -126,9 +131,9 @@ export class Subscription {
   /** @type {(notice: import("./protocol.js").Notice, result: number) => void} */
   #confirm(notice, result) { this.#connection.send(controlAckFrame(notice, result), (error) => this.#onRefused(error)); }
 
-  #finishRevokes() {
+  finishRevokes() {
     for (const [partition, { notice, deadline }] of this.#revoking) {
-      if (this.deliveries.isBusyWith(partition) && now() < deadline) continue;
+      if ((this.deliveries.isBusyWith(partition) || this.#assignment.awaitsRelease(partition)) && now() < deadline) continue;
       this.deliveries.forget(partition);
       this.#owned.delete(partition);
       this.#revoking.delete(partition);
@@ -145,7 +150,7 @@ export class Subscription {
   }
 
   #tick() {
-    this.#finishRevokes();
+    this.finishRevokes();
     this.deliveries.maintainLeases();
     const at = now();
     const { isRenewed, leaseMs } = this.#terms;

@@ -35,6 +35,27 @@ def ten_minute_outage(world):
     ride_out_an_outage(world, 600)
 
 
+@scenario("long")
+def ten_minute_black_hole(world):
+    """Nothing tells the clients of the outage or of its end. Publishes keep coming, as in a busy application."""
+    world.start()
+    proxy = world.proxy()
+    producer, consumer, reader = world.client(proxy.address), world.consumer(proxy.address), world.client(proxy.address)
+    reader.call("read", topic="t", origin="earliest", follow=True)
+    producer.publish("before")
+    world.expect_group(acknowledged=1)
+    proxy.black_hole()
+    for value in numbers(60):
+        producer.call("publish", topic="t", values=[value])
+        time.sleep(10)
+    proxy.heal()
+    with world.timed("publishing, consuming and reading resumed after"):
+        producer.call("publish", topic="t", values=["after"])
+        consumer.expect_value("after")
+        reader.expect_value("after")
+    assert consumer.received() == reader.received() == list(world.stored().values())
+
+
 @scenario()
 def unreachable_first_address(world):
     world.start()

@@ -33,6 +33,20 @@ class Driver:
     def call(self, op, **fields):
         response = self.response(self.send(op, **fields))
         assert not response.get("error"), f"{op} failed: {response['error']}"
+        return response.get("result")
+
+    def refusal(self, op, **fields):
+        """The error of a command that must fail."""
+        response = self.response(self.send(op, **fields))
+        assert response.get("error"), f"{op} did not fail: {response}"
+        return response["error"]
+
+    def read(self, origin, value=0, topic="t", **fields):
+        """Reads to the end without a group, and returns the message events. No other reader or consumer may be running."""
+        messages, ends = len(self.events("message")), len(self.events("ended"))
+        self.call("read", topic=topic, origin=origin, value=value, follow=False, **fields)
+        assert not (error := self.expect("ended", ends + 1)[ends]["error"]), error
+        return self.events("message")[messages:]
 
     def events(self, *kinds):
         return [line for line in self.lines if line.get("event") in kinds]

@@ -22,6 +22,12 @@ class BrowserWebSocket {
 
 const emit = (fields) => process.stdout.write(`${JSON.stringify(fields)}\n`);
 const describe = (error) => (error ? { name: error.name, outcome: error.outcome, message: error.message } : null);
+const unpadded = (bytes) => Buffer.from(bytes.subarray(0, bytes.findLastIndex((byte) => byte !== ".".charCodeAt(0)) + 1)).toString();
+const propertiesOf = ({ headers, timestamp }) => ({
+  headers: [...headers].map(([name, value]) => [name, Buffer.from(value).toString("hex")]), timestamp_ms: timestamp?.getTime() ?? 0,
+});
+const positionOf = ({ origin, value, partition }) => ({ partition, ...(["earliest", "latest"].includes(origin) ? { start: origin } : { [origin]: value }) });
+const inSnakeCase = (result) => JSON.parse(JSON.stringify(result).replace(/"\w+":/g, (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)));
 
 let options;
 let client;
@@ -31,10 +37,10 @@ const crowd = [];
 const unconfirmed = new Set();
 
 // Resolves once the client has accepted the message.
-async function startPublish(topic, value, key, size) {
+async function startPublish(topic, value, size, publishOptions) {
   for (;;) {
     let isRefused = false;
-    const done = client.publish(topic, value.padEnd(size, "."), { key }).then(
+    const done = client.publish(topic, value.padEnd(size, "."), publishOptions).then(
       ({ partition, sequence }) => emit({ event: "published", value, partition, sequence }),
       (error) => {
         isRefused = error.name === "LIMIT_REACHED" && unconfirmed.size > 1;
@@ -50,11 +56,16 @@ async function startPublish(topic, value, key, size) {
   }
 }
 
+function announce(message) {
+  const value = unpadded(message.value);
+  const { partition, sequence, attempt, isReplayed } = message;
+  emit({ event: "message", value, size: message.value.length, partition, sequence, attempt, replayed: isReplayed, ...propertiesOf(message) });
+  return value;
+}
+
 async function handle(message) {
-  const end = message.value.findLastIndex((byte) => byte !== ".".charCodeAt(0)) + 1;
-  const value = Buffer.from(message.value.subarray(0, end)).toString();
-  const { partition, sequence, attempt } = message;
-  emit({ event: "message", value, size: message.value.length, partition, sequence, attempt });
+  const value = announce(message);
+  if (value === "reject" && !message.isReplayed) message.nack("reject");
   if (value === "throw") throw Object.assign(new Error("thrown by the handler"), { name: "HANDLER", outcome: "refused" });
   if (value === "die") process.kill(process.pid, "SIGKILL");
   if (value === "hold") await released;
@@ -78,11 +89,12 @@ const commands = {
     client = await connect(options);
   },
 
-  async publish({ topic, values, key = "", size = 0, threads = 0 }) {
+  async publish({ topic, values, key = "", size = 0, threads = 0, headers }) {
+    const publishOptions = { key, headers: headers?.map(([name, value]) => [name, Buffer.from(value, "hex")]) };
     const rest = values.values();
     await Promise.all(Array.from({ length: threads || 1 }, async () => {
       for (const value of rest) {
-        const { done } = await startPublish(topic, value, key, size);
+        const { done } = await startPublish(topic, value, size, publishOptions);
         if (threads) await done;
       }
     }));
@@ -100,6 +112,35 @@ const commands = {
     await Promise.all(crowd.map((each) => each.publish(topic, "crowd")));
   },
 
+  async read({ topic, follow, ...start }) {
+    const reader = await client.read(topic, { ...positionOf(start), follow });
+    const drain = async () => {
+      for await (const message of reader) announce(message);
+    };
+    drain().catch((error) => error).then((error) => emit({ event: "ended", error: describe(error) }));
+  },
+
+  async replay({ topic, count }) {
+    for await (const letter of client.consume(`${topic}.dlq`, "replay")) {
+      const { value, deaths } = letter.deadLetter();
+      emit({ event: "letter", value: unpadded(value), deaths, ...propertiesOf(letter) });
+      await client.replay(topic, letter);
+      await letter.ack();
+      if (--count === 0) break;
+    }
+  },
+
+  async describe_topic({ topic }) {
+    const { retention, partitions } = await client.describeTopic(topic);
+    return { ...retention, partitions };
+  },
+
+  describe_group: ({ group }) => client.describeGroup(group),
+  list_topics: () => client.listTopics(),
+  list_groups: () => client.listGroups(),
+  alter: ({ topic, max_age_ms, max_bytes }) => client.alterTopic(topic, { maxAgeMs: max_age_ms, maxBytes: max_bytes }),
+  purge: ({ topic, force }) => client.purgeTopic(topic, { force }),
+  seek: ({ topic, group, ...start }) => client.seekGroup(topic, group, positionOf(start)),
   release: () => release(),
   flush: () => client.flush(),
   close: () => client.close(),
@@ -107,8 +148,7 @@ const commands = {
 
 async function execute({ id, op, ...fields }) {
   try {
-    await commands[op](fields);
-    emit({ id });
+    emit({ id, result: inSnakeCase((await commands[op](fields)) ?? null) });
   } catch (error) {
     emit({ id, error: describe(error) });
   }

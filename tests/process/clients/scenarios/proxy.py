@@ -8,7 +8,15 @@ import threading
 import time
 
 CHUNK_BYTES = 16384
-OK = 9
+CONNECT, OK = 1, 9
+
+
+def spoil_version(data):
+    """Turns the version 2 of a CONNECT into one that no broker knows. The frame may be in a short, masked WebSocket message."""
+    start, mask = (6, data[2:6]) if data[0] == 0x82 else (0, bytes(4))
+    if bytes(byte ^ mask[index % 4] for index, byte in enumerate(data[start:start + 6]))[4:] != bytes([CONNECT, 2]):
+        return data
+    return data[:start + 5] + bytes([255 ^ mask[1]]) + data[start + 6:]
 
 
 class Connection:
@@ -29,6 +37,7 @@ class Proxy:
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
         self.lock = threading.Lock()
         self.connections = []
+        self.refuses_version_2 = False  # as a 0.1.0 broker does
         self.mode, self.traps = "open", {}
         self.accepted = 0  # connections, including those that were then reset
         threading.Thread(target=self._accept, daemon=True).start()
@@ -110,6 +119,8 @@ class Proxy:
                 if source is connection.server and (meanwhile := self.traps.pop(data[4:6], None)):
                     meanwhile()
                     break
+                if self.refuses_version_2 and source is connection.client:
+                    data = spoil_version(data)
                 if self.bytes_per_second:
                     time.sleep(len(data) / self.bytes_per_second)
                 target.sendall(data)

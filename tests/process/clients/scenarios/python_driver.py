@@ -2,6 +2,7 @@
 
 import asyncio
 import concurrent.futures
+import contextlib
 import functools
 import importlib
 import json
@@ -37,10 +38,62 @@ def report(value, future):
         emit(event="published", value=value, **future.result()._asdict())
 
 
-def announce(message):
+def properties(message):
+    return {"headers": [[name, value.hex()] for name, value in message.headers.pairs], "timestamp_ms": message.timestamp_ms or 0}
+
+
+def show(message, **fields):
     value = message.text.rstrip(".")
     emit(event="message", value=value, size=len(message.value), partition=message.partition, sequence=message.sequence,
-         attempt=message.attempt)
+         replayed=message.is_replayed, **properties(message), **fields)
+    return value
+
+
+def show_letter(message):
+    letter = message.dead_letter()
+    emit(event="letter", value=letter.text.rstrip("."), deaths=plain(letter.deaths), **properties(message))
+
+
+def plain(result):
+    """Turns named tuples into objects."""
+    if isinstance(result, mortarmq.TopicDescription):
+        retention = result.retention
+        return {"max_age_ms": round(retention.max_age * 1000), "max_bytes": retention.max_bytes, "partitions": plain(result.partitions)}
+    if hasattr(result, "_asdict"):
+        return {name: plain(value) for name, value in result._asdict().items()}
+    return [plain(each) for each in result] if isinstance(result, (list, tuple)) else result
+
+
+def position(origin, value=0, partition=None):
+    if origin in ("earliest", "latest"):
+        return {"start": origin, "partition": partition}
+    return {origin: value / 1000 if origin == "time" else value, "partition": partition}
+
+
+def decoded(headers):
+    return None if headers is None else [(name, bytes.fromhex(value)) for name, value in headers]
+
+
+@contextlib.contextmanager
+def reporting_refusal(value):
+    try:
+        yield
+    except mortarmq.Refused as error:
+        emit(event="failed", value=value, error=describe(error))
+
+
+@contextlib.contextmanager
+def reporting_end():
+    try:
+        yield
+    except (mortarmq.MortarError, HandlerError) as error:
+        emit(event="ended", error=describe(error))
+    else:
+        emit(event="ended", error=None)
+
+
+def announce(message):
+    value = show(message, attempt=message.attempt)
     if value == "throw":
         raise HandlerError
     if value == "die":
@@ -52,7 +105,32 @@ def client_options(addresses, timeout_ms=60_000, close_timeout_ms=30_000, **opti
     return {"addresses": addresses, "patience": timeout_ms / 1000, "close_timeout": close_timeout_ms / 1000, **options}
 
 
-class BlockingDriver:
+class Administration:
+    """For AsyncClient, these return coroutines."""
+
+    def list_topics(self):
+        return self.client.list_topics()
+
+    def list_groups(self):
+        return self.client.list_groups()
+
+    def describe_topic(self, topic):
+        return self.client.describe_topic(topic)
+
+    def describe_group(self, group):
+        return self.client.describe_group(group)
+
+    def alter(self, topic, max_age_ms=None, max_bytes=None):
+        return self.client.alter_topic(topic, max_age=max_age_ms and max_age_ms / 1000, max_bytes=max_bytes)
+
+    def purge(self, topic, force=False):
+        return self.client.purge_topic(topic, force=force)
+
+    def seek(self, topic, group, **start):
+        return self.client.seek_group(topic, group, **position(**start))
+
+
+class BlockingDriver(Administration):
     def __init__(self):
         self.released, self.others = threading.Event(), []
 
@@ -60,11 +138,12 @@ class BlockingDriver:
         self.options = client_options(**options)
         self.client = mortarmq.Client(**self.options)
 
-    def publish(self, topic, values, key="", size=0, threads=0):
+    def publish(self, topic, values, key="", size=0, threads=0, headers=None):
         with concurrent.futures.ThreadPoolExecutor(threads or 1) as pool:
             start = functools.partial(pool.submit, self.client.publish) if threads else self.client.publish_async
             for value in values:
-                start(topic, value.ljust(size, "."), key).add_done_callback(functools.partial(report, value))
+                with reporting_refusal(value):
+                    start(topic, value.ljust(size, "."), key, headers=decoded(headers)).add_done_callback(functools.partial(report, value))
 
     def flush(self):
         self.client.flush()
@@ -80,32 +159,47 @@ class BlockingDriver:
     def consume(self, topic, group, style):
         threading.Thread(target=self.work, args=(self.client.consume(topic, group), style), daemon=True).start()
 
-    def handle(self, message):
+    def handle(self, consumer, message):
         if (value := announce(message)) == "hold":
             self.released.wait()
+        if value == "reject" and not message.is_replayed:
+            consumer.nack(message, "reject")
+            return None
         return value
 
     def work(self, consumer, style):
-        try:
-            with consumer:
-                if style == "handler":
-                    consumer.run(self.handle, on_error=lambda error, message: None)
-                else:
-                    for message in consumer:
-                        if self.handle(message) == "close":
-                            consumer.close()
-                            break
+        with reporting_end(), consumer:
+            if style == "handler":
+                consumer.run(functools.partial(self.handle, consumer), on_error=lambda error, message: None)
+            else:
+                for message in consumer:
+                    if (value := self.handle(consumer, message)) == "close":
+                        consumer.close()
+                        break
+                    if value is not None:
                         consumer.ack(message, wait=False)
-        except (mortarmq.MortarError, HandlerError) as error:
-            emit(event="ended", error=describe(error))
-        else:
-            emit(event="ended", error=None)
+
+    def read(self, topic, follow=False, **start):
+        reader = self.client.read(topic, follow=follow, **position(**start))
+        threading.Thread(target=self.drain, args=(reader,), daemon=True).start()
+
+    def drain(self, reader):
+        with reporting_end():
+            for message in reader:
+                show(message)
+
+    def replay(self, topic, count):
+        with self.client.consume(f"{topic}.dlq", "replay") as consumer:
+            for _ in range(count):
+                show_letter(letter := consumer.receive())
+                self.client.replay(topic, letter)
+                consumer.ack(letter)
 
     def execute(self, command):
-        getattr(self, command.pop("op"))(**command)
+        return getattr(self, command.pop("op"))(**command)
 
 
-class AsyncDriver:
+class AsyncDriver(Administration):
     def __init__(self):
         self.released, self.others, self.tasks = threading.Event(), [], []
         self.loop = asyncio.new_event_loop()
@@ -115,16 +209,17 @@ class AsyncDriver:
         self.options = client_options(**options)
         self.client = mortarmq.AsyncClient(**self.options)
 
-    async def publish(self, topic, values, key="", size=0, threads=0):
+    async def publish(self, topic, values, key="", size=0, threads=0, headers=None):
         async def publish_each(share):
             for value in share:
-                receipt = await self.client.publish(topic, value.ljust(size, "."), key)
+                receipt = await self.client.publish(topic, value.ljust(size, "."), key, headers=decoded(headers))
                 emit(event="published", value=value, **receipt._asdict())
 
         await asyncio.gather(*(publish_each(values[first::threads]) for first in range(threads)))
         for value in [] if threads else values:
-            future = await self.client.publish_async(topic, value.ljust(size, "."), key)
-            future.add_done_callback(functools.partial(report, value))
+            with reporting_refusal(value):
+                future = await self.client.publish_async(topic, value.ljust(size, "."), key, headers=decoded(headers))
+                future.add_done_callback(functools.partial(report, value))
 
     async def flush(self):
         await self.client.flush()
@@ -139,30 +234,46 @@ class AsyncDriver:
     async def consume(self, topic, group, style):
         self.tasks.append(asyncio.create_task(self.work(self.client.consume(topic, group), style)))
 
-    async def handle(self, message):
+    async def handle(self, consumer, message):
         value = announce(message)
         while value == "hold" and not self.released.is_set():
             await asyncio.sleep(0.02)
+        if value == "reject" and not message.is_replayed:
+            await consumer.nack(message, "reject")
+            return None
         return value
 
     async def work(self, consumer, style):
-        try:
+        with reporting_end():
             async with consumer:
                 if style == "handler":
-                    await consumer.run(self.handle, on_error=lambda error, message: None)
+                    await consumer.run(functools.partial(self.handle, consumer), on_error=lambda error, message: None)
                 else:
                     async for message in consumer:
-                        if await self.handle(message) == "close":
+                        if (value := await self.handle(consumer, message)) == "close":
                             await consumer.close()
                             break
-                        await consumer.ack(message, wait=False)
-        except (mortarmq.MortarError, HandlerError) as error:
-            emit(event="ended", error=describe(error))
-        else:
-            emit(event="ended", error=None)
+                        if value is not None:
+                            await consumer.ack(message, wait=False)
+
+    async def read(self, topic, follow=False, **start):
+        reader = await self.client.read(topic, follow=follow, **position(**start))
+        self.tasks.append(asyncio.create_task(self.drain(reader)))
+
+    async def drain(self, reader):
+        with reporting_end():
+            async for message in reader:
+                show(message)
+
+    async def replay(self, topic, count):
+        async with self.client.consume(f"{topic}.dlq", "replay") as consumer:
+            for _ in range(count):
+                show_letter(letter := await consumer.receive())
+                await self.client.replay(topic, letter)
+                await consumer.ack(letter)
 
     def execute(self, command):
-        asyncio.run_coroutine_threadsafe(getattr(self, command.pop("op"))(**command), self.loop).result()
+        return asyncio.run_coroutine_threadsafe(getattr(self, command.pop("op"))(**command), self.loop).result()
 
 
 def main():
@@ -171,14 +282,11 @@ def main():
     def execute(command):
         number = command.pop("id")
         try:
-            if command["op"] == "release":
-                driver.released.set()
-            else:
-                driver.execute(command)
+            result = driver.released.set() if command["op"] == "release" else driver.execute(command)
         except mortarmq.MortarError as error:
             emit(id=number, error=describe(error))
         else:
-            emit(id=number)
+            emit(id=number, result=plain(result))
 
     for command in map(json.loads, sys.stdin):
         if command["op"] == "close":

@@ -63,9 +63,9 @@ class Node(LocalBroker):
 
 
 class World(contextlib.ExitStack):
-    def __init__(self, programs, command, websocket=False):
+    def __init__(self, programs, command, websocket=False, released=None):
         super().__init__()
-        self.programs, self.command, self.websocket = programs, command, websocket
+        self.programs, self.command, self.websocket, self.released = programs, command, websocket, released
         self.nodes, self.drivers, self.notes = [], [], []
         self.groups = itertools.count()
 

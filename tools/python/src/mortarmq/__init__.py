@@ -14,14 +14,31 @@ the same calls for asyncio.
 
 from ._async_client import AsyncClient, AsyncConsumer
 from ._client import Client, Consumer
+from ._dead_letter import DeadLetter, Death
 from ._errors import JOIN_AGAIN, SEND_AGAIN, Closed, MortarError, Refused, TimedOut, Unreachable
 from ._futures import PublishFuture
-from ._types import Message, Receipt, TopicInfo
+from ._headers import Headers
+from ._messages import Message, StoredMessage
+from ._reader import AsyncReader, Reader
+from ._types import (
+    GroupDescription,
+    GroupPartition,
+    GroupSummary,
+    PurgeResult,
+    Receipt,
+    Retention,
+    TopicDescription,
+    TopicInfo,
+    TopicPartition,
+    TopicSummary,
+)
 from ._wire import ACK, CONNECT, CONTROL_ACK, DECLARE, ERR, MSG, NOTICE, OK, PUB, PULL, SUB
 
 __version__ = "0.1.0"
 __all__ = [
     "ACK", "CONNECT", "CONTROL_ACK", "DECLARE", "ERR", "JOIN_AGAIN", "MSG", "NOTICE", "OK", "PUB", "PULL", "SEND_AGAIN", "SUB",
-    "AsyncClient", "AsyncConsumer", "Client", "Closed", "Consumer", "Message", "MortarError", "PublishFuture", "Receipt", "Refused",
-    "TimedOut", "TopicInfo", "Unreachable",
+    "AsyncClient", "AsyncConsumer", "AsyncReader", "Client", "Closed", "Consumer", "DeadLetter", "Death", "GroupDescription",
+    "GroupPartition", "GroupSummary", "Headers", "Message", "MortarError", "PublishFuture", "PurgeResult", "Reader", "Receipt",
+    "Refused", "Retention", "StoredMessage", "TimedOut", "TopicDescription", "TopicInfo", "TopicPartition", "TopicSummary",
+    "Unreachable",
 ]

@@ -1,21 +1,31 @@
-"""Administrative calls: each is a DECLARE that is resent until the leader has judged it or its deadline passes."""
+"""Runs administrative calls and queries. Each request of a call is resent until the leader has judged it or the deadline passes."""
 
 from __future__ import annotations
 
-from ._errors import SEND_AGAIN, MortarError, Refused, deadline_error, final_error
+import struct
+from typing import Any, Generator, Literal, NamedTuple, TypeVar
+
+from ._errors import CODES, SEND_AGAIN, MortarError, Refused, deadline_error, final_error
 from ._link import Link, Response
 from ._loop import Loop, Promise, retry_pause
-from ._wire import DECLARE_DELETE, DECLARE_LOOKUP, decode_topic, encode_declare
+
+
+class Request(NamedTuple):
+    frame: bytes
+    effect: Literal["none", "create", "delete", "change"] = "none"
+    needs_version_2: bool = False
+
+
+_Result = TypeVar("_Result")
+Steps = Generator[Request, bytes, _Result]  # yields each request, and is sent its result
 
 
 class Call:
     """A deadline of None allows one attempt, however long it takes."""
 
-    def __init__(self, what: str, name: str, flags: int, partition_count: int, deadline: float | None, promise: Promise) -> None:
-        self.what, self.name, self.flags, self.deadline, self.promise = what, name, flags, deadline, promise
-        # A deletion names the id that a lookup returned, so that a resend cannot delete a newer topic of the same name.
-        self.needs_id = bool(flags & DECLARE_DELETE)
-        self.count_or_id = partition_count
+    def __init__(self, what: str, steps: Steps[Any], deadline: float | None, promise: Promise) -> None:
+        self.what, self.steps, self.deadline, self.promise = what, steps, deadline, promise
+        self.request = next(steps)
         self.is_sent = self.is_in_doubt = False
         self.failures, self.retry_at = 0, 0.0
         self.refusal: MortarError | None = None
@@ -31,9 +41,11 @@ class Admin:
             if call.deadline is not None and self._loop.is_due(call.deadline):
                 self._time_out(call, self._link.failure or call.refusal)
             elif self._link.is_up and not call.is_sent and self._loop.is_due(call.retry_at):
-                flags = call.flags ^ DECLARE_DELETE | DECLARE_LOOKUP if call.needs_id else call.flags
                 call.is_sent = True
-                self._link.send(encode_declare(call.name, flags, call.count_or_id), self._on_response, call)
+                if call.request.needs_version_2 and self._link.version == 1:
+                    self._link.refuse_in_turn("this call", self._on_response, call)
+                else:
+                    self._link.send(call.request.frame, self._on_response, call)
 
     def on_down(self, error: MortarError) -> None:
         for call in [call for call in self.calls if call.deadline is None]:
@@ -48,28 +60,34 @@ class Admin:
             return
         call.is_sent = False
         if isinstance(response, bytes):
-            topic = decode_topic(response)
-            if call.needs_id:
-                call.needs_id, call.count_or_id, call.is_in_doubt = False, topic.topic_id, False
-            else:
-                self.calls.remove(call)
-                call.promise.set_result(topic._replace(existed=True) if call.flags else topic)
+            self._advance(call, response)
             return
         call.is_in_doubt |= response.outcome == "unknown"
         if not isinstance(response, Refused):
             return
-        if response.name == "UNKNOWN_TOPIC" and self._may_have_run(call):
-            self.calls.remove(call)  # an earlier attempt deleted it
-            call.promise.set_result(None)
+        if response.name == "UNKNOWN_TOPIC" and call.request.effect == "delete" and call.is_in_doubt:
+            self._advance(call, b"")  # an earlier attempt deleted it
         elif response.code in SEND_AGAIN and call.deadline is not None:
             call.failures += 1
             call.refusal, call.retry_at = response, self._loop.now + retry_pause(call.failures)
         else:
-            self._fail(call, final_error(call.what, response, self._may_have_run(call) and response.outcome != "refused"))
+            # A group that refuses a seek may have got its members after an earlier attempt moved it.
+            is_decided = response.outcome == "refused" and call.request.effect != "change"
+            self._fail(call, final_error(call.what, response, self._may_have_run(call) and not is_decided))
+
+    def _advance(self, call: Call, result: bytes) -> None:
+        try:
+            call.request = call.steps.send(result)
+            call.is_in_doubt, call.failures, call.refusal = False, 0, None
+        except StopIteration as end:
+            self.calls.remove(call)
+            call.promise.set_result(end.value)
+        except struct.error as error:
+            self._fail(call, MortarError(CODES["MALFORMED_PAYLOAD"], f"cannot {call.what}: the response is malformed ({error})", "unknown"))
 
     @staticmethod
     def _may_have_run(call: Call) -> bool:
-        return (call.is_sent or call.is_in_doubt) and not call.needs_id and not call.flags & DECLARE_LOOKUP
+        return (call.is_sent or call.is_in_doubt) and call.request.effect != "none"
 
     def _time_out(self, call: Call, cause: MortarError | None) -> None:
         self._fail(call, deadline_error(call.what, cause, self._may_have_run(call)))

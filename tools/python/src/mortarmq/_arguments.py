@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import math
 import time
-from typing import Collection, Union
+from datetime import timedelta
+from typing import Collection
 
 from ._errors import refusal
-from ._types import Message
+from ._headers import Data
+from ._messages import Message
 from ._wire import NAME_BYTES_MAX
 
-Data = Union[bytes, bytearray, memoryview, str]
+U64_MAX = (1 << 64) - 1
 
 
 def to_bytes(what: str, data: Data, size_max: int) -> bytes:
@@ -58,6 +60,23 @@ def check_count(what: str, count: int, least: int, most: float = math.inf) -> in
     if not least <= count <= most:
         raise ValueError(f"{what} must be {f'at least {least}' if most == math.inf else f'from {least} to {most}'}, not {count}")
     return count
+
+
+def check_flag(what: str, flag: bool) -> bool:
+    """For a flag that removes messages, where the str "false" must not count as true."""
+    if not isinstance(flag, bool):
+        raise TypeError(f"{what} must be True or False, not {type(flag).__name__}")
+    return flag
+
+
+def age_ms(age: float | timedelta) -> int:
+    """A very short age becomes 1, because 0 means no limit."""
+    seconds = age.total_seconds() if isinstance(age, timedelta) else age
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
+        raise TypeError(f"max_age must be seconds or a timedelta, not {type(age).__name__}")
+    if not 0 <= seconds <= U64_MAX // 2000:
+        raise ValueError(f"max_age must be a positive, finite number of seconds, or 0 for no limit, not {seconds}")
+    return max(round(seconds * 1000), int(seconds > 0))
 
 
 def check_choice(what: str, choice: str, choices: Collection[str]) -> str:

@@ -7,13 +7,30 @@ import contextlib
 import inspect
 import sys
 from collections import deque
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, cast
 
-from ._arguments import Data, deadline_after
-from ._base import BaseClient, BaseConsumer, ErrorHandler, LoopGuard, NackReason, Start, group_options, in_handler, nack_verdict
+from ._arguments import deadline_after
+from ._assignment import Change
+from ._base import (
+    BaseClient,
+    BaseConsumer,
+    ErrorHandler,
+    LoopGuard,
+    NackReason,
+    RebalanceHandler,
+    Start,
+    group_options,
+    in_handler,
+    nack_verdict,
+)
 from ._errors import Closed
+from ._headers import Data, HeadersLike
 from ._member import CloseRequest, Receiver
-from ._types import Message, Receipt, TopicInfo
+from ._messages import Message, StoredMessage
+from ._reader import AsyncReader
+from ._start import Moment, Sequences, start_point
+from ._types import GroupDescription, GroupSummary, PurgeResult, Receipt, Retention, TopicDescription, TopicInfo, TopicSummary
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -64,16 +81,21 @@ class AsyncClient(BaseClient):
 
     _mailbox: _Mailbox | None = None
 
-    async def publish(self, topic: str, value: Data, key: Data | None = b"") -> Receipt:
+    async def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
         """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
-        return cast(Receipt, await self._wait_for(self._start_publish, self._engine(), topic, value, key))
+        return cast(Receipt, await self._wait_for(self._start_publish, self._engine(), topic, value, key, headers))
 
-    async def publish_async(self, topic: str, value: Data, key: Data | None = b"") -> asyncio.Future[Receipt]:
+    async def publish_async(self, topic: str, value: Data, key: Data | None = b"", *,
+                            headers: HeadersLike | None = None) -> asyncio.Future[Receipt]:
         """Starts a publish and returns its future. Waits only while the buffer is full, and at most until the deadline."""
         promise = self._promise()
-        if room := self._start_publish(self._engine(), topic, value, key, promise, self._promise):
+        if room := self._start_publish(self._engine(), topic, value, key, headers, promise, self._promise):
             await room.future
         return promise.future
+
+    async def replay(self, topic: str, letter: Message | StoredMessage) -> Receipt:
+        """Publishes a dead letter of this topic again, with its key, headers and timestamp. Acknowledge the letter afterwards."""
+        return cast(Receipt, await self._wait_for(self._start_replay, topic, letter))
 
     async def flush(self, timeout: float | None = None) -> None:
         """Waits until every earlier publish and acknowledgement has its result. A failed publish raises only from its future."""
@@ -94,10 +116,51 @@ class AsyncClient(BaseClient):
         """Deletes the group's position. It must have no members."""
         await self._wait_for(self._start_delete_group, name)
 
+    async def list_topics(self) -> list[TopicSummary]:
+        """Includes the dead-letter topics."""
+        return cast("list[TopicSummary]", await self._wait_for(self._start_list_topics))
+
+    async def list_groups(self) -> list[GroupSummary]:
+        return cast("list[GroupSummary]", await self._wait_for(self._start_list_groups))
+
+    async def describe_topic(self, name: str) -> TopicDescription:
+        return cast(TopicDescription, await self._wait_for(self._start_describe_topic, name))
+
+    async def describe_group(self, name: str) -> GroupDescription:
+        return cast(GroupDescription, await self._wait_for(self._start_describe_group, name))
+
+    async def alter_topic(self, name: str, *, max_age: float | timedelta | None = None, max_bytes: int | None = None,
+                          when_settled: bool | None = None, drops_unsettled: bool | None = None) -> Retention:
+        """Changes the given parts of the retention policy, and returns the whole. A limit of 0 removes the limit."""
+        return cast(Retention, await self._wait_for(self._start_alter_topic, name, max_age, max_bytes, when_settled, drops_unsettled))
+
+    async def purge_topic(self, name: str, *, force: bool = False) -> PurgeResult:
+        """Removes the topic's messages. Without `force` it keeps those that a group still needs."""
+        return cast(PurgeResult, await self._wait_for(self._start_purge_topic, name, force))
+
+    async def seek_group(self, topic: str, group: str, *, start: Start | None = None, sequence: Sequences | None = None,
+                         time: Moment | None = None, last: int | None = None, partition: int | None = None) -> dict[int, int]:
+        """Moves a group that has no members, or creates it, at a position as in read(). Returns the next sequence by partition."""
+        point = start_point(start, sequence, time, last, partition)
+        return cast("dict[int, int]", await self._wait_for(self._start_seek_group, topic, group, point))
+
+    async def read(self, topic: str, *, start: Start | None = None, sequence: Sequences | None = None, time: Moment | None = None,
+                   last: int | None = None, partition: int | None = None, follow: bool = False) -> AsyncReader:
+        """Reads without a group, from the earliest message unless one of `start`, `sequence`, `time` and `last` is given.
+
+        `sequence` and `last` apply to each partition. Without `follow` the reader ends at the messages that are the last ones now.
+        """
+        point = start_point(start, sequence, time, last, partition, default="earliest")
+        return AsyncReader(self, topic, await self._wait_for(self._start_locate, topic, point), follow, self._promise)
+
     def consume(self, topic: str, group: str, *, start: Start = "earliest", prefetch: int = 256,
-                rebalance_timeout: float | None = 60) -> AsyncConsumer:
-        """Joins a group in the background. `start` applies only if this creates the group."""
-        return AsyncConsumer(self, group_options(topic, group, start, prefetch, rebalance_timeout))
+                rebalance_timeout: float | None = 60, on_assigned: RebalanceHandler | None = None,
+                on_revoked: RebalanceHandler | None = None) -> AsyncConsumer:
+        """Joins a group in the background. `start` applies only if this creates the group.
+
+        on_assigned(partitions) and on_revoked(partitions) run inside a receive, between messages.
+        """
+        return AsyncConsumer(self, group_options(topic, group, start, prefetch, rebalance_timeout), on_assigned, on_revoked)
 
     async def close(self, timeout: float | None = None) -> None:
         """Waits for running handlers, flushes and disconnects, within `timeout` or else close_timeout. A later call connects again."""
@@ -134,14 +197,23 @@ class AsyncConsumer(BaseConsumer):
 
     async def receive(self, timeout: float | None = None) -> Message | None:
         """The next message, or None after `timeout` seconds. Cancelling it loses no message."""
-        promise = self._client._promise()
-        receiver = Receiver(asyncio.current_task(), deadline_after("timeout", timeout), promise)
-        try:
-            self._handle.receive(receiver)
-            return cast("Message | None", await promise.future)
-        except BaseException:
-            self._handle.withdraw(receiver)
-            raise
+        deadline = deadline_after("timeout", timeout)
+        while True:
+            promise = self._client._promise()
+            receiver = Receiver(asyncio.current_task(), deadline, promise)
+            try:
+                self._handle.receive(receiver)
+                result = await promise.future
+            except BaseException:
+                self._handle.withdraw(receiver)
+                raise
+            if not isinstance(result, Change):
+                return cast("Message | None", result)
+            try:
+                if inspect.isawaitable(pending := self._report(result)):
+                    await pending
+            finally:
+                self._handle.end_change(result)
 
     def __aiter__(self) -> AsyncIterator[Message]:
         """Yields messages until close(). If the loop is left by an exception or break, its unsettled message counts as failed."""

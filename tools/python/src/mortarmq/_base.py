@@ -8,35 +8,54 @@ import sys
 import threading
 import time
 import weakref
-from typing import Any, Callable, Iterable, Literal
+from datetime import timedelta
+from typing import Any, Callable, Iterable, List, Literal
 
-from ._admin import Call
-from ._arguments import Data, check_choice, check_count, check_message, check_name, check_seconds, deadline_after, to_bytes
+from ._admin import Call, Steps
+from ._arguments import (
+    U64_MAX,
+    age_ms,
+    check_choice,
+    check_count,
+    check_flag,
+    check_message,
+    check_name,
+    check_seconds,
+    deadline_after,
+    to_bytes,
+)
+from ._assignment import Change
 from ._buffer import Buffer, Entry
+from ._calls import (
+    alter_steps,
+    create_steps,
+    delete_steps,
+    describe_group_steps,
+    describe_topic_steps,
+    list_groups_steps,
+    list_topics_steps,
+    locate_steps,
+    lookup_steps,
+    purge_steps,
+    seek_steps,
+)
 from ._engine import Engine
+from ._errors import refusal
+from ._headers import Data, HeadersLike, encode_headers
 from ._holdings import Taker
 from ._loop import Promise, logger
 from ._member import CloseRequest, Member, Receiver
 from ._membership import GroupOptions
+from ._messages import Message, StoredMessage
 from ._route import Cluster, parse_addresses
 from ._settler import Settlement
-from ._types import Message
-from ._wire import (
-    DECLARE_CREATE,
-    DECLARE_DELETE,
-    DECLARE_GROUP,
-    DECLARE_LOOKUP,
-    KEY_BYTES_MAX,
-    NACK_REASONS,
-    PARTITIONS_MAX,
-    START_POLICIES,
-    TOKEN_BYTES_MAX,
-    VALUE_BYTES_MAX,
-)
+from ._start import StartPoint
+from ._wire import DECLARE_GROUP, KEY_BYTES_MAX, NACK_REASONS, PARTITIONS_MAX, START_POLICIES, TOKEN_BYTES_MAX, VALUE_BYTES_MAX, Extras
 
 Start = Literal["earliest", "latest"]
 NackReason = Literal["retry", "reject", "requeue"]
 ErrorHandler = Callable[[Exception, Message], object]
+RebalanceHandler = Callable[[List[int]], object]
 
 # Set while a handler of run() is executing. A close from there cannot wait, because it waits for that handler.
 in_handler: contextvars.ContextVar[bool] = contextvars.ContextVar("mortarmq.in_handler", default=False)
@@ -120,14 +139,32 @@ class BaseClient:
     def _deadline(self) -> float | None:
         return time.monotonic() + self._call_seconds if self._call_seconds else None
 
-    def _start_publish(self, engine: Engine, topic: str, value: Data, key: Data | None, promise: Promise,
+    def _start_publish(self, engine: Engine, topic: str, value: Data, key: Data | None, headers: HeadersLike | None, promise: Promise,
                        make_room: Callable[[], Promise] | None = None) -> Any:
         """Returns make_room() if the caller must wait for room in the buffer."""
-        key = b"" if key is None else to_bytes("key", key, KEY_BYTES_MAX)
-        entry = Entry(check_name("topic", topic), key, to_bytes("value", value, VALUE_BYTES_MAX), self._deadline(), promise)
+        key, value, extras = b"" if key is None else to_bytes("key", key, KEY_BYTES_MAX), to_bytes("value", value, VALUE_BYTES_MAX), None
+        if headers is not None and (encoded := encode_headers(headers)):
+            if (size := len(encoded) + len(value)) > VALUE_BYTES_MAX:
+                raise refusal("INVALID_HEADERS", f"the value and headers take {size} bytes, and the limit is {VALUE_BYTES_MAX}")
+            extras = Extras(encoded)
+        entry = Entry(check_name("topic", topic), key, value, extras, self._deadline(), promise)
         room = entry.room = make_room() if not engine.buffer.reserve(entry.size) and make_room else None
         engine.submit(engine.publish, entry)
         return room
+
+    def _start_replay(self, topic: str, letter: Message | StoredMessage, promise: Promise) -> None:
+        if not isinstance(letter, (Message, StoredMessage)):
+            raise TypeError(f"expected a message of a dead-letter topic, not {type(letter).__name__}")
+        letter.dead_letter()
+        extras = Extras(encode_headers(letter.headers), check_count("timestamp_ms", letter.timestamp_ms or 0, 0, U64_MAX), is_replay=True)
+        if (size := len(letter.value) + len(extras.headers)) > VALUE_BYTES_MAX:
+            raise refusal("MALFORMED_PAYLOAD", f"the dead letter has {size} bytes with its envelope and headers, and the limit is "
+                                               f"{VALUE_BYTES_MAX}: publish its original value as a new message")
+        key = to_bytes("key", letter.key, KEY_BYTES_MAX)
+        entry = Entry(check_name("topic", topic), key, letter.value, extras, self._deadline(), promise)
+        engine = self._engine()
+        engine.buffer.reserve(entry.size)
+        engine.submit(engine.publish, entry)
 
     def _start_flush(self, timeout: float | None, promise: Promise) -> None:
         deadline = deadline_after("timeout", timeout)
@@ -137,20 +174,51 @@ class BaseClient:
             promise.set_result(None)
 
     def _start_create_topic(self, name: str, partitions: int, promise: Promise) -> None:
-        self._declare("create", "topic", name, DECLARE_CREATE, promise, check_count("partitions", partitions, 0, PARTITIONS_MAX))
+        steps = create_steps(check_name("topic", name), check_count("partitions", partitions, 0, PARTITIONS_MAX))
+        self._call(f"create topic {name!r}", steps, promise)
 
     def _start_lookup_topic(self, name: str, promise: Promise) -> None:
-        self._declare("look up", "topic", name, DECLARE_LOOKUP, promise)
+        self._call(f"look up topic {name!r}", lookup_steps(check_name("topic", name)), promise)
 
     def _start_delete_topic(self, name: str, promise: Promise) -> None:
-        self._declare("delete", "topic", name, DECLARE_DELETE, promise)
+        self._call(f"delete topic {name!r}", delete_steps(check_name("topic", name), 0), promise)
 
     def _start_delete_group(self, name: str, promise: Promise) -> None:
-        self._declare("delete", "group", name, DECLARE_DELETE | DECLARE_GROUP, promise)
+        self._call(f"delete group {name!r}", delete_steps(check_name("group", name), DECLARE_GROUP), promise)
 
-    def _declare(self, verb: str, kind: str, name: str, flags: int, promise: Promise, partitions: int = 0) -> None:
-        call = Call(f"{verb} {kind} {name!r}", check_name(kind, name), flags, partitions, self._deadline(), promise)
-        engine = self._engine()
+    def _start_list_topics(self, promise: Promise) -> None:
+        self._call("list topics", list_topics_steps(), promise)
+
+    def _start_list_groups(self, promise: Promise) -> None:
+        self._call("list groups", list_groups_steps(), promise)
+
+    def _start_describe_topic(self, name: str, promise: Promise) -> None:
+        self._call(f"describe topic {name!r}", describe_topic_steps(check_name("topic", name)), promise)
+
+    def _start_describe_group(self, name: str, promise: Promise) -> None:
+        self._call(f"describe group {name!r}", describe_group_steps(check_name("group", name)), promise)
+
+    def _start_alter_topic(self, name: str, max_age: float | timedelta | None, max_bytes: int | None, when_settled: bool | None,
+                           drops_unsettled: bool | None, promise: Promise) -> None:
+        policy = [None if max_age is None else age_ms(max_age),
+                  None if max_bytes is None else check_count("max_bytes", max_bytes, 0, U64_MAX),
+                  None if when_settled is None else check_flag("when_settled", when_settled),
+                  None if drops_unsettled is None else check_flag("drops_unsettled", drops_unsettled)]
+        if all(value is None for value in policy):
+            raise ValueError("give at least one of max_age, max_bytes, when_settled and drops_unsettled")
+        self._call(f"alter topic {name!r}", alter_steps(check_name("topic", name), policy), promise)
+
+    def _start_purge_topic(self, name: str, force: bool, promise: Promise) -> None:
+        self._call(f"purge topic {name!r}", purge_steps(check_name("topic", name), check_flag("force", force)), promise)
+
+    def _start_locate(self, topic: str, start: StartPoint, promise: Promise) -> None:
+        self._call(f"read topic {topic!r}", locate_steps(check_name("topic", topic), start), promise)
+
+    def _start_seek_group(self, topic: str, group: str, start: StartPoint, promise: Promise) -> None:
+        self._call(f"seek group {group!r}", seek_steps(check_name("topic", topic), check_name("group", group), start), promise)
+
+    def _call(self, what: str, steps: Steps[Any], promise: Promise) -> None:
+        call, engine = Call(what, steps, self._deadline(), promise), self._engine()
         engine.submit(engine.call, call)
 
     def _close_request(self, timeout: float | None, closer: Taker, has_failed: bool) -> CloseRequest:
@@ -189,6 +257,10 @@ class MemberHandle:
         if not self.is_inherited:
             self.engine.loop.post(self.member.withdraw, receiver)
 
+    def end_change(self, change: Change) -> None:
+        if not self.is_inherited:
+            self.engine.loop.post(self.member.end_change, change)
+
     def wait_joined(self, timeout: float | None, promise: Promise) -> None:
         self._check_process()
         self.engine.loop.post(self.member.wait_joined, deadline_after("timeout", timeout), promise)
@@ -223,10 +295,19 @@ def nack_verdict(reason: str) -> str:
 
 
 class BaseConsumer:
-    def __init__(self, client: BaseClient, options: GroupOptions) -> None:
-        self._client = client
+    def __init__(self, client: BaseClient, options: GroupOptions, on_assigned: RebalanceHandler | None,
+                 on_revoked: RebalanceHandler | None) -> None:
+        for name, callback in (("on_assigned", on_assigned), ("on_revoked", on_revoked)):
+            if callback is not None and not callable(callback):
+                raise TypeError(f"{name} must be a function, not {type(callback).__name__}")
+        self._client, self._on_assigned, self._on_revoked = client, on_assigned, on_revoked
+        options = options._replace(reports_changes=on_assigned is not None or on_revoked is not None)
         self._handle = MemberHandle(client._engine(), client._cluster, options)
         weakref.finalize(self, self._handle.abandon).atexit = False
+
+    def _report(self, change: Change) -> object:
+        callback = self._on_revoked if change.is_revoke else self._on_assigned
+        return None if callback is None else callback(list(change.partitions))
 
     def _on_handler_failed(self, error: BaseException, message: Message, on_error: ErrorHandler | None) -> bool:
         """Counts the failure. Returns whether to go on with the next message."""

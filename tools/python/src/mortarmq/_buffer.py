@@ -12,16 +12,19 @@ from collections import deque
 from ._errors import MortarError
 from ._loop import Promise
 from ._types import Receipt
+from ._wire import Extras
 
 
 class Entry:
     """One published message. A deadline of None allows one attempt, however long it takes."""
 
-    __slots__ = ("cause", "deadline", "is_in_doubt", "is_in_flight", "key", "number", "promise", "room", "seq", "size", "topic", "value")
+    __slots__ = (
+        "cause", "deadline", "extras", "is_in_doubt", "is_in_flight", "key", "number", "promise", "room", "seq", "size", "topic", "value",
+    )
 
-    def __init__(self, topic: str, key: bytes, value: bytes, deadline: float | None, promise: Promise) -> None:
-        self.topic, self.key, self.value, self.deadline = topic, key, value, deadline
-        self.size = len(key) + len(value)
+    def __init__(self, topic: str, key: bytes, value: bytes, extras: Extras | None, deadline: float | None, promise: Promise) -> None:
+        self.topic, self.key, self.value, self.extras, self.deadline = topic, key, value, extras, deadline
+        self.size = len(key) + len(value) + (len(extras.headers) if extras else 0)
         self.promise: Promise | None = promise  # None once the application has its result
         self.room: Promise | None = None  # set while the caller waits for room
         self.number = 0  # orders the calls
@@ -75,7 +78,7 @@ class Buffer:
 
     def release(self, entry: Entry, result: Receipt | MortarError) -> None:
         """The entry will not be sent again."""
-        entry.key = entry.value = b""
+        entry.key, entry.value, entry.extras = b"", b"", None
         self._released_count += 1
         self._released_bytes += entry.size
         self.report(entry, result)

@@ -5,9 +5,11 @@ from __future__ import annotations
 import sys
 import threading
 import time
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Callable, Iterator, cast
 
-from ._arguments import Data, check_message, check_seconds, deadline_after
+from ._arguments import check_message, check_seconds, deadline_after
+from ._assignment import Change
 from ._base import (
     BaseClient,
     BaseConsumer,
@@ -15,6 +17,7 @@ from ._base import (
     LoopGuard,
     MemberHandle,
     NackReason,
+    RebalanceHandler,
     Start,
     group_options,
     in_handler,
@@ -22,9 +25,13 @@ from ._base import (
 )
 from ._errors import Closed
 from ._futures import PublishFuture, Waiter
+from ._headers import Data, HeadersLike
 from ._member import Receiver
 from ._membership import GroupOptions
-from ._types import Message, Receipt, TopicInfo
+from ._messages import Message, StoredMessage
+from ._reader import Reader
+from ._start import Moment, Sequences, start_point
+from ._types import GroupDescription, GroupSummary, PurgeResult, Receipt, Retention, TopicDescription, TopicInfo, TopicSummary
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -36,13 +43,18 @@ def _wait_for(start: Callable[..., object], *arguments: Any) -> Any:
     return waiter.wait()
 
 
-def _receive(handle: MemberHandle, receiver: Receiver, waiter: Waiter) -> Message | None:
+def _receive(handle: MemberHandle, receiver: Receiver, waiter: Waiter) -> Any:
     try:
         handle.receive(receiver)
-        return cast("Message | None", waiter.wait())
+        return waiter.wait()
     except BaseException:
         handle.withdraw(receiver)
         raise
+
+
+def _check_not_awaitable(what: str, result: object) -> None:
+    if hasattr(result, "__await__"):
+        raise TypeError(f"{what} returned {type(result).__name__}, which nothing awaits: use AsyncClient")
 
 
 def _is_unwinding() -> bool:
@@ -56,17 +68,21 @@ class Client(BaseClient):
     _subscription: GroupOptions | None = None
     _subscriber: MemberHandle | None = None
 
-    def publish(self, topic: str, value: Data, key: Data | None = b"") -> Receipt:
+    def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
         """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
-        return cast(Receipt, _wait_for(self._start_publish, self._engine(), topic, value, key))
+        return cast(Receipt, _wait_for(self._start_publish, self._engine(), topic, value, key, headers))
 
-    def publish_async(self, topic: str, value: Data, key: Data | None = b"") -> PublishFuture:
+    def publish_async(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> PublishFuture:
         """Starts a publish and returns its future. Blocks only while the buffer is full, and at most until the deadline."""
         engine = self._engine()
         future = PublishFuture(engine.callbacks)
-        if room := self._start_publish(engine, topic, value, key, future, Waiter):
+        if room := self._start_publish(engine, topic, value, key, headers, future, Waiter):
             room.wait()
         return future
+
+    def replay(self, topic: str, letter: Message | StoredMessage) -> Receipt:
+        """Publishes a dead letter of this topic again, with its key, headers and timestamp. Acknowledge the letter afterwards."""
+        return cast(Receipt, _wait_for(self._start_replay, topic, letter))
 
     def flush(self, timeout: float | None = None) -> None:
         """Waits until every earlier publish and acknowledgement has its result. A failed publish raises only from its future."""
@@ -87,10 +103,51 @@ class Client(BaseClient):
         """Deletes the group's position. It must have no members."""
         _wait_for(self._start_delete_group, name)
 
+    def list_topics(self) -> list[TopicSummary]:
+        """Includes the dead-letter topics."""
+        return cast("list[TopicSummary]", _wait_for(self._start_list_topics))
+
+    def list_groups(self) -> list[GroupSummary]:
+        return cast("list[GroupSummary]", _wait_for(self._start_list_groups))
+
+    def describe_topic(self, name: str) -> TopicDescription:
+        return cast(TopicDescription, _wait_for(self._start_describe_topic, name))
+
+    def describe_group(self, name: str) -> GroupDescription:
+        return cast(GroupDescription, _wait_for(self._start_describe_group, name))
+
+    def alter_topic(self, name: str, *, max_age: float | timedelta | None = None, max_bytes: int | None = None,
+                    when_settled: bool | None = None, drops_unsettled: bool | None = None) -> Retention:
+        """Changes the given parts of the retention policy, and returns the whole. A limit of 0 removes the limit."""
+        return cast(Retention, _wait_for(self._start_alter_topic, name, max_age, max_bytes, when_settled, drops_unsettled))
+
+    def purge_topic(self, name: str, *, force: bool = False) -> PurgeResult:
+        """Removes the topic's messages. Without `force` it keeps those that a group still needs."""
+        return cast(PurgeResult, _wait_for(self._start_purge_topic, name, force))
+
+    def seek_group(self, topic: str, group: str, *, start: Start | None = None, sequence: Sequences | None = None,
+                   time: Moment | None = None, last: int | None = None, partition: int | None = None) -> dict[int, int]:
+        """Moves a group that has no members, or creates it, at a position as in read(). Returns the next sequence by partition."""
+        point = start_point(start, sequence, time, last, partition)
+        return cast("dict[int, int]", _wait_for(self._start_seek_group, topic, group, point))
+
+    def read(self, topic: str, *, start: Start | None = None, sequence: Sequences | None = None, time: Moment | None = None,
+             last: int | None = None, partition: int | None = None, follow: bool = False) -> Reader:
+        """Reads without a group, from the earliest message unless one of `start`, `sequence`, `time` and `last` is given.
+
+        `sequence` and `last` apply to each partition. Without `follow` the reader ends at the messages that are the last ones now.
+        """
+        point = start_point(start, sequence, time, last, partition, default="earliest")
+        return Reader(self, topic, _wait_for(self._start_locate, topic, point), follow)
+
     def consume(self, topic: str, group: str, *, start: Start = "earliest", prefetch: int = 256,
-                rebalance_timeout: float | None = 60) -> Consumer:
-        """Joins a group in the background. `start` applies only if this creates the group."""
-        return Consumer(self, group_options(topic, group, start, prefetch, rebalance_timeout))
+                rebalance_timeout: float | None = 60, on_assigned: RebalanceHandler | None = None,
+                on_revoked: RebalanceHandler | None = None) -> Consumer:
+        """Joins a group in the background. `start` applies only if this creates the group.
+
+        on_assigned(partitions) and on_revoked(partitions) run inside a receive, between messages.
+        """
+        return Consumer(self, group_options(topic, group, start, prefetch, rebalance_timeout), on_assigned, on_revoked)
 
     def subscribe(self, topic: str, group: str, rebalance_timeout: float | None = 60) -> None:
         """Sets the group that receive() reads, and leaves the previous one. The first receive() joins it."""
@@ -117,7 +174,7 @@ class Client(BaseClient):
         if seconds:
             receiver.quiet_seconds, receiver.leader_deadline = seconds, self._deadline()
         try:
-            return _receive(handle, receiver, waiter)
+            return cast("Message | None", _receive(handle, receiver, waiter))
         except Closed:
             return None
 
@@ -159,8 +216,16 @@ class Consumer(BaseConsumer):
 
     def receive(self, timeout: float | None = None) -> Message | None:
         """The next message, or None after `timeout` seconds. Raises Closed after close(), or the error that ended the consumer."""
-        waiter = Waiter()
-        return _receive(self._handle, Receiver(threading.current_thread(), deadline_after("timeout", timeout), waiter), waiter)
+        deadline = deadline_after("timeout", timeout)
+        while True:
+            waiter = Waiter()
+            result = _receive(self._handle, Receiver(threading.current_thread(), deadline, waiter), waiter)
+            if not isinstance(result, Change):
+                return cast("Message | None", result)
+            try:
+                _check_not_awaitable("the rebalance callback", self._report(result))
+            finally:
+                self._handle.end_change(result)
 
     def __iter__(self) -> Iterator[Message]:
         """Yields messages until close(). If the loop is left by an exception or break, its unsettled message counts as failed."""
@@ -174,8 +239,7 @@ class Consumer(BaseConsumer):
         for message in self:
             token = in_handler.set(True)
             try:
-                if hasattr(result := handler(message), "__await__"):
-                    raise TypeError(f"the handler returned {type(result).__name__}, which nothing awaits: use AsyncClient")
+                _check_not_awaitable("the handler", handler(message))
             except BaseException as error:
                 if not self._on_handler_failed(error, message, on_error):
                     raise

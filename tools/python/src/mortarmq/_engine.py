@@ -16,6 +16,7 @@ from ._link import Link
 from ._loop import Loop, Promise, logger, start_thread
 from ._member import CloseRequest, Member
 from ._producer import Producer
+from ._reading import Reading
 from ._route import Cluster
 
 _engines: set[Engine] = set()  # those that run in this process
@@ -28,6 +29,7 @@ class Engine:
         self._link = Link(self.loop, cluster, self)
         self._producer, self._admin = Producer(self.loop, self._link, buffer), Admin(self.loop, self._link)
         self._members: list[Member] = []
+        self._readings: list[Reading] = []
         # For each flush: its deadline, and what it waits for, each with the collection that holds it until it is done.
         self._flushes: list[tuple[float, list[tuple[Any, Container[Any]]], Promise]] = []
         self._close: CloseRequest | None = None
@@ -61,12 +63,16 @@ class Engine:
             self._admin.fail_all(self._end)
 
     def add_member(self, member: Member) -> None:
-        if not self.has_thread:
-            member.abort(MortarError(CODES["LIMIT_REACHED"], "cannot consume: the client's thread could not be started"))
-        elif self._end or self._close:
-            member.abort(self._end or closed_error("the client is closed"))
+        if error := self._cannot("consume"):
+            member.abort(error)
         else:
             self._members.append(member)
+
+    def add_reading(self, reading: Reading) -> None:
+        if error := self._cannot("read"):
+            reading.abort(error)
+        else:
+            self._readings.append(reading)
 
     def flush(self, deadline: float, promise: Promise) -> None:
         collections: list[dict[Any, None]] = [self.buffer.unreported, *(member.settler.pending for member in self._members)]
@@ -100,6 +106,11 @@ class Engine:
             self._producer.on_down(error)
             self._admin.on_down(error)
 
+    def _cannot(self, verb: str) -> MortarError | None:
+        if not self.has_thread:
+            return MortarError(CODES["LIMIT_REACHED"], f"cannot {verb}: the client's thread could not be started")
+        return self._end or (closed_error("the client is closed") if self._close else None)
+
     def _run(self) -> None:
         error: MortarError = closed_error("the client is closed")
         try:
@@ -120,6 +131,8 @@ class Engine:
         self._end = error
         for member in self._members:
             member.abort(error)
+        for reading in self._readings:
+            reading.abort(error)
         self._link.close()
         self._producer.fail_all(error)
         self._admin.fail_all(error)
@@ -134,6 +147,10 @@ class Engine:
             member.tick()
             if member.is_closed:
                 self._members.remove(member)
+        for reading in list(self._readings):
+            reading.tick()
+            if reading.is_finished:
+                self._readings.remove(reading)
         self._end_flushes()
         # Handlers can publish until their consumers are closed, which is by the same deadline.
         if self._close and not self._members:

@@ -6,7 +6,7 @@ import threading
 from collections import deque
 from typing import Protocol, Union
 
-from ._types import Message
+from ._messages import Message
 
 
 class TaskLike(Protocol):

@@ -57,8 +57,13 @@ class Lane:
                 self._last_seq = entry.seq = self._last_seq + 1
             self.unsent.popleft()
             entry.is_in_flight = True
-            frame = encode_pub(self._topic_id, self._partition, self._producer_id, entry.seq, entry.key, entry.value)
-            context.link.send(frame, self._on_response, entry)
+            version = context.link.version
+            if entry.extras and entry.extras.headers and version == 1:  # that broker would drop them
+                context.link.refuse_in_turn("headers", self._on_response, entry)
+            else:
+                frame = encode_pub(self._topic_id, self._partition, self._producer_id, entry.seq, entry.key, entry.value, entry.extras,
+                                   version)
+                context.link.send(frame, self._on_response, entry)
             count += 1
         self.in_flight += count
         return count > 0

@@ -13,10 +13,25 @@ from collections import deque
 from typing import Any, Callable, Protocol, Union
 
 from ._dialer import CONNECT_SECONDS, Dialer
-from ._errors import CODES, ConnectionLost, MortarError, Refused, describe
+from ._errors import CODES, ConnectionLost, MortarError, Refused, describe, refusal
 from ._loop import Loop, logger
 from ._route import Cluster, Route
-from ._wire import CONNECT, ERR, FRAME_BYTES_MAX, FRAME_HEAD, MSG, NOTICE, OK, PING, decode_error, encode_connect, encode_frame
+from ._wire import (
+    CONNECT,
+    DECLARE_LOOKUP,
+    ERR,
+    FRAME_BYTES_MAX,
+    FRAME_HEAD,
+    MSG,
+    NOTICE,
+    OK,
+    PING,
+    WIRE_VERSION,
+    decode_error,
+    encode_connect,
+    encode_declare,
+    encode_frame,
+)
 
 if sys.platform == "linux":
     import fcntl
@@ -62,6 +77,7 @@ class Link:
     def __init__(self, loop: Loop, cluster: Cluster, owner: LinkOwner) -> None:
         self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
         self.is_up = False
+        self.version = WIRE_VERSION  # of the current connection or attempt
         self.session = 0  # counts the connections
         self.failure: MortarError | None = None  # the latest, until a leader serves a request again
         self._dialer: Dialer | None = None
@@ -96,6 +112,16 @@ class Link:
         self._unanswered.append((frame[4], start, end, handler, context))
         self._output += frame
 
+    def refuse_in_turn(self, feature: str, handler: ResponseHandler, context: Any) -> None:
+        """In place of a request that version 1 lacks. A lookup takes its turn, so that the refusal comes in order and from the leader."""
+        def on_response(_context: Any, response: Response) -> None:
+            if isinstance(response, bytes) or response.name == "UNKNOWN_TOPIC":
+                handler(context, refusal("UPGRADE_REQUIRED", f"the broker at {self._route.address} runs a release without {feature}"))
+            else:
+                handler(context, type(response)(response.code, response.text, "not_executed"))
+
+        self.send(encode_declare("leader", DECLARE_LOOKUP), on_response)
+
     def tick(self, is_needed: bool) -> None:
         """Connects if needed, and keeps an existing connection alive."""
         if self._socket:
@@ -127,7 +153,7 @@ class Link:
     def _on_connected(self, connection: socket.socket) -> None:
         self._dialer, self._socket = None, connection
         self._loop.watch(connection, selectors.EVENT_READ, self._on_ready)
-        self.send(encode_connect(self._cluster.token), self._on_greeted)
+        self.send(encode_connect(self.version, self._cluster.token), self._on_greeted)
 
     def _on_greeted(self, _context: Any, response: Response) -> None:
         if isinstance(response, bytes):
@@ -247,7 +273,12 @@ class Link:
         self._drop(ConnectionLost(CODES["CONNECTION_CLOSED"], f"{self._route.address}: {reason}"), None, was_silent)
 
     def _drop(self, error: MortarError, response: str | None, was_silent: bool = False, is_fatal: bool = False) -> None:
-        now = self._loop.now
+        if error.name == "UNSUPPORTED_VERSION" and self.version > 1:
+            self.version = 1
+            self._disconnect(describe(error))
+            self._loop.tick_again()
+            return
+        now, self.version = self._loop.now, WIRE_VERSION  # the next node may be newer
         self.failure, self._down_since = error, min(self._down_since, now)
         if not self._is_outage_reported and now - self._down_since >= _REPORT_OUTAGE_SECONDS:
             self._is_outage_reported = True

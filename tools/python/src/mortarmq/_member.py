@@ -5,10 +5,12 @@ from __future__ import annotations
 import math
 from collections import deque
 
+from ._assignment import Change
 from ._errors import MortarError, closed_error, deadline_error, final_error
 from ._holdings import Delivery, Taker
 from ._loop import Loop, Promise
 from ._membership import PULL_WAIT_SECONDS, GroupOptions, Membership
+from ._messages import Message
 from ._route import Cluster
 from ._settler import Settlement
 
@@ -16,11 +18,12 @@ _HANDLER_POLL_SECONDS = 0.05  # nothing reports that a thread has ended
 
 
 class Receiver:
-    """A waiting receive. Its promise gets a message, or None at the deadline."""
+    """A waiting receive. Its promise gets a message, a change of partitions, or None at the deadline."""
 
     def __init__(self, taker: Taker, deadline: float, promise: Promise) -> None:
         self.taker, self.deadline, self.promise = taker, deadline, promise
         self.delivery: Delivery | None = None
+        self.change: Change | None = None
         # For Client.receive, whose None means that the leader had no message for this long.
         self.quiet_seconds: float | None = None
         self.leader_deadline: float | None = math.inf  # for reaching a leader the first time; None allows one attempt
@@ -60,8 +63,13 @@ class Member:
         """The caller was interrupted or cancelled, and does not take its message."""
         if receiver.delivery:
             self._group.holdings.put_back(receiver.delivery)
+        elif receiver.change:
+            self._group.assignment.end(receiver.change, was_reported=False)
         elif receiver in self._receivers:
             self._receivers.remove(receiver)
+
+    def end_change(self, change: Change) -> None:
+        self._group.assignment.end(change, was_reported=True)
 
     def wait_joined(self, deadline: float, promise: Promise) -> None:
         if self.end:
@@ -111,20 +119,23 @@ class Member:
         is_done = bool(self._closes) and self._advance_close()
         group.link.flush()
         # Only now, so that the broker has the previous ACK and blames the right message if the handler kills the process.
-        for receiver, delivery in served:
-            receiver.promise.set_result(delivery.message)
+        for receiver, result in served:
+            receiver.promise.set_result(result)
         self._end_waits()
         if is_done:
             self.abort(closed_error("the consumer is closed"))
 
-    def _hand_out(self) -> list[tuple[Receiver, Delivery]]:
-        served = []
-        while self._receivers and self._group.holdings.queue:
+    def _hand_out(self) -> list[tuple[Receiver, Message | Change]]:
+        served: list[tuple[Receiver, Message | Change]] = []
+        if self._receivers and (change := self._group.assignment.begin()):
+            self._receivers[0].change = change
+            return [(self._receivers.popleft(), change)]
+        while self._receivers and self._group.holdings.queue and self._group.assignment.is_reported:
             receiver = self._receivers.popleft()
             receiver.delivery = delivery = self._group.holdings.hand_out(receiver.taker)
             if not self._options.is_on_demand:
                 self._group.mark_in_progress(delivery)
-            served.append((receiver, delivery))
+            served.append((receiver, delivery.message))
         return served
 
     def _quiet_until(self, receiver: Receiver) -> float:

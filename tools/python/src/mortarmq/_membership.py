@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Any, Callable, NamedTuple
 
+from ._assignment import Assignment
 from ._errors import JOIN_AGAIN, SEND_AGAIN, MortarError, Refused, describe
 from ._holdings import Delivery, Holdings
 from ._link import NOT_LEADER, Link, Response
@@ -44,6 +45,7 @@ class GroupOptions(NamedTuple):
     rebalance_timeout: float
     # For Client.receive: the member acts only for a waiting receive and the message that each thread received last.
     is_on_demand: bool = False
+    reports_changes: bool = False
 
 
 class Membership:
@@ -52,6 +54,7 @@ class Membership:
         self._loop, self._options, self._on_trouble = loop, options, on_trouble
         self.link = Link(loop, cluster, self)
         self.holdings, self.settler = Holdings(), Settler(loop, self.link)
+        self.assignment = Assignment(options.reports_changes)
         self.subscription: Subscription | None = None
         self.has_reached_leader = self._has_joined = False
         self.joined_at = self.pulled_at = -math.inf  # pulled_at: when the latest PULL ended
@@ -120,7 +123,9 @@ class Membership:
             wait = min(self._options.rebalance_timeout, limit - _REVOKE_MARGIN_SECONDS if limit else _REVOKE_GRACE_SECONDS)
             self._revoked[notice.partition] = notice, self._loop.now + wait
             self.holdings.drop(notice.partition, in_hand_too=False)
+            self.assignment.revoke(notice.partition)
         else:
+            self.assignment.assign(notice.partition)
             self.link.send(notice.confirmation)
 
     def on_down(self, error: MortarError, is_fatal: bool) -> None:
@@ -134,6 +139,7 @@ class Membership:
         self.is_leaving = self._is_joining = self._is_pulling = False
         self._retry_at = 0.0
         self._revoked.clear()
+        self.assignment.revoke_all()
         self.holdings.clear()
         self.settler.on_down()
 
@@ -154,7 +160,7 @@ class Membership:
         if self._revoked:
             busy = {partition for partition, _ in self.holdings.held} | {each.message.partition for each in self.settler.pending}
             for partition, (_, deadline) in list(self._revoked.items()):
-                if partition not in busy or self._loop.is_due(deadline):
+                if not (partition in busy or self.assignment.awaits_release(partition)) or self._loop.is_due(deadline):
                     self._give_back(partition)
 
     def _give_back(self, partition: int) -> None:
@@ -164,7 +170,8 @@ class Membership:
     def _on_looked_up(self, _context: Any, response: Response) -> None:
         if isinstance(response, bytes):
             self.has_reached_leader = True
-            self.link.send(encode_sub(self._options.group, decode_topic(response).topic_id, self._options.start), self._on_subscribed)
+            frame = encode_sub(self._options.group, decode_topic(response).topic_id, self._options.start, self.link.version)
+            self.link.send(frame, self._on_subscribed)
         else:
             self._on_join_failed(response)
 

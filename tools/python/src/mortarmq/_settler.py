@@ -5,7 +5,7 @@ from __future__ import annotations
 from ._errors import JOIN_AGAIN, SEND_AGAIN, Refused, deadline_error, final_error
 from ._link import Link, Response
 from ._loop import Loop, Promise, logger, retry_pause
-from ._types import Message
+from ._messages import Message
 from ._wire import encode_settlement
 
 

@@ -1,38 +1,8 @@
 """The values that calls return."""
 
+from __future__ import annotations
+
 from typing import NamedTuple
-
-
-class Message(NamedTuple):
-    """One delivery of a message. `attempt` is 1 for the first delivery to a group."""
-
-    subscription_id: int
-    topic_id: int
-    partition: int
-    sequence: int
-    delivery_id: int
-    attempt: int
-    ownership_epoch: int
-    producer_id: int
-    producer_seq: int
-    flags: int
-    key: bytes
-    value: bytes
-
-    @property
-    def text(self) -> str:
-        """The value decoded as UTF-8."""
-        return self.value.decode()
-
-    @property
-    def is_last_attempt(self) -> bool:
-        """If this attempt fails, the message becomes a dead letter."""
-        return bool(self.flags & 1)
-
-    @property
-    def is_replayed(self) -> bool:
-        """The message was a dead letter and has been replayed."""
-        return bool(self.flags & 2)
 
 
 class Receipt(NamedTuple):
@@ -48,3 +18,72 @@ class TopicInfo(NamedTuple):
     topic_id: int
     partition_count: int
     existed: bool
+
+
+class TopicSummary(NamedTuple):
+    name: str
+    topic_id: int
+    partition_count: int
+
+
+class GroupSummary(NamedTuple):
+    name: str
+    group_id: int
+    topic: str
+    member_count: int
+
+
+class Retention(NamedTuple):
+    """`max_age` is in seconds. A limit of 0 means none."""
+
+    max_age: float
+    max_bytes: int
+    when_settled: bool
+    drops_unsettled: bool
+
+
+class TopicPartition(NamedTuple):
+    """An empty partition has first_sequence = last_sequence + 1."""
+
+    partition: int
+    first_sequence: int
+    last_sequence: int
+    size_bytes: int
+    is_available: bool
+
+
+class TopicDescription(NamedTuple):
+    name: str
+    topic_id: int
+    retention: Retention
+    partitions: list[TopicPartition]
+
+
+class GroupPartition(NamedTuple):
+    """`next_sequence` is the first unsettled message, `lag` the number of those, and `owner` a member's id."""
+
+    partition: int
+    next_sequence: int
+    last_sequence: int
+    lag: int
+    in_flight: int
+    owner: int | None
+
+
+class GroupDescription(NamedTuple):
+    name: str
+    group_id: int
+    topic: str
+    member_count: int
+    partitions: list[GroupPartition]
+
+    @property
+    def lag(self) -> int:
+        return sum(partition.lag for partition in self.partitions)
+
+
+class PurgeResult(NamedTuple):
+    """`kept` counts the messages that a group still needs."""
+
+    removed: int
+    kept: int

@@ -1,4 +1,4 @@
-"""Encodes requests and decodes responses of wire protocol version 1 (docs/protocol.md)."""
+"""Encodes requests and decodes responses of the wire protocol (docs/protocol.md). Those of queries are in _calls.py."""
 
 from __future__ import annotations
 
@@ -7,10 +7,15 @@ import struct
 from typing import NamedTuple
 
 from ._errors import Refused
-from ._types import Message, TopicInfo
+from ._headers import NO_HEADERS, Headers, decode_headers
+from ._messages import Message
+from ._types import TopicInfo
 
 CONNECT, DECLARE, PUB, SUB, ACK, NACK, PING, ERR, OK, MSG, PULL, HEARTBEAT, NOTICE, CONTROL_ACK = range(1, 15)
-DECLARE_CREATE, DECLARE_DELETE, DECLARE_LOOKUP, DECLARE_GROUP = 0, 1, 2, 4
+LIST, DESCRIBE, LOCATE, READ, SEEK = range(16, 21)
+WIRE_VERSION = 2
+DECLARE_CREATE, DECLARE_DELETE, DECLARE_LOOKUP, DECLARE_GROUP, DECLARE_MANAGE = 0, 1, 2, 4, 8
+ANY_PARTITION = 0xFFFF
 NACK_REASONS = {"retry": 0, "reject": 1, "requeue": 2}
 START_POLICIES = {"earliest": 0, "latest": 1}
 FRAME_BYTES_MAX = 16 << 20
@@ -21,11 +26,13 @@ NAME_BYTES_MAX = 255
 PARTITIONS_MAX = 1024
 FRAME_HEAD = struct.Struct(">IB")
 
-_SUB_RENEW = _ACK_PROGRESS = _NOTICE_REVOKE = 1
+_SUB_RENEW = _ACK_PROGRESS = _NOTICE_REVOKE = _PUB_REPLAY = 1
+_PUB_PROPERTIES, _SUB_PROPERTIES, _MSG_PROPERTIES = 2, 2, 4
 # The widest window that every message fits in. Each PULL limits what is prefetched.
 _CREDIT_COUNT, _CREDIT_BYTES = 0xFFFF, 32 << 20
 _PUB_HEAD = struct.Struct(">IBHHQQHH")
-_MSG_HEAD = struct.Struct(">HHHQQHQQQHH")
+_MSG_HEAD = struct.Struct(">HHHQQHQQQH")
+_PROPERTIES_HEAD = struct.Struct(">QI")
 
 
 class Subscription(NamedTuple):
@@ -34,6 +41,14 @@ class Subscription(NamedTuple):
     identity: bytes  # what PULL and HEARTBEAT start with
     lease: float | None
     revoke_wait: float | None
+
+
+class Extras(NamedTuple):
+    """What a publish has besides its key and value."""
+
+    headers: bytes
+    timestamp_ms: int = 0
+    is_replay: bool = False
 
 
 class Notice(NamedTuple):
@@ -46,26 +61,33 @@ def encode_frame(op: int, payload: bytes = b"") -> bytes:
     return FRAME_HEAD.pack(1 + len(payload), op) + payload
 
 
-def _sized(data: bytes) -> bytes:
+def sized(data: bytes) -> bytes:
     return struct.pack(">H", len(data)) + data
 
 
-def encode_connect(token: bytes) -> bytes:
-    return encode_frame(CONNECT, struct.pack(">BH", 1, 0) + _sized(token) + bytes(4))
+def encode_connect(version: int, token: bytes) -> bytes:
+    return encode_frame(CONNECT, struct.pack(">BH", version, 0) + sized(token) + bytes(4))
 
 
-def encode_declare(name: str, flags: int, count_or_id: int = 0) -> bytes:
-    return encode_frame(DECLARE, _sized(name.encode()) + struct.pack(">HH", count_or_id, flags))
+def encode_declare(name: str, flags: int, count_or_id: int = 0, tail: bytes = b"") -> bytes:
+    return encode_frame(DECLARE, sized(name.encode()) + struct.pack(">HH", count_or_id, flags) + tail)
 
 
-def encode_pub(topic_id: int, partition: int, producer_id: int, producer_seq: int, key: bytes, value: bytes) -> bytes:
-    head = _PUB_HEAD.pack(29 + len(key) + len(value), PUB, topic_id, partition, producer_id, producer_seq, 0, len(key))
-    return b"".join((head, key, len(value).to_bytes(4, "big"), value))
+def encode_pub(topic_id: int, partition: int, producer_id: int, producer_seq: int, key: bytes, value: bytes, extras: Extras | None,
+               version: int) -> bytes:
+    flags, tail = 0, b""
+    if extras:
+        flags = _PUB_REPLAY if extras.is_replay else 0
+        if version > 1:
+            flags, tail = flags | _PUB_PROPERTIES, _PROPERTIES_HEAD.pack(extras.timestamp_ms, len(extras.headers)) + extras.headers
+    head = _PUB_HEAD.pack(29 + len(key) + len(value) + len(tail), PUB, topic_id, partition, producer_id, producer_seq, flags, len(key))
+    return b"".join((head, key, len(value).to_bytes(4, "big"), value, tail))
 
 
-def encode_sub(group: str, topic_id: int, start: str) -> bytes:
-    fields = struct.pack(">HHBHIH", topic_id, 0xFFFF, START_POLICIES[start], _CREDIT_COUNT, _CREDIT_BYTES, _SUB_RENEW)
-    return encode_frame(SUB, _sized(group.encode()) + fields)
+def encode_sub(group: str, topic_id: int, start: str, version: int) -> bytes:
+    flags = _SUB_RENEW | (_SUB_PROPERTIES if version > 1 else 0)
+    fields = struct.pack(">HHBHIH", topic_id, ANY_PARTITION, START_POLICIES[start], _CREDIT_COUNT, _CREDIT_BYTES, flags)
+    return encode_frame(SUB, sized(group.encode()) + fields)
 
 
 def encode_pull(subscription: Subscription, count: int, size: int, wait: float) -> bytes:
@@ -103,11 +125,28 @@ def decode_subscription(result: bytes) -> Subscription:
     return Subscription(result[:18], lease_ms / 1000, revoke_wait_ms / 1000)
 
 
+def decode_content(data: bytes, offset: int, has_properties: bool) -> tuple[bytes, bytes, Headers, int, int]:
+    """Returns the key, the value, the headers, the timestamp, and the offset after them."""
+    key_end = offset + 2 + struct.unpack_from(">H", data, offset)[0]
+    end = value_end = key_end + 4 + struct.unpack_from(">I", data, key_end)[0]
+    headers, timestamp_ms = NO_HEADERS, 0
+    if has_properties:
+        timestamp_ms, size = _PROPERTIES_HEAD.unpack_from(data, value_end)
+        end += _PROPERTIES_HEAD.size + size
+        if size:
+            headers = decode_headers(data[end - size:end])
+    if end > len(data):
+        raise struct.error("a message is truncated")
+    return data[offset + 2:key_end], data[key_end + 4:value_end], headers, timestamp_ms, end
+
+
 def decode_message(payload: bytes) -> Message:
-    *fields, key_length = _MSG_HEAD.unpack_from(payload)
-    key_end = _MSG_HEAD.size + key_length
-    value_length, = struct.unpack_from(">I", payload, key_end)
-    return Message._make((*fields, payload[_MSG_HEAD.size:key_end], payload[key_end + 4:key_end + 4 + value_length]))
+    *fields, flags = _MSG_HEAD.unpack_from(payload)
+    key, value, headers, timestamp_ms, _ = decode_content(payload, _MSG_HEAD.size, bool(flags & _MSG_PROPERTIES))
+    message = Message._make((*fields, flags & ~_MSG_PROPERTIES, key, value))
+    if flags & _MSG_PROPERTIES:
+        message.headers, message.timestamp_ms = headers, timestamp_ms
+    return message
 
 
 def decode_notice(payload: bytes) -> Notice:

@@ -1,0 +1,100 @@
+// What the shared scenarios do not reach of headers, readers, administration and rebalance callbacks. TCP names a broker.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { connect } from "../../../tools/js/mortarmq.js";
+
+let topicCount = 0;
+
+async function setUp(t, partitions = 1) {
+  const client = await connect({ addresses: `tcp://${process.env.TCP}`, connectTimeoutMs: 60000 });
+  t.after(() => client.close({ timeoutMs: 0 }));
+  const topic = `t${++topicCount}`;
+  await client.createTopic(topic, partitions);
+  return { client, topic };
+}
+
+async function all(reader) {
+  const messages = [];
+  for await (const message of await reader) messages.push(message);
+  return messages;
+}
+
+function signal() {
+  let resolve;
+  const promise = new Promise((given) => { resolve = given; });
+  return { promise, resolve };
+}
+
+test("headers may be an object, a map, pairs or those of a message, and are copied", async (t) => {
+  const { client, topic } = await setUp(t);
+  const bytes = Uint8Array.of(255);
+  const published = client.publish(topic, "", { headers: [["n", "1"], ["__proto__", bytes], ["n", "ü"]] });
+  bytes[0] = 0;
+  await published;
+  const [{ headers }] = await all(client.read(topic));
+  assert.deepEqual([headers.size, headers.get("n"), headers.getAll("n"), headers.getBytes("__proto__")], [3, "ü", ["1", "ü"], Uint8Array.of(255)]);
+  assert.deepEqual([headers.has("n"), headers.has("N"), headers.get("N")], [true, false, undefined]);
+  for (const each of [headers, { n: "2" }, new Map([["n", "3"]]), {}, null]) await client.publish(topic, "", { headers: each });
+  const rest = await all(client.read(topic, { sequence: 2 }));
+  assert.deepEqual(rest.map((message) => message.headers.getAll("n")), [["1", "ü"], ["2"], ["3"], [], []]);
+});
+
+test("bad arguments name their cause", async (t) => {
+  const { client, topic } = await setUp(t);
+  const refused = (promise, message, name = "INVALID_ARGUMENT") => assert.rejects(promise, { name, message });
+  for (const [headers, text] of [["a=b", /object/], [["ab"], /pair/], [[[1, "b"]], /name/], [{ a: 1 }, /"a"/], [{ a: undefined }, /"a"/]])
+    await refused(client.publish(topic, "", { headers }), text);
+  await refused(client.publish(topic, "", { headers: { "\ud800": "" } }), /surrogate/, "INVALID_HEADERS");
+  for (const [position, text] of [
+    [{ last: 1, start: "latest" }, /start and last/], [{ last: -1 }, /last/], [{ start: "first" }, /earliest/], [{ time: new Date("x") }, /Date/],
+    [{ time: "today" }, /Date/], [{ sequence: 1.5 }, /whole/], [{ sequence: {} }, /one partition/], [{ last: 1, partition: 0xffff }, /partition/],
+  ]) {
+    await refused(client.read(topic, position), text);
+    await refused(client.seekGroup(topic, topic, position), text);
+  }
+  await refused(client.read(topic, "latest"), /object/);
+  await refused(client.seekGroup(topic, topic, {}), /give one of/);
+  await refused(client.seekGroup(topic, topic, { start: "latest", partiton: 0 }), /partiton/);
+  for (const [changes, text] of [[{}, /at least one/], [{ maxAge: 1 }, /maxAgeMs/], [{ maxBytes: -1 }, /maxBytes/], [{ whenSettled: "no" }, /true or false/]])
+    await refused(client.alterTopic(topic, changes), text);
+  await refused(client.purgeTopic(topic, { force: "false" }), /true or false/);
+  await client.publish(topic, "no letter");
+  await client.publish(topic, "MMDL\x01\x01short");
+  const [plain, broken] = await all(client.read(topic));
+  await refused(client.replay(topic, plain), /not a dead letter/);
+  await refused(client.replay(topic, broken), /malformed/);
+  await refused(client.replay(topic, "text"), /dead-letter topic/);
+});
+
+test("positions continue a read and move a group", async (t) => {
+  const { client, topic } = await setUp(t);
+  await Promise.all([..."abc"].map((value) => client.publish(topic, value)));
+  const reader = await client.read(topic, { follow: true, time: new Date(0) });
+  for await (const message of reader) if (message.text === "a") break;
+  const rest = await client.read(topic, { sequence: reader.positions });
+  await client.publish(topic, "after the call");
+  assert.deepEqual((await all(rest)).map(({ text }) => text), ["b", "c"]);
+  assert.deepEqual(await client.seekGroup(topic, topic, { sequence: rest.positions }), { 0: 4 });
+  const { lag, partitions } = await client.describeGroup(topic);
+  assert.deepEqual([lag, partitions[0].owner], [1, null]);
+  const policy = { maxAgeMs: 0, maxBytes: 0, whenSettled: true, dropsUnsettled: false };
+  assert.deepEqual(await client.alterTopic(topic, { whenSettled: true }), policy);
+});
+
+test("a partition moves only after onRevoked is done", async (t) => {
+  const { client, topic } = await setUp(t, 2);
+  const [owned, events, both, moved] = [[], [], signal(), signal()];
+  await Promise.all([client.publish(topic, "a"), client.publish(topic, "b")]);
+  client.consume(topic, topic, {
+    onAssigned: (partitions) => owned.push(...partitions),
+    handler: ({ partition }) => events.push(owned.includes(partition)) === 2 && both.resolve(),
+    async onRevoked(partitions) {
+      for (let i = 0; i < 20; ++i) await client.publish(topic, "time for a wrong move", { key: "k" });
+      events.push(partitions);
+    },
+  });
+  await both.promise;
+  client.consume(topic, topic, { handler() {}, onAssigned: (partitions) => moved.resolve([partitions, events.slice(0, 3)]) });
+  const [partitions, seen] = await moved.promise;
+  assert.deepEqual([partitions.length, seen], [1, [true, true, partitions]]);
+});

@@ -1,0 +1,173 @@
+#!/usr/bin/env python3
+"""What the shared scenarios do not reach of the Python client's headers, readers, administration and rebalance callbacks.
+
+usage: python_version_2_test.py BIN_DIRECTORY [TEST...]
+"""
+
+import asyncio
+import pickle
+import queue
+import sys
+import threading
+import unittest
+from datetime import UTC, datetime, timedelta, timezone
+
+from python_api_test import BrokerTest, mortarmq, wait_until
+
+
+def texts(messages):
+    return [message.text for message in messages]
+
+
+class Messages(BrokerTest):
+    def test_a_message_keeps_its_released_shape(self):
+        self.client.publish("t", "a", "k", headers=[("n", "1"), ("other", bytearray(b"\xff")), ("n", "2")])
+        with self.client.consume("t", "g") as consumer:
+            message = consumer.receive()
+        # The flags are LAST alone, as from a 0.1.0 broker.
+        self.assertEqual((len(message), message[-3:], mortarmq.Message(*message)), (12, (1, b"k", b"a"), message))
+        for copy in (message, pickle.loads(pickle.dumps(message)), message._replace(value=b"b")):
+            self.assertEqual((copy.headers, copy.headers.get_all("n")), ({"n": b"2", "other": b"\xff"}, [b"1", b"2"]))
+            self.assertEqual(copy.timestamp, datetime.fromtimestamp(message.timestamp_ms / 1000, UTC))
+        self.client.publish("t", "forwarded", headers=message.headers)
+        self.assertEqual([each.headers for each in self.client.read("t")], [message.headers] * 2)
+
+    def test_bad_arguments_name_their_cause(self):
+        client = self.client
+        self.fill("no letter")
+        stored = next(client.read("t"))
+        for headers, text in (("a=b", "mapping"), (7, "mapping"), (["ab"], "pair"), ({1: "b"}, "name"), ({"a": 1}, "'a'"), ({"a": None}, "'a'")):
+            self.assertRaisesRegex(TypeError, text, client.publish, "t", "a", headers=headers)
+        self.assertRaisesRegex(mortarmq.Refused, "surrogate", client.publish, "t", "a", headers={"\ud800": ""})
+        for position, text in (({"last": 1, "start": "latest"}, "start and last"), ({"last": -1}, "last"), ({"start": "first"}, "earliest"),
+                               ({"time": 1.7e12}, "milliseconds"), ({"time": float("nan")}, "time"), ({"time": "today"}, "datetime"),
+                               ({"sequence": 1 << 64}, "sequence"), ({"sequence": {}}, "one partition"), ({"sequence": "1"}, "int"),
+                               ({"last": 1, "partition": 0xFFFF}, "partition")):
+            self.assertRaisesRegex((TypeError, ValueError), text, client.read, "t", **position)
+            self.assertRaisesRegex((TypeError, ValueError), text, client.seek_group, "t", "g", **position)
+        self.assertRaisesRegex(ValueError, "give one of", client.seek_group, "t", "g")
+        for policy, text in (({}, "at least one"), ({"max_age": -1}, "max_age"), ({"max_age": "1d"}, "timedelta"),
+                             ({"max_age": float("inf")}, "finite"), ({"max_bytes": 1.5}, "int"), ({"when_settled": "no"}, "True or False")):
+            self.assertRaisesRegex((TypeError, ValueError), text, client.alter_topic, "t", **policy)
+        self.assertRaisesRegex(TypeError, "True or False", client.purge_topic, "t", force="false")
+        self.assertRaisesRegex(ValueError, "not a dead letter", client.replay, "t", stored)
+        for envelope in (b"MMDL\1\0", b"MMDL\1\1short", b"MMDL\2\1" + bytes(35), b"MMDL\1\1" + b"\7" * 35):
+            self.assertRaisesRegex(ValueError, "this dead letter", stored._replace(value=envelope).dead_letter)
+        self.assertRaisesRegex(TypeError, "StoredMessage", client.ack, stored)
+        self.assertEqual((texts(client.read("t")), client.list_groups()), (["no letter"], []))
+
+    def test_a_letter_that_was_read_without_a_group_is_replayed(self):
+        self.client.publish("t", "a", "k", headers={"n": "1"})
+        with self.client.consume("t", "g") as consumer:
+            consumer.nack(original := consumer.receive())
+        letter = self.client.read("t.dlq", follow=True).receive()
+        death, = letter.dead_letter().deaths
+        self.assertEqual((death.sequence, death.failures, death.reason), (1, 1, "failed"))
+        self.assertEqual(self.client.replay("t", letter), (0, 2))
+        self.assertEqual(list(self.client.read("t", last=1)), [(0, 2, b"k", b"a", original.headers, original.timestamp_ms, True)])
+
+    def test_alter_changes_only_what_is_given(self):
+        self.assertEqual(self.client.alter_topic("t", max_age=timedelta(days=1), when_settled=True), (86400, 0, True, False))
+        self.assertEqual(self.client.alter_topic("t", max_age=1e-9, drops_unsettled=True), (0.001, 0, True, True))
+
+
+class Readers(BrokerTest):
+    def test_positions_continue_a_read_and_move_a_group(self):
+        self.fill("a", "b", "c")
+        with self.client.read("t") as reader:
+            self.assertEqual((reader.receive().text, reader.positions, reader.is_at_end), ("a", {0: 2}, False))
+        self.assertRaises(mortarmq.Closed, reader.receive)
+        rest = self.client.read("t", sequence=reader.positions)
+        self.fill("after the call")
+        self.assertEqual((texts(rest), rest.is_at_end, rest.receive()), (["b", "c"], True, None))
+        self.assertEqual(self.client.seek_group("t", "g", sequence=rest.positions), {0: 4})
+        self.assertEqual(self.client.describe_group("g").lag, 1)
+
+    def test_a_time_may_have_any_zone_or_none(self):
+        self.fill("a")
+        moment = next(self.client.read("t")).timestamp
+        for time in (moment.astimezone(timezone(timedelta(hours=-7))), moment.astimezone().replace(tzinfo=None)):
+            self.assertEqual([texts(self.client.read("t", time=time + timedelta(milliseconds=ms))) for ms in (0, 1)], [["a"], []])
+
+    def test_timeouts_and_cancelling_lose_nothing(self):
+        async def follow():
+            async with mortarmq.AsyncClient(self.broker.address) as client, await client.read("t", follow=True) as reader:
+                self.assertIsNone(await reader.receive(timeout=0))
+                for value in "abc":
+                    task = asyncio.create_task(reader.receive())
+                    await asyncio.sleep(0)
+                    self.fill(value)
+                    task.cancel()
+                    self.assertEqual((await reader.receive()).text, value)
+                self.assertFalse(reader.is_at_end)
+
+        asyncio.run(follow())
+
+
+class Rebalancing(BrokerTest):
+    def test_a_partition_moves_after_the_callback_has_settled_its_batch(self):
+        self.client.create_topic("two", 2)
+        self.addCleanup(self.client.delete_topic, "two")
+        for value in "ab":
+            self.client.publish("two", value)
+        events, batch, proceed = queue.Queue(), [], threading.Event()
+
+        def on_revoked(partitions):
+            events.put(("revoked", partitions))
+            proceed.wait()
+            events.put([first.ack(message) for message in batch])
+
+        owned = []
+        first = self.enterContext(self.client.consume("two", "g", on_assigned=owned.extend, on_revoked=on_revoked))
+        self.addCleanup(proceed.set)
+        for _ in range(2):
+            batch.append(first.receive())
+            self.assertIn(batch[-1].partition, owned)
+        threading.Thread(target=list, args=(first,), daemon=True).start()
+        second = self.enterContext(self.client.consume("two", "g", on_assigned=lambda partitions: events.put(("assigned", partitions))))
+        threading.Thread(target=list, args=(second,), daemon=True).start()
+        kind, moved = events.get(timeout=90)
+        self.assertEqual((kind, len(moved)), ("revoked", 1))
+        proceed.set()
+        self.assertCountEqual([events.get(timeout=90) for _ in range(2)], [[True, True], ("assigned", moved)])
+
+    def test_a_callback_delays_the_move_without_messages_too(self):
+        self.client.create_topic("two", 2)
+        self.addCleanup(self.client.delete_topic, "two")
+        owned, owners = [], []
+
+        def on_revoked(partitions):
+            owners.append({partition.owner for partition in self.client.describe_group("g").partitions})
+
+        with self.client.consume("two", "g", on_assigned=owned.extend, on_revoked=on_revoked) as first:
+            wait_until(lambda: first.receive(0) or len(owned) == 2, "it has both partitions")
+            with self.client.consume("two", "g") as second:
+                second.wait_joined()
+                wait_until(lambda: first.receive(0) or owners, "a partition is revoked")
+                wait_until(lambda: len({each.owner for each in self.client.describe_group("g").partitions} - {None}) == 2, "it has moved")
+        self.assertEqual([len(each - {None}) for each in owners], [1])
+
+    def test_a_lost_connection_revokes_and_an_exception_reaches_the_caller(self):
+        proxy, events = self.world.proxy(), []
+
+        async def on_assigned(partitions):
+            events.append(("assigned", partitions))
+            if len(events) == 1:
+                raise KeyError("from the callback")
+
+        async def consume():
+            async with mortarmq.AsyncClient(proxy.address) as client:
+                consumer = client.consume("t", "g", on_assigned=on_assigned, on_revoked=lambda lost: events.append(("revoked", lost)))
+                with self.assertRaisesRegex(KeyError, "from the callback"):
+                    await consumer.receive()
+                proxy.outage()
+                proxy.heal()
+                self.fill("a")
+                await consumer.ack(await consumer.receive())
+
+        asyncio.run(consume())
+        self.assertEqual(events, [("assigned", [0]), ("revoked", [0]), ("assigned", [0])])
+
+
+if __name__ == "__main__":
+    unittest.main(argv=[sys.argv[0], *sys.argv[2:]])

@@ -1,0 +1,76 @@
+"""Scenarios for a broker of release 0.1.0, and for a cluster that is still in storage format 1."""
+
+from properties import HEADERS, pick
+from publishing import failure, receipts
+from world import numbers, scenario, wait_until
+
+FORMAT_1 = ("--initial-format", "1")
+
+
+def start_old_broker(world):
+    """Returns a proxy in front of it."""
+    world.programs = world.released or world.programs
+    world.start(arguments=() if world.released else FORMAT_1)
+    proxy = world.proxy()
+    proxy.refuses_version_2 = not world.released
+    return proxy
+
+
+def check_that_headers_are_refused(world, client):
+    """In a pipeline, a client may also fail the messages behind a refused one. It must not misreport, reorder or double any."""
+    client.publish("first")
+    assert failure(client.publish("refused", headers=HEADERS)) == ("UPGRADE_REQUIRED", "refused")
+    for value in numbers(30):
+        client.send("publish", topic="t", values=[value], headers=HEADERS if int(value) % 3 == 1 else [])
+    client.results(32)
+    assert client.publish("last")["event"] == "published"
+    stored = world.stored()
+    assert receipts(client.events("published")) == stored
+    assert {failure(event) for event in client.events("failed")} == {("UPGRADE_REQUIRED", "refused")}
+    middle = [int(value) for value in list(stored.values())[1:-1]]
+    assert middle == sorted(middle) and not any(number % 3 == 1 for number in middle), middle
+
+
+@scenario()
+def old_broker_refuses_what_it_lacks(world):
+    client = world.client(start_old_broker(world).address)
+    check_that_headers_are_refused(world, client)
+    for op, fields in (("list_topics", {}), ("list_groups", {}), ("describe_topic", {"topic": "t"}), ("describe_group", {"group": "g"}),
+                       ("alter", {"topic": "t", "max_age_ms": 60_000}), ("purge", {"topic": "t", "force": True}),
+                       ("read", {"topic": "t", "origin": "earliest", "follow": False}),
+                       ("seek", {"topic": "t", "group": "g", "origin": "earliest"})):
+        assert client.refusal(op, **fields)["name"] == "UPGRADE_REQUIRED", op
+
+
+@scenario("full")
+def old_broker_delivers_and_replays(world):
+    client = world.consumer(start_old_broker(world).address)
+    client.publish("reject")
+    world.expect_group(dead_letters=1)
+    client.call("replay", topic="t", count=1)
+    received = pick(client.expect("message", 2), "value", "headers", "timestamp_ms", "replayed")
+    assert received == [("reject", [], 0, False), ("reject", [], 0, True)]
+
+
+@scenario("full")
+def format_1_refuses_headers(world):
+    world.start(arguments=FORMAT_1)
+    client = world.client()
+    check_that_headers_are_refused(world, client)
+    assert client.refusal("purge", topic="t", force=True)["name"] == "UPGRADE_REQUIRED"
+    assert [event["value"] for event in client.read("earliest")] == list(world.stored().values())
+
+
+@scenario("full")
+def client_uses_version_2_after_an_upgrade(world):
+    world.start()
+    proxy = world.proxy()
+    proxy.refuses_version_2 = True
+    client = world.consumer(proxy.address)
+    assert failure(client.publish("before", headers=HEADERS))[0] == "UPGRADE_REQUIRED"
+    world.expect_members(1)
+    proxy.outage()
+    proxy.refuses_version_2 = False
+    proxy.heal()
+    wait_until(lambda: client.publish("after", headers=HEADERS)["event"] == "published", "a publish succeeds")
+    assert pick(client.expect("message"), "value", "headers") == [("after", HEADERS)]

@@ -1,0 +1,163 @@
+// The calls that need wire version 2: listing, describing, retention, positions and reading. One instance serves one call.
+import { FrameWriter, decodeText } from "./bytes.js";
+import { ANY_PARTITION, Declare, Op, declareFrame, encodeName, readContent, readTopic } from "./protocol.js";
+import { Origin } from "./start_point.js";
+
+const Subject = { TOPIC: 0, GROUP: 1 };
+const Action = { ALTER: 1, PURGE: 2 };
+const READ_WAIT_MS = 1000;
+
+/** @typedef {import("./bytes.js").FieldReader} Fields */
+/** @typedef {{ topicId: number, positions: Map<number, number>, ends: Map<number, number> }} Located the next and the last sequence by partition */
+
+/** @param {Fields} result */
+const readName = (result) => decodeText(result.bytes(result.u16()));
+
+/** @type {<T>(result: Fields, readRow: (index: number) => T) => T[]} */
+const readRows = (result, readRow) => Array.from({ length: result.u16() }, (_, index) => readRow(index));
+
+/** @param {Fields} result */
+const readRetention = (result) => ({ maxAgeMs: result.u64(), maxBytes: result.u64(), whenSettled: result.u8() === 1, dropsUnsettled: result.u8() === 1 });
+
+/** @type {(subject: number, name: Uint8Array) => Uint8Array} */
+const describeFrame = (subject, name) => new FrameWriter(Op.DESCRIBE, 5 + name.length).u8(subject).u16(name.length).bytes(name).frame;
+
+/** @type {(writer: FrameWriter, positions: Map<number, number>) => Uint8Array} */
+function withPositions(writer, positions) {
+  writer.u16(positions.size);
+  for (const [partition, sequence] of positions) writer.u16(partition).u64(sequence);
+  return writer.frame;
+}
+
+export class Queries {
+  #link;
+  #deadline;
+
+  /**
+   * @param {import("./link.js").Link} link
+   * @param {number} deadline
+   */
+  constructor(link, deadline) {
+    this.#link = link;
+    this.#deadline = deadline;
+  }
+
+  async listTopics() {
+    return (await this.#list(Subject.TOPIC)).map(({ id, name, count }) => ({ name, id, partitionCount: count }));
+  }
+
+  async listGroups() {
+    return (await this.#list(Subject.GROUP)).map(({ id, name, count, topic }) => ({ name, id, topic, memberCount: count }));
+  }
+
+  /** @param {string} name */
+  describeTopic(name) {
+    return this.#ask(describeFrame(Subject.TOPIC, encodeName("topic", name)), (result) => ({
+      name, id: result.u16(), retention: readRetention(result),
+      partitions: readRows(result, (partition) => ({
+        partition, firstSequence: result.u64(), lastSequence: result.u64(), sizeBytes: result.u64(), isAvailable: result.u8() === 1,
+      })),
+    }));
+  }
+
+  /** @param {string} name */
+  async describeGroup(name) {
+    const group = await this.#ask(describeFrame(Subject.GROUP, encodeName("group", name)), (result) => ({
+      name, id: result.u16(), topic: readName(result), memberCount: result.u16(),
+      partitions: readRows(result, (partition) => ({
+        partition, nextSequence: result.u64(), lastSequence: result.u64(), lag: result.u64(), inFlight: result.u64(),
+        owner: result.bytes(8).reduce((id, byte) => (id << 8n) | BigInt(byte), 0n).toString().replace(/^0$/, "") || null,
+      })),
+    }));
+    return { ...group, lag: group.partitions.reduce((sum, { lag }) => sum + lag, 0) };
+  }
+
+  /**
+   * @param {string} name
+   * @param {(number | undefined)[]} policy the fields of the request in order, with undefined for those that stay
+   */
+  alter(name, policy) {
+    const selected = policy.reduce((/** @type {number} */ bits, value, index) => (value === undefined ? bits : bits | (1 << index)), 0);
+    return this.#manage(name, Action.ALTER, selected, policy, readRetention);
+  }
+
+  /** @type {(name: string, force: boolean) => Promise<{ removed: number, kept: number }>} */
+  purge(name, force) {
+    return this.#manage(name, Action.PURGE, 0, [0, 0, 0, Number(force)], (result) => ({ removed: result.skip(18).u64(), kept: result.u64() }));
+  }
+
+  /** @type {(name: string, start: import("./start_point.js").StartPoint) => Promise<Located>} */
+  async locate(name, { origin, values }) {
+    const { id, partitionCount } = await this.#lookUp(encodeName("topic", name));
+    const located = { topicId: id, positions: new Map(), ends: new Map() };
+    const time = origin === Origin.time ? values.get(ANY_PARTITION) : undefined;
+    // A search by time reads the disk, and one request for all partitions might not finish in time.
+    for (const [partition, value] of time === undefined ? values : Array.from({ length: partitionCount }, (_, index) => [index, time])) {
+      const { frame } = new FrameWriter(Op.LOCATE, 15).u16(id).u16(partition).u8(origin).u64(value);
+      for (const [index, sequence, last] of await this.#ask(frame, (result) => readRows(result, () => [result.u16(), result.u64(), result.u64()]))) {
+        located.positions.set(index, sequence);
+        located.ends.set(index, last);
+      }
+    }
+    return located;
+  }
+
+  /** @type {(topic: string, group: string, start: import("./start_point.js").StartPoint) => Promise<Record<number, number>>} */
+  async seek(topic, group, start) {
+    const name = encodeName("group", group);
+    const { topicId, positions } = await this.locate(topic, start);
+    const writer = new FrameWriter(Op.SEEK, 8 + name.length + 10 * positions.size).u16(name.length).bytes(name).u16(topicId);
+    await this.#ask(withPositions(writer, positions), () => null, { effect: "change" });
+    return Object.fromEntries(positions);
+  }
+
+  /**
+   * @param {number} topicId
+   * @param {Map<number, number>} positions
+   */
+  read(topicId, positions) {
+    const writer = new FrameWriter(Op.READ, 14 + 10 * positions.size).u16(topicId).u16(0).u32(0).u16(READ_WAIT_MS);
+    return this.#ask(withPositions(writer, positions), (result) => {
+      const expected = new Map(positions);
+      return readRows(result, () => {
+        const partition = result.u16();
+        const sequence = result.u64();
+        if (expected.get(partition) !== sequence) throw new Error("a message is out of order");
+        expected.set(partition, sequence + 1);
+        const isReplayed = (result.skip(16).u16() & 2) !== 0;
+        // The application may keep or transfer a value's buffer, so messages must not share one.
+        const { key, value, headers, timestampMs } = readContent(result, true);
+        return { partition, sequence, isReplayed, content: { key: key.slice(), value: value.slice(), headers: headers.slice(), timestampMs } };
+      });
+    }, { waitMs: READ_WAIT_MS });
+  }
+
+  /** @param {number} subject */
+  async #list(subject) {
+    /** @type {{ id: number, name: string, count: number, topic: string }[]} */
+    const entries = [];
+    for (;;) {
+      const { hasMore, page } = await this.#ask(new FrameWriter(Op.LIST, 5).u8(subject).u16(entries.at(-1)?.id ?? 0).frame, (result) => ({
+        hasMore: result.u8() === 1,
+        page: readRows(result, () => ({ id: result.u16(), name: readName(result), count: result.u16(), topic: readName(result) })),
+      }));
+      entries.push(...page);
+      if (!hasMore || page.length === 0) return entries;
+    }
+  }
+
+  /** @type {<T>(topic: string, action: number, selected: number, policy: (number | undefined)[], read: (result: Fields) => T) => Promise<T>} */
+  async #manage(topic, action, selected, [maxAgeMs = 0, maxBytes = 0, whenSettled = 0, dropsUnsettled = 0], read) {
+    const name = encodeName("topic", topic);
+    const { id } = await this.#lookUp(name); // with the id, a retry cannot change a newer topic of the same name
+    const { frame } = new FrameWriter(Op.DECLARE, 26 + name.length).u16(name.length).bytes(name).u16(id).u16(Declare.MANAGE | Declare.LOOKUP)
+      .u8(action).u8(selected).u64(maxAgeMs).u64(maxBytes).u8(whenSettled).u8(dropsUnsettled);
+    return this.#ask(frame, (result) => read(result.skip(7)), { effect: "change" });
+  }
+
+  /** @param {Uint8Array} name */
+  #lookUp(name) { return this.#ask(declareFrame(name, Declare.LOOKUP), readTopic); }
+
+  /** @type {<T>(frame: Uint8Array, read: (result: Fields) => T, traits?: import("./link.js").RequestTraits) => Promise<T>} */
+  #ask(frame, read, traits = {}) { return this.#link.request(frame, read, this.#deadline, { needsVersion2: true, effect: "none", ...traits }); }
+}

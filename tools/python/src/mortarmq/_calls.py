@@ -1,0 +1,182 @@
+"""The requests of each administrative call and query, and the decoding of their results."""
+
+from __future__ import annotations
+
+import struct
+from typing import Any, NamedTuple
+
+from ._admin import Request, Steps
+from ._messages import StoredMessage
+from ._start import StartPoint
+from ._types import (
+    GroupDescription,
+    GroupPartition,
+    GroupSummary,
+    PurgeResult,
+    Retention,
+    TopicDescription,
+    TopicInfo,
+    TopicPartition,
+    TopicSummary,
+)
+from ._wire import (
+    ANY_PARTITION,
+    DECLARE_CREATE,
+    DECLARE_DELETE,
+    DECLARE_LOOKUP,
+    DECLARE_MANAGE,
+    DESCRIBE,
+    LIST,
+    LOCATE,
+    READ,
+    SEEK,
+    decode_content,
+    decode_topic,
+    encode_declare,
+    encode_frame,
+    sized,
+)
+
+_SUBJECT_TOPIC, _SUBJECT_GROUP = 0, 1
+_ALTER, _PURGE = 1, 2
+_ORIGINS = {"earliest": 0, "latest": 1, "sequence": 2, "time": 3, "last": 4}
+_READ_WAIT_MS = 1000
+_NO_FLAGS = bytes(2)
+_STORED_HEAD = struct.Struct(">HQ16xH")
+
+
+class Located(NamedTuple):
+    """By partition, the next sequence to read and the last one that is stored."""
+
+    topic_id: int
+    positions: dict[int, int]
+    ends: dict[int, int]
+
+
+class _Fields:
+    def __init__(self, result: bytes) -> None:
+        self._result, self._offset = result, 0
+
+    def take(self, layout: str) -> tuple[Any, ...]:
+        fields = struct.unpack_from(">" + layout, self._result, self._offset)
+        self._offset += struct.calcsize(">" + layout)
+        return fields
+
+    def count(self) -> int:
+        return int(self.take("H")[0])
+
+    def name(self) -> str:
+        return str(self.take(f"{self.count()}s")[0], errors="replace")
+
+    def rows(self, layout: str) -> list[tuple[Any, ...]]:
+        return [self.take(layout) for _ in range(self.count())]
+
+    def retention(self) -> Retention:
+        max_age_ms, *others = self.take("QQ??")
+        return Retention(max_age_ms / 1000, *others)
+
+
+def _query(op: int, payload: bytes) -> Request:
+    return Request(encode_frame(op, payload + _NO_FLAGS), "change" if op == SEEK else "none", needs_version_2=True)
+
+
+def _encode_positions(positions: dict[int, int]) -> bytes:
+    return struct.pack(">H", len(positions)) + b"".join(struct.pack(">HQ", *position) for position in positions.items())
+
+
+def lookup_steps(name: str, flags: int = 0) -> Steps[TopicInfo]:
+    return decode_topic((yield Request(encode_declare(name, flags | DECLARE_LOOKUP))))._replace(existed=True)
+
+
+def create_steps(name: str, partitions: int) -> Steps[TopicInfo]:
+    return decode_topic((yield Request(encode_declare(name, DECLARE_CREATE, partitions), "create")))
+
+
+def delete_steps(name: str, flags: int) -> Steps[None]:
+    # With the id, a resend cannot delete a newer topic or group of the same name.
+    found = yield from lookup_steps(name, flags)
+    yield Request(encode_declare(name, flags | DECLARE_DELETE, found.topic_id), "delete")
+
+
+def _manage_steps(name: str, action: int, selected: int, policy: list[int]) -> Steps[_Fields]:
+    topic = yield from lookup_steps(name)
+    frame = encode_declare(name, DECLARE_MANAGE | DECLARE_LOOKUP, topic.topic_id, struct.pack(">BBQQBB", action, selected, *policy))
+    fields = _Fields((yield Request(frame, "change", needs_version_2=True)))
+    fields.take("HHBH")
+    return fields
+
+
+def alter_steps(name: str, policy: list[int | None]) -> Steps[Retention]:
+    """`policy` has the fields of the request in order, with None for those that stay."""
+    selected = sum(1 << index for index, value in enumerate(policy) if value is not None)
+    return (yield from _manage_steps(name, _ALTER, selected, [value or 0 for value in policy])).retention()
+
+
+def purge_steps(name: str, force: bool) -> Steps[PurgeResult]:
+    fields = yield from _manage_steps(name, _PURGE, 0, [0, 0, 0, force])
+    fields.retention()
+    return PurgeResult(*fields.take("QQ"))
+
+
+def _list_steps(subject: int) -> Steps[list[tuple[int, str, int, str]]]:
+    entries: list[tuple[int, str, int, str]] = []
+    while True:
+        fields = _Fields((yield _query(LIST, struct.pack(">BH", subject, entries[-1][0] if entries else 0))))
+        has_more, count = fields.take("?H")
+        entries += [(fields.count(), fields.name(), fields.count(), fields.name()) for _ in range(count)]
+        if not (has_more and count):
+            return entries
+
+
+def list_topics_steps() -> Steps[list[TopicSummary]]:
+    entries = yield from _list_steps(_SUBJECT_TOPIC)
+    return [TopicSummary(name, topic_id, count) for topic_id, name, count, _ in entries]
+
+
+def list_groups_steps() -> Steps[list[GroupSummary]]:
+    entries = yield from _list_steps(_SUBJECT_GROUP)
+    return [GroupSummary(name, group_id, topic, count) for group_id, name, count, topic in entries]
+
+
+def describe_topic_steps(name: str) -> Steps[TopicDescription]:
+    fields = _Fields((yield _query(DESCRIBE, bytes([_SUBJECT_TOPIC]) + sized(name.encode()))))
+    return TopicDescription(name, fields.count(), fields.retention(),
+                            [TopicPartition(index, *row) for index, row in enumerate(fields.rows("QQQ?"))])
+
+
+def describe_group_steps(name: str) -> Steps[GroupDescription]:
+    fields = _Fields((yield _query(DESCRIBE, bytes([_SUBJECT_GROUP]) + sized(name.encode()))))
+    return GroupDescription(name, fields.count(), fields.name(), fields.count(),
+                            [GroupPartition._make((index, *row[:-1], row[-1] or None)) for index, row in enumerate(fields.rows("QQQQQ"))])
+
+
+def locate_steps(name: str, start: StartPoint) -> Steps[Located]:
+    topic = yield from lookup_steps(name)
+    values, located = start.values, Located(topic.topic_id, {}, {})
+    if start.origin == "time" and ANY_PARTITION in values:
+        # A search by time reads the disk, and one request for all partitions might not finish in time.
+        values = dict.fromkeys(range(topic.partition_count), values[ANY_PARTITION])
+    for partition, value in values.items():
+        result = yield _query(LOCATE, struct.pack(">HHBQ", topic.topic_id, partition, _ORIGINS[start.origin], value))
+        for index, sequence, last in _Fields(result).rows("HQQ"):
+            located.positions[index], located.ends[index] = sequence, last
+    return located
+
+
+def seek_steps(topic: str, group: str, start: StartPoint) -> Steps[dict[int, int]]:
+    topic_id, positions, _ = yield from locate_steps(topic, start)
+    yield _query(SEEK, sized(group.encode()) + struct.pack(">H", topic_id) + _encode_positions(positions))
+    return positions
+
+
+def read_steps(topic_id: int, positions: dict[int, int]) -> Steps[list[StoredMessage]]:
+    result = yield _query(READ, struct.pack(">HHIH", topic_id, 0, 0, _READ_WAIT_MS) + _encode_positions(positions))
+    messages, offset, expected = [], 2, dict(positions)
+    for _ in range(_Fields(result).count()):
+        partition, sequence, flags = _STORED_HEAD.unpack_from(result, offset)
+        if expected.get(partition) != sequence:
+            raise struct.error("a message is out of order")
+        expected[partition] += 1
+        key, value, headers, timestamp_ms, offset = decode_content(result, offset + _STORED_HEAD.size, has_properties=True)
+        messages.append(StoredMessage(partition, sequence, key, value, headers, timestamp_ms, bool(flags & 2)))
+    return messages

@@ -125,6 +125,11 @@ test("only movement of the oldest request or of received bytes keeps a connectio
   assert.equal(secondsToDeath(new StallDetector(false), 2000, (at) => ({ sentBytes: at, receivedBytes: 0 })), 1000);
 });
 
+test("an upload that a WebSocket reports only at its end gets time for all its bytes", () => {
+  const seconds = (hidesUpload) => secondsToDeath(new StallDetector(false), 5 << 20, () => ({ sentBytes: 0, receivedBytes: 0, hidesUpload }));
+  assert.deepEqual([seconds(false), seconds(true)], [17, 45]);
+});
+
 test("an invisible transfer gets time by its size, and more after a timeout", () => {
   const upload = new StallDetector(false);
   const uploadSeconds = () => secondsToDeath(upload, 1 << 20, () => ({ sentBytes: 1 << 20, receivedBytes: 0 }));

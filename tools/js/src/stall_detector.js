@@ -47,10 +47,10 @@ export class StallDetector {
 
   /**
    * @param {number} elapsedMs since the previous call
-   * @param {{ sentBytes: number, receivedBytes: number | null }} transport
+   * @param {{ sentBytes: number, receivedBytes: number | null, hidesUpload?: boolean }} transport
    * @param {PendingFrame | undefined} oldest
    */
-  isDead(elapsedMs, { sentBytes, receivedBytes }, oldest) {
+  isDead(elapsedMs, { sentBytes, receivedBytes, hidesUpload }, oldest) {
     // Later requests fit in the send buffer of a dead connection too, so only the bytes of the oldest one count.
     const hasMoved = !oldest || receivedBytes !== this.#receivedBytes || (sentBytes > this.#sentBytes && this.#sentBytes < oldest.endOffset);
     this.#sentBytes = sentBytes;
@@ -58,7 +58,7 @@ export class StallDetector {
     this.#silentMs = hasMoved ? 0 : this.#silentMs + elapsedMs;
     if (hasMoved) return false;
 
-    const hiddenBytes = sentBytes < oldest.endOffset ? Math.min(oldest.size, SEND_BUFFER_STEP_BYTES) : oldest.size;
+    const hiddenBytes = sentBytes < oldest.endOffset && !hidesUpload ? Math.min(oldest.size, SEND_BUFFER_STEP_BYTES) : oldest.size;
     if (this.#silentMs < Math.min(SILENCE_MS + oldest.waitMs + hiddenBytes / ASSUMED_BYTES_PER_MS, SLOW_TRANSFER_MS)) return false;
     const mayBeDownloading = this.#hasDownloads && receivedBytes === null;
     if (!mayBeDownloading && oldest.size < LARGE_FRAME_BYTES) return true;

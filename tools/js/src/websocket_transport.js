@@ -39,6 +39,7 @@ export class WebSocketTransport {
   #socket;
   #endWatch = () => {};
   #writtenBytes = 0;
+  hidesUpload = true; // bufferedAmount may fall only when a whole message has left
 
   /**
    * @param {import("./options.js").ClientSettings} settings

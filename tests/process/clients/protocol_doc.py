@@ -11,9 +11,9 @@ sys.path.insert(0, root + "/tools/python")
 import mortarmq
 
 page = open(root + "/docs/protocol.md").read()
-rows = re.findall(r"^\| (0x\w\w) \| (\w+) \| \w+ \| (.*)\|$", page, re.M)
+rows = re.findall(r"^\| (0x0\w) \| (\w+) \| \w+ \| (.*)\|$", page, re.M)
 ops = {int(op, 16): (name, fields) for op, name, fields in rows}
-results = dict(re.findall(r"^\| (DECLARE|PUB|SUB|CREDIT) \| (.*)\|$", page, re.M))
+results = dict(re.findall(r"^\| (DECLARE|PUB|SUB|CREDIT) \| (.*)\|$", page.split("## Sessions")[0], re.M))
 assert sorted(ops) == list(range(1, 16)) and len(results) == 4, "the tables of ops and results"
 
 

@@ -23,6 +23,7 @@ fail_exits=yes fail_fd=2
 write_config
 start_broker || exit 3
 python3 "$tests/protocol_doc.py" "$root" "$addr" || fail "docs/protocol.md"
+python3 "$tests/protocol_doc_version_2.py" "$root" "$addr" || fail "version 2 in docs/protocol.md"
 mq topics create orders --partitions 4 >/dev/null && mq topics create elsewhere --partitions 4 >/dev/null || exit 3
 for i in 0 1 2 3 4 5 6; do echo "key$i:$i"; done | mq produce elsewhere --key-sep : 2>/dev/null || exit 3
 python3 "$tests/python_client.py" "$root" "$addr" || fail "with one broker"

@@ -1025,7 +1025,7 @@ class Route:
         self._attempts += 1
         if self._attempts == 1 or self._attempts % len(addresses):
             return system_random.uniform(0, _PAUSE_MIN)
-        rounds = self._unanswered // len(addresses)
+        rounds = 0 if was_silent else self._unanswered // len(addresses)  # a silent attempt has already waited
         return system_random.uniform(0.25, 1) * min(_PAUSE_WHILE_NODES_RESPOND * (1 << min(max(rounds - 1, 0), 4)), _PAUSE_MAX)
 
     def _usable_hint(self, response: str, now: float) -> str | None:

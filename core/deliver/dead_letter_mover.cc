@@ -82,8 +82,10 @@ Result<void> DeadLetterMover::move_one(Fiber& fiber, const GroupProgress& group,
     death.sequence = sequence;
     death.group_id = group.group_id();
     death.failures = source.book().failures(sequence);
-    death.first_failure_unix_ms = source.first_failure_unix_ms(sequence);
-    death.last_failure_unix_ms = env_.clock.wall_unix_ms();
+    const FailureTimes times = source.failure_times(sequence);
+    death.first_failure_unix_ms = times.first_unix_ms;
+    death.last_failure_unix_ms =
+        times.last_unix_ms != 0 ? times.last_unix_ms : env_.clock.wall_unix_ms();
     death.reason = death.failures >= delivery_max_attempts_ ? wire::DeathReason::FAILED
                                                             : wire::DeathReason::REJECTED;
 

@@ -121,7 +121,7 @@ void GroupPartition::ack(Sequence sequence, Reply reply) {
                                std::move(reply));
     }
     const DeliveryBook::Freed freed = book_.settle(sequence);
-    first_failures_.erase(sequence);
+    failure_times_.erase(sequence);
     write(event_of(LedgerEventType::ACK, sequence), Pending::SETTLE, std::move(reply));
     if (on_acknowledged_) on_acknowledged_(key_, sequence);
     if (freed) free_credit(*freed);
@@ -132,12 +132,13 @@ void GroupPartition::nack(Sequence sequence, DeliveryId delivery_id, wire::NackR
     if (!book_.is_current_delivery(sequence, delivery_id))
         return reply.error(unknown_delivery("this delivery has ended"));
     if (is_read_only()) return reply.error(read_only());
+    const bool is_first = book_.failures(sequence) == 0;
     if (reason == wire::NackReason::REJECT)
-        return write_failure(book_.reject(sequence), std::move(reply));
+        return write_failure(book_.reject(sequence), is_first, std::move(reply));
     const MonoTime now = env_.clock.now();
     const DeliveryBook::Failed failed =
         book_.fail(sequence, reason == wire::NackReason::RETRY, now, jitter_);
-    write_failure(failed, std::move(reply));
+    write_failure(failed, is_first, std::move(reply));
 }
 
 void GroupPartition::progress(Sequence sequence, DeliveryId delivery_id, Reply reply) {
@@ -148,12 +149,11 @@ void GroupPartition::progress(Sequence sequence, DeliveryId delivery_id, Reply r
     reply.ok();
 }
 
-void GroupPartition::write_failure(const DeliveryBook::Failed& failed, Reply reply) {
+void GroupPartition::write_failure(const DeliveryBook::Failed& failed, bool is_first, Reply reply) {
     LedgerEvent event = event_of(LedgerEventType::FAIL, failed.sequence);
     event.number = failed.failures;
     event.mark = failed.mark;
-    if (first_failures_.size() < FIRST_FAILURE_COUNT_MAX)
-        first_failures_.emplace(failed.sequence, env_.clock.wall_unix_ms());
+    note_failure_time(failed.sequence, is_first);
     write(event, Pending::FAIL, std::move(reply));
     free_credit(failed.message_bytes);
 }
@@ -177,13 +177,13 @@ std::uint64_t GroupPartition::bury_begin(Sequence sequence, Sequence twin_next_s
 
 void GroupPartition::bury(Sequence sequence) {
     book_.bury(sequence);
-    first_failures_.erase(sequence);
+    failure_times_.erase(sequence);
     write(event_of(LedgerEventType::DEAD, sequence), Pending::BURY, Reply());
 }
 
 void GroupPartition::park(Sequence sequence) {
     book_.park(sequence);
-    first_failures_.erase(sequence);
+    failure_times_.erase(sequence);
     write(event_of(LedgerEventType::PARKED, sequence), Pending::PARK, Reply());
 }
 
@@ -193,8 +193,8 @@ std::uint64_t GroupPartition::expire_through(Sequence through) {
     std::uint64_t mark = 0;
     for (const auto& [first, count] : book_.drop_through(through)) {
         MORTAR_SOMETIMES(true, "retention: unsettled messages expire");
-        first_failures_.erase(first_failures_.lower_bound(first),
-                              first_failures_.lower_bound(first.plus(count)));
+        failure_times_.erase(failure_times_.lower_bound(first),
+                             failure_times_.lower_bound(first.plus(count)));
         LedgerEvent event = event_of(LedgerEventType::EXPIRED, first);
         event.count = count;
         ++expiring_count_;
@@ -210,9 +210,17 @@ void GroupPartition::postpone_burial(Sequence sequence, MonoTime until) {
     arm_timer();
 }
 
-std::uint64_t GroupPartition::first_failure_unix_ms(Sequence sequence) const {
-    const auto found = first_failures_.find(sequence);
-    return found == first_failures_.end() ? env_.clock.wall_unix_ms() : found->second;
+void GroupPartition::note_failure_time(Sequence sequence, bool is_first) {
+    if (failure_times_.size() >= FAILURE_TIMES_COUNT_MAX && !failure_times_.contains(sequence))
+        return;
+    FailureTimes& times = failure_times_[sequence];
+    times.last_unix_ms = env_.clock.wall_unix_ms();
+    if (is_first) times.first_unix_ms = times.last_unix_ms;
+}
+
+FailureTimes GroupPartition::failure_times(Sequence sequence) const {
+    const auto found = failure_times_.find(sequence);
+    return found == failure_times_.end() ? FailureTimes{} : found->second;
 }
 
 void GroupPartition::wait_for_commit(std::uint64_t mark, Pending what, Sequence sequence,
@@ -280,7 +288,7 @@ void GroupPartition::apply(const DeliveryBook::Ended& ended) {
     MORTAR_SOMETIMES(!ended.returned_bytes.empty(), "delivery: messages come back uncounted");
     if (observer_ != nullptr) observe_ended(*observer_, key_, ended);
     for (const DeliveryBook::Failed& failed : ended.failed)
-        write_failure(failed, Reply());
+        write_failure(failed, failed.failures == 1, Reply());
     for (const std::uint32_t message_bytes : ended.returned_bytes)
         free_credit(message_bytes);
     if (book_.has_ready()) tell_ready();

@@ -21,8 +21,14 @@ namespace mortar {
 
 class DeliveryObserver;  // group/observer.h
 
-// A dead letter tells when its message first failed. Of more messages than this at one time it tells the last failure only.
-inline constexpr std::size_t FIRST_FAILURE_COUNT_MAX = 4096;
+// Of how many failing messages a partition remembers the times, which only dead letters need.
+inline constexpr std::size_t FAILURE_TIMES_COUNT_MAX = 4096;
+
+// The ledger stores no times, so a leader knows only those of failures in its own term. 0: unknown.
+struct FailureTimes {
+    std::uint64_t first_unix_ms = 0;
+    std::uint64_t last_unix_ms = 0;
+};
 
 // The member that a partition is delivered to.
 class PartitionOwner {
@@ -82,8 +88,7 @@ class GroupPartition final : public Ledger::Writer {
     Sequence committed_floor() const {
         return expiring_count_ > 0 ? floor_before_expiry_ : book_.settled().ack_floor();
     }
-    // As far as this leader knows.
-    std::uint64_t first_failure_unix_ms(Sequence sequence) const;
+    FailureTimes failure_times(Sequence sequence) const;
     bool has_ended() const { return has_ended_; }
 
     void on_committed() override;
@@ -107,7 +112,8 @@ class GroupPartition final : public Ledger::Writer {
     // Contract 8, level 0: while nothing is committed in time nothing more is taken.
     bool is_read_only() const { return overdue_count_ > 0; }
     void apply(const DeliveryBook::Ended& ended);
-    void write_failure(const DeliveryBook::Failed& failed, Reply reply);
+    void write_failure(const DeliveryBook::Failed& failed, bool is_first, Reply reply);
+    void note_failure_time(Sequence sequence, bool is_first);
     void free_credit(std::uint32_t message_bytes);
     void tell_ready();
     void arm_timer();
@@ -121,7 +127,7 @@ class GroupPartition final : public Ledger::Writer {
     DeliveryObserver* observer_;
     LedgerKey key_;
     DeliveryBook book_;
-    std::map<Sequence, std::uint64_t> first_failures_;  // unix ms; at most FIRST_FAILURE_COUNT_MAX
+    std::map<Sequence, FailureTimes> failure_times_;  // at most FAILURE_TIMES_COUNT_MAX
     Timer timer_;
     std::deque<Waiting> waiting_;    // marks and deadlines ascending
     std::size_t overdue_count_ = 0;  // of waiting_, at its front: past their deadline

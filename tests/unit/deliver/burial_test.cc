@@ -44,6 +44,50 @@ TEST(Contract, D3_the_last_attempt_is_announced_and_its_failure_makes_a_dead_let
     EXPECT_EQ(bench.state().ack_floor, Sequence(1));
 }
 
+TEST(DeadLetterTimes, are_those_of_the_first_and_the_last_failure) {
+    DeliveryBench bench;
+    bench.publish("poison");
+    Reader client(bench, "g");
+    std::vector<std::uint64_t> failed_at;
+    for (const auto reason : {wire::NackReason::REQUEUE, wire::NackReason::REJECT}) {
+        bench.run_for(seconds(3));
+        const Message message = client.pull().at(0);
+        failed_at.push_back(bench.env().clock.wall_unix_ms());
+        EXPECT_TRUE(client.nack(message, reason));
+    }
+    const wire::Hop hop = bench.letters().at(0).hops.at(0);
+    EXPECT_EQ(hop.first_failure_unix_ms, failed_at[0]);
+    EXPECT_EQ(hop.last_failure_unix_ms, failed_at[1]);
+}
+
+TEST(DeadLetterTimes, say_that_a_first_failure_before_a_restart_or_failover_is_unknown) {
+    for (const auto interrupt : {&DeliveryBench::kill, &DeliveryBench::next_term}) {
+        for (const auto reason : {wire::NackReason::REQUEUE, wire::NackReason::REJECT}) {
+            DeliveryBench bench;
+            bench.options.delivery_max_attempts = 2;
+            bench.next_term();
+            bench.publish_many(2);
+            {
+                Reader before(bench, "g");
+                EXPECT_TRUE(before.nack(before.pull().at(0), wire::NackReason::REQUEUE));
+            }
+            bench.run_for(seconds(3));
+            (bench.*interrupt)();
+            Reader client(bench, "g");
+            const std::vector<Message> messages = client.pull();
+            ASSERT_EQ(sequences(messages), range(1, 2));
+            const std::uint64_t now_unix_ms = bench.env().clock.wall_unix_ms();
+            EXPECT_TRUE(client.nack(messages[0], reason));
+            EXPECT_TRUE(client.nack(messages[1], wire::NackReason::REJECT));
+            const std::vector<Letter> letters = bench.letters();
+            ASSERT_EQ(letters.size(), 2u);
+            EXPECT_EQ(letters[0].hops.at(0).first_failure_unix_ms, 0u);
+            EXPECT_EQ(letters[0].hops.at(0).last_failure_unix_ms, now_unix_ms);
+            EXPECT_GT(letters[1].hops.at(0).first_failure_unix_ms, now_unix_ms);
+        }
+    }
+}
+
 TEST(Contract, D3_a_message_that_never_left_does_not_die_with_its_members) {
     DeliveryBench bench;
     bench.publish("never seen");

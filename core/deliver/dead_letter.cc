@@ -11,6 +11,8 @@ namespace mortar {
 namespace {
 
 constexpr std::uint64_t SCAN_BYTES = 1u << 20;  // of one read; one record always fits
+// Reads by find_letter at one time. Each may meet a record of 16 MiB.
+constexpr std::uint64_t SCANS_MAX = 2;
 
 bool is_twin(PartitionKey key) {
     return key.topic_id.value % 2 == 0;
@@ -62,7 +64,11 @@ struct DeadLetterWriter::Letter {
 
 DeadLetterWriter::DeadLetterWriter(Env& env, PartitionTable& partitions, const Admission& admission,
                                    Publisher::Term term)
-    : env_(env), partitions_(partitions), admission_(admission), term_(std::move(term)) {}
+    : env_(env),
+      partitions_(partitions),
+      admission_(admission),
+      term_(std::move(term)),
+      scans_(std::make_shared<Quota>(SCANS_MAX)) {}
 
 Result<void> DeadLetterWriter::check_writable(PartitionKey source) const {
     if (is_twin(source)) return {};  // parking needs no twin
@@ -104,6 +110,8 @@ Result<Sequence> DeadLetterWriter::find_letter(Fiber& fiber, const Death& death,
     const PartitionKey twin_key = twin_of(death.source);
     const Sequence through = MORTAR_TRY(find_served(twin_key))->end().last;
     while (from <= through) {
+        Quota::Claim turn(scans_, 1);
+        MORTAR_TRY(turn.wait(fiber));
         Partition* twin = MORTAR_TRY(find_served(twin_key));
         // Opened again meanwhile, it may end earlier.
         const Sequence end = std::min(through, twin->end().last);

@@ -13,6 +13,7 @@
 // Source:    contract L1-L4, design 5 (dead letters); covers DLQ-01, DLQ-03, DLQ-07, DLQ-08.
 #pragma once
 
+#include "core/fiber/quota.h"
 #include "core/produce/publish.h"
 #include "core/wire/envelope.h"
 
@@ -24,7 +25,7 @@ struct Death {
     Sequence sequence;
     GroupId group_id;
     std::uint32_t failures = 0;
-    std::uint64_t first_failure_unix_ms = 0;
+    std::uint64_t first_failure_unix_ms = 0;  // 0: unknown
     std::uint64_t last_failure_unix_ms = 0;
     wire::DeathReason reason = wire::DeathReason::FAILED;
 };
@@ -72,6 +73,7 @@ class DeadLetterWriter {
     PartitionTable& partitions_;
     const Admission& admission_;
     Publisher::Term term_;
+    std::shared_ptr<Quota> scans_;
     bool is_ended_ = false;
 };
 

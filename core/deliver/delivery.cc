@@ -131,7 +131,7 @@ DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable
       dispatcher_(env, timers_, fibers_, partitions, store_, options_),
       coordinator_(
           {env, timers_, fibers_, metadata, partitions, store_, dispatcher_, options_.observer},
-          options_.has_peers, options_.delivery_lease),
+          options_.has_peers, options_.delivery_lease, options_.group_members_max),
       retention_(env, metadata, partitions, store_, options_.retention_interval),
       view_(env.clock, metadata, partitions, options_.has_peers),
       admin_(env.clock, metadata, store_, view_) {

@@ -18,6 +18,7 @@
 #include "core/deliver/latency_window.h"
 #include "core/deliver/redelivery.h"
 #include "core/env/env.h"
+#include "core/fiber/quota.h"
 #include "core/ledger/ledger.h"
 #include "core/meta/metadata_log.h"
 #include "core/produce/publish.h"
@@ -39,6 +40,9 @@ struct DeliveryOptions {
     Duration delivery_lease = seconds(30);
     Duration poll_max_wait = seconds(5);
     std::uint32_t credit_initial_count = 256;
+    std::size_t group_members_max = FORMAT_1_MEMBER_COUNT_MAX;
+    // Bytes of large messages between their read and the socket. Null: no limit.
+    std::shared_ptr<Quota> large_message_quota = nullptr;
     std::size_t dispatch_fibers_max = DISPATCH_FIBERS_MAX;
     // Below this size the ledger does not move to its next log.
     std::uint64_t ledger_bytes_min = LEDGER_BYTES_MIN;

@@ -14,10 +14,13 @@ Dispatcher::Subscriber::Subscriber(Dispatcher& owner, std::shared_ptr<GroupMembe
       member(std::move(group_member)),
       group(std::move(progress)),
       credit(window),
-      reread(owner.timers_, [this] {
-          candidates.merge(std::exchange(unread, {}));
-          wake_pull();
-      }) {}
+      reread(owner.timers_,
+             [this] {
+                 candidates.merge(std::exchange(unread, {}));
+                 wake_pull();
+             }),
+      memory(owner.env_.clock, owner.timers_, owner.options_.large_message_quota,
+             [this](PartitionIndex partition) { on_ready(partition); }) {}
 
 void Dispatcher::Subscriber::wake_pull() {
     if (pull != nullptr) dispatcher.advance(*pull);
@@ -106,6 +109,7 @@ void Dispatcher::on_ended(const GroupMember& member) {
     const std::shared_ptr<Subscriber> subscriber = subscriber_of(member);
     subscribers_[member.group_id()].erase(member.member_id());
     subscriber->reread.cancel();
+    subscriber->memory.clear();
     subscriber->wake_pull();
     if (!member.session().is_closed()) subscriber->outbox().drained().notify_all();
 }

@@ -21,6 +21,7 @@
 #include "core/deliver/commit_watcher.h"
 #include "core/deliver/credit.h"
 #include "core/deliver/group_store.h"
+#include "core/deliver/send_memory.h"
 
 namespace mortar {
 
@@ -94,6 +95,7 @@ class Dispatcher final : public GroupCoordinator::Listener {
         std::deque<Queued> queued;  // deliveries of which the socket may not have taken all bytes
         std::set<PartitionIndex> unread;  // candidates that the disk did not let read
         Timer reread;
+        SendMemory memory;
     };
 
     struct PullRun : std::enable_shared_from_this<PullRun> {

@@ -258,7 +258,7 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
                                                ? next_range(source.book(), stored->readable_seq(),
                                                             std::max<std::uint64_t>(count_max, 1))
                                                : std::nullopt;
-        if (!range) {
+        if (!range || consumer.memory.is_waiting(partition)) {
             consumer.candidates.erase(partition);  // on_ready brings it back
             return {};
         }
@@ -304,6 +304,7 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
             consumer.reread.arm(deadline_after(env_.clock, READ_RETRY_DELAY));
             return {};
         }
+        if (!consumer.memory.cover(partition, *batch)) continue;
         const std::uint64_t bytes_before = run.sent_bytes;
         const std::uint32_t count_before = run.sent_count;
         send_batch(run, source, partition, std::move(batch).value());
@@ -330,7 +331,9 @@ void Dispatcher::send_batch(PullRun& run, GroupPartition& source, PartitionIndex
     Subscriber& consumer = *run.consumer;
     const DeliveryBook& book = source.book();
     // What is sent would keep all that was read in memory: with others between them each gets a copy.
+    // A large batch is the exception, because its owners hold its share of the node's memory.
     const bool has_others =
+        !SendMemory::is_large(batch) &&
         std::any_of(batch.records.begin(), batch.records.end(), [&book](const Record& record) {
             return record.sequence < book.next_first() &&
                    book.standing(record.sequence) != DeliveryBook::Standing::READY;

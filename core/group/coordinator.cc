@@ -10,7 +10,8 @@
 
 namespace mortar {
 
-GroupCoordinator::GroupCoordinator(const Parts& parts, bool has_peers, Duration delivery_lease)
+GroupCoordinator::GroupCoordinator(const Parts& parts, bool has_peers, Duration delivery_lease,
+                                   std::size_t members_max)
     : env_(parts.env),
       timers_(parts.timers),
       fibers_(parts.fibers),
@@ -20,6 +21,7 @@ GroupCoordinator::GroupCoordinator(const Parts& parts, bool has_peers, Duration 
       listener_(parts.listener),
       observer_(parts.observer),
       has_peers_(has_peers),
+      members_max_(members_max),
       terms_{static_cast<std::uint32_t>(delivery_lease.to_ms()),
              static_cast<std::uint32_t>(REVOKE_WAIT_MAX.to_ms())},
       gathering_(timers_, [this] { end_gathering(); }) {}
@@ -80,7 +82,9 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
     }
     consumer->set_wants_properties(wants_properties);
     consumer->start(std::move(reply), renews ? std::optional(terms_) : std::nullopt);
-    carry_out(groups_.at(consumer->group_id()));
+    // One pass over the partitions serves a whole batch.
+    const std::shared_ptr<LiveGroup>& group = groups_.at(consumer->group_id());
+    if (group->arriving.empty()) carry_out(group);
 }
 
 Result<std::shared_ptr<GroupMember>> GroupCoordinator::join(

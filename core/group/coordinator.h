@@ -1,6 +1,7 @@
 // coordinator: who is in each consumer group and who owns which partition, for one term of a leader.
-// Shape:     coordinator.cc handles SUB, HEARTBEAT and the end of a member; rebalance.cc commits assignments and carries them
-//            out with NOTICE and CONTROL_ACK. The coordinator knows nothing of messages: a Listener hears what it decides.
+// Shape:     coordinator.cc handles SUB, HEARTBEAT and the end of a member; join.cc commits new members; rebalance.cc
+//            commits assignments and carries them out with NOTICE and CONTROL_ACK.
+//            The coordinator knows nothing of messages: a Listener hears what it decides.
 // Owns:      the members, subscription ids and notice ids. Fibers hold groups by shared_ptr and check them again after every
 //            suspension.
 // Errors:    through the request's Reply: METADATA_QUARANTINED (SUB, before anything else), UNKNOWN_TOPIC, UNKNOWN_PARTITION,
@@ -83,7 +84,8 @@ class GroupCoordinator {
         DeliveryObserver* observer = nullptr;
     };
     // has_peers: a corrupt partition can be repaired, so a SUB that needs it may be retried.
-    GroupCoordinator(const Parts& parts, bool has_peers, Duration delivery_lease);
+    GroupCoordinator(const Parts& parts, bool has_peers, Duration delivery_lease,
+                     std::size_t members_max);
 
     // At the start of a term: each group of the catalog, then start.
     void restore_group(const ConsumerGroup& group);
@@ -109,12 +111,15 @@ class GroupCoordinator {
     bool is_rebalancing(GroupId group_id) const;
 
   private:
+    struct JoinBatch;
     struct LiveGroup {
         GroupId group_id;
         TopicId topic_id;
         std::map<MemberId, std::shared_ptr<GroupMember>> consumers;
         // What an owner has let go of, under this ownership_epoch, until its hand-over is committed.
         std::map<PartitionIndex, OwnershipEpoch> released;
+        std::shared_ptr<JoinBatch> open_batch;  // waits for the metadata log, and takes more SUBs
+        std::set<MemberId> arriving;            // committed in a batch; their SUBs have yet to run
         bool is_removed = false;
         bool is_change_queued = false;
         std::size_t joining_count = 0;  // MemberJoined proposed
@@ -146,6 +151,15 @@ class GroupCoordinator {
     void end_members(LiveGroup& group, EndReason reason);
     void expel(GroupMember& member, GroupMember::Timeout timeout);
 
+    // join.cc
+    std::size_t members_max() const;
+    Error group_is_full() const;
+    Result<std::size_t> free_places(const LiveGroup& group) const;
+    Result<MemberId> commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group);
+    Result<MemberId> join_alone(Fiber& fiber, const LiveGroup& group);
+    Result<MemberId> join_together(Fiber& fiber, LiveGroup& group);
+    void commit_batch(Fiber& fiber, LiveGroup& group, JoinBatch& batch);
+
     // rebalance.cc
     static std::vector<MemberId> members_of(const LiveGroup& group);
     static bool is_released(const LiveGroup& group, PartitionIndex partition,
@@ -154,7 +168,6 @@ class GroupCoordinator {
     static Result<MutationBody> next_change(const LiveGroup& group, const Catalog& catalog);
     Result<MutationId> propose(Fiber& fiber,
                                std::function<Result<MutationBody>(const Catalog&)> make);
-    Result<MemberId> commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group);
     // What the catalog lacks of this group's truth is committed soon.
     void queue_change(const std::shared_ptr<LiveGroup>& group);
     void run_changes(Fiber& fiber);
@@ -173,6 +186,7 @@ class GroupCoordinator {
     Listener& listener_;
     DeliveryObserver* observer_;
     bool has_peers_;
+    std::size_t members_max_;  // the setting
     wire::SubTerms terms_;
     std::map<GroupId, std::shared_ptr<LiveGroup>> groups_;
     std::deque<std::shared_ptr<LiveGroup>> to_change_;

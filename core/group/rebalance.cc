@@ -63,7 +63,8 @@ Result<MutationBody> GroupCoordinator::next_change(const LiveGroup& group, const
     // Who has no subscription here is gone: it left, or it belonged to an earlier term, or its SUB failed after all.
     std::vector<MemberId> gone;
     for (const auto& [member_id, member] : state->members) {
-        if (!group.consumers.contains(member_id)) gone.push_back(member_id);
+        if (!group.consumers.contains(member_id) && !group.arriving.contains(member_id))
+            gone.push_back(member_id);
     }
     const std::vector<MemberId> previous = targets_of(*state);
     std::vector<MemberId> targets = previous;
@@ -94,30 +95,6 @@ Result<MutationId> GroupCoordinator::propose(
     if (observer_ != nullptr)
         observer_->on_proposal_ended(!committed.ok() && !committed.is(ErrorCode::NOT_FOUND));
     return committed;
-}
-
-Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
-                                               const std::shared_ptr<LiveGroup>& group) {
-    const MonoTime deadline = deadline_after(env_.clock, LEAVE_WAIT_MAX);
-    while (group->consumers.size() < GROUP_MEMBER_COUNT_MAX) {
-        ++group->joining_count;
-        const Result<MutationId> joined =
-            propose(fiber, [&](const Catalog& catalog) { return make_join(*group, catalog); });
-        --group->joining_count;
-        if (joined.ok()) return MemberId(joined->value);
-        // It may be committed yet, and others may have left the assignment to this one.
-        queue_change(group);
-        if (!joined.is(ErrorCode::GROUP_MEMBER_LIMIT)) return joined.error();
-        MORTAR_SOMETIMES(true, "SUB waits for the place of a member that leaves");
-        const Result<void> waited = group->changed.wait(fiber, deadline);
-        if (waited.is(ErrorCode::TIMED_OUT))
-            return make_error(ErrorCode::METADATA_READ_ONLY,
-                              "the leave of an earlier member is not committed yet: retry");
-        MORTAR_TRY(waited);
-        MORTAR_TRY(check_group(*group));
-    }
-    return make_error(ErrorCode::GROUP_MEMBER_LIMIT,
-                      "the group has 10 members, which is the limit");
 }
 
 void GroupCoordinator::queue_change(const std::shared_ptr<LiveGroup>& group) {

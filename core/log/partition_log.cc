@@ -379,6 +379,7 @@ class LogOnDisk final : public PartitionLog {
                           Result<Batch> (Segment::*stored)(Fiber&, Sequence, Sequence,
                                                            std::uint64_t)) {
         MORTAR_ASSERT(from.value > 0 && from <= through);
+        std::optional<Quota::Claim> turn;
         while (true) {
             if (from <= trimmed_.last) return trimmed_away(from);
             if (tail_cache_.holds(from)) {
@@ -393,6 +394,12 @@ class LogOnDisk final : public PartitionLog {
                 if (failure() || skips_write_back_) return make_error(ErrorCode::LOG_CLOSED, name_);
                 writer_.write_now();
                 MORTAR_TRY(flushed_moved_.wait(fiber));
+                if (cut_count_ != cut_count) return cut_away(from);
+                continue;
+            }
+            // Replication reads bytes. It has one reader for each peer, and must not queue behind consumers.
+            if (std::is_same_v<Batch, RecordBatch> && !turn.has_value()) {
+                MORTAR_TRY(turn.emplace(options_.shared.disk_reads, 1).wait(fiber));
                 if (cut_count_ != cut_count) return cut_away(from);
                 continue;
             }

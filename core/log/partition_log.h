@@ -32,6 +32,7 @@
 
 #include "core/env/env.h"
 #include "core/fiber/event.h"
+#include "core/fiber/quota.h"
 #include "core/log/log_start.h"
 #include "core/log/segment.h"
 
@@ -42,6 +43,18 @@ inline constexpr std::size_t LOG_OPEN_SEGMENTS_MAX =
     4;  // files a log keeps open for reading, the written one aside
 
 class Journal;
+
+// Of all logs of a node together.
+inline constexpr std::uint64_t UNFLUSHED_BYTES_MAX = 64u << 20;
+inline constexpr std::uint64_t TAIL_BUDGET_BYTES = 128u << 20;
+
+// The memory that the logs of a node share.
+struct SharedLogMemory {
+    std::uint64_t unflushed_bytes_max = UNFLUSHED_BYTES_MAX;
+    std::uint64_t tail_bytes_max = TAIL_BUDGET_BYTES;
+    // Counts the calls of read that wait for the disk, since each may meet a record of 16 MiB. Null: no limit.
+    std::shared_ptr<Quota> disk_reads = nullptr;
+};
 
 struct LogOptions {
     std::uint64_t segment_max_bytes = 64u << 20;
@@ -56,6 +69,7 @@ struct LogOptions {
     Journal* journal = nullptr;  // outlives the log
     PartitionKey key = {};       // in the journal
     bool may_be_truncated = true;
+    SharedLogMemory shared = {};
 };
 
 class TailBudget;

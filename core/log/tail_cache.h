@@ -13,13 +13,12 @@
 #include <memory>
 #include <vector>
 
+#include "core/log/partition_log.h"
 #include "core/log/record.h"
 #include "core/log/segment.h"
 #include "core/log/writer.h"
 
 namespace mortar {
-
-inline constexpr std::uint64_t TAIL_BUDGET_BYTES = 128u << 20;  // of all logs of a node together
 
 class TailCache;
 

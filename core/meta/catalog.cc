@@ -1,6 +1,7 @@
 #include "core/meta/catalog.h"
 
 #include <algorithm>
+#include <set>
 #include <string_view>
 
 #include "core/base/utf8.h"
@@ -10,6 +11,8 @@ namespace mortar {
 namespace {
 // Bytes of a partition's entry in the state of a group: start, owner, ownership_epoch, target.
 constexpr std::size_t PARTITION_STATE_BYTES = 32;
+// As a u8 member count: the count follows as a u16.
+constexpr std::uint8_t LONG_MEMBER_COUNT = 255;
 
 Error damaged(std::string detail) {
     return make_error(ErrorCode::DAMAGED, std::move(detail));
@@ -49,13 +52,12 @@ Result<void> check_characters(std::string_view kind, std::string_view name) {
 
 // Each a member that stays, or nobody.
 Result<void> check_targets(const ConsumerGroup& group, const std::vector<MemberId>& targets,
-                           const std::vector<MemberId>& left) {
+                           const std::set<MemberId>& left) {
     if (targets.size() != group.ownership.size())
         return make_error(ErrorCode::INVALID_ARGUMENT, "one target for each partition");
     for (const MemberId target : targets) {
         if (target == MemberId{}) continue;
-        const bool is_gone = std::find(left.begin(), left.end(), target) != left.end();
-        if (is_gone || !group.members.contains(target))
+        if (left.contains(target) || !group.members.contains(target))
             return make_error(ErrorCode::UNKNOWN_MEMBER, "a target is not a member");
     }
     return {};
@@ -172,9 +174,7 @@ Result<void> Catalog::check(const GroupDeleted& body) const {
 Result<void> Catalog::check(const MemberJoined& body) const {
     const ConsumerGroup* group = find_group(body.group_id);
     if (group == nullptr) return make_error(ErrorCode::UNKNOWN_GROUP, "no group has that id");
-    if (group->members.size() >= GROUP_MEMBER_COUNT_MAX) {
-        return make_error(ErrorCode::GROUP_MEMBER_LIMIT, "a group has at most 10 members");
-    }
+    MORTAR_TRY(check_member_count(group->members.size() + 1));
     if (body.targets.empty()) return {};
     return check_targets(*group, body.targets, {});
 }
@@ -183,15 +183,16 @@ Result<void> Catalog::check(const MembersLeft& body) const {
     const ConsumerGroup* group = find_group(body.group_id);
     if (group == nullptr) return make_error(ErrorCode::UNKNOWN_GROUP, "no group has that id");
     if (body.left.empty()) return make_error(ErrorCode::INVALID_ARGUMENT, "nobody left");
-    for (auto at = body.left.begin(); at != body.left.end(); ++at) {
-        if (!group->members.contains(*at)) {
+    std::set<MemberId> left;
+    for (const MemberId member_id : body.left) {
+        if (!group->members.contains(member_id)) {
             return make_error(ErrorCode::UNKNOWN_MEMBER, "one who left is not a member");
         }
-        if (std::find(body.left.begin(), at, *at) != at) {
+        if (!left.insert(member_id).second) {
             return make_error(ErrorCode::INVALID_ARGUMENT, "one member left twice");
         }
     }
-    return check_targets(*group, body.targets, body.left);
+    return check_targets(*group, body.targets, left);
 }
 
 Result<void> Catalog::check(const LedgerStarted& body) const {
@@ -383,7 +384,7 @@ bool Catalog::was_given_out(GroupId group_id) const {
 // u32 count of source topics, ascending: u16 id, name, u16 partition_count, u64 created_by, u64 created_epoch;
 // u32 count of groups, ascending: u16 id, name, u16 topic_id, u32 membership_epoch, u32 assignment_epoch,
 //   u64 created_by, u16 partition count x (u64 start_after, u64 owner, u64 ownership_epoch, u64 target),
-//   u8 member count, ascending, x (u64 member_id, u32 joined_at). A name is u16 length and bytes.
+//   u8 member count (or 255 and u16), ascending, x (u64 member_id, u32 joined_at). A name is u16 length and bytes.
 
 void Catalog::encode(ByteVector& into) const {
     ByteWriter writer(into);
@@ -417,7 +418,13 @@ void Catalog::encode(ByteVector& into) const {
             writer.id(group.ownership[i].ownership_epoch);
             writer.id(group.ownership[i].target);
         }
-        writer.u8(static_cast<std::uint8_t>(group.members.size()));
+        const auto member_count = static_cast<std::uint16_t>(group.members.size());
+        if (member_count < LONG_MEMBER_COUNT) {
+            writer.u8(static_cast<std::uint8_t>(member_count));
+        } else {
+            writer.u8(LONG_MEMBER_COUNT);
+            writer.u16(member_count);
+        }
         for (const auto& [member_id, member] : group.members) {
             writer.id(member_id);
             writer.id(member.joined_at);
@@ -450,6 +457,10 @@ Result<Catalog> Catalog::decode(ByteSpan state) {
     }
     if (reader.remaining() > 0) MORTAR_TRY(catalog.decode_format2(reader));
     if (!reader.finished()) return damaged("the state has the wrong length");
+    for (const auto& [group_id, group] : catalog.groups_) {
+        if (group.members.size() > catalog.group_members_max())
+            return damaged("the state holds an impossible group " + std::to_string(group_id.value));
+    }
     return catalog;
 }
 
@@ -494,16 +505,22 @@ Result<void> Catalog::decode_group(ByteReader& reader) {
         group.ownership[i].ownership_epoch = reader.id<OwnershipEpoch>();
         group.ownership[i].target = reader.id<MemberId>();
     }
-    const std::size_t member_count = reader.u8();
+    std::size_t member_count = reader.u8();
     bool sound = true;
+    if (member_count == LONG_MEMBER_COUNT) {
+        member_count = reader.u16();
+        sound = member_count >= LONG_MEMBER_COUNT;
+    }
     for (std::size_t i = 0; i < member_count; ++i) {
         Member member;
         member.member_id = reader.id<MemberId>();
         member.joined_at = reader.id<MembershipEpoch>();
+        const std::uint64_t index = member.member_id.value >> MEMBER_INDEX_SHIFT;
+        const std::uint64_t joined_by = member.member_id.value - (index << MEMBER_INDEX_SHIFT);
         sound = sound &&
                 (group.members.empty() || group.members.rbegin()->first < member.member_id) &&
-                member.member_id.value > 0 && member.member_id.value <= last_mutation_.value &&
-                member.joined_at <= group.membership_epoch;
+                index < GROUP_MEMBER_COUNT_MAX && joined_by > 0 &&
+                joined_by <= last_mutation_.value && member.joined_at <= group.membership_epoch;
         group.members.emplace(member.member_id, member);
     }
     if (reader.failed()) return damaged("the state ends within a group");
@@ -515,8 +532,8 @@ Result<void> Catalog::decode_group(ByteReader& reader) {
     }
     const Topic* topic = find_topic(group.topic_id);
     sound = sound && topic != nullptr && topic->partition_count == partition_count &&
-            member_count <= GROUP_MEMBER_COUNT_MAX && check_group_name(group.name).ok() &&
-            group.group_id.value > 0 && group.group_id.value < next_group_ &&
+            check_group_name(group.name).ok() && group.group_id.value > 0 &&
+            group.group_id.value < next_group_ &&
             (groups_.empty() || groups_.rbegin()->first < group.group_id) &&
             group.created_by <= last_mutation_ && !group_by_name_.contains(group.name);
     if (!sound)

@@ -31,10 +31,11 @@ inline constexpr std::size_t TOPIC_NAME_BYTES_MAX =
 inline constexpr std::size_t GROUP_NAME_BYTES_MAX = 255;
 inline constexpr std::size_t TOPIC_PAIR_COUNT_MAX = 32767;
 inline constexpr std::size_t GROUP_COUNT_MAX = 65535;
-inline constexpr std::size_t GROUP_MEMBER_COUNT_MAX = 10;
+inline constexpr std::size_t GROUP_MEMBER_COUNT_MAX = 1024;
+inline constexpr std::size_t FORMAT_1_MEMBER_COUNT_MAX = 10;
 inline constexpr std::size_t MUTATION_PAYLOAD_BYTES_MAX = 64 * 1024;
 inline constexpr std::string_view DLQ_SUFFIX = ".dlq";
-// Format 2 adds the journal, retention, record extensions and the reuse of group ids.
+// Format 2 adds the journal, retention, record extensions, large groups and the reuse of group ids.
 inline constexpr std::uint16_t STORAGE_FORMAT_MAX = 2;
 
 // Contract T1; dlq_allowed for look-ups and group names.
@@ -150,10 +151,23 @@ struct GroupMoved {
     std::vector<Sequence> start_after;
     bool operator==(const GroupMoved&) const = default;
 };
+// Several members join at once, without an assignment. See joined_member_id.
+struct MembersJoined {
+    GroupId group_id;
+    std::uint16_t count = 0;
+    bool operator==(const MembersJoined&) const = default;
+};
 using MutationBody =
     std::variant<TopicCreated, TopicDeleted, GroupCreated, GroupDeleted, MemberJoined, MembersLeft,
                  PartitionsReleased, TargetsChanged, LedgerStarted, LedgerEnded, FormatRaised,
-                 RetentionSet, TopicAged, TopicTrimmed, GroupMoved>;
+                 RetentionSet, TopicAged, TopicTrimmed, GroupMoved, MembersJoined>;
+
+// A member's id is that of its mutation, with its index in that mutation above these bits. Ids stay below 2^53, which JSON
+// readers represent exactly.
+inline constexpr unsigned MEMBER_INDEX_SHIFT = 40;
+inline MemberId joined_member_id(MutationId mutation_id, std::uint64_t index) {
+    return MemberId(mutation_id.value | index << MEMBER_INDEX_SHIFT);
+}
 
 struct Mutation {
     MutationId mutation_id;
@@ -190,6 +204,10 @@ class Catalog {
     const std::map<GroupId, ConsumerGroup>& groups() const { return groups_; }
     const LedgerGenerations& ledger() const { return ledger_; }
     std::uint16_t format() const { return format_; }
+    // The format's limit. A node's setting only limits what it proposes, so that all replicas apply the same joins.
+    std::size_t group_members_max() const {
+        return format_ < 2 ? FORMAT_1_MEMBER_COUNT_MAX : GROUP_MEMBER_COUNT_MAX;
+    }
     // The ids of many deleted groups wait for the ledger's old logs to end.
     bool wants_ledger_compaction() const;
     // Now or earlier. What was given out and is not there was deleted, for ever.
@@ -216,6 +234,8 @@ class Catalog {
     Result<void> check(const TopicAged& body) const;
     Result<void> check(const TopicTrimmed& body) const;
     Result<void> check(const GroupMoved& body) const;
+    Result<void> check(const MembersJoined& body) const;
+    Result<void> check_member_count(std::size_t count) const;
     Result<void> check_retention(TopicId topic_id, const std::vector<Sequence>& list) const;
     void take(const Mutation& mutation, const TopicCreated& body);
     void take(const Mutation& mutation, const TopicDeleted& body);
@@ -232,6 +252,7 @@ class Catalog {
     void take(const Mutation& mutation, const TopicAged& body);
     void take(const Mutation& mutation, const TopicTrimmed& body);
     void take(const Mutation& mutation, const GroupMoved& body);
+    void take(const Mutation& mutation, const MembersJoined& body);
     std::optional<GroupId> next_group_id() const;
     void release_group_id(GroupId group_id);
     void encode_format2(ByteWriter& writer) const;

@@ -1,4 +1,4 @@
-// The part of Catalog that storage format 2 adds: the format itself, retention, moving groups, and the reuse of group ids.
+// The part of Catalog that storage format 2 adds: the format itself, retention, moving groups, large groups, and the reuse of group ids.
 #include <string>
 
 #include "core/meta/catalog.h"
@@ -56,6 +56,30 @@ Result<void> Catalog::check(const GroupMoved& body) const {
     if (next_group_id()) return {};
     return make_error(ErrorCode::QUOTA_EXCEEDED,
                       "all 65535 group ids are in use, and a move takes one");
+}
+
+Result<void> Catalog::check_member_count(std::size_t count) const {
+    if (count <= group_members_max()) return {};
+    return make_error(ErrorCode::GROUP_MEMBER_LIMIT,
+                      "a group has at most " + std::to_string(group_members_max()) + " members");
+}
+
+Result<void> Catalog::check(const MembersJoined& body) const {
+    if (format_ < 2)
+        return make_error(ErrorCode::UPGRADE_REQUIRED, "joining together needs storage format 2");
+    const ConsumerGroup* group = find_group(body.group_id);
+    if (group == nullptr) return make_error(ErrorCode::UNKNOWN_GROUP, "no group has that id");
+    if (body.count == 0) return make_error(ErrorCode::INVALID_ARGUMENT, "nobody joined");
+    return check_member_count(group->members.size() + body.count);
+}
+
+void Catalog::take(const Mutation& mutation, const MembersJoined& body) {
+    ConsumerGroup& group = groups_.at(body.group_id);
+    group.membership_epoch = group.membership_epoch.next();
+    for (std::uint16_t i = 0; i < body.count; ++i) {
+        const MemberId member_id = joined_member_id(mutation.mutation_id, i);
+        group.members.emplace(member_id, Member{member_id, group.membership_epoch});
+    }
 }
 
 void Catalog::take(const Mutation& mutation, const GroupMoved& body) {

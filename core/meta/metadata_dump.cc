@@ -47,6 +47,10 @@ struct Describe {
         return "group_id=" + std::to_string(body.group_id.value) +
                " targets=" + list_of(body.targets);
     }
+    std::string operator()(const MembersJoined& body) const {
+        return "group_id=" + std::to_string(body.group_id.value) +
+               " count=" + std::to_string(body.count);
+    }
     std::string operator()(const MembersLeft& body) const {
         return "group_id=" + std::to_string(body.group_id.value) + " left=" + list_of(body.left) +
                " targets=" + list_of(body.targets);

@@ -83,6 +83,10 @@ void put(ByteWriter& writer, const GroupMoved& body) {
     writer.id(body.group_id);
     put_ids(writer, body.start_after);
 }
+void put(ByteWriter& writer, const MembersJoined& body) {
+    writer.id(body.group_id);
+    writer.u16(body.count);
+}
 
 void take_body(ByteReader& reader, TopicCreated& body) {
     body.name = take_name(reader);
@@ -142,6 +146,10 @@ void take_body(ByteReader& reader, GroupMoved& body) {
     body.group_id = reader.id<GroupId>();
     body.start_after = take_ids<Sequence>(reader);
 }
+void take_body(ByteReader& reader, MembersJoined& body) {
+    body.group_id = reader.id<GroupId>();
+    body.count = reader.u16();
+}
 
 template <class Body>
 Result<MutationBody> decode_as(ByteSpan payload) {
@@ -176,6 +184,7 @@ struct PayloadSize {
     std::size_t operator()(const TopicAged& body) const { return 12 + 8 * body.ends.size(); }
     std::size_t operator()(const TopicTrimmed& body) const { return 4 + 8 * body.through.size(); }
     std::size_t operator()(const GroupMoved& body) const { return 4 + 8 * body.start_after.size(); }
+    std::size_t operator()(const MembersJoined&) const { return 4; }
 };
 
 }  // namespace
@@ -217,6 +226,8 @@ Result<MutationBody> decode_mutation(std::uint16_t type, ByteSpan payload) {
             return decode_as<TopicTrimmed>(payload);
         case 15:
             return decode_as<GroupMoved>(payload);
+        case 16:
+            return decode_as<MembersJoined>(payload);
         default:
             return make_error(ErrorCode::DAMAGED,
                               "unknown type of mutation: " + std::to_string(type));
@@ -232,7 +243,7 @@ std::string_view mutation_name(const MutationBody& body) {
         "topic_created",  "topic_deleted", "group_created",       "group_deleted",
         "member_joined",  "members_left",  "partitions_released", "targets_changed",
         "ledger_started", "ledger_ended",  "format_raised",       "retention_set",
-        "topic_aged",     "topic_trimmed", "group_moved"};
+        "topic_aged",     "topic_trimmed", "group_moved",         "members_joined"};
     static_assert(std::size(NAMES) == std::variant_size_v<MutationBody>);
     return NAMES[body.index()];
 }

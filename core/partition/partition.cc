@@ -213,7 +213,7 @@ Result<Scrubbed> Partition::scrub(Fiber& fiber, Sequence from, std::uint64_t max
 PartitionTable::PartitionTable(Env& env, LogOptions options)
     : env_(env),
       log_options_(std::move(options)),
-      tails_(std::make_shared<TailBudget>()),
+      tails_(std::make_shared<TailBudget>(log_options_.shared.tail_bytes_max)),
       reopening_(env.scheduler) {}
 
 PartitionTable::PartitionTable(Env& env, OpenLog open_log)

@@ -226,6 +226,9 @@ class PartitionTable {
 
     // Of all logs; bounded by admission.
     std::uint64_t unflushed_bytes() const { return unflushed_bytes_; }
+    bool has_room_for(std::uint64_t record_bytes) const {
+        return unflushed_bytes_ + record_bytes <= log_options_.shared.unflushed_bytes_max;
+    }
     // A durable memory of somebody else (the delivery ledger) says that everything up to known was committed. A log that ends
     // before lost acknowledged records: the partition is quarantined rather than give their sequences to others.
     void note_committed(PartitionKey key, Sequence known);

@@ -103,7 +103,7 @@ Result<void> Admission::check_room(const Partition& partition, std::size_t recor
     if (disk_full_)
         return make_error(ErrorCode::STORAGE_HIGH_WATERMARK,
                           "the disk is full: retry when space is free");
-    if (partitions_.unflushed_bytes() + record_bytes > UNFLUSHED_BYTES_MAX) {
+    if (!has_memory_for(record_bytes)) {
         return make_error(ErrorCode::BACKPRESSURE, "too much waits for the disk: back off, retry");
     }
     return {};

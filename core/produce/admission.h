@@ -18,7 +18,6 @@
 
 namespace mortar {
 
-inline constexpr std::uint64_t UNFLUSHED_BYTES_MAX = 64u << 20;  // a node
 inline constexpr std::uint64_t FREE_SPACE_BYTES_MIN = 256u << 20;
 inline constexpr std::uint64_t FREE_SPACE_PERCENT_MIN = 5;
 inline constexpr Duration SPACE_SAMPLE_INTERVAL = seconds(1);
@@ -39,6 +38,9 @@ class Admission {
     // Storage format 1 has no room for them: it drops the timestamp, and refuses headers with UPGRADE_REQUIRED.
     Result<ByteVector> extensions_for(const wire::Properties& properties) const;
     Result<void> check_room(const Partition& partition, std::size_t record_bytes) const;
+    bool has_memory_for(std::size_t record_bytes) const {
+        return partitions_.has_room_for(record_bytes);
+    }
 
     // Until cancelled.
     void sample_space(Fiber& fiber);

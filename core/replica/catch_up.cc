@@ -194,6 +194,7 @@ Result<void> CatchUp::fetch_rest(Fiber& fiber, PartitionKey key, const CopySourc
 }
 
 Result<void> CatchUp::fetch_through(Fiber& fiber, PartitionKey key, const CopySource& source) {
+    std::uint64_t unflushed_bytes = 0;  // at most
     while (true) {
         ReplicatedLog* log = MORTAR_TRY(find(key));
         const LogEnd end = log->end();
@@ -225,8 +226,12 @@ Result<void> CatchUp::fetch_through(Fiber& fiber, PartitionKey key, const CopySo
         MORTAR_TRY(log->append_bytes(fetched.bytes));
         MORTAR_TRY(keep_to_rate(fiber, fetched.bytes.size()));
         log = MORTAR_TRY(find(key));
-        if (sequence_distance(log->flushed(), log->end().last) > CATCH_UP_UNFLUSHED_RECORDS_MAX)
+        unflushed_bytes += fetched.bytes.size();
+        if (sequence_distance(log->flushed(), log->end().last) > CATCH_UP_UNFLUSHED_RECORDS_MAX ||
+            unflushed_bytes >= CATCH_UP_UNFLUSHED_BYTES_MAX) {
             MORTAR_TRY(wait_until_flushed(fiber, key));
+            unflushed_bytes = 0;
+        }
     }
 }
 

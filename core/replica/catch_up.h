@@ -26,6 +26,7 @@ namespace mortar {
 
 inline constexpr std::uint64_t CATCH_UP_BYTES_PER_SECOND = 128u << 20;
 inline constexpr std::uint64_t CATCH_UP_UNFLUSHED_RECORDS_MAX = 1u << 20;
+inline constexpr std::uint64_t CATCH_UP_UNFLUSHED_BYTES_MAX = 32u << 20;
 
 // Of this log, or nothing: the last record with leader_epoch <= at_most. By halving: log2(records) reads.
 // NOT_FOUND: there is no such log, or it went meanwhile. LOG_CLOSED: it was cut meanwhile.

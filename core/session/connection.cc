@@ -6,11 +6,17 @@
 
 #include "core/fiber/deadline.h"
 #include "core/session/limits.h"
+#include "core/session/request_reader.h"
 #include "core/wire/codec.h"
 
 namespace mortar {
 
 using wire::Op;
+
+namespace {
+constexpr Duration DISK_WAIT_MAX = seconds(1);
+constexpr Duration DISK_POLL_INTERVAL = milliseconds(2);
+}  // namespace
 
 Connection::Connection(SessionContext& context, SessionShared& shared, std::unique_ptr<Conn> conn)
     : context_(context),
@@ -56,22 +62,29 @@ void Connection::abort() {
 }
 
 void Connection::read_requests(Fiber& fiber) {
-    wire::FrameReader reader(*conn_, context_.env.clock, context_.frame_budget);
+    RequestReader reader(*conn_, context_.env.clock, context_.frame_budget, context_.frame_reserve);
     int frames_this_turn = 0;
     while (true) {
         const Result<void> room = wait_for_room(fiber);
-        if (!room.ok()) return on_read_failed(reader, room.error());
+        if (!room.ok()) return on_read_failed(reader.frames(), room.error());
         if (++frames_this_turn >= FRAMES_A_TURN) {
             frames_this_turn = 0;
             context_.env.scheduler.yield(fiber);
         }
         if (fiber.is_cancelled()) return;  // a full buffer gives frames without a wait
         const Result<wire::FrameView> frame = reader.read(fiber, read_limits());
+        if (frame.ok()) wait_for_disk(fiber, *frame);
         // A request that was started earlier may have been answered meanwhile by an ERR that closes.
         if (replies_->is_closing()) return begin_close();
-        if (!frame.ok()) return on_read_failed(reader, frame.error());
+        if (frame.is(ErrorCode::BACKPRESSURE)) {
+            dispatch_.end_waiting_pulls();
+            replies_->open(Op::PUB, 0).error(frame.error());
+            continue;
+        }
+        if (!frame.ok()) return on_read_failed(reader.frames(), frame.error());
         has_published_ = connected_ && Op{frame->op} == Op::PUB;
         handle_frame(fiber, *frame);
+        reader.release();
         if (replies_->is_closing()) return begin_close();
     }
 }
@@ -94,6 +107,23 @@ Result<void> Connection::wait_for_room(Fiber& fiber) {
         } else {
             return {};
         }
+    }
+}
+
+// Refusing a large PUB would make its client send all of it again.
+void Connection::wait_for_disk(Fiber& fiber, const wire::FrameView& frame) {
+    if (Op{frame.op} != Op::PUB || frame.payload.size() <= wire::FrameReader::CAPACITY_BYTES_STEADY)
+        return;
+    const auto lacks_memory = [&] {
+        const std::shared_ptr<Serving> serving = context_.gate.serving();
+        return serving != nullptr && !serving->publisher.admission().has_memory_for(
+                                         record_bytes(0, frame.payload.size()));
+    };
+    Env& env = context_.env;
+    const MonoTime deadline = deadline_after(env.clock, DISK_WAIT_MAX);
+    while (lacks_memory() && env.clock.now() < deadline) {
+        if (!env.scheduler.sleep_until(fiber, deadline_after(env.clock, DISK_POLL_INTERVAL)).ok())
+            return;
     }
 }
 

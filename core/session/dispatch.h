@@ -18,6 +18,7 @@
 #include <memory>
 
 #include "core/fiber/group.h"
+#include "core/fiber/quota.h"
 #include "core/session/connect.h"
 #include "core/session/gate.h"
 #include "core/session/shared.h"
@@ -31,6 +32,10 @@ struct SessionContext {
     const Gate& gate;
     const ClientAuth& auth;
     wire::FrameBudget& frame_budget;
+    std::shared_ptr<Quota> frame_reserve = nullptr;  // see RequestReader; null: no limit
+    std::size_t outbox_bytes_max = OutboxBudget::BYTES_MAX;
+    // With more requests under way on the node, a READ gets a small result.
+    std::size_t full_reads_max = SIZE_MAX;
 };
 
 class Dispatch {

@@ -9,12 +9,13 @@ namespace mortar {
 
 SessionServer::SessionServer(SessionContext context, std::unique_ptr<Listener> listener,
                              std::size_t connection_count_max, std::size_t request_fibers_max)
-    : context_(context),
+    : context_(std::move(context)),
+      shared_(context_.outbox_bytes_max),
       listener_(std::move(listener)),
       connection_count_max_(connection_count_max),
-      running_(context.env.scheduler),
-      refusing_(context.env.scheduler),
-      timing_(context.env.scheduler) {
+      running_(context_.env.scheduler),
+      refusing_(context_.env.scheduler),
+      timing_(context_.env.scheduler) {
     shared_.request_fibers_max = request_fibers_max;
     timing_.spawn("session.timers",
                   [this](Fiber& fiber) { shared_.timers.run(fiber, context_.env.clock); });

@@ -10,6 +10,8 @@
 namespace mortar {
 
 struct SessionShared {
+    explicit SessionShared(std::size_t outbox_bytes_max) : outbox_budget(outbox_bytes_max) {}
+
     TimerQueue timers;
     OutboxBudget outbox_budget;
     std::size_t request_fibers_max = 0;

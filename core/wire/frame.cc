@@ -37,8 +37,41 @@ Result<FrameView> FrameReader::read(Fiber& fiber, const ReadLimits& limits) {
     while (true) {
         MORTAR_TRY(check_length(limits.frame_len_max));
         if (has_complete_frame()) return take_frame();
-        MORTAR_TRY(fill(fiber, limits.deadline));
+        Result<void> filled = fill(fiber, limits.deadline);
+        if (filled.is(ErrorCode::LIMIT_REACHED)) MORTAR_TRY(check_length(limits.frame_len_max));
+        MORTAR_TRY(std::move(filled));
     }
+}
+
+void FrameReader::release_frame() {
+    if (capacity_bytes_ > CAPACITY_BYTES_STEADY && unread_bytes() == 0) move_to(wanted_bytes_);
+}
+
+FrameReader::Head FrameReader::unfinished_head() const {
+    MORTAR_ASSERT(unread_bytes() >= FRAME_HEAD_BYTES);
+    return {LENGTH_BYTES + announced_len(),
+            std::to_integer<std::uint8_t>(buffer_[next_ + LENGTH_BYTES])};
+}
+
+void FrameReader::exempt_frame() {
+    release_charge();
+    is_exempt_ = true;
+    renew_half_frame();  // the wait was not the peer's fault
+}
+
+Result<void> FrameReader::skip_frame(Fiber& fiber, MonoTime deadline) {
+    exempt_frame();
+    std::size_t left_bytes = unfinished_head().frame_bytes;
+    while (unread_bytes() < left_bytes) {
+        left_bytes -= unread_bytes();
+        next_ = end_;
+        MORTAR_TRY(fill(fiber, deadline));
+    }
+    next_ += left_bytes;
+    half_frame_deadline_ = NEVER;
+    late_reads_ = 0;
+    is_exempt_ = false;
+    return {};
 }
 
 bool FrameReader::has_complete_frame() const {
@@ -66,6 +99,7 @@ FrameView FrameReader::take_frame() {
     next_ += LENGTH_BYTES + length;
     half_frame_deadline_ = NEVER;
     late_reads_ = 0;
+    is_exempt_ = false;
     release_charge();
     return {std::to_integer<std::uint8_t>(frame[LENGTH_BYTES]),
             ByteSpan(frame + FRAME_HEAD_BYTES, length - 1)};
@@ -78,8 +112,11 @@ Result<void> FrameReader::fill(Fiber& fiber, MonoTime deadline) {
     if (late_reads_ > LATE_READS_MAX) return timed_out(until == half_frame_deadline_);
 
     make_room();
-    const MutableByteSpan room(buffer_.get() + end_,
-                               std::min(capacity_bytes_ - end_, READ_BYTES_MAX));
+    std::size_t room_bytes = std::min(capacity_bytes_ - end_, READ_BYTES_MAX);
+    // What exceeds the budget stays in memory while the frame waits, so it must be little.
+    if (unread_bytes() >= CAPACITY_BYTES_STEADY && !is_exempt_)
+        room_bytes = std::min(room_bytes, budget_.free_bytes() + 1);
+    const MutableByteSpan room(buffer_.get() + end_, room_bytes);
     const Result<std::size_t> received = conn_.read(fiber, room, until);
     if (received.is(ErrorCode::TIMED_OUT)) return timed_out(until == half_frame_deadline_);
     if (!received.ok()) return received.error();
@@ -127,7 +164,7 @@ void FrameReader::make_room() {
     }
     if (end_ < capacity_bytes_) return;
     if (held <= capacity_bytes_ / 2) return move_to_front();
-    move_to(std::min(2 * capacity_bytes_, frame_bytes));
+    move_to(is_exempt_ ? frame_bytes : std::min(2 * capacity_bytes_, frame_bytes));
 }
 
 void FrameReader::move_to_front() {
@@ -164,6 +201,8 @@ void FrameReader::learn_from_read(std::size_t received_bytes, std::size_t room_b
 
 Result<void> FrameReader::charge_unfinished() {
     const std::size_t held = unread_bytes();
+    // Whoever is told of the limit needs the head to decide.
+    if (is_exempt_ || held < FRAME_HEAD_BYTES) return {};
     if (has_complete_frame() || held <= charged_bytes_) return {};
     if (!budget_.try_charge(held - charged_bytes_)) [[unlikely]]
         return make_error(ErrorCode::LIMIT_REACHED,

@@ -7,8 +7,8 @@
 // Errors:   BAD_LENGTH as soon as the four length bytes are there (0, or above this read's limit);
 //           TIMED_OUT: the caller's deadline, or a half frame's (then the caller's is still ahead);
 //           CONNECTION_CLOSED: has_ended() when the peer ended its half, else it is lost;
-//           LIMIT_REACHED: the budget, and the connection must end, for nothing skips the rest of
-//           the frame; CANCELLED. After TIMED_OUT and CANCELLED read may be called again.
+//           LIMIT_REACHED: the budget; reading goes on only after exempt_frame or skip_frame;
+//           CANCELLED. After TIMED_OUT and CANCELLED read may be called again.
 //           An unknown op is the caller's.
 // Suspends: read, only while has_complete_frame() is false.
 // Invariant: a frame that read waits to complete is charged to the budget with the bytes received
@@ -34,6 +34,7 @@ class FrameBudget {
     bool try_charge(std::size_t bytes);
     void release(std::size_t bytes);
     std::size_t used_bytes() const { return used_bytes_; }
+    std::size_t free_bytes() const { return bytes_max_ - used_bytes_; }
 
   private:
     std::size_t bytes_max_;
@@ -59,6 +60,19 @@ class FrameReader {
 
     // The next frame. Ends the borrow of the frame before.
     Result<FrameView> read(Fiber& fiber, const ReadLimits& limits);
+    // Ends that borrow now, and frees a buffer that has grown for a large frame.
+    void release_frame();
+
+    // These three follow LIMIT_REACHED, and concern the unfinished frame.
+    struct Head {
+        std::size_t frame_bytes = 0;
+        std::uint8_t op = NO_OP;
+    };
+    Head unfinished_head() const;
+    // The caller accounts for its memory from now on.
+    void exempt_frame();
+    // Drops it, and the rest of it as that arrives.
+    Result<void> skip_frame(Fiber& fiber, MonoTime deadline);
 
     // The next read of a frame of up to MAX_FRAME_LEN returns it without suspending.
     bool has_complete_frame() const;
@@ -106,6 +120,7 @@ class FrameReader {
     int late_reads_ = 0;
     MonoTime half_frame_deadline_ = NEVER;  // NEVER while no read has waited in mid frame
     std::size_t renew_bytes_ = 0;           // received since half_frame_deadline_ was set
+    bool is_exempt_ = false;
     bool ended_ = false;
 };
 

@@ -122,6 +122,11 @@ void LaterPushes::push(ByteSpan frames) const {
 
 void Reply::ok(ByteSpan result) {
     MORTAR_ASSERT(is_pending());
+    // Only queries have results of this size, and they can be repeated.
+    const OutboxBudget* budget = is_awaited() ? queue_->outbox_->budget_ : nullptr;
+    if (result.size() > OutboxBudget::SHARE_BYTES && budget != nullptr && budget->is_full())
+        return error(make_error(ErrorCode::BACKPRESSURE,
+                                "the node has no memory for this result now: back off, retry"));
     queue_->scratch_.clear();
     wire::encode(queue_->scratch_, wire::Ok{op_, result});
     std::exchange(queue_, nullptr)->answer(slot_, false);
@@ -166,7 +171,13 @@ Reply ReplyQueue::open(wire::Op op, std::size_t request_bytes) {
     return {shared_from_this(), first_slot_ + slots_.size() - 1, op};
 }
 
+void ReplyQueue::release_charge(Slot& slot) {
+    if (slot.charged_bytes > 0) outbox_->budget_->release(std::exchange(slot.charged_bytes, 0));
+}
+
 void ReplyQueue::detach() {
+    for (Slot& slot : slots_)
+        release_charge(slot);
     if (outbox_ != nullptr && outbox_->observer_ != nullptr)
         outbox_->observer_->on_detached(*outbox_);
     outbox_ = nullptr;
@@ -188,19 +199,30 @@ void ReplyQueue::expire(std::uint64_t slot, wire::Op op, const Error& error) {
 }
 
 void ReplyQueue::answer(std::uint64_t slot, bool closes) {
+    // Otherwise scratch_ would keep the capacity of the connection's largest result.
+    ByteVector large;
+    if (scratch_.size() > OutboxBudget::SHARE_BYTES) large.swap(scratch_);
+    const ByteSpan frame = large.empty() ? scratch_ : large;
     if (!is_awaited(slot)) return;
-    if (outbox_->observer_ != nullptr) outbox_->observer_->on_response(*outbox_, slot, scratch_);
+    if (outbox_->observer_ != nullptr) outbox_->observer_->on_response(*outbox_, slot, frame);
     closing_ = closing_ || closes;
     if (slot != first_slot_) {
         Slot& waiting = slots_[slot - first_slot_];
-        waiting.frame = scratch_;
+        waiting.charged_bytes = outbox_->budget_ == nullptr ? 0 : large.size();
+        if (waiting.charged_bytes > 0) outbox_->budget_->charge(waiting.charged_bytes);
+        waiting.frame = large.empty() ? scratch_ : std::move(large);
         waiting.closes = closes;
         return;
     }
-    outbox_->queue_copy(scratch_);
+    if (large.empty()) {
+        outbox_->queue_copy(scratch_);
+    } else {
+        outbox_->queue(std::move(large));
+    }
     leave(closes);
     while (outbox_ != nullptr && !slots_.empty() && !slots_.front().frame.empty()) {
         Slot& next = slots_.front();
+        release_charge(next);
         outbox_->queue(std::move(next.frame));
         leave(next.closes);
     }

@@ -121,6 +121,7 @@ class Outbox {
     void set_observer(OutboxObserver* observer) { observer_ = observer; }
 
   private:
+    friend class Reply;
     friend class ReplyQueue;
     // As push and append, unseen by the observer.
     void queue(ByteVector frames);
@@ -170,7 +171,7 @@ class Reply {
     bool is_awaited() const;
     std::uint64_t slot() const { return slot_; }
     LaterPushes later_pushes() const { return {queue_, slot_}; }
-    // result: the encoded result bytes of the OK.
+    // result: the encoded result bytes of the OK. A large one becomes BACKPRESSURE while the node holds too much.
     void ok(ByteSpan result = {});
     // The result of the request's own kind.
     void ok(const wire::DeclareResult& result);
@@ -220,10 +221,12 @@ class ReplyQueue : public std::enable_shared_from_this<ReplyQueue> {
         ByteVector frame;  // empty = not answered yet
         bool closes = false;
         std::size_t request_bytes = 0;
+        std::size_t charged_bytes = 0;  // of a large frame that waits for its turn
     };
     // frame: what scratch_ holds.
     void answer(std::uint64_t slot, bool closes);
     void push_behind(std::uint64_t slot, ByteSpan frames);
+    void release_charge(Slot& slot);
     void leave(bool closes);
 
     Outbox* outbox_;

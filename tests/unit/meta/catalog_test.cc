@@ -174,7 +174,7 @@ TEST(Catalog, refuses_impossible_groups) {
     EXPECT_TRUE(catalog.validate(GroupDeleted{GroupId(2)}).is(ErrorCode::UNKNOWN_GROUP));
 }
 
-TEST(Contract, G1_a_group_has_at_most_10_members) {
+TEST(Contract, G1_a_group_has_at_most_10_members_in_format_1) {
     Catalog catalog;
     commit(catalog, TopicCreated{"a", 1});
     commit(catalog, GroupCreated{"g", TopicId(1), {Sequence(0)}});
@@ -182,6 +182,65 @@ TEST(Contract, G1_a_group_has_at_most_10_members) {
         commit(catalog, MemberJoined{GroupId(1), {MemberId(0)}});
     EXPECT_TRUE(catalog.validate(MemberJoined{GroupId(1), {MemberId(0)}})
                     .is(ErrorCode::GROUP_MEMBER_LIMIT));
+}
+
+Catalog catalog_with_group(std::uint16_t format) {
+    Catalog catalog;
+    if (format == 2) commit(catalog, FormatRaised{2});
+    commit(catalog, TopicCreated{"a", 1});
+    commit(catalog, GroupCreated{"g", TopicId(1), {Sequence(0)}});
+    return catalog;
+}
+
+TEST(Contract, G1_a_group_has_at_most_1024_members_in_format_2) {
+    const GroupId group_id(1);
+    Catalog catalog = catalog_with_group(1);
+    EXPECT_TRUE(catalog.validate(MembersJoined{group_id, 2}).is(ErrorCode::UPGRADE_REQUIRED));
+    commit(catalog, FormatRaised{2});
+    EXPECT_TRUE(catalog.validate(MembersJoined{group_id, 0}).is(ErrorCode::INVALID_ARGUMENT));
+    EXPECT_TRUE(catalog.validate(MembersJoined{GroupId(2), 1}).is(ErrorCode::UNKNOWN_GROUP));
+    commit(catalog, MembersJoined{group_id, 511});
+    commit(catalog, MembersJoined{group_id, 512});
+    EXPECT_TRUE(catalog.validate(MembersJoined{group_id, 2}).is(ErrorCode::GROUP_MEMBER_LIMIT));
+    commit(catalog, MemberJoined{group_id, {MemberId(0)}});
+    EXPECT_TRUE(catalog.validate(MemberJoined{group_id, {}}).is(ErrorCode::GROUP_MEMBER_LIMIT));
+    const auto& members = catalog.find_group(group_id)->members;
+    EXPECT_EQ(members.size(), 1024u);
+    EXPECT_LT(members.rbegin()->first.value, std::uint64_t{1} << 53U);
+}
+
+TEST(Catalog, stores_large_groups_and_keeps_one_byte_for_the_count_of_small_ones) {
+    constexpr std::size_t MEMBER_BYTES = 12;
+    const std::size_t empty_bytes = catalog_bytes(catalog_with_group(2)).size();
+    for (const std::size_t count : {1u, 10u, 11u, 254u, 255u, 256u, 1024u}) {
+        const MutationBody body = MembersJoined{GroupId(1), static_cast<std::uint16_t>(count)};
+        ByteVector payload;
+        encode_mutation(payload, body);
+        EXPECT_TRUE(decode_mutation(16, payload).value() == body);
+
+        Catalog catalog = catalog_with_group(2);
+        commit(catalog, body);
+        const ByteVector bytes = catalog_bytes(catalog);
+        EXPECT_EQ(bytes.size(), empty_bytes + count * MEMBER_BYTES + (count < 255 ? 0 : 2));
+        const Result<Catalog> decoded = Catalog::decode(bytes);
+        ASSERT_TRUE(decoded.ok()) << count;
+        EXPECT_TRUE(decoded->groups() == catalog.groups()) << count;
+    }
+}
+
+TEST(Catalog, refuses_a_format_1_snapshot_with_eleven_members) {
+    const std::size_t format_2_bytes =
+        catalog_bytes(catalog_with_group(2)).size() - catalog_bytes(catalog_with_group(1)).size();
+    Catalog catalog = catalog_with_group(2);
+    const auto decodes_in_format_1 = [&] {
+        const ByteVector bytes = catalog_bytes(catalog);
+        return Catalog::decode(ByteSpan(bytes).first(bytes.size() - format_2_bytes)).ok();
+    };
+    for (int i = 0; i < 10; ++i)
+        commit(catalog, MemberJoined{GroupId(1), {}});
+    EXPECT_TRUE(decodes_in_format_1());
+    commit(catalog, MemberJoined{GroupId(1), {}});
+    EXPECT_FALSE(decodes_in_format_1());
 }
 
 // A group of four partitions, and how it is changed.

@@ -160,6 +160,32 @@ TEST(Outbox, has_less_room_while_the_node_holds_too_much) {
     EXPECT_TRUE(full.has_room(1u << 20));
 }
 
+TEST(ReplyQueue, refuses_large_results_while_the_node_holds_too_much) {
+    const ByteVector result(2 * OutboxBudget::SHARE_BYTES);
+    OutboxBudget budget(result.size());
+    Outbox outbox(&budget);
+    auto queue = std::make_shared<ReplyQueue>(outbox);
+    Reply earlier = queue->open(Op::PUB, 1);
+    queue->open(Op::READ, 1).ok(result);
+    EXPECT_TRUE(budget.is_full()) << "a result counts while it waits for its turn";
+
+    Outbox other(&budget);
+    auto others = std::make_shared<ReplyQueue>(other);
+    others->open(Op::READ, 1).ok(result);
+    const std::string refusal = drain(other);
+    EXPECT_EQ(wire::decode_err(as_byte_span(refusal).subspan(wire::FRAME_HEAD_BYTES))->code,
+              static_cast<std::uint16_t>(ErrorCode::BACKPRESSURE));
+
+    earlier.ok();
+    EXPECT_GT(drain(outbox).size(), result.size());
+    EXPECT_EQ(budget.used_bytes(), 0u);
+    const Reply unanswered = others->open(Op::PUB, 1);
+    others->open(Op::READ, 1).ok(result);
+    EXPECT_TRUE(budget.is_full());
+    others->detach();
+    EXPECT_EQ(budget.used_bytes(), 0u);
+}
+
 TEST(ReplyQueue, sends_results_of_their_own_kind) {
     Outbox outbox;
     auto queue = std::make_shared<ReplyQueue>(outbox);

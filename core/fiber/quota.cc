@@ -1,0 +1,60 @@
+#include "core/fiber/quota.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace mortar {
+
+Quota::Claim::Claim(std::shared_ptr<Quota> quota, std::uint64_t amount,
+                    std::function<void()> on_granted)
+    : quota_(std::move(quota)), requested_(amount), on_granted_(std::move(on_granted)) {
+    if (quota_ == nullptr) return;
+    if (quota_->waiting_.empty() && this->amount() <= quota_->total_ - quota_->used_) {
+        quota_->used_ += this->amount();
+        return;
+    }
+    queue_ = &quota_->waiting_;
+    place_ = queue_->insert(queue_->end(), this);
+}
+
+Quota::Claim::~Claim() {
+    if (quota_ == nullptr) return;
+    if (is_granted()) {
+        quota_->used_ -= amount();
+    } else {
+        queue_->erase(place_);
+    }
+    quota_->grant_waiting();
+}
+
+std::uint64_t Quota::Claim::amount() const {
+    return std::min(requested_, quota_->total_);
+}
+
+Result<void> Quota::Claim::wait(Fiber& fiber, MonoTime deadline) {
+    while (!is_granted())
+        MORTAR_TRY(granted_.wait(fiber, deadline));
+    return {};
+}
+
+void Quota::Claim::give_way() {
+    if (is_granted()) return;
+    quota_->giving_way_.splice(quota_->giving_way_.end(), *queue_, place_);
+    queue_ = &quota_->giving_way_;
+    quota_->grant_waiting();
+}
+
+void Quota::grant_waiting() {
+    while (true) {
+        std::list<Claim*>& queue = waiting_.empty() ? giving_way_ : waiting_;
+        if (queue.empty() || queue.front()->amount() > total_ - used_) return;
+        Claim& claim = *queue.front();
+        queue.pop_front();
+        claim.queue_ = nullptr;
+        used_ += claim.amount();
+        claim.granted_.notify_all();
+        if (claim.on_granted_) claim.on_granted_();
+    }
+}
+
+}  // namespace mortar

@@ -1,0 +1,108 @@
+// How a SUB becomes a member in the catalog, and the limit on members.
+// The metadata log commits one mutation at a time, which is too slow for a thousand SUBs after a failover. In a large group,
+// the SUBs that arrive while one waits for the log therefore share its mutation.
+#include <algorithm>
+#include <string>
+
+#include "core/fiber/deadline.h"
+#include "core/group/coordinator.h"
+
+namespace mortar {
+
+struct GroupCoordinator::JoinBatch {
+    std::size_t count = 0;
+    std::size_t admitted_count = 0;  // the others exceed the limit
+    std::optional<Result<MutationId>> outcome;
+    Event done;
+};
+
+std::size_t GroupCoordinator::members_max() const {
+    return std::min(members_max_, metadata_.catalog().group_members_max());
+}
+
+Error GroupCoordinator::group_is_full() const {
+    return make_error(
+        ErrorCode::GROUP_MEMBER_LIMIT,
+        "the group has " + std::to_string(members_max()) + " members, which is the limit" +
+            (members_max() < members_max_ ? " of storage format 1: run mortarmq cluster upgrade"
+                                          : " (setting group_members_max)"));
+}
+
+// Members that have ended count until their leave is committed.
+Result<std::size_t> GroupCoordinator::free_places(const LiveGroup& group) const {
+    const ConsumerGroup* state = metadata_.catalog().find_group(group.group_id);
+    if (state == nullptr)
+        return make_error(ErrorCode::UNKNOWN_TOPIC, "the group was deleted meanwhile");
+    if (state->members.size() >= members_max()) return group_is_full();
+    return members_max() - state->members.size();
+}
+
+Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
+                                               const std::shared_ptr<LiveGroup>& group) {
+    const MonoTime deadline = deadline_after(env_.clock, LEAVE_WAIT_MAX);
+    while (group->consumers.size() < members_max()) {
+        ++group->joining_count;
+        const bool is_large = std::min(group->consumers.size() + group->joining_count,
+                                       members_max()) > FORMAT_1_MEMBER_COUNT_MAX;
+        Result<MemberId> joined =
+            is_large ? join_together(fiber, *group) : join_alone(fiber, *group);
+        --group->joining_count;
+        if (joined.ok()) return joined;
+        // It may be committed yet, and others may have left the assignment to this one.
+        queue_change(group);
+        if (!joined.is(ErrorCode::GROUP_MEMBER_LIMIT)) return joined;
+        MORTAR_SOMETIMES(true, "SUB waits for the place of a member that leaves");
+        const Result<void> waited = group->changed.wait(fiber, deadline);
+        if (waited.is(ErrorCode::TIMED_OUT))
+            return make_error(ErrorCode::METADATA_READ_ONLY,
+                              "the leave of an earlier member is not committed yet: retry");
+        MORTAR_TRY(waited);
+        MORTAR_TRY(check_group(*group));
+    }
+    return group_is_full();
+}
+
+Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, const LiveGroup& group) {
+    const auto make = [&](const Catalog& catalog) -> Result<MutationBody> {
+        MORTAR_TRY(free_places(group));
+        return make_join(group, catalog);
+    };
+    return joined_member_id(MORTAR_TRY(propose(fiber, make)), 0);
+}
+
+Result<MemberId> GroupCoordinator::join_together(Fiber& fiber, LiveGroup& group) {
+    if (group.open_batch == nullptr) group.open_batch = std::make_shared<JoinBatch>();
+    const std::shared_ptr<JoinBatch> batch = group.open_batch;
+    const std::size_t index = batch->count++;
+    if (index == 0) commit_batch(fiber, group, *batch);
+    // The proposal has its own deadline.
+    while (!batch->outcome.has_value())
+        MORTAR_TRY(batch->done.wait(fiber, NEVER, CancelMode::DEFERRED));
+    const Result<MutationId>& outcome = *batch->outcome;
+    if (outcome.is(ErrorCode::CANCELLED) && index > 0)
+        return make_error(ErrorCode::MUTATION_FENCED, "outcome unknown: the node is stopping");
+    if (!outcome.ok()) return outcome.error();
+    if (index >= batch->admitted_count) return group_is_full();
+    const MemberId member_id = joined_member_id(*outcome, index);
+    group.arriving.erase(member_id);
+    return member_id;
+}
+
+void GroupCoordinator::commit_batch(Fiber& fiber, LiveGroup& group, JoinBatch& batch) {
+    Result<MutationId> outcome =
+        propose(fiber, [&](const Catalog& catalog) -> Result<MutationBody> {
+            group.open_batch = nullptr;
+            const std::size_t free_count = MORTAR_TRY(free_places(group));
+            batch.admitted_count = std::min(batch.count, free_count);
+            if (batch.admitted_count == 1) return make_join(group, catalog);
+            return MutationBody(
+                MembersJoined{group.group_id, static_cast<std::uint16_t>(batch.admitted_count)});
+        });
+    if (group.open_batch.get() == &batch) group.open_batch = nullptr;
+    for (std::size_t i = 0; outcome.ok() && i < batch.admitted_count; ++i)
+        group.arriving.insert(joined_member_id(*outcome, i));
+    batch.outcome = std::move(outcome);
+    batch.done.notify_all();
+}
+
+}  // namespace mortar

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include <cstdio>
+#include <algorithm>
 
 #include "tools/cli/http_get.h"
 
@@ -22,9 +22,8 @@ AdminPage ask_node(Fiber& fiber, Session& session, const std::string& address,
         http_get(fiber, session.env, address, "/stats?" + query, deadline);
     if (!answer.ok()) {
         return AdminRefusal{EXIT_UNREACHABLE, 0,
-                            fmt::format("cannot ask the admin server at {}: {}\nmortarmq: --admin "
-                                        "HOST:PORT names another (listen_admin of the broker)",
-                                        address, answer.error().to_string())};
+                            fmt::format("cannot ask the admin server at {}: {}", address,
+                                        answer.error().to_string())};
     }
     ordered_json page = ordered_json::parse(answer->body, nullptr, false);
     if (answer->status == HTTP_OK && page.contains(member)) return page;
@@ -44,29 +43,54 @@ AdminRefusal nobody_knows(const std::string& leader_admin) {
     return {EXIT_UNREACHABLE, 0,
             leader_admin.empty()
                 ? "only the leader knows this, and no node leads, or its admin server cannot be "
-                  "reached from other machines (listen_admin)\nmortarmq: `mortarmq leader get` "
+                  "reached from other machines (listen_admin)\n`mortarmq leader get` "
                   "says who leads; run this there"
                 : fmt::format("only the leader knows this, and its admin server at {} does not "
                               "answer: try again, or run this on the machine of the leader",
                               leader_admin)};
 }
 
+// Starts with the server that answered last, so that a node that hangs delays only the first query.
+AdminPage ask_any_node(Fiber& fiber, Session& session, const std::string& query,
+                       const char* member) {
+    constexpr int HTTP_UNAVAILABLE = 503;
+    const AddressList& admins = session.options.admins;
+    std::vector<std::string> order = admins.entries;
+    std::ranges::rotate(order, std::ranges::find(order, session.answered_by.address));
+    const Duration share = session.options.connect_timeout / std::ssize(order);
+    AdminRefusal failures{EXIT_UNREACHABLE, 0, {}};
+    for (const std::string& address : order) {
+        AdminPage page =
+            ask_node(fiber, session, address, query, member, session.env.clock.now() + share);
+        const auto* refusal = std::get_if<AdminRefusal>(&page);
+        const bool may_try_next =
+            refusal != nullptr && (refusal->http_status == 0 ||
+                                   (refusal->http_status == HTTP_UNAVAILABLE && order.size() > 1));
+        if (!may_try_next) {
+            session.answered_by = {address, true};
+            return page;
+        }
+        failures.text += refusal->text + "\n";
+    }
+    failures.text += admins.source == Source::ASSUMED
+                         ? "the admin port was assumed to be the client port plus 2; give --admin "
+                           "HOST:PORT (listen_admin of the broker)"
+                         : "--admin HOST:PORT names another (listen_admin of the broker)";
+    return failures;
+}
+
 }  // namespace
 
 AdminPage ask_admin(Fiber& fiber, Session& session, const std::string& query, const char* member) {
-    if (session.options.admin_is_unknown) {
-        return AdminRefusal{EXIT_ARGUMENTS, 0,
-                            "--addr does not say where the admin server is: give --admin HOST:PORT "
-                            "too (listen_admin of the broker, 7190 by default)"};
-    }
     const MonoTime deadline = session.connect_deadline();
     while (true) {
-        AdminPage page = ask_node(fiber, session, session.options.admin, query, member, deadline);
+        AdminPage page = ask_any_node(fiber, session, query, member);
         if (std::holds_alternative<AdminRefusal>(page) || is_known_there(page)) return page;
         const ordered_json& leader = std::get<ordered_json>(page)[LEADER_ADMIN];
         const std::string leader_admin = leader.is_string() ? leader.get<std::string>() : "";
         if (!leader_admin.empty()) {
-            page = ask_node(fiber, session, leader_admin, query, member, deadline);
+            page =
+                ask_node(fiber, session, leader_admin, query, member, session.connect_deadline());
             if (is_known_there(page)) return page;
         }
         const MonoTime next = session.env.clock.now() + ASK_AGAIN_AFTER;
@@ -104,7 +128,7 @@ std::string percent_encoded(std::string_view text) {
 }
 
 int report(const AdminRefusal& refusal) {
-    fmt::print(stderr, "mortarmq: {}\n", refusal.text);
+    complain(refusal.text);
     return refusal.exit_code;
 }
 

@@ -1,5 +1,5 @@
 // admin_stats: what the admin servers of a cluster answer to /stats.
-// Shape:    the server at --admin is asked. Where it says that another node knows (consumer state is the leader's), that one is
+// Shape:    the first server of --admin that answers is asked. Where it says that another node knows (consumer state is the leader's), that one is
 //           asked in its place; while nobody does, as in an election, all begins again until --connect-timeout is over.
 // Errors:   AdminRefusal: whole sentences for a person, with what to do next, and the exit code that fits.
 // Suspends: both.

@@ -1,57 +1,33 @@
 #include "tools/cli/cli.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <csignal>
 #include <cstdio>
 
+#include "core/base/quantity.h"
 #include "core/fiber/deadline.h"
-#include "core/node/config.h"
 #include "io-real/real_env.h"
+#include "tools/cli/target.h"
+#include "tools/cli/text.h"
 #include "tools/common/program.h"
 
 namespace mortar::cli {
 
 namespace {
 
-// What a line end may add to the longest token.
-constexpr std::size_t TOKEN_FILE_BYTES_MAX = wire::MAX_TOKEN_LEN + 2;
-
-bool read_token(const GlobalOptions& options, std::string& token) {
-    if (options.token_file.empty()) return true;
-    Result<std::string> text = read_text_file(options.token_file, TOKEN_FILE_BYTES_MAX);
-    if (!text.ok()) {
-        fmt::print(stderr, "mortarmq: --token-file: {}\n", text.error().detail);
-        return false;
-    }
-    token = std::move(*text);
-    while (!token.empty() && (token.back() == '\n' || token.back() == '\r'))
-        token.pop_back();
-    if (token.size() <= wire::MAX_TOKEN_LEN) return true;
-    fmt::print(stderr, "mortarmq: the token in {} is longer than {} bytes\n", options.token_file,
-               wire::MAX_TOKEN_LEN);
-    return false;
-}
-
-// What no waiting makes right.
-bool check_address(const char* option, const std::string& address) {
-    const Result<ListenAddress> parsed = parse_address(address);
-    if (parsed.ok() && parsed->port != 0) return true;
-    fmt::print(stderr, "mortarmq: {} \"{}\": {}\n", option, address,
-               parsed.ok() ? "port 0 cannot be connected to" : parsed.error().detail);
-    return false;
-}
-
-bool check_addresses(const GlobalOptions& options) {
-    if (options.addresses.empty()) {
-        fmt::print(stderr, "mortarmq: --addr names no address: write HOST:PORT,HOST:PORT\n");
-        return false;
-    }
-    for (const std::string& address : options.addresses) {
-        if (!check_address("--addr", address)) return false;
-    }
-    return check_address("--admin", options.admin);
+// Brokers that were set up with release 0.1.0 may hold the digest of a token with its stray blanks.
+void choose_token(Fiber& fiber, Session& session, const Token& token) {
+    constexpr Duration PROBE_MAX = seconds(3);
+    if (token.verbatim.empty()) return;
+    client::Link link(session.env, session.link_options());
+    link.start();
+    const MonoTime deadline =
+        std::min(session.connect_deadline(), deadline_after(session.env.clock, PROBE_MAX));
+    if (link.wait_up(fiber, deadline).is(ErrorCode::AUTH_FAILED)) session.token = token.verbatim;
+    link.close(fiber);
 }
 
 const char* next_step(ErrorCode code) {
@@ -59,7 +35,7 @@ const char* next_step(ErrorCode code) {
         case ErrorCode::UNKNOWN_TOPIC:
             return "`mortarmq topics create NAME` makes a topic, `topics list` shows them";
         case ErrorCode::AUTH_FAILED:
-            return "check --token-file against auth/client.sha256 of the broker";
+            return "check --token-file or MORTARMQ_TOKEN against auth/client.sha256 of the broker";
         case ErrorCode::TOPIC_EXISTS_MISMATCH:
             return "use the partition count it has, or another name";
         case ErrorCode::GROUP_EXISTS_MISMATCH:
@@ -75,31 +51,41 @@ const char* next_step(ErrorCode code) {
 
 }  // namespace
 
+std::string AddressList::text() const {
+    return fmt::format("{}", fmt::join(entries, ","));
+}
+
 client::LinkOptions Session::link_options() const {
     client::LinkOptions link;
-    link.addresses = options.addresses;
+    link.addresses = options.clients.entries;
     link.token = token;
     return link;
 }
 
 MonoTime Session::connect_deadline() const {
-    return deadline_after(env.clock, seconds(options.connect_timeout_s));
+    return deadline_after(env.clock, options.connect_timeout);
 }
 
-int run_command(const GlobalOptions& given, const Command& command) {
-    GlobalOptions options = given;
-    options.addresses = client::split_addresses(given.addresses);
-    std::string token;
-    if (!check_addresses(options) || !read_token(options, token)) return EXIT_ARGUMENTS;
+client::QueryContext Session::query(client::Link& link) const {
+    return {env, link, connect_deadline()};
+}
+
+int run_command(const GlobalOptions& given, Access access, const Command& command) {
+    const Result<GlobalOptions> options = resolve_addresses(given, access);
+    if (!options.ok()) return refuse(options.error().detail);
+    const Result<Token> token = read_token(*options);
+    if (!token.ok()) return refuse(token.error().detail);
     RealEnvOptions env_options;
     env_options.log_level = LogLevel::WARN;
     Result<std::unique_ptr<RealEnv>> created = RealEnv::create(env_options);
     if (!created.ok()) return report(created.error());
     RealEnv& real = **created;
     const Env env = real.env();
-    Session session{options, client::client_env(env), real.scheduler(), std::move(token)};
+    Session session{*options, client::client_env(env), real.scheduler(), token->text};
     int exit_code = EXIT_DONE;
     real.scheduler().spawn("cli.command", [&](Fiber& fiber) {
+        if (access != Access::QUERY || !options->clients_may_be_foreign)
+            choose_token(fiber, session, *token);
         exit_code = command(fiber, session);
         real.scheduler().stop();
     });
@@ -108,29 +94,81 @@ int run_command(const GlobalOptions& given, const Command& command) {
     return finish_output("mortarmq", exit_code, EXIT_ARGUMENTS);
 }
 
-int report(const Error& error, const std::string& subject) {
-    const ErrorInfo& info = error_info(error.code);
+void complain(std::string_view text) {
+    while (!text.empty()) {
+        const std::string_view line = text.substr(0, text.find('\n'));
+        fmt::print(stderr, "mortarmq: {}\n", displayable(line));
+        text.remove_prefix(std::min(line.size() + 1, text.size()));
+    }
+}
+
+int refuse(std::string_view text) {
+    complain(text);
+    return EXIT_ARGUMENTS;
+}
+
+bool mentions_lost_leader(std::string_view text) {
+    const auto is_mentioned = [text](ErrorCode code) {
+        return text.find(error_name(code)) != std::string_view::npos;
+    };
+    return is_mentioned(ErrorCode::STALE_LEADER_EPOCH) || is_mentioned(ErrorCode::LEASE_EXPIRED) ||
+           is_mentioned(ErrorCode::QUORUM_LOST) || is_mentioned(ErrorCode::ELECTION_TIMEOUT);
+}
+
+std::string error_text(const Error& error) {
+    if (error.code == ErrorCode::TIMED_OUT && mentions_lost_leader(error.detail)) {
+        return "timed out without reaching a leader: a failover is in progress, fewer than two "
+               "nodes are up, or the leader's address is unreachable from here\n" +
+               error.to_string();
+    }
     const char* step = next_step(error.code);
-    const std::string_view advice = step != nullptr ? std::string_view(step) : info.client_does;
-    fmt::print(stderr, "mortarmq: {}{} ({})\n", subject, error.to_string(), advice);
+    return fmt::format("{} ({})", error.to_string(),
+                       step != nullptr ? step : error_info(error.code).client_does);
+}
+
+int exit_code_for(const Error& error) {
     if (error.code == ErrorCode::INVALID_ARGUMENT) return EXIT_ARGUMENTS;
     return is_local(error.code) ? EXIT_UNREACHABLE : EXIT_REFUSED;
 }
 
+int report(const Error& error, const std::string& subject) {
+    if (error.code == ErrorCode::CANCELLED) return EXIT_INTERRUPTED;
+    complain(subject + error_text(error));
+    return exit_code_for(error);
+}
+
 int report_unreachable(const Session& session, const Error& error) {
-    if (!is_local(error.code)) return report(error);
-    fmt::print(stderr,
-               "mortarmq: {}\nmortarmq: is the broker running? `mortarmqd --dev` starts one; "
-               "--addr HOST:PORT "
-               "names another ({} s were spent, --connect-timeout changes that)\n",
-               error.detail, session.options.connect_timeout_s);
+    if (!is_local(error.code) || error.code == ErrorCode::CANCELLED ||
+        mentions_lost_leader(error.detail))
+        return report(error);
+    complain(
+        fmt::format("{}\nis the broker running? `mortarmqd --dev` starts one; --addr HOST:PORT "
+                    "names another ({} were spent, --connect-timeout changes that)",
+                    error.detail, duration_text(session.options.connect_timeout)));
     return EXIT_UNREACHABLE;
+}
+
+std::string duration_text(Duration duration) {
+    return exact_duration_text(static_cast<std::uint64_t>(duration.to_ms()));
 }
 
 int hangup_signal() {
     struct sigaction present = {};
     const bool is_known = ::sigaction(SIGHUP, nullptr, &present) == 0;
     return is_known && present.sa_handler == SIG_IGN ? SIGTERM : SIGHUP;
+}
+
+Result<void> catch_interrupt(Session& session) {
+    return session.loop.catch_signals({SIGINT, SIGTERM, hangup_signal()},
+                                      [&session](int) { session.is_interrupted = true; });
+}
+
+void pause_until(Fiber& fiber, const Session& session, MonoTime end) {
+    const Clock& clock = session.env.clock;
+    while (!session.is_interrupted && clock.now() < end) {
+        const MonoTime next = std::min(end, clock.now() + LOOK_UP_EVERY);
+        if (!session.env.scheduler.sleep_until(fiber, next).ok()) return;
+    }
 }
 
 int wait_connected(Fiber& fiber, const Session& session, client::Link& link,

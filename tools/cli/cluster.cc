@@ -10,6 +10,7 @@
 namespace mortar::cli {
 
 int cluster_upgrade(Fiber& fiber, Session& session) {
+    name_cluster(session);
     return with_link(fiber, session, [&](client::Link& link) {
         const Result<wire::ManageResult> raised =
             client::manage(fiber, session.env, link, {}, {wire::ManageAction::RAISE_FORMAT},

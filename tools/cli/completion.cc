@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <string_view>
 
+#include "tools/cli/words.h"
+
 namespace mortar::cli {
 
 namespace {
@@ -59,25 +61,6 @@ end
 complete -c mortarmq -f -a '(__mortarmq_complete)'
 )SCRIPT";
 
-const cmdline::App* find_command(const cmdline::App& parent, const std::string& name) {
-    for (const auto& command : parent.subcommands()) {
-        if (command->get_name() == name) return command.get();
-    }
-    return nullptr;
-}
-
-// Of the command, or of one above it: those may stand anywhere.
-const cmdline::Option* find_option(const cmdline::App* command, const std::string& name) {
-    for (; command != nullptr; command = command->get_parent()) {
-        if (const cmdline::Option* option = command->find_option(name)) return option;
-    }
-    return nullptr;
-}
-
-bool takes_value(const cmdline::Option& option) {
-    return option.get_items_expected_max() > 0;
-}
-
 void add_line(std::string& lines, const std::string& word, const std::string& description) {
     lines += fmt::format("{}\t{}\n", word, description);
 }
@@ -103,6 +86,7 @@ Suggestions suggest_values(const cmdline::Option& option) {
     if (what == "FILE") suggestions.kind = Suggestions::Kind::FILES;
     if (what == "TOPIC") suggestions.kind = Suggestions::Kind::TOPICS;
     if (what == "GROUP") suggestions.kind = Suggestions::Kind::GROUPS;
+    if (what == "POSITION") suggestions.lines = "earliest\t\nlatest\t\n";
     // The words of a choice are its type: TEXT:{earliest,latest}
     const std::size_t open = type.find('{');
     const std::size_t close = type.find('}');

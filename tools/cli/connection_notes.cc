@@ -1,9 +1,8 @@
 #include "tools/cli/connection_notes.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
-#include <cstdio>
+#include <utility>
 
 #include "core/client/route.h"
 
@@ -13,33 +12,27 @@ namespace {
 constexpr Duration LOOK_EVERY = milliseconds(200);
 // A broker that answers within this time is not worth a line.
 constexpr Duration QUIET_FOR = seconds(1);
+
+// The error of the link repeats the address, which the line names already.
+std::string last_reason(const client::Link& link) {
+    const std::optional<Error>& error = link.last_error();
+    if (!error) return "no answer";
+    const std::size_t at = error->detail.rfind(": ");
+    return at == std::string::npos ? error->detail : error->detail.substr(at + 2);
+}
 }  // namespace
 
 ConnectionNotes::ConnectionNotes(Session& session, client::Link& link)
     : session_(session), link_(link), group_(session.env.scheduler) {}
 
 void ConnectionNotes::start() {
-    begin_ = session_.env.clock.now();
+    last_up_ = session_.env.clock.now();
     group_.spawn("cli.notes", [this](Fiber& fiber) { watch(fiber); });
 }
 
 void ConnectionNotes::stop(Fiber& fiber) {
     group_.cancel_and_join(fiber);
     if (!link_.fatal_error()) look();
-}
-
-std::string ConnectionNotes::addresses() const {
-    return fmt::format("{}", fmt::join(session_.options.addresses, ", "));
-}
-
-// The error of the link repeats the address, which the line names already.
-std::string ConnectionNotes::reason() const {
-    if (!link_.last_error()) return "no answer";
-    const std::string& detail = link_.last_error()->detail;
-    const std::size_t at = detail.rfind(": ");
-    const std::string last = at == std::string::npos ? detail : detail.substr(at + 2);
-    const auto hint = client::parse_leader_hint(last);
-    return hint && !hint->address.empty() ? "it was sent on to " + hint->address : last;
 }
 
 void ConnectionNotes::watch(Fiber& fiber) {
@@ -51,21 +44,45 @@ void ConnectionNotes::watch(Fiber& fiber) {
 }
 
 void ConnectionNotes::look() {
+    if (session_.is_quiet) return;
     // A session may have come, and even gone, between two looks.
-    const bool was_replaced = seen_session_ != 0 && link_.session() != seen_session_;
-    const bool is_lost = link_.session() != 0 && (!link_.is_up() || was_replaced);
-    const bool is_late = link_.session() == 0 && session_.env.clock.now() - begin_ >= QUIET_FOR;
-    if (is_lost && !is_told_) {
-        fmt::print(stderr, "mortarmq: the connection to {} was lost ({}), reconnecting ..\n",
-                   addresses(), reason());
-    } else if (is_late && !is_told_) {
-        fmt::print(stderr, "mortarmq: waiting for {} ({}) ..\n", addresses(), reason());
+    const bool is_lost = seen_session_ != 0 && (!link_.is_up() || link_.session() != seen_session_);
+    if (is_lost) tell_loss();
+    const MonoTime now = session_.env.clock.now();
+    if (!link_.is_up()) {
+        if (now - last_up_ >= QUIET_FOR) tell_wait();
+        return;
     }
-    is_told_ = is_told_ || is_lost || is_late;
-    if (!link_.is_up()) return;
-    if (is_told_) fmt::print(stderr, "mortarmq: connected to {}\n", link_.broker());
-    is_told_ = false;
+    if (is_told_) complain("connected to " + link_.broker());
+    is_told_ = is_election_told_ = false;
     seen_session_ = link_.session();
+    seen_broker_ = link_.broker();
+    last_up_ = now;
+}
+
+void ConnectionNotes::tell_loss() {
+    seen_session_ = 0;
+    const std::optional<Error>& error = link_.last_error();
+    const std::string reason = last_reason(link_);
+    // A later attempt, at another node, may have replaced the reason.
+    const bool is_its_reason = error && error->detail.starts_with(seen_broker_ + ": ");
+    const bool is_redirect = is_its_reason && client::parse_leader_hint(reason);
+    complain(is_redirect ? fmt::format("{} is not the leader; looking for it", seen_broker_)
+                         : fmt::format("the connection to {} was lost{}; reconnecting",
+                                       seen_broker_, is_its_reason ? " (" + reason + ")" : ""));
+    is_told_ = true;
+}
+
+void ConnectionNotes::tell_wait() {
+    if (mentions_lost_leader(link_.tried()) && !std::exchange(is_election_told_, true)) {
+        complain(
+            "no leader is reachable; waiting for the cluster to elect one, which takes two "
+            "of its three nodes");
+    } else if (!is_told_) {
+        complain(fmt::format("waiting for {} ({}) ..", session_.options.clients.text(),
+                             last_reason(link_)));
+    }
+    is_told_ = true;
 }
 
 }  // namespace mortar::cli

@@ -18,15 +18,17 @@ class ConnectionNotes {
   private:
     void watch(Fiber& fiber);
     void look();
-    std::string addresses() const;
-    std::string reason() const;
+    void tell_loss();
+    void tell_wait();
 
     Session& session_;
     client::Link& link_;
     Group group_;
-    MonoTime begin_;
+    MonoTime last_up_;  // or the start
     std::uint64_t seen_session_ = 0;
+    std::string seen_broker_;
     bool is_told_ = false;  // that it is not there
+    bool is_election_told_ = false;
 };
 
 }  // namespace mortar::cli

@@ -6,15 +6,13 @@
 
 #include <csignal>
 #include <cstdio>
-#include <nlohmann/json.hpp>
 
-#include "core/base/hash.h"
-#include "core/base/utf8.h"
 #include "core/client/consumer.h"
 #include "core/fiber/deadline.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/connection_notes.h"
 #include "tools/cli/format.h"
+#include "tools/cli/message_json.h"
 #include "tools/cli/output.h"
 
 namespace mortar::cli {
@@ -31,33 +29,15 @@ constexpr std::size_t BATCH_BYTES_MAX = client::ACK_BATCH_BYTES;
 constexpr Duration LAST_WRITE_MAX = seconds(1);
 constexpr Duration LAST_WRITE_MIN = milliseconds(250);
 
-bool is_text(std::string_view bytes) {
-    std::uint32_t code_point = 0;
-    while (take_code_point(bytes, code_point)) {
-    }
-    return bytes.empty();
-}
-
-// What is no text stands in hex beside it: JSON cannot hold it, and the message is acknowledged all the same.
-std::string as_json(const std::string& topic, const client::Message& message) {
-    nlohmann::ordered_json line = {{"topic", topic},
-                                   {"partition", message.partition.value},
-                                   {"sequence", message.sequence.value},
-                                   {"attempt", message.attempt},
-                                   {"key", message.key},
-                                   {"value", message.value}};
-    if (!is_text(message.key)) line["key_hex"] = to_hex(as_byte_span(message.key));
-    if (!is_text(message.value)) line["value_hex"] = to_hex(as_byte_span(message.value));
-    return line.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n";
-}
-
 class Consumption {
   public:
-    Consumption(Session& session, const Consume& arguments, Format format)
+    Consumption(Session& session, const Consume& arguments, Format format, std::string group,
+                wire::StartPolicy start_policy)
         : session_(session),
           arguments_(arguments),
           format_(std::move(format)),
-          consumer_(session.env, session.link_options(), consumer_options()),
+          group_(std::move(group)),
+          consumer_(session.env, session.link_options(), consumer_options(start_policy)),
           notes_(session, consumer_.link()),
           output_(session.loop) {}
 
@@ -66,6 +46,10 @@ class Consumption {
         const Result<void> caught = session_.loop.catch_signals({SIGINT, SIGTERM, hangup_signal()},
                                                                 [this](int) { interrupt(); });
         if (!caught.ok()) return report(caught.error());
+        if (arguments_.position.where) {
+            const int checked = warn_if_group_exists(fiber);
+            if (checked != EXIT_DONE) return checked;
+        }
         consumer_.start();
         notes_.start();
         int exit_code = wait_connected(fiber, session_, consumer_.link(), interrupted_);
@@ -82,13 +66,12 @@ class Consumption {
     }
 
   private:
-    client::ConsumerOptions consumer_options() {
+    client::ConsumerOptions consumer_options(wire::StartPolicy start_policy) {
         client::ConsumerOptions options;
         options.topic = arguments_.topic;
-        options.group = arguments_.group;
-        options.start_policy =
-            arguments_.from == "latest" ? wire::StartPolicy::LATEST : wire::StartPolicy::EARLIEST;
-        options.rebalance_timeout = seconds(arguments_.rebalance_timeout_s);
+        options.group = group_;
+        options.start_policy = start_policy;
+        options.rebalance_timeout = arguments_.rebalance_timeout;
         if (arguments_.no_ack) {
             // No ACK will come that a rebalance could wait for.
             options.rebalance_timeout = std::min(options.rebalance_timeout, client::REVOKE_GRACE);
@@ -102,6 +85,25 @@ class Consumption {
                                                 sequence.value, partition.value));
         };
         return options;
+    }
+
+    // On a link of its own, because the consumer creates the group as soon as it is connected.
+    int warn_if_group_exists(Fiber& fiber) {
+        client::Link link(session_.env, session_.link_options());
+        ConnectionNotes notes(session_, link);
+        link.start();
+        notes.start();
+        const int exit_code = wait_connected(fiber, session_, link, interrupted_);
+        if (exit_code == EXIT_DONE &&
+            client::describe_group(fiber, session_.query(link), group_).ok()) {
+            complain(
+                fmt::format("--from has no effect: the group {0} exists and continues where "
+                            "it left off; `mortarmq groups seek {0}` moves it",
+                            group_));
+        }
+        notes.stop(fiber);
+        link.close(fiber);
+        return exit_code;
     }
 
     void interrupt() {
@@ -122,8 +124,8 @@ class Consumption {
             return EXIT_UNREACHABLE;
         }
         const std::optional<Error>& refusal = consumer_.join_refusal();
-        fmt::print(stderr, "mortarmq: the group was not joined within {} s: {}\n",
-                   arguments_.timeout_s,
+        fmt::print(stderr, "mortarmq: the group was not joined within {}: {}\n",
+                   duration_text(arguments_.timeout),
                    refusal ? refusal->to_string() : "no leader, or no such topic");
         return EXIT_UNREACHABLE;
     }
@@ -162,8 +164,8 @@ class Consumption {
     int report_full_window() const {
         fmt::print(stderr,
                    "mortarmq: stopped after {} messages, there may be more: a member gets at most "
-                   "{} messages or {} MiB that it does not acknowledge; leave out --no-ack, and "
-                   "give a --group of your own\n",
+                   "{} messages or {} MiB that it does not acknowledge; to look at a topic, "
+                   "leave out --group and --no-ack\n",
                    printed_count_, NO_ACK_CREDIT_COUNT, client::WINDOW_BYTES_MAX >> 20);
         return EXIT_REFUSED;
     }
@@ -174,10 +176,11 @@ class Consumption {
 
     void collect(client::Message message) {
         if (session_.options.json) {
-            text_.append(as_json(arguments_.topic, message));
+            text_.append(message_as_json(arguments_.topic, message));
         } else {
             format_.append(text_, arguments_.topic, message);
         }
+        message.headers = {};
         message.key.clear();
         message.value.clear();
         message.value.shrink_to_fit();
@@ -208,13 +211,14 @@ class Consumption {
     }
 
     MonoTime idle_deadline() const {
-        if (arguments_.timeout_s == 0) return NEVER;
-        return deadline_after(session_.env.clock, seconds(arguments_.timeout_s));
+        if (arguments_.timeout == Duration{}) return NEVER;
+        return deadline_after(session_.env.clock, arguments_.timeout);
     }
 
     Session& session_;
     const Consume& arguments_;
     Format format_;
+    std::string group_;
     bool is_refused_ = false;  // before the consumer, which sets it
     client::Consumer consumer_;
     ConnectionNotes notes_;
@@ -233,7 +237,18 @@ int consume(Fiber& fiber, Session& session, const Consume& arguments) {
         fmt::print(stderr, "mortarmq: {}\n", format.error().detail);
         return EXIT_ARGUMENTS;
     }
-    Consumption consumption(session, arguments, std::move(*format));
+    const Result<client::StartPoint> start =
+        resolve_position(arguments.position, session.env.clock.wall_unix_ms());
+    if (!start.ok()) return refuse("--from: " + start.error().detail);
+    if (!arguments.group) return consume_without_group(fiber, session, arguments, *format, *start);
+    const bool is_latest = start->origin == wire::Origin::LATEST;
+    if ((!is_latest && start->origin != wire::Origin::EARLIEST) || arguments.position.partition) {
+        return refuse(
+            "a group reads all partitions and starts at earliest or latest: leave out "
+            "--group, or move the group with `mortarmq groups seek`");
+    }
+    Consumption consumption(session, arguments, std::move(*format), *arguments.group,
+                            is_latest ? wire::StartPolicy::LATEST : wire::StartPolicy::EARLIEST);
     return consumption.run(fiber);
 }
 

@@ -2,11 +2,32 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
+#include "tools/cli/text.h"
+#include "tools/cli/times.h"
+
 namespace mortar::cli {
 
 namespace {
-constexpr std::string_view FIELDS = "tpsakv";
+constexpr std::string_view FIELDS = "tpsakvhTU";
+
+// On one line, and reversibly.
+void append_headers(std::string& out, const std::vector<wire::Header>& headers) {
+    const auto append = [&out](const std::string& bytes, std::string_view separators) {
+        for (const char c : escaped(bytes)) {
+            const bool is_separator = separators.find(c) != std::string_view::npos;
+            out += is_separator ? fmt::format("\\x{:02x}", int{c}) : std::string(1, c);
+        }
+    };
+    for (const wire::Header& header : headers) {
+        if (&header != &headers.front()) out += ',';
+        append(header.name, ",=");
+        out += '=';
+        append(header.value, ",");
+    }
 }
+}  // namespace
 
 void Format::add_text(char c) {
     if (pieces_.empty() || pieces_.back().field != 0) pieces_.emplace_back();
@@ -34,6 +55,10 @@ Result<Format> Format::parse(std::string_view text) {
             format.add_text(ESCAPED[escape]);
         } else if (c == '%' && next == '%') {
             format.add_text('%');
+        } else if (const std::size_t end = text.find('}', i);
+                   c == '%' && next == '{' && end != std::string_view::npos && end > i + 1) {
+            format.pieces_.push_back({next, std::string(text.substr(i + 1, end - i - 1))});
+            i = end;
         } else if (c == '%' && FIELDS.find(next) != std::string_view::npos) {
             format.pieces_.push_back({next, {}});
         } else {
@@ -47,6 +72,7 @@ Result<Format> Format::parse(std::string_view text) {
 
 void Format::append(std::string& out, const std::string& topic,
                     const client::Message& message) const {
+    const std::uint64_t time = message.timestamp_unix_ms;
     for (const Piece& piece : pieces_) {
         switch (piece.field) {
             case 0:
@@ -62,13 +88,28 @@ void Format::append(std::string& out, const std::string& topic,
                 out.append(std::to_string(message.sequence.value));
                 break;
             case 'a':
-                out.append(std::to_string(message.attempt));
+                out.append(message.attempt == 0 ? "-" : std::to_string(message.attempt));
                 break;
             case 'k':
                 out.append(message.key);
                 break;
             case 'v':
                 out.append(message.value);
+                break;
+            case 'h':
+                append_headers(out, message.headers);
+                break;
+            case '{': {
+                const auto header =
+                    std::ranges::find(message.headers, piece.text, &wire::Header::name);
+                if (header != message.headers.end()) out.append(header->value);
+                break;
+            }
+            case 'T':
+                out.append(time == 0 ? "-" : utc_text(time));
+                break;
+            case 'U':
+                out.append(time == 0 ? "-" : std::to_string(time));
                 break;
             default:
                 MORTAR_ASSERT(false);

@@ -11,7 +11,8 @@
 namespace mortar::cli {
 
 inline constexpr std::string_view FORMAT_HELP =
-    "%t topic, %p partition, %s sequence, %a attempt, %k key, %v value, %% a percent sign, "
+    "%t topic, %p partition, %s sequence, %a attempt, %k key, %v value, %h all headers, %{NAME} "
+    "one header, %T time in UTC, %U Unix time in ms, %% a percent sign, "
     "\\n, \\t, \\0, \\\\";
 
 class Format {
@@ -21,7 +22,7 @@ class Format {
 
   private:
     struct Piece {
-        char field = 0;  // a letter, or 0 for text
+        char field = 0;  // a letter, '{' for the header named by text, or 0 for text
         std::string text;
     };
     void add_text(char c);

@@ -5,9 +5,10 @@
 #include <cstdio>
 
 #include "core/client/admin.h"
-#include "tools/cli/admin_stats.h"
+#include "tools/cli/inventory.h"
 #include "tools/cli/metadata.h"
 #include "tools/cli/table.h"
+#include "tools/cli/text.h"
 
 namespace mortar::cli {
 
@@ -16,13 +17,12 @@ using nlohmann::ordered_json;
 
 // A member of the group as the page tells it, with the partitions that it owns.
 ordered_json member_row(const ordered_json& group, const ordered_json& member) {
-    std::uint64_t ownership_epoch = 0;
-    ordered_json lag = 0;  // null when that of one partition is not known
+    ordered_json ownership_epoch;  // null is less than any number
+    ordered_json lag = 0;          // null when that of one partition is not known
     ordered_json owned = ordered_json::array();
     for (const ordered_json& partition : group.at("partition_list")) {
         if (partition.at("owner") != member) continue;
-        ownership_epoch =
-            std::max(ownership_epoch, partition.at("ownership_epoch").get<std::uint64_t>());
+        ownership_epoch = std::max(ownership_epoch, partition.at("ownership_epoch"));
         if (lag.is_null() || partition.at("lag").is_null()) {
             lag = nullptr;
         } else {
@@ -36,9 +36,57 @@ ordered_json member_row(const ordered_json& group, const ordered_json& member) {
     }
     return {{"member", member},
             {"assignment_epoch", group.at("assignment_epoch")},
-            {"ownership_epoch", owned.empty() ? ordered_json() : ordered_json(ownership_epoch)},
+            {"ownership_epoch", ownership_epoch},
             {"lag", lag},
             {"partitions", owned}};
+}
+
+ordered_json group_row(const ordered_json& group) {
+    return {{"group", group.at("group")},
+            {"topic", group.at("topic")},
+            {"lag", group.at("lag")},
+            {"state", group.at("state")},
+            {"parked", field_or_null(group, "parked")},
+            {"expired", field_or_null(group, "expired")},
+            {"total_lag", field_or_null(group, "not_yet_settled")},
+            {"members", group.value("member_count", group.at("members").size())}};
+}
+
+void print_cursors(const Session& session, const ordered_json& group) {
+    ordered_json rows = ordered_json::array();
+    for (const ordered_json& partition : group.at("partition_list")) {
+        const auto floor = partition.at("ack_floor").get<std::uint64_t>();
+        const ordered_json& lag = partition.at("lag");
+        ordered_json last = field_or_null(partition, "last_seq");
+        if (last.is_null() && !lag.is_null()) last = floor + lag.get<std::uint64_t>();
+        const ordered_json& owner = partition.at("owner");
+        rows.push_back({{"partition", partition.at("partition")},
+                        {"next", floor + 1},
+                        {"last", last},
+                        {"lag", lag},
+                        {"in_flight", partition.at("in_flight")},
+                        {"member", owner == 0 ? ordered_json() : owner}});
+    }
+    print_table(session.options, {"partition", "next", "last", "lag", "in_flight", "member"}, rows);
+}
+
+void print_members(const Session& session, const ordered_json& group) {
+    ordered_json rows = ordered_json::array();
+    for (const ordered_json& member : group.at("members"))
+        rows.push_back(member_row(group, member));
+    const ordered_json summary = group_row(group);
+    const std::string name = displayable(as_column(summary.at("group")));
+    const auto member_count = summary.at("members").get<std::size_t>();
+    if (member_count == 0) {
+        const ordered_json& lag = summary.at("total_lag");
+        fmt::print(stderr,
+                   "{} has no members now, and is {} messages behind; --partitions shows where\n",
+                   name, lag.is_null() ? "an unknown number of" : lag.dump());
+    } else if (member_count > rows.size()) {
+        fmt::print(stderr, "{} more members own no partition; --admin lists them too\n",
+                   member_count - rows.size());
+    }
+    print_table(session.options, {"member", "assignment_epoch", "ownership_epoch", "lag"}, rows);
 }
 
 }  // namespace
@@ -46,66 +94,47 @@ ordered_json member_row(const ordered_json& group, const ordered_json& member) {
 int groups_list(Fiber& fiber, Session& session, const GroupsList& arguments) {
     // Else a mistyped topic would pass for one that nobody reads.
     if (!arguments.topic.empty()) {
-        const AdminPage topic =
-            ask_admin(fiber, session, "topic=" + percent_encoded(arguments.topic), "topics");
-        const auto* refusal = std::get_if<AdminRefusal>(&topic);
-        if (refusal != nullptr && refusal->http_status == HTTP_NOT_FOUND) {
-            return report(
-                AdminRefusal{EXIT_REFUSED, HTTP_NOT_FOUND,
-                             fmt::format("there is no topic {}: `mortarmq topics list` shows them",
-                                         arguments.topic)});
-        }
-        if (refusal != nullptr) return report(*refusal);
+        const AdminPage topic = fetch_topic(fiber, session, arguments.topic);
+        if (const auto* refusal = std::get_if<AdminRefusal>(&topic)) return report(*refusal);
     }
-    const AdminPage groups = ask_admin_for_all(fiber, session, "group", "groups");
+    const AdminPage groups = fetch_groups(fiber, session);
     if (const auto* refusal = std::get_if<AdminRefusal>(&groups)) return report(*refusal);
     ordered_json rows = ordered_json::array();
     for (const ordered_json& group : std::get<ordered_json>(groups)) {
-        if (!arguments.topic.empty() && group.at("topic") != arguments.topic) continue;
-        rows.push_back({{"group", group.at("group")},
-                        {"topic", group.at("topic")},
-                        {"lag", group.at("lag")},
-                        {"state", group.at("state")},
-                        {"parked", field_or_null(group, "parked")},
-                        {"expired", field_or_null(group, "expired")}});
+        if (arguments.topic.empty() || group.at("topic") == arguments.topic)
+            rows.push_back(group_row(group));
     }
-    std::vector<const char*> columns = {"group", "topic", "lag", "state"};
-    if (arguments.wide) columns.insert(columns.end(), {"parked", "expired"});
+    const bool is_terminal = is_for_person(session.options);
+    Columns columns = {"group", "topic", is_terminal ? "total_lag" : "lag", "state"};
+    if (arguments.wide)
+        columns.insert(columns.end(), {"parked", "expired", is_terminal ? "lag" : "total_lag"});
     print_table(session.options, columns, rows);
     return EXIT_DONE;
 }
 
 int groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& arguments) {
-    const AdminPage page =
-        ask_admin(fiber, session, "group=" + percent_encoded(arguments.name), "groups");
-    if (const auto* refusal = std::get_if<AdminRefusal>(&page)) {
-        if (refusal->http_status != HTTP_NOT_FOUND) return report(*refusal);
-        return report(
-            AdminRefusal{EXIT_REFUSED, HTTP_NOT_FOUND,
-                         fmt::format("there is no group {}: `mortarmq groups list` shows them",
-                                     arguments.name)});
-    }
-    const ordered_json& group = std::get<ordered_json>(page).at("groups").at(0);
-    ordered_json rows = ordered_json::array();
-    for (const ordered_json& member : group.at("members"))
-        rows.push_back(member_row(group, member));
-    if (rows.empty()) {
-        const ordered_json& lag = group.at("lag");
-        fmt::print(stderr, "{} has no members now, and is {} messages behind\n", arguments.name,
-                   lag.is_null() ? "an unknown number of" : lag.dump());
-    }
+    const bool is_terminal = is_for_person(session.options);
+    const bool by_partition = arguments.by_partition || is_terminal;
+    const AdminPage page = fetch_group(fiber, session, arguments.name, by_partition);
+    if (const auto* refusal = std::get_if<AdminRefusal>(&page)) return report(*refusal);
+    const ordered_json& group = std::get<ordered_json>(page);
     const ordered_json expired = field_or_null(group, "expired");
     if (expired.is_number() && expired != 0) {
         fmt::print(stderr, "{} messages expired before {} settled them\n", expired.dump(),
-                   arguments.name);
+                   displayable(arguments.name));
     }
-    print_table(session.options, {"member", "assignment_epoch", "ownership_epoch", "lag"}, rows);
+    if (is_terminal) {
+        print_table(session.options, {"group", "topic", "total_lag", "state", "members"},
+                    group_row(group));
+        fmt::print("\n");
+    }
+    (by_partition ? print_cursors : print_members)(session, group);
     return EXIT_DONE;
 }
 
 int groups_delete(Fiber& fiber, Session& session, const GroupsDelete& arguments) {
     const int confirmed = confirm_deletion(
-        arguments.name,
+        session, arguments.name,
         fmt::format("deletes the group {0}: what it has acknowledged is forgotten, "
                     "a new group {0} begins anew; the messages stay",
                     arguments.name),

@@ -8,12 +8,69 @@
 #include <condition_variable>
 #include <cstring>
 #include <mutex>
+#include <utility>
 
+#include "core/base/text_input.h"
 #include "io-real/threads.h"
 
 namespace mortar::cli {
 
+namespace {
+
+// Cuts one file into lines as its bytes arrive.
+class Splitter {
+  public:
+    Splitter(LineReader::Mode mode, std::size_t line_bytes_max)
+        : mode_(mode), line_bytes_max_(line_bytes_max), needs_decoding_(is_text()) {}
+
+    // Empty bytes are the end of the file.
+    Result<void> add(std::string_view bytes, std::vector<std::string>& lines) {
+        const bool is_end = bytes.empty();
+        const bool is_whole = mode_ == LineReader::Mode::WHOLE_FILE;
+        std::size_t searched = rest_.size();
+        rest_.append(bytes);
+        if (needs_decoding_) {
+            if (!is_end && may_be_incomplete_mark(rest_)) return {};
+            const Result<std::string_view> text = decode_text(rest_);
+            if (!text.ok()) {
+                return make_error(text.error().code,
+                                  text.error().detail + ", or give --raw if it is binary data");
+            }
+            rest_.erase(0, rest_.size() - text->size());
+            needs_decoding_ = false;
+            searched = 0;
+        }
+        std::size_t begin = 0;
+        for (std::size_t end = is_whole ? std::string::npos : rest_.find('\n', searched);
+             end != std::string::npos; end = rest_.find('\n', begin)) {
+            const std::string_view line = std::string_view(rest_).substr(begin, end - begin);
+            lines.emplace_back(is_text() ? without_carriage_return(line) : line);
+            begin = end + 1;
+        }
+        rest_.erase(0, begin);
+        if (rest_.size() > line_bytes_max_) {
+            return make_error(ErrorCode::INVALID_ARGUMENT,
+                              fmt::format("{} is longer than {} bytes",
+                                          is_whole ? "the file" : "a line", line_bytes_max_));
+        }
+        if (is_end && (is_whole || !rest_.empty())) lines.push_back(std::exchange(rest_, {}));
+        return {};
+    }
+
+  private:
+    bool is_text() const { return mode_ == LineReader::Mode::TEXT; }
+
+    LineReader::Mode mode_;
+    std::size_t line_bytes_max_;
+    bool needs_decoding_;
+    std::string rest_;
+};
+
+}  // namespace
+
 struct LineReader::Shared {
+    Mode mode = Mode::BYTES;
+    std::size_t line_bytes_max = 0;
     std::shared_ptr<Inbox> inbox;
     std::mutex mutex;
     std::condition_variable room;
@@ -52,33 +109,23 @@ struct LineReader::Shared {
         if (fd < 0)
             return make_error(ErrorCode::IO_ERROR,
                               fmt::format("{}: {}", path, std::strerror(errno)));
-        std::string rest;
+        Splitter splitter(shared->mode, shared->line_bytes_max);
         std::vector<std::string> lines;
         std::vector<char> buffer(64 * 1024);
         std::optional<Error> failed;
         while (!failed) {
             const ssize_t count = ::read(fd, buffer.data(), buffer.size());
             if (count < 0 && errno == EINTR) continue;
-            if (count < 0)
-                failed = make_error(ErrorCode::IO_ERROR,
-                                    fmt::format("{}: {}", path, std::strerror(errno)));
-            if (count <= 0) break;
-            rest.append(buffer.data(), static_cast<std::size_t>(count));
-            std::size_t begin = 0;
-            for (std::size_t end = rest.find('\n'); end != std::string::npos;
-                 end = rest.find('\n', begin)) {
-                lines.push_back(rest.substr(begin, end - begin));
-                begin = end + 1;
+            const Result<void> split =
+                count < 0 ? make_error(ErrorCode::IO_ERROR, std::strerror(errno))
+                          : splitter.add({buffer.data(), static_cast<std::size_t>(count)}, lines);
+            if (!split.ok()) {
+                failed = make_error(split.error().code,
+                                    fmt::format("{}: {}", is_stdin ? "standard input" : path,
+                                                split.error().detail));
             }
-            rest.erase(0, begin);
-            if (rest.size() > LINE_BYTES_MAX) {
-                failed = make_error(
-                    ErrorCode::INVALID_ARGUMENT,
-                    fmt::format("{}: a line is longer than {} bytes", path, LINE_BYTES_MAX));
-            }
-            if (!lines.empty() && !hand_over(shared, lines, false)) break;
+            if (count <= 0 || (!lines.empty() && !hand_over(shared, lines, false))) break;
         }
-        if (!rest.empty() && !failed) lines.push_back(std::move(rest));
         if (!lines.empty()) (void)hand_over(shared, lines, false);
         if (!is_stdin) ::close(fd);
         return failed;
@@ -99,8 +146,11 @@ struct LineReader::Shared {
     }
 };
 
-LineReader::LineReader(RealScheduler& loop, std::vector<std::string> paths)
+LineReader::LineReader(RealScheduler& loop, std::vector<std::string> paths, Mode mode,
+                       std::size_t line_bytes_max)
     : shared_(std::make_shared<Shared>()) {
+    shared_->mode = mode;
+    shared_->line_bytes_max = line_bytes_max;
     shared_->inbox = loop.inbox();
     start_thread("lines", [shared = shared_, paths = std::move(paths)] {
         Shared::read_all(shared, paths);

@@ -3,22 +3,29 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <cstdio>
 #include <iostream>
 
 #include "tools/cli/connection_notes.h"
+#include "tools/cli/text.h"
 
 namespace mortar::cli {
 
-int confirm_deletion(const std::string& name, const std::string& what_goes, bool is_sure,
-                     const char* verb) {
+void name_cluster(const Session& session) {
+    fmt::print(stderr, "cluster: {}\n", session.options.clients.text());
+}
+
+int confirm_deletion(const Session& session, const std::string& name, const std::string& what_goes,
+                     bool is_sure, const char* verb) {
     if (!is_sure && isatty(STDIN_FILENO) != 1) {
-        fmt::print(stderr,
-                   "mortarmq: nothing was deleted: nobody can be asked, the standard input is not "
-                   "a terminal: give --yes\n");
-        return EXIT_ARGUMENTS;
+        return refuse(
+            fmt::format("nothing was {}d: nobody can be asked, the standard input is not "
+                        "a terminal: give --yes",
+                        verb));
     }
-    fmt::print(stderr, "{}\n", what_goes);
+    name_cluster(session);
+    fmt::print(stderr, "{}\n", displayable(what_goes));
     if (is_sure) return EXIT_DONE;
     fmt::print(stderr, "type the name again to {} it: ", verb);
     std::string typed;
@@ -37,6 +44,21 @@ int with_link(Fiber& fiber, Session& session, const std::function<int(client::Li
     const int exit_code = up.ok() ? body(link) : report_unreachable(session, up.error());
     notes.stop(fiber);
     link.close(fiber);
+    return exit_code;
+}
+
+int with_link_until_signal(Fiber& fiber, Session& session,
+                           const std::function<int(Fiber&, client::Link&)>& body) {
+    // The handler stays installed after this returns.
+    const auto group = std::make_shared<Group>(session.env.scheduler);
+    const Result<void> caught = session.loop.catch_signals({SIGINT, SIGTERM, hangup_signal()},
+                                                           [group](int) { group->cancel_all(); });
+    if (!caught.ok()) return report(caught.error());
+    int exit_code = EXIT_INTERRUPTED;
+    group->spawn("cli.interruptible", [&](Fiber& own) {
+        exit_code = with_link(own, session, [&](client::Link& link) { return body(own, link); });
+    });
+    (void)group->join(fiber);
     return exit_code;
 }
 

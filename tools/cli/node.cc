@@ -18,6 +18,12 @@ ordered_json disk_state(const ordered_json& node, const ordered_json& storage) {
     return storage.is_null() ? ordered_json() : ordered_json("ok");
 }
 
+std::string quorum_text(const ordered_json& state) {
+    if (state == 0) return "0 healthy";
+    if (state == 1) return "1 degraded";
+    return state == 2 ? "2 read-only" : as_column(state);
+}
+
 void add_storage(ordered_json& row, const ordered_json& node, bool is_json) {
     const ordered_json storage = field_or_null(node, "storage");
     for (const char* name : {"format", "free_bytes", "total_bytes"})
@@ -29,8 +35,7 @@ void add_storage(ordered_json& row, const ordered_json& node, bool is_json) {
 }
 
 // What a node does not know, as the leader during an election, is null in JSON and - in a column.
-int print_node(Fiber& fiber, Session& session, const std::vector<const char*>& columns,
-               bool with_storage) {
+int print_node(Fiber& fiber, Session& session, Columns columns, bool with_storage) {
     const AdminPage page = ask_admin(fiber, session, "node=self", "node");
     if (const auto* refusal = std::get_if<AdminRefusal>(&page)) return report(*refusal);
     const ordered_json& node = std::get<ordered_json>(page).at("node");
@@ -46,6 +51,11 @@ int print_node(Fiber& fiber, Session& session, const std::vector<const char*>& c
         fmt::print(stderr, "mortarmq: no leader was elected: {:#06x} {}\n", code, trouble);
         row["trouble"] = trouble;
         row["trouble_code"] = node.at("trouble_code");
+    }
+    if (is_for_person(session.options)) {
+        if (row.contains("quorum_state")) row["quorum_state"] = quorum_text(row["quorum_state"]);
+        row["admin"] = session.answered_by.address;
+        columns.push_back("admin");
     }
     print_table(session.options, columns, row);
     return EXIT_DONE;

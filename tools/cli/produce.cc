@@ -12,6 +12,7 @@
 #include "tools/cli/cli.h"
 #include "tools/cli/connection_notes.h"
 #include "tools/cli/line_reader.h"
+#include "tools/cli/message_maker.h"
 
 namespace mortar::cli {
 
@@ -22,13 +23,15 @@ constexpr std::size_t ERRORS_TOLD_MAX = 5;
 
 class Production {
   public:
-    Production(Session& session, const Produce& arguments)
+    Production(Session& session, const Produce& arguments, MessageMaker maker)
         : session_(session),
           arguments_(arguments),
+          maker_(std::move(maker)),
           producer_(session.env, session.link_options(), producer_options(arguments)),
           notes_(session, producer_.link()),
           reader_(session.loop,
-                  arguments.files.empty() ? std::vector<std::string>{"-"} : arguments.files) {}
+                  arguments.files.empty() ? std::vector<std::string>{"-"} : arguments.files,
+                  maker_.reader_mode(), maker_.line_bytes_max()) {}
 
     ~Production() {
         if (ack_log_ != nullptr) std::fclose(ack_log_);
@@ -57,7 +60,7 @@ class Production {
     static client::ProducerOptions producer_options(const Produce& arguments) {
         client::ProducerOptions options;
         options.buffered_count_max = arguments.outstanding_max;
-        options.delivery_timeout = seconds(arguments.timeout_s);
+        options.delivery_timeout = arguments.timeout;
         return options;
     }
 
@@ -99,37 +102,32 @@ class Production {
             if (!accepted.ok()) {
                 ++failed_count_;
                 return report(accepted.error(),
-                              fmt::format("line {}, the last that was read: ", line_number_));
+                              fmt::format("{} {}, the last that was read: ", unit(), line_number_));
             }
             show_progress();
         }
     }
 
     Result<void> publish_line(Fiber& fiber, std::string line) {
-        std::string key;
-        if (!arguments_.key_separator.empty()) {
-            const std::size_t at = line.find(arguments_.key_separator);
-            if (at != std::string::npos) {
-                key = line.substr(0, at);
-                line.erase(0, at + arguments_.key_separator.size());
-            } else if (keyless_count_++ == 0) {
-                first_keyless_line_ = line_number_;
-            }
-        }
+        std::optional<client::Outgoing> message =
+            MORTAR_TRY(maker_.make(std::move(line), line_number_));
+        if (!message) return {};
         const MonoTime began = session_.env.clock.now();
         const std::uint64_t number = line_number_;
-        return producer_.publish_async(fiber, arguments_.topic, std::move(key), std::move(line),
-                                       [this, began, number](Result<client::Published> result) {
-                                           on_published(began, number, std::move(result));
-                                       });
+        return producer_.send_async(fiber, arguments_.topic, std::move(*message),
+                                    [this, began, number](Result<client::Published> result) {
+                                        on_published(began, number, std::move(result));
+                                    });
     }
+
+    const char* unit() const { return arguments_.is_whole_file ? "file" : "line"; }
 
     void on_published(MonoTime began, std::uint64_t number, Result<client::Published> result) {
         if (!result.ok()) {
             ++failed_count_;
             refused_ = refused_ || !is_local(result.error().code);
             if (failed_count_ <= ERRORS_TOLD_MAX)
-                (void)report(result.error(), fmt::format("line {}: ", number));
+                (void)report(result.error(), fmt::format("{} {}: ", unit(), number));
             return;
         }
         latencies_.add(static_cast<std::uint64_t>((session_.env.clock.now() - began).ns));
@@ -160,30 +158,28 @@ class Production {
         const client::ProducerStats& stats = producer_.stats();
         if (shown_) fmt::print(stderr, "\r");
         fmt::print(stderr,
-                   "published {} of {} lines in {} ms, {} failed, {} sent again, {} of them were "
+                   "published {} of {} {}s in {} ms, {} failed, {} sent again, {} of them were "
                    "stored already; PUB p50 {} us, p99 {} us\n",
-                   latencies_.count(), line_number_, took_ms, failed_count_, stats.resent,
+                   latencies_.count(), line_number_, unit(), took_ms, failed_count_, stats.resent,
                    stats.deduplicated, percentile_us(500), percentile_us(990));
-        if (keyless_count_ > 0) {
-            fmt::print(stderr,
-                       "{} lines have no separator \"{}\" and got no key, the first is line {}\n",
-                       keyless_count_, arguments_.key_separator, first_keyless_line_);
-        }
+        maker_.print_notes();
         if (!session_.options.json) return;
         fmt::print("{}\n", nlohmann::ordered_json({{"published", latencies_.count()},
                                                    {"lines", line_number_},
                                                    {"failed", failed_count_},
-                                                   {"keyless", keyless_count_},
+                                                   {"keyless", maker_.keyless_count()},
                                                    {"resent", stats.resent},
                                                    {"deduplicated", stats.deduplicated},
                                                    {"took_ms", took_ms},
                                                    {"p50_us", percentile_us(500)},
-                                                   {"p99_us", percentile_us(990)}})
+                                                   {"p99_us", percentile_us(990)},
+                                                   {"empty", maker_.empty_count()}})
                                .dump());
     }
 
     Session& session_;
     const Produce& arguments_;
+    MessageMaker maker_;
     client::Producer producer_;
     ConnectionNotes notes_;
     LineReader reader_;
@@ -196,8 +192,6 @@ class Production {
     bool is_ack_log_lost_ = false;
     std::uint64_t line_number_ = 0;
     std::size_t failed_count_ = 0;
-    std::size_t keyless_count_ = 0;  // of lines with --key-sep
-    std::uint64_t first_keyless_line_ = 0;
     Histogram latencies_;  // of acknowledged lines
 };
 
@@ -209,7 +203,9 @@ int produce(Fiber& fiber, Session& session, const Produce& arguments) {
         fmt::print(stderr, "mortarmq: cannot read {}: {}\n", path, std::strerror(errno));
         return EXIT_ARGUMENTS;
     }
-    Production production(session, arguments);
+    Result<MessageMaker> maker = MessageMaker::create(arguments);
+    if (!maker.ok()) return refuse(maker.error().detail);
+    Production production(session, arguments, std::move(*maker));
     return production.run(fiber);
 }
 

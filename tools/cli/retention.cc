@@ -4,7 +4,7 @@
 #include <cstdio>
 
 #include "core/client/admin.h"
-#include "tools/cli/admin_stats.h"
+#include "tools/cli/inventory.h"
 #include "tools/cli/metadata.h"
 #include "tools/cli/table.h"
 
@@ -13,31 +13,27 @@ namespace mortar::cli {
 namespace {
 using nlohmann::ordered_json;
 
-ordered_json limit_json(std::uint64_t limit) {
-    return limit == 0 ? ordered_json() : ordered_json(limit);
-}
-
 void print_altered(const Session& session, const RetentionPolicy& policy) {
-    if (!session.options.json) return fmt::print("altered\t{}\n", policy_text(policy));
-    const ordered_json retention = {{"max_age_ms", limit_json(policy.max_age_ms)},
-                                    {"max_bytes", limit_json(policy.max_bytes)},
-                                    {"when_settled", policy.when_settled},
-                                    {"drop_unsettled", policy.drops_unsettled}};
-    fmt::print("{}\n", ordered_json({{"result", "altered"}, {"retention", retention}}).dump());
+    const ordered_json retention =
+        session.options.json ? retention_json(policy) : ordered_json(policy_text(policy));
+    print_table(session.options, {"result", "retention"},
+                {{"result", "altered"}, {"retention", retention}});
 }
 
-// The purge is done, so an admin server that does not answer only costs this detail.
+// The purge is done, so a query that fails only costs this detail.
 void name_holding_groups(Fiber& fiber, const Session& session, const std::string& topic) {
     GlobalOptions options = session.options;
-    options.connect_timeout_s = 1;
+    options.connect_timeout = seconds(1);
     Session brief{options, session.env, session.loop, session.token};
-    const AdminPage page = ask_admin_for_all(fiber, brief, "group", "groups");
+    brief.is_quiet = true;
+    const AdminPage page = fetch_groups(fiber, brief);
     const auto* groups = std::get_if<ordered_json>(&page);
     if (groups == nullptr) return;
     for (const ordered_json& group : *groups) {
         const ordered_json unsettled = field_or_null(group, "not_yet_settled");
         const ordered_json parked = field_or_null(group, "parked");
-        if (group.at("topic") != topic || (unsettled == 0 && parked == 0)) continue;
+        if (group.at("topic") != topic || (unsettled == 0 && (parked == 0 || parked.is_null())))
+            continue;
         fmt::print(stderr, "group {}: {} unsettled, {} parked\n", as_column(group.at("group")),
                    as_column(unsettled), as_column(parked));
     }
@@ -69,6 +65,7 @@ int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
                    "or --[no-]drop-unsettled\n");
         return EXIT_ARGUMENTS;
     }
+    name_cluster(session);
     return with_link(fiber, session, [&](client::Link& link) {
         const auto manage = [&](const wire::Manage& request) {
             return client::manage(fiber, session.env, link, arguments.name, request,
@@ -96,7 +93,7 @@ int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
 
 int topics_purge(Fiber& fiber, Session& session, const TopicsPurge& arguments) {
     const int confirmed = confirm_deletion(
-        arguments.name,
+        session, arguments.name,
         arguments.drops_unsettled
             ? fmt::format("removes the messages of {}, including unsettled and parked ones",
                           arguments.name)

@@ -5,8 +5,8 @@
 
 #include <vector>
 
+#include "core/base/quantity.h"
 #include "core/wire/messages.h"
-#include "tools/cli/units.h"
 
 namespace mortar::cli {
 

@@ -1,5 +1,5 @@
 // top: topics and their groups with rates and lag, drawn again and again in place.
-// Shape:  a Look is what the admin servers say at one moment; two of them give rates. One row for each group of a topic, one for a
+// Shape:  a Look is what the cluster says at one moment; two of them give rates. One row for each group of a topic, one for a
 //         topic that no group reads.
 #include <fmt/format.h>
 #include <sys/ioctl.h>
@@ -15,7 +15,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/meta/catalog.h"
-#include "tools/cli/admin_stats.h"
+#include "tools/cli/inventory.h"
 #include "tools/cli/table.h"
 
 namespace mortar::cli {
@@ -23,24 +23,39 @@ namespace mortar::cli {
 namespace {
 using nlohmann::ordered_json;
 
-constexpr std::initializer_list<const char*> COLUMNS = {
-    "topic", "group", "published_per_s", "acknowledged_per_s", "lag", "state"};
+const char* lag_column(const GlobalOptions& options) {
+    return is_for_person(options) ? "total_lag" : "lag";
+}
+
+Columns top_columns(const GlobalOptions& options) {
+    return {"topic", "group", "published_per_s", "acknowledged_per_s", lag_column(options),
+            "state"};
+}
 
 struct Look {
     MonoTime at;
-    ordered_json node;
+    std::string heading;
     ordered_json topics;
     ordered_json groups;
 };
 
-std::variant<Look, AdminRefusal> look(Fiber& fiber, Session& session) {
-    AdminPage node = ask_admin(fiber, session, "node=self", "node");
-    if (auto* refusal = std::get_if<AdminRefusal>(&node)) return std::move(*refusal);
-    AdminPage topics = ask_admin_for_all(fiber, session, "topic", "topics");
+std::string heading_of(Fiber& fiber, Session& session) {
+    if (!session.answered_by.is_admin) return session.answered_by.address + ": leader";
+    const AdminPage page = ask_admin(fiber, session, "node=self", "node");
+    const auto* json = std::get_if<ordered_json>(&page);
+    if (json == nullptr) return session.answered_by.address;
+    const ordered_json& node = json->at("node");
+    return fmt::format("{}: {}, leader {}, epoch {}", session.answered_by.address,
+                       as_column(node.at("status")), as_column(node.at("leader_id")),
+                       as_column(node.at("leader_epoch")));
+}
+
+std::variant<Look, AdminRefusal> look(Fiber& fiber, Session& session, const Top& arguments) {
+    AdminPage topics = fetch_topics(fiber, session, arguments.all);
     if (auto* refusal = std::get_if<AdminRefusal>(&topics)) return std::move(*refusal);
-    AdminPage groups = ask_admin_for_all(fiber, session, "group", "groups");
+    AdminPage groups = fetch_groups(fiber, session);
     if (auto* refusal = std::get_if<AdminRefusal>(&groups)) return std::move(*refusal);
-    return Look{session.env.clock.now(), std::get<ordered_json>(node).at("node"),
+    return Look{session.env.clock.now(), heading_of(fiber, session),
                 std::get<ordered_json>(std::move(topics)),
                 std::get<ordered_json>(std::move(groups))};
 }
@@ -71,18 +86,18 @@ ordered_json rate(const Counts& before, std::uint64_t id, const ordered_json& co
 }
 
 // Who is furthest behind first, then the busiest.
-bool comes_before(const ordered_json& a, const ordered_json& b) {
+bool comes_before(const ordered_json& a, const ordered_json& b, const char* lag) {
     const auto number = [](const ordered_json& value) {
         return value.is_null() ? 0.0 : value.get<double>();
     };
-    const auto rank = [&number](const ordered_json& row) {
-        return std::tuple(-number(row.at("lag")), -number(row.at("published_per_s")),
+    const auto rank = [&number, lag](const ordered_json& row) {
+        return std::tuple(-number(row.at(lag)), -number(row.at("published_per_s")),
                           row.at("topic").get<std::string>(), as_column(row.at("group")));
     };
     return rank(a) < rank(b);
 }
 
-ordered_json rows_of(const Look& before, const Look& now, bool with_dead_letters) {
+ordered_json rows_of(const Look& before, const Look& now, bool with_dead_letters, const char* lag) {
     const Duration between = now.at - before.at;
     const Counts published = counts_of(before.topics, "topic_id", "committed");
     const Counts acknowledged = counts_of(before.groups, "group_id", "acknowledged");
@@ -99,7 +114,8 @@ ordered_json rows_of(const Look& before, const Look& now, bool with_dead_letters
                              rate(published, topic.at("topic_id"), topic.at("committed"), between)},
                             {"acknowledged_per_s", nullptr},
                             {"lag", nullptr},
-                            {"state", nullptr}};
+                            {"state", nullptr},
+                            {"total_lag", nullptr}};
         const auto [first, last] = readers.equal_range(name);
         if (first == last) rows.push_back(row);
         for (auto reader = first; reader != last; ++reader) {
@@ -108,11 +124,13 @@ ordered_json rows_of(const Look& before, const Look& now, bool with_dead_letters
             row["acknowledged_per_s"] =
                 rate(acknowledged, group.at("group_id"), group.at("acknowledged"), between);
             row["lag"] = group.at("lag");
+            row["total_lag"] = field_or_null(group, "not_yet_settled");
             row["state"] = group.at("stalled") == true ? "stalled" : group.at("state");
             rows.push_back(row);
         }
     }
-    std::sort(rows.begin(), rows.end(), comes_before);
+    std::sort(rows.begin(), rows.end(),
+              [lag](const auto& a, const auto& b) { return comes_before(a, b, lag); });
     return rows;
 }
 
@@ -145,36 +163,13 @@ class Screen {
 };
 
 // Headings, then as many rows as there is room for.
-std::vector<std::string> lines_of(const ordered_json& rows, std::size_t row_count_max) {
-    std::vector<std::vector<std::string>> cells = {{COLUMNS.begin(), COLUMNS.end()}};
-    std::vector<std::size_t> widths(COLUMNS.size());
-    for (const ordered_json& row : rows) {
-        std::vector<std::string>& line = cells.emplace_back();
-        for (const char* column : COLUMNS)
-            line.push_back(as_column(row.at(column)));
-    }
-    for (const std::vector<std::string>& line : cells) {
-        for (std::size_t i = 0; i < line.size(); ++i)
-            widths[i] = std::max(widths[i], line[i].size());
-    }
-    std::vector<std::string> lines;
-    for (const std::vector<std::string>& line : cells) {
-        if (lines.size() > row_count_max) break;
-        // Names and the state stand to the left, numbers to the right.
-        lines.push_back(fmt::format("{:<{}}  {:<{}}  {:>{}}  {:>{}}  {:>{}}  {}", line[0],
-                                    widths[0], line[1], widths[1], line[2], widths[2], line[3],
-                                    widths[3], line[4], widths[4], line[5]));
-    }
-    lines.front() = emphasized(lines.front());
-    if (lines.size() < cells.size())
-        lines.back() = fmt::format(".. {} more", cells.size() - lines.size() + 1);
+std::vector<std::string> lines_of(const Columns& columns, const ordered_json& rows,
+                                  std::size_t row_count_max) {
+    std::vector<std::string> lines = aligned_lines(columns, rows);
+    if (rows.size() <= row_count_max) return lines;
+    lines.resize(row_count_max + 1);
+    lines.back() = fmt::format(".. {} more", rows.size() - row_count_max + 1);
     return lines;
-}
-
-std::string first_line(const Session& session, const ordered_json& node) {
-    return fmt::format("{}: {}, leader {}, epoch {}; Ctrl-C ends", session.options.admin,
-                       as_column(node.at("status")), as_column(node.at("leader_id")),
-                       as_column(node.at("leader_epoch")));
 }
 
 // Returns only when the first look is refused.
@@ -187,36 +182,40 @@ int watch(Fiber& fiber, Session& session, const Top& arguments) {
     std::optional<Look> before;
     std::vector<std::string> table;
     while (true) {
-        std::variant<Look, AdminRefusal> answer = look(fiber, session);
+        std::variant<Look, AdminRefusal> answer = look(fiber, session, arguments);
         std::vector<std::string> lines;
         if (const auto* refusal = std::get_if<AdminRefusal>(&answer)) {
             if (!screen) return report(*refusal);
             lines = {refusal->text.substr(0, refusal->text.find('\n')) + "; asking again ..", ""};
         } else {
             Look& now = std::get<Look>(answer);
-            lines = {first_line(session, now.node), ""};
+            lines = {now.heading + "; Ctrl-C ends", ""};
             const std::size_t above_rows = lines.size() + 1;
-            table = lines_of(rows_of(before ? *before : now, now, arguments.all),
-                             std::max(Screen::height(), above_rows + 1) - above_rows);
+            table = lines_of(
+                top_columns(session.options),
+                rows_of(before ? *before : now, now, arguments.all, lag_column(session.options)),
+                std::max(Screen::height(), above_rows + 1) - above_rows);
             before = std::move(now);
         }
         if (!screen) screen.emplace();
+        session.is_quiet = true;
         lines.insert(lines.end(), table.begin(), table.end());
         Screen::draw(lines);
-        const MonoTime next = deadline_after(session.env.clock, seconds(arguments.interval_s));
+        const MonoTime next = deadline_after(session.env.clock, arguments.interval);
         if (!session.env.scheduler.sleep_until(fiber, next).ok()) return EXIT_DONE;
     }
 }
 
 int print_once(Fiber& fiber, Session& session, const Top& arguments) {
-    const std::variant<Look, AdminRefusal> before = look(fiber, session);
+    const std::variant<Look, AdminRefusal> before = look(fiber, session, arguments);
     if (const auto* refusal = std::get_if<AdminRefusal>(&before)) return report(*refusal);
-    const MonoTime next = deadline_after(session.env.clock, seconds(arguments.interval_s));
+    const MonoTime next = deadline_after(session.env.clock, arguments.interval);
     if (!session.env.scheduler.sleep_until(fiber, next).ok()) return EXIT_DONE;
-    const std::variant<Look, AdminRefusal> now = look(fiber, session);
+    const std::variant<Look, AdminRefusal> now = look(fiber, session, arguments);
     if (const auto* refusal = std::get_if<AdminRefusal>(&now)) return report(*refusal);
-    print_table(session.options, COLUMNS,
-                rows_of(std::get<Look>(before), std::get<Look>(now), arguments.all));
+    print_table(session.options, top_columns(session.options),
+                rows_of(std::get<Look>(before), std::get<Look>(now), arguments.all,
+                        lag_column(session.options)));
     return EXIT_DONE;
 }
 

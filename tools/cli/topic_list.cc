@@ -1,11 +1,11 @@
-// `topics list`, from the admin server.
+// `topics list` and `topics describe`.
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cstdio>
 
 #include "core/meta/catalog.h"
-#include "tools/cli/admin_stats.h"
+#include "tools/cli/inventory.h"
 #include "tools/cli/table.h"
 
 namespace mortar::cli {
@@ -31,8 +31,8 @@ bool has_limit(const ordered_json& topic) {
 // Only the leader knows held_by. A follower's list is still worth printing when the leader does not answer.
 void prefer_leaders_list(Fiber& fiber, const Session& session, ordered_json& topics) {
     GlobalOptions options = session.options;
-    options.connect_timeout_s = 1;
-    Session brief{options, session.env, session.loop, session.token};
+    options.connect_timeout = seconds(1);
+    Session brief{options, session.env, session.loop, session.token, session.answered_by};
     const AdminPage page = ask_admin(fiber, brief, "node=self", "node");
     if (const auto* answer = std::get_if<ordered_json>(&page)) {
         const ordered_json& node = answer->at("node");
@@ -40,7 +40,7 @@ void prefer_leaders_list(Fiber& fiber, const Session& session, ordered_json& top
         if (leader_id == node.at("node_id")) return;
         for (const ordered_json& admin : field_or_null(node, "admins")) {
             if (admin.at("node_id") != leader_id || !admin.at("addr").is_string()) continue;
-            options.admin = admin.at("addr").get<std::string>();
+            options.admins.entries = {admin.at("addr").get<std::string>()};
             AdminPage leaders = ask_admin_for_all(fiber, brief, "topic", "topics");
             if (std::holds_alternative<AdminRefusal>(leaders)) break;
             topics = std::get<ordered_json>(std::move(leaders));
@@ -64,13 +64,64 @@ ordered_json topic_row(const ordered_json& topic, bool is_json) {
     return row;
 }
 
+// A 0.1.0 broker removes nothing, and reports neither first_seq nor size_bytes.
+ordered_json partition_row(const ordered_json& partition) {
+    const auto first = partition.value("first_seq", std::uint64_t{1});
+    const ordered_json& last = partition.at("commit_seq");
+    ordered_json count;
+    if (!last.is_null()) count = std::max(last.get<std::uint64_t>() + 1, first) - first;
+    return {{"partition", partition.at("partition")},
+            {"first", first},
+            {"last", last},
+            {"messages", count},
+            {"size_bytes", field_or_null(partition, "size_bytes")},
+            {"state", partition.at("state")}};
+}
+
 }  // namespace
 
+int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& arguments) {
+    const AdminPage page = fetch_topic(fiber, session, arguments.name);
+    if (const auto* refusal = std::get_if<AdminRefusal>(&page)) return report(*refusal);
+    const ordered_json& topic = std::get<ordered_json>(page);
+    ordered_json summary = topic_row(topic, session.options.json);
+    ordered_json rows = ordered_json::array();
+    std::uint64_t total = 0;
+    bool is_total_known = true;
+    for (const ordered_json& partition : topic.at("partition_list")) {
+        rows.push_back(partition_row(partition));
+        const ordered_json& count = rows.back().at("messages");
+        is_total_known = is_total_known && !count.is_null();
+        if (is_total_known) total += count.get<std::uint64_t>();
+    }
+    summary["topic_id"] = topic.at("topic_id");
+    summary["messages"] = is_total_known ? ordered_json(total) : ordered_json();
+    if (session.options.json) {
+        summary["partition_list"] = rows;
+        print_table(session.options, {}, summary);
+        return EXIT_DONE;
+    }
+    const bool is_terminal = is_for_person(session.options);
+    if (is_terminal) {
+        print_table(session.options,
+                    {"name", "partitions", "messages", "size", "removed", "retention"}, summary);
+        fmt::print("\n");
+        for (ordered_json& row : rows)
+            row["size"] = size_column(row.at("size_bytes"));
+    }
+    print_table(
+        session.options,
+        {"partition", "first", "last", "messages", is_terminal ? "size" : "size_bytes", "state"},
+        rows);
+    return EXIT_DONE;
+}
+
 int topics_list(Fiber& fiber, Session& session, const TopicsList& arguments) {
-    AdminPage page = ask_admin_for_all(fiber, session, "topic", "topics");
+    AdminPage page = fetch_topics(fiber, session, arguments.all);
     if (const auto* refusal = std::get_if<AdminRefusal>(&page)) return report(*refusal);
     ordered_json& topics = std::get<ordered_json>(page);
-    const bool shows_holders = arguments.wide || session.options.json;
+    const bool shows_holders =
+        (arguments.wide || session.options.json) && session.answered_by.is_admin;
     if (shows_holders && std::any_of(topics.begin(), topics.end(), has_limit))
         prefer_leaders_list(fiber, session, topics);
     ordered_json rows = ordered_json::array();

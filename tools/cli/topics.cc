@@ -7,18 +7,15 @@
 #include "core/client/admin.h"
 #include "core/meta/catalog.h"
 #include "tools/cli/metadata.h"
+#include "tools/cli/table.h"
 
 namespace mortar::cli {
 
 namespace {
-using nlohmann::ordered_json;
 
 void print_result(const Session& session, const std::string& result, std::uint16_t topic_id) {
-    if (session.options.json) {
-        fmt::print("{}\n", ordered_json({{"result", result}, {"topic_id", topic_id}}).dump());
-    } else {
-        fmt::print("{}\t{}\n", result, topic_id);
-    }
+    print_table(session.options, {"result", "topic_id"},
+                {{"result", result}, {"topic_id", topic_id}});
 }
 
 // The policy is a second request, which can fail after the topic was created.
@@ -90,7 +87,7 @@ int topics_create(Fiber& fiber, Session& session, const TopicsCreate& arguments)
 
 int topics_delete(Fiber& fiber, Session& session, const TopicsDelete& arguments) {
     const int confirmed = confirm_deletion(
-        arguments.name,
+        session, arguments.name,
         fmt::format("deletes {0} with all its messages, its dead letters ({0}{1}) and its groups",
                     arguments.name, DLQ_SUFFIX),
         arguments.yes);

@@ -3,6 +3,7 @@
 #include <CLI/CLI.hpp>
 #include <limits>
 #include <locale>
+#include <type_traits>
 #include <utility>
 
 namespace mortar::cmdline {
@@ -50,6 +51,13 @@ class HelpLayout final : public CLI::Formatter {
         return text + CLI::detail::find_and_replace(description, "\n", new_line) + "\n";
     }
 };
+
+// CLI11 would read 010 as octal, and refuse 08.
+std::string without_leading_zeros(std::string text) {
+    while (text.size() > 1 && text[0] == '0' && text[1] >= '0' && text[1] <= '9')
+        text.erase(0, 1);
+    return text;
+}
 
 ParseError translate(const CLI::ParseError& error) {
     return {error.get_name(), error.what(), error.get_exit_code()};
@@ -149,7 +157,8 @@ Option* Option::one_of(std::initializer_list<int> values) {
 }
 
 Option* Option::one_of(std::initializer_list<const char*> values) {
-    option_->check(CLI::IsMember(values));
+    option_->transform(
+        CLI::IsMember(std::vector<std::string>(values.begin(), values.end()), CLI::ignore_case));
     return this;
 }
 
@@ -199,12 +208,15 @@ App* App::add_subcommand(const std::string& name, const std::string& description
 
 template <typename T>
 Option* App::add_option(const std::string& name, T& value, const std::string& description) {
-    return wrap(app_->add_option(name, value, description));
+    CLI::Option* option = app_->add_option(name, value, description);
+    if constexpr (std::is_integral_v<T>) option->transform(without_leading_zeros);
+    return wrap(option);
 }
 
 Option* App::add_option_function(const std::string& name, const std::function<void(int)>& take,
                                  const std::string& description) {
-    return wrap(app_->add_option_function<int>(name, take, description));
+    return wrap(
+        app_->add_option_function<int>(name, take, description)->transform(without_leading_zeros));
 }
 
 Option* App::add_text_option_function(const std::string& name,

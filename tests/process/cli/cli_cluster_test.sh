@@ -69,7 +69,31 @@ grep -qaF $'\e[1m' "$work/screen" && fail "top is bold although NO_COLOR is set"
 mq top >"$work/answer" 2>&1 </dev/null
 [ $? -eq 2 ] && grep -q -- "--once prints one table" "$work/answer" || fail "top without a terminal does not say what to do"
 
+# A reader without a group gets every message once, across the failover.
+by_addr() { "$bin/mortarmq" --addr "$addr" --connect-timeout 60 "$@"; }
+has_read() { [ "$(wc -l <"$work/read")" -ge "$1" ]; }
+by_addr consume orders --follow --count 10 --timeout 120 >"$work/read" 2>"$work/read.err" &
+reader_pid=$!
+wait_until 60 has_read 5 || fail "consume --follow prints nothing"
+
 find_leader || exit 3
 cluster kill "$leader" >/dev/null
 expect_groups $((leader % 3 + 1)) $(((leader + 1) % 3 + 1))
+
+# Either list is enough while one of its nodes is down.
+admins=$(admin_of "$leader"),$(admin_of $((leader % 3 + 1)))
+[ "$("$bin/mortarmq" --admin "$admins" --connect-timeout 60 groups list)" = "billing	orders	2	empty" ] || fail "--admin with a list"
+[ "$(by_addr groups list)" = "billing	orders	2	empty" ] || fail "groups list with --addr alone"
+by_addr leader get | grep -qE '^[123-]	' || fail "leader get with --addr alone"
+[ "$(admin=$(admin_of "$leader") mq groups list)" = "billing	orders	2	empty" ] || fail "groups list while the --admin node is down"
+seq 6 10 | by_addr produce orders 2>/dev/null || fail "produce after the failover"
+wait $reader_pid && seq 10 | cmp -s - "$work/read" || fail "consume --follow across a failover: $(cat "$work/read" "$work/read.err")"
+
+# Without a majority, the CLI says in words what it waits for.
+cluster kill $((leader % 3 + 1)) >/dev/null
+explains_wait() {
+    "$bin/mortarmq" --addr "$addr" --connect-timeout 2s topics describe orders >"$work/answer" 2>&1
+    [ $? -eq 3 ] && grep -q "no leader is reachable" "$work/answer" && grep -q "timed out without reaching a leader" "$work/answer"
+}
+wait_until 60 explains_wait || fail "the wait for a leader is not explained: $(cat "$work/answer")"
 exit $status

@@ -83,13 +83,13 @@ sort -n -u "$work/before" "$work/out" | cmp -s - "$work/many" ||
     fail "a killed consumer lost messages: $(sort -n -u "$work/before" "$work/out" | wc -l) of 500 were printed"
 
 # Hopeless before the first connection.
-refused zzz --addr zzz topics create t
+refused zzz --addr 127.0.0.1:zzz topics create t
 refused 99999 --addr 127.0.0.1:99999 consume full --group g
-refused nowhere --addr 127.0.0.1:1,nowhere topics create t
+refused "no where" --addr "127.0.0.1:1,no where" topics create t
 timeout 60 "$bin/mortarmq" --addr , topics create t >"$work/out" 2>"$work/err"
 [ $? -eq 2 ] && grep -q -- "--addr names no address" "$work/err" || fail "an empty list of addresses is accepted"
-refused nowhere --admin nowhere topics list
-refused nowhere --admin nowhere leader get
+refused "no where" --admin "no where" topics list
+refused "no where" --admin "no where" leader get
 refused "mortarmq leader knows: get" leader set
 refused "mortarmq broker knows: status" broker stop
 refused "takes no 'now'" leader get now
@@ -100,7 +100,7 @@ refused "cannot read" produce full "$work/no-such-file"
 grep -q "published 0" "$work/err" && fail "a missing file gets a summary"
 refused "takes no value" --api-version=x
 refused "takes no value" --api-version=99999999999999999999
-refused "unknown command 'topic'" topic
+refused "unknown command 'topix'" topix
 grep -q "topics, groups, produce, consume" "$work/err" || fail "an unknown command does not list the known ones"
 refused "unknown command 'lsit'" topics lsit
 grep -q "create, alter, purge, delete, list" "$work/err" || fail "an unknown topics command does not list the known ones"
@@ -242,9 +242,9 @@ code=$?
 [ $code -eq 2 ] || fail "topics list > /dev/full ends with $code"
 in_terminal() { TERM=xterm script -qec "$bin/mortarmq --addr $addr --admin $admin topics list" /dev/null </dev/null >"$work/out" 2>&1; }
 NO_COLOR=1 in_terminal
-grep -q "^name	partitions	state	created_epoch" "$work/out" || fail "topics list has no headings on a terminal"
+grep -q "^name  *partitions  state   created_epoch" "$work/out" || fail "topics list has no headings on a terminal"
 NO_COLOR='' in_terminal
-grep -qF $'\e[1mname	partitions' "$work/out" || fail "headings are not bold on a terminal"
+grep -qF $'\e[1mname  ' "$work/out" || fail "headings are not bold on a terminal"
 
 # One node: it leads, and is its own quorum.
 attempt --admin "$admin" leader get

@@ -80,9 +80,12 @@ expect() {
     done
 }
 expect "mortarmq gr" "groups "
-expect "mortarmq topics " "alter create delete list purge "
-expect "mortarmq --json groups " "delete describe list "
+expect "mortarmq topics " "alter create delete describe list purge "
+expect "mortarmq --json groups " "delete describe list seek "
 expect "mortarmq groups describe " "billing "
+expect "mortarmq group seek " "billing "
+expect "mortarmq groups seek billing --to " "earliest latest "
+MORTARMQ_ADMIN='' expect "mortarmq --addr $addr groups describe " "billing "
 expect "mortarmq consume orders --group " "billing "
 expect "mortarmq consume orders --group b --from " "earliest latest "
 expect "mortarmq consume --fr" "--from "

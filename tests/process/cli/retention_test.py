@@ -86,7 +86,7 @@ def arguments(broker):
         ("--max-age", "999999999999999d", "too large"),
         ("--max-size", "5x", "not a size"),
         ("--max-size", "-1", "not a size"),
-        ("--max-size", "1.5GiB", "not a size"),
+        ("--max-size", "1.5.1GiB", "not a size"),
         ("--max-size", "16777216TiB", "too large"),
         ("--max-size", "99999999999999999999B", "too large"),
     ]:
@@ -166,7 +166,7 @@ def held(broker):
     removed = topic(broker)["removed"]
     expect(topic(broker)["retention"]["held_by"], None)
     restart(broker)
-    expect(run(broker, "groups list --wide"), f"slow\tt\t{COUNT - removed}\tempty\t0\t{removed - 1}\n")
+    expect(run(broker, "groups list --wide"), f"slow\tt\t{COUNT - removed}\tempty\t0\t{removed - 1}\t{COUNT - removed}\n")
     run(broker, "groups describe slow", says=f"{removed - 1} messages expired")
     group = broker.get("/stats?group=slow")["groups"][0]
     expect(group["acknowledged"] + group["expired"] + group["not_yet_settled"], COUNT)
@@ -272,7 +272,7 @@ def older_broker(broker):
         broker.admin = f"127.0.0.1:{server.server_port}"
         expect(run(broker, "topics list --wide"), "t\t1\tactive\t1\t-\t-\t-\t-\n")
         expect(topic(broker)["retention"], None)
-        expect(run(broker, "groups list --wide"), "g\tt\t0\tempty\t0\t-\n")
+        expect(run(broker, "groups list --wide"), "g\tt\t0\tempty\t0\t-\t-\n")
         expect(run(broker, "groups describe g"), "")
         expect(run(broker, "broker status --wide"), "0\t1\t0\t0.1.0\t-\t-\t-\t-\n")
         server.shutdown()

@@ -1,0 +1,82 @@
+// The options and help of `leader`, `broker`, `cluster` and `top`.
+#include "tools/cli/arguments.h"
+
+namespace mortar::cli {
+namespace {
+
+// A command with a single subcommand, which is returned. Both show the same examples.
+cmdline::App& add_pair(cmdline::App& app, const char* name, const char* description,
+                       const char* sub_name, const char* sub_description, const char* examples) {
+    cmdline::App& parent = *app.add_subcommand(name, description);
+    parent.require_subcommand(1, 1);
+    cmdline::App& command = *parent.add_subcommand(sub_name, sub_description);
+    set_examples(parent, examples);
+    set_examples(command, examples);
+    return command;
+}
+
+void add_leader(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& get = add_pair(
+        app, "leader", "query the cluster's leadership", "get", "show the current leader",
+        "  mortarmq leader get                      leader_id is - during an election\n"
+        "  mortarmq --admin host:7190 leader get    as that node sees it\n"
+        "\nColumns: leader_id, leader_epoch, quorum_state (0 healthy, 1 a follower is down or "
+        "lagging,\n2 read-only).\n");
+    on_parsed(get, invocation, Access::QUERY, leader_get);
+}
+
+void add_broker(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& command =
+        add_pair(app, "broker", "query a node", "status", "show the status of a node",
+                 "  mortarmq broker status\n"
+                 "  mortarmq --admin host:7190 broker status --json\n"
+                 "\nColumns: node_id, uptime_s, connections, version. Of several addresses, the "
+                 "first that responds is shown.\n");
+    BrokerStatus& status = bind_command(command, invocation, Access::QUERY, broker_status);
+    command.add_flag("--wide", status.wide,
+                     "add the columns format, free, total and disk (ok, full or failing)");
+}
+
+void add_cluster(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& upgrade =
+        add_pair(app, "cluster", "manage the whole cluster", "upgrade",
+                 "raise the storage format; this ends rollback to release 0.1.0",
+                 "  mortarmq cluster upgrade\n"
+                 "\nRetention, purge, headers and moving a group need storage format 2. Every node "
+                 "must be up and run this\n"
+                 "release. The upgrade cannot be undone: release 0.1.0 cannot read the data "
+                 "afterwards. Running it again\nchanges nothing.\n"
+                 "\nColumns: result (upgraded), format.\n");
+    on_parsed(upgrade, invocation, Access::DESTRUCTIVE, cluster_upgrade);
+}
+
+void add_top(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& command =
+        *app.add_subcommand("top", "monitor the rates and lag of topics and groups");
+    Top& arguments = bind_command(command, invocation, Access::QUERY, top);
+    add_duration(command, "--interval", arguments.interval, milliseconds(100), ONE_HOUR,
+                 "refresh interval");
+    command.add_flag("--once", arguments.once,
+                     "measure one interval, print the table and exit; implied by --json");
+    command.add_flag("--all", arguments.all, "include the dead-letter topics (NAME.dlq)");
+    set_examples(command,
+                 "  mortarmq top                   run until Ctrl-C\n"
+                 "  mortarmq top --once --interval 10s\n"
+                 "\nColumns: topic, group, published_per_s, acknowledged_per_s, lag, state. There "
+                 "is one line for each\n"
+                 "group, with the largest lag first. A terminal shows total_lag, as `groups list` "
+                 "does. state is the\n"
+                 "group's state, or stalled if it has messages and credit but nothing was "
+                 "delivered for 10 s.\n");
+}
+
+}  // namespace
+
+void add_cluster_commands(cmdline::App& app, Invocation& invocation) {
+    add_leader(app, invocation);
+    add_broker(app, invocation);
+    add_cluster(app, invocation);
+    add_top(app, invocation);
+}
+
+}  // namespace mortar::cli

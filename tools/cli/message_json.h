@@ -1,0 +1,24 @@
+// A message as one line of JSON: what `consume --json` writes and `produce --from-json` reads.
+// Bytes that are not UTF-8 are also given in hex, as key_hex or value_hex.
+// Errors: INVALID_ARGUMENT names the member and the cause.
+#pragma once
+
+#include <nlohmann/json.hpp>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/client/consumer.h"
+#include "core/client/producer.h"
+
+namespace mortar::cli {
+
+// An attempt of 0, for a message that was read without a group, is null.
+std::string message_as_json(const std::string& topic, const client::Message& message);
+nlohmann::ordered_json headers_json(const std::vector<wire::Header>& headers);
+// Null for 0, which is what a 0.1.0 broker gives.
+nlohmann::ordered_json timestamp_json(std::uint64_t unix_ms);
+
+Result<client::Outgoing> message_from_json(std::string_view line);
+
+}  // namespace mortar::cli

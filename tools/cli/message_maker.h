@@ -1,0 +1,50 @@
+// Turns the lines or files that `produce` reads into messages, and counts those that the user may not have meant.
+// Errors: INVALID_ARGUMENT or INVALID_HEADERS, naming the option or the cause.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/client/producer.h"
+#include "tools/cli/cli.h"
+#include "tools/cli/line_reader.h"
+
+namespace mortar::cli {
+
+class MessageMaker {
+  public:
+    // Borrows the arguments.
+    static Result<MessageMaker> create(const Produce& arguments);
+
+    LineReader::Mode reader_mode() const;
+    std::size_t line_bytes_max() const;
+
+    // Nothing for a line that is skipped.
+    Result<std::optional<client::Outgoing>> make(std::string line, std::uint64_t number);
+
+    std::uint64_t keyless_count() const { return keyless_.count; }
+    std::uint64_t empty_count() const { return empty_.count; }
+    void print_notes() const;
+
+  private:
+    struct Tally {
+        std::uint64_t count = 0;
+        std::uint64_t first_line = 0;
+        void add(std::uint64_t line) {
+            if (count++ == 0) first_line = line;
+        }
+    };
+
+    explicit MessageMaker(const Produce& arguments) : arguments_(&arguments) {}
+    client::Outgoing split(std::string line, std::uint64_t number);
+
+    const Produce* arguments_;
+    std::string separator_;
+    std::vector<wire::Header> headers_;
+    Tally keyless_;
+    Tally empty_;
+    Tally with_return_;
+};
+
+}  // namespace mortar::cli

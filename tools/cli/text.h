@@ -1,0 +1,25 @@
+// Users' bytes as output: nothing in them may act on a terminal or break a line of a table.
+#pragma once
+
+#include <cstddef>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <string_view>
+
+namespace mortar::cli {
+
+bool is_utf8(std::string_view bytes);
+
+// Reversible: control characters, backslashes and invalid UTF-8 become \xHH.
+std::string escaped(std::string_view bytes);
+// For a terminal: keeps backslashes, and also escapes the characters that reorder text.
+std::string displayable(std::string_view bytes);
+// In terminal cells, of what displayable returned.
+std::size_t display_width(std::string_view text);
+
+// One line with its line end. Invalid UTF-8 is replaced.
+std::string json_line(const nlohmann::ordered_json& json);
+// Sets `name`, and also `name_hex` if JSON cannot hold the bytes.
+void put_bytes(nlohmann::ordered_json& object, const std::string& name, std::string_view bytes);
+
+}  // namespace mortar::cli

@@ -6,8 +6,6 @@
 namespace mortar::sim {
 namespace {
 
-// Wall clocks start here: 2026-01-01T00:00:00Z.
-constexpr std::uint64_t WALL_START_UNIX_MS = 1'767'225'600'000;
 // A machine may have been up this long before the run.
 constexpr std::int64_t UPTIME_MAX_MS = std::int64_t{30} * 24 * 3600 * 1000;
 // After a reboot the monotonic clock starts again, with the time that booting took.
@@ -30,7 +28,7 @@ std::uint64_t hash_text(std::string_view text) {
 
 std::uint64_t SimClock::wall_unix_ms() const {
     const MonoTime local = world_.now() + wall_offset_;
-    return WALL_START_UNIX_MS + static_cast<std::uint64_t>(local.ns / 1'000'000);
+    return world_.wall_start_unix_ms() + static_cast<std::uint64_t>(local.ns / 1'000'000);
 }
 
 MonoTime SimClock::from_true(MonoTime time) const {

@@ -49,6 +49,9 @@ class SimWorld {
 
     std::uint64_t seed() const { return seed_; }
     MonoTime now() const { return now_; }
+    // What a wall clock without an offset shows at true time 0.
+    std::uint64_t wall_start_unix_ms() const { return wall_start_unix_ms_; }
+    void set_wall_start_unix_ms(std::uint64_t unix_ms) { wall_start_unix_ms_ = unix_ms; }
     // For consumers outside the nodes: a nemesis, a workload, a checker.
     Rng stream(std::string_view owner, std::string_view name = {}) const;
 
@@ -105,6 +108,7 @@ class SimWorld {
     std::uint64_t seed_;
     StackPool& stacks_;
     MonoTime now_;
+    std::uint64_t wall_start_unix_ms_ = 1'767'225'600'000;  // 2026-01-01T00:00:00Z
     Rng scheduler_rng_;
     std::vector<Event> events_;  // heap by (when, order)
     std::uint64_t next_order_ = 0;

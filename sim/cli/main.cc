@@ -7,11 +7,14 @@
 #include <optional>
 #include <thread>
 
+#include "core/base/quantity.h"
 #include "io-sim/stack_pool.h"
 #include "sim/cli/bench.h"
 #include "sim/cli/list.h"
 #include "sim/cli/run_commands.h"
 #include "sim/cli/say.h"
+#include "sim/handler/handler_scenario.h"
+#include "sim/handler/seed_mark.h"
 #include "sim/run/params.h"
 #include "sim/run/run.h"
 #include "sim/run/seed_file.h"
@@ -19,6 +22,7 @@
 #include "sim/search/freeze.h"
 #include "sim/search/minimize.h"
 #include "sim/search/sweep.h"
+#include "sim/serve/serve.h"
 #include "sim/trace/show.h"
 #include "tools/common/command_line.h"
 
@@ -46,6 +50,9 @@ examples:
   sim --seed 7 --minimize small.seed --for 30s
   sim replay seeds/*.seed                    replay the regression seeds
   sim replay a.seed --minimize small.seed    minimize a seed file
+  sim --seed 7 --handler ./worker --check ./check    test your own message handler
+  sim sweep --seeds 1..100 --handler ./worker --check ./check --save-failures failures --minimize
+  sim serve --seed 7 --nemesis kill --port 0  offer the cluster to real clients; the seed fixes only the fault plan
   sim freeze seeds/a.seed                    record its faults; find a new seed if it misses its rare events
   sim crashpoints                            crash a scripted scenario at every disk operation
   sim crashpoints --nodes 3 --every 20       the same for three brokers, with an election and a catch-up
@@ -54,7 +61,7 @@ examples:
   sim list                                   describe nemeses, workload, parameters, checkers and rare events
 )";
 
-constexpr std::uint64_t SPAN_COUNT_MAX = 1'000'000;
+constexpr std::uint64_t SPAN_S_MAX = 3'600'000'000;
 
 // For scripts that compare runs of different processes and builds.
 int hashes(const RunOptions& options, std::uint64_t first_seed, std::uint64_t last_seed) {
@@ -104,13 +111,62 @@ bool parse_shard(const std::string& text, SweepOptions& options) {
 
 // "90s", "10m", "2h"; 0 when it is none.
 std::uint64_t parse_span_s(const std::string& text) {
-    static constexpr std::pair<char, std::uint64_t> UNITS[] = {{'s', 1}, {'m', 60}, {'h', 3600}};
-    for (const auto& [unit, seconds] : UNITS) {
-        if (!text.ends_with(unit)) continue;
-        const auto count = parse_number(std::string_view(text).substr(0, text.size() - 1));
-        return count && *count <= SPAN_COUNT_MAX ? *count * seconds : 0;
-    }
-    return 0;
+    const Result<std::uint64_t> ms = parse_duration_ms(text);
+    return ms.ok() && *ms % 1000 == 0 && *ms / 1000 <= SPAN_S_MAX ? *ms / 1000 : 0;
+}
+
+// A duration from 1 ms to an hour.
+cmdline::Option* add_duration(cmdline::App& to, const std::string& name,
+                              const std::function<void(Duration)>& take,
+                              const std::string& description) {
+    const auto parse = [name, take](const std::string& text) {
+        const Result<std::uint64_t> ms = parse_duration_ms(text);
+        if (!ms.ok()) throw cmdline::validation_error(name, ms.error().detail);
+        if (*ms == 0 || *ms > 3'600'000)
+            throw cmdline::validation_error(name, "must be from 1ms to 1h");
+        take(milliseconds(static_cast<std::int64_t>(*ms)));
+    };
+    return to.add_text_option_function(name, parse, description);
+}
+
+cmdline::Option* add_handler_options(cmdline::App& to, HandlerOptions& options) {
+    const auto not_empty = [](const std::string& text) { return text.empty() ? "is empty" : ""; };
+    cmdline::Option* handler =
+        to.add_option("--handler", options.handler_command,
+                      "shell command that reads each message as a JSON line and prints ack, retry, "
+                      "reject or step; it replaces the built-in workload")
+            ->check(not_empty);
+    to.add_option("--check", options.check_command,
+                  "shell command that judges what the handler left in $MORTARMQ_SIM_STATE; exit "
+                  "status 0 passes")
+        ->check(not_empty)
+        ->needs(handler);
+    to.add_option(
+          "--messages", options.messages_file,
+          "JSON lines with key, value and headers for the handler (default: 20 numbered messages)")
+        ->check(not_empty)
+        ->needs(handler);
+    add_duration(
+        to, "--handler-timeout",
+        [&options](Duration timeout) {
+            options.timeout = std::chrono::milliseconds(timeout.to_ms());
+        },
+        "real time allowed for each response, and for the check (default: 10s)")
+        ->needs(handler);
+    return handler;
+}
+
+void add_serve_options(cmdline::App& to, ServeOptions& options) {
+    to.add_option("--port", options.first_port,
+                  "the first of three consecutive ports on 127.0.0.1; 0 takes free ports")
+        ->range(0, 65'533)
+        ->capture_default_str();
+    add_duration(
+        to, "--faults-for", [&options](Duration duration) { options.faults_duration = duration; },
+        "inject faults for this long, then serve without them (default: 1m)");
+    add_duration(
+        to, "--for", [&options](Duration duration) { options.duration = duration; },
+        "end after this long, if no SIGINT or SIGTERM comes first (default and limit: 1h)");
 }
 
 Result<void> parse_pins(const std::vector<std::string>& texts, RunOptions& options) {
@@ -166,6 +222,14 @@ int main_with(int argc, char** argv) {
         to.add_option("--html", files.page, "write a page that shows the run to this file");
     };
     add_files(app);
+    HandlerOptions handler;
+    const auto add_single_run_handler = [&handler](cmdline::App& to) {
+        cmdline::Option* command = add_handler_options(to, handler);
+        to.add_flag("--keep-state", handler.keeps_state,
+                    "keep the handler's state directory and print its path")
+            ->needs(command);
+    };
+    add_single_run_handler(app);
     bool lists = false;
     app.add_flag("--list", lists, "the same as sim list");
 
@@ -205,10 +269,12 @@ int main_with(int argc, char** argv) {
                           "record finished seeds in this file, and resume from it");
     sweep_app->add_option("--save-failures", sweeping.save_failures,
                           "write a .seed file for each kind of failure to this directory");
-    sweep_app
-        ->add_option("--stop-after", sweeping.stop_after_failures,
-                     "stop after this many failures; 0 = never")
-        ->check(check_number);
+    const cmdline::Option* stop_after =
+        sweep_app
+            ->add_option(
+                "--stop-after", sweeping.stop_after_failures,
+                "stop after this many failures (default: 10, or 1 with --handler); 0 = never")
+            ->check(check_number);
     sweep_app
         ->add_option("--twice-every", sweeping.check_twice_every,
                      "run every n-th seed twice; 0 = never")
@@ -227,6 +293,22 @@ int main_with(int argc, char** argv) {
     sweep_app->add_option("--nemesis", run.nemesis, "as for one run");
     sweep_app->add_option("--set", pins, "as for one run");
     add_nodes(*sweep_app);
+    add_handler_options(*sweep_app, handler);
+
+    ServeOptions serving;
+    cmdline::App* serve_app = app.add_subcommand(
+        "serve", "offer the simulated cluster to real clients on loopback ports, in real time");
+    serve_app->add_option("--seed", seed, "fixes only the fault plan, not the whole run")
+        ->check(check_number);
+    serve_app->add_option("--nemesis", run.nemesis, "as for one run");
+    serve_app->add_option("--set", pins, "as for one run");
+    add_nodes(*serve_app);
+    add_serve_options(*serve_app, serving);
+    serve_app->add_option("--html", files.page,
+                          "write the page of the run to this file (default: serve.html)");
+    serve_app->add_option("--trace", files.trace, "write each event as a JSON line to this file");
+    serve_app->add_flag("--verbose", shown.is_verbose, "as for one run");
+    serve_app->add_flag("--log", run.log, "as for one run");
 
     CrashpointOptions crash;
     cmdline::App* crash_app =
@@ -260,6 +342,7 @@ int main_with(int argc, char** argv) {
     cmdline::App* replay_app = app.add_subcommand("replay", "run frozen .seed files, each twice");
     replay_app->add_option("files", paths, ".seed files")->required();
     add_files(*replay_app);
+    add_single_run_handler(*replay_app);
     replay_app->add_flag("--verbose", shown.is_verbose, "print the full report of each run");
     bool replay_expects_rare = false;
     replay_app->add_flag("--expect-rare", replay_expects_rare,
@@ -314,20 +397,38 @@ int main_with(int argc, char** argv) {
                    run.pins["nodes"]);
         return EXIT_ARGUMENTS;
     }
+    if (!handler.handler_command.empty()) {
+        if (const cmdline::App* given = app.given_subcommand();
+            given != nullptr && given != sweep_app && given != replay_app) {
+            fmt::print(stderr, "sim: --handler does not apply to {}\n", given->get_name());
+            return EXIT_ARGUMENTS;
+        }
+        Result<std::shared_ptr<const Scenario>> scenario = make_handler_scenario(handler);
+        if (!scenario.ok()) {
+            fmt::print(stderr, "sim: {}\n", scenario.error().detail);
+            return EXIT_ARGUMENTS;
+        }
+        run.scenario = std::move(*scenario);
+        if (stop_after->count() == 0) sweeping.stop_after_failures = 1;
+    }
+    if (*serve_app) {
+        if (files.page.empty()) files.page = "serve.html";
+        return serve(run, serving, shown);
+    }
     if (*bench_app) return bench(measured);
     if (*list_app || lists) return list(section);
     MinimizeLimits limits;
     limits.time = std::chrono::seconds(parse_span_s(minimize_for));
     limits.jobs = sweeping.jobs;
     if (*replay_app && !smaller_path.empty()) {
-        const Result<SeedFile> file = read_seed_file(paths.front());
+        const Result<SeedFile> file = read_seed_file_for(paths.front(), run.scenario);
         if (file.ok() && paths.size() == 1)
             return minimize_to_file(file->options, limits, smaller_path, argv[0]);
         fmt::print(stderr, "sim: {}\n",
                    file.ok() ? "--minimize takes one .seed file" : file.error().detail);
         return EXIT_ARGUMENTS;
     }
-    if (*replay_app) return replay(paths, replay_expects_rare, shown);
+    if (*replay_app) return replay(paths, run, replay_expects_rare, shown);
     if (*freeze_app) return freeze_files(paths, freeze_tries);
     if (*crash_app) return crashpoints(crash);
     if (*hashes_app) {
@@ -364,7 +465,7 @@ int main_with(int argc, char** argv) {
         }
         const SweepVerdict verdict = sweep(sweeping);
         if (minimizes_failures && !sweeping.save_failures.empty() && !verdict.was_interrupted)
-            minimize_folder(sweeping.save_failures, limits, argv[0]);
+            minimize_folder(sweeping.save_failures, limits, argv[0], run.scenario);
         return verdict.exit_code;
     }
     if (minimizing->count() != 0) {

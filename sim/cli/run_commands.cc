@@ -10,7 +10,9 @@
 #include "io-sim/stack_pool.h"
 #include "sim/cli/report_text.h"
 #include "sim/cli/say.h"
+#include "sim/handler/seed_mark.h"
 #include "sim/run/params.h"
+#include "sim/run/scenario.h"
 #include "sim/run/seed_file.h"
 
 namespace mortar::sim {
@@ -42,6 +44,27 @@ bool can_be_explained(const RunReport& report) {
     return report.exit_code == EXIT_VIOLATION && report.steps <= EXPLAINED_STEPS_MAX;
 }
 
+// The clients of a scenario explain their own violations.
+RunReport run_explained(const RunOptions& options, const std::string& repeat, StackPool& stacks,
+                        Trace& trace) {
+    RunReport report = run_recorded(options, repeat, stacks, trace);
+    if (!report.client_history.empty()) trace.head.because.clear();
+    for (const auto& [at, text] : report.client_history)
+        trace.head.because.push_back({(at - MonoTime{}).to_us(), text});
+    return report;
+}
+
+void report_non_determinism(const RunOptions& options, RunReport& report,
+                            std::uint64_t second_hash) {
+    std::string seen = fmt::format("the second run gave {:016x}", second_hash);
+    if (options.scenario != nullptr)
+        seen +=
+            "; the handler or the check may depend on time, randomness or state outside "
+            "$MORTARMQ_SIM_STATE";
+    report.exit_code = EXIT_NON_DETERMINISM;
+    report.violations.push_back({16, "one seed gives one trace hash", seen, {}});
+}
+
 // Prints what the file is about. False if the run missed one of its rare events.
 bool describe_seed(const SeedFile& file, const RunReport& report) {
     if (!file.story.empty()) say("    when this seed was saved:\n");
@@ -68,21 +91,15 @@ int run_once(const RunOptions& options, bool twice, const ReportOptions& shown) 
     const ReportClock::time_point start = ReportClock::now();
     Trace trace;
     RunReport report =
-        files.any() ? run_recorded(options, reproduce_line(shown.program, options), stacks, trace)
+        files.any() ? run_explained(options, reproduce_line(shown.program, options), stacks, trace)
                     : run_seed(options, stacks);
     const double real_seconds = real_seconds_since(start);
     const bool is_to_explain = !files.any() && can_be_explained(report);
     if (twice || is_to_explain) {
         const RunReport again =
-            is_to_explain ? run_recorded(options, {}, stacks, trace) : run_seed(options, stacks);
-        if (again.trace_hash != report.trace_hash) {
-            report.exit_code = EXIT_NON_DETERMINISM;
-            report.violations.push_back(
-                {16,
-                 "one seed gives one trace hash",
-                 fmt::format("the second run gave {:016x}", again.trace_hash),
-                 {}});
-        }
+            is_to_explain ? run_explained(options, {}, stacks, trace) : run_seed(options, stacks);
+        if (again.trace_hash != report.trace_hash)
+            report_non_determinism(options, report, again.trace_hash);
     }
     const Result<void> written = write_files(trace, files);
     if (!written.ok()) {
@@ -94,7 +111,8 @@ int run_once(const RunOptions& options, bool twice, const ReportOptions& shown) 
     return report.exit_code;
 }
 
-int replay(const std::vector<std::string>& paths, bool expects_rare, const ReportOptions& shown) {
+int replay(const std::vector<std::string>& paths, const RunOptions& common, bool expects_rare,
+           const ReportOptions& shown) {
     const ShowFiles& files = shown.files;
     if (files.any() && paths.size() != 1) {
         fmt::print(stderr, "sim: --trace and --html take one .seed file\n");
@@ -103,8 +121,9 @@ int replay(const std::vector<std::string>& paths, bool expects_rare, const Repor
     HeapStackPool stacks;
     int worst = EXIT_CLEAN;
     bool has_decayed = false;
+    const std::string arguments = common.scenario == nullptr ? "" : common.scenario->arguments();
     for (const std::string& path : paths) {
-        const Result<SeedFile> file = read_seed_file(path);
+        const Result<SeedFile> file = read_seed_file_for(path, common.scenario);
         if (!file.ok()) {
             fmt::print(stderr, "sim: {}\n", file.error().detail);
             return EXIT_ARGUMENTS;
@@ -115,14 +134,16 @@ int replay(const std::vector<std::string>& paths, bool expects_rare, const Repor
         Trace trace;
         const RunReport again =
             files.any() || can_be_explained(report)
-                ? run_recorded(file->options, shown.program + " replay " + path, stacks, trace)
+                ? run_explained(file->options, shown.program + " replay " + path + arguments,
+                                stacks, trace)
                 : run_seed(file->options, stacks);
         const Result<void> written = write_files(trace, files);
         if (!written.ok()) {
             fmt::print(stderr, "sim: {}\n", written.error().detail);
             return EXIT_ARGUMENTS;
         }
-        if (again.trace_hash != report.trace_hash) report.exit_code = EXIT_NON_DETERMINISM;
+        if (again.trace_hash != report.trace_hash)
+            report_non_determinism(file->options, report, again.trace_hash);
         say("{} {:016x} exit {}\n", path, report.trace_hash, report.exit_code);
         const bool reaches_all = files.trace == "-" || describe_seed(*file, report);
         if (report.exit_code != EXIT_CLEAN || shown.is_verbose) {

@@ -18,6 +18,8 @@ struct ReportOptions {
 int run_once(const RunOptions& options, bool twice, const ReportOptions& shown);
 
 // expects_rare: a file whose run misses one of its rare events fails with EXIT_VACUOUS.
-int replay(const std::vector<std::string>& paths, bool expects_rare, const ReportOptions& shown);
+// common: its scenario applies to every file.
+int replay(const std::vector<std::string>& paths, const RunOptions& common, bool expects_rare,
+           const ReportOptions& shown);
 
 }  // namespace mortar::sim

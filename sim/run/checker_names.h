@@ -13,6 +13,13 @@ struct CheckerInfo {
     const char* invariant;
 };
 
+// Those that judge the user's programs, and not the broker.
+inline constexpr int HANDLER_PROTOCOL_CHECKER = 100;
+inline constexpr int USER_CHECK_CHECKER = 101;
+inline bool is_user_checker(int number) {
+    return number == HANDLER_PROTOCOL_CHECKER || number == USER_CHECK_CHECKER;
+}
+
 // By number.
 const std::vector<CheckerInfo>& checker_list();
 // Number 0 stands for a run that crashed or did not end.

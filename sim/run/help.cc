@@ -116,6 +116,12 @@ const std::vector<CheckerInfo>& checker_list() {
         {30, "safe-retention",
          "retention removes only what the policy names and every group has settled, after its "
          "commit"},
+        {31, "message-properties", "a message keeps its headers and its timestamp"},
+        {32, "true-queries", "queries show the committed log, with all that clients had been told"},
+        {33, "durable-seek", "a group continues at the position of its SEEK, across failovers"},
+        {HANDLER_PROTOCOL_CHECKER, "handler-protocol",
+         "with --handler: the command responds to each message, correctly and in time"},
+        {USER_CHECK_CHECKER, "user-check", "with --check: the command exits with status 0"},
     };
     return CHECKERS;
 }
@@ -132,7 +138,7 @@ std::string checker_label(int number) {
 
 std::string reproduce_line(const std::string& program, const RunOptions& options) {
     const std::string scenario = options.scenario == nullptr ? "" : options.scenario->arguments();
-    if (!options.script.empty() && !options.seed_file.empty())
+    if (!options.seed_file.empty() && (!options.script.empty() || !scenario.empty()))
         return fmt::format("{} replay {}{}", program, options.seed_file, scenario);
     std::string line =
         fmt::format("{} --seed {} --nemesis {}", program, options.seed, options.nemesis);

@@ -7,6 +7,7 @@
 
 #include "io-sim/stack_pool.h"
 #include "sim/cli/say.h"
+#include "sim/handler/seed_mark.h"
 #include "sim/search/sweep_result.h"
 
 namespace mortar::sim {
@@ -48,7 +49,7 @@ int freeze_files(const std::vector<std::string>& paths, std::uint64_t tries) {
         worst = worst == EXIT_VIOLATION ? worst : exit_code;
     };
     for (const std::string& path : paths) {
-        const Result<SeedFile> file = read_seed_file(path);
+        const Result<SeedFile> file = read_seed_file_for(path, nullptr);
         if (!file.ok()) {
             fail(EXIT_ARGUMENTS, file.error().detail);
             continue;

@@ -10,7 +10,9 @@
 #include <fstream>
 
 #include "sim/cli/say.h"
+#include "sim/handler/seed_mark.h"
 #include "sim/run/checker_names.h"
+#include "sim/run/scenario.h"
 #include "sim/search/run_pool.h"
 #include "sim/search/shrink.h"
 
@@ -21,6 +23,8 @@ using Clock = std::chrono::steady_clock;
 
 constexpr std::chrono::milliseconds TELL_EVERY{200};
 constexpr std::uint64_t IDLE_TRIES_AN_EVENT = 50;
+// Each try starts the user's programs, and there is little to take away.
+constexpr std::uint64_t HANDLER_IDLE_TRIES_MAX = 60;
 
 volatile std::sig_atomic_t g_is_interrupted = 0;
 
@@ -53,7 +57,12 @@ std::uint64_t price(const RunPool::Ended& run) {
     constexpr std::uint64_t FAULT = 20;
     constexpr std::uint64_t CLIENT = 10;
     constexpr std::uint64_t ODD_PARAMETER = 4;
-    return run.report.events + run.report.steps / STEPS_AN_EVENT +
+    // Whoever debugs a handler reads about its responses, and hardly about the brokers.
+    constexpr std::uint64_t HANDLER_RESPONSE = 100;
+    const auto responses = run.report.checks.find(HANDLER_PROTOCOL_CHECKER);
+    const std::uint64_t of_handler =
+        responses == run.report.checks.end() ? 0 : responses->second * HANDLER_RESPONSE;
+    return of_handler + run.report.events + run.report.steps / STEPS_AN_EVENT +
            run.options.script.size() * FAULT + client_count(run.options) * CLIENT +
            odd_parameters(run.options) * ODD_PARAMETER;
 }
@@ -140,7 +149,7 @@ class Search {
     void shrink() {
         std::uint64_t idle_tries = 0;
         while (Clock::now() < end_ && g_is_interrupted == 0 && !has_tried_enough() &&
-               idle_tries < limits_.idle_tries_max + best_.report.events * IDLE_TRIES_AN_EVENT) {
+               idle_tries < idle_tries_max()) {
             while (pool_.has_idle()) {
                 pool_.give(shrinker_.propose(best_.options, best_.report.violations.front().time,
                                              best_.report.steps));
@@ -153,12 +162,22 @@ class Search {
                 ++idle_tries;
                 if (!breaks_the_same(tried.report, best_.report) || price(tried) >= price(best_))
                     continue;
-                idle_tries = 0;
+                if (is_progress(tried)) idle_tries = 0;
                 best_ = std::move(tried);
             }
             show_progress();
         }
         if (is_told_) fmt::print(stderr, "\r\033[K");
+    }
+
+    // Other seeds keep saving a few events, which is not worth more starts of the user's programs.
+    bool is_progress(const RunPool::Ended& cheaper) const {
+        return options_.scenario == nullptr || price(cheaper) * 10 <= price(best_) * 9;
+    }
+
+    std::uint64_t idle_tries_max() const {
+        if (options_.scenario != nullptr) return HANDLER_IDLE_TRIES_MAX;
+        return limits_.idle_tries_max + best_.report.events * IDLE_TRIES_AN_EVENT;
     }
 
     bool has_tried_enough() const {
@@ -199,9 +218,13 @@ Minimized minimize(const RunOptions& options, const MinimizeLimits& limits) {
     Minimized minimized = Search(options, limits).run();
     minimized.real_seconds = std::chrono::duration<double>(Clock::now() - start).count();
     if (minimized.exit_code != EXIT_VIOLATION) return minimized;
-    minimized.file.story = fmt::format("{}: {}\nminimised from {}\n{}", minimized.violation.promise,
-                                       minimized.violation.seen, reproduce_line("sim", options),
-                                       describe_removed(minimized));
+    RunOptions without_commands = options;
+    without_commands.scenario = nullptr;
+    minimized.file.story =
+        marked_story(fmt::format("{}: {}\nminimised from {}\n{}", minimized.violation.promise,
+                                 minimized.violation.seen, reproduce_line("sim", without_commands),
+                                 describe_removed(minimized)),
+                     options);
     return minimized;
 }
 
@@ -255,12 +278,13 @@ int minimize_to_file(const RunOptions& options, const MinimizeLimits& limits,
         fmt::print(stderr, "sim: cannot write {}; it would hold:\n{}", path, text);
         return EXIT_HARNESS;
     }
-    say("repeat: {} replay {}\n", program, path);
+    say("repeat: {} replay {}{}\n", program, path,
+        options.scenario == nullptr ? "" : options.scenario->arguments());
     return EXIT_VIOLATION;
 }
 
 void minimize_folder(const std::string& folder, const MinimizeLimits& limits,
-                     const std::string& program) {
+                     const std::string& program, const std::shared_ptr<const Scenario>& scenario) {
     constexpr std::string_view SMALL = ".min.seed";
     std::error_code failed;
     std::vector<std::string> paths;
@@ -269,8 +293,9 @@ void minimize_folder(const std::string& folder, const MinimizeLimits& limits,
     std::sort(paths.begin(), paths.end());
     for (const std::string& path : paths) {
         if (!path.ends_with(".seed") || path.ends_with(SMALL)) continue;
-        const Result<SeedFile> file = read_seed_file(path);
-        if (!file.ok()) continue;  // somebody else's
+        const Result<SeedFile> file = read_seed_file_for(path, scenario);
+        if (!file.ok() || is_handler_seed(*file) != (scenario != nullptr))
+            continue;  // somebody else's
         const std::string small = path.substr(0, path.rfind('.')) + std::string(SMALL);
         if (std::filesystem::exists(small, failed)) continue;
         say("minimise {}\n", path);

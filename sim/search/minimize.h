@@ -57,6 +57,7 @@ int minimize_to_file(const RunOptions& options, const MinimizeLimits& limits,
 // Each .seed file in this folder, N.seed, gets a small one beside it: N.min.seed. What has one already is left alone. For
 // what a sweep saved: a file a kind of failure. SIGINT and SIGTERM end it after the file in hand.
 void minimize_folder(const std::string& folder, const MinimizeLimits& limits,
-                     const std::string& program);
+                     const std::string& program,
+                     const std::shared_ptr<const Scenario>& scenario = nullptr);
 
 }  // namespace mortar::sim

@@ -23,7 +23,19 @@ struct Choice {
     const char* name;
     std::vector<std::uint64_t> values;
 };
-const std::vector<Choice>& choices() {
+const std::vector<Choice>& choices(const RunOptions& options) {
+    static const std::vector<Choice> OF_HANDLER = {
+        {"nodes", {1}},
+        {"partitions", {1, 2}},
+        {"members", {1, 2}},
+        {"die_per_mille", {0, 500}},
+        {"stall_per_mille", {0, 500}},
+        {"leave_per_mille", {0}},
+        {"graceful_restarts", {0}},
+        {"wall_jumps", {0}},
+        {"even", {1}},
+    };
+    if (options.scenario != nullptr) return OF_HANDLER;
     static const std::vector<Choice> CHOICES = {
         {"nodes", {1}},
         {"topics", {1, 2}},
@@ -125,7 +137,7 @@ void settle_schedule(std::vector<Fault>& faults, MonoTime end) {
 RunOptions take_apart(const RunOptions& options, const std::vector<Fault>& schedule) {
     RunOptions apart = options;
     apart.nemesis = "none";
-    apart.pins = Params(options.seed, options.pins).all();
+    apart.pins = Params(options.seed, options.effective_pins()).all();
     apart.script = schedule;
     return apart;
 }
@@ -140,7 +152,7 @@ std::uint64_t client_count(const RunOptions& taken_apart) {
 
 std::uint64_t odd_parameters(const RunOptions& taken_apart) {
     std::uint64_t odd = 0;
-    for (const Choice& choice : choices())
+    for (const Choice& choice : choices(taken_apart))
         odd += pin_of(taken_apart, choice.name) == choice.values.front() ? 0u : 1u;
     return odd;
 }
@@ -151,6 +163,7 @@ RunOptions Shrinker::propose(const RunOptions& taken_apart, MonoTime failed_at,
                              std::uint64_t steps) {
     RunOptions next = taken_apart;
     std::erase_if(next.script, [failed_at](const Fault& fault) { return fault.at > failed_at; });
+    if (next.scenario != nullptr) return propose_for_handler(std::move(next), failed_at, steps);
     const std::uint64_t part = 1 + rng_.below(1 + steps / SMALL_RUN_STEPS);
     // What takes longer than the run in hand is not wanted.
     next.steps_max = steps == 0 ? 0 : (steps + steps / 8) / part + 1;
@@ -174,16 +187,39 @@ RunOptions Shrinker::propose(const RunOptions& taken_apart, MonoTime failed_at,
     return next;
 }
 
+// The user's check judges only a finished run, so no try is cut short. `bursts_max` is the number of messages.
+RunOptions Shrinker::propose_for_handler(RunOptions next, MonoTime failed_at, std::uint64_t steps) {
+    constexpr std::uint64_t FAULT_PER_MILLE_MAX = 500;
+    next.steps_max = steps * 2;
+    const bool was_cluster = pin_of(next, "nodes") != 1;
+    const std::uint64_t messages = pin_of(next, "bursts_max");
+    if (messages > 1 && !rng_.one_in(3)) {
+        const std::uint64_t fewer = rng_.one_in(3) ? 1 : 1 + rng_.below(messages - 1);
+        next.pins["bursts_max"] = fewer;
+        // As many faults in a run as before.
+        for (const char* name : {"die_per_mille", "stall_per_mille", "leave_per_mille"})
+            next.pins[name] = std::min(pin_of(next, name) * messages / fewer, FAULT_PER_MILLE_MAX);
+    }
+    change_parameters(next);
+    if (rng_.one_in(2)) next.script.clear();
+    if (rng_.one_in(2)) thin_out(next.script);
+    if (rng_.one_in(2)) change_duration(next, failed_at);
+    if (was_cluster && pin_of(next, "nodes") == 1) leave_one_broker(next.script);
+    settle_schedule(next.script, faults_end(next));
+    if (!rng_.one_in(3)) next.seed = rng_.below(SEEDS);
+    return next;
+}
+
 void Shrinker::change_parameters(RunOptions& options) {
     // One of them, a few, half, or nearly all.
     static constexpr std::uint64_t PLAIN_PER_MILLE[] = {0, 100, 500, 950};
     const std::uint64_t plain_per_mille = PLAIN_PER_MILLE[rng_.below(std::size(PLAIN_PER_MILLE))];
-    for (const Choice& choice : choices()) {
+    for (const Choice& choice : choices(options)) {
         const auto pin = options.pins.find(choice.name);
         if (pin != options.pins.end() && rng_.chance_per_mille(plain_per_mille))
             pin->second = choice.values.front();
     }
-    const Choice& choice = choices()[rng_.below(choices().size())];
+    const Choice& choice = choices(options)[rng_.below(choices(options).size())];
     const auto pin = options.pins.find(choice.name);
     if (pin != options.pins.end()) pin->second = choice.values[rng_.below(choice.values.size())];
 }

@@ -29,6 +29,7 @@ class Shrinker {
     RunOptions propose(const RunOptions& taken_apart, MonoTime failed_at, std::uint64_t steps);
 
   private:
+    RunOptions propose_for_handler(RunOptions next, MonoTime failed_at, std::uint64_t steps);
     void change_parameters(RunOptions& options);
     void change_duration(RunOptions& options, MonoTime failed_at);
     void hurry(std::vector<Fault>& faults, MonoTime failed_at, std::int64_t times);

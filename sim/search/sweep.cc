@@ -16,8 +16,11 @@
 #include <vector>
 
 #include "sim/cli/say.h"
+#include "sim/handler/printable.h"
+#include "sim/handler/seed_mark.h"
 #include "sim/observe/rare_events.h"
 #include "sim/run/checker_names.h"
+#include "sim/run/scenario.h"
 #include "sim/run/seed_file.h"
 #include "sim/search/run_pool.h"
 #include "sim/search/sweep_result.h"
@@ -250,7 +253,8 @@ class Sweep {
         std::fflush(stdout);
         if (options_.save_failures.empty()) return;
         const std::string path = fmt::format("{}/{}.seed", options_.save_failures, report.seed);
-        std::ofstream(path) << format_seed_file({first.promise + ": " + first.seen, run});
+        std::ofstream(path) << format_seed_file(
+            {marked_story(first.promise + ": " + first.seen, run), run});
     }
 
     static bool terminal() { return ::isatty(STDOUT_FILENO) != 0; }
@@ -334,7 +338,7 @@ std::string state_head(const RunOptions& run) {
     std::string head = fmt::format("{}1 --nemesis {}", STATE_MARK, run.nemesis);
     for (const auto& [name, value] : run.pins)
         head += fmt::format(" --set {}={}", name, value);
-    return head;
+    return run.scenario == nullptr ? head : head + printable(run.scenario->arguments());
 }
 
 SweepVerdict sweep(const SweepOptions& options) {

@@ -79,7 +79,7 @@ const FailureKind* Tally::add(const RunReport& report) {
     for (const auto& [name, count] : report.rare)
         ++rare_[name];
     if (report.exit_code == EXIT_VACUOUS) ++vacuous_count_;
-    if (report.exit_code == EXIT_CLEAN &&
+    if (report.exit_code == EXIT_CLEAN && run_.scenario == nullptr &&
         is_weak(report.acked_pubs, Params(report.seed, run_.pins).all()))
         ++weak_count_;
     if (report.exit_code == EXIT_CLEAN || report.exit_code == EXIT_VACUOUS) return nullptr;
@@ -127,7 +127,8 @@ std::vector<std::string> Tally::too_gentle() const {
     std::vector<std::string> reasons;
     if (seed_count() == vacuous_count_)
         return {seed_count() == 0 ? "no seed was run" : "all seeds are vacuous"};
-    if (seed_count() < JUDGED_SEEDS_MIN) return reasons;
+    // The thresholds below are those of the built-in workload.
+    if (seed_count() < JUDGED_SEEDS_MIN || run_.scenario != nullptr) return reasons;
     if (percent(vacuous_count_) >
         (has_single_brokers() ? VACUOUS_PERCENT_MAX : CLUSTER_VACUOUS_PERCENT_MAX))
         reasons.push_back(fmt::format("{} vacuous seeds", vacuous_count_));
@@ -161,6 +162,7 @@ std::vector<std::string> Tally::too_gentle() const {
 
 // Of a wide sweep's seeds only some have one broker: too few to expect what these show.
 bool Tally::expects(const RareEvent& event) const {
+    if (run_.scenario != nullptr) return false;
     if (event.name == std::string_view(MIXED_CLUSTER)) {
         const std::vector<std::string> families = expected_families();
         return has_clusters() &&

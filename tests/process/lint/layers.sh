@@ -130,14 +130,15 @@ report "io-sim stands alone" < <(
 report "nemesis drives io-sim only" < <(
     # shellcheck disable=SC2046
     code_of $(files_in nemesis) | grep -E '#[[:space:]]*include[[:space:]]*"(io-real|sim|tools|tests)/')
+# sim/serve connects real clients through the sockets of realsim.
 report "sim does not see the real world" < <(
     # shellcheck disable=SC2046
     code_of $(files_in sim) | grep -E '#[[:space:]]*include[[:space:]]*"(io-real|tools|tests)/' |
-        grep -vE '^sim/cli/main\.cc:.*"tools/common/command_line\.h"')
+        grep -vE '^sim/cli/main\.cc:.*"tools/common/command_line\.h"|^sim/serve/[^:]*:.*"tools/realsim/socket\.h"')
 report "the model of delivery shares no code with the broker" < <(
     # shellcheck disable=SC2046
     code_of $(files_in sim/model) | grep -E '#[[:space:]]*include[[:space:]]*"' | grep -v '"sim/model/')
-# tools/realsim judges real brokers with the simulator's clients and checkers: the one place where the two worlds meet.
+# tools/realsim judges real brokers with the simulator's clients and checkers.
 report "tools do not see the simulator" < <(
     # shellcheck disable=SC2046
     code_of $(files_in tools) | grep -v '^tools/realsim/' | grep -E '#[[:space:]]*include[[:space:]]*"(io-sim|nemesis|sim|tests)/')

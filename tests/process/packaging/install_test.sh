@@ -11,7 +11,7 @@ status=0
 cmake --install "$1" --prefix "$work" --component programs >"$work/log" 2>&1 || { cat "$work/log"; exit 1; }
 
 programs=$(ls "$work/bin")
-for program in mortarmqd mortarmq mortarmq-hash-token mortarmq-dump mortarmq-bench mqtt_pub mqtt_sub mqtt-bridge; do
+for program in mortarmqd mortarmq mortarmq-hash-token mortarmq-dump mortarmq-bench mqtt_pub mqtt_sub mqtt-bridge sim; do
     grep -qx "$program" <<<"$programs" || fail "$program is not installed"
 done
 for program in $programs; do
@@ -31,6 +31,10 @@ for program in $programs; do
 done
 grep -q "mortarmq groups describe \[OPTIONS\] GROUP" <(groff -man -Tascii -P-bcou "$work/share/man/man1/mortarmq.1") ||
     fail "the page of mortarmq does not explain its commands"
+
+(cd "$work" && bin/sim --nodes 1 --nemesis none --handler 'while read -r _; do echo ack; done' --html run.html >log 2>&1) ||
+    fail "the installed sim does not run a handler: $(cat "$work/log")"
+[ -s "$work/run.html" ] || fail "the installed sim writes no page"
 
 shell_file() {
     cmp -s "$work/share/$2" <("$work/bin/mortarmq" completion "$1") || fail "$2 is not what \`mortarmq completion $1\` prints"

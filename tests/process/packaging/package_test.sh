@@ -58,7 +58,7 @@ dpkg-deb --contents "$package" >"$work/log" || fail "dpkg-deb"
 for program in $(sed -n 's|.* \./usr/bin/||p' "$work/log"); do
     grep -Eq "/man[18]/$program\.[18](\.gz)?\$" "$work/log" || fail "the package has no manual page of $program"
 done
-for program in mqtt_pub mqtt_sub mqtt-bridge; do
+for program in mqtt_pub mqtt_sub mqtt-bridge sim; do
     grep -q "/usr/bin/$program\$" "$work/log" || fail "the package has no $program"
 done
 [ "$(id -u)" -eq 0 ] && command -v debootstrap >/dev/null || skip "package built; no root or debootstrap: not installed"
@@ -85,6 +85,8 @@ echo apple | mq_inside produce fruit 2>"$work/out" || fail "produce: $(cat "$wor
 kill "$broker"
 wait "$broker" || fail "the broker ends with $?"
 broker=
+
+inside sim --handler 'while read -r _; do echo ack; done' >"$work/log" 2>&1 || fail "sim --handler"
 
 inside apt-get purge -y mortarmq >"$work/log" 2>&1 || fail "apt-get purge"
 [ ! -e "$root/usr/bin/mortarmqd" ] && [ ! -e "$root/etc/mortarmq" ] || fail "purge leaves something behind"

@@ -3,6 +3,12 @@ add_test(NAME process.sim_arguments COMMAND ${PROCESS_DIR}/sim/sim_arguments_tes
 add_test(NAME process.page COMMAND ${PROCESS_DIR}/sim/page_test.sh $<TARGET_FILE:sim>)
 set_tests_properties(process.page PROPERTIES TIMEOUT 300)
 add_test(NAME process.sweep COMMAND ${PROCESS_DIR}/sim/sweep_test.sh $<TARGET_FILE:sim>)
+add_test(NAME process.sim_handler COMMAND ${PROCESS_DIR}/sim/handler_test.sh $<TARGET_FILE:sim>)
+add_test(NAME process.sim_serve COMMAND ${PROCESS_DIR}/sim/serve_test.sh $<TARGET_FILE:sim> 1 kill,power,partition 6s)
+add_test(NAME process.sim_serve_swarm COMMAND ${PROCESS_DIR}/sim/serve_test.sh $<TARGET_FILE:sim> 8 swarm 30s)
+add_test(NAME process.sim_tutorial COMMAND ${PROCESS_DIR}/sim/tutorial_test.sh $<TARGET_FILE:sim>)
+set_tests_properties(process.sim_handler process.sim_serve process.sim_serve_swarm process.sim_tutorial PROPERTIES TIMEOUT 900)
+set_tests_properties(process.sim_serve_swarm process.sim_tutorial PROPERTIES LABELS full)
 
 if(NOT MORTAR_ASAN)
   # A sanitizer will not stand behind another preloaded library.

@@ -1,0 +1,86 @@
+#include "sim/serve/gateway.h"
+
+#include <sys/socket.h>
+
+#include <array>
+
+#include "core/fiber/deadline.h"
+#include "sim/run/broker_node.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr std::size_t RELAY_BUFFER_BYTES = std::size_t{64} << 10;
+constexpr Duration RELAY_CONNECT_TIMEOUT = seconds(5);
+constexpr int ACCEPTS_AT_ONCE_MAX = 64;
+
+}  // namespace
+
+struct Gateway::Relay {
+    Relay(realsim::Poller& poller, int accepted) : descriptor(accepted), socket(poller, accepted) {}
+
+    int descriptor;  // owned by the socket
+    realsim::Socket socket;
+    std::unique_ptr<Conn> conn;
+    std::array<std::byte, RELAY_BUFFER_BYTES> to_broker{};
+    std::array<std::byte, RELAY_BUFFER_BYTES> to_client{};
+};
+
+Gateway::Gateway(SimNode& node, const LoopbackListeners& listeners)
+    : node_(node), listeners_(listeners), brokers_(client_addresses(listeners.size())) {}
+
+void Gateway::accept_waiting() {
+    for (std::size_t broker = 0; broker < listeners_.size(); ++broker) {
+        for (int i = 0; i < ACCEPTS_AT_ONCE_MAX; ++i) {
+            const int accepted = listeners_[broker]->accept();
+            if (accepted < 0) break;
+            node_.scheduler().spawn(
+                "gateway.to_broker",
+                [this, broker, relay = std::make_shared<Relay>(poller_, accepted)](Fiber& fiber) {
+                    connect(fiber, relay, brokers_[broker]);
+                });
+        }
+    }
+}
+
+void Gateway::close() {
+    for (const auto& listener : listeners_)
+        listener->close();
+    if (node_.alive()) node_.kill();
+}
+
+void Gateway::connect(Fiber& fiber, const std::shared_ptr<Relay>& relay,
+                      const std::string& broker) {
+    Result<std::unique_ptr<Conn>> conn =
+        node_.net().connect(fiber, broker, deadline_after(node_.clock(), RELAY_CONNECT_TIMEOUT));
+    if (!conn.ok()) return;
+    relay->conn = std::move(*conn);
+    node_.scheduler().spawn("gateway.to_client",
+                            [relay](Fiber& other) { carry_to_client(other, *relay); });
+    carry_to_broker(fiber, *relay);
+}
+
+void Gateway::carry_to_broker(Fiber& fiber, Relay& relay) {
+    while (true) {
+        const Result<std::size_t> count = relay.socket.read(fiber, relay.to_broker);
+        if (!count.ok()) return relay.conn->close();
+        if (*count == 0) return relay.conn->shutdown_write();
+        received_bytes_ += *count;
+        const ByteSpan bytes = ByteSpan(relay.to_broker).first(*count);
+        if (!relay.conn->write(fiber, std::span(&bytes, 1), NEVER).ok()) return;
+    }
+}
+
+void Gateway::carry_to_client(Fiber& fiber, Relay& relay) {
+    while (true) {
+        const Result<std::size_t> count = relay.conn->read(fiber, relay.to_client, NEVER);
+        if (count.ok() && *count == 0) return relay.socket.end_writing();
+        if (!count.ok() || !relay.socket.write(fiber, ByteSpan(relay.to_client).first(*count)).ok())
+            break;
+    }
+    // Ends the other fiber too, wherever it waits.
+    relay.conn->close();
+    ::shutdown(relay.descriptor, SHUT_RDWR);
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,155 @@
+#include "sim/serve/outside_clients.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <cstdio>
+#include <utility>
+
+#include "sim/checkers/retention_checker.h"
+#include "sim/run/phases.h"
+#include "sim/run/run_state.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr Duration SERVE_TICK = milliseconds(1);
+// A larger backlog is dropped: catching up would run the brokers' timeouts faster than the clients'.
+constexpr Duration SERVE_LAG_MAX = milliseconds(50);
+// A rolling restart takes its duration once for each broker.
+constexpr std::int64_t FAULT_DURATIONS_MAX = 4;
+
+template <class RealClock>
+Duration real_time() {
+    const auto now = RealClock::now().time_since_epoch();
+    return Duration{std::chrono::duration_cast<std::chrono::nanoseconds>(now).count()};
+}
+
+// The retention checker learns policies from the built-in operator, which is absent here.
+// Tells it that any topic may have been purged, which leaves its other rules in force.
+class UnknownRetentionPolicies : public Checker {
+  public:
+    explicit UnknownRetentionPolicies(RunState& state)
+        : Checker(RETENTION_CHECKER, state.violations), state_(state) {}
+    void on_trim_committed(const std::string& topic, PartitionKey, Sequence) override {
+        allow(topic);
+    }
+    void on_group_view(const GroupView& view) override { allow(view.topic); }
+
+  private:
+    static constexpr int RETENTION_CHECKER = 30;
+    void allow(const std::string& topic) {
+        for (const auto& checker : state_.checkers) {
+            if (auto* retention = dynamic_cast<RetentionChecker*>(checker.get()))
+                retention->on_purge(topic, true);
+        }
+    }
+    RunState& state_;
+};
+
+class OutsideClients : public Clients, private EventTarget {
+  public:
+    OutsideClients(RunState& state, const LoopbackListeners& listeners, Duration duration,
+                   std::function<bool()> is_interrupted)
+        : state_(state),
+          gateway_(state.world.add_node("clients"), listeners),
+          real_end_(real_time<std::chrono::steady_clock>() + duration),
+          is_interrupted_(std::move(is_interrupted)) {
+        const Duration wall = real_time<std::chrono::system_clock>() - SETUP;
+        state.world.set_wall_start_unix_ms(static_cast<std::uint64_t>(wall.to_ms()));
+        // It must see each event before the retention checker does.
+        state.checkers.insert(state.checkers.begin(),
+                              std::make_unique<UnknownRetentionPolicies>(state));
+        // Leader hints name these addresses.
+        const auto advertise = [&listeners](BrokerOptions& options) {
+            for (std::size_t i = 0; i < options.config.peers.size() && listeners.size() > 1; ++i)
+                options.config.peers[i].client_addr = listeners[i]->address();
+        };
+        for (const auto& broker : state.brokers)
+            broker->configure = advertise;
+    }
+
+    void start(RunControl control) override {
+        control_ = std::move(control);
+        real_due_ = real_time<std::chrono::steady_clock>();
+        state_.world.schedule(state_.world.now(), *this, 0);
+    }
+    std::vector<SimNode*> nodes() const override { return {}; }
+
+    bool holds_run_open() const override { return is_serving_; }
+    bool drains_groups() const override { return false; }
+    bool producers_done() const override { return true; }
+    bool all_groups_joined() const override { return true; }
+    std::vector<std::string> groups() const override { return {}; }
+    std::vector<std::string> failures() const override { return {}; }
+    void finish_consumers() override {}
+    bool consumers_done() const override { return true; }
+    void on_run_ended() override { gateway_.close(); }
+
+  private:
+    void on_event(std::uint64_t) override {
+        const std::string reason = reason_to_stop();
+        if (!reason.empty()) return stop_serving(reason);
+        if (state_.world.now() >= state_.faults_end && !std::exchange(has_told_faults_end_, true))
+            fmt::print(stderr, "sim: the faults have ended; the cluster keeps serving\n");
+        wait_for_real_time();
+        gateway_.accept_waiting();
+        state_.world.schedule(state_.world.now() + SERVE_TICK, *this, 0);
+    }
+
+    void wait_for_real_time() {
+        Duration now = real_time<std::chrono::steady_clock>();
+        real_due_ = std::max(real_due_ + SERVE_TICK, now - SERVE_LAG_MAX);
+        do {
+            gateway_.wait(std::max(Duration{}, real_due_ - now));
+            now = real_time<std::chrono::steady_clock>();
+        } while (now < real_due_);
+    }
+
+    std::string reason_to_stop() const {
+        if (is_interrupted_()) return "interrupted";
+        if (real_due_ >= real_end_) return "the time is up (--for)";
+        if (gateway_.received_bytes() > SERVE_RECEIVED_BYTES_MAX)
+            return fmt::format("clients sent more than {} MiB", SERVE_RECEIVED_BYTES_MAX >> 20);
+        const Trace* trace = state_.options.trace;
+        if (trace != nullptr && trace->events.size() > SERVE_TRACE_EVENTS_MAX)
+            return fmt::format("the run has more than {} events", SERVE_TRACE_EVENTS_MAX);
+        return "";
+    }
+
+    void stop_serving(const std::string& reason) {
+        fmt::print(stderr, "sim: {}: closing the ports and checking the cluster\n", reason);
+        is_serving_ = false;
+        gateway_.close();
+        control_.stop_faults();
+        const MonoTime now = state_.world.now();
+        MonoTime healed = now;
+        for (const Fault& fault : state_.report.schedule) {
+            if (fault.at <= now)
+                healed = std::max(healed, fault.at + fault.duration * FAULT_DURATIONS_MAX);
+        }
+        state_.faults_end = std::min(state_.faults_end, healed);
+        for (const auto& broker : state_.brokers)
+            broker->node().clock().set_drift_ppm(0);
+    }
+
+    RunState& state_;
+    Gateway gateway_;
+    RunControl control_;
+    Duration real_due_;  // when the present simulated instant is due, on the steady clock
+    Duration real_end_;
+    std::function<bool()> is_interrupted_;
+    bool is_serving_ = true;
+    bool has_told_faults_end_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<Clients> make_outside_clients(RunState& state, const LoopbackListeners& listeners,
+                                              Duration duration,
+                                              std::function<bool()> is_interrupted) {
+    return std::make_unique<OutsideClients>(state, listeners, duration, std::move(is_interrupted));
+}
+
+}  // namespace mortar::sim

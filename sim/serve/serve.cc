@@ -1,0 +1,142 @@
+#include "sim/serve/serve.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <csignal>
+#include <cstdio>
+#include <utility>
+
+#include "core/base/quantity.h"
+#include "io-sim/stack_pool.h"
+#include "sim/cli/report_text.h"
+#include "sim/cli/say.h"
+#include "sim/run/broker_node.h"
+#include "sim/search/sweep_result.h"
+#include "sim/serve/outside_clients.h"
+
+namespace mortar::sim {
+namespace {
+
+volatile std::sig_atomic_t g_serve_interrupted = 0;
+
+// A second signal of the same kind ends the program at once.
+void stop_serving_on(int signal_number) {
+    struct sigaction action {};
+    action.sa_handler = [](int) { g_serve_interrupted = 1; };
+    action.sa_flags = static_cast<int>(SA_RESETHAND);
+    ::sigaction(signal_number, &action, nullptr);
+}
+
+class ServeScenario : public Scenario {
+  public:
+    explicit ServeScenario(const ServeOptions& options) : options_(options) {}
+
+    Result<void> open_ports(std::uint64_t count) {
+        for (std::uint64_t i = 0; i < count; ++i) {
+            const std::uint64_t port = options_.first_port == 0 ? 0 : options_.first_port + i;
+            listeners_.push_back(
+                MORTAR_TRY(LoopbackListener::open(static_cast<std::uint16_t>(port))));
+        }
+        return {};
+    }
+
+    std::string addresses() const {
+        std::vector<std::string> addresses;
+        for (const auto& listener : listeners_)
+            addresses.push_back(listener->address());
+        return fmt::format("{}", fmt::join(addresses, ","));
+    }
+
+    // Clients see the limits of a default configuration, and only the faults that were asked for.
+    std::map<std::string, std::uint64_t> default_pins(std::uint64_t) const override {
+        const Config defaults;
+        return {{"duration_ms", static_cast<std::uint64_t>(options_.faults_duration.to_ms())},
+                {"lease_ms", defaults.delivery_lease_ms},
+                {"poll_max_wait_ms", defaults.poll_max_wait_ms},
+                {"max_attempts", defaults.delivery_max_attempts},
+                {"default_credit", defaults.credit_initial_count},
+                {"unsettled_max", 1'048'576},
+                {"format", FORMAT_STARTS_AT_2},
+                {"disk", 1},
+                {"segment_max_bytes", 1'048'576},
+                {"checkpoint_every_bytes", 262'144},
+                {"ledger_max_bytes", 262'144},
+                {"journal_file_bytes", 4'194'304},
+                {"journal_batch_bytes", 262'144},
+                {"scrub_pause_ms", 10'000},
+                {"retention", 0},
+                {"graceful_restarts", 0},
+                {"low_disk_ms", 0},
+                {"wall_jumps", 0},
+                // The verdict asks for one acknowledged PUB and for no consumer.
+                {"groups", 0},
+                {"producers", 1},
+                {"burst", 1},
+                {"bursts_max", 1}};
+    }
+
+    std::unique_ptr<Clients> make_clients(RunState& state) const override {
+        return make_outside_clients(state, listeners_, options_.duration,
+                                    [] { return g_serve_interrupted != 0; });
+    }
+
+    std::string arguments() const override {
+        return " --faults-for " +
+               exact_duration_text(static_cast<std::uint64_t>(options_.faults_duration.to_ms()));
+    }
+
+  private:
+    ServeOptions options_;
+    LoopbackListeners listeners_;
+};
+
+int refuse_to_serve(const std::string& reason) {
+    fmt::print(stderr, "sim: {}\n", reason);
+    return EXIT_ARGUMENTS;
+}
+
+}  // namespace
+
+int serve(const RunOptions& run, const ServeOptions& options, const ReportOptions& shown) {
+    if (shown.files.trace == "-")
+        return refuse_to_serve("--trace needs a file here: standard output has the addresses");
+    for (const std::string& path : {shown.files.page, shown.files.trace}) {
+        const Result<void> writable = path.empty() ? Result<void>() : check_writable(path);
+        if (!writable.ok()) return refuse_to_serve(writable.error().detail);
+    }
+    const auto scenario = std::make_shared<ServeScenario>(options);
+    RunOptions served = run;
+    served.scenario = scenario;
+    served.steps_max = UINT64_MAX;
+    const Result<void> opened =
+        scenario->open_ports(Params(run.seed, served.effective_pins())["nodes"]);
+    if (!opened.ok()) return refuse_to_serve(opened.error().detail + "; --port 0 takes free ports");
+
+    stop_serving_on(SIGINT);
+    stop_serving_on(SIGTERM);
+    say("MORTARMQ_ADDR={}\nMORTARMQ_TOKEN={}\n", scenario->addresses(), CLIENT_TOKEN);
+    std::fflush(stdout);
+    fmt::print(stderr,
+               "sim: serving; Ctrl-C ends the run and prints the verdict\n"
+               "sim: the seed fixes only the fault plan, so this run cannot be replayed exactly\n");
+
+    HeapStackPool stacks;
+    Trace trace;
+    ReportNotes notes;
+    notes.repeat = reproduce_line(shown.program + " serve", served);
+    RunReport report = run_recorded(served, notes.repeat, stacks, trace);
+    report.trace_hash = 0;  // it identifies nothing that could be repeated
+    const Result<void> written = write_files(trace, shown.files);
+    notes.is_verbose = shown.is_verbose;
+    notes.parameters = Params::describe(report.parameters, run.pins);
+    notes.because = trace.head.because;
+    if (written.ok() && !shown.files.page.empty()) notes.where = "page: " + shown.files.page + "\n";
+    notes.repeat += "  # the same fault plan, not the same run";
+    say("{}", report_text(report, notes));
+    if (written.ok()) return report.exit_code;
+    fmt::print(stderr, "sim: {}\n", written.error().detail);
+    return report.exit_code == EXIT_VIOLATION ? EXIT_VIOLATION : EXIT_HARNESS;
+}
+
+}  // namespace mortar::sim

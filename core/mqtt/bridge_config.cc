@@ -9,8 +9,11 @@
 #include <set>
 
 #include "core/base/json.h"
+#include "core/base/text_input.h"
 #include "core/client/route.h"
 #include "core/meta/catalog.h"
+#include "core/mqtt/filters.h"
+#include "core/mqtt/loops.h"
 #include "core/mqtt/text.h"
 #include "core/node/config.h"
 #include "core/wire/messages.h"
@@ -23,6 +26,8 @@ using Kind = JsonValue::Kind;
 constexpr std::uint64_t KEEPALIVE_S_MAX = 65'535;
 constexpr std::uint64_t LEASE_MS_MAX = 3'600'000;
 constexpr int LEVEL_MAX = 128;
+constexpr std::uint64_t TIMEOUT_S_MAX = 3600;
+constexpr std::string_view HEADER_PREFIX = "header:";
 
 Error invalid(std::string detail) {
     return make_error(ErrorCode::INVALID_CONFIG, std::move(detail));
@@ -174,9 +179,10 @@ Result<void> check_name(const std::string& where, const Result<void>& checked) {
 
 Result<InRule> take_in_rule(const std::string& where, const JsonValue& value) {
     InRule rule;
-    MORTAR_TRY(take_object(where, value,
-                           {text("filter", rule.filter, true), text("topic", rule.topic, true),
-                            text("key", rule.key)}));
+    MORTAR_TRY(take_object(
+        where, value,
+        {text("filter", rule.filter, true), text("topic", rule.topic, true), text("key", rule.key),
+         flag("headers", rule.headers), flag("retained", rule.retained)}));
     MORTAR_TRY(check_name(where + ".topic", check_topic_name(rule.topic, false)));
     if (!mqtt_is_filter(as_mqtt(rule.filter))) {
         return invalid(
@@ -193,33 +199,52 @@ Result<InRule> take_in_rule(const std::string& where, const JsonValue& value) {
 
 Result<OutRule> take_out_rule(const std::string& where, const JsonValue& value) {
     OutRule rule;
-    MORTAR_TRY(
-        take_object(where, value,
-                    {text("topic", rule.topic, true), text("group", rule.group, true),
-                     text("mqtt_topic", rule.mqtt_topic, true), flag("retain", rule.retain)}));
+    MORTAR_TRY(take_object(where, value,
+                           {text("topic", rule.topic, true), text("group", rule.group, true),
+                            text("mqtt_topic", rule.mqtt_topic, true), flag("retain", rule.retain),
+                            flag("envelope", rule.envelope)}));
     MORTAR_TRY(check_name(where + ".topic", check_topic_name(rule.topic, true)));
     MORTAR_TRY(check_name(where + ".group", check_group_name(rule.group)));
     const auto is_known = [](std::string_view name) {
-        return name == "topic" || name == "partition" || name == "key";
+        return name == "topic" || name == "partition" || name == "key" ||
+               (name.starts_with(HEADER_PREFIX) && name.size() > HEADER_PREFIX.size());
     };
     MORTAR_TRY(check_template(where + ".mqtt_topic", rule.mqtt_topic, is_known,
-                              "{topic}, {partition}, {key}"));
-    if (!mqtt_is_topic(as_mqtt(fill_mqtt_topic(rule.mqtt_topic, "t", 0, "k")))) {
+                              "{topic}, {partition}, {key}, {header:NAME}"));
+    if (!mqtt_is_topic(as_mqtt(sample_mqtt_topic(rule)))) {
         return invalid(fmt::format("{}.mqtt_topic: '{}' is no MQTT topic: it has no + and #", where,
                                    rule.mqtt_topic));
     }
     return rule;
 }
 
-// Whether what the rule publishes comes into this topic, at once or over other rules. A key is taken for one level of any name.
-bool leads_to(const BridgeConfig& config, const OutRule& rule, const std::string& topic,
-              std::set<std::string>& passed) {
-    const InRule* in = find_rule(config, fill_mqtt_topic(rule.mqtt_topic, rule.topic, 0, "{key}"));
-    if (in == nullptr || !passed.insert(in->topic).second) return false;
-    return in->topic == topic ||
-           std::any_of(config.out.begin(), config.out.end(), [&](const OutRule& next) {
-               return next.topic == in->topic && leads_to(config, next, topic, passed);
-           });
+// value_of gives the text for a placeholder.
+template <class ValueOf>
+std::string fill_template(std::string_view pattern, ValueOf value_of) {
+    std::string filled;
+    walk_template(
+        pattern, [&](std::string_view text) { filled += text; },
+        [&](std::string_view name) { filled += value_of(name); });
+    return filled;
+}
+
+void warn_of_overlaps(const BridgeConfig& config, std::size_t later,
+                      std::vector<std::string>& warnings) {
+    const std::string& filter = config.in[later].filter;
+    for (std::size_t i = 0; i < later; ++i) {
+        const std::string& earlier = config.in[i].filter;
+        if (filter_covers(earlier, filter)) {
+            warnings.push_back(fmt::format(
+                "in[{}] never applies: '{}' of in[{}] comes first and matches all of '{}'", later,
+                earlier, i, filter));
+        } else if (covering_rule(config, i) == i && covering_rule(config, later) == later &&
+                   filters_overlap(earlier, filter)) {
+            warnings.push_back(fmt::format(
+                "the filters of in[{}] and in[{}], '{}' and '{}', overlap: some MQTT brokers "
+                "send a message that matches both twice, and it is then stored twice",
+                i, later, earlier, filter));
+        }
+    }
 }
 
 Result<void> check_out_rules(const BridgeConfig& config) {
@@ -228,20 +253,15 @@ Result<void> check_out_rules(const BridgeConfig& config) {
         const OutRule& rule = config.out[i];
         if (!groups.insert(rule.group).second)
             return invalid(fmt::format("out[{}].group: each rule needs a group of its own", i));
-        std::set<std::string> passed;
-        if (leads_to(config, rule, rule.topic, passed))
-            return invalid(
-                fmt::format("out[{}]: a rule of in brings its messages back to {}, for ever; "
-                            "narrow that filter",
-                            i, rule.topic));
     }
-    return {};
+    return check_loops(config);
 }
 
 }  // namespace
 
 Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
-    const JsonValue root = MORTAR_TRY(parse_json(config_text));
+    const std::string_view json_text = MORTAR_TRY(decode_text(config_text));
+    const JsonValue root = MORTAR_TRY(parse_json(json_text));
     BridgeConfig config;
     const auto take_mqtt = [&config](const std::string& where, const JsonValue& value) {
         return take_object(
@@ -250,7 +270,8 @@ Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
              text("user", config.user), text("password_file", config.password_file),
              number("keepalive_s", config.keepalive_s, 0, KEEPALIVE_S_MAX), flag("tls", config.tls),
              text("ca_file", config.ca_file),
-             number("packet_bytes_max", config.packet_bytes_max, 1, UINT32_MAX)});
+             number("packet_bytes_max", config.packet_bytes_max, 1, UINT32_MAX),
+             number("response_timeout_s", config.response_timeout_s, 1, TIMEOUT_S_MAX)});
     };
     const auto take_mortarmq = [&config](const std::string& where, const JsonValue& value) {
         return take_object(
@@ -263,7 +284,8 @@ Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
                             {"mortarmq", true, take_mortarmq},
                             rules("in", config.in, take_in_rule),
                             rules("out", config.out, take_out_rule),
-                            text("listen_admin", config.listen_admin)}));
+                            text("listen_admin", config.listen_admin),
+                            number("stall_after_s", config.stall_after_s, 1, TIMEOUT_S_MAX)}));
     if (config.in.empty() && config.out.empty()) return invalid("no rule: give in, out, or both");
     if (!config.listen_admin.empty() && !parse_address(config.listen_admin).ok())
         return invalid("listen_admin must be host:port");
@@ -272,6 +294,36 @@ Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
     if (!config.ca_file.empty() && !config.tls) return invalid("mqtt.ca_file needs \"tls\": true");
     MORTAR_TRY(check_out_rules(config));
     return config;
+}
+
+std::vector<std::string> config_warnings(const BridgeConfig& config) {
+    std::vector<std::string> warnings;
+    for (std::size_t i = 0; i < config.in.size(); ++i) {
+        const std::string& filter = config.in[i].filter;
+        if (const std::size_t at = filter.find_first_of("*>"); at != std::string::npos) {
+            warnings.push_back(fmt::format(
+                "in[{}].filter: {} is not a wildcard in MQTT, so '{}' matches it only literally; "
+                "+ matches one level and # all remaining levels",
+                i, filter[at], filter));
+        }
+        if (trim_blanks(filter) != filter) {
+            warnings.push_back(fmt::format(
+                "in[{}].filter: '{}' begins or ends with a blank, which is part of the topic", i,
+                filter));
+        }
+        warn_of_overlaps(config, i, warnings);
+    }
+    return warnings;
+}
+
+std::size_t covering_rule(const BridgeConfig& config, std::size_t rule) {
+    std::size_t widest = rule;
+    for (std::size_t i = 0; i < config.in.size(); ++i) {
+        const std::string& filter = config.in[widest].filter;
+        const bool is_later_twin = i > widest && config.in[i].filter == filter;
+        if (!is_later_twin && filter_covers(config.in[i].filter, filter)) widest = i;
+    }
+    return widest;
 }
 
 const InRule* find_rule(const BridgeConfig& config, std::string_view mqtt_topic) {
@@ -288,12 +340,9 @@ std::string_view without_share(std::string_view filter) {
 }
 
 std::string fill_key(std::string_view key, std::string_view mqtt_topic) {
-    std::string filled;
-    walk_template(
-        key, [&](std::string_view text) { filled += text; },
-        [&](std::string_view name) {
-            filled += name == "topic" ? mqtt_topic : level(mqtt_topic, level_number(name));
-        });
+    std::string filled = fill_template(key, [&](std::string_view name) {
+        return name == "topic" ? mqtt_topic : level(mqtt_topic, level_number(name));
+    });
     // One MQTT topic still has one key, and so keeps its order. Not in the middle of a character.
     std::size_t size = std::min<std::size_t>(filled.size(), wire::MAX_KEY_LEN);
     while (size < filled.size() && size > 0 && (filled[size] & 0xc0) == 0x80)
@@ -304,15 +353,39 @@ std::string fill_key(std::string_view key, std::string_view mqtt_topic) {
 
 std::string fill_mqtt_topic(std::string_view mqtt_topic, std::string_view topic,
                             std::uint16_t partition, std::string_view key) {
-    std::string filled;
-    walk_template(
-        mqtt_topic, [&](std::string_view text) { filled += text; },
-        [&](std::string_view name) {
-            filled += name == "key"     ? std::string(key)
-                      : name == "topic" ? std::string(topic)
-                                        : std::to_string(partition);
+    const std::string number = std::to_string(partition);
+    return fill_template(mqtt_topic, [&](std::string_view name) {
+        return name == "topic" ? topic : name == "partition" ? std::string_view(number) : key;
+    });
+}
+
+Result<std::string> fill_mqtt_topic(const OutRule& rule, std::string_view partition,
+                                    std::string_view key, std::span<const wire::Header> headers) {
+    std::string_view missing;
+    std::string filled =
+        fill_template(rule.mqtt_topic, [&](std::string_view name) -> std::string_view {
+            if (name == "key") return key;
+            if (name == "topic") return rule.topic;
+            if (name == "partition") return partition;
+            name.remove_prefix(HEADER_PREFIX.size());
+            for (const wire::Header& header : headers)
+                if (header.name == name) return header.value;
+            missing = name;
+            return {};
         });
-    return filled;
+    if (missing.empty()) return filled;
+    return make_error(ErrorCode::INVALID_ARGUMENT,
+                      fmt::format("it has no header '{}', which mqtt_topic needs", missing));
+}
+
+std::string sample_mqtt_topic(const OutRule& rule) {
+    return fill_mqtt_topic(rule.mqtt_topic, rule.topic, 0, "{key}");
+}
+
+std::vector<wire::Header> mqtt_headers(std::string_view mqtt_topic, std::uint8_t qos, bool retain) {
+    return {{"mqtt_topic", std::string(mqtt_topic)},
+            {"mqtt_qos", std::to_string(qos)},
+            {"mqtt_retain", retain ? "true" : "false"}};
 }
 
 }  // namespace mortar::mqtt

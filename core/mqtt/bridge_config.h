@@ -1,20 +1,17 @@
 // bridge_config: what a bridge carries where, as a JSON file, and the templates in it.
-// Shape:  {"mqtt": {"addresses", "client_id", "user"?, "password_file"?, "keepalive_s"?, "tls"?, "ca_file"?, "packet_bytes_max"?},
-//          "mortarmq": {"addresses", "token_file"?, "delivery_lease_ms"?},
-//          "in":  [{"filter", "topic", "key"?}],                      MQTT to MortarMQ
-//          "out": [{"topic", "group", "mqtt_topic", "retain"?}],      MortarMQ to MQTT
-//          "listen_admin"?}                                           host:port of /healthz and /metrics
-//         Templates: key may hold {topic} and {1}, {2} .. (the levels of the MQTT topic); mqtt_topic {topic}, {partition} and {key}.
+// Shape:  docs/mqtt.md lists the keys and the placeholders.
 // Errors: INVALID_CONFIG; the detail names the place, and what is allowed.
 // Source: contract 9.
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "core/base/result.h"
+#include "core/wire/headers.h"
 
 namespace mortar::mqtt {
 
@@ -22,6 +19,8 @@ struct InRule {
     std::string filter;
     std::string topic;
     std::string key = "{topic}";  // one MQTT topic keeps its order
+    bool headers = false;         // store mqtt_headers with each message
+    bool retained = true;         // store the retained messages that a SUBSCRIBE brings
 };
 
 struct OutRule {
@@ -29,6 +28,7 @@ struct OutRule {
     std::string group;
     std::string mqtt_topic;
     bool retain = false;
+    bool envelope = false;  // publish json_envelope instead of the value
 };
 
 struct BridgeConfig {
@@ -46,10 +46,17 @@ struct BridgeConfig {
     std::vector<InRule> in;
     std::vector<OutRule> out;
     std::string listen_admin;  // empty: no HTTP
+    std::uint32_t response_timeout_s = 20;
+    std::uint32_t stall_after_s = 10;
 };
 
 Result<BridgeConfig> parse_bridge_config(std::string_view text);
 
+// What is allowed but probably not intended, one sentence each.
+std::vector<std::string> config_warnings(const BridgeConfig& config);
+
+// The inbound rule with the widest filter that covers this rule's. Only such filters are subscribed to.
+std::size_t covering_rule(const BridgeConfig& config, std::size_t rule);
 // The first whose filter fits; null when none does.
 const InRule* find_rule(const BridgeConfig& config, std::string_view mqtt_topic);
 // $share/GROUP/FILTER is FILTER, shared among the clients of GROUP: topics do not show it.
@@ -59,5 +66,11 @@ std::string_view without_share(std::string_view filter);
 std::string fill_key(std::string_view key, std::string_view mqtt_topic);
 std::string fill_mqtt_topic(std::string_view mqtt_topic, std::string_view topic,
                             std::uint16_t partition, std::string_view key);
+// INVALID_ARGUMENT if the message lacks a header that the template names.
+Result<std::string> fill_mqtt_topic(const OutRule& rule, std::string_view partition,
+                                    std::string_view key, std::span<const wire::Header> headers);
+// For partition 0, with one arbitrary level for the key and for each header.
+std::string sample_mqtt_topic(const OutRule& rule);
+std::vector<wire::Header> mqtt_headers(std::string_view mqtt_topic, std::uint8_t qos, bool retain);
 
 }  // namespace mortar::mqtt

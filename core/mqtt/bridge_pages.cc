@@ -34,9 +34,12 @@ HttpAnswer answer_metrics(const BridgeStatus& status) {
     add("mqtt_bridge_cluster_connected", "gauge", "1 while the MortarMQ cluster is connected.",
         status.is_cluster_connected ? 1 : 0);
     add("mqtt_bridge_in_received_total", "counter",
-        "Messages that came from the MQTT broker, repeated ones too.", status.in_received);
+        "Messages that came from the MQTT broker, except recognized copies.", status.in_received);
     add("mqtt_bridge_in_stored_total", "counter", "Of these, stored by a majority of the cluster.",
         status.in_stored);
+    add("mqtt_bridge_in_repeated_total", "counter",
+        "Copies that the MQTT broker sent again and that were not stored again.",
+        status.in_repeated);
     add("mqtt_bridge_in_dropped_total", "counter",
         "Messages of QoS 0 dropped because too many waited for the cluster.", status.in_dropped);
     add("mqtt_bridge_in_too_large_total", "counter",
@@ -44,14 +47,27 @@ HttpAnswer answer_metrics(const BridgeStatus& status) {
         status.in_too_large);
     add("mqtt_bridge_in_unmatched_total", "counter",
         "Messages acknowledged and not stored: no rule fits them any more.", status.in_unmatched);
+    add("mqtt_bridge_in_retained_skipped_total", "counter",
+        "Retained messages acknowledged and not stored, as their rule asks.",
+        status.in_retained_skipped);
     add("mqtt_bridge_out_received_total", "counter",
         "Messages that came from the cluster, repeated ones too.", status.out_received);
     add("mqtt_bridge_out_published_total", "counter", "Of these, acknowledged by the MQTT broker.",
         status.out_published);
     add("mqtt_bridge_out_rejected_total", "counter",
-        "Messages that became dead letters: their key makes no MQTT topic.", status.out_rejected);
+        "Messages that became dead letters; the log gives each reason.", status.out_rejected);
+    add("mqtt_bridge_out_looping_total", "counter",
+        "Messages that became dead letters because the rules would forward them in a loop.",
+        status.out_looping);
     add("mqtt_bridge_refusals_total", "counter",
         "Tries refused for a reason that stays; the log names each.", status.refusals);
+    answer.body +=
+        "# HELP mqtt_bridge_rule_stalled 1 while the rule has work or cannot run, and makes no "
+        "progress.\n# TYPE mqtt_bridge_rule_stalled gauge\n";
+    for (const RuleStatus& rule : status.rules) {
+        answer.body += fmt::format("mqtt_bridge_rule_stalled{{rule=\"{}\"}} {}\n", rule.name,
+                                   rule.stall.empty() ? 0 : 1);
+    }
     return answer;
 }
 

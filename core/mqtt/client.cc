@@ -106,12 +106,12 @@ MqttResult on_connack(MqttClient* client, const MqttPacket* packet) {
 
 MqttResult on_publish(MqttClient* client, const MqttPacket* packet) {
     const MqttPublish& publish = packet->publish;
-    if (publish.qos > 1 || !mqtt_is_topic(publish.topic)) return MQTT_PROTOCOL;
-    if (publish.qos == 0) {
+    if (publish.qos > 1 || (publish.qos == 1 && publish.packet_id == 0)) return MQTT_PROTOCOL;
+    if (!client->is_delegating && !mqtt_is_topic(publish.topic)) return MQTT_PROTOCOL;
+    if (publish.qos == 0 || client->is_delegating) {
         hand_out(client, packet);
         return MQTT_OK;
     }
-    if (publish.packet_id == 0) return MQTT_PROTOCOL;
     // Sent again before its PUBACK: one PUBACK answers both.
     if (find_received(client, publish.packet_id) != MQTT_RECEIVED_MAX)
         return publish.dup ? MQTT_OK : MQTT_PROTOCOL;
@@ -155,6 +155,7 @@ MqttResult on_packet(MqttClient* client, const MqttPacket* packet) {
             return on_request_answered(client, packet);
         case MQTT_PINGRESP:
             client->is_pinging = false;
+            client->was_ping_answered = true;
             return MQTT_OK;
         case MQTT_PUBACK:
             if (packet->packet_id == 0) return MQTT_PROTOCOL;
@@ -165,9 +166,12 @@ MqttResult on_packet(MqttClient* client, const MqttPacket* packet) {
     }
 }
 
+bool has_no_room(const MqttClient* client) {
+    return client->is_paused || client->received_count == MQTT_RECEIVED_MAX;
+}
+
 bool must_wait(const MqttClient* client, const MqttPacket* packet) {
-    return packet->type == MQTT_PUBLISH && packet->publish.qos > 0 &&
-           client->received_count == MQTT_RECEIVED_MAX;
+    return packet->type == MQTT_PUBLISH && packet->publish.qos > 0 && has_no_room(client);
 }
 
 // The buffer is full of the beginning of a PUBLISH: its remaining length is rewritten in place, so that it ends with the buffer.
@@ -223,6 +227,8 @@ MqttResult receive(MqttClient* client) {
             transport.context, client->options.receive_buffer + client->received_bytes, room);
         if (count < 0) return MQTT_TRANSPORT;
         if (count == 0) return MQTT_OK;
+        // On a slow link the PINGRESP waits behind a large message.
+        if (mqtt_client_is_mid_message(client)) client->is_pinging = false;
         if (client->skipped_bytes > 0) {
             client->skipped_bytes -= static_cast<size_t>(count);
         } else {
@@ -320,7 +326,32 @@ size_t mqtt_client_unsent_bytes(const MqttClient* client) {
 }
 
 bool mqtt_client_is_reading(const MqttClient* client) {
-    return !client->has_more || client->received_count < MQTT_RECEIVED_MAX;
+    return !client->has_more || !has_no_room(client);
+}
+
+void mqtt_client_delegate_messages(MqttClient* client) {
+    client->is_delegating = true;
+}
+
+void mqtt_client_pause(MqttClient* client, bool is_paused) {
+    client->is_paused = is_paused;
+}
+
+bool mqtt_client_is_mid_message(const MqttClient* client) {
+    return client->skipped_bytes > 0 ||
+           (client->received_bytes > 0 && client->options.receive_buffer[0] >> 4 == MQTT_PUBLISH);
+}
+
+MqttResult mqtt_client_ping(MqttClient* client, uint64_t now_ms) {
+    const MqttResult sent = request(client, now_ms, mqtt_encode_pingreq);
+    if (sent != MQTT_OK || client->is_pinging) return sent;
+    client->is_pinging = true;
+    client->waited_ms = now_ms;
+    return MQTT_OK;
+}
+
+void mqtt_client_extend_ping(MqttClient* client, uint64_t extra_ms) {
+    if (client->is_pinging) client->waited_ms += extra_ms;
 }
 
 MqttResult mqtt_client_publish(MqttClient* client, const MqttPublish* publish, uint64_t now_ms) {
@@ -369,6 +400,11 @@ MqttResult mqtt_client_unsubscribe(MqttClient* client, uint16_t packet_id, const
 
 MqttResult mqtt_client_puback(MqttClient* client, uint16_t packet_id, uint64_t now_ms) {
     if (client->state != MQTT_CONNECTED) return MQTT_NOT_CONNECTED;
+    if (client->is_delegating) {
+        return request(client, now_ms, [&](uint8_t* to, size_t capacity, size_t* size) {
+            return mqtt_encode_puback(to, capacity, packet_id, size);
+        });
+    }
     const size_t at = find_received(client, packet_id);
     if (at == MQTT_RECEIVED_MAX || client->received[at].is_acked) return MQTT_PROTOCOL;
     client->received[at].is_acked = true;

@@ -61,6 +61,9 @@ typedef struct MqttClient {
     uint8_t return_code;  // of the last CONNACK
     bool clean_session;
     bool is_pinging;
+    bool was_ping_answered;  // on this connection
+    bool is_paused;
+    bool is_delegating;
     bool has_more;  // to read or to decode, though no byte will come
     uint64_t keepalive_ms;
     uint64_t sent_ms;       // when bytes left last
@@ -95,6 +98,17 @@ uint64_t mqtt_client_next_deadline(const MqttClient* client, uint64_t now_ms);
 size_t mqtt_client_unsent_bytes(const MqttClient* client);
 // False while too many messages wait for their PUBACK: what came stays with the transport until mqtt_client_puback.
 bool mqtt_client_is_reading(const MqttClient* client);
+// Leaves received messages to the caller until the next connect. Every PUBLISH is handed out, even a repeated one or one with an
+// invalid topic. MQTT_RECEIVED_MAX does not apply, and mqtt_client_puback sends at once or returns MQTT_BUFSIZE.
+void mqtt_client_delegate_messages(MqttClient* client);
+// While it is paused, the client stops reading at the next QoS 1 message. A new connection is not paused.
+void mqtt_client_pause(MqttClient* client, bool is_paused);
+// Part of a PUBLISH has arrived, and the rest has not.
+bool mqtt_client_is_mid_message(const MqttClient* client);
+// Sends a PINGREQ before it is due.
+MqttResult mqtt_client_ping(MqttClient* client, uint64_t now_ms);
+// Allows more time for the pending PINGRESP, because the transport spent that long sending earlier bytes.
+void mqtt_client_extend_ping(MqttClient* client, uint64_t extra_ms);
 
 MqttResult mqtt_client_publish(MqttClient* client, const MqttPublish* publish, uint64_t now_ms);
 MqttResult mqtt_client_subscribe(MqttClient* client, uint16_t packet_id,

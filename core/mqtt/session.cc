@@ -17,8 +17,15 @@ namespace {
 constexpr std::size_t READ_BYTES = 64 * 1024;
 // Of a PUBLISH besides topic and payload, and of what the client keeps free.
 constexpr std::size_t PACKET_EXTRA_BYTES = 32;
-// ack_id: the number of the message, and its packet id in the lowest bits.
-constexpr int PACKET_ID_BITS = 16;
+// A TLS connection reports progress only when a whole write is done.
+constexpr std::size_t WRITE_BYTES = 64 * 1024;
+// The reader cannot be woken when a response becomes due, so it checks this often.
+constexpr Duration CHECK_INTERVAL = milliseconds(500);
+// A written message may still be in socket buffers. Its PUBACK gets extra time for this many bytes at this rate.
+constexpr std::size_t SOCKET_BUFFER_BYTES = 4 * 1024 * 1024;
+constexpr std::size_t SLOW_LINK_BYTES_PER_MS = 64;
+// Unless the broker refuses the client, pauses between attempts stay below twice this.
+constexpr Duration RETRY_PAUSE_BASE = seconds(1);
 // For the broker to close behind a DISCONNECT.
 constexpr Duration DRAIN_MAX = seconds(2);
 // What Mosquitto takes.
@@ -39,6 +46,20 @@ bool may_offend(std::string_view topic) {
     return std::count(topic.begin(), topic.end(), '/') > TOPIC_SLASHES_MAX;
 }
 
+Outbox::Ending ending_of(const Error& why) {
+    switch (why.code) {
+        case ErrorCode::TIMED_OUT:
+            return Outbox::Ending::SILENT;
+        // The session itself ended the connection, because of a subscription or a received packet.
+        case ErrorCode::PERMISSION_DENIED:
+        case ErrorCode::LIMIT_REACHED:
+        case ErrorCode::MALFORMED_PAYLOAD:
+            return Outbox::Ending::UNRELATED;
+        default:
+            return Outbox::Ending::CLOSED;
+    }
+}
+
 }  // namespace
 
 Session::Session(const client::ClientEnv& env, SessionOptions options, Handler handler)
@@ -48,7 +69,9 @@ Session::Session(const client::ClientEnv& env, SessionOptions options, Handler h
       route_(client::split_addresses(options_.addresses), env.rng.stream(options_.rng_name)),
       group_(env.scheduler),
       receive_buffer_(options_.packet_bytes_max + PACKET_EXTRA_BYTES),
-      send_buffer_(options_.packet_bytes_max + PACKET_EXTRA_BYTES) {
+      send_buffer_(options_.packet_bytes_max + PACKET_EXTRA_BYTES),
+      inbox_(options_.unacked_count_max, options_.unacked_bytes_max, !options_.clean_session),
+      outbox_(options_.window) {
     MqttOptions client{};
     client.transport = {this, take_unsent, give_incoming, nullptr};
     client.on_packet = on_packet;
@@ -57,7 +80,6 @@ Session::Session(const client::ClientEnv& env, SessionOptions options, Handler h
     client.receive_buffer_bytes = receive_buffer_.size();
     client.send_buffer = send_buffer_.data();
     client.send_buffer_bytes = send_buffer_.size();
-    client.manual_puback = options_.manual_ack;
     client.cut_payloads = options_.cut_payloads;
     mqtt_client_init(&client_, &client);
 }
@@ -71,8 +93,10 @@ void Session::start() {
 void Session::run(Fiber& fiber) {
     while (true) {
         const client::Route::Attempt attempt = route_.next();
-        const MonoTime start_at = deadline_after(env_.clock, attempt.pause);
-        if (!env_.scheduler.sleep_until(fiber, start_at).ok()) return;
+        Duration pause = attempt.pause;
+        if (!refusal_ && pause > RETRY_PAUSE_BASE)
+            pause = RETRY_PAUSE_BASE + nanoseconds(pause.ns % RETRY_PAUSE_BASE.ns);
+        if (!env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, pause)).ok()) return;
         const std::uint64_t connections_before = stats_.connections;
         const MonoTime began = env_.clock.now();
         Error why = connect_and_serve(fiber, attempt.address);
@@ -86,9 +110,25 @@ void Session::run(Fiber& fiber) {
                       {{"broker", attempt.address}, {"reason", why.detail}});
         why.detail = fmt::format("{}: {}", attempt.address, why.detail);
         if (client_.error == MQTT_CONNECT_REFUSED) refusal_ = why;
+        if (ending.was_good) {
+            short_connections_ = ending.was_short ? short_connections_ + 1 : 0;
+            last_disconnect_ = why;
+        }
+        outbox_.on_disconnect(ending_of(why), env_.clock.now());
         last_error_ = std::move(why);
+        complete_publishes();
         changed_.notify_all();
+        while (connection_.paused_at && !inbox_.is_half_free()) {
+            if (!acked_.wait(fiber).ok()) return;
+        }
     }
+}
+
+std::optional<Error> Session::instability() const {
+    const bool has_lasted =
+        is_connected() && env_.clock.now() - connection_.opened_at >= SESSION_PROVEN_AFTER;
+    if (short_connections_ < UNSTABLE_CONNECTIONS || has_lasted) return std::nullopt;
+    return last_disconnect_;
 }
 
 Error Session::connect_and_serve(Fiber& fiber, const std::string& address) {
@@ -99,11 +139,16 @@ Error Session::connect_and_serve(Fiber& fiber, const std::string& address) {
         env_.net.connect(fiber, address, deadline_after(env_.clock, options_.connect_timeout));
     if (!conn.ok()) return std::move(conn).error();
     connection_.conn = std::move(*conn);
+    connection_.opened_at = connection_.heard_at = env_.clock.now();
+    connection_.connack_since = response_clock();
+    inbox_.begin_connection();
     Group writing(env_.scheduler);
     writing.spawn("mqtt.write", [this](Fiber& writer) { write_out(writer); });
     const Result<void> said = send_connect();
     Error why = said.ok() ? serve(fiber) : said.error();
     connection_.conn->close();
+    // Only changes the client's state, if the session ended the connection.
+    (void)mqtt_client_disconnect(&client_, now_ms());
     writing.cancel_and_join(fiber);
     return why;
 }
@@ -132,6 +177,7 @@ Result<void> Session::send_connect() {
         connect.will = &will;
     }
     const MqttResult result = mqtt_client_connect(&client_, &connect, now_ms());
+    mqtt_client_delegate_messages(&client_);
     if (result == MQTT_OK) return {};
     return make_error(
         ErrorCode::INVALID_ARGUMENT,
@@ -149,25 +195,94 @@ Error Session::serve(Fiber& fiber) {
         if (connection_.incoming_first < connection_.incoming.size() &&
             mqtt_client_is_reading(&client_))
             continue;
-        const MonoTime deadline = next_deadline();
-        if (!mqtt_client_is_reading(&client_)) {
-            const Result<void> waited = acked_.wait(fiber, deadline);
-            if (waited.is(ErrorCode::CANCELLED)) return waited.error();
-            continue;
-        }
-        const Result<std::size_t> count = connection_.conn->read(fiber, read_buffer, deadline);
-        if (count.is(ErrorCode::CANCELLED)) return count.error();
-        if (count.is(ErrorCode::TIMED_OUT)) continue;
-        if (!count.ok()) {
-            connection_.broken = count.error();
-        } else if (*count == 0) {
-            connection_.broken = make_error(ErrorCode::CONNECTION_CLOSED, "closed by the broker");
-        } else {
-            const auto* bytes = reinterpret_cast<const std::uint8_t*>(read_buffer.data());
-            connection_.incoming.assign(bytes, bytes + *count);
-            connection_.incoming_first = 0;
-        }
+        const Result<void> waited = mqtt_client_is_reading(&client_) ? read_some(fiber, read_buffer)
+                                                                     : wait_while_paused(fiber);
+        if (!waited.ok()) return waited.error();
     }
+}
+
+Result<void> Session::wait_while_paused(Fiber& fiber) {
+    const MonoTime began = env_.clock.now();
+    if (connection_.broken) return *connection_.broken;
+    const MonoTime paused_at = connection_.paused_at.value_or(began);
+    connection_.paused_at = paused_at;
+    if (!options_.clean_session && began - paused_at >= READ_PAUSE_MAX) {
+        return make_error(ErrorCode::LIMIT_REACHED,
+                          "disconnected until the received messages have been processed");
+    }
+    const Result<void> waited = acked_.wait(fiber, next_deadline());
+    if (waited.is(ErrorCode::CANCELLED)) return waited.error();
+    excuse_since(began);
+    connection_.heard_at = env_.clock.now();
+    return {};
+}
+
+Result<void> Session::read_some(Fiber& fiber, MutableByteSpan buffer) {
+    connection_.paused_at.reset();
+    const Result<std::size_t> count = connection_.conn->read(fiber, buffer, next_deadline());
+    if (count.is(ErrorCode::CANCELLED)) return count.error();
+    if (count.is(ErrorCode::TIMED_OUT)) return check_responses();
+    if (!count.ok() || *count == 0) {
+        if (connection_.broken) return {};
+        connection_.broken = count.ok()
+                                 ? make_error(ErrorCode::CONNECTION_CLOSED, "closed by the broker")
+                                 : count.error();
+        return {};
+    }
+    if (mqtt_client_is_mid_message(&client_))
+        transfer_time_ = transfer_time_ + excuse_since(connection_.heard_at);
+    connection_.heard_at = env_.clock.now();
+    const auto* bytes = reinterpret_cast<const std::uint8_t*>(buffer.data());
+    connection_.incoming.assign(bytes, bytes + *count);
+    connection_.incoming_first = 0;
+    if (closed_) return {};
+    // What has arrived counts before any deadline, however late it was read.
+    MORTAR_TRY(drive());
+    return check_responses();
+}
+
+// Returns the part of the time since then that was not excused already.
+Duration Session::excuse_since(MonoTime since) {
+    const MonoTime now = env_.clock.now();
+    const Duration excused = now - std::max(since, std::exchange(excused_until_, now));
+    excused_time_ = excused_time_ + excused;
+    return excused;
+}
+
+Result<void> Session::check_responses() const {
+    if (closed_) return {};
+    const auto check = [this](MonoTime since, std::string_view response,
+                              std::string_view topic = {}) -> Result<void> {
+        if (response_clock() - since < options_.response_timeout) return {};
+        return make_error(ErrorCode::TIMED_OUT,
+                          fmt::format("no {}{} within {} s", response,
+                                      topic.empty() ? "" : fmt::format(" for '{}'", topic),
+                                      options_.response_timeout.to_ms() / 1000));
+    };
+    if (client_.state == MQTT_CONNECTING) return check(connection_.connack_since, "CONNACK");
+    for (const auto& [text, filter] : filters_) {
+        if (filter.state == Filter::State::ASKED)
+            MORTAR_TRY(check(filter.asked_at, "SUBACK", text));
+    }
+    if (connection_.probe_since && !client_.was_ping_answered)
+        MORTAR_TRY(check(*connection_.probe_since, "PINGRESP"));
+    const Outbox::Message* oldest = outbox_.oldest_in_flight();
+    if (oldest == nullptr) return {};
+    const Duration extra = milliseconds(static_cast<std::int64_t>(
+        std::min(oldest->size_bytes, SOCKET_BUFFER_BYTES) / SLOW_LINK_BYTES_PER_MS));
+    return check(connection_.puback_since + extra, "PUBACK", oldest->topic);
+}
+
+void Session::ping_if_needed() {
+    const bool needs_probe =
+        outbox_.has_suspects() && !client_.was_ping_answered && !connection_.probe_since;
+    // The client pings only when it has sent nothing, so a stream of QoS 0 would hide a dead broker.
+    const bool is_silent = options_.keepalive_s > 0 && !client_.is_pinging &&
+                           outbox_.oldest_in_flight() == nullptr &&
+                           env_.clock.now() - connection_.heard_at >= seconds(options_.keepalive_s);
+    if (!needs_probe && !is_silent) return;
+    if (mqtt_client_ping(&client_, now_ms()) == MQTT_OK && needs_probe)
+        connection_.probe_since = response_clock();
 }
 
 // To close with bytes unread resets the connection, and the broker loses the last PUBACKs and the goodbye: it closes first.
@@ -191,10 +306,9 @@ void Session::write_out(Fiber& fiber) {
         batch.clear();
         std::swap(batch, connection_.unsent);
         connection_.is_writing = true;
-        const ByteSpan part = batch;
-        const Result<void> written = connection_.conn->write(fiber, {&part, 1}, NEVER);
+        const Result<void> written = write_batch(fiber, batch);
         connection_.is_writing = false;
-        if (!written.ok()) connection_.broken = written.error();
+        if (!written.ok() && !connection_.broken) connection_.broken = written.error();
         changed_.notify_all();
         const bool is_over = client_.state == MQTT_DISCONNECTED;  // and this was the goodbye
         if (written.ok() && (is_over || drive().ok())) continue;
@@ -203,10 +317,28 @@ void Session::write_out(Fiber& fiber) {
     }
 }
 
+Result<void> Session::write_batch(Fiber& fiber, ByteSpan batch) {
+    while (!batch.empty()) {
+        const MonoTime began = env_.clock.now();
+        const ByteSpan part = batch.first(std::min(batch.size(), WRITE_BYTES));
+        const Result<std::size_t> count =
+            connection_.conn->write_some(fiber, {&part, 1}, began + options_.response_timeout);
+        if (count.is(ErrorCode::TIMED_OUT))
+            return make_error(ErrorCode::TIMED_OUT, "the broker has stopped reading");
+        if (!count.ok()) return count.error();
+        batch = batch.subspan(*count);
+        const Duration took = excuse_since(began);
+        transfer_time_ = transfer_time_ + took;
+        mqtt_client_extend_ping(&client_, static_cast<std::uint64_t>(took.to_ms()));
+    }
+    return {};
+}
+
 Result<void> Session::drive() {
+    mqtt_client_pause(&client_, inbox_.is_full());
     const MqttResult result = mqtt_client_process(&client_, now_ms());
     if (result == MQTT_OK) send_waiting();
-    drop_done();
+    complete_publishes();
     if (result != MQTT_OK) return error_of(result);
     return {};
 }
@@ -240,8 +372,9 @@ Error Session::error_of(MqttResult result) const {
 
 MonoTime Session::next_deadline() const {
     const std::uint64_t at_ms = mqtt_client_next_deadline(&client_, now_ms());
-    return at_ms == UINT64_MAX ? NEVER
-                               : MonoTime() + milliseconds(static_cast<std::int64_t>(at_ms));
+    const MonoTime check_at = deadline_after(env_.clock, CHECK_INTERVAL);
+    if (at_ms == UINT64_MAX) return check_at;
+    return std::min(check_at, MonoTime() + milliseconds(static_cast<std::int64_t>(at_ms)));
 }
 
 std::uint64_t Session::now_ms() const {
@@ -279,7 +412,8 @@ void Session::on_packet(void* context, const MqttPacket* packet) {
             session.on_message(packet->publish);
             break;
         case MQTT_PUBACK:
-            session.on_puback(packet->packet_id);
+            if (session.outbox_.on_puback(packet->packet_id))
+                session.connection_.puback_since = session.response_clock();
             break;
         case MQTT_SUBACK:
             session.on_suback(*packet);
@@ -294,131 +428,77 @@ void Session::on_connack(bool session_present) {
     last_error_.reset();
     refusal_.reset();
     env_.log.info("mqtt_connected", {{"session", session_present ? "kept" : "new"}});
-    sent_count_ = 0;
-    unacked_count_ = 0;
-    arrived_.clear();
-    if (!session_present) unacked_.clear();
-    for (auto& [text, filter] : filters_) {
-        // Subscribing again would bring the retained messages again.
-        if (!session_present || filter.state != Filter::State::GRANTED)
-            filter.state = Filter::State::WANTED;
-    }
+    if (!session_present) inbox_.forget_session();
+    // A session may be present without its subscriptions: an unanswered CONNECT created it, or it comes from an older save.
+    for (auto& [text, filter] : filters_)
+        filter.state = Filter::State::WANTED;
     changed_.notify_all();
 }
 
 void Session::send_waiting() {
     if (!is_connected()) return;
+    send_pubacks();
     send_subscriptions();
-    while (sent_count_ < outgoing_.size() && unacked_count_ < options_.window) {
-        if (!send_message(outgoing_[sent_count_])) break;
-        ++sent_count_;
+    ping_if_needed();
+    while (Outbox::Message* message = outbox_.next(client_.was_ping_answered, env_.clock.now())) {
+        if (!send_message(*message)) break;
     }
 }
 
-bool Session::send_message(Outgoing& message) {
-    if (message.is_done) return true;
+bool Session::send_message(Outbox::Message& message) {
     const bool is_again = message.packet_id != 0;
-    if (message.qos > 0 && !is_again) message.packet_id = next_packet_id();
-    MqttPublish publish{
-        as_mqtt(message.topic), as_mqtt(message.payload), message.packet_id, message.qos, is_again,
+    const std::uint16_t packet_id =
+        message.qos > 0 && !is_again ? next_packet_id() : message.packet_id;
+    const MqttPublish publish{
+        as_mqtt(message.topic), as_mqtt(message.payload), packet_id, message.qos, is_again,
         message.retain};
-    if (mqtt_client_publish(&client_, &publish, now_ms()) != MQTT_OK) {
-        // No room now; it was not sent.
-        if (!is_again) message.packet_id = 0;
-        return false;
-    }
+    if (mqtt_client_publish(&client_, &publish, now_ms()) != MQTT_OK) return false;
     if (is_again) ++stats_.resent;
-    if (message.qos > 0) {
-        ++unacked_count_;
-    } else {
-        message.is_done = true;
-    }
+    if (outbox_.oldest_in_flight() == nullptr) connection_.puback_since = response_clock();
+    outbox_.on_sent(message, packet_id);
     return true;
 }
 
-// Those in use are in front, at most as many as the window is wide.
 std::uint16_t Session::next_packet_id() {
-    const auto is_used = [this](std::uint16_t packet_id) {
-        for (const Outgoing& message : outgoing_) {
-            if (message.packet_id == packet_id) return true;
-            if (message.qos > 0 && message.packet_id == 0) break;
-        }
-        return false;
-    };
     do {
         ++last_packet_id_;
-    } while (last_packet_id_ == 0 || is_used(last_packet_id_));
+    } while (last_packet_id_ == 0 || outbox_.uses(last_packet_id_));
     return last_packet_id_;
 }
 
-void Session::on_puback(std::uint16_t packet_id) {
-    for (std::size_t i = 0; i < sent_count_; ++i) {
-        Outgoing& message = outgoing_[i];
-        if (message.packet_id != packet_id || message.is_done) continue;
-        message.is_done = true;
-        --unacked_count_;
-        return;
-    }
-    // From before the connection was lost, and sent twice by the broker: nobody waits for it.
-}
-
-// Those in front. What a Done does may publish again: the queue is right before it is called.
-void Session::drop_done() {
-    bool is_changed = false;
-    while (!outgoing_.empty() && outgoing_.front().is_done) {
-        const Done done = std::move(outgoing_.front().done);
-        buffered_bytes_ -= outgoing_.front().size_bytes;
-        outgoing_.pop_front();
-        --sent_count_;
-        ++stats_.published;
-        is_changed = true;
-        if (done) done({});
-    }
-    if (is_changed) changed_.notify_all();
+void Session::complete_publishes() {
+    const std::size_t size_before = outbox_.size();
+    const std::size_t published = outbox_.complete();
+    stats_.published += published;
+    if (published > 0 || outbox_.size() != size_before) changed_.notify_all();
 }
 
 void Session::on_message(const MqttPublish& message) {
     ++stats_.received;
-    Received received;
-    received.topic = as_view(message.topic);
-    received.payload = as_view(message.payload);
-    received.qos = message.qos;
-    received.retain = message.retain;
-    received.dup = message.dup;
-    if (options_.manual_ack && message.qos > 0) {
-        // Not yet acknowledged, so the broker cannot have given its id to another message.
-        arrived_.push_back(message.packet_id);
-        Unacked& unacked = unacked_[message.packet_id];
-        if (unacked.ack_id != 0 && message.dup) {
-            ++stats_.joined;
-            send_pubacks();
-            return;
-        }
-        received.ack_id = ++received_number_ << PACKET_ID_BITS | message.packet_id;
-        unacked = {received.ack_id, false};
+    connection_.paused_at.reset();
+    const Inbox::Arrival arrival = inbox_.add(message);
+    if (!arrival.is_new) {
+        ++stats_.joined;
+        return;
     }
-    if (handler_) handler_(received);
+    if (handler_) {
+        handler_({as_view(message.topic), as_view(message.payload), message.qos, message.retain,
+                  message.dup, options_.manual_ack ? arrival.ack_id : 0});
+    }
+    if (!options_.manual_ack) ack(arrival.ack_id);
+    mqtt_client_pause(&client_, inbox_.is_full());
 }
 
 void Session::ack(std::uint64_t ack_id) {
-    const auto packet_id = static_cast<std::uint16_t>(ack_id);
-    const auto found = unacked_.find(packet_id);
-    if (found == unacked_.end() || found->second.ack_id != ack_id) return;
-    found->second.is_acked = true;
+    inbox_.ack(ack_id);
     send_pubacks();
     acked_.notify_all();
 }
 
-// In the order of arrival, as MQTT wants it. Before its PUBACK left a message is remembered, in case it comes again; behind it
-// it must be forgotten: its id may be another message's.
 void Session::send_pubacks() {
-    while (!arrived_.empty()) {
-        const auto front = unacked_.find(arrived_.front());
-        if (!front->second.is_acked ||
-            mqtt_client_puback(&client_, front->first, now_ms()) != MQTT_OK)
-            return;
-        unacked_.erase(front);
-        arrived_.pop_front();
+    while (const std::optional<std::uint16_t> packet_id = inbox_.due_puback()) {
+        if (mqtt_client_puback(&client_, *packet_id, now_ms()) != MQTT_OK) return;
+        inbox_.pop_puback();
     }
 }
 
@@ -432,6 +512,7 @@ void Session::send_subscriptions() {
             return;
         filter.packet_id = packet_id;
         filter.state = Filter::State::ASKED;
+        filter.asked_at = response_clock();
     }
 }
 
@@ -481,6 +562,21 @@ Result<void> Session::subscribe(Fiber& fiber, std::string filter, std::uint8_t q
     }
 }
 
+bool Session::is_subscribed(const std::string& filter) const {
+    const auto found = filters_.find(filter);
+    return is_connected() && found != filters_.end() &&
+           found->second.state == Filter::State::GRANTED;
+}
+
+bool Session::unsubscribe(const std::string& filter) {
+    const MqttBytes bytes = as_mqtt(filter);
+    if (mqtt_client_unsubscribe(&client_, next_packet_id(), &bytes, 1, now_ms()) != MQTT_OK)
+        return false;
+    filters_.erase(filter);
+    changed_.notify_all();
+    return true;
+}
+
 Result<void> Session::wait_connected(Fiber& fiber, MonoTime deadline) {
     while (!is_connected()) {
         if (closed_) return make_error(ErrorCode::CONNECTION_CLOSED, "the session was closed");
@@ -515,9 +611,7 @@ Result<void> Session::publish_async(std::string topic, std::string payload, std:
     }
     if (!has_room())
         return make_error(ErrorCode::LIMIT_REACHED, "too many messages wait for the broker");
-    buffered_bytes_ += size;
-    outgoing_.push_back(
-        {std::move(topic), std::move(payload), qos, retain, 0, false, size, std::move(done)});
+    outbox_.add({std::move(topic), std::move(payload), qos, retain, size, std::move(done)});
     send_waiting();
     return {};
 }
@@ -545,6 +639,12 @@ Result<void> Session::wait_for_room(Fiber& fiber, MonoTime deadline) {
     return {};
 }
 
+void Session::cancel_publishes() {
+    MORTAR_ASSERT(!is_connected());
+    outbox_.cancel(make_error(ErrorCode::CONNECTION_CLOSED, "the broker is not connected"));
+    changed_.notify_all();
+}
+
 void Session::accept_no_more() {
     accepts_ = false;
     changed_.notify_all();
@@ -555,7 +655,7 @@ void Session::close(Fiber& fiber, MonoTime deadline) {
     accept_no_more();
     // QoS 0 is done once the client has it; a large one leaves in pieces.
     const auto is_under_way = [this] {
-        return !outgoing_.empty() || (is_connected() && mqtt_client_unsent_bytes(&client_) > 0);
+        return outbox_.size() > 0 || (is_connected() && mqtt_client_unsent_bytes(&client_) > 0);
     };
     while (is_under_way() && changed_.wait(fiber, deadline).ok()) {
     }
@@ -571,14 +671,8 @@ void Session::close(Fiber& fiber, MonoTime deadline) {
         }
     }
     group_.cancel_and_join(fiber);
-    end_outgoing();
+    outbox_.cancel(make_error(ErrorCode::CONNECTION_CLOSED, "the session was closed"));
     changed_.notify_all();
-}
-
-void Session::end_outgoing() {
-    const Error why = make_error(ErrorCode::CONNECTION_CLOSED, "the session was closed");
-    for (const Outgoing& message : std::exchange(outgoing_, {}))
-        if (message.done) message.done(why);
 }
 
 }  // namespace mortar::mqtt

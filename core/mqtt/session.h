@@ -3,17 +3,18 @@
 //           QoS 1 message that was accepted is sent until its PUBACK comes, over as many connections as it takes; filters are
 //           subscribed again on each connection.
 // Owns:     its connection and fibers, and copies of what is to be published until it is done.
-// Errors:   INVALID_ARGUMENT: no broker may get this. AUTH_FAILED, PERMISSION_DENIED with the broker's reason. TIMED_OUT, and
-//           CONNECTION_CLOSED after close: then a message may have arrived.
+// Errors:   INVALID_ARGUMENT: no broker may get this. AUTH_FAILED, PERMISSION_DENIED with the broker's reason, or for a message
+//           that this broker never accepts (outbox.h). TIMED_OUT, and CONNECTION_CLOSED after close or cancel_publishes: then a
+//           message may have arrived.
 // Suspends: wait_connected, publish, subscribe, close. The rest does not. Handlers run in the session's fibers and must not.
 // Delivery: out: QoS 1 at least once and in order; QoS 0 may be lost with a connection. In: as MQTT has it. With manual_ack a
-//           message counts as delivered once ack was called; with a session that the broker keeps it comes again until then. One
-//           that comes again while the first is still being worked on is not handed out twice: the ack answers both.
-// Invariant: each Done is called once, not from inside publish_async. PUBACKs leave in the order in which messages came.
+//           message counts as delivered once ack was called; with a session that the broker keeps it comes again until then.
+//           A repetition that can be recognized (inbox.h) is not handed out: the ack answers both.
+// Invariant: each Done is called once, not from inside publish_async. PUBACKs leave in the order in which messages came. A
+//           connection ends when a response is overdue or the broker stops reading.
 // Source:   contract 9.
 #pragma once
 
-#include <deque>
 #include <functional>
 #include <map>
 #include <memory>
@@ -27,6 +28,8 @@
 #include "core/fiber/event.h"
 #include "core/fiber/group.h"
 #include "core/mqtt/client.h"
+#include "core/mqtt/inbox.h"
+#include "core/mqtt/outbox.h"
 
 namespace mortar::mqtt {
 
@@ -34,6 +37,11 @@ namespace mortar::mqtt {
 inline constexpr Duration SESSION_PROVEN_AFTER = seconds(5);
 // Handed to the network at once at most; the rest waits, and more is refused by publish_async.
 inline constexpr std::size_t UNSENT_BYTES_MAX = 1024 * 1024;
+// A persistent session disconnects when it has been unable to take a message for this long, and returns when it has room. A
+// broker with a resend timer would otherwise queue copies that are read after their PUBACK and look like new messages.
+inline constexpr Duration READ_PAUSE_MAX = seconds(10);
+// This many short connections in a row make a session unstable, until one lasts.
+inline constexpr int UNSTABLE_CONNECTIONS = 3;
 
 struct Will {
     std::string topic;
@@ -61,6 +69,11 @@ struct SessionOptions {
     std::size_t buffered_bytes_max = 64 * 1024 * 1024;
     Duration connect_timeout = seconds(10);  // TCP and TLS
     std::string rng_name = "mqtt";           // two sessions on one node need different ones
+    // For CONNACK, SUBACK and PUBACK, and for a write to make progress. Time spent transferring messages does not count.
+    Duration response_timeout = seconds(20);
+    // QoS 1 messages that were handed out and wait for ack; one message may go beyond the bytes.
+    std::size_t unacked_count_max = 16 * 1024;
+    std::size_t unacked_bytes_max = 64 * 1024 * 1024;
 };
 
 // Borrowed for the call of the handler.
@@ -78,7 +91,7 @@ struct SessionStats {
     std::uint64_t published = 0;  // QoS 0: sent; QoS 1: acknowledged
     std::uint64_t resent = 0;
     std::uint64_t received = 0;
-    std::uint64_t joined = 0;  // came again while the first was being worked on
+    std::uint64_t joined = 0;  // recognized as a repetition, and not handed out
 };
 
 class Session {
@@ -94,6 +107,8 @@ class Session {
     // Begins to connect, and never stops trying until close.
     void start();
     bool is_connected() const { return client_.state == MQTT_CONNECTED; }
+    // Why the latest connection ended, while connections keep ending early.
+    std::optional<Error> instability() const;
     // At once with the broker's reason when it refuses this client: that seldom becomes right by itself. Trying goes on.
     Result<void> wait_connected(Fiber& fiber, MonoTime deadline);
     // Why the last attempt or connection ended, address first; empty while connected and before the first end.
@@ -105,44 +120,43 @@ class Session {
     // OK: accepted, done will be called. LIMIT_REACHED: wait_for_room first.
     Result<void> publish_async(std::string topic, std::string payload, std::uint8_t qos,
                                bool retain, Done done);
+    bool has_room() const {
+        return outbox_.size() < options_.buffered_count_max &&
+               outbox_.bytes() < options_.buffered_bytes_max;
+    }
     Result<void> wait_for_room(Fiber& fiber, MonoTime deadline = NEVER);
     // Once the broker has answered. PERMISSION_DENIED when it refuses the filter; then it is forgotten.
     Result<void> subscribe(Fiber& fiber, std::string filter, std::uint8_t qos,
                            MonoTime deadline = NEVER);
+    // On the current connection.
+    bool is_subscribed(const std::string& filter) const;
+    // Does not wait for the response. False if the request cannot be sent now.
+    bool unsubscribe(const std::string& filter);
     // With manual_ack: the message is safe with its receiver. Once for each ack_id; one of a session that the broker has
     // forgotten does nothing.
     void ack(std::uint64_t ack_id);
 
+    // Fails the unfinished messages with CONNECTION_CLOSED. Only while disconnected.
+    void cancel_publishes();
     // publish_async refuses from now on, and who waits for room does not go on waiting. What was accepted is still sent.
     void accept_no_more();
     // Waits until deadline for what is under way, then says goodbye, so that no will is published, and gives the broker 2 s to close. Idempotent.
     void close(Fiber& fiber, MonoTime deadline);
 
     const SessionStats& stats() const { return stats_; }
-    std::size_t buffered_count() const { return outgoing_.size(); }
+    std::size_t buffered_count() const { return outbox_.size(); }
+    bool has_unacked() const { return !inbox_.is_empty(); }
+    // The total time spent waiting for a slow link that did make progress.
+    Duration transfer_time() const { return transfer_time_; }
 
   private:
-    struct Outgoing {
-        std::string topic;
-        std::string payload;
-        std::uint8_t qos = 0;
-        bool retain = false;
-        std::uint16_t packet_id = 0;  // QoS 1; 0: never sent
-        bool is_done = false;         // and waits for those before it
-        std::size_t size_bytes = 0;
-        Done done;
-    };
     struct Filter {
         enum class State : std::uint8_t { WANTED, ASKED, GRANTED, REFUSED };
         std::uint8_t qos = 0;
         State state = State::WANTED;
         std::uint16_t packet_id = 0;  // ASKED: of the SUBSCRIBE
         bool was_granted = false;     // on any connection
-    };
-    // A message that the application got, and whose PUBACK has not left.
-    struct Unacked {
-        std::uint64_t ack_id = 0;
-        bool is_acked = false;
+        MonoTime asked_at = {};       // by response_clock
     };
     struct Connection {
         std::unique_ptr<Conn> conn;
@@ -151,15 +165,29 @@ class Session {
         ByteVector unsent;
         bool is_writing = false;
         std::optional<Error> broken;
+        MonoTime opened_at;
+        MonoTime heard_at;
+        std::optional<MonoTime> paused_at;
+        // By response_clock: since when each response is awaited.
+        MonoTime connack_since;
+        MonoTime puback_since;
+        std::optional<MonoTime> probe_since;
     };
 
     void run(Fiber& fiber);
     Error connect_and_serve(Fiber& fiber, const std::string& address);
     Result<void> send_connect();
     Error serve(Fiber& fiber);
+    Result<void> wait_while_paused(Fiber& fiber);
+    Result<void> read_some(Fiber& fiber, MutableByteSpan buffer);
     Error drain(Fiber& fiber, MutableByteSpan buffer);
     void write_out(Fiber& fiber);
+    Result<void> write_batch(Fiber& fiber, ByteSpan batch);
     Result<void> drive();
+    Result<void> check_responses() const;
+    void ping_if_needed();
+    MonoTime response_clock() const { return env_.clock.now() - excused_time_; }
+    Duration excuse_since(MonoTime since);
     Error error_of(MqttResult result) const;
     MonoTime next_deadline() const;
     std::uint64_t now_ms() const;
@@ -169,19 +197,13 @@ class Session {
     static void on_packet(void* session, const MqttPacket* packet);
     void on_connack(bool session_present);
     void on_message(const MqttPublish& message);
-    void on_puback(std::uint16_t packet_id);
     void on_suback(const MqttPacket& packet);
     void send_pubacks();
     void send_waiting();
     void send_subscriptions();
-    bool send_message(Outgoing& message);
-    bool has_room() const {
-        return outgoing_.size() < options_.buffered_count_max &&
-               buffered_bytes_ < options_.buffered_bytes_max;
-    }
-    void drop_done();
+    bool send_message(Outbox::Message& message);
+    void complete_publishes();
     std::uint16_t next_packet_id();
-    void end_outgoing();
 
     client::ClientEnv env_;
     SessionOptions options_;
@@ -202,15 +224,16 @@ class Session {
     Event acked_;
     Event out_ready_;
 
-    std::deque<Outgoing> outgoing_;
-    std::size_t buffered_bytes_ = 0;  // of them
-    std::size_t sent_count_ = 0;      // in front of outgoing_: sent on this connection
-    std::size_t unacked_count_ = 0;   // of them: without a PUBACK
+    int short_connections_ = 0;  // in a row
+    std::optional<Error> last_disconnect_;
+    Duration transfer_time_;
+    Duration excused_time_;  // transfer_time_, and the time during which reading was paused
+    MonoTime excused_until_;
+
+    Inbox inbox_;
+    Outbox outbox_;
     std::uint16_t last_packet_id_ = 0;
     std::map<std::string, Filter> filters_;
-    std::map<std::uint16_t, Unacked> unacked_;  // by packet id
-    std::deque<std::uint16_t> arrived_;         // of them, on this connection, in order
-    std::uint64_t received_number_ = 0;
     SessionStats stats_;
 };
 

@@ -7,6 +7,7 @@
 #include <csignal>
 #include <cstdio>
 
+#include "core/base/token_file.h"
 #include "core/fiber/deadline.h"
 #include "core/mqtt/bridge_pages.h"
 #include "core/node/config.h"
@@ -56,7 +57,8 @@ Result<std::unique_ptr<HttpServer>> serve_pages(const client::ClientEnv& env, Br
                              });
 }
 
-int carry(Fiber& fiber, Loop& loop, Bridge& bridge, const std::string& listen_admin) {
+int carry(Fiber& fiber, Loop& loop, Bridge& bridge, const std::string& listen_admin,
+          std::optional<Error>& fatal) {
     const client::ClientEnv env = loop.env();
     const Result<std::unique_ptr<HttpServer>> pages = serve_pages(env, bridge, listen_admin);
     if (!pages.ok()) return report(PROGRAM, pages.error());
@@ -68,7 +70,6 @@ int carry(Fiber& fiber, Loop& loop, Bridge& bridge, const std::string& listen_ad
     });
     if (!caught.ok()) return report(PROGRAM, caught.error());
     bridge.start();
-    std::optional<Error> fatal;
     for (std::uint64_t second = 1; !is_stopped && !fatal; ++second) {
         (void)stopped.wait(fiber, deadline_after(env.clock, seconds(1)));
         fatal = bridge.status().fatal;
@@ -77,9 +78,37 @@ int carry(Fiber& fiber, Loop& loop, Bridge& bridge, const std::string& listen_ad
     bridge.close(fiber, deadline_after(env.clock, GOODBYE_MAX));
     if (*pages != nullptr) (*pages)->stop(fiber);
     log_counters(env.log, bridge.status());
-    if (!fatal) return EXIT_DONE;
+    return fatal ? EXIT_REFUSED : EXIT_DONE;
+}
+
+// The tokens to try in turn. A broker may know a token with the blanks that release 0.1.0 took for part of it.
+Result<std::vector<std::string>> read_tokens(const std::string& path) {
+    if (path.empty()) return std::vector<std::string>{""};
+    const std::string text = MORTAR_TRY(read_text_file(path, TOKEN_FILE_SIZE_MAX));
+    const Result<std::string> token = parse_token_file(text);
+    if (!token.ok()) return make_error(token.error().code, path + ": " + token.error().detail);
+    std::vector<std::string> tokens = {*token};
+    const std::string_view verbatim = verbatim_token(text);
+    if (verbatim != *token && verbatim.size() <= TOKEN_LENGTH_MAX) tokens.emplace_back(verbatim);
+    return tokens;
+}
+
+int serve(const BridgeConfig& config, const std::vector<std::string>& tokens,
+          const std::optional<std::string>& password) {
+    Error refusal;
+    for (const std::string& token : tokens) {
+        const std::unique_ptr<Loop> loop =
+            Loop::create(PROGRAM, config.tls, {config.ca_file, true}, LogLevel::INFO);
+        if (loop == nullptr) return EXIT_ARGUMENTS;
+        Bridge bridge(loop->env(), loop->mqtt_env().net, config, token, password);
+        std::optional<Error> fatal;
+        const int exit_code = loop->run(
+            [&](Fiber& fiber) { return carry(fiber, *loop, bridge, config.listen_admin, fatal); });
+        if (!fatal) return exit_code;
+        refusal = *fatal;
+    }
     fmt::print(stderr, "{}: the cluster refuses the bridge: {} (see mortarmq.token_file)\n",
-               PROGRAM, fatal->to_string());
+               PROGRAM, refusal.to_string());
     return EXIT_REFUSED;
 }
 
@@ -94,22 +123,21 @@ int run(const std::string& path, bool only_checks) {
         fmt::print(stderr, "{}: {}: {}\n", PROGRAM, path, config.error().detail);
         return EXIT_ARGUMENTS;
     }
-    std::optional<std::string> token = std::string();
-    std::optional<std::string> password;
-    if (!config->token_file.empty()) token = read_secret(PROGRAM, config->token_file);
-    if (!config->password_file.empty()) password = read_secret(PROGRAM, config->password_file);
-    if (!token || (!config->password_file.empty() && !password)) return EXIT_ARGUMENTS;
-    if (only_checks) {
-        fmt::print("{}: good; {} rules in, {} out\n", path, config->in.size(), config->out.size());
-        return EXIT_DONE;
+    for (const std::string& warning : config_warnings(*config))
+        fmt::print(stderr, "{}: {}: warning: {}\n", PROGRAM, path, warning);
+    const Result<std::vector<std::string>> tokens = read_tokens(config->token_file);
+    if (!tokens.ok()) {
+        fmt::print(stderr, "{}: {}\n", PROGRAM, tokens.error().detail);
+        return EXIT_ARGUMENTS;
     }
-    const std::string listen_admin = config->listen_admin;
-    const std::unique_ptr<Loop> loop =
-        Loop::create(PROGRAM, config->tls, {config->ca_file, true}, LogLevel::INFO);
-    if (loop == nullptr) return EXIT_ARGUMENTS;
-    Bridge bridge(loop->env(), loop->mqtt_env().net, std::move(*config), std::move(*token),
-                  std::move(password));
-    return loop->run([&](Fiber& fiber) { return carry(fiber, *loop, bridge, listen_admin); });
+    std::optional<std::string> password;
+    if (!config->password_file.empty()) {
+        password = read_secret(PROGRAM, config->password_file);
+        if (!password) return EXIT_ARGUMENTS;
+    }
+    if (!only_checks) return serve(*config, *tokens, password);
+    fmt::print("{}: good; {} rules in, {} out\n", path, config->in.size(), config->out.size());
+    return EXIT_DONE;
 }
 
 }  // namespace

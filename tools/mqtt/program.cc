@@ -4,6 +4,7 @@
 
 #include <cstdio>
 
+#include "core/base/text_input.h"
 #include "tools/common/program.h"
 
 namespace mortar::mqtt {
@@ -52,6 +53,10 @@ void add_connection_options(cmdline::App& app, ConnectionArguments& arguments) {
                    "seconds to wait for a connection to the broker")
         ->range(1u, 3600u)
         ->capture_default_str();
+    app.add_option("--response-timeout", arguments.response_timeout_s,
+                   "seconds to wait for an acknowledgement before reconnecting")
+        ->range(1u, 3600u)
+        ->capture_default_str();
     app.add_flag("--tls", arguments.tls, "use TLS and verify the broker's certificate");
     app.add_option(
         "--ca-file", arguments.ca_file,
@@ -85,9 +90,12 @@ std::optional<std::string> read_secret(const std::string& program, const std::st
         fmt::print(stderr, "{}: {}\n", program, text.error().detail);
         return std::nullopt;
     }
-    while (!text->empty() && (text->back() == '\n' || text->back() == '\r'))
-        text->pop_back();
-    return std::move(*text);
+    const Result<std::string_view> decoded = decode_text(*text);
+    if (!decoded.ok()) {
+        fmt::print(stderr, "{}: {}: {}\n", program, path, decoded.error().detail);
+        return std::nullopt;
+    }
+    return std::string(decoded->substr(0, decoded->find_last_not_of("\r\n") + 1));
 }
 
 std::unique_ptr<Loop> Loop::create(const std::string& program, bool tls,
@@ -140,6 +148,7 @@ std::unique_ptr<Loop> open_loop(const std::string& program, const ConnectionArgu
     options.client_id = arguments.client_id;
     options.keepalive_s = arguments.keepalive_s;
     options.connect_timeout = seconds(arguments.timeout_s);
+    options.response_timeout = seconds(arguments.response_timeout_s);
     if (!arguments.user.empty()) options.user = arguments.user;
     if (!arguments.password.empty()) options.password = arguments.password;
     if (!arguments.password_file.empty()) {

@@ -28,6 +28,7 @@ struct ConnectionArguments {
     std::string password_file;
     std::uint16_t keepalive_s = 60;
     std::uint32_t timeout_s = 10;  // to connect
+    std::uint32_t response_timeout_s = 20;
     bool tls = false;
     std::string ca_file;
     bool insecure = false;

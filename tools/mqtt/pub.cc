@@ -5,6 +5,7 @@
 
 #include <csignal>
 #include <cstdio>
+#include <utility>
 
 #include "core/fiber/deadline.h"
 #include "tools/cli/line_reader.h"
@@ -18,6 +19,7 @@ using namespace mortar::mqtt;
 constexpr const char* PROGRAM = "mqtt_pub";
 constexpr int EXIT_INTERRUPTED = 130;
 constexpr std::size_t FILE_BYTES_MAX = 16 * 1024 * 1024;
+constexpr std::uint32_t GIVE_UP_S = 120;
 
 struct Arguments {
     ConnectionArguments connection;
@@ -29,6 +31,7 @@ struct Arguments {
     bool retain = false;
     std::uint8_t qos = 1;
     std::uint64_t count = 1;
+    std::uint32_t timeout_s = GIVE_UP_S;
 };
 
 class Publishing {
@@ -46,19 +49,50 @@ class Publishing {
             session_.close(fiber, env.clock.now());
             return report(PROGRAM, connected.error());
         }
+        Group watching(env.scheduler);
+        watching.spawn("mqtt_pub.watch", [this](Fiber& own) { watch_progress(own); });
         const int exit_code =
             arguments_.lines ? publish_lines(fiber) : publish_copies(fiber, payload);
-        while (session_.buffered_count() > 0 && !is_interrupted_ && changed_.wait(fiber).ok()) {
+        while (session_.buffered_count() > 0 && !is_interrupted_ && !failure_ &&
+               changed_.wait(fiber).ok()) {
         }
-        session_.close(fiber, is_interrupted_ ? deadline_after(env.clock, patience) : NEVER);
+        watching.cancel_and_join(fiber);
+        const MonoTime close_by = is_interrupted_ ? deadline_after(env.clock, patience) : NEVER;
+        session_.close(fiber, failure_ ? env.clock.now() : close_by);
         if (failure_ && exit_code == EXIT_DONE) return report(PROGRAM, *failure_);
         return is_interrupted_ && exit_code == EXIT_DONE ? EXIT_INTERRUPTED : exit_code;
     }
 
   private:
+    void watch_progress(Fiber& fiber) {
+        const client::ClientEnv env = loop_.env();
+        std::pair<std::uint64_t, std::int64_t> last_progress;
+        for (std::uint32_t waited_s = 0;
+             arguments_.timeout_s == 0 || waited_s < arguments_.timeout_s;) {
+            if (!env.scheduler.sleep_until(fiber, deadline_after(env.clock, seconds(1))).ok())
+                return;
+            const std::pair progress(session_.stats().published,
+                                     session_.transfer_time().to_ms() / 1000);
+            const bool has_moved = std::exchange(last_progress, progress) != progress;
+            waited_s = has_moved || session_.buffered_count() == 0 ? 0 : waited_s + 1;
+        }
+        fail(make_error(ErrorCode::TIMED_OUT,
+                        fmt::format("the broker has acknowledged nothing for {} s; {} messages may "
+                                    "not have arrived",
+                                    arguments_.timeout_s, session_.buffered_count())));
+    }
+
+    void fail(const Error& why) {
+        if (!failure_) failure_ = why;
+        if (reader_) reader_->stop();
+        session_.accept_no_more();
+        changed_.notify_all();
+    }
+
     int publish_copies(Fiber& fiber, const std::string& payload) {
         for (std::uint64_t i = 0; i < arguments_.count; ++i) {
             const Result<void> accepted = publish(fiber, payload);
+            if (failure_) break;
             if (!accepted.ok()) return report(PROGRAM, accepted.error());
         }
         return EXIT_DONE;
@@ -79,7 +113,7 @@ class Publishing {
             if (!line.ok()) return report(PROGRAM, line.error());
             if (!line->has_value()) return EXIT_DONE;
             const Result<void> accepted = publish(fiber, std::move(**line));
-            if (is_interrupted_) return EXIT_DONE;
+            if (is_interrupted_ || failure_) return EXIT_DONE;
             if (!accepted.ok()) return report(PROGRAM, accepted.error());
         }
     }
@@ -88,7 +122,7 @@ class Publishing {
         MORTAR_TRY(session_.wait_for_room(fiber));
         return session_.publish_async(arguments_.topic, std::move(payload), arguments_.qos,
                                       arguments_.retain, [this](const Result<void>& done) {
-                                          if (!done.ok() && !failure_) failure_ = done.error();
+                                          if (!done.ok()) fail(done.error());
                                           changed_.notify_all();
                                       });
     }
@@ -142,6 +176,10 @@ int main(int argc, char** argv) {
     app.add_option("--count", arguments.count, "publish the message this many times")
         ->excludes(lines)
         ->capture_default_str();
+    auto* timeout = app.add_option(
+        "--timeout", arguments.timeout_s,
+        "give up after this many seconds without an acknowledgement; 0 means no limit (default: "
+        "120, or 0 with --lines)");
     app.footer(
         "\nExamples:\n"
         "  mqtt_pub -t room/1/temp -m 21.5\n"
@@ -159,5 +197,6 @@ int main(int argc, char** argv) {
     } catch (const cmdline::ParseError& error) {
         return explain_arguments(app, error);
     }
+    if (arguments.lines && timeout->count() == 0) arguments.timeout_s = 0;
     return run(arguments);
 }

@@ -5,6 +5,7 @@
 #include <openssl/x509v3.h>
 
 #include <algorithm>
+#include <cstring>
 #include <utility>
 
 #include "core/node/config.h"
@@ -24,6 +25,8 @@ using SslPointer = std::unique_ptr<SSL, SslDeleter>;
 std::string take_reason() {
     const unsigned long code = ERR_get_error();
     ERR_clear_error();
+    // OpenSSL has no text for these.
+    if (ERR_SYSTEM_ERROR(code)) return std::strerror(ERR_GET_REASON(code));
     const char* reason = code == 0 ? nullptr : ERR_reason_error_string(code);
     return reason == nullptr ? "the connection ended" : reason;
 }

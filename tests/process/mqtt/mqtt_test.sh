@@ -67,7 +67,7 @@ holds lines "$(seq 1000; echo 'from a file'; echo again; echo again)"
 # The will of a client that dies, and not of one that says goodbye.
 listen wills mosquitto_sub -p "$mqtt_port" -t will -C 1
 listen dying "$bin/mqtt_sub" -p "$mqtt_port" -t nothing --will-topic will --will-message 'it died' -i dying
-pkill -9 -f -- "mqtt_sub -p $mqtt_port -t nothing"
+pkill -9 -P $!
 holds wills 'it died'
 
 # The broker restarts: who subscribed is subscribed again, and what was published meanwhile is there.

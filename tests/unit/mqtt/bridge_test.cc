@@ -10,93 +10,10 @@
 
 #include "core/fiber/deadline.h"
 #include "core/mqtt/bridge_pages.h"
-#include "tests/unit/cluster_world.h"
-#include "tests/unit/mqtt/sim_mqtt_broker.h"
+#include "tests/unit/mqtt/bridge_world.h"
 
 namespace mortar::mqtt::bridge_test {
 namespace {
-
-constexpr std::string_view CONFIG = R"({
-    "mqtt": {"addresses": ["mqtt:1883"], "client_id": "bridge", "keepalive_s": 5},
-    "mortarmq": {"addresses": ["n0:7188", "n1:7188", "n2:7188"]},
-    "in": [{"filter": "sensors/+/temp", "topic": "temperatures", "key": "{2}"}],
-    "out": [{"topic": "commands", "group": "devices", "mqtt_topic": "devices/{key}/cmd"}]})";
-
-class MqttBridge : public testing::ClusterWorld {
-  protected:
-    explicit MqttBridge(std::uint64_t seed = 1) : ClusterWorld(seed) {
-        mqtt = &world.add_node("mqtt");
-        machine = &world.add_node("bridge");
-        user = &world.add_node("user");
-        start_mqtt();
-        start_bridge();
-    }
-    ~MqttBridge() override {
-        for (sim::SimNode* node : {mqtt, machine, user})
-            if (node->alive()) node->kill();
-    }
-    void start_mqtt() {
-        broker = std::make_unique<testing::SimMqttBroker>(mqtt->env(), state);
-        mqtt->scheduler().spawn("test.mqtt", [this](Fiber& fiber) { broker->run(fiber); });
-    }
-    void start_bridge() {
-        bridge = std::make_unique<Bridge>(client::client_env(machine->env()), machine->net(),
-                                          *parse_bridge_config(CONFIG), std::string(testing::TOKEN),
-                                          std::nullopt);
-        machine->scheduler().spawn("test.bridge", [this](Fiber&) { bridge->start(); });
-    }
-    void restart_mqtt() {
-        mqtt->kill();
-        broker.reset();
-        mqtt->restart();
-        start_mqtt();
-    }
-    // Its kernel may still deliver what a bridge has sent that was killed; not without power.
-    void restart_bridge(bool loses_power) {
-        if (loses_power) {
-            machine->power_loss({});
-        } else {
-            machine->kill();
-        }
-        bridge.reset();
-        machine->restart();
-        start_bridge();
-    }
-    void restart_leader() {
-        for (std::size_t i = 0; i < testing::NODES; ++i) {
-            if (!nodes[i]->alive() || leader_of(i) != NodeId(static_cast<std::uint16_t>(i)))
-                continue;
-            kill(i);
-            world.after(seconds(3), [this, i] { restart(i); });
-            return;
-        }
-    }
-    void reset_bridge(Rng& rng) {
-        for (const std::uint64_t id : world.network().connections("bridge"))
-            world.network().reset(id, rng);
-    }
-    void cut_bridge_from(const sim::SimNode& other) {
-        sim::PathFault blocked;
-        blocked.is_blocked = true;
-        const auto cut = world.network().break_path(*machine, other, blocked);
-        world.after(seconds(4), [this, cut] { world.network().heal_path(cut); });
-    }
-    client::LinkOptions link_options(const std::string& rng_name) {
-        client::LinkOptions options;
-        options.addresses = {"n0:7188,n1:7188,n2:7188"};
-        options.token = testing::TOKEN;
-        options.rng_name = rng_name;
-        return options;
-    }
-    void spawn(FiberBody body) { user->scheduler().spawn("test.user", std::move(body)); }
-
-    sim::SimNode* mqtt = nullptr;
-    sim::SimNode* machine = nullptr;
-    sim::SimNode* user = nullptr;
-    testing::MqttBrokerState state;
-    std::unique_ptr<testing::SimMqttBroker> broker;
-    std::unique_ptr<Bridge> bridge;
-};
 
 class MqttBridgeWorlds : public MqttBridge, public ::testing::WithParamInterface<std::uint64_t> {
   protected:
@@ -262,10 +179,12 @@ TEST(MqttBridgeConfig, is_strict_and_says_where) {
     EXPECT_EQ(with("client_id", "clientid"), "mqtt.client_id is missing");
     EXPECT_EQ(with("\"keepalive_s\"", "\"keepalive\""),
               "unknown key: mqtt.keepalive; there are addresses, client_id, user, password_file, "
-              "keepalive_s, tls, ca_file, packet_bytes_max");
+              "keepalive_s, tls, ca_file, packet_bytes_max, response_timeout_s");
     EXPECT_EQ(
         with(R"(sensors/+/temp", "topic": "temperatures)", R"(devices/#", "topic": "commands)"),
-        "out[0]: a rule of in brings its messages back to commands, for ever; narrow that filter");
+        "the rules out[0] -> in[0] -> out[0] bring messages back to commands for ever; publish to "
+        "an "
+        "mqtt_topic that the filter does not match");
     EXPECT_EQ(with("sensors/+/temp", "devices/#"), "");
     EXPECT_EQ(
         with(R"("out": [)", R"("out": [{"topic": "a", "group": "devices", "mqtt_topic": "a"},)"),

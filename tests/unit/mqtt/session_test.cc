@@ -173,6 +173,132 @@ TEST_F(MqttSession, a_message_that_comes_again_joins_the_one_that_is_worked_on) 
     });
 }
 
+TEST_F(MqttSession, a_new_message_with_an_old_packet_id_is_handed_out) {
+    SessionOptions options;
+    options.client_id = "sub";
+    options.clean_session = false;
+    options.manual_ack = true;
+    std::vector<std::string> payloads;
+    std::uint64_t last_ack_id = 0;
+    run([&](Fiber& fiber) {
+        Session& slow = open(options, [&](const Received& message) {
+            payloads.emplace_back(message.payload);
+            last_ack_id = message.ack_id;
+        });
+        ASSERT_TRUE(slow.subscribe(fiber, "a", 1).ok());
+        state.publish("a", "old");
+        sleep(fiber, seconds(1));
+        kill_broker();
+        state.sessions["sub"].undelivered.front().payload = "new";
+        restart_broker();
+        const std::uint64_t old_ack_id = last_ack_id;
+        sleep(fiber, seconds(15));
+        slow.ack(old_ack_id);
+        sleep(fiber, seconds(1));
+        EXPECT_EQ(undelivered("sub"), 1U);
+        slow.ack(last_ack_id);
+        sleep(fiber, seconds(1));
+        EXPECT_EQ(undelivered("sub"), 0U);
+    });
+    EXPECT_EQ(payloads, (std::vector<std::string>{"old", "new"}));
+}
+
+TEST_F(MqttSession, a_full_session_disconnects_instead_of_collecting_resent_copies) {
+    state.in_flight_max = 100;
+    state.resend_after = seconds(15);
+    SessionOptions options;
+    options.client_id = "sub";
+    options.clean_session = false;
+    options.manual_ack = true;
+    options.unacked_bytes_max = 1000;
+    std::vector<std::uint64_t> ack_ids;
+    run([&](Fiber& fiber) {
+        Session& slow =
+            open(options, [&](const Received& message) { ack_ids.push_back(message.ack_id); });
+        ASSERT_TRUE(slow.subscribe(fiber, "a", 1).ok());
+        for (int i = 0; i < 40; ++i)
+            state.publish("a", std::string(99, 'x'));
+        sleep(fiber, seconds(35));
+        EXPECT_EQ(ack_ids.size(), 10U);
+        for (std::size_t acked = 0; acked < 40; sleep(fiber, milliseconds(100)))
+            if (acked < ack_ids.size()) slow.ack(ack_ids[acked++]);
+        sleep(fiber, seconds(2));
+    });
+    EXPECT_EQ(ack_ids.size(), 40U);
+    EXPECT_EQ(undelivered("sub"), 0U);
+}
+
+TEST_F(MqttSession, every_response_has_a_deadline_without_a_keepalive) {
+    SessionOptions options;
+    options.addresses = {"mqtt:1883"};
+    options.keepalive_s = 0;
+    options.response_timeout = seconds(2);
+    options.packet_bytes_max = 4 * UNSENT_BYTES_MAX;
+    run([&](Fiber& fiber) {
+        session = std::make_unique<Session>(client::client_env(app->env()), options);
+        const auto expect_error = [&](std::string_view text) {
+            const MonoTime end = in(seconds(4));
+            while (!session->last_error() && app->env().clock.now() < end)
+                sleep(fiber, milliseconds(1));
+            EXPECT_EQ(session->last_error().value_or(Error()).detail, text);
+        };
+        state.withholds_connack = true;
+        session->start();
+        expect_error("mqtt:1883: no CONNACK within 2 s");
+        state.withholds_connack = false;
+        state.withholds_suback = true;
+        EXPECT_TRUE(session->wait_connected(fiber, in(seconds(5))).ok());
+        EXPECT_FALSE(session->subscribe(fiber, "a", 1, in(seconds(1))).ok());
+        expect_error("mqtt:1883: no SUBACK for 'a' within 2 s");
+        state.withholds_suback = false;
+        state.withholds_puback = [](const std::string&, const std::string&) { return true; };
+        EXPECT_TRUE(session->wait_connected(fiber, in(seconds(5))).ok());
+        EXPECT_TRUE(session->publish_async("b", "x", 1, false, nullptr).ok());
+        expect_error("mqtt:1883: no PUBACK for 'b' within 2 s");
+        state.withholds_puback = nullptr;
+        EXPECT_TRUE(session->publish(fiber, "b", "y", 1, false).ok());
+        state.stops_reading = true;
+        EXPECT_TRUE(
+            session->publish_async("b", std::string(UNSENT_BYTES_MAX, 'x'), 0, false, nullptr)
+                .ok());
+        expect_error("mqtt:1883: the broker has stopped reading");
+    });
+}
+
+TEST_F(MqttSession, notices_a_silent_broker_while_it_sends_qos_0) {
+    state.withholds_pingresp = true;
+    run([&](Fiber& fiber) {
+        Session& one = open({});
+        for (int i = 0; i < 12; ++i) {
+            EXPECT_TRUE(one.publish_async("a", "x", 0, false, nullptr).ok());
+            sleep(fiber, seconds(1));
+        }
+    });
+    EXPECT_EQ(state.connect_count, 2U);
+}
+
+TEST_F(MqttSession, a_large_message_crosses_a_slow_link_both_ways_on_one_connection) {
+    sim::PathFault slow;
+    slow.bytes_per_ms = 250;
+    world.network().break_path(*app, *broker_node, slow);
+    world.network().break_path(*broker_node, *app, slow);
+    SessionOptions options;
+    options.client_id = "both";
+    options.response_timeout = seconds(3);
+    options.packet_bytes_max = 6 * 1024 * 1024;
+    std::size_t received_bytes = 0;
+    run([&](Fiber& fiber) {
+        Session& one = open(
+            options, [&](const Received& message) { received_bytes += message.payload.size(); });
+        ASSERT_TRUE(one.subscribe(fiber, "a", 1).ok());
+        EXPECT_TRUE(one.publish(fiber, "a", std::string(5 * 1024 * 1024, 'x'), 1, false).ok());
+        // Its PUBACK waits behind the large message.
+        EXPECT_TRUE(one.publish(fiber, "b", "x", 1, false).ok());
+    });
+    EXPECT_EQ(received_bytes, 5U * 1024 * 1024);
+    EXPECT_EQ(state.connect_count, 1U);
+}
+
 TEST_F(MqttSession, says_why_it_is_not_connected_and_what_is_refused) {
     state.refused_filters = {"secret/#"};
     run([&](Fiber& fiber) {

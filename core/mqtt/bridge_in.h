@@ -1,0 +1,69 @@
+// The inbound direction of a bridge: subscribes to the rules' filters and stores what arrives.
+// Invariant: a message is acknowledged after the cluster has committed it. Messages for one topic are sent to the cluster in
+//            the order of their arrival, and a topic that refuses them does not keep other topics from storing theirs.
+// Bounds:    the session limits QoS 1 messages. QoS 0 messages beyond the limits below are dropped and counted.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+
+#include "core/mqtt/bridge_context.h"
+
+namespace mortar::mqtt {
+
+inline constexpr std::size_t QOS0_WAITING_MAX = 1024;
+inline constexpr std::size_t QOS0_WAITING_BYTES_MAX = 64 * 1024 * 1024;
+// Unsubscribing can discard queued messages, so a redundant subscription stays this long, which covers brokers' resend timers.
+inline constexpr Duration REDUNDANT_FILTER_GRACE = seconds(60);
+
+class Inbound {
+  public:
+    explicit Inbound(BridgeContext& context);
+
+    void start(Group& group);
+    void on_message(const Received& message);
+    // A filter that is needed and that the broker has not granted on this connection, or null.
+    const std::string* missing_filter() const;
+    RuleActivity activity(std::size_t rule) const;
+
+  private:
+    struct Incoming {
+        std::uint64_t number = 0;  // in the order of arrival
+        std::size_t rule = 0;
+        client::Outgoing message;
+        std::uint64_t ack_id = 0;
+    };
+    // The queue of one MortarMQ topic.
+    struct Lane {
+        std::map<std::uint64_t, std::shared_ptr<Incoming>> waiting;  // by number
+        std::size_t in_flight = 0;
+        bool is_refused = false;  // until a message is stored; meanwhile one is tried at a time
+        bool needs_pause = false;
+        Event changed;
+    };
+    struct Rule {
+        std::size_t subscriber = 0;  // the rule whose subscription covers this one's filter
+        bool has_fallback = false;   // subscribes by itself, since that subscription was refused
+        std::set<std::uint64_t> unstored;
+        std::uint64_t progress = 0;
+        MonoTime received_at;
+    };
+
+    void subscribe(Fiber& fiber, Group& group, std::size_t rule);
+    void retire_filter(Fiber& fiber, std::size_t rule);
+    bool is_subscribed(std::size_t rule) const;
+    bool should_store(const InRule* rule, const Received& message);
+    void store_all(Fiber& fiber, const std::string& topic, Lane& lane);
+    void on_stored(Lane& lane, const std::shared_ptr<Incoming>& incoming,
+                   const Result<void>& stored);
+
+    BridgeContext& context_;
+    std::vector<Rule> rules_;
+    std::map<std::string, Lane> lanes_;
+    std::uint64_t last_number_ = 0;
+    std::size_t qos0_waiting_ = 0;
+    std::size_t qos0_waiting_bytes_ = 0;
+};
+
+}  // namespace mortar::mqtt

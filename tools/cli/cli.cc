@@ -137,14 +137,17 @@ int report(const Error& error, const std::string& subject) {
     return exit_code_for(error);
 }
 
+std::string unreachable_text(const Session& session, const Error& error) {
+    if (mentions_lost_leader(error.detail)) return error_text(error);
+    return fmt::format(
+        "{}\nis the broker running? `mortarmqd --dev` starts one; --addr HOST:PORT "
+        "names another (waited {}; --connect-timeout changes that)",
+        error.detail, duration_text(session.options.connect_timeout));
+}
+
 int report_unreachable(const Session& session, const Error& error) {
-    if (!is_local(error.code) || error.code == ErrorCode::CANCELLED ||
-        mentions_lost_leader(error.detail))
-        return report(error);
-    complain(
-        fmt::format("{}\nis the broker running? `mortarmqd --dev` starts one; --addr HOST:PORT "
-                    "names another ({} were spent, --connect-timeout changes that)",
-                    error.detail, duration_text(session.options.connect_timeout)));
+    if (!is_local(error.code) || error.code == ErrorCode::CANCELLED) return report(error);
+    complain(unreachable_text(session, error));
     return EXIT_UNREACHABLE;
 }
 

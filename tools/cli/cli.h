@@ -81,6 +81,7 @@ int exit_code_for(const Error& error);
 // Says on stderr what happened, to what, and what to do next; returns the exit code that fits.
 int report(const Error& error, const std::string& subject = {});
 // For a broker that never answered.
+std::string unreachable_text(const Session& session, const Error& error);
 int report_unreachable(const Session& session, const Error& error);
 // EXIT_DONE once a broker let the link in. Else, at Ctrl-C too, it has said why not.
 int wait_connected(Fiber& fiber, const Session& session, client::Link& link,

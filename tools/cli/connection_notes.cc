@@ -66,10 +66,9 @@ void ConnectionNotes::tell_loss() {
     const std::string reason = last_reason(link_);
     // A later attempt, at another node, may have replaced the reason.
     const bool is_its_reason = error && error->detail.starts_with(seen_broker_ + ": ");
-    const bool is_redirect = is_its_reason && client::parse_leader_hint(reason);
-    complain(is_redirect ? fmt::format("{} is not the leader; looking for it", seen_broker_)
-                         : fmt::format("the connection to {} was lost{}; reconnecting",
-                                       seen_broker_, is_its_reason ? " (" + reason + ")" : ""));
+    const std::string cause = client::parse_leader_hint(reason) ? "it is not the leader" : reason;
+    complain(fmt::format("the connection to {} was lost{}; reconnecting", seen_broker_,
+                         is_its_reason ? " (" + cause + ")" : ""));
     is_told_ = true;
 }
 

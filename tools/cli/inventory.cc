@@ -129,9 +129,11 @@ Result<ordered_json> ask_client_port(Fiber& fiber, Session& session, const Clien
     return answer;
 }
 
-AdminPage as_page(Result<ordered_json> answer) {
+AdminPage as_page(const Session& session, Result<ordered_json> answer) {
     if (answer.ok()) return std::move(*answer);
     const Error& error = answer.error();
+    if (error.code == ErrorCode::TIMED_OUT)
+        return AdminRefusal{EXIT_UNREACHABLE, 0, unreachable_text(session, error)};
     const bool is_missing =
         error.code == ErrorCode::UNKNOWN_TOPIC || error.code == ErrorCode::UNKNOWN_GROUP;
     return AdminRefusal{exit_code_for(error), is_missing ? HTTP_NOT_FOUND : 0, error_text(error)};
@@ -146,7 +148,7 @@ AdminPage fetch(Fiber& fiber, Session& session, bool prefers_client,
         Result<ordered_json> answer = ask_client_port(fiber, session, from_client);
         const bool needs_admin = answer.is(ErrorCode::UPGRADE_REQUIRED) ||
                                  (is_admin_known && answer.is(ErrorCode::AUTH_FAILED));
-        return needs_admin ? from_admin() : as_page(std::move(answer));
+        return needs_admin ? from_admin() : as_page(session, std::move(answer));
     }
     AdminPage page = from_admin();
     const auto* refusal = std::get_if<AdminRefusal>(&page);
@@ -157,7 +159,7 @@ AdminPage fetch(Fiber& fiber, Session& session, bool prefers_client,
         complain(fmt::format("no usable response from {}; asking --addr", options.admins.text()));
     Result<ordered_json> answer = ask_client_port(fiber, session, from_client);
     if (answer.is(ErrorCode::UPGRADE_REQUIRED) || answer.is(ErrorCode::AUTH_FAILED)) return page;
-    return as_page(std::move(answer));
+    return as_page(session, std::move(answer));
 }
 
 // kind: topic or group.

@@ -41,7 +41,7 @@ Result<std::vector<wire::Header>> headers_member(const ordered_json& message) {
     std::vector<wire::Header> headers;
     const auto member = message.find("headers");
     if (member == message.end() || member->is_null()) return headers;
-    const Error malformed = bad_message(
+    Error malformed = bad_message(
         R"("headers" must be [{"name":"a","value":"b"}] or {"a":"b"}, with strings as values)");
     if (!member->is_structured()) return malformed;
     for (auto header = member->begin(); header != member->end(); ++header) {

@@ -39,7 +39,7 @@ Result<client::StartPoint> resolve_position(const PositionOptions& options,
                               "; a position can also be earliest, latest or a "
                               "sequence, and --last N counts from the end");
     }
-    fmt::print(stderr, "starting at {}{}\n", local_text(*time),
+    fmt::print(stderr, "starting at {}{}\n", local_text(std::max<std::uint64_t>(*time, 1)),
                *time > now_unix_ms ? ", which is in the future: that is the same as latest" : "");
     return at(wire::Origin::TIME, *time);
 }

@@ -136,7 +136,9 @@ Result<std::uint64_t> parse_time_unix_ms(std::string_view text, std::uint64_t no
     if (age.starts_with('-')) age.remove_prefix(1);
     if (age.size() > AGO.size() && equals_ignoring_case(age.substr(age.size() - AGO.size()), AGO))
         age.remove_suffix(AGO.size());
-    const Result<std::uint64_t> age_ms = parse_duration_ms(trim_blanks(age));
+    std::string duration(trim_blanks(age));
+    if (take_word(duration, "a ") || take_word(duration, "an ")) duration.insert(0, "1 ");
+    const Result<std::uint64_t> age_ms = parse_duration_ms(duration);
     if (age_ms.ok()) return now_unix_ms - std::min(*age_ms, now_unix_ms);
     return parse_calendar_time(text, now_unix_ms);
 }
@@ -147,6 +149,7 @@ std::string utc_text(std::uint64_t unix_ms) {
 }
 
 std::string local_text(std::uint64_t unix_ms) {
+    if (unix_ms == 0) return "-";
     return calendar_text(calendar_of(unix_ms, true), "%F %T %z");
 }
 

@@ -15,7 +15,7 @@ Result<std::uint64_t> parse_time_unix_ms(std::string_view text, std::uint64_t no
 
 // 2026-03-01T14:00:00.000Z
 std::string utc_text(std::uint64_t unix_ms);
-// 2026-03-01 15:00:00 +0100
+// 2026-03-01 15:00:00 +0100; - for 0, which stands for an unknown time.
 std::string local_text(std::uint64_t unix_ms);
 
 }  // namespace mortar::cli

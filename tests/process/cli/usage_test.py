@@ -16,7 +16,9 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "lib"))
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path[:0] = [str(ROOT / "tests/process/lib"), str(ROOT / "tools/python/src")]
+import mortarmq
 from local_broker import LocalBroker
 
 VALUE_BYTES_MAX = 16 * 1024 * 1024 - 1024
@@ -273,7 +275,7 @@ def times(mq: Cli) -> None:
     assert int(old) < int(new)
     for start in [text, f"@{new}"]:
         expect(mq("consume t --from", start), b"new\n")
-    for start in ["1h", "-1h", "2 days ago", "Yesterday", "yesterday at 2pm", "2020-01-01"]:
+    for start in ["1h", "-1h", "2 days ago", "an hour ago", "Yesterday", "yesterday at 2pm", "2020-01-01"]:
         expect(mq("consume t --from", start), b"old\nnew\n")
     expect(mq("consume t --from 2999-01-01", says="in the future"), b"")
     berlin = "CET-1CEST,M3.5.0,M10.5.0/3"
@@ -361,6 +363,12 @@ def dead_letters(mq: Cli) -> None:
     expect(mq.objects("consume t -g billing -n 1"), [originals[0] | {"sequence": 3}])
     expect([row[1] for row in mq.rows("dlq list t --timeout 1ms")], ["2"])
     mq("dlq show t 0 1 --timeout 1ms", code=4, says="no open dead letter")
+
+    # As after a replay in which an earlier dead letter failed.
+    with mortarmq.Client(mq.broker.address) as client, client.consume("t.dlq", "gaps") as consumer:
+        consumer.receive()
+        consumer.ack(consumer.receive())
+    expect([row[1] for row in mq.rows("dlq list t --group gaps")], ["1"])
 
 
 def released_broker(mq: Cli) -> None:

@@ -6,7 +6,9 @@
 
 -- Fields as in docs/protocol.md: one without a type has as many bytes as its _len says, * stands before each field of a list with
 -- as many items as the _len before it says, a plain number is a count of bytes. The last text is for the info column.
--- optional: fields that may follow; if it has flags, only when the low four bits of the frame's flags are these.
+-- optional: fields that may follow; if it has flags, only when the low four bits of the frame's flags are these, and with
+-- flag only when that bit is set. A list without a type is one of items. rename: for a name that another message has with another type.
+local properties = "timestamp_unix_ms u64, headers_len u32, headers"
 local client = {
     name = "mortarmq",
     title = "MortarMQ",
@@ -18,7 +20,8 @@ local client = {
         [0x02] = { "DECLARE", "topic_len u16, topic, partition_count u16, flags u16", "{topic}",
             optional = { "", "action u8, fields u8, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8", "{action}", flags = 10 } },
         [0x03] = { "PUB", "topic_id u16, partition u16, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value",
-            "topic {topic_id}/{partition} seq {producer_seq}, {value_len} bytes" },
+            "topic {topic_id}/{partition} seq {producer_seq}, {value_len} bytes",
+            optional = { "", properties, "{headers_len} bytes of headers", flag = 2 } },
         [0x04] = { "SUB", "group_len u16, group, topic_id u16, partition u16, start_policy u8, credit_count u16, credit_bytes u32, flags u16",
             "group {group} topic {topic_id}" },
         [0x05] = { "ACK", "subscription_id u16, topic_id u16, partition u16, seq u64, delivery_id u64, ownership_epoch u64, flags u16",
@@ -29,7 +32,8 @@ local client = {
         [0x08] = { "ERR", "code u16, request_op u8, message_len u16, message", "{request_op} {code} {message}" },
         [0x09] = { "OK", "request_op u8, result_len u32, result", "{request_op}" },
         [0x0a] = { "MSG", "subscription_id u16, topic_id u16, partition u16, sequence u64, delivery_id u64, attempt u16, ownership_epoch u64, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value",
-            "topic {topic_id}/{partition} seq {sequence} attempt {attempt}, {value_len} bytes" },
+            "topic {topic_id}/{partition} seq {sequence} attempt {attempt}, {value_len} bytes",
+            optional = { "", properties, "{headers_len} bytes of headers", flag = 4 } },
         [0x0b] = { "PULL", "subscription_id u16, member_id u64, membership_epoch u32, assignment_epoch u32, ownership_epochs_len u16, *ownership_epochs u64, max_msgs u16, max_bytes u32, wait_ms u16, min_bytes u32",
             "subscription {subscription_id}, wait {wait_ms} ms" },
         [0x0c] = { "HEARTBEAT", "subscription_id u16, member_id u64, membership_epoch u32, assignment_epoch u32, state u8",
@@ -40,6 +44,26 @@ local client = {
             "{notice_kind} {result}" },
         [0x0f] = { "CREDIT", "subscription_id u16, membership_epoch u32, ownership_epoch u64, mode u8, credit_count u16, credit_bytes u32, reserved u32",
             "{mode} {credit_count} messages, {credit_bytes} bytes" },
+        [0x10] = { "LIST", "subject u8, after_id u16, flags u16", "{subject} after {after_id}" },
+        [0x11] = { "DESCRIBE", "subject u8, name_len u16, name, flags u16", "{subject} {name}" },
+        [0x12] = { "LOCATE", "topic_id u16, partition u16, origin u8, value u64, flags u16",
+            "topic {topic_id}/{partition} {origin} {origin_value}", rename = { value = "origin_value" } },
+        [0x13] = { "READ", "topic_id u16, max_msgs u16, max_bytes u32, wait_ms u16, positions_len u16, *positions, flags u16",
+            "topic {topic_id}, {positions_len} partitions, wait {wait_ms} ms" },
+        [0x14] = { "SEEK", "group_len u16, group, topic_id u16, positions_len u16, *positions, flags u16",
+            "group {group} topic {topic_id}, {positions_len} partitions" },
+    },
+    items = {
+        entries = { "entry", "id u16, name_len u16, name, count u16, topic_len u16, topic", "{id} {name}" },
+        partitions = { "partition", "first_seq u64, last_seq u64, size_bytes u64, available u8", "{first_seq} to {last_seq}" },
+        cursors = { "cursor", "next_seq u64, last_seq u64, lag u64, in_flight u64, owner u64", "at {next_seq}, lag {lag}" },
+        positions = { "position", "partition u16, sequence u64", "{partition} seq {sequence}" },
+        locations = { "location", "partition u16, sequence u64, last_seq u64", "{partition} seq {sequence}" },
+        messages = { "message", "partition u16, sequence u64, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value, " .. properties,
+            "{partition} seq {sequence}, {value_len} bytes" },
+        -- They fill headers_len bytes.
+        headers = { "header", "name_len u8, name, value_len u16, value", "{header_name}",
+            rename = { name_len = "header_name_len", name = "header_name", value_len = "header_value_len", value = "header_value" } },
     },
     -- Of OK, by request_op.
     results = {
@@ -50,6 +74,13 @@ local client = {
             "subscription {subscription_id}", optional = { "", "lease_ms u32, revoke_wait_ms u32" } },
         [0x0f] = { "", "granted_count u16, granted_bytes u32, outstanding_count u16, outstanding_bytes u32, credit_epoch u64",
             "{granted_count} messages, {granted_bytes} bytes" },
+        [0x10] = { "", "has_more u8, entries_len u16, *entries", "{entries_len} entries" },
+        [0x11] = { "", "topic_id u16, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8, partitions_len u16, *partitions",
+            "topic {topic_id}, {partitions_len} partitions" },
+        group = { "", "group_id u16, topic_len u16, topic, member_count u16, cursors_len u16, *cursors", "group {group_id} of {topic}" },
+        [0x12] = { "", "locations_len u16, *locations", "{locations_len} partitions" },
+        [0x13] = { "", "messages_len u16, *messages", "{messages_len} messages" },
+        [0x14] = { "", "group_id u16, created u8", "group {group_id} {group_created}", rename = { created = "group_created" } },
     },
     values = {
         action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT" },
@@ -62,6 +93,9 @@ local client = {
         mode = { [0] = "SET", "ADD" },
         durability = { [0] = "LOCAL", "QUORUM", "MIN_ISR" },
         created = { [0] = "CREATED", "IDEMPOTENT_OK" },
+        subject = { [0] = "TOPIC", "GROUP" },
+        origin = { [0] = "EARLIEST", "LATEST", "SEQUENCE", "TIME", "LAST" },
+        group_created = { [0] = "MOVED", "CREATED" },
     },
 }
 
@@ -116,19 +150,30 @@ local peer = {
     },
 }
 
-local is_text = { topic = true, group = true, message = true, listen_client = true, listen_admin = true }
+local is_text = { topic = true, group = true, message = true, listen_client = true, listen_admin = true, name = true, header_name = true }
 local is_hex = { code = true, crc32c = true, fields = true, flags = true, client_flags = true, result_flags = true }
 
 -- "a u16, *b u64, c" becomes {{name = "a", type = "u16"}, {name = "b", type = "u64", is_item = true}, {name = "c"}}.
-local function parse(text)
+local function parse(text, rename)
     local fields = {}
     for star, name, type in text:gmatch("(%*?)([%w_]+) ?(%w*)") do
-        fields[#fields + 1] = { name = name, type = type ~= "" and type or nil, is_item = star == "*" }
+        fields[#fields + 1] = { name = rename and rename[name] or name, type = type ~= "" and type or nil, is_item = star == "*" }
     end
     return fields
 end
 
+-- The result of DESCRIBE does not say what it describes, and a capture may lack the request. A group's topic has a name, whose length
+-- stands where a topic has the highest bits of max_age_ms.
+local function result_key(request_op, tvb, offset, size)
+    if request_op ~= 0x11 or size < 4 or tvb(offset + 2, 2):uint() == 0 then return request_op end
+    local fits_topic = size >= 22 and size == 22 + 25 * tvb(offset + 20, 2):uint()
+    local name_len = tvb(offset + 2, 2):uint()
+    local fits_group = size >= 8 + name_len and size == 8 + name_len + 40 * tvb(offset + 6 + name_len, 2):uint()
+    return fits_topic and not fits_group and request_op or "group"
+end
+
 local function define(protocol)
+    local items = protocol.items or {}
     local proto = Proto(protocol.name, protocol.title)
     local by_name = {}
     local op_names = {}
@@ -136,14 +181,14 @@ local function define(protocol)
     for _, name in ipairs({ "op", "request_op", "refused_op" }) do protocol.values[name] = op_names end
 
     local function prepare(message)
-        message.fields = parse(message[2])
+        message.fields = parse(message[2], message.rename)
         for _, field in ipairs(message.fields) do
             local name, id, values = field.name, protocol.name .. "." .. field.name, protocol.values[field.name]
             local bits = field.type and field.type:match("^u(%d+)$")
             -- max_bytes has 32 bits in PULL and 64 in DECLARE, and a field takes any size up to its own.
             if name == "max_bytes" then bits = "64" end
             -- The result of OK has fields of its own.
-            if not by_name[name] and (bits or name ~= "result") then
+            if not by_name[name] and (bits or name ~= "result") and (field.type or not items[name]) then
                 if bits then
                     by_name[name] = ProtoField["uint" .. bits](id, name, is_hex[name] and base.HEX or base.DEC, values)
                 else
@@ -157,10 +202,19 @@ local function define(protocol)
     local head = prepare({ "", protocol.head })
     for _, message in pairs(protocol.ops) do prepare(message) end
     for _, message in pairs(protocol.results or {}) do prepare(message) end
+    for _, message in pairs(items) do prepare(message) end
     by_name.tail = ProtoField.bytes(protocol.name .. ".tail", "tail")
     local malformed = ProtoExpert.new(protocol.name .. ".malformed", "Malformed", expert.group.MALFORMED, expert.severity.ERROR)
     proto.fields = by_name
     proto.experts = { malformed }
+
+    local function describe(message, seen)
+        return (message[3]:gsub("{([%w_]+)}", function(name)
+            local value = seen[name]
+            local text = protocol.values[name] and protocol.values[name][value]
+            return text or (is_hex[name] and string.format("0x%04x", value)) or tostring(value)
+        end))
+    end
 
     -- Adds the fields of message from offset on. Returns where they end, or nil and the field that the frame is too short for.
     local function add_fields(message, tvb, offset, tree, seen)
@@ -186,10 +240,31 @@ local function define(protocol)
             end
             return true, item
         end
+        -- Returns the field that the frame is too short for, if any.
+        local function add_item(item)
+            if offset >= tvb:len() then return item[1] end
+            local subtree, own = tree:add(tvb(offset, 0), item[1]), {}
+            local ends, short = add_fields(item, tvb, offset, subtree, own)
+            if not ends then return short end
+            subtree:set_len(ends - offset)
+            subtree:append_text(" " .. describe(item, own))
+            offset = ends
+        end
         local index = 1
         while index <= #message.fields do
             local field = message.fields[index]
-            if field.is_item then
+            if field.name == "headers" then
+                local ends = offset + seen.headers_len
+                while offset < ends do
+                    local short = add_item(items.headers)
+                    if short or offset > ends then return nil, short or "the end of a header" end
+                end
+            elseif field.is_item and not field.type then
+                for _ = 1, seen[field.name .. "_len"] do
+                    local short = add_item(items[field.name])
+                    if short then return nil, short end
+                end
+            elseif field.is_item then
                 local last = index
                 while message.fields[last + 1] and message.fields[last + 1].is_item do last = last + 1 end
                 for _ = 1, seen[message.fields[index - 1].name] do
@@ -199,8 +274,9 @@ local function define(protocol)
                 end
                 index = last
             elseif field.name == "result" and not field.type then
-                local result = protocol.results[seen.request_op]
                 if offset + seen.result_len > tvb:len() then return nil, "result" end
+                seen.result_key = result_key(seen.request_op, tvb, offset, seen.result_len)
+                local result = protocol.results[seen.result_key]
                 if result then
                     local ends, short = add_fields(result, tvb, offset, tree, seen)
                     local has_more = ends and result.optional and ends < offset + seen.result_len
@@ -213,14 +289,6 @@ local function define(protocol)
             index = index + 1
         end
         return offset
-    end
-
-    local function describe(message, seen)
-        return (message[3]:gsub("{([%w_]+)}", function(name)
-            local value = seen[name]
-            local text = protocol.values[name] and protocol.values[name][value]
-            return text or (is_hex[name] and string.format("0x%04x", value)) or tostring(value)
-        end))
     end
 
     local function frame_bytes(tvb, _, offset)
@@ -246,6 +314,7 @@ local function define(protocol)
         if offset then offset, short = add_fields(message, tvb, offset, subtree, seen) end
         local optional = offset and offset < tvb:len() and message.optional
         if optional and optional.flags and seen.flags % 16 ~= optional.flags then optional = nil end
+        if optional and optional.flag and math.floor(seen.flags / optional.flag) % 2 == 0 then optional = nil end
         if optional then offset, short = add_fields(optional, tvb, offset, subtree, seen) end
         if not offset then
             subtree:add_proto_expert_info(malformed, "the frame ends before " .. short)
@@ -253,7 +322,7 @@ local function define(protocol)
             return tvb:len()
         end
         if offset < tvb:len() then subtree:add(by_name.tail, tvb(offset)) end
-        local result = message[1] == "OK" and protocol.results[seen.request_op]
+        local result = message[1] == "OK" and protocol.results[seen.result_key]
         local text = message[1] .. " " .. describe(message, seen) .. (result and " " .. describe(result, seen) or "")
         if optional then text = text:gsub(" $", "") .. ", " .. describe(optional, seen) end
         subtree:append_text(", " .. text)

@@ -47,11 +47,12 @@ all_whole() {
 # --- the fields stand there as in docs/protocol.md, and fit the golden frames
 while IFS= read -r fields; do
     grep -qF "\"$fields\"" "$root/tools/wireshark/mortarmq.lua" || fail "mortarmq.lua does not have: $fields"
-done < <(sed -nE 's/^\| (0x.. \| )?[A-Z][A-Za-z_]+ \| (client \| |broker \| )?([a-z_]+ u[0-9]+, .*) \|$/\3/p' "$root/docs/protocol.md")
+done < <(grep '^|' "$root/docs/protocol.md" | tr '|' '\n' | sed -nE '/and the properties/d; s/^ ([a-z_]+ u[0-9]+, .*) $/\1/p')
 python3 - "$root" "$work" <<'PY' || fail "golden frames"
 import re, sys
 root, work = sys.argv[1:]
-clients = re.findall(r'_FRAME = R"\((.*?)\)"', open(root + "/tests/golden/wire_golden_test.cc").read(), re.S)
+golden = "".join(open(f"{root}/tests/golden/{name}_golden_test.cc").read() for name in ("wire", "wire_version2"))
+clients = re.findall(r'_FRAME = R"\((.*?)\)"', golden, re.S)
 ops = dict(re.findall(r"^    ([A-Z_]+) = (\d+),", open(root + "/core/peer/peer_messages.h").read(), re.M))
 peers = []
 for name, payload in re.findall(r'expect_bytes\((\w+)\{[^;]*?\},\s*"([0-9A-F ]+)"\);', open(root + "/tests/unit/peer/peer_codec_test.cc").read()):
@@ -70,9 +71,24 @@ all_whole "$work/peers.pcap"
 dissect "$work/peers.pcap" -Y 'mortarmq_peer.op == 39' -T fields -e _ws.col.Info
 [ "$(cat "$work/out")" = "SNAPSHOT through 3 from byte 16" ] || fail "the info column of peers"
 dissect "$work/clients.pcap" -T fields -e mortarmq.op
-[ "$(sort -u "$work/out" | wc -l)" -eq 15 ] || fail "not all 15 ops"
+[ "$(sort -u "$work/out" | wc -l)" -eq 20 ] || fail "not all 20 ops"
 dissect "$work/clients.pcap" -Y 'mortarmq.op == 3 && mortarmq.producer_seq == 42' -T fields -e _ws.col.Info
 [ "$(cat "$work/out")" = "PUB topic 1/2 seq 42, 5 bytes" ] || fail "the info column"
+
+# --- version 2. expect_golden FILTER FIELDS VALUES
+expect_golden() {
+    # shellcheck disable=SC2046,SC2086
+    dissect "$work/clients.pcap" -Y "$1" -T fields -E separator=';' $(printf -- '-e %s ' $2)
+    [ "$(cat "$work/out")" = "$3" ] || fail "$1: expected $3"
+}
+expect_golden 'mortarmq.op == 3 && mortarmq.headers_len' "mortarmq.header_name mortarmq.header_value_len" "id,e;2,0"
+expect_golden 'mortarmq.op == 10 && mortarmq.headers_len' "mortarmq.timestamp_unix_ms mortarmq.header_value" "1099511627777;00ff"
+expect_golden 'mortarmq.op == 18' _ws.col.Info "LOCATE topic 1/65535 TIME 1099511627777"
+expect_golden 'mortarmq.op == 20' "mortarmq.group mortarmq.partition mortarmq.sequence" "g;2;7"
+expect_golden 'mortarmq.request_op == 16' "mortarmq.name mortarmq.topic" "g;t"
+expect_golden 'mortarmq.request_op == 17' _ws.col.Info $'OK DESCRIBE topic 1, 1 partitions\nOK DESCRIBE group 5 of t'
+expect_golden 'mortarmq.request_op == 19' "mortarmq.sequence mortarmq.header_name" "7,8;id"
+expect_golden 'mortarmq.request_op == 20' _ws.col.Info "OK SEEK group 6 CREATED"
 
 # --- optional fields. expect_fields PORT HEX FIELDS VALUES: the frame is taken apart, and these fields have these values.
 expect_fields() {
@@ -91,6 +107,10 @@ expect_fields 7189 "00000023 11 00000000 0000000000000001 0000000000000002 00000
     "HEARTBEAT_OK epoch 1, disk full 1, failing 0, sync 9 ms"
 expect_fields 7189 "00000025 27 00000000 00000001 0000000000000001 0000000000000000 0000000000000000 0003 0002" _ws.col.Info \
     "SNAPSHOT through 0 from byte 0, start of log 3/2"
+
+# A header that is longer than headers_len, and a list that is longer than its frame.
+expect_fields 7188 "0000002e 03 0001 0000 $(printf '0%.0s' {1..32}) 0002 0000 00000000 0000000000000000 00000004 01 6e 0001 76" _ws.col.Info "PUB malformed"
+expect_fields 7188 "00000008 09 13 00000002 ffff" _ws.col.Info "OK malformed"
 
 # --- a real cluster
 dumpcap -q -i lo -B 64 -w "$work/real.pcap" -f 'udp or tcp port 7188 or 7189 or 7198 or 7199 or 7208 or 7209' 2>"$work/dumpcap" &

@@ -1,0 +1,57 @@
+// The first byte selects a decoder of wire version 2, or that of a record's extensions. What decodes must encode to a prefix of its
+// input, apart from the flags of a query, and decode again to the same.
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+
+#include "core/log/extensions.h"
+#include "tests/unit/wire/any_version2.h"
+
+using namespace mortar;
+
+namespace {
+
+void check_extensions(ByteSpan input) {
+    Record record;
+    record.extensions = input;
+    const wire::Properties properties = properties_of(record);
+    const ByteVector encoded = encode_extensions(properties);
+    record.extensions = encoded;
+    const wire::Properties again = properties_of(record);
+    MORTAR_ASSERT(again.timestamp_unix_ms == properties.timestamp_unix_ms);
+    MORTAR_ASSERT(std::ranges::equal(again.headers, properties.headers));
+}
+
+void check_round_trip(testing::Reencoder reencode, ByteSpan input) {
+    const Result<ByteVector> encoded = reencode(input);
+    if (!encoded.ok()) {
+        MORTAR_ASSERT(encoded.is(ErrorCode::MALFORMED_PAYLOAD) ||
+                      encoded.is(ErrorCode::INVALID_HEADERS) ||
+                      encoded.is(ErrorCode::UNSUPPORTED_VERSION));
+        return;
+    }
+    MORTAR_ASSERT(encoded->size() <= input.size());
+    // A query ends with flags, which are ignored and encoded as 0.
+    for (std::size_t i = 0; i < encoded->size(); ++i) {
+        const bool may_be_flags =
+            i + sizeof(std::uint16_t) >= encoded->size() && (*encoded)[i] == std::byte{0};
+        MORTAR_ASSERT(may_be_flags || (*encoded)[i] == input[i]);
+    }
+    const Result<ByteVector> again = reencode(*encoded);
+    MORTAR_ASSERT(again.ok() && *again == *encoded);
+}
+
+}  // namespace
+
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+    if (size == 0) return 0;
+    const ByteSpan input = std::as_bytes(std::span(data + 1, size - 1));
+    const std::size_t selected = data[0] % (testing::VERSION_2_REENCODERS.size() + 1);
+    if (selected == testing::VERSION_2_REENCODERS.size()) {
+        check_extensions(input);
+    } else {
+        check_round_trip(testing::VERSION_2_REENCODERS[selected], input);
+    }
+    return 0;
+}

@@ -35,7 +35,8 @@ running broker may end in a partly written batch.
               `mortarmq topics create NAME` prints the topic_id of NAME. T = 65535 is the delivery
               ledger, which records what groups have received and settled
   --values    also print message values, as text if they are printable ASCII and otherwise as
-              hex:...; for dead letters and replays, original= is the value first published
+              hex:...; for dead letters and replays, original= is the value first published;
+              header=NAME becomes header=NAME,VALUE
   --help      print this help
   --version   print the version
 

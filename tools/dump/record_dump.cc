@@ -5,7 +5,9 @@
 
 #include "core/base/hash.h"
 #include "core/ledger/ledger_event.h"
+#include "core/log/extensions.h"
 #include "core/wire/envelope.h"
+#include "core/wire/headers.h"
 
 namespace mortar::dump {
 namespace {
@@ -92,6 +94,29 @@ bool print_envelope(const Record& record) {
     return true;
 }
 
+// Header values are users' data, so they are shown only with the message's value. False when the headers are corrupt.
+bool print_properties(const Record& record) {
+    const wire::Properties properties = properties_of(record);
+    if (properties.timestamp_unix_ms != record.timestamp_unix_ms)
+        std::cout << " first_timestamp_unix_ms=" << properties.timestamp_unix_ms;
+    const Result<std::vector<wire::Header>> headers = wire::decode_headers(properties.headers);
+    if (!headers.ok()) {
+        std::cout << " DAMAGE: " << headers.error().detail;
+        return false;
+    }
+    // With an equals sign, a header could pass for another field of the line.
+    const auto word = [](const std::string& text) {
+        const ByteSpan bytes = as_byte_span(text);
+        return text.find_first_of("=,") == std::string::npos ? printable(bytes)
+                                                             : "hex:" + to_hex(bytes);
+    };
+    for (const wire::Header& header : *headers) {
+        std::cout << " header=" << word(header.name);
+        if (g_print_values) std::cout << "," << word(header.value);
+    }
+    return true;
+}
+
 }  // namespace
 
 void enable_values() {
@@ -107,9 +132,9 @@ bool print_record(const Record& record, std::size_t file_offset, bool first_of_b
               << " leader_epoch=" << record.leader_epoch.value << " key=" << printable(record.key)
               << " value_bytes=" << record.value.size() << (first_of_batch ? " batch" : "");
     if (!record.extensions.empty()) std::cout << " extensions_bytes=" << record.extensions.size();
-    bool sound = true;
+    bool sound = print_properties(record);
     if (record.kind == RecordKind::DEAD_LETTER || record.kind == RecordKind::REPLAY) {
-        sound = print_envelope(record);
+        sound = print_envelope(record) && sound;
     } else if (g_print_values) {
         std::cout << " value=" << printable(record.value, ' ');
     }

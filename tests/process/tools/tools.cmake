@@ -5,5 +5,7 @@ add_test(NAME process.cluster COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/tools/cluste
 set_tests_properties(process.cluster PROPERTIES TIMEOUT 300)
 add_test(NAME process.wireshark COMMAND ${PROCESS_DIR}/tools/wireshark_test.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.wireshark PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77)
+add_test(NAME process.frozen_headers COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/tools/frozen_headers_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.frozen_headers PROPERTIES TIMEOUT 300)
 add_test(NAME process.mechanical_mutants COMMAND ${PROCESS_DIR}/tools/mechanical_mutants.py ${CMAKE_SOURCE_DIR} ${CMAKE_CXX_COMPILER})
 mortar_process_suites(BenchProgram)

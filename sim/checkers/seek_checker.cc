@@ -141,15 +141,23 @@ class SeekHolds : public Checker {
         }
     }
 
-    // Only consecutive ids prove which group a SEEK has replaced.
+    // A SEEK with an unknown outcome may have made a group that was never seen.
+    static std::optional<GroupId> replaced_by(GroupId group_id, const Name& name) {
+        const auto at = name.ids.find(group_id);
+        if (at == name.ids.begin()) return std::nullopt;
+        const GroupId before = *std::prev(at);
+        return before.next() == group_id || name.possible.empty() ? std::optional(before)
+                                                                  : std::nullopt;
+    }
+
     void judge_kept(const GroupPartition& where, std::uint64_t start, const Name& name) {
         const auto sought = sought_.find(where.group_id);
-        const GroupId replaced(static_cast<std::uint16_t>(where.group_id.value - 1));
+        const std::optional<GroupId> replaced = replaced_by(where.group_id, name);
         if (sought == sought_.end() ||
-            find_position(sought->second, where.key.partition) != nullptr ||
-            !name.ids.contains(replaced) || deleted_.contains(where.group))
+            find_position(sought->second, where.key.partition) != nullptr || !replaced ||
+            deleted_.contains(where.group))
             return;
-        const Cursor& old = cursors_[{replaced, where.key.partition}];
+        const Cursor& old = cursors_[{*replaced, where.key.partition}];
         if (!old.floor) return;
         MORTAR_SOMETIMES(start > 0, "checker: a SEEK keeps the place in a partition");
         const char* const promise =

@@ -692,14 +692,14 @@ TEST_F(OneLetter, is_content_with_one_for_each) {
     EXPECT_TRUE(clean(19));
 }
 
-// --- all of them: 13, 16 and 17 are judged by the run itself
+// --- all of them: 13, 16 and 17 are judged by the run itself, and 31 to 33 are in version2_checkers_test.cc
 
 TEST_F(CheckerFixture, has_a_test_for_every_checker_there_is) {
     std::vector<int> numbers;
     for (const auto& each : checkers_)
         numbers.push_back(each->number());
-    EXPECT_EQ(numbers,
-              (std::vector<int>{1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 14, 15, 18, 19, 20, 23, 24}));
+    EXPECT_EQ(numbers, (std::vector<int>{1,  2,  3,  4,  5,  6,  8,  10, 11, 12,
+                                         14, 15, 18, 19, 20, 23, 24, 31, 32, 33}));
 }
 
 // --- what explains a violation takes the record from its subject, never from its words

@@ -56,7 +56,7 @@ AdminPage ask_any_node(Fiber& fiber, Session& session, const std::string& query,
     constexpr int HTTP_UNAVAILABLE = 503;
     const AddressList& admins = session.options.admins;
     std::vector<std::string> order = admins.entries;
-    std::ranges::rotate(order, std::ranges::find(order, session.answered_by.address));
+    std::rotate(order.begin(), std::ranges::find(order, session.answered_by.address), order.end());
     const Duration share = session.options.connect_timeout / std::ssize(order);
     AdminRefusal failures{EXIT_UNREACHABLE, 0, {}};
     for (const std::string& address : order) {

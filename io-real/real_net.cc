@@ -397,8 +397,17 @@ Result<std::unique_ptr<Conn>> RealNet::connect(Fiber& fiber, const std::string& 
     const HostPort where = MORTAR_TRY(parse_host_port(address));
     std::vector<SocketAddress> found = numeric_address(where);
     if (found.empty()) found = MORTAR_TRY(resolve(fiber, where, deadline));
+    return connect_any(fiber, found, deadline);
+}
+
+Result<std::unique_ptr<Conn>> RealNet::connect_any(Fiber& fiber,
+                                                   const std::vector<SocketAddress>& found,
+                                                   MonoTime deadline) {
     for (std::size_t i = 0; i + 1 < found.size(); ++i) {
-        Result<std::unique_ptr<Conn>> conn = connect_to(fiber, loop_, found[i], deadline);
+        const MonoTime now = loop_.clock().now();
+        const Duration share = (deadline - now) / static_cast<std::int64_t>(found.size() - i);
+        const MonoTime until = std::min(deadline, now + std::max(share, CONNECT_SHARE_MIN));
+        Result<std::unique_ptr<Conn>> conn = connect_to(fiber, loop_, found[i], until);
         if (conn.ok() || conn.is(ErrorCode::CANCELLED) || loop_.clock().now() >= deadline)
             return conn;
     }

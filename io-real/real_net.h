@@ -28,12 +28,16 @@ class RealNet final : public Net {
     static constexpr int LISTEN_BACKLOG = 1024;
     static constexpr int RESOLVERS_MAX = 16;
     static constexpr Duration ACCEPT_PAUSE = milliseconds(100);
+    static constexpr Duration CONNECT_SHARE_MIN = milliseconds(250);
 
     RealNet(RealScheduler& loop, Log& log);
 
     Result<std::unique_ptr<Listener>> listen(const std::string& address) override;
     Result<std::unique_ptr<Conn>> connect(Fiber& fiber, const std::string& address,
                                           MonoTime deadline) override;
+    // Tries the addresses of one name in order. Each gets an equal share of the time left, because one may be silent.
+    Result<std::unique_ptr<Conn>> connect_any(Fiber& fiber, const std::vector<SocketAddress>& found,
+                                              MonoTime deadline);
 
   private:
     Result<std::vector<SocketAddress>> resolve(Fiber& fiber, const HostPort& where,

@@ -9,7 +9,7 @@
 namespace mortar::cpu_quota_test {
 namespace {
 
-class CpuQuota : public testing::Test {
+class CpuQuota : public ::testing::Test {
   protected:
     ~CpuQuota() override { std::filesystem::remove_all(root); }
     void write(const std::string& path, const std::string& text) const {
@@ -17,7 +17,7 @@ class CpuQuota : public testing::Test {
         std::ofstream(root / path) << text;
     }
 
-    std::filesystem::path root = testing::TempDir() + "cpu_quota." + std::to_string(::getpid());
+    std::filesystem::path root = ::testing::TempDir() + "cpu_quota." + std::to_string(::getpid());
 };
 
 TEST_F(CpuQuota, is_the_lowest_of_the_group_and_its_ancestors) {

@@ -360,5 +360,30 @@ TEST(RealNet, a_flooding_peer_does_not_keep_other_fibers_from_running) {
     });
 }
 
+TEST(RealNet, tries_the_second_address_of_a_name_when_the_first_is_silent) {
+    RealWorld world;
+    // With a backlog of 0 and one connection waiting, Linux drops further SYNs.
+    SocketAddress silent = numeric_address({"127.0.0.1", 0}).front();
+    const int full = ::socket(AF_INET, SOCK_STREAM, 0);
+    const int waiting = ::socket(AF_INET, SOCK_STREAM, 0);
+    ASSERT_EQ(::bind(full, silent.get(), silent.length), 0);
+    ASSERT_EQ(::listen(full, 0), 0);
+    ASSERT_EQ(::getsockname(full, silent.get(), &silent.length), 0);
+    ASSERT_EQ(::connect(waiting, silent.get(), silent.length), 0);
+    world.run_fiber([&](Fiber& fiber) {
+        RealNet net(world.loop(), world.real->log());
+        const std::unique_ptr<Listener> listener = net.listen("127.0.0.1:0").value();
+        const SocketAddress open = numeric_address({"127.0.0.1", listener->port()}).front();
+        // The copies make the first share short, and leave a busy machine the rest of a minute.
+        std::vector<SocketAddress> found(240, open);
+        found.front() = silent;
+        const auto conn = net.connect_any(fiber, found, world.in(seconds(60)));
+        ASSERT_TRUE(conn.ok()) << conn.error().to_string();
+        EXPECT_EQ((*conn)->peer_address(), open.to_string());
+    });
+    ::close(waiting);
+    ::close(full);
+}
+
 }  // namespace
 }  // namespace mortar::real_net_test

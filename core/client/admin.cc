@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/client/outcome.h"
 #include "core/client/refusals.h"
 #include "core/wire/codec.h"
 
@@ -29,7 +30,8 @@ Result<TopicInfo> declare(Fiber& fiber, const ClientEnv& env, Link& link, std::s
     MORTAR_TRY(check_name("topic", name));
     const ByteVector result = MORTAR_TRY(request_until(
         fiber, env, link, wire::Op::DECLARE,
-        [&] { return declare_frame(name, partition_count, flags); }, deadline));
+        [&] { return declare_frame(name, partition_count, flags); }, deadline,
+        flags != wire::DECLARE_FLAG_LOOKUP));
     const wire::DeclareResult declared = MORTAR_TRY(wire::decode_declare_result(result));
     return TopicInfo{declared.topic_id, declared.partition_count,
                      declared.created == wire::DeclareOutcome::IDEMPOTENT_OK};
@@ -43,26 +45,43 @@ Error gave_up(const Link& link, const std::string& last_reason) {
 }  // namespace
 
 Result<ByteVector> request_until(Fiber& fiber, const ClientEnv& env, Link& link, wire::Op op,
-                                 const std::function<ByteVector()>& encode, MonoTime deadline) {
+                                 const std::function<ByteVector()>& encode, MonoTime deadline,
+                                 bool changes) {
     std::string last_reason;
+    bool may_have_taken_effect = false;
+    const auto fail = [&](Error error) {
+        return after_attempts(std::move(error), changes && may_have_taken_effect);
+    };
     while (true) {
         Result<void> up = link.wait_up(fiber, deadline);
         if (up.is(ErrorCode::TIMED_OUT) && !last_reason.empty()) {
-            return gave_up(link, last_reason);
+            return fail(gave_up(link, last_reason));
         }
-        MORTAR_TRY(std::move(up));
-        Result<ByteVector> answer = link.request(fiber, op, encode());
+        if (up.is(ErrorCode::CANCELLED)) return up.error();
+        if (!up.ok()) return fail(up.error());
+        // The response to a READ can be 16 MiB long, and is awaited for as long as its bytes move.
+        Result<ByteVector> answer =
+            link.request(fiber, op, encode(), op == wire::Op::READ ? NEVER : deadline);
         if (answer.ok() || answer.is(ErrorCode::CANCELLED)) return answer;
+        const ErrorInfo& info = error_info(answer.error().code);
+        may_have_taken_effect = may_have_taken_effect || info.outcome == ErrorOutcome::UNKNOWN;
+        if (answer.is(ErrorCode::TIMED_OUT)) {
+            if (!last_reason.empty()) return fail(gave_up(link, last_reason));
+            return fail(make_error(ErrorCode::TIMED_OUT,
+                                   fmt::format("no response from {} in time", link.broker())));
+        }
         const bool is_lost = answer.is(ErrorCode::CONNECTION_CLOSED);
-        if (!is_lost && !error_info(answer.error().code).retryable) return answer;
+        if (!is_lost && !info.retryable) return fail(std::move(answer).error());
         last_reason = answer.error().to_string();
         if (env.clock.now() >= deadline) {
-            return gave_up(link, last_reason);
+            return fail(gave_up(link, last_reason));
         }
         // What ended the session has its own backoff.
         if (!is_lost && link.is_up()) {
             MORTAR_TRY(env.scheduler.sleep_until(
                 fiber, std::min(env.clock.now() + RETRY_PAUSE, deadline)));
+            // A request sent at the deadline would only make the outcome unknown.
+            if (env.clock.now() >= deadline) return fail(gave_up(link, last_reason));
         }
     }
 }
@@ -108,7 +127,8 @@ Result<wire::ManageResult> manage(Fiber& fiber, const ClientEnv& env, Link& link
     ByteVector frame;
     wire::encode(frame, declare);
     const Result<ByteVector> result = request_until(
-        fiber, env, link, wire::Op::DECLARE, [&frame] { return frame; }, deadline);
+        fiber, env, link, wire::Op::DECLARE, [&frame] { return frame; }, deadline,
+        request.action != wire::ManageAction::DESCRIBE);
     // An older broker has looked for a topic without a name.
     if (is_of_cluster && result.is(ErrorCode::INVALID_TOPIC)) return wire::decode_manage_result({});
     if (!result.ok()) return result.error();
@@ -122,7 +142,7 @@ Result<void> delete_group(Fiber& fiber, const ClientEnv& env, Link& link, std::s
         const auto flags = static_cast<std::uint16_t>(flag | wire::DECLARE_FLAG_GROUP);
         return request_until(
             fiber, env, link, wire::Op::DECLARE, [&] { return declare_frame(name, 0, flags); },
-            deadline);
+            deadline, flag == wire::DECLARE_FLAG_DELETE);
     };
     // An older broker does not know this question, and refuses it as malformed.
     const Result<ByteVector> found = ask(wire::DECLARE_FLAG_LOOKUP);

@@ -19,8 +19,10 @@ struct TopicInfo {
 };
 
 // Sends what encode makes in each session until it is answered with OK or with an error that is not retryable.
+// changes: whether the request can change anything, which decides the outcome of an error (outcome.h).
 Result<ByteVector> request_until(Fiber& fiber, const ClientEnv& env, Link& link, wire::Op op,
-                                 const std::function<ByteVector()>& encode, MonoTime deadline);
+                                 const std::function<ByteVector()>& encode, MonoTime deadline,
+                                 bool changes = true);
 
 // 1 to MAX_TOPIC_LEN bytes; the broker judges the rest.
 Result<void> check_name(std::string_view what, std::string_view name);

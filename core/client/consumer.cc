@@ -152,6 +152,7 @@ void Consumer::run(Fiber& fiber) {
 // this consumer's own member a while after a connection that died unnoticed, or be repaired.
 bool Consumer::may_subscribe_later(ErrorCode code) const {
     if (error_info(code).retryable) return true;
+    if (code == ErrorCode::GROUP_MEMBER_LIMIT && options_.waits_for_room) return true;
     return stats_.subscriptions > 0 && !ends_consumer(code);
 }
 
@@ -388,6 +389,13 @@ void Consumer::heartbeat() {
                }));
 }
 
+// The broker has answered the PULL and counts this member's silence, while the response waits behind a large message.
+void Consumer::on_frame_continues() {
+    if (!sub_.is_active || sub_.is_leaving || sub_.has_left) return;
+    const Duration interval = std::min(HEARTBEAT_AFTER, sub_.lease / RENEWALS_PER_LEASE);
+    if (env_.clock.now() - sub_.alive_sent_at >= interval) heartbeat();
+}
+
 void Consumer::on_msg(const wire::Msg& msg) {
     if (!sub_.is_active || sub_.is_leaving || msg.subscription_id != sub_.subscription_id) return;
     // Of a partition that is being given back: its next owner gets it.
@@ -568,22 +576,26 @@ void Consumer::send_control_ack(const wire::Notice& notice, wire::ControlResult 
 }
 
 void Consumer::close(Fiber& fiber) {
+    close(fiber, env_.clock.now() + CLOSE_PATIENCE, NEVER);
+}
+
+void Consumer::close(Fiber& fiber, MonoTime settle_by, MonoTime leave_by) {
     if (closed_) return;
     closing_ = true;
     messages_.notify_all();
     tell_all_revoked();
-    const MonoTime deadline = env_.clock.now() + CLOSE_PATIENCE;
     work_.notify_one();
     send_refused(NEVER);
     while (sub_.is_active && !fatal_ &&
            (!sub_.batch.empty() || !sub_.refused.empty() || sub_.settling_count > 0)) {
-        if (!settled_.wait(fiber, deadline).ok()) break;
+        if (!settled_.wait(fiber, settle_by).ok()) break;
     }
     if (sub_.is_active && !sub_.is_leaving && link_.is_up() && !fiber.is_cancelled()) {
         sub_.is_renewed = false;  // a HEARTBEAT behind the LEAVE would be refused
+        sub_.has_left = true;
         // Refused or lost: the end of the connection ends the membership all the same.
         (void)link_.request(fiber, wire::Op::HEARTBEAT,
-                            encoded(make_heartbeat(wire::HeartbeatState::LEAVE)));
+                            encoded(make_heartbeat(wire::HeartbeatState::LEAVE)), leave_by);
     }
     closed_ = true;
     group_.cancel_and_join(fiber);

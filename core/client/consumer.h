@@ -10,7 +10,7 @@
 // Errors:   next: TIMED_OUT; CONNECTION_CLOSED after close; the group's end for this member, the same at each call: what the
 //           first SUB was refused for (GROUP_MEMBER_LIMIT ..), AUTH_FAILED, and at any time UNKNOWN_TOPIC and
 //           GROUP_EXISTS_MISMATCH. Every other refusal is negotiated away, with pauses.
-//           ack_and_wait: CONNECTION_CLOSED = unknown.
+//           ack_and_wait: CONNECTION_CLOSED and TIMED_OUT = unknown.
 // Suspends: next, ack_and_wait, close. ack and nack do not. Callbacks of ConsumerOptions run in the fiber of the link, or of
 //           close: they must not suspend, and may call ack and nack.
 // Delivery: at least once (core-concepts 5). After a lost connection or a change of the leader it is unknown whether ACKs on
@@ -70,6 +70,8 @@ struct ConsumerOptions {
     // settled within rebalance_timeout still counts, and when this consumer closes, what is settled in the call itself; when
     // the connection was lost, nothing does. But for a lost connection the next owner is told later than this one. May be null.
     std::function<void(PartitionIndex)> on_revoked = nullptr;
+    // Keeps trying if the first SUB gets GROUP_MEMBER_LIMIT, instead of ending. join_refusal() tells meanwhile.
+    bool waits_for_room = false;
 };
 
 struct Message {
@@ -111,10 +113,16 @@ class Consumer : private LinkHandler {
     // The message is done. Sent soon; lost only if the consumer dies first, then it comes again.
     void ack(const Message& message);
     // .. and the broker promised that the group never gets it again.
-    Result<void> ack_and_wait(Fiber& fiber, const Message& message);
+    Result<void> ack_and_wait(Fiber& fiber, const Message& message, MonoTime deadline = NEVER);
     void nack(const Message& message, wire::NackReason reason);
+    // Counts a failure for each message that was handed out and is not settled.
+    void nack_all_in_hand();
+    // Waits until each earlier ack and nack has its response, or is lost with its connection. TIMED_OUT.
+    Result<void> flush(Fiber& fiber, MonoTime deadline);
     // Settles what was acked, leaves the group, ends. Messages not settled go to other members at once, uncounted.
     void close(Fiber& fiber);
+    // The same with limits other than CLOSE_PATIENCE and none.
+    void close(Fiber& fiber, MonoTime settle_by, MonoTime leave_by);
 
     Link& link() { return link_; }
     const ConsumerStats& stats() const { return stats_; }
@@ -146,6 +154,7 @@ class Consumer : private LinkHandler {
     struct Subscription {
         bool is_active = false;
         bool is_leaving = false;  // to subscribe again in the next session
+        bool has_left = false;    // close sent the LEAVE
         bool is_renewed = false;  // the broker accepted RENEW
         Duration lease;
         Duration rebalance_timeout;
@@ -178,6 +187,7 @@ class Consumer : private LinkHandler {
 
     void on_up() override;
     void on_down(const Error& why) override;
+    void on_frame_continues() override;
     void on_msg(const wire::Msg& msg) override;
     void on_notice(const wire::Notice& notice) override;
 

@@ -96,6 +96,14 @@ void Holdings::erase(DeliveryId delivery_id) {
     deliveries_.erase(found);
 }
 
+std::vector<DeliveryId> Holdings::in_hand() const {
+    std::vector<DeliveryId> delivery_ids;
+    for (const auto& [delivery_id, delivery] : deliveries_) {
+        if (delivery.stage == Delivery::Stage::IN_HAND) delivery_ids.push_back(delivery_id);
+    }
+    return delivery_ids;
+}
+
 void Holdings::forget(DeliveryId delivery_id, const Delivery& delivery) {
     bytes_ -= delivery.bytes;
     const auto found = latest_.find({delivery.partition, delivery.sequence});

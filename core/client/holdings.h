@@ -68,6 +68,7 @@ class Holdings {
     Delivery* find_unsettled(PartitionIndex partition, Sequence sequence);
     void set_stage(Delivery& delivery, Delivery::Stage stage);
     void erase(DeliveryId delivery_id);
+    std::vector<DeliveryId> in_hand() const;
     std::size_t count() const { return deliveries_.size(); }
     std::size_t bytes() const { return bytes_; }
 

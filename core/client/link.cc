@@ -42,11 +42,11 @@ bool ends_for_good(ErrorCode code) {
 // Notes when bytes came: a frame may be long, and its line slow.
 class HeardConn final : public Conn {
   public:
-    HeardConn(Conn& conn, const Clock& clock, MonoTime& heard_at)
-        : conn_(conn), clock_(clock), heard_at_(heard_at) {}
+    HeardConn(Conn& conn, std::function<void()> on_heard)
+        : conn_(conn), on_heard_(std::move(on_heard)) {}
     Result<std::size_t> read(Fiber& fiber, MutableByteSpan into, MonoTime deadline) override {
         Result<std::size_t> count = conn_.read(fiber, into, deadline);
-        if (count.ok()) heard_at_ = clock_.now();
+        if (count.ok()) on_heard_();
         return count;
     }
     Result<std::size_t> write_some(Fiber& fiber, std::span<const ByteSpan> parts,
@@ -62,8 +62,7 @@ class HeardConn final : public Conn {
 
   private:
     Conn& conn_;
-    const Clock& clock_;
-    MonoTime& heard_at_;
+    std::function<void()> on_heard_;
 };
 
 }  // namespace
@@ -72,7 +71,8 @@ Link::Link(const ClientEnv& env, LinkOptions options, LinkHandler* handler)
     : env_(env),
       options_(std::move(options)),
       handler_(handler),
-      route_(split_addresses(options_.addresses), env.rng.stream(options_.rng_name + ".link")),
+      route_(split_addresses(options_.addresses), env.rng.stream(options_.rng_name + ".link"),
+             options_.timing),
       group_(env.scheduler) {}
 
 void Link::start() {
@@ -115,22 +115,38 @@ std::string Link::tried() const {
 void Link::send(wire::Op op, ByteVector frame, Answer answer, wire::SharedBytes tail,
                 Duration extra_wait) {
     MORTAR_ASSERT(up_);
+    if (options_.timing == Timing::CURRENT && pending_.empty() &&
+        frame.size() + tail.view.size() > LARGE_FRAME_BYTES &&
+        env_.clock.now() - last_sent_ >= PING_BEFORE_LARGE_FRAME_AFTER)
+        enqueue(wire::Op::PING, encoded(wire::Ping{}), {}, options_.request_timeout, {}, nullptr);
     enqueue(op, std::move(frame), std::move(tail), options_.request_timeout + extra_wait,
-            std::move(answer));
+            extra_wait, std::move(answer));
 }
 
 void Link::enqueue(wire::Op op, ByteVector frame, wire::SharedBytes tail, Duration may_take,
-                   Answer answer) {
+                   Duration extra_wait, Answer answer) {
     last_sent_ = env_.clock.now();
     MonoTime deadline = last_sent_ + may_take;
     // Answers come in order: none can be late before the one in front of it is.
     if (!pending_.empty()) deadline = std::max(deadline, pending_.back().deadline);
     const bool was_idle = pending_.empty();
     const std::size_t bytes = frame.size() + tail.view.size();
-    pending_.push_back({op, last_sent_, deadline, bytes, std::move(answer)});
+    pending_.push_back({op, last_sent_, deadline, bytes, progress_.on_queued(bytes), extra_wait,
+                        std::move(answer)});
     pending_bytes_ += bytes;
     queue_frame(op, {std::move(frame), std::move(tail)});
     if (was_idle) watch_changed_.notify_one();
+}
+
+Link::Pending Link::take_oldest() {
+    Pending pending = std::move(pending_.front());
+    pending_.pop_front();
+    pending_bytes_ -= pending.bytes;
+    progress_.on_answered(pending.bytes, env_.clock.now());
+    // The watch sleeps for as long as this request was allowed, and the next one may be allowed less.
+    if (options_.timing == Timing::CURRENT && pending.bytes > LARGE_FRAME_BYTES)
+        watch_changed_.notify_one();
+    return pending;
 }
 
 // A follower would refuse all that a producer has, one by one: a single request asks first. A PULL may take too long.
@@ -156,7 +172,8 @@ void Link::on_proven() {
     out_ready_.notify_one();
 }
 
-Result<ByteVector> Link::request(Fiber& fiber, wire::Op op, ByteVector frame) {
+Result<ByteVector> Link::request(Fiber& fiber, wire::Op op, ByteVector frame, MonoTime deadline) {
+    if (options_.timing == Timing::RELEASED) deadline = NEVER;
     if (!up_) {
         if (fatal_) return *fatal_;
         return make_error(ErrorCode::CONNECTION_CLOSED, "not connected");
@@ -180,7 +197,7 @@ Result<ByteVector> Link::request(Fiber& fiber, wire::Op op, ByteVector frame) {
         waiting->answered.notify_all();
     });
     while (!waiting->answer)
-        MORTAR_TRY(waiting->answered.wait(fiber));
+        MORTAR_TRY(waiting->answered.wait(fiber, deadline));
     return std::move(*waiting->answer);
 }
 
@@ -252,6 +269,7 @@ void Link::remember_failure(const std::string& address, const Error& why) {
 Error Link::serve_session(Fiber& fiber, const Route::Attempt& attempt) {
     end_reason_.reset();
     came_up_ = false;
+    has_hit_frame_limit_ = false;
     proven_ = false;
     has_no_leader_ = false;
     unavailable_since_.reset();
@@ -263,13 +281,14 @@ Error Link::serve_session(Fiber& fiber, const Route::Attempt& attempt) {
         env_.net.connect(fiber, attempt.address, deadline_after(env_.clock, patience));
     if (!connected.ok()) return std::move(connected).error();
     conn_ = std::move(connected).value();
-    last_heard_ = env_.clock.now();
+    progress_.on_connected(env_.clock.now());
     send_connect(patience);
     Group group(env_.scheduler);
     group.spawn("client.link.write", [this](Fiber& writer) { write_frames(writer); });
     group.spawn("client.link.watch", [this](Fiber& watcher) { watch(watcher); });
     const Error read_error = read_frames(fiber);
     Error why = end_reason_ ? *end_reason_ : read_error;
+    explain_frame_limit(why);
     up_ = false;
     conn_->close();
     group.cancel_and_join(fiber);
@@ -279,6 +298,17 @@ Error Link::serve_session(Fiber& fiber, const Route::Attempt& attempt) {
     fail_pending(why);
     if (came_up_ && handler_ != nullptr) handler_->on_down(why);
     return why;
+}
+
+void Link::explain_frame_limit(Error& why) {
+    if (pending_.empty()) return;
+    const Pending& oldest = pending_.front();
+    if (!progress_.is_at_frame_limit(oldest.bytes, oldest.sent_at, env_.clock.now())) return;
+    has_hit_frame_limit_ = !end_reason_ && !closed_;
+    why.detail += fmt::format(
+        " (the broker allows {} s for a frame, and the link may be too slow for this one of {} "
+        "bytes)",
+        wire::KEEPALIVE_LIMIT.to_ms() / 1000, oldest.bytes);
 }
 
 void Link::fail_pending(const Error& why) {
@@ -298,7 +328,7 @@ void Link::send_connect(Duration patience) {
     connect.token = as_byte_span(options_.token);
     ByteVector frame;
     wire::encode(frame, connect);
-    enqueue(wire::Op::CONNECT, std::move(frame), {}, patience,
+    enqueue(wire::Op::CONNECT, std::move(frame), {}, patience, {},
             [this](Result<ByteSpan> answer) { on_connected(answer); });
 }
 
@@ -316,11 +346,18 @@ void Link::on_connected(const Result<ByteSpan>& answer) {
 }
 
 Error Link::read_frames(Fiber& fiber) {
-    HeardConn heard(*conn_, env_.clock, last_heard_);
+    bool is_inside_frame = false;
+    HeardConn heard(*conn_, [&] {
+        progress_.on_heard(env_.clock.now());
+        const bool continues = std::exchange(is_inside_frame, true);
+        if (continues && up_ && handler_ != nullptr && options_.timing == Timing::CURRENT)
+            handler_->on_frame_continues();
+    });
     wire::FrameReader reader(heard, env_.clock, budget_);
     while (true) {
         Result<wire::FrameView> frame = reader.read(fiber, wire::ReadLimits{});
         if (!frame.ok()) return std::move(frame).error();
+        is_inside_frame = false;
         if (end_reason_) return *end_reason_;
         Result<void> dispatched = dispatch(*frame);
         if (!dispatched.ok()) return std::move(dispatched).error();
@@ -356,9 +393,7 @@ Result<void> Link::dispatch_ok(ByteSpan payload) {
         return make_error(ErrorCode::MALFORMED_PAYLOAD,
                           fmt::format("OK for {} out of turn", wire::op_name(ok.request_op)));
     }
-    Pending pending = std::move(pending_.front());
-    pending_.pop_front();
-    pending_bytes_ -= pending.bytes;
+    const Pending pending = take_oldest();
     if (asks_leader(pending.op)) {
         proven_ = true;
         unavailable_since_.reset();
@@ -375,9 +410,7 @@ Result<void> Link::dispatch_err(ByteSpan payload) {
         !pending_.empty() && err.request_op == static_cast<std::uint8_t>(pending_.front().op);
     // Not for a request: the broker says why it closes this connection.
     if (!answers_request) return error;
-    Pending pending = std::move(pending_.front());
-    pending_.pop_front();
-    pending_bytes_ -= pending.bytes;
+    const Pending pending = take_oldest();
     // First, so that the receiver of the answer finds the link down and does not send into it again.
     if (asks_leader(pending.op)) judge_refusal(error);
     if (error_info(error.code).closes) end_session(error);
@@ -394,8 +427,13 @@ void Link::judge_refusal(const Error& error) {
     if (!means_unavailable(error.code)) return;
     const MonoTime now = env_.clock.now();
     if (!unavailable_since_) unavailable_since_ = now;
+    // A single address may be a load balancer, which leads to another node next time.
+    const bool may_be_cut_off = options_.timing == Timing::CURRENT &&
+                                (error.code == ErrorCode::QUORUM_LOST ||
+                                 error.code == ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH);
     // covers REB-07
-    if (now - *unavailable_since_ >= UNAVAILABLE_PATIENCE && route_.has_others())
+    if (now - *unavailable_since_ >= UNAVAILABLE_PATIENCE &&
+        (route_.has_others() || may_be_cut_off))
         leave_for_leader(error);
 }
 
@@ -429,13 +467,29 @@ void Link::write_frames(Fiber& fiber) {
             parts.emplace_back(out.frame);
             if (!out.tail.view.empty()) parts.push_back(out.tail.view);
         }
-        Result<void> written =
-            conn_->write(fiber, parts, deadline_after(env_.clock, options_.request_timeout));
+        Result<void> written = write_parts(fiber, parts);
         if (written.ok()) continue;
         // A closed connection may still hold the ERR that says why: the reader gets to it.
         if (written.is(ErrorCode::TIMED_OUT)) end_session(std::move(written).error());
         return;
     }
+}
+
+Result<void> Link::write_parts(Fiber& fiber, std::span<ByteSpan> parts) {
+    if (options_.timing == Timing::RELEASED)
+        return conn_->write(fiber, parts, deadline_after(env_.clock, options_.request_timeout));
+    while (!parts.empty()) {
+        // The watch ends a session in which this waits for too long.
+        std::size_t count = MORTAR_TRY(conn_->write_some(fiber, parts, NEVER));
+        progress_.on_written(count, pending_.empty() ? 0 : pending_.front().end_offset,
+                             env_.clock.now());
+        while (!parts.empty() && count >= parts.front().size()) {
+            count -= parts.front().size();
+            parts = parts.subspan(1);
+        }
+        if (count > 0) parts.front() = parts.front().subspan(count);
+    }
+    return {};
 }
 
 // Gives up on a broker that does not answer, and keeps an idle session alive.
@@ -445,6 +499,7 @@ void Link::watch(Fiber& fiber) {
         const MonoTime now = env_.clock.now();
         if (wanted != NEVER && now - wanted >= LOOP_STALL) not_before_ = now + LOOP_STALL;
         if (!pending_.empty() && give_up_at() <= now) {
+            progress_.on_gave_up(pending_.front().bytes);
             end_session(make_error(
                 ErrorCode::TIMED_OUT,
                 fmt::format("no answer to {} in time", wire::op_name(pending_.front().op))));
@@ -468,14 +523,19 @@ MonoTime Link::give_up_at() const {
     if (front.op == wire::Op::CONNECT) return std::max(front.deadline, not_before_);
     const Duration under_way =
         milliseconds(static_cast<std::int64_t>(pending_bytes_) * 1000 / LINE_BYTES_PER_S_MIN);
-    MonoTime silent = NEVER;
-    if (front.op != wire::Op::PULL) {
-        silent = std::max(last_heard_, front.sent_at) + SILENCE_MAX + under_way;
-    } else if (pending_.size() > 1) {
-        // What stands behind a PULL ends it at once (contract C1).
-        silent = std::max(last_heard_, pending_[1].sent_at) + SILENCE_BEHIND_PULL_MAX + under_way;
-    }
-    return std::max(std::min(front.deadline, silent), not_before_);
+    // What stands behind a PULL ends it at once (contract C1).
+    const bool is_pull = front.op == wire::Op::PULL;
+    const bool is_lone_pull = is_pull && pending_.size() == 1;
+    const Pending& awaited = is_pull && !is_lone_pull ? pending_[1] : front;
+    const Duration silence =
+        (is_pull && !is_lone_pull ? SILENCE_BEHIND_PULL_MAX : SILENCE_MAX) + under_way;
+    const MonoTime since = std::max(progress_.moved_at(), awaited.sent_at);
+    if (options_.timing == Timing::RELEASED)
+        return std::max(std::min(front.deadline, is_lone_pull ? NEVER : since + silence),
+                        not_before_);
+    const Duration allowed = std::max(std::min(silence, options_.request_timeout),
+                                      silence - under_way + progress_.hidden_time(awaited.bytes));
+    return std::max(since + allowed + (is_lone_pull ? front.extra_wait : Duration{}), not_before_);
 }
 
 MonoTime Link::ping_due() const {
@@ -483,7 +543,7 @@ MonoTime Link::ping_due() const {
     const MonoTime idle = last_sent_ + PING_AFTER;
     // Who has nowhere else to go lets it wait.
     if (!pull_waits || !route_.has_others()) return idle;
-    return std::min(idle, std::max(last_heard_, last_sent_) + PING_BEHIND_PULL_AFTER);
+    return std::min(idle, std::max(progress_.heard_at(), last_sent_) + PING_BEHIND_PULL_AFTER);
 }
 
 }  // namespace mortar::client

@@ -1,7 +1,7 @@
 // link: one connection to the cluster's leader that heals itself: connect, CONNECT, follow the leader, reconnect.
 // Shape:    a session is the time between CONNECT's OK and the end of that connection; sessions are numbered from 1. Where
-//           the next one goes is Route's matter. A broker that says that it does not lead, that stays silent while requests
-//           wait, or that takes nothing for long ends its session.
+//           the next one goes is Route's matter. A broker that says that it does not lead, to or from which no bytes move while
+//           requests wait, or that takes nothing for long ends its session.
 //           Requests are pipelined; answers are matched in order (their request_op is checked). MSG, NOTICE, the begin
 //           and the end of a session go to a LinkHandler. Nothing is resent here: an end answers what waits with an error.
 // Owns:     its connection and fibers. Bytes handed to send are kept until they are written.
@@ -21,6 +21,7 @@
 #include <string>
 #include <vector>
 
+#include "core/client/progress.h"
 #include "core/client/route.h"
 #include "core/env/env.h"
 #include "core/fiber/event.h"
@@ -56,10 +57,12 @@ struct LinkOptions {
     std::string token;
     // Name of the random stream: two clients on one node need different ones.
     std::string rng_name = "client";
-    Duration connect_timeout = seconds(5);   // TCP, then CONNECT's answer: each
-    Duration request_timeout = seconds(10);  // the broker answers within 2 s, or it is gone
+    Duration connect_timeout = seconds(5);  // TCP, then CONNECT's answer: each
+    // The longest silence while a response is due, apart from the time that a large request may spend in buffers.
+    Duration request_timeout = seconds(10);
     // A broker that refuses it is asked for version 1 at once.
     std::uint8_t wire_version = wire::WIRE_VERSION_MAX;
+    Timing timing = Timing::CURRENT;
 };
 
 // A session that had a request answered with OK, or lasted so long without a refusal for lack of a quorum, was a good one: the
@@ -80,6 +83,8 @@ inline constexpr Duration SILENCE_BEHIND_PULL_MAX = milliseconds(1500);
 inline constexpr Duration LOOP_STALL = seconds(1);
 // A leader that refuses everything for so long for lack of a quorum may not be the one that the others follow.
 inline constexpr Duration UNAVAILABLE_PATIENCE = seconds(5);
+// A large frame after this long an idle time gets a PING before it, which restarts the time that the broker allows for a frame.
+inline constexpr Duration PING_BEFORE_LARGE_FRAME_AFTER = seconds(2);
 // Frames in one gather write.
 inline constexpr std::size_t WRITE_FRAMES_MAX = 256;
 
@@ -89,6 +94,8 @@ class LinkHandler {
     virtual ~LinkHandler() = default;
     virtual void on_up() {}
     virtual void on_down(const Error& why) { (void)why; }
+    // More of a frame arrived. On a slow link a frame takes many seconds.
+    virtual void on_frame_continues() {}
     virtual void on_msg(const wire::Msg& msg) { (void)msg; }
     virtual void on_notice(const wire::Notice& notice) { (void)notice; }
 };
@@ -120,13 +127,17 @@ class Link {
     const std::optional<Error>& last_error() const { return last_error_; }
     // `a:1 (why it failed), b:2 (..)` since the last good session.
     std::string tried() const;
+    // Whether the broker ended the last session because a frame took too long.
+    bool has_hit_frame_limit() const { return has_hit_frame_limit_; }
 
     // Queues one whole frame, whose last bytes may be tail. Only while is_up(). extra_wait is added to the time that the
     // answer may take (a PULL waits).
     void send(wire::Op op, ByteVector frame, Answer answer, wire::SharedBytes tail = {},
               Duration extra_wait = {});
     // CONNECTION_CLOSED at once while the link is down, and UPGRADE_REQUIRED for an op that its broker does not know.
-    Result<ByteVector> request(Fiber& fiber, wire::Op op, ByteVector frame);
+    // After TIMED_OUT the request stays queued.
+    Result<ByteVector> request(Fiber& fiber, wire::Op op, ByteVector frame,
+                               MonoTime deadline = NEVER);
     // Ends the session; the link connects again.
     void restart(Error why);
     // When a frame was queued last.
@@ -141,6 +152,8 @@ class Link {
         MonoTime sent_at;
         MonoTime deadline;
         std::size_t bytes = 0;
+        std::uint64_t end_offset = 0;
+        Duration extra_wait;
         Answer answer;
     };
     // Whether the broker of this session leads.
@@ -159,9 +172,12 @@ class Link {
     Error serve_session(Fiber& fiber, const Route::Attempt& attempt);
     Error read_frames(Fiber& fiber);
     void write_frames(Fiber& fiber);
+    Result<void> write_parts(Fiber& fiber, std::span<ByteSpan> parts);
     void watch(Fiber& fiber);
     void enqueue(wire::Op op, ByteVector frame, wire::SharedBytes tail, Duration may_take,
-                 Answer answer);
+                 Duration extra_wait, Answer answer);
+    Pending take_oldest();
+    void explain_frame_limit(Error& why);
     void queue_frame(wire::Op op, OutFrame out);
     void on_proven();
     bool asks_leader(wire::Op op) const;
@@ -216,7 +232,8 @@ class Link {
     std::deque<OutFrame> out_;
     std::deque<OutFrame> held_;  // until the answer of the request that asks for the leader
     MonoTime last_sent_;
-    MonoTime last_heard_;
+    Progress progress_;
+    bool has_hit_frame_limit_ = false;
     MonoTime not_before_;  // that a silence counts, after a stall
     Event out_ready_;
     Event watch_changed_;

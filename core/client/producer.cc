@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/base/hash.h"
+#include "core/client/outcome.h"
 #include "core/fiber/deadline.h"
 #include "core/wire/codec.h"
 #include "core/wire/envelope.h"
@@ -40,9 +41,17 @@ Result<void> check_letter(std::string_view letter) {
 
 }  // namespace
 
+std::size_t Outgoing::bytes() const {
+    constexpr std::size_t HEADER_LENGTH_BYTES = 3;
+    std::size_t total = key.size() + value.size();
+    for (const wire::Header& header : headers)
+        total += HEADER_LENGTH_BYTES + header.name.size() + header.value.size();
+    return total;
+}
+
 Producer::Producer(const ClientEnv& env, LinkOptions link, ProducerOptions options)
     : env_(env),
-      options_(options),
+      options_(std::move(options)),
       rng_(env.rng.stream(link.rng_name + ".producer")),
       link_(env, std::move(link), this),
       group_(env.scheduler) {
@@ -100,11 +109,16 @@ Result<void> Producer::send_async(Fiber& fiber, std::string_view topic, Outgoing
     entry.key = std::move(message.key);
     entry.value = std::make_shared<const std::string>(std::move(message.value));
     entry.callback = std::move(callback);
-    return accept(fiber, topic, std::move(entry));
+    if (env_.clock.now() >= message.deadline)
+        return never_sent(make_error(ErrorCode::TIMED_OUT, why_late(nullptr)));
+    entry.deadline =
+        std::min(message.deadline, deadline_after(env_.clock, options_.delivery_timeout));
+    Result<void> accepted = accept(fiber, topic, std::move(entry));
+    if (!accepted.ok()) return never_sent(std::move(accepted).error());
+    return {};
 }
 
 Result<void> Producer::accept(Fiber& fiber, std::string_view topic_name, Entry entry) {
-    entry.deadline = deadline_after(env_.clock, options_.delivery_timeout);
     MORTAR_TRY(wait_for_space(fiber, entry.bytes(), entry.deadline));
     Topic* topic = MORTAR_TRY(resolve(fiber, topic_name, entry.deadline));
     if (closed_) return make_error(ErrorCode::CONNECTION_CLOSED, "the producer was closed");
@@ -115,7 +129,7 @@ Result<void> Producer::accept(Fiber& fiber, std::string_view topic_name, Entry e
 }
 
 // contract P5; covers SIZ-05.
-Result<void> Producer::check_sizes(std::string_view key, std::string_view value) const {
+Result<void> Producer::check_sizes(std::string_view key, std::string_view value) {
     if (key.size() > wire::MAX_KEY_LEN) {
         return make_error(
             ErrorCode::INVALID_ARGUMENT,
@@ -278,6 +292,7 @@ void Producer::on_answer(Partition& partition, std::uint64_t number, Result<Byte
             const bool deduplicated = (result->result_flags & wire::RESULT_FLAG_DEDUPLICATED) != 0;
             partition.failure_count = 0;
             partition.refusal.reset();
+            partition.loss.clear();
             settle(entry,
                    Published{partition.key.topic_id, partition.key.partition, result->sequence,
                              result->durability, result->leader_epoch, deduplicated});
@@ -304,6 +319,7 @@ void Producer::on_failure(Partition& partition, Entry& entry, Error error) {
     const bool session_goes_on = !is_local(error.code) && link_.is_up();
     if (session_goes_on && partition.reset == Reset::NONE) partition.back_off = true;
     partition.draining = true;
+    if (error.code == ErrorCode::CONNECTION_CLOSED) partition.loss = error.detail;
     if (should_retry(partition, entry, error)) {
         if (session_goes_on && is_first_unsettled(partition, entry)) partition.refusal = error;
         if (error_info(error.code).outcome == ErrorOutcome::UNKNOWN) entry.maybe_stored = true;
@@ -332,7 +348,7 @@ void Producer::on_failure(Partition& partition, Entry& entry, Error error) {
             error.code == ErrorCode::SEQ_EXPIRED || error.code == ErrorCode::PRODUCER_SEQ_INVALID;
         partition.reset = forgotten || entry.maybe_stored ? Reset::FORGOTTEN : Reset::RENUMBER;
     }
-    settle(entry, std::move(error));
+    settle(entry, entry.maybe_stored ? after_attempts(std::move(error), true) : std::move(error));
 }
 
 bool Producer::should_retry(const Partition& partition, const Entry& entry,
@@ -342,7 +358,12 @@ bool Producer::should_retry(const Partition& partition, const Entry& entry,
     const ErrorInfo& info = error_info(error.code);
     const bool outcome_unknown = info.outcome == ErrorOutcome::UNKNOWN;
     if (outcome_unknown && !options_.idempotent) return false;
-    if (error.code == ErrorCode::CONNECTION_CLOSED) return true;
+    if (error.code == ErrorCode::CONNECTION_CLOSED) {
+        // A message that is too large for the link would block it for ever. The broker has closed the connection, so no late
+        // copy can overtake the messages behind it.
+        return !(link_.has_hit_frame_limit() && entry.resolved && entry.maybe_stored &&
+                 entry.bytes() > LARGE_FRAME_BYTES && is_first_unsettled(partition, entry));
+    }
     // Judged in order: what is refused behind a message that is not settled was refused because of that one (SEQ_GAP, or
     // SEQ_EXPIRED when that was the producer's first), or will be refused again when its turn comes.
     if (options_.idempotent &&
@@ -364,6 +385,7 @@ void Producer::settle(Entry& entry, Result<Published> result) {
     MORTAR_ASSERT(buffered_count_ > 0);
     --buffered_count_;
     buffered_bytes_ -= entry.bytes();
+    if (options_.on_released) options_.on_released(entry.bytes());
     entry.value = std::make_shared<const std::string>();
     entry.key.clear();
     entry.headers = ByteVector();
@@ -412,7 +434,8 @@ void Producer::apply_reset(Partition& partition) {
     for (Entry& entry : partition.entries) {
         if (entry.state == State::DONE) continue;
         if (reset == Reset::ALL_REFUSED) {
-            settle(entry, *partition.reset_error);
+            const Error& error = *partition.reset_error;
+            settle(entry, entry.maybe_stored ? after_attempts(error, true) : error);
             continue;
         }
         if (reset == Reset::FORGOTTEN && entry.ever_sent) {
@@ -478,12 +501,7 @@ void Producer::expire(Partition& partition, MonoTime now) {
     for (Entry& entry : partition.entries) {
         if (entry.deadline > now) break;
         if (entry.state == State::DONE || entry.resolved) continue;
-        std::string reason = "the broker did not accept it";
-        if (!link_.is_up()) {
-            reason = "the broker cannot be reached: tried " + link_.tried();
-        } else if (partition.refusal) {
-            reason += " (" + partition.refusal->to_string() + ")";
-        }
+        const std::string reason = why_late(&partition);
         if (entry.ever_sent) {
             resolve_entry(
                 entry,
@@ -491,10 +509,19 @@ void Producer::expire(Partition& partition, MonoTime now) {
                            reason + "; it may be stored all the same, or still be when the broker "
                                     "is back"));
         } else {
-            settle(entry, make_error(ErrorCode::TIMED_OUT, reason + "; it was never sent"));
+            settle(entry, never_sent(make_error(ErrorCode::TIMED_OUT, reason)));
         }
     }
     pop_done(partition);
+}
+
+std::string Producer::why_late(const Partition* partition) const {
+    if (!link_.is_up()) return "the broker cannot be reached: tried " + link_.tried();
+    std::string reason = "the broker did not accept it";
+    if (partition == nullptr) return reason;
+    if (partition->refusal) return reason + " (" + partition->refusal->to_string() + ")";
+    if (!partition->loss.empty()) reason += ", and a connection was lost: " + partition->loss;
+    return reason;
 }
 
 void Producer::wake_tender_at(MonoTime when) {

@@ -7,7 +7,8 @@
 // Errors:   INVALID_ARGUMENT (key or value too large); the broker's final ones (UNKNOWN_TOPIC, PRODUCER_SEQ_INVALID ..);
 //           SEQ_EXPIRED only when a response was lost before the broker evicted this producer: the message may be stored;
 //           TIMED_OUT after delivery_timeout: then the message may be stored, and while this producer lives it still tries, so
-//           that later messages do not overtake it; CONNECTION_CLOSED by close.
+//           that later messages do not overtake it; CONNECTION_CLOSED by close. outcome_of (outcome.h) tells whether
+//           a message that failed may be stored.
 // Suspends: publish, flush, close; publish_async and replay_async while too much is buffered, or for the first message to a
 //           topic.
 // Invariant: a Callback is called exactly once, not from inside publish_async. In a partition, what is stored is in the
@@ -35,6 +36,9 @@ struct ProducerOptions {
     std::size_t partition_window = PARTITION_WINDOW_MAX;  // at most PARTITION_WINDOW_MAX
     std::size_t buffered_count_max = 16 * 1024;
     std::size_t buffered_bytes_max = 64 * 1024 * 1024;
+    // Called with Outgoing::bytes() when an accepted message leaves the buffer. That is after its callback if it timed out in
+    // flight, and otherwise before. Must not suspend; may be null.
+    std::function<void(std::size_t)> on_released = nullptr;
 };
 
 struct Outgoing {
@@ -44,6 +48,11 @@ struct Outgoing {
     // The value is a dead letter as it was delivered. Pass its headers and its timestamp on too.
     bool is_replay = false;
     std::uint64_t timestamp_unix_ms = 0;  // only of a replay
+    // For a caller that queues messages, if earlier than delivery_timeout from now.
+    MonoTime deadline = NEVER;
+
+    // What it takes of buffered_bytes_max.
+    std::size_t bytes() const;
 };
 
 struct Published {
@@ -88,6 +97,8 @@ class Producer : private LinkHandler {
     Result<void> flush(Fiber& fiber, MonoTime deadline = NEVER);
     // Answers what is left with CONNECTION_CLOSED; flush first to wait for it. Idempotent.
     void close(Fiber& fiber);
+
+    static Result<void> check_sizes(std::string_view key, std::string_view value);
 
     Link& link() { return link_; }
     ProducerStats stats() const {
@@ -141,6 +152,7 @@ class Producer : private LinkHandler {
         int failure_count = 0;
         MonoTime retry_at;
         std::optional<Error> refusal;  // of the first message, since one was stored
+        std::string loss;              // why a connection ended, likewise
     };
     struct Topic {
         std::string name;
@@ -152,7 +164,6 @@ class Producer : private LinkHandler {
 
     void on_up() override;
 
-    Result<void> check_sizes(std::string_view key, std::string_view value) const;
     Result<Topic*> resolve(Fiber& fiber, std::string_view name, MonoTime deadline);
     Topic* add_topic(std::string_view name, const TopicInfo& info);
     Result<void> wait_for_space(Fiber& fiber, std::size_t bytes, MonoTime deadline);
@@ -174,6 +185,7 @@ class Producer : private LinkHandler {
     void tend(Fiber& fiber);
     MonoTime tend_partition(Partition& partition, MonoTime now);
     void expire(Partition& partition, MonoTime now);
+    std::string why_late(const Partition* partition) const;
     void wake_tender_at(MonoTime when);
     void forget_topic(TopicId topic_id);
     void drop_forgotten();

@@ -14,7 +14,8 @@ Result<ByteVector> query(Fiber& fiber, const QueryContext& context, wire::Op op,
         wire::encode(frame, request);
         return frame;
     };
-    return request_until(fiber, context.env, context.link, op, encode, context.deadline);
+    return request_until(fiber, context.env, context.link, op, encode, context.deadline,
+                         op == wire::Op::SEEK);
 }
 
 Result<std::vector<wire::Location>> locate_once(Fiber& fiber, const QueryContext& context,

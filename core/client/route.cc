@@ -74,8 +74,8 @@ std::vector<std::string> split_addresses(const std::vector<std::string>& entries
     return addresses;
 }
 
-Route::Route(std::vector<std::string> addresses, Rng rng)
-    : addresses_(std::move(addresses)), rng_(rng) {
+Route::Route(std::vector<std::string> addresses, Rng rng, Timing timing)
+    : addresses_(std::move(addresses)), rng_(rng), timing_(timing) {
     MORTAR_ASSERT(!addresses_.empty());
 }
 
@@ -95,8 +95,13 @@ Route::Attempt Route::next() {
     }
     const bool begins_round = tried_.empty();
     if (find_tried(current_) == nullptr) tried_.push_back({current_, false});
-    return {current_, std::exchange(pause_, {}), has_others() && round_ < HURRIED_ROUNDS,
-            begins_round};
+    return {current_, std::exchange(pause_, {}), is_hurried(), begins_round};
+}
+
+bool Route::is_hurried() const {
+    if (!has_others()) return false;
+    if (round_ < HURRIED_ROUNDS) return true;
+    return timing_ == Timing::CURRENT && (round_ - HURRIED_ROUNDS) % PATIENT_ROUND_ONE_IN != 0;
 }
 
 bool Route::has_others() const {
@@ -122,6 +127,13 @@ Route::Tried* Route::find_tried(std::string_view address) {
 }
 
 void Route::on_end(const Ending& ending) {
+    was_silent_ = ending.was_silent;
+    const bool is_listed =
+        std::find(addresses_.begin(), addresses_.end(), current_) != addresses_.end();
+    if (timing_ == Timing::CURRENT && ending.was_silent && !ending.was_good && !is_listed) {
+        silent_hint_ = current_;
+        silent_hint_rounds_ = SILENT_HINT_ROUNDS;
+    }
     if (ending.was_good) {
         begin_anew(ending.was_short);
         const bool goes_elsewhere = ending.has_no_leader || (ending.was_silent && has_others());
@@ -141,6 +153,7 @@ void Route::begin_anew(bool was_short) {
     short_sessions_ = was_short ? short_sessions_ + 1 : 0;
     round_ = 0;
     election_rounds_ = 0;
+    unanswered_rounds_ = 0;
     tried_.clear();
     followed_.clear();
     met_broker_ = false;
@@ -154,11 +167,12 @@ void Route::begin_round() {
     tried_.clear();
     followed_.clear();
     const bool has_met = std::exchange(met_broker_, false);
+    if (silent_hint_rounds_ > 0) --silent_hint_rounds_;
     if (!has_met) election_rounds_ = 0;
     if (has_met && election_rounds_ < ELECTION_ROUNDS_MAX) {
         ++election_rounds_;
         round_ = 0;
-        pause_ = spread(RECONNECT_BASE);
+        pause_ = backoff(has_met);
         return;
     }
     ++round_;
@@ -166,21 +180,36 @@ void Route::begin_round() {
         pause_ = nanoseconds(rng_.between(0, RECONNECT_FIRST_MAX.ns));
         return;
     }
-    constexpr int DOUBLINGS_MAX = 6;  // 500 ms x 2^6 is above RECONNECT_MAX already
-    const int doublings = std::min(round_ - 1, DOUBLINGS_MAX);
-    if (doublings >= EPOCH_KEPT_DOUBLINGS) newest_epoch_ = LeaderEpoch();
-    pause_ = spread(std::min(RECONNECT_BASE * (std::int64_t{1} << doublings), RECONNECT_MAX));
+    if (round_ > EPOCH_KEPT_DOUBLINGS) newest_epoch_ = LeaderEpoch();
+    pause_ = backoff(has_met);
+}
+
+Duration Route::backoff(bool has_met_broker) {
+    constexpr int DOUBLINGS_MAX = 6;  // reaches the longest pause of either timing
+    if (timing_ == Timing::RELEASED) {
+        const int doublings = std::clamp(round_ - 1, 0, DOUBLINGS_MAX);
+        return spread(
+            std::min(RECONNECT_BASE * (std::int64_t{1} << doublings), RELEASED_RECONNECT_MAX));
+    }
+    if (has_met_broker) unanswered_rounds_ = 0;
+    // After an attempt that timed out, the wait has already taken place.
+    const int doublings = was_silent_ ? 0 : unanswered_rounds_;
+    if (!has_met_broker) unanswered_rounds_ = std::min(unanswered_rounds_ + 1, DOUBLINGS_MAX);
+    const auto factor = static_cast<std::int64_t>(addresses_.size()) << doublings;
+    const Duration longest = std::min(RECONNECT_PER_ADDRESS * factor, RECONNECT_MAX);
+    return nanoseconds(rng_.between(longest.ns / 2, longest.ns));
 }
 
 Duration Route::spread(Duration base) {
     const Duration jitter = nanoseconds(rng_.between(0, base.ns / 2));
-    return std::min(base + jitter, RECONNECT_MAX);
+    return std::min(base + jitter, RELEASED_RECONNECT_MAX);
 }
 
 void Route::take_hint(const LeaderHint& hint) {
     const bool is_old = hint.leader_epoch < newest_epoch_;
     newest_epoch_ = std::max(newest_epoch_, hint.leader_epoch);
     if (hint.address.empty() || hint.address == current_ || is_old) return;
+    if (hint.address == silent_hint_ && silent_hint_rounds_ > 0) return;
     const Tried* tried = find_tried(hint.address);
     if (tried != nullptr && !tried->has_answered) return;
     const bool is_repeated =

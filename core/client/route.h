@@ -1,7 +1,7 @@
 // route: which broker a link tries next, and after what pause.
 // Shape:    rounds. A round tries each address of the list once, and the leaders that brokers name on the way, at once one
-//           after the other; a round that led to no leader is followed by a pause that doubles. A good session's end begins
-//           anew, at the same broker first: it may only have restarted.
+//           after the other; a round that led to no leader is followed by a random pause, which doubles while no broker
+//           responds. A good session's end begins anew, at the same broker first: it may only have restarted.
 // Owns:     the list, and what the present round has learned. A named leader that is not in the list is tried, not kept.
 // Errors:   none.
 // Invariant: between two pauses at most list + HINTS_PER_ROUND_MAX + 1 attempts. In a round nobody is tried again that did
@@ -22,7 +22,14 @@ namespace mortar::client {
 
 inline constexpr Duration RECONNECT_FIRST_MAX = milliseconds(100);
 inline constexpr Duration RECONNECT_BASE = milliseconds(500);
-inline constexpr Duration RECONNECT_MAX = seconds(30);
+inline constexpr Duration RECONNECT_MAX = seconds(2);
+// The longest pause while brokers respond, for each address of the list. One address may be a load balancer, where each round
+// reaches only one node.
+inline constexpr Duration RECONNECT_PER_ADDRESS = milliseconds(200);
+inline constexpr Duration RELEASED_RECONNECT_MAX = seconds(30);
+// Behind a load balancer, followers may name a leader whose own address drops packets. It is ignored for this many rounds,
+// which is no multiple of PATIENT_ROUND_ONE_IN, so that a leader that is only far away is reached in the end.
+inline constexpr int SILENT_HINT_ROUNDS = 15;
 // While a living broker says that there is no leader, an election is under way: so many times the pauses begin anew. Else who
 // has waited long for a cluster that was down would sleep on after it is back.
 inline constexpr int ELECTION_ROUNDS_MAX = 4;
@@ -32,8 +39,14 @@ inline constexpr std::size_t HINTS_PER_ROUND_MAX = 4;
 inline constexpr int EPOCH_KEPT_DOUBLINGS = 3;
 // With several addresses the first rounds do not wait long for one that may hang.
 inline constexpr int HURRIED_ROUNDS = 2;
+// Of later rounds, one in this many does, in case the network is only slow.
+inline constexpr int PATIENT_ROUND_ONE_IN = 4;
 // Good sessions that end early, in a row, before each is followed by RECONNECT_BASE.
 inline constexpr int SHORT_SESSIONS_FREE = 3;
+
+// The simulator's older scenario versions need the timing of release 0.1.0, so that their frozen seeds replay unchanged: pauses
+// that grow to RELEASED_RECONNECT_MAX, and a fixed allowance for each response.
+enum class Timing : std::uint8_t { CURRENT, RELEASED };
 
 // What a broker that is not the leader says of the leader.
 struct LeaderHint {
@@ -65,7 +78,7 @@ class Route {
     };
 
     // At least one address, as from split_addresses.
-    Route(std::vector<std::string> addresses, Rng rng);
+    Route(std::vector<std::string> addresses, Rng rng, Timing timing = Timing::CURRENT);
 
     Attempt next();
     void on_end(const Ending& ending);
@@ -85,11 +98,14 @@ class Route {
     Tried* find_tried(std::string_view address);
     void begin_anew(bool was_short);
     void begin_round();
+    Duration backoff(bool has_met_broker);
     Duration spread(Duration base);
+    bool is_hurried() const;
     void take_hint(const LeaderHint& hint);
 
     std::vector<std::string> addresses_;
     Rng rng_;
+    Timing timing_;
     std::size_t next_index_ = 0;
     std::string current_;    // tried last
     std::string preferred_;  // comes before the list; empty: nothing
@@ -97,6 +113,10 @@ class Route {
     int round_ = -1;         // since the last good session; -1: nothing was tried yet
     int election_rounds_ = 0;
     int short_sessions_ = 0;
+    int unanswered_rounds_ = 0;  // in a row
+    bool was_silent_ = false;    // the last attempt
+    std::string silent_hint_;
+    int silent_hint_rounds_ = 0;  // left
     LeaderEpoch newest_epoch_;
     // Of this round.
     std::vector<Tried> tried_;

@@ -13,13 +13,13 @@ void Consumer::ack(const Message& message) {
     settle(message, {.delivery_id = message.delivery_id, .waiter = nullptr});
 }
 
-Result<void> Consumer::ack_and_wait(Fiber& fiber, const Message& message) {
+Result<void> Consumer::ack_and_wait(Fiber& fiber, const Message& message, MonoTime deadline) {
     remember_ack(message.partition, message.sequence);
     auto waiter = std::make_shared<AckWaiter>();
     settle(message, {.delivery_id = message.delivery_id, .waiter = waiter});
     if (!waiter->result) flush_batch();
     while (!waiter->result)
-        MORTAR_TRY(waiter->answered.wait(fiber));
+        MORTAR_TRY(waiter->answered.wait(fiber, deadline));
     return std::move(*waiter->result);
 }
 
@@ -28,6 +28,33 @@ void Consumer::nack(const Message& message, wire::NackReason reason) {
         message,
         {.delivery_id = message.delivery_id, .is_nack = true, .reason = reason, .waiter = nullptr});
     if (sub_.is_active) flush_batch();
+}
+
+void Consumer::nack_all_in_hand() {
+    for (const DeliveryId delivery_id : sub_.held.in_hand()) {
+        Message message;
+        message.delivery_id = delivery_id;
+        message.session = link_.session();
+        nack(message, wire::NackReason::RETRY);
+    }
+}
+
+Result<void> Consumer::flush(Fiber& fiber, MonoTime deadline) {
+    const auto is_connected = [this, session = link_.session()] {
+        return sub_.is_active && !fatal_ && link_.is_up() && link_.session() == session;
+    };
+    while (is_connected()) {
+        if (!sub_.batch.empty()) flush_batch();
+        if (sub_.settling_count > 0) {
+            // Responses come in order, so later settlements cannot keep this waiting.
+            const Result<ByteVector> answer =
+                link_.request(fiber, wire::Op::PING, encoded(wire::Ping{}), deadline);
+            if (!answer.ok() && !answer.is(ErrorCode::CONNECTION_CLOSED)) return answer.error();
+        }
+        if (!is_connected() || sub_.refused.empty()) break;
+        MORTAR_TRY(settled_.wait(fiber, deadline));
+    }
+    return {};
 }
 
 void Consumer::settle(const Message& message, Settlement settlement) {

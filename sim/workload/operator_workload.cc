@@ -25,6 +25,7 @@ OperatorWorkload::OperatorWorkload(SimWorld& world, const Params& params, MonoTi
         client::LinkOptions options;
         options.addresses = client_addresses(static_cast<std::size_t>(params_["nodes"]));
         options.token = CLIENT_TOKEN;
+        if (params_[SCENARIO_VERSION_PARAMETER] <= 4) options.timing = client::Timing::RELEASED;
         Env env = node_.env();
         link_ = std::make_unique<client::Link>(client::client_env(env), options);
         link_->start();

@@ -171,6 +171,7 @@ client::LinkOptions Workload::link_options(const std::string& name) const {
     options.addresses = client_addresses(static_cast<std::size_t>(params_["nodes"]));
     options.token = CLIENT_TOKEN;
     options.rng_name = name;
+    if (params_[SCENARIO_VERSION_PARAMETER] <= 4) options.timing = client::Timing::RELEASED;
     return options;
 }
 

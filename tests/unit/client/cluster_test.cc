@@ -511,9 +511,9 @@ TEST(ClientCluster, all_down_for_long_then_back_is_found_without_a_restart_and_w
         producer.close(fiber);
     }));
     EXPECT_LE(served, back + client::RECONNECT_MAX + seconds(1));
-    // Rounds at 0.1, 0.6, 1.6 .. 31.6, then every 30 s: about a dozen, of three attempts each.
-    EXPECT_LE(cluster.attempts_between(down, back), 3u * 16);
-    EXPECT_GE(cluster.attempts_between(down, back), 3u * 8);
+    // A round of three attempts every 1 to 2 s.
+    EXPECT_LE(cluster.attempts_between(down, back), 3u * 200);
+    EXPECT_GE(cluster.attempts_between(down, back), 3u * 100);
     expect_once_in_order(world.broker, 2);
 }
 
@@ -537,9 +537,9 @@ TEST(ClientCluster, hints_in_circles_and_a_cluster_without_a_leader_make_no_hot_
             EXPECT_NE(topic.error().detail.find(FakeCluster::address(i)), std::string::npos);
         link.close(fiber);
     }));
-    // At most seven attempts between two pauses; about a dozen pauses.
-    EXPECT_LE(cluster.attempts_between(MonoTime{}, end), 90u);
-    EXPECT_GE(cluster.attempts_between(MonoTime{}, end), 20u);
+    // At most seven attempts between two pauses; a pause of 300 to 600 ms.
+    EXPECT_LE(cluster.attempts_between(MonoTime{}, end), 7u * 200);
+    EXPECT_GE(cluster.attempts_between(MonoTime{}, end), 3u * 100);
 }
 
 TEST(ClientCluster, a_node_that_accepts_and_never_answers_holds_nobody_up_for_long) {

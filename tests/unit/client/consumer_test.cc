@@ -632,6 +632,27 @@ TEST(Consumer, a_full_group_is_told_to_who_never_was_in_it) {
     EXPECT_EQ(world.broker.count(wire::Op::SUB), 1u);
 }
 
+TEST(Consumer, can_wait_for_room_in_a_full_group) {
+    ConsumerWorld world(1);
+    world.broker.append("orders", 0, "m");
+    world.broker.script = [](wire::Op op, std::uint64_t number) {
+        return op == wire::Op::SUB && number <= 10
+                   ? Fault{Fault::Kind::ERROR_BEFORE, ErrorCode::GROUP_MEMBER_LIMIT}
+                   : Fault{};
+    };
+    client::ConsumerOptions options = orders();
+    options.waits_for_room = true;
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        Consumer consumer(world.env(), world.link_options(), options);
+        consumer.start();
+        const auto early = consumer.next(fiber, world.world.clock.now() + seconds(1));
+        ASSERT_TRUE(early.is(ErrorCode::TIMED_OUT));
+        EXPECT_NE(early.error().detail.find("GROUP_MEMBER_LIMIT"), std::string::npos);
+        EXPECT_TRUE(consumer.next(fiber).ok());
+        consumer.close(fiber);
+    }));
+}
+
 // A damaged ledger refuses for hours. Messages of other partitions do not wait behind the refused ones.
 TEST(Consumer, refused_acks_are_sent_again_with_growing_pauses) {
     ConsumerWorld world(3);

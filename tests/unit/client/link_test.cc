@@ -76,11 +76,11 @@ TEST(ClientLink, brokers_that_point_at_each_other_are_not_asked_in_a_tight_loop)
         EXPECT_NE(topic.error().detail.find("STALE_LEADER_EPOCH"), std::string::npos);
         link.close(fiber);
     }));
-    EXPECT_GE(world.net.attempts.size(), 5u);
-    EXPECT_LE(world.net.attempts.size(), 12u);
+    EXPECT_GE(world.net.attempts.size(), 100u);
+    EXPECT_LE(world.net.attempts.size(), 201u) << "at least 100 ms apart";
 }
 
-TEST(Contract, client_reconnect_backs_off_from_100_ms_to_30_s) {
+TEST(Contract, client_reconnect_backs_off_from_100_ms_to_2_s) {
     ClientWorld world;
     client::LinkOptions options = world.link_options();
     options.addresses = {"dead:9"};
@@ -96,12 +96,12 @@ TEST(Contract, client_reconnect_backs_off_from_100_ms_to_30_s) {
     const auto& attempts = world.net.attempts;
     ASSERT_GE(attempts.size(), 10u);
     EXPECT_LE(attempts[1].second - attempts[0].second, milliseconds(100));
-    std::int64_t base_ms = 500;
+    Duration longest = milliseconds(200);
     for (std::size_t i = 2; i < attempts.size(); ++i) {
         const Duration gap = attempts[i].second - attempts[i - 1].second;
-        EXPECT_GE(gap, milliseconds(std::min<std::int64_t>(base_ms, 30'000))) << i;
-        EXPECT_LE(gap, milliseconds(std::min<std::int64_t>(base_ms + base_ms / 2, 30'000))) << i;
-        base_ms *= 2;
+        EXPECT_GE(gap, longest / 2) << i;
+        EXPECT_LE(gap, longest) << i;
+        longest = std::min(longest * 2, seconds(2));
     }
 }
 

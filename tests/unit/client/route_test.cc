@@ -1,6 +1,8 @@
 // Which broker is next, and when: rounds, pauses, hints in circles and from the past.
 #include <gtest/gtest.h>
 
+#include <set>
+
 #include "core/client/route.h"
 
 namespace mortar::route_test {
@@ -71,9 +73,9 @@ TEST(Route, tries_each_address_once_before_it_pauses) {
                 EXPECT_LE(attempt.pause, milliseconds(100));
             }
             if (i == 0 && round > 1) {
-                const Duration base = milliseconds(500 * (round - 1));
-                EXPECT_GE(attempt.pause, base);
-                EXPECT_LE(attempt.pause, base + base / 2);
+                const Duration longest = milliseconds(600 * (round - 1));
+                EXPECT_GE(attempt.pause, longest / 2);
+                EXPECT_LE(attempt.pause, longest);
             }
             route.on_end({});
         }
@@ -81,15 +83,35 @@ TEST(Route, tries_each_address_once_before_it_pauses) {
     EXPECT_EQ(order, "abcabcabcabc");
 }
 
-TEST(Route, the_pause_ends_at_30_s) {
+TEST(Route, the_pause_ends_at_2_s_and_stays_random) {
     Route route({"a"}, Rng(3));
-    Duration last;
+    next_failures(route, 10);
+    std::set<Duration> pauses;
     for (int i = 0; i < 40; ++i) {
-        last = route.next().pause;
-        EXPECT_LE(last, seconds(30));
+        pauses.insert(route.next().pause);
         route.on_end({});
     }
-    EXPECT_EQ(last, seconds(30));
+    EXPECT_EQ(pauses.size(), 40u);
+    EXPECT_GE(*pauses.begin(), seconds(1));
+    EXPECT_LE(*pauses.rbegin(), seconds(2));
+}
+
+TEST(Route, a_load_balancer_is_asked_again_without_waiting_for_a_silent_leader_address) {
+    Route route({"balancer"}, Rng(3));
+    int hurried_count = 0;
+    int patient_count = 0;
+    for (int i = 0; i < 100; ++i) {
+        const Route::Attempt attempt = route.next();
+        EXPECT_LE(attempt.pause, milliseconds(200));
+        if (attempt.address == "balancer") {
+            route.on_end(not_leader(hint("hidden", 3)));
+            continue;
+        }
+        ++(attempt.is_hurried ? hurried_count : patient_count);
+        route.on_end({.was_silent = true});
+    }
+    EXPECT_LE(hurried_count + patient_count, 7);
+    EXPECT_GE(patient_count, 1) << "a leader that is only far away must be reached";
 }
 
 TEST(Route, after_a_good_session_the_same_broker_comes_first_then_the_others) {
@@ -114,7 +136,7 @@ TEST(Route, a_broker_that_fell_silent_is_left_for_the_others) {
     EXPECT_EQ(route.next().address, "c");
     route.on_end(not_leader(hint("a", 5)));
     EXPECT_TRUE(route.is_round_over());
-    EXPECT_GE(route.next().pause, milliseconds(500));
+    EXPECT_GE(route.next().pause, milliseconds(300));
 
     Route alone({"a"}, Rng(1));
     EXPECT_EQ(alone.next().address, "a");
@@ -187,18 +209,14 @@ TEST(Route, hints_in_circles_end_with_the_round) {
     EXPECT_NE(order.find('c'), std::string::npos);
 }
 
-TEST(Route, pauses_do_not_grow_while_an_election_may_be_under_way) {
+TEST(Route, pauses_do_not_grow_while_a_node_responds) {
     Route route({"a"}, Rng(1));
-    Duration pause;
-    for (int i = 0; i < 2 + client::ELECTION_ROUNDS_MAX; ++i) {
-        pause = route.next().pause;
-        EXPECT_LE(pause, milliseconds(750));
+    for (int i = 0; i < 100; ++i) {
+        const Duration pause = route.next().pause;
+        EXPECT_LE(pause, milliseconds(200));
+        EXPECT_GE(pause, milliseconds(i == 0 ? 0 : 100));
         route.on_end(not_leader(hint("", 3)));
     }
-    EXPECT_GE(pause, milliseconds(500));
-    (void)route.next();
-    route.on_end(not_leader(hint("", 3)));
-    EXPECT_GE(route.next().pause, milliseconds(1000));
 }
 
 TEST(Route, pauses_begin_anew_when_a_broker_is_back_after_a_long_outage) {
@@ -208,12 +226,12 @@ TEST(Route, pauses_begin_anew_when_a_broker_is_back_after_a_long_outage) {
         pause = std::max(pause, route.next().pause);
         route.on_end({});
     }
-    EXPECT_GE(pause, seconds(4));
+    EXPECT_GE(pause, seconds(1));
     for (int i = 0; i < 3; ++i) {
         (void)route.next();
         route.on_end(not_leader(hint("", 3)));
     }
-    EXPECT_LE(route.next().pause, milliseconds(750));
+    EXPECT_LE(route.next().pause, milliseconds(600));
 }
 
 TEST(Route, good_sessions_that_end_at_once_again_and_again_are_slowed_down) {

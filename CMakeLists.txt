@@ -1,6 +1,11 @@
 cmake_minimum_required(VERSION 3.25)
 project(mortarmq VERSION 0.1.0 LANGUAGES C CXX)
 
+if(NOT PROJECT_IS_TOP_LEVEL)
+  include(io-real/subproject.cmake)
+  return()
+endif()
+
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)

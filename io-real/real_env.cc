@@ -16,7 +16,7 @@ void raise_descriptor_limit() {
 }  // namespace
 
 Result<std::unique_ptr<RealEnv>> RealEnv::create(RealEnvOptions options) {
-    raise_descriptor_limit();
+    if (options.raises_descriptor_limit) raise_descriptor_limit();
     std::unique_ptr<RealEnv> made(new RealEnv(options));
     made->loop_ = MORTAR_TRY(RealScheduler::create(made->clock_, made->stacks_, options.loop_spin));
     made->net_ = std::make_unique<RealNet>(*made->loop_, made->log_);

@@ -26,11 +26,12 @@ struct RealEnvOptions {
     std::string root = ".";  // Disk's paths are relative to it; made by make_folders(fiber, "")
     LogLevel log_level = LogLevel::INFO;
     Duration loop_spin = RealScheduler::SPIN_BEFORE_SLEEP;
+    // To the hard limit. A library must not: its host may use select(2), which ends at descriptor 1023.
+    bool raises_descriptor_limit = true;
 };
 
 class RealEnv {
   public:
-    // Raises the limit of open descriptors to what the process may have.
     static Result<std::unique_ptr<RealEnv>> create(RealEnvOptions options = {});
     ~RealEnv();
     RealEnv(const RealEnv&) = delete;

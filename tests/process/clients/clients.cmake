@@ -22,3 +22,23 @@ add_test(NAME process.python_scenarios_asyncio COMMAND ${OWN_NETWORK} ${RUN_SCEN
 set_tests_properties(process.python_api process.python_scenarios PROPERTIES TIMEOUT 600)
 set_tests_properties(process.python_package process.python_scenarios_full process.python_scenarios_asyncio
   PROPERTIES TIMEOUT 900 LABELS full)
+
+# These two include the header as applications do.
+configure_file(io-real/client.h include/mortarmq/client.h COPYONLY)
+add_executable(cpp_driver ${PROCESS_DIR}/clients/scenarios/cpp_driver.cc)
+add_executable(cpp_example EXCLUDE_FROM_ALL tools/cpp/example.cc)
+foreach(program cpp_driver cpp_example)
+  target_include_directories(${program} PRIVATE ${CMAKE_BINARY_DIR}/include)
+  target_link_libraries(${program} PRIVATE mortar_io_real nlohmann_json::nlohmann_json)
+  target_compile_options(${program} PRIVATE -O0 -Wno-frame-larger-than)
+endforeach()
+add_test(NAME process.cpp_scenarios COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} -- $<TARGET_FILE:cpp_driver>)
+add_test(NAME process.cpp_scenarios_full COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} --tier full -- $<TARGET_FILE:cpp_driver>)
+set_tests_properties(process.cpp_scenarios PROPERTIES TIMEOUT 600)
+set_tests_properties(process.cpp_scenarios_full PROPERTIES TIMEOUT 900 LABELS full)
+if(NOT MORTAR_ASAN)
+  foreach(way find_package fetch_content)
+    add_test(NAME process.cpp_${way} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/clients/cpp_package_test.py ${CMAKE_BINARY_DIR} ${way})
+    set_tests_properties(process.cpp_${way} PROPERTIES TIMEOUT 900 LABELS full)
+  endforeach()
+endif()

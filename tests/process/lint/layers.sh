@@ -115,11 +115,11 @@ report "noexcept and Fiber& do not go together: a kill unwinds through" < <(prin
 # Six epochs, six types: the bare name says nothing. Member access and named arguments count too.
 report "the bare name epoch is banned" < <(printf '%s\n' "$core_code" | grep -E '\bepoch_?\b')
 
-# 6. The two worlds see core/env and what it stands on; they do not see each other. io-real/client.cc is the
+# 6. The two worlds see core/env and what it stands on; they do not see each other. io-real/client is the
 # applications' wrapper over the client library (design 2).
 report "io-real and io-sim include core/base and core/env only" < <(
     # shellcheck disable=SC2046
-    code_of $(files_in io-real io-sim) | grep -v '^io-real/client\.cc:' | grep -E '#[[:space:]]*include[[:space:]]*"core/' |
+    code_of $(files_in io-real io-sim) | grep -vE '^io-real/client(\.cc:|/)' | grep -E '#[[:space:]]*include[[:space:]]*"core/' |
         grep -vE '"core/(base|env)/')
 report "io-real does not see the simulator" < <(
     # shellcheck disable=SC2046

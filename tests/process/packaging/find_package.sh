@@ -1,5 +1,5 @@
 #!/bin/bash
-# find_package: installs the library to an empty prefix, builds the program of docs/clients.md against it, and runs that program
+# find_package: installs the library to an empty prefix, builds the program of docs/cpp.md against it, and runs that program
 # without a broker (it says so) and with one (it publishes).
 set -uo pipefail
 . "$(dirname "$0")/../lib/common.sh"
@@ -17,8 +17,8 @@ fail_exits=yes fail_fd=2
 cmake --install "$build" --prefix "$work/prefix" --component library >"$work/install.log" 2>&1 ||
     { cat "$work/install.log"; fail "the library cannot be installed"; }
 
-# block LANGUAGE: the first block of docs/clients.md in it.
-block() { awk -v fence="\`\`\`$1" '$0 == fence { inside = 1; next } /^```/ { if (inside) exit } inside' "$root/docs/clients.md"; }
+# block LANGUAGE: the first block of docs/cpp.md in it.
+block() { awk -v fence="\`\`\`$1" '$0 == fence { inside = 1; next } /^```/ { if (inside) exit } inside' "$root/docs/cpp.md"; }
 
 # What that page tells an application to write, with the warnings that applications use.
 mkdir "$work/app"
@@ -27,10 +27,10 @@ mkdir "$work/app"
     echo 'target_compile_options(app PRIVATE -Wall -Wextra -Werror)'
 } >"$work/app/CMakeLists.txt"
 block cpp >"$work/app/main.cc"
-grep -q find_package "$work/app/CMakeLists.txt" || fail "docs/clients.md shows no find_package"
+grep -q find_package "$work/app/CMakeLists.txt" || fail "docs/cpp.md shows no find_package"
 write_config
 sed -i "s/127\.0\.0\.1:7188/$addr/" "$work/app/main.cc"
-grep -qF "$addr" "$work/app/main.cc" || fail "docs/clients.md shows no program that connects to a broker"
+grep -qF "$addr" "$work/app/main.cc" || fail "docs/cpp.md shows no program that connects to a broker"
 { cmake -S "$work/app" -B "$work/app/build" -DCMAKE_PREFIX_PATH="$work/prefix" && cmake --build "$work/app/build"; } >"$work/app.log" 2>&1 ||
     { cat "$work/app.log"; fail "an application cannot be built against the installed package"; }
 

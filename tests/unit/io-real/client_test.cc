@@ -7,8 +7,7 @@
 
 #include "core/wire/envelope.h"
 #include "io-real/client.h"
-#include "io-real/real_env.h"
-#include "tests/unit/client/fake_broker.h"
+#include "tests/unit/io-real/broker_thread.h"
 
 namespace mortar::client_test {
 namespace {
@@ -18,54 +17,9 @@ using mortarmq::ClientOptions;
 using mortarmq::Consumer;
 using mortarmq::Message;
 using mortarmq::Verdict;
+using testing::BrokerThread;
 using testing::FakeBroker;
 using testing::Fault;
-
-// A FakeBroker on a loop thread of its own, listening on a free port.
-class BrokerThread {
-  public:
-    explicit BrokerThread(const std::function<void(FakeBroker&)>& prepare) {
-        real_ = std::move(RealEnv::create()).value();
-        env_.emplace(real_->env());
-        broker_ = std::make_unique<FakeBroker>(real_->scheduler(), env_->clock);
-        prepare(*broker_);
-        listener_ = std::move(env_->net.listen("127.0.0.1:0")).value();
-        real_->scheduler().spawn("fake.accept", [this](Fiber& fiber) {
-            while (true) {
-                Result<std::unique_ptr<Conn>> conn = listener_->accept(fiber);
-                if (!conn.ok()) return;
-                broker_->serve_connection(std::move(conn).value());
-            }
-        });
-        thread_ = std::thread([this] { real_->run(); });
-    }
-    // The broker may be looked at afterwards.
-    FakeBroker& stop() {
-        if (thread_.joinable()) {
-            real_->scheduler().stop();
-            thread_.join();
-            real_->shutdown();
-            listener_.reset();
-        }
-        return *broker_;
-    }
-    ~BrokerThread() { stop(); }
-    ClientOptions options() const {
-        ClientOptions options;
-        options.addresses = {"127.0.0.1:" + std::to_string(listener_->port())};
-        return options;
-    }
-    void post(std::function<void(FakeBroker&)> call) {
-        real_->scheduler().post([this, call = std::move(call)] { call(*broker_); });
-    }
-
-  private:
-    std::unique_ptr<RealEnv> real_;
-    std::optional<Env> env_;
-    std::unique_ptr<FakeBroker> broker_;
-    std::unique_ptr<Listener> listener_;
-    std::thread thread_;
-};
 
 void add_orders(FakeBroker& broker) {
     broker.add_topic("orders", 1);
@@ -277,7 +231,7 @@ TEST(PublicConsumer, hears_of_partitions_that_come_and_go) {
     mortarmq::Result<Client> client = Client::connect(broker.options());
     ASSERT_TRUE(client.ok());
     std::promise<void> has_both;
-    std::vector<std::string> told;  // on the loop thread, until close returns
+    std::vector<std::string> told;  // by callbacks, until close returns
     Consumer consumer = client->subscribe(
         {.topic = "orders",
          .group = "g",
@@ -314,7 +268,9 @@ TEST(PublicClient, may_be_destroyed_before_its_consumers_and_with_messages_under
     std::future<mortarmq::Result<mortarmq::Receipt>> left;
     std::optional<Consumer> consumer;
     {
-        mortarmq::Result<Client> client = Client::connect(broker.options());
+        ClientOptions options = broker.options();
+        options.close_timeout = 100ms;
+        mortarmq::Result<Client> client = Client::connect(options);
         ASSERT_TRUE(client.ok());
         consumer.emplace(client->subscribe({.topic = "orders", .group = "g"}));
         left = client->publish_async("orders", "", "x");

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdio>
@@ -18,6 +19,11 @@ constexpr int DEFAULT_MESSAGE_COUNT = 20;
 constexpr int DEFAULT_KEY_COUNT = 5;
 constexpr const char* MESSAGE_FORM =
     R"(a line is {"key": "...", "value": ..., "headers": {"name": "..."}}, and needs only "value")";
+
+constexpr const char* NOT_TEXT = "keys, values and headers must be UTF-8 text, not hex";
+// `mortarmq consume --json` prints these too.
+constexpr auto IGNORED_FIELDS = std::to_array<std::string_view>(
+    {"topic", "partition", "sequence", "attempt", "timestamp_unix_ms", "deaths"});
 
 Error invalid_message(std::string detail) {
     return make_error(ErrorCode::INVALID_ARGUMENT, std::move(detail));
@@ -40,13 +46,22 @@ Result<std::string> read_messages_file(const std::string& path) {
     return bytes;
 }
 
-Result<std::vector<wire::Header>> headers_from_json(const JsonValue& object) {
-    if (!object.is(JsonValue::Kind::OBJECT)) return invalid_message("\"headers\" is not an object");
+// {"a": "b"}, or [{"name": "a", "value": "b"}] as the CLI prints them.
+Result<std::vector<wire::Header>> headers_from_json(const JsonValue& list) {
+    using enum JsonValue::Kind;
+    if (!list.is(OBJECT) && !list.is(ARRAY)) return invalid_message("\"headers\" is not an object");
     std::vector<wire::Header> headers;
-    for (std::size_t i = 0; i < object.keys.size(); ++i) {
-        if (!object.items[i].is(JsonValue::Kind::STRING))
-            return invalid_message(fmt::format("header \"{}\" is not a string", object.keys[i]));
-        headers.push_back({object.keys[i], object.items[i].text});
+    for (std::size_t i = 0; i < list.items.size(); ++i) {
+        const JsonValue& item = list.items[i];
+        const JsonValue* name = item.find("name");
+        if (list.is(ARRAY) && (name == nullptr || !name->is(STRING)))
+            return invalid_message(fmt::format("header {} has no \"name\"", i + 1));
+        if (item.find("value_hex") != nullptr) return invalid_message(NOT_TEXT);
+        const std::string& text = list.is(ARRAY) ? name->text : list.keys[i];
+        const JsonValue* value = list.is(ARRAY) ? item.find("value") : &item;
+        if (value == nullptr || !value->is(STRING))
+            return invalid_message(fmt::format("header \"{}\" is not a string", text));
+        headers.push_back({text, value->text});
     }
     return headers;
 }
@@ -62,6 +77,9 @@ Result<HandlerMessage> message_from_json(std::string_view line) {
         const std::string& name = object->keys[i];
         const JsonValue& field = object->items[i];
         const bool is_string = field.is(JsonValue::Kind::STRING);
+        if (field.is(JsonValue::Kind::NOTHING) || std::ranges::count(IGNORED_FIELDS, name) != 0)
+            continue;
+        if (name == "key_hex" || name == "value_hex") return invalid_message(NOT_TEXT);
         if (name == "key") {
             if (!is_string) return invalid_message("\"key\" is not a string");
             message.key = field.text;

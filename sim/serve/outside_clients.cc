@@ -7,9 +7,9 @@
 #include <cstdio>
 #include <utility>
 
-#include "sim/checkers/retention_checker.h"
 #include "sim/run/phases.h"
 #include "sim/run/run_state.h"
+#include "sim/serve/checker_allowances.h"
 
 namespace mortar::sim {
 namespace {
@@ -26,28 +26,6 @@ Duration real_time() {
     return Duration{std::chrono::duration_cast<std::chrono::nanoseconds>(now).count()};
 }
 
-// The retention checker learns policies from the built-in operator, which is absent here.
-// Tells it that any topic may have been purged, which leaves its other rules in force.
-class UnknownRetentionPolicies : public Checker {
-  public:
-    explicit UnknownRetentionPolicies(RunState& state)
-        : Checker(RETENTION_CHECKER, state.violations), state_(state) {}
-    void on_trim_committed(const std::string& topic, PartitionKey, Sequence) override {
-        allow(topic);
-    }
-    void on_group_view(const GroupView& view) override { allow(view.topic); }
-
-  private:
-    static constexpr int RETENTION_CHECKER = 30;
-    void allow(const std::string& topic) {
-        for (const auto& checker : state_.checkers) {
-            if (auto* retention = dynamic_cast<RetentionChecker*>(checker.get()))
-                retention->on_purge(topic, true);
-        }
-    }
-    RunState& state_;
-};
-
 class OutsideClients : public Clients, private EventTarget {
   public:
     OutsideClients(RunState& state, const LoopbackListeners& listeners, Duration duration,
@@ -58,9 +36,7 @@ class OutsideClients : public Clients, private EventTarget {
           is_interrupted_(std::move(is_interrupted)) {
         const Duration wall = real_time<std::chrono::system_clock>() - SETUP;
         state.world.set_wall_start_unix_ms(static_cast<std::uint64_t>(wall.to_ms()));
-        // It must see each event before the retention checker does.
-        state.checkers.insert(state.checkers.begin(),
-                              std::make_unique<UnknownRetentionPolicies>(state));
+        state.checkers.insert(state.checkers.begin(), std::make_unique<CheckerAllowances>(state));
         // Leader hints name these addresses.
         const auto advertise = [&listeners](BrokerOptions& options) {
             for (std::size_t i = 0; i < options.config.peers.size() && listeners.size() > 1; ++i)

@@ -44,6 +44,9 @@ $first"deliveries":1,"acked":true}
 {"key":"","value":"no\\u000a","headers":{},"partition":0,"sequence":2,"deliveries":1,"acked":false}
 {"key":"","value":"later","headers":{},"partition":0,"sequence":3,"deliveries":5,"acked":false}
 EOF
+echo '{"topic":"t","partition":3,"sequence":9,"attempt":null,"key":"k","value":"{\"a\":1}","timestamp_unix_ms":1,"headers":[{"name":"trace","value":"t1"}]}' >consumed.jsonl
+ends 0 clean "${calm[@]}" --set partitions=1 --messages consumed.jsonl --handler "$acks" --check 'cat >checked'
+[ "$(cat checked)" = "$first"'"deliveries":1,"acked":true}' ] || fail "the output of consume --json: $(cat checked)"
 printf '{"value":"%s"}\n' "$(head -c 300000 /dev/zero | tr '\0' x)" >large.jsonl
 ends 0 clean "${calm[@]}" --messages large.jsonl --handler 'head -n 1 >line; echo ack; cat' --check true
 [ "$(wc -c <line)" -gt 300000 ] || fail "a message larger than a pipe was cut"
@@ -107,6 +110,7 @@ refuses_messages "there is no message" '\n'
 refuses_messages "line 2: not JSON" '{"value":1}\nplain\n'
 refuses_messages 'line 1: unknown field "kye"' '{"value":1,"kye":"a"}'
 refuses_messages 'line 1: header "n" is not a string' '{"value":1,"headers":{"n":1}}'
+refuses_messages "line 1: keys, values and headers must be UTF-8" '{"value":"?","value_hex":"ff"}'
 refuses_messages "more than 10000 messages" "$(yes '{"value":1}' | head -n 10001)"
 ends 2 "No such file" --handler "$acks" --messages missing.jsonl
 

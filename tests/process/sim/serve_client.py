@@ -1,15 +1,19 @@
 """Uses the cluster of `sim serve` until the file named by the argument exists, then verifies what it was told."""
 
 import os
+import socket
+import struct
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 from mortarmq import Client, Refused
 
 ADDRESSES = os.environ["MORTARMQ_ADDR"]
 HEALED = Path(sys.argv[1])
+CONNECT, PUB, OK = 0x01, 0x03, bytes([0x09])
 
 
 def connect(addresses: str = ADDRESSES) -> Client:
@@ -77,11 +81,37 @@ def reuse_names(client: Client) -> None:
     client.delete_topic("scratch")
 
 
+def reuse_group_of_deleted_topic(client: Client) -> None:
+    for join_count in (2, 1):
+        client.create_topic("short-lived", partitions=1)
+        for _ in range(join_count):
+            with client.consume("short-lived", group="short-lived") as consumer:
+                consumer.wait_joined()
+        client.delete_topic("short-lived")
+
+
+def let_the_broker_choose(client: Client) -> None:
+    """Publishes to partition 0xffff, which no client of ours does, in a topic with many partitions."""
+    topic_id = client.create_topic("wide", partitions=70).topic_id
+    token = os.environ["MORTARMQ_TOKEN"].encode()
+    requests = [struct.pack(">BBHH", CONNECT, 1, 0, len(token)) + token + bytes(4)]
+    requests += [struct.pack(">BHHQQHHIB", PUB, topic_id, 0xFFFF, 0, 0, 0, 0, 1, value) for value in range(70)]
+    for address in ADDRESSES.split(",") * 100:
+        host, port = address.split(":")
+        with suppress(ConnectionError), socket.create_connection((host, int(port))) as connection, connection.makefile("rb") as responses:
+            connection.sendall(b"".join(struct.pack(">I", len(request)) + request for request in requests))
+            if all(responses.read(int.from_bytes(responses.read(4), "big"))[:1] == OK for _ in requests):
+                return
+    raise AssertionError("no broker took the messages")
+
+
 def administer() -> None:
     with connect() as client:
         reuse_names(client)
         while not HEALED.exists():
             reuse_names(client)
+        reuse_group_of_deleted_topic(client)
+        let_the_broker_choose(client)
 
 
 def follow_leader_hints() -> None:

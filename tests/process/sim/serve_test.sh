@@ -26,10 +26,12 @@ python3 "$here/serve_client.py" healed &
 python=$!
 node "$here/serve_client.mjs" healed &
 node=$!
-is_healed_or_gone() { grep -q 'the faults have ended' err || ! kill -0 "$server" 2>/dev/null; }
-wait_until 600 is_healed_or_gone || fail "the faults do not end"
-kill -0 "$server" 2>/dev/null || fail "sim serve ended early"
-touch healed
+is_running() { kill -0 "$1" 2>/dev/null; }
+while is_running "$python" || is_running "$node"; do
+    is_running "$server" || fail "sim serve ended early"
+    if grep -q 'the faults have ended' err; then touch healed; fi
+    sleep 0.2
+done
 wait "$python" || fail "the Python client"
 wait "$node" || fail "the JavaScript client"
 

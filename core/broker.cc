@@ -12,6 +12,7 @@
 #include "core/node/data_folder.h"
 #include "core/node/format_check.h"
 #include "core/node/format_converter.h"
+#include "core/node/memory_budgets.h"
 #include "core/partition/log_trimmer.h"
 #include "core/partition/node_storage.h"
 #include "core/peer/peer_link.h"
@@ -32,14 +33,17 @@ Result<void> first_error(Result<void> earlier, Result<void> later) {
     return earlier.ok() ? std::move(later) : std::move(earlier);
 }
 
-StorageOptions storage_options(const BrokerOptions& options) {
+StorageOptions storage_options(const BrokerOptions& options, const MemoryBudgets& memory) {
     StorageOptions storage;
     storage.node_id = options.config.node_id;
     storage.member_count = static_cast<std::uint16_t>(options.config.peers.size());
     storage.metadata_snapshot_records = options.config.metadata_snapshot_records;
     storage.log.segment_max_bytes = options.config.segment_max_bytes;
     storage.log.checkpoint_every_bytes = options.checkpoint_every_bytes;
+    storage.log.shared = {memory.unflushed_bytes, memory.tail_cache_bytes,
+                          std::make_shared<Quota>(memory.disk_read_count)};
     storage.journal = options.journal;
+    storage.journal.file_bytes = std::min(options.journal.file_bytes, memory.journal_file_bytes);
     return storage;
 }
 
@@ -60,12 +64,15 @@ Result<void> check_space_to_start(Fiber& fiber, Disk& disk, const std::string& d
 // In the order in which they are built; each uses only those before it.
 struct BrokerParts {
     BrokerParts(Env& env, const BrokerOptions& options)
-        : storage(env, storage_options(options)),
+        : memory(divide_memory(options.config.memory_max_bytes)),
+          storage(env, storage_options(options, memory)),
+          frame_budget(memory.unfinished_frame_bytes),
           accepting(env.scheduler),
           keeping(env.scheduler),
           maintaining(env.scheduler),
           playing(env.scheduler) {}
 
+    MemoryBudgets memory;
     std::unique_ptr<Listener> client_listener;
     std::unique_ptr<Listener> peer_listener;  // in a cluster of more than one
     std::unique_ptr<Listener> ws_listener;    // for browsers, when it is on
@@ -198,6 +205,8 @@ void Broker::build_replica() {
     office.delivery.delivery_lease = milliseconds(config.delivery_lease_ms);
     office.delivery.poll_max_wait = milliseconds(config.poll_max_wait_ms);
     office.delivery.credit_initial_count = config.credit_initial_count;
+    office.delivery.group_members_max = config.group_members_max;
+    office.delivery.large_message_quota = std::make_shared<Quota>(parts.memory.large_message_bytes);
     office.delivery.ledger_bytes_min = options_.ledger_bytes_min;
     office.delivery.unsettled_count_max = options_.unsettled_count_max;
     office.delivery.observer = options_.delivery_observer;
@@ -261,7 +270,9 @@ Result<void> Broker::serve(Fiber& fiber) {
         MORTAR_TRY(parts.replica->changed().wait(fiber));
     }
     parts.server = std::make_unique<SessionServer>(
-        SessionContext{env_, *parts.office, parts.auth, parts.frame_budget},
+        SessionContext{env_, *parts.office, parts.auth, parts.frame_budget,
+                       std::make_shared<Quota>(parts.memory.reserved_frame_bytes),
+                       parts.memory.outbox_bytes, parts.memory.full_read_count},
         std::move(parts.client_listener), options_.connection_count_max);
     parts.accepting.spawn("broker.accept",
                           [&server = *parts.server](Fiber& own) { server.serve(own); });

@@ -9,6 +9,7 @@
 #include "core/base/json.h"
 #include "core/base/quantity.h"
 #include "core/base/text_input.h"
+#include "core/node/memory_budgets.h"
 #include "core/node/override_value.h"
 
 namespace mortar {
@@ -437,6 +438,12 @@ constexpr Key KEYS[] = {
     number_key<&Config::credit_initial_count>("credit_initial_count",
                                               "messages in flight to a new subscription, 1..65535",
                                               "1..65535", 1, 65'535),
+    number_key<&Config::group_members_max>(
+        "group_members_max", "members of one group, 1..1024; storage format 1 allows 10 at most",
+        "1..1024", 1, 1024),
+    number_key<&Config::memory_max_bytes>(
+        "memory_max_bytes", "memory that the node stays within, 512 MiB..1 TiB",
+        "536870912..1099511627776", MEMORY_BYTES_MIN, MEMORY_BYTES_MAX),
     number_key<&Config::metadata_snapshot_records>(
         "metadata_snapshot_records", "metadata changes between snapshots, 64..1048576",
         "64..1048576", 64, 1'048'576),

@@ -38,6 +38,8 @@ struct Config {
     std::uint32_t delivery_lease_ms = 30'000;
     std::uint32_t poll_max_wait_ms = 5'000;
     std::uint32_t credit_initial_count = 256;
+    std::uint32_t group_members_max = 1'024;
+    std::uint64_t memory_max_bytes = 2'147'483'648;
     std::uint32_t metadata_snapshot_records = 8'192;
     bool metrics_enabled = true;
     LogLevel log_level = LogLevel::INFO;

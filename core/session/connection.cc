@@ -62,7 +62,8 @@ void Connection::abort() {
 }
 
 void Connection::read_requests(Fiber& fiber) {
-    RequestReader reader(*conn_, context_.env.clock, context_.frame_budget, context_.frame_reserve);
+    RequestReader reader(*conn_, context_.env.clock, context_.frame_budget, context_.frame_reserve,
+                         shared_.skip_turns);
     int frames_this_turn = 0;
     while (true) {
         const Result<void> room = wait_for_room(fiber);

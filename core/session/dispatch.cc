@@ -11,8 +11,6 @@ namespace {
 
 using wire::Op;
 
-constexpr std::uint32_t SMALL_READ_BYTES = 32 * 1024;
-
 // May suspend: its handler runs in the fiber of such requests.
 bool suspends(Op op, ByteSpan payload) {
     if (op != Op::HEARTBEAT) return op == Op::DECLARE || op == Op::SUB;
@@ -38,6 +36,7 @@ Dispatch::Dispatch(SessionContext& context, SessionShared& shared, Session& sess
       session_(session),
       replies_(std::move(replies)),
       requests_(requests),
+      reads_(context.env, shared, context.full_reads_max),
       deadline_timer_(shared.timers, [this] { on_deadline(); }) {}
 
 bool Dispatch::open_request(const wire::FrameView& frame, Reply& reply) {
@@ -219,15 +218,15 @@ void Dispatch::start_sub(const wire::Sub& sub, Reply reply) {
 }
 
 void Dispatch::start_query(QueryRequest query, Reply reply) {
-    // Results grow in memory side by side, before any outbox counts them.
-    auto* read = std::get_if<wire::Read>(&query);
-    if (read != nullptr && shared_.request_fiber_count >= context_.full_reads_max &&
-        (read->max_bytes == 0 || read->max_bytes > SMALL_READ_BYTES))
-        read->max_bytes = SMALL_READ_BYTES;
-    start(std::move(reply), [query = std::move(query), arrived_at = context_.env.clock.now()](
+    start(std::move(reply), [this, query = std::move(query), arrived_at = context_.env.clock.now()](
                                 Fiber& fiber, Serving& serving, Reply r) {
         if (serving.queries == nullptr) return r.error(make_error(ErrorCode::UPGRADE_REQUIRED));
-        serving.queries->handle(fiber, query, arrived_at, std::move(r));
+        const auto serve = [&](const QueryRequest& request, Reply response) {
+            serving.queries->handle(fiber, request, arrived_at, std::move(response));
+        };
+        const auto* read = std::get_if<wire::Read>(&query);
+        if (read == nullptr) return serve(query, std::move(r));
+        reads_.run(fiber, *read, arrived_at, std::move(r), serve);
     });
 }
 

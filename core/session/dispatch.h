@@ -21,6 +21,7 @@
 #include "core/fiber/quota.h"
 #include "core/session/connect.h"
 #include "core/session/gate.h"
+#include "core/session/read_throttle.h"
 #include "core/session/shared.h"
 #include "core/wire/frame.h"
 
@@ -34,8 +35,7 @@ struct SessionContext {
     wire::FrameBudget& frame_budget;
     std::shared_ptr<Quota> frame_reserve = nullptr;  // see RequestReader; null: no limit
     std::size_t outbox_bytes_max = OutboxBudget::BYTES_MAX;
-    // With more requests under way on the node, a READ gets a small result.
-    std::size_t full_reads_max = SIZE_MAX;
+    std::size_t full_reads_max = SIZE_MAX;  // see ReadThrottle
 };
 
 class Dispatch {
@@ -93,6 +93,7 @@ class Dispatch {
     Session& session_;
     std::shared_ptr<ReplyQueue> replies_;
     Group& requests_;
+    ReadThrottle reads_;
     std::weak_ptr<Serving> entered_;  // whose subscriptions the session holds
     std::deque<Request> queue_;       // not started yet
     Event started_;                   // the queue became empty

@@ -23,7 +23,7 @@ Result<wire::FrameView> RequestReader::read(Fiber& fiber, wire::ReadLimits limit
         limits.deadline = limits.deadline + (clock_.now() - began);
         if (reserved.is(ErrorCode::TIMED_OUT)) {
             reserved_.reset();
-            MORTAR_TRY(frames_.skip_frame(fiber, limits.deadline));
+            MORTAR_TRY(skip(fiber, limits.deadline));
             return make_error(ErrorCode::BACKPRESSURE,
                               "the node has no memory for this message now: back off, retry");
         }
@@ -40,6 +40,14 @@ Result<void> RequestReader::reserve(Fiber& fiber, std::size_t bytes) {
     if (!granted.is(ErrorCode::TIMED_OUT)) return granted;
     claim.give_way();
     return claim.wait(fiber, deadline);
+}
+
+// Skips take turns, since hundreds at once would take the event loop from heartbeats and from the frames that were admitted.
+Result<void> RequestReader::skip(Fiber& fiber, MonoTime deadline) {
+    Quota::Claim turn(skip_turns_, 1);
+    Result<void> waited = turn.wait(fiber, deadline_after(clock_, FRAME_WAIT_MAX));
+    if (waited.is(ErrorCode::CANCELLED)) return waited;
+    return frames_.skip_frame(fiber, deadline);
 }
 
 void RequestReader::release() {

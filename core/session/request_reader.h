@@ -24,10 +24,11 @@ inline constexpr Duration FRAME_WAIT_MAX = seconds(8);
 class RequestReader {
   public:
     RequestReader(Conn& conn, const Clock& clock, wire::FrameBudget& budget,
-                  std::shared_ptr<Quota> reserve)
+                  std::shared_ptr<Quota> reserve, std::shared_ptr<Quota> skip_turns = nullptr)
         : clock_(clock),
           budget_(budget),
           reserve_(std::move(reserve)),
+          skip_turns_(std::move(skip_turns)),
           frames_(conn, clock, budget) {}
     ~RequestReader() { budget_.release(charged_bytes_); }
     RequestReader(const RequestReader&) = delete;
@@ -39,11 +40,13 @@ class RequestReader {
 
   private:
     Result<void> reserve(Fiber& fiber, std::size_t bytes);
+    Result<void> skip(Fiber& fiber, MonoTime deadline);
 
     const Clock& clock_;
     wire::FrameBudget& budget_;
     std::size_t charged_bytes_ = 0;
     std::shared_ptr<Quota> reserve_;
+    std::shared_ptr<Quota> skip_turns_;
     std::optional<Quota::Claim> reserved_;
     wire::FrameReader frames_;
 };

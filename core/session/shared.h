@@ -4,6 +4,7 @@
 
 #include <cstddef>
 
+#include "core/fiber/quota.h"
 #include "core/fiber/timers.h"
 #include "core/wire/outbox.h"
 
@@ -14,6 +15,8 @@ struct SessionShared {
 
     TimerQueue timers;
     OutboxBudget outbox_budget;
+    std::shared_ptr<Quota> read_turns = std::make_shared<Quota>(2);  // see ReadThrottle
+    std::shared_ptr<Quota> skip_turns = std::make_shared<Quota>(2);  // see RequestReader
     std::size_t request_fibers_max = 0;
     std::size_t request_fiber_count = 0;
     bool is_refusing_requests = false;  // told in the log once, until there is room again

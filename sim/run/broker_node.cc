@@ -59,6 +59,7 @@ BrokerOptions BrokerNode::options() const {
     options.config.delivery_lease_ms = static_cast<std::uint32_t>(params_["lease_ms"]);
     options.config.poll_max_wait_ms = static_cast<std::uint32_t>(params_["poll_max_wait_ms"]);
     options.config.delivery_max_attempts = static_cast<std::uint32_t>(params_["max_attempts"]);
+    options.config.group_members_max = FORMAT_1_MEMBER_COUNT_MAX;  // as the model expects
     options.config.credit_initial_count = static_cast<std::uint32_t>(params_["default_credit"]);
     options.unsettled_count_max = params_["unsettled_max"];
     options.delivery_observer = delivery_observer;

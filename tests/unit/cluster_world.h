@@ -69,6 +69,7 @@ class ClusterWorld : public ::testing::Test {
             options.config.peers.push_back({id, name(peer) + ":7189", name(peer) + ":7188"});
             options.config.leader_priority.push_back(id);
         }
+        options.config.group_members_max = group_limits.at(i);
         options.initial_format = initial_format;
         options.peer_version_max = peer_versions.at(i);
         brokers[i] = std::make_unique<Broker>(nodes[i]->env(), std::move(options));
@@ -115,6 +116,8 @@ class ClusterWorld : public ::testing::Test {
     // Of the releases that are installed; from the next start on.
     std::array<std::uint16_t, NODES> peer_versions = {
         peer::PEER_VERSION_MAX, peer::PEER_VERSION_MAX, peer::PEER_VERSION_MAX};
+    // group_members_max, from the next start on.
+    std::array<std::uint32_t, NODES> group_limits = {1024, 1024, 1024};
     std::vector<std::string> lines;
 };
 

@@ -70,4 +70,6 @@ mortar_process_suites(ContractCodes HostileClients QuorumLevels Refusals Shutdow
 if(NOT MORTAR_ASAN)
   # Sanitizers would exceed its memory limit.
   mortar_process_suites(HostileLoad)
+  add_test(NAME process.memory_bound COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/memory_bound.py ${CMAKE_BINARY_DIR}/bin)
+  set_tests_properties(process.memory_bound PROPERTIES TIMEOUT 1800 LABELS full)
 endif()

@@ -210,7 +210,7 @@ TEST(ContractCodes, of_topics_and_publishing) {
 
 TEST(ContractCodes, of_consuming) {
     TempFolder folder;
-    Broker broker(folder / "data");
+    Broker broker(folder / "data", R"("group_members_max": 10)");
     const auto client = connected_client(broker.client_port());
     const TopicId topic = declare_topic(*client, "orders", 1);
     const TopicId other = declare_topic(*client, "others", 1);

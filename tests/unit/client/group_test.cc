@@ -146,6 +146,7 @@ class GroupWorld {
         options.config = dev_config();
         options.config.listen_client = "0.0.0.0:7188";
         options.config.delivery_lease_ms = 5'000;
+        options.config.group_members_max = 10;
         options.config.delivery_max_attempts = max_attempts_;
         broker_ = std::make_unique<Broker>(broker_node_.env(), std::move(options));
         broker_node_.scheduler().spawn("test.broker", [this](Fiber& fiber) {

@@ -43,7 +43,7 @@ TEST(Config, takes_every_key_and_prints_what_it_reads_back) {
     ASSERT_TRUE(again.ok()) << again.error().detail;
     EXPECT_EQ(*again, *config);
     EXPECT_EQ(*parse_config(print_config(dev_config())), dev_config());
-    EXPECT_EQ(parse_json(print_config(*config))->keys.size(), 18u);
+    EXPECT_EQ(parse_json(print_config(*config))->keys.size(), 20u);
 }
 
 // covers OPS-02, TIM-07
@@ -87,6 +87,10 @@ TEST(Config, each_refusal_says_what_is_wrong) {
          "poll_max_wait_ms: 30001 is out of range; allowed: 0..30000"},
         {"{\"poll_max_wait_ms\":1.5}",
          "poll_max_wait_ms: 1.5 is a number that is negative or not whole; allowed: 0..30000"},
+        {"{\"group_members_max\":1025}",
+         "group_members_max: 1025 is out of range; allowed: 1..1024"},
+        {"{\"memory_max_bytes\":536870911}",
+         "memory_max_bytes: 536870911 is out of range; allowed: 536870912..1099511627776"},
         {"{\"credit_initial_count\":0}",
          "credit_initial_count: 0 is out of range; allowed: 1..65535"},
         {"{\"credit_initial_count\":65536}",

@@ -1,0 +1,38 @@
+#include "core/node/memory_budgets.h"
+
+#include <algorithm>
+
+#include "core/base/assert.h"
+#include "core/log/journal.h"
+#include "core/log/partition_log.h"
+#include "core/wire/queries.h"
+
+namespace mortar {
+namespace {
+
+// For what cannot shrink because it must hold a message of the largest size: replication, scrubbing, a journal round and a dead
+// letter. Also for the program itself.
+constexpr std::uint64_t FIXED_MEMORY_BYTES = std::uint64_t{256} << 20;
+// The rest is divided into shares, which are 64 MiB by default.
+constexpr std::uint64_t MEMORY_SHARE_COUNT = 28;
+constexpr std::uint64_t LARGEST_FRAME_BYTES = wire::LENGTH_BYTES + wire::MAX_FRAME_LEN;
+
+}  // namespace
+
+MemoryBudgets divide_memory(std::uint64_t memory_max_bytes) {
+    MORTAR_ASSERT(memory_max_bytes >= MEMORY_BYTES_MIN);
+    const std::uint64_t share = (memory_max_bytes - FIXED_MEMORY_BYTES) / MEMORY_SHARE_COUNT;
+    MemoryBudgets budgets;
+    budgets.unfinished_frame_bytes = 4 * share;
+    budgets.reserved_frame_bytes = std::max(2 * share, 2 * LARGEST_FRAME_BYTES);
+    budgets.unflushed_bytes = std::clamp(share, 2 * LARGEST_FRAME_BYTES, UNFLUSHED_BYTES_MAX);
+    budgets.tail_cache_bytes = 2 * share;
+    budgets.journal_file_bytes = std::min(share, JournalOptions{}.file_bytes);
+    budgets.disk_read_count = 4 * share / wire::MAX_FRAME_LEN;
+    budgets.outbox_bytes = 4 * share;
+    budgets.large_message_bytes = 4 * share;
+    budgets.full_read_count = share / wire::READ_BYTES_MAX;
+    return budgets;
+}
+
+}  // namespace mortar

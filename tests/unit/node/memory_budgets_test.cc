@@ -1,0 +1,38 @@
+#include "core/node/memory_budgets.h"
+
+#include <gtest/gtest.h>
+
+#include "core/node/config.h"
+#include "core/wire/queries.h"
+
+namespace mortar::memory_budgets_test {
+namespace {
+
+constexpr std::uint64_t MIB = 1u << 20;
+
+TEST(MemoryBudgets, hold_the_largest_message_and_leave_room_for_the_fixed_parts) {
+    for (const std::uint64_t bound : {MEMORY_BYTES_MIN, 700 * MIB, 2048 * MIB, MEMORY_BYTES_MAX}) {
+        const MemoryBudgets budgets = divide_memory(bound);
+        const std::uint64_t disk_read_bytes = budgets.disk_read_count * wire::MAX_FRAME_LEN;
+        for (const std::uint64_t bytes : {budgets.reserved_frame_bytes, budgets.unflushed_bytes,
+                                          budgets.large_message_bytes, disk_read_bytes})
+            EXPECT_GE(bytes, 2 * wire::MAX_FRAME_LEN) << bound;
+        const std::uint64_t total = budgets.unfinished_frame_bytes + budgets.reserved_frame_bytes +
+                                    budgets.unflushed_bytes + budgets.tail_cache_bytes +
+                                    3 * budgets.journal_file_bytes + disk_read_bytes +
+                                    budgets.outbox_bytes + budgets.large_message_bytes +
+                                    budgets.full_read_count * wire::READ_BYTES_MAX;
+        EXPECT_LE(total + 224 * MIB, bound);
+    }
+}
+
+TEST(MemoryBudgets, are_as_documented_by_default) {
+    const MemoryBudgets budgets = divide_memory(Config{}.memory_max_bytes);
+    EXPECT_EQ(budgets.unfinished_frame_bytes, wire::UNFINISHED_FRAME_BYTES_MAX);
+    EXPECT_EQ(budgets.unflushed_bytes, 64 * MIB);
+    EXPECT_EQ(budgets.tail_cache_bytes, 128 * MIB);
+    EXPECT_EQ(budgets.journal_file_bytes, 64 * MIB);
+}
+
+}  // namespace
+}  // namespace mortar::memory_budgets_test

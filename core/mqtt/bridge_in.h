@@ -13,7 +13,7 @@
 namespace mortar::mqtt {
 
 inline constexpr std::size_t QOS0_WAITING_MAX = 1024;
-inline constexpr std::size_t QOS0_WAITING_BYTES_MAX = 64 * 1024 * 1024;
+inline constexpr std::size_t QOS0_WAITING_BYTES_MAX = std::size_t{64} * 1024 * 1024;
 // Unsubscribing can discard queued messages, so a redundant subscription stays this long, which covers brokers' resend timers.
 inline constexpr Duration REDUNDANT_FILTER_GRACE = seconds(60);
 

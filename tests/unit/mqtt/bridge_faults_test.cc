@@ -434,7 +434,7 @@ class MqttBridgeMixes : public MqttBridgeFaults,
         restart_mqtt();
     }
     void inject_fault() {
-        switch (rng.below(12)) {
+        switch (rng.below(13)) {
             case 0:
                 return restart_mqtt();
             case 1:
@@ -464,6 +464,15 @@ class MqttBridgeMixes : public MqttBridgeFaults,
                     [this](bool is_on) { state.withholds_puback = is_on ? always : nullptr; });
             case 10:
                 return for_a_while(hangs_up_on_all);
+            case 11:
+                // Makes the broker reuse the packet ids of messages that the bridge still holds.
+                for (const sim::SimNode* node : nodes)
+                    cut_bridge_from(*node);
+                world.after(seconds(1), [this, sessions = state.sessions] {
+                    crash_mqtt(sessions);
+                    for_a_while(state.withholds_connack);
+                });
+                return;
             default:
                 return cut_bridge_from(*mqtt);
         }

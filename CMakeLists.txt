@@ -87,8 +87,9 @@ include(tools/targets.cmake)
 # Dependencies point one way; tests/process/lint/layers.sh checks it.
 include(core/core.cmake)
 
+find_package(OpenSSL 3 REQUIRED)
 mortar_library(mortar_io_real io-real)
-target_link_libraries(mortar_io_real PUBLIC mortar_client Threads::Threads PRIVATE spdlog::spdlog)
+target_link_libraries(mortar_io_real PUBLIC mortar_client Threads::Threads PRIVATE spdlog::spdlog OpenSSL::SSL)
 
 mortar_library(mortar_io_sim io-sim)
 target_link_libraries(mortar_io_sim PUBLIC mortar_core)

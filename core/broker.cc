@@ -96,8 +96,17 @@ struct BrokerParts {
     std::optional<Result<void>> played;  // how that ended
 };
 
+namespace {
+
+Env with_net(const Env& env, Net* net) {
+    return {env.clock, env.scheduler, net == nullptr ? env.net : *net, env.disk, env.rng, env.log};
+}
+
+}  // namespace
+
 Broker::Broker(Env env, BrokerOptions options)
     : env_(env),
+      admin_env_(with_net(env, options.nets.admin)),
       options_(std::move(options)),
       started_at_(env.clock.now()),
       parts_(std::make_unique<BrokerParts>(env_, options_)) {}
@@ -145,14 +154,18 @@ Result<void> Broker::start(Fiber& fiber) {
 
 Result<void> Broker::listen() {
     const Config& config = options_.config;
-    parts_->client_listener = MORTAR_TRY(env_.net.listen(config.listen_client));
-    if (is_cluster()) parts_->peer_listener = MORTAR_TRY(env_.net.listen(config.listen_peer));
+    const auto listen_on = [this](Net* net, const std::string& address) {
+        return with_net(env_, net).net.listen(address);
+    };
+    const BrokerOptions::Nets& nets = options_.nets;
+    parts_->client_listener = MORTAR_TRY(listen_on(nets.client, config.listen_client));
+    if (is_cluster()) parts_->peer_listener = MORTAR_TRY(listen_on(nets.peer, config.listen_peer));
     if (!config.listen_ws.empty()) {
         parts_->ws_listener = std::make_unique<web::WebSocketListener>(
             web::WebSocketContext{env_.clock, env_.log, config.ws_origins},
-            MORTAR_TRY(env_.net.listen(config.listen_ws)));
+            MORTAR_TRY(listen_on(nets.websocket, config.listen_ws)));
     }
-    parts_->admin = MORTAR_TRY(start_admin_server(env_, *this, config.listen_admin));
+    parts_->admin = MORTAR_TRY(start_admin_server(admin_env_, *this, config.listen_admin));
     client_address_ = bound_address(config.listen_client, parts_->client_listener->port());
     admin_address_ = bound_address(config.listen_admin, parts_->admin->port());
     const ListenAddress admin = MORTAR_TRY(parse_address(config.listen_admin));
@@ -242,7 +255,8 @@ void Broker::build_replica() {
     }
     std::sort(replica.nodes.begin(), replica.nodes.end());
     if (is_cluster()) {
-        parts.links = std::make_unique<peer::PeerLinks>(env_, std::move(links));
+        parts.links =
+            std::make_unique<peer::PeerLinks>(with_net(env_, options_.nets.peer), std::move(links));
         replica.on_joined = [&joined = *parts.links](const peer::ClusterId& cluster_id) {
             joined.set_cluster_id(cluster_id);
         };
@@ -377,6 +391,7 @@ StatusReporter Broker::reporter() const {
 NodeStatus Broker::node_status() const {
     NodeStatus status = reporter().node_status();
     status.unclean_end = unclean_end_;
+    if (options_.tls_expires_unix_s) status.tls_expires_unix_s = options_.tls_expires_unix_s();
     return status;
 }
 

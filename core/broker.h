@@ -54,6 +54,15 @@ struct BrokerOptions {
     std::function<void()> on_ready = nullptr;
     SecretFileReader read_secret_file = nullptr;
     RunMarker* run_marker = nullptr;  // must outlive the broker
+    // In place of the Env's, for TLS. They must outlive the broker.
+    struct Nets {
+        Net* client = nullptr;
+        Net* websocket = nullptr;
+        Net* admin = nullptr;
+        Net* peer = nullptr;
+    };
+    Nets nets{};
+    std::function<std::uint64_t()> tls_expires_unix_s = nullptr;
 };
 
 struct BrokerParts;
@@ -110,6 +119,7 @@ class Broker : public AdminState {
     StatusReporter reporter() const;
 
     Env env_;
+    Env admin_env_;
     BrokerOptions options_;
     MonoTime started_at_;
     bool ready_ = false;

@@ -45,6 +45,8 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
      "Messages removed by retention or a purge."},
     {"mortarmq_group_messages_expired_total", "counter",
      "Messages removed before the group had settled them."},
+    {"mortarmq_tls_certificate_expiry_timestamp_seconds", "gauge",
+     "When this node's TLS certificate expires, in Unix time."},
 }};
 
 namespace {
@@ -105,6 +107,7 @@ void add_node(Samples& samples, const NodeStatus& node) {
     samples.add(Metric::CONNECTIONS, "", node.connection_count);
     samples.add(Metric::LEADER_EPOCH, "", node.leader_epoch.value);
     samples.add(Metric::QUORUM_STATE, "", node.quorum_state);
+    if (node.tls_expires_unix_s) samples.add(Metric::TLS_EXPIRY, "", *node.tls_expires_unix_s);
     if (!node.storage) return;
     samples.add(Metric::DISK_FREE, "", node.storage->free_bytes);
     samples.add(Metric::DISK_SIZE, "", node.storage->total_bytes);

@@ -46,8 +46,9 @@ enum class Metric : std::uint8_t {
     TOPIC_SIZE,
     REMOVED,
     EXPIRED,
+    TLS_EXPIRY,
 };
-inline constexpr std::size_t METRIC_COUNT = 22;
+inline constexpr std::size_t METRIC_COUNT = 23;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

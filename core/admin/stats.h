@@ -91,6 +91,7 @@ struct NodeStatus {
     };
     std::vector<UnavailableGroup> unavailable_groups;  // their cursors cannot be decoded
     std::optional<UncleanEnd> unclean_end;             // of the previous run
+    std::optional<std::uint64_t> tls_expires_unix_s;
 };
 
 struct PartitionStatus {

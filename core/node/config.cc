@@ -343,6 +343,7 @@ constexpr std::string_view BOOLEAN_SCHEMA = R"({"type":"boolean"})";
 constexpr std::string_view LEVEL_SCHEMA =
     R"({"anyOf":[{"enum":["error","warn","info","debug"]},{"type":"string","pattern":)"
     R"("^([Ee][Rr][Rr][Oo][Rr]|[Ww][Aa][Rr][Nn]([Ii][Nn][Gg])?|[Ii][Nn][Ff][Oo]|[Dd][Ee][Bb][Uu][Gg])$"}]})";
+constexpr std::string_view TLS_MODE_SCHEMA = R"({"enum":["off","allow","prefer","require"]})";
 constexpr std::string_view QUANTITY_PATTERN = "^[ +]*[0-9.][0-9A-Za-z._ ]*$";
 constexpr std::string_view ORIGINS_SCHEMA =
     R"({"type":"array","maxItems":64,"items":{"type":"string","pattern":"^https?://."}})";
@@ -383,6 +384,15 @@ Result<void> path_into(const Key& key, Config& config, const JsonValue& value) {
     config.*member = MORTAR_TRY(take_path(key.name, value));
     return {};
 }
+template <std::string Config::*member>
+Result<void> tls_mode_into(const Key& key, Config& config, const JsonValue& value) {
+    constexpr std::string_view ALLOWED = "off, allow, prefer, require";
+    const std::string mode = MORTAR_TRY(take_string(key.name, value, ALLOWED));
+    if (mode != OFF && mode != "allow" && mode != "prefer" && mode != "require")
+        return refused(key.name, value, "is not a TLS mode", ALLOWED);
+    config.*member = mode;
+    return {};
+}
 template <Result<void> (*take)(Config&, const JsonValue&)>
 Result<void> plain(const Key&, Config& config, const JsonValue& value) {
     return take(config, value);
@@ -400,6 +410,11 @@ constexpr Key address_key(std::string_view name, std::string_view about) {
 template <std::string Config::*member>
 constexpr Key path_key(std::string_view name, std::string_view about, bool has_default) {
     return {name, about, {}, 0, 0, path_into<member>, print_text<member>, PATH_SCHEMA, has_default};
+}
+template <std::string Config::*member>
+constexpr Key tls_mode_key(std::string_view name, std::string_view about) {
+    return {name, about, {}, 0, 0, tls_mode_into<member>, print_text<member>, TLS_MODE_SCHEMA,
+            false};
 }
 template <Result<void> (*take)(Config&, const JsonValue&)>
 constexpr Key plain_key(std::string_view name, std::string_view about,
@@ -458,6 +473,18 @@ constexpr Key KEYS[] = {
     plain_key<take_ws_origins>("ws_origins",
                                "origins that WebSocket accepts; an empty list rejects all",
                                print_ws_origins, ORIGINS_SCHEMA),
+    path_key<&Config::tls_cert_file>("tls_cert_file",
+                                     "this node's certificate chain (PEM); it turns TLS on", false),
+    path_key<&Config::tls_key_file>("tls_key_file", "the certificate's private key (PEM)", false),
+    path_key<&Config::tls_ca_file>(
+        "tls_ca_file", "the authorities that sign the other nodes' certificates (PEM)", false),
+    tls_mode_key<&Config::tls_client>(
+        "tls_client",
+        "TLS on listen_client: off, allow or require; default with a certificate: require"),
+    tls_mode_key<&Config::tls_ws>("tls_ws", "the same for listen_ws"),
+    tls_mode_key<&Config::tls_admin>("tls_admin", "the same for listen_admin"),
+    tls_mode_key<&Config::tls_peer>(
+        "tls_peer", "the same between nodes, where prefer is allow but connects with TLS"),
     path_key<&Config::client_digests_file>(
         "client_digests_file",
         "file with the digests of the client tokens; default: data_dir/auth/client.sha256", false),
@@ -562,6 +589,20 @@ Result<void> check_listeners(const Config& config) {
     return {};
 }
 
+Result<void> check_tls(const Config& config) {
+    if (config.tls_cert_file.empty() != config.tls_key_file.empty())
+        return invalid("tls_cert_file and tls_key_file: one is missing; allowed: both or neither");
+    for (const std::string* mode :
+         {&config.tls_client, &config.tls_ws, &config.tls_admin, &config.tls_peer}) {
+        if (config.tls_cert_file.empty() && !mode->empty() && *mode != OFF)
+            return invalid("tls_cert_file is missing, and the TLS mode \"" + *mode + "\" needs it");
+    }
+    if (!config.tls_cert_file.empty() && config.peers.size() > 1 && config.tls_peer != OFF &&
+        config.tls_ca_file.empty())
+        return invalid("tls_ca_file is missing, and TLS between the nodes needs it");
+    return {};
+}
+
 // A node that is alone reaches itself on its own listener.
 void fill_peers(Config& config) {
     if (config.peers.empty()) {
@@ -635,6 +676,7 @@ Result<Config> parse_config(std::string_view text, const std::vector<ConfigOverr
     fill_peers(config);
     MORTAR_TRY(check_peers(config));
     MORTAR_TRY(check_listeners(config));
+    MORTAR_TRY(check_tls(config));
     return config;
 }
 

@@ -49,6 +49,14 @@ struct Config {
                                            "http://127.0.0.1:*", "https://127.0.0.1:*"};
     std::string client_digests_file;  // empty = in data_dir/auth
     std::string peer_key_file;        // empty = in data_dir/auth
+    std::string tls_cert_file;        // empty = no TLS
+    std::string tls_key_file;
+    std::string tls_ca_file;
+    // off, allow, prefer or require. Empty means require if there is a certificate.
+    std::string tls_client;
+    std::string tls_ws;
+    std::string tls_admin;
+    std::string tls_peer;
     bool operator==(const Config&) const = default;
 };
 

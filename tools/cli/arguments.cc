@@ -26,7 +26,7 @@ constexpr const char* ROOT_EXAMPLES =
 // Behind the examples of every command.
 constexpr const char* GLOBAL_OPTIONS_NOTE =
     "\nThe options of mortarmq itself also apply: --addr, --admin, --token-file, "
-    "--connect-timeout, --json.\n"
+    "--tls,\n--ca-file, --connect-timeout, --json.\n"
     "`mortarmq --help` describes them and the exit codes.\n";
 
 void add_global_options(cmdline::App& app, GlobalOptions& global) {
@@ -45,6 +45,11 @@ void add_global_options(cmdline::App& app, GlobalOptions& global) {
     app.add_option("--token-file", global.token_file,
                    "file that contains the client token; default: MORTARMQ_TOKEN_FILE, or the "
                    "token in MORTARMQ_TOKEN")
+        ->type_name("FILE");
+    app.add_flag("--tls", global.uses_tls,
+                 "use TLS on the client and admin ports, and trust the system's authorities");
+    app.add_option("--ca-file", global.ca_file,
+                   "use TLS and trust these authorities (PEM); default: MORTARMQ_TLS_CA_FILE")
         ->type_name("FILE");
     add_duration(app, "--connect-timeout", global.connect_timeout, milliseconds(1), ONE_HOUR,
                  "how long to wait for a broker");

@@ -6,10 +6,12 @@
 #include <algorithm>
 #include <csignal>
 #include <cstdio>
+#include <cstdlib>
 
 #include "core/base/quantity.h"
 #include "core/fiber/deadline.h"
 #include "io-real/real_env.h"
+#include "io-real/tls/dialer.h"
 #include "tools/cli/target.h"
 #include "tools/cli/text.h"
 #include "tools/common/program.h"
@@ -28,6 +30,15 @@ void choose_token(Fiber& fiber, Session& session, const Token& token) {
         std::min(session.connect_deadline(), deadline_after(session.env.clock, PROBE_MAX));
     if (link.wait_up(fiber, deadline).is(ErrorCode::AUTH_FAILED)) session.token = token.verbatim;
     link.close(fiber);
+}
+
+// Null without TLS.
+Result<std::unique_ptr<tls::Dialer>> make_dialer(Net& net, const GlobalOptions& options) {
+    const char* variable = std::getenv("MORTARMQ_TLS_CA_FILE");
+    const std::string ca_file =
+        options.ca_file.empty() && variable != nullptr ? variable : options.ca_file;
+    if (ca_file.empty() && !options.uses_tls) return std::unique_ptr<tls::Dialer>();
+    return tls::Dialer::create(net, {ca_file});
 }
 
 const char* next_step(ErrorCode code) {
@@ -81,7 +92,11 @@ int run_command(const GlobalOptions& given, Access access, const Command& comman
     if (!created.ok()) return report(created.error());
     RealEnv& real = **created;
     const Env env = real.env();
-    Session session{*options, client::client_env(env), real.scheduler(), token->text};
+    const Result<std::unique_ptr<tls::Dialer>> dialer = make_dialer(env.net, *options);
+    if (!dialer.ok()) return refuse(dialer.error().detail);
+    Net& net = *dialer == nullptr ? env.net : **dialer;
+    Session session{
+        *options, {env.clock, env.scheduler, net, env.rng, env.log}, real.scheduler(), token->text};
     int exit_code = EXIT_DONE;
     real.scheduler().spawn("cli.command", [&](Fiber& fiber) {
         if (access != Access::QUERY || !options->clients_may_be_foreign)
@@ -121,7 +136,8 @@ std::string error_text(const Error& error) {
                "nodes are up, or the leader's address is unreachable from here\n" +
                error.to_string();
     }
-    const char* step = next_step(error.code);
+    const bool needs_tls = error.detail.find("requires TLS") != std::string::npos;
+    const char* step = needs_tls ? "give --ca-file FILE or --tls" : next_step(error.code);
     return fmt::format("{} ({})", error.to_string(),
                        step != nullptr ? step : error_info(error.code).client_does);
 }
@@ -139,6 +155,7 @@ int report(const Error& error, const std::string& subject) {
 
 std::string unreachable_text(const Session& session, const Error& error) {
     if (mentions_lost_leader(error.detail)) return error_text(error);
+    if (error.detail.find("TLS: ") != std::string::npos) return error.detail;
     return fmt::format(
         "{}\nis the broker running? `mortarmqd --dev` starts one; --addr HOST:PORT "
         "names another (waited {}; --connect-timeout changes that)",

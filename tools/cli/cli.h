@@ -35,6 +35,8 @@ struct GlobalOptions {
     // The cluster was named by its admin addresses, so the client addresses may be another's.
     bool clients_may_be_foreign = false;
     std::string token_file;
+    bool uses_tls = false;
+    std::string ca_file;  // implies uses_tls
     bool json = false;
     Duration connect_timeout = seconds(10);
 };

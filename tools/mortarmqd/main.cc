@@ -23,6 +23,7 @@
 #include "tools/mortarmqd/running_file.h"
 #include "tools/mortarmqd/secret_reader.h"
 #include "tools/mortarmqd/settings.h"
+#include "tools/mortarmqd/tls_ports.h"
 
 namespace {
 
@@ -45,7 +46,7 @@ constexpr const char* EXAMPLES =
     "  mortarmqd --config mq.json --check-config    validate it and print the effective values\n"
     "  mortarmqd --config mq.json                   run; SIGTERM or Ctrl-C shuts down cleanly\n"
     "\nEach configuration key can also be set as MORTARMQ_KEY, such as MORTARMQ_LOG_LEVEL=debug,\n"
-    "which overrides the file. SIGHUP reloads the client tokens and the log level.\n"
+    "which overrides the file. SIGHUP reloads tokens, certificates and the log level.\n"
     "\nExit codes: 0 stopped, 2 invalid arguments or configuration, 3 environment error (address, "
     "port, "
     "lock, permissions), 4 data refused.\n";
@@ -107,6 +108,7 @@ mortar::RealEnvOptions env_options(const Config& config) {
 
 // The same that the broker looks at when it starts.
 int check_config(const Config& config) {
+    if (const auto tls = mortar::load_tls_context(config); !tls.ok()) return fail(tls.error());
     Result<std::unique_ptr<mortar::RealEnv>> created = mortar::RealEnv::create(env_options(config));
     if (!created.ok()) return fail(created.error());
     mortar::RealEnv& env = **created;
@@ -144,11 +146,14 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
     mortar::RealEnv& env = **created;
     const Result<std::size_t> connections_max = mortar::budget_descriptors(env, config);
     if (!connections_max.ok()) return fail(connections_max.error());
+    const auto tls_context = mortar::load_tls_context(config);
+    if (!tls_context.ok()) return fail(tls_context.error());
+    mortar::TlsPorts tls(env.env(), *tls_context);
     std::optional<Result<void>> ended;
     {
         mortar::ThreadPool file_thread(env.scheduler(), 1);
         mortar::RunningFile running_file(env.env(), config.data_dir);
-        mortar::Reloader reloader(env, file_thread, settings, loaded);
+        mortar::Reloader reloader(env, file_thread, settings, loaded, tls);
         std::optional<mortar::Broker> broker;
         mortar::BrokerOptions options;
         options.config = config;
@@ -157,6 +162,7 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
         options.connection_count_max = *connections_max;
         options.read_secret_file = mortar::secret_reader_on(file_thread);
         options.run_marker = &running_file;
+        tls.install(options);
         options.on_ready = [&] {
             // To whom started us, when it asked for that; else nothing happens.
             sd_notify(0, "READY=1");

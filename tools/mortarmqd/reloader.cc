@@ -20,9 +20,11 @@ void Reloader::run(Fiber& fiber, Broker& broker) {
         if (!std::exchange(is_requested_, false)) continue;
         const Result<void> config = reload_config(fiber);
         const Result<void> tokens = reload_tokens(fiber, broker);
+        const Result<void> certificates = reload_certificates(fiber);
+        report("certificates", certificates);
         report("log_level", config);
         report("tokens", tokens);
-        if (config.ok() && tokens.ok()) {
+        if (config.ok() && tokens.ok() && certificates.ok()) {
             env_.log().info("reloaded",
                             {{"tokens", std::to_string(broker.token_digest_count())},
                              {"log_level", std::string(log_level_name(running_.log_level))}});
@@ -39,6 +41,13 @@ Result<void> Reloader::reload_tokens(Fiber& fiber, Broker& broker) {
                               " is missing; only a restart lets clients in without a token");
     }
     broker.set_token_digests(std::move(digests));
+    return {};
+}
+
+Result<void> Reloader::reload_certificates(Fiber& fiber) {
+    Result<std::shared_ptr<const tls::Context>> loaded = std::shared_ptr<const tls::Context>();
+    thread_.run(fiber, [&] { loaded = load_tls_context(running_); });
+    tls_.set_context(MORTAR_TRY(std::move(loaded)));
     return {};
 }
 

@@ -147,6 +147,9 @@ Result<Config> Settings::load() const {
     MORTAR_TRY(expand_path("data_dir", config.data_dir));
     MORTAR_TRY(expand_path("client_digests_file", config.client_digests_file));
     MORTAR_TRY(expand_path("peer_key_file", config.peer_key_file));
+    MORTAR_TRY(expand_path("tls_cert_file", config.tls_cert_file));
+    MORTAR_TRY(expand_path("tls_key_file", config.tls_key_file));
+    MORTAR_TRY(expand_path("tls_ca_file", config.tls_ca_file));
     return config;
 }
 

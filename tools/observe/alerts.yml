@@ -97,3 +97,10 @@ groups:
           severity: warning
         annotations:
           summary: "Retention removed messages of {{ $labels.topic }} before group {{ $labels.group }} settled them."
+
+      - alert: MortarmqCertificateExpiring
+        expr: mortarmq_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} expires within 14 days. Replace it and send SIGHUP."

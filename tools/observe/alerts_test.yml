@@ -234,3 +234,18 @@ tests:
     alert_rule_test:
       - {eval_time: 5m, alertname: MortarmqDeadLetters, exp_alerts: []}
       - {eval_time: 5m, alertname: MortarmqMessagesExpiring, exp_alerts: []}
+
+  - name: a certificate has 14 days and 10 minutes left, and is replaced later
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_tls_certificate_expiry_timestamp_seconds{job="mortarmq", instance="n1"}'
+        values: '1210200x20 9000000x20'
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MortarmqCertificateExpiring, exp_alerts: []}
+      - eval_time: 12m
+        alertname: MortarmqCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, instance: n1}
+            exp_annotations:
+              summary: "The TLS certificate of n1 expires within 14 days. Replace it and send SIGHUP."
+      - {eval_time: 25m, alertname: MortarmqCertificateExpiring, exp_alerts: []}

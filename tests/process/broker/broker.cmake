@@ -66,6 +66,11 @@ if(NOT MORTAR_ASAN)
   endforeach()
 endif()
 
+foreach(suite OneNode Cluster)
+  add_test(NAME process.tls_${suite} COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/tls_test.py ${CMAKE_BINARY_DIR}/bin ${suite})
+  set_tests_properties(process.tls_${suite} PROPERTIES TIMEOUT 300 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1 LABELS asan)
+endforeach()
+
 mortar_process_suites(ContractCodes HostileClients QuorumLevels Refusals Shutdown)
 if(NOT MORTAR_ASAN)
   # Sanitizers would exceed its memory limit.

@@ -1,0 +1,41 @@
+// A TLS context: certificates, a key and trusted authorities, loaded once and then immutable.
+// Errors: INVALID_ARGUMENT, which names the file and the cause. Loading blocks on the file system, and may run on any thread.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "core/base/result.h"
+
+struct ssl_ctx_st;
+
+namespace mortar::tls {
+
+struct ContextOptions {
+    std::string ca_file = {};    // PEM; empty: the system's authorities
+    std::string cert_file = {};  // PEM, with intermediate certificates; empty: it only dials
+    std::string key_file = {};
+    bool verifies_servers = true;
+};
+
+class Context {
+  public:
+    static Result<std::shared_ptr<const Context>> load(const ContextOptions& options);
+
+    ssl_ctx_st* get() const { return ssl_.get(); }
+    bool verifies_servers() const { return verifies_servers_; }
+    // Of the certificate of the chain that expires first. 0 without a certificate.
+    std::uint64_t expires_unix_s() const { return expires_unix_s_; }
+    // Whether the certificate is valid for this host name or IP address.
+    bool names(const std::string& host) const;
+
+  private:
+    Result<void> load_identity(const ContextOptions& options);
+
+    std::shared_ptr<ssl_ctx_st> ssl_;
+    bool verifies_servers_ = true;
+    std::uint64_t expires_unix_s_ = 0;
+};
+
+}  // namespace mortar::tls

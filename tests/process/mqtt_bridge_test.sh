@@ -1,0 +1,1 @@
+mqtt/mqtt_bridge_test.sh

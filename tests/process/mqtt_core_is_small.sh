@@ -1,0 +1,1 @@
+mqtt/mqtt_core_is_small.sh

@@ -111,8 +111,13 @@ Result<Client> Client::connect(ClientOptions options) {
     env_options.raises_descriptor_limit = false;
     mortar::Result<std::unique_ptr<mortar::RealEnv>> real = mortar::RealEnv::create(env_options);
     if (!real.ok()) return to_public(real.error());
-    Client client(detail::make_impl<Impl>(
-        std::make_shared<detail::Runtime>(std::move(options), std::move(real).value())));
+    mortar::Result<std::unique_ptr<mortar::tls::Dialer>> dialer =
+        std::unique_ptr<mortar::tls::Dialer>();
+    if (options.tls || !options.ca_file.empty())
+        dialer = mortar::tls::Dialer::create((*real)->env().net, {options.ca_file});
+    if (!dialer.ok()) return to_public(dialer.error());
+    Client client(detail::make_impl<Impl>(std::make_shared<detail::Runtime>(
+        std::move(options), std::move(real).value(), std::move(dialer).value())));
     Impl& impl = *client.impl_;
     const mortar::MonoTime deadline =
         impl.runtime->deadline_after(impl.runtime->options().connect_timeout);

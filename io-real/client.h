@@ -113,6 +113,10 @@ struct ClientOptions {
     std::chrono::milliseconds close_timeout{30'000};
     // The deadline of the calls about topics and groups, and of opening a reader.
     std::chrono::milliseconds admin_timeout{30'000};
+    // Connect with TLS, and verify each broker's certificate and name against the system's authorities.
+    bool tls = false;
+    // The same against the authorities in this PEM file.
+    std::string ca_file{};
 };
 
 struct TopicInfo {

@@ -4,6 +4,7 @@ find_package(fmt CONFIG REQUIRED)
 find_package(spdlog CONFIG REQUIRED)
 find_package(Boost 1.74 REQUIRED COMPONENTS context)
 find_package(Threads REQUIRED)
+find_package(OpenSSL 3 REQUIRED)
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(MORTAR_ISAL REQUIRED IMPORTED_TARGET libisal)
 pkg_check_modules(MORTAR_SODIUM REQUIRED IMPORTED_TARGET libsodium)
@@ -30,5 +31,5 @@ target_compile_features(mortarmq_client INTERFACE cxx_std_17)
 target_compile_definitions(mortarmq_client PRIVATE MORTAR_FIBER_STACK_BYTES=512*1024 MORTAR_VERSION="${PROJECT_VERSION}")
 # The including project's warning flags are not meant for this code.
 target_compile_options(mortarmq_client PRIVATE -w -fstack-clash-protection)
-target_link_libraries(mortarmq_client PRIVATE fmt::fmt spdlog::spdlog Boost::context Threads::Threads
+target_link_libraries(mortarmq_client PRIVATE fmt::fmt spdlog::spdlog Boost::context Threads::Threads OpenSSL::SSL
   PkgConfig::MORTAR_ISAL PkgConfig::MORTAR_SODIUM)

@@ -28,11 +28,13 @@ std::uint64_t fork_depth() {
 
 }  // namespace
 
-Runtime::Runtime(ClientOptions options, std::unique_ptr<mortar::RealEnv> real)
+Runtime::Runtime(ClientOptions options, std::unique_ptr<mortar::RealEnv> real,
+                 std::unique_ptr<mortar::tls::Dialer> dialer)
     : fork_depth_(fork_depth()),
       options_(std::move(options)),
       real_(std::move(real)),
-      env_(mortar::client::client_env(real_->env())),
+      dialer_(std::move(dialer)),
+      env_(mortar::tls::with_dialer(mortar::client::client_env(real_->env()), dialer_.get())),
       thread_(mortar::start_thread("client", [this] {
           calling_back = this;
           real_->run();

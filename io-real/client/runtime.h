@@ -12,6 +12,7 @@
 
 #include "io-real/client/convert.h"
 #include "io-real/real_env.h"
+#include "io-real/tls/dialer.h"
 
 namespace mortarmq::detail {
 
@@ -29,7 +30,9 @@ class Runtime {
   public:
     using Body = std::function<mortar::Result<void>(Fiber&)>;
 
-    Runtime(ClientOptions options, std::unique_ptr<mortar::RealEnv> real);
+    // dialer: null without TLS.
+    Runtime(ClientOptions options, std::unique_ptr<mortar::RealEnv> real,
+            std::unique_ptr<mortar::tls::Dialer> dialer);
 
     const ClientOptions& options() const { return options_; }
     const mortar::client::ClientEnv& env() const { return env_; }
@@ -61,6 +64,7 @@ class Runtime {
     const std::uint64_t fork_depth_;
     const ClientOptions options_;
     const std::unique_ptr<mortar::RealEnv> real_;
+    const std::unique_ptr<mortar::tls::Dialer> dialer_;
     const mortar::client::ClientEnv env_;
     std::atomic<std::uint64_t> link_count_ = 0;
 

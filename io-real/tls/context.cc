@@ -32,6 +32,8 @@ int refuse_passphrase(char* /*into*/, int /*size*/, int /*is_writing*/, void* wa
 }  // namespace
 
 Result<std::shared_ptr<const Context>> Context::load(const ContextOptions& options) {
+    // A client that is still connected when its process exits must not have the library torn down under its thread.
+    OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT, nullptr);
     ERR_clear_error();
     const auto context = std::make_shared<Context>();
     context->ssl_ = {SSL_CTX_new(TLS_method()), SSL_CTX_free};

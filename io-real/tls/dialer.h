@@ -2,7 +2,7 @@
 // Errors: connect: those of the inner Net, and CONNECTION_REFUSED with the cause if the handshake fails.
 #pragma once
 
-#include "core/env/net.h"
+#include "core/client/link.h"
 #include "io-real/tls/context.h"
 
 namespace mortar::tls {
@@ -23,5 +23,10 @@ class Dialer final : public Net {
     Net& inner_;
     std::shared_ptr<const Context> context_;
 };
+
+// dialer may be null.
+inline client::ClientEnv with_dialer(const client::ClientEnv& env, Dialer* dialer) {
+    return {env.clock, env.scheduler, dialer == nullptr ? env.net : *dialer, env.rng, env.log};
+}
 
 }  // namespace mortar::tls

@@ -94,9 +94,8 @@ int run_command(const GlobalOptions& given, Access access, const Command& comman
     const Env env = real.env();
     const Result<std::unique_ptr<tls::Dialer>> dialer = make_dialer(env.net, *options);
     if (!dialer.ok()) return refuse(dialer.error().detail);
-    Net& net = *dialer == nullptr ? env.net : **dialer;
-    Session session{
-        *options, {env.clock, env.scheduler, net, env.rng, env.log}, real.scheduler(), token->text};
+    Session session{*options, tls::with_dialer(client::client_env(env), dialer->get()),
+                    real.scheduler(), token->text};
     int exit_code = EXIT_DONE;
     real.scheduler().spawn("cli.command", [&](Fiber& fiber) {
         if (access != Access::QUERY || !options->clients_may_be_foreign)

@@ -219,6 +219,9 @@ class Driver {
         options_.close_timeout =
             milliseconds(command.value("close_timeout_ms", options_.close_timeout.count()));
         options_.buffered_bytes_max = command.value("buffer_bytes", options_.buffered_bytes_max);
+        options_.connect_timeout =
+            milliseconds(command.value("connect_timeout_ms", options_.connect_timeout.count()));
+        options_.ca_file = command.value("ca_file", "");
         client_ = std::make_unique<Client>(check(Client::connect(options_)));
     }
 

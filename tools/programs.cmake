@@ -73,10 +73,8 @@ target_link_libraries(realsim_preload PRIVATE mortar_flags ${CMAKE_DL_LIBS})
 set_target_properties(realsim_preload PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 add_dependencies(realsim realsim_preload mortarmqd)
 
-# MQTT. TLS is theirs alone: broker and library do without OpenSSL.
-find_package(OpenSSL 3 REQUIRED)
 mortar_library(mortar_mqtt tools/mqtt EXCEPT pub.cc sub.cc bridge.cc)
-target_link_libraries(mortar_mqtt PUBLIC mortar_core mortar_tools_common mortar_io_real mortar_command_line PRIVATE OpenSSL::SSL)
+target_link_libraries(mortar_mqtt PUBLIC mortar_core mortar_tools_common mortar_io_real mortar_command_line)
 mortar_compile_alone(tools/mqtt/program.cc)
 mortar_program(mqtt_pub tools/mqtt/pub.cc)
 mortar_program(mqtt_sub tools/mqtt/sub.cc)

@@ -277,6 +277,7 @@ Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
         return take_object(
             where, value,
             {addresses(config.addresses), text("token_file", config.token_file),
+             flag("tls", config.cluster_tls), text("ca_file", config.cluster_ca_file),
              number("delivery_lease_ms", config.delivery_lease_ms, 100, LEASE_MS_MAX)});
     };
     MORTAR_TRY(take_object("", root,
@@ -292,6 +293,8 @@ Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
     if (!config.password_file.empty() && config.user.empty())
         return invalid("mqtt.password_file needs mqtt.user");
     if (!config.ca_file.empty() && !config.tls) return invalid("mqtt.ca_file needs \"tls\": true");
+    if (!config.cluster_ca_file.empty() && !config.cluster_tls)
+        return invalid("mortarmq.ca_file needs \"tls\": true");
     MORTAR_TRY(check_out_rules(config));
     return config;
 }

@@ -48,6 +48,8 @@ struct BridgeConfig {
     std::string listen_admin;  // empty: no HTTP
     std::uint32_t response_timeout_s = 20;
     std::uint32_t stall_after_s = 10;
+    bool cluster_tls = false;
+    std::string cluster_ca_file;
 };
 
 Result<BridgeConfig> parse_bridge_config(std::string_view text);

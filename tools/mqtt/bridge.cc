@@ -98,9 +98,17 @@ int serve(const BridgeConfig& config, const std::vector<std::string>& tokens,
     Error refusal;
     for (const std::string& token : tokens) {
         const std::unique_ptr<Loop> loop =
-            Loop::create(PROGRAM, config.tls, {config.ca_file, true}, LogLevel::INFO);
+            Loop::create(PROGRAM, config.tls, {config.ca_file}, LogLevel::INFO);
         if (loop == nullptr) return EXIT_ARGUMENTS;
-        Bridge bridge(loop->env(), loop->mqtt_env().net, config, token, password);
+        Result<std::unique_ptr<tls::Dialer>> dialer = std::unique_ptr<tls::Dialer>();
+        if (config.cluster_tls)
+            dialer = tls::Dialer::create(loop->env().net, {config.cluster_ca_file});
+        if (!dialer.ok()) {
+            fmt::print(stderr, "{}: {}\n", PROGRAM, dialer.error().detail);
+            return EXIT_ARGUMENTS;
+        }
+        Bridge bridge(tls::with_dialer(loop->env(), dialer->get()), loop->mqtt_env().net, config,
+                      token, password);
         std::optional<Error> fatal;
         const int exit_code = loop->run(
             [&](Fiber& fiber) { return carry(fiber, *loop, bridge, config.listen_admin, fatal); });

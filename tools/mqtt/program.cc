@@ -99,7 +99,8 @@ std::optional<std::string> read_secret(const std::string& program, const std::st
 }
 
 std::unique_ptr<Loop> Loop::create(const std::string& program, bool tls,
-                                   const TlsOptions& tls_options, LogLevel log_level) {
+                                   const mortar::tls::ContextOptions& tls_options,
+                                   LogLevel log_level) {
     RealEnvOptions options;
     options.log_level = log_level;
     Result<std::unique_ptr<RealEnv>> real = RealEnv::create(options);
@@ -111,7 +112,7 @@ std::unique_ptr<Loop> Loop::create(const std::string& program, bool tls,
     loop->program_ = program;
     loop->real_ = std::move(*real);
     if (!tls) return loop;
-    auto net = TlsNet::create(loop->real_->env().net, tls_options);
+    auto net = mortar::tls::Dialer::create(loop->real_->env().net, tls_options);
     if (!net.ok()) {
         fmt::print(stderr, "{}: {}\n", program, net.error().detail);
         return nullptr;
@@ -132,9 +133,7 @@ int Loop::run(const std::function<int(Fiber&)>& body) {
 }
 
 client::ClientEnv Loop::mqtt_env() {
-    const client::ClientEnv plain = env();
-    if (tls_ == nullptr) return plain;
-    return {plain.clock, plain.scheduler, *tls_, plain.rng, plain.log};
+    return tls::with_dialer(env(), tls_.get());
 }
 
 std::unique_ptr<Loop> open_loop(const std::string& program, const ConnectionArguments& arguments,
@@ -160,7 +159,9 @@ std::unique_ptr<Loop> open_loop(const std::string& program, const ConnectionArgu
         return nullptr;
     }
     // A lost connection is told: nothing else may be seen of a broker that refuses what it gets.
-    return Loop::create(program, tls, {arguments.ca_file, !arguments.insecure}, LogLevel::WARN);
+    return Loop::create(program, tls,
+                        {.ca_file = arguments.ca_file, .verifies_servers = !arguments.insecure},
+                        LogLevel::WARN);
 }
 
 int report(const std::string& program, const Error& error) {

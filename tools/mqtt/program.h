@@ -9,8 +9,8 @@
 
 #include "core/mqtt/session.h"
 #include "io-real/real_env.h"
+#include "io-real/tls/dialer.h"
 #include "tools/common/command_line.h"
-#include "tools/mqtt/tls_net.h"
 
 namespace mortar::mqtt {
 
@@ -47,7 +47,7 @@ class Loop {
   public:
     // Says on stderr why there is none.
     static std::unique_ptr<Loop> create(const std::string& program, bool tls,
-                                        const TlsOptions& tls_options,
+                                        const mortar::tls::ContextOptions& tls_options,
                                         LogLevel log_level = LogLevel::ERROR);
     // Runs body as a fiber, and ends with it.
     int run(const std::function<int(Fiber&)>& body);
@@ -60,7 +60,7 @@ class Loop {
   private:
     std::string program_;
     std::unique_ptr<RealEnv> real_;
-    std::unique_ptr<TlsNet> tls_;
+    std::unique_ptr<tls::Dialer> tls_;
 };
 
 // The loop and the options of a session from the arguments; nothing when they are wrong, which was said.

@@ -175,6 +175,25 @@ class OneNode(Case):
         before.sendall(bytes.fromhex("0000000107"))
         self.assertEqual(before.recv(100).hex(), "00000006090700000000")
 
+    def test_the_bridge_reaches_the_cluster_only_with_tls(self):
+        self.node.start(**self.identity("node"))
+        self.cli("topics", "create", "t")
+        rules, log = self.root / "bridge.json", self.root / "bridge.log"
+        admin, absent_mqtt = (f"127.0.0.1:{port}" for port in free_ports(2))
+
+        def write_rules(**tls):
+            rules.write_text(json.dumps({"mqtt": {"addr": absent_mqtt, "client_id": "b"}, "mortarmq": {"addr": self.node.client, **tls},
+                                         "in": [{"filter": "a/#", "topic": "t"}], "listen_admin": admin}))
+
+        write_rules()
+        self.assertIn("this port requires TLS", run(BIN / "mqtt-bridge", "--config", rules)[1])
+        write_rules(tls=True, ca_file=self.ca.file)
+        with log.open("w") as output:
+            bridge = subprocess.Popen([BIN / "mqtt-bridge", "--config", rules], stderr=output)
+        self.addCleanup(bridge.wait)
+        self.addCleanup(bridge.kill)
+        wait_until(lambda: 'mqtt_bridge_up{side="mortarmq"} 1' in run("curl", "--noproxy", "*", f"http://{admin}/metrics")[1], log.read_text)
+
     def test_unfinished_handshakes_block_nobody(self):
         self.node.start(**self.identity("node"))
         host, port = self.node.client.split(":")

@@ -182,7 +182,7 @@ class OneNode(Case):
         admin, absent_mqtt = (f"127.0.0.1:{port}" for port in free_ports(2))
 
         def write_rules(**tls):
-            rules.write_text(json.dumps({"mqtt": {"addr": absent_mqtt, "client_id": "b"}, "mortarmq": {"addr": self.node.client, **tls},
+            rules.write_text(json.dumps({"mqtt": {"addresses": [absent_mqtt], "client_id": "b"}, "mortarmq": {"addresses": [self.node.client], **tls},
                                          "in": [{"filter": "a/#", "topic": "t"}], "listen_admin": admin}))
 
         write_rules()
@@ -192,7 +192,7 @@ class OneNode(Case):
             bridge = subprocess.Popen([BIN / "mqtt-bridge", "--config", rules], stderr=output)
         self.addCleanup(bridge.wait)
         self.addCleanup(bridge.kill)
-        wait_until(lambda: 'mqtt_bridge_up{side="mortarmq"} 1' in run("curl", "--noproxy", "*", f"http://{admin}/metrics")[1], log.read_text)
+        wait_until(lambda: 'mqtt_bridge_cluster_connected 1' in run("curl", "--noproxy", "*", f"http://{admin}/metrics")[1], log.read_text)
 
     def test_unfinished_handshakes_block_nobody(self):
         self.node.start(**self.identity("node"))

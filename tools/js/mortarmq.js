@@ -846,8 +846,10 @@ class LeaderSearch {
   #cancelTimer = () => {};
   #rejectedSince = Infinity;
   #isStopped = false;
+  #versionRetries;
 
-  constructor(settings, delayMs, onFound, onRejected) {
+  constructor(settings, delayMs, onFound, onRejected, versionRetries) {
+    this.#versionRetries = versionRetries;
     this.#settings = settings;
     this.#onFound = onFound;
     this.#onRejected = onRejected;
@@ -897,12 +899,15 @@ class LeaderSearch {
         onEnd: (error) => {
           this.#attempts.delete(connection);
           if (this.#isStopped) return;
-          if (error.name === "UNSUPPORTED_VERSION" && version > 1) {
+          if (error.name !== "UNSUPPORTED_VERSION" || version === 1) {
+            this.#onFailed(candidate, error, connection.hasResponded);
+          } else if (this.#versionRetries > 0) {
+            this.#versionRetries -= 1;
+            this.#onFailed(candidate, new MortarError("UPGRADE_REQUIRED", error.message, "not_executed", true), true);
+          } else {
             this.#attempt(candidate, 1);
             this.#schedule();
-            return;
           }
-          this.#onFailed(candidate, error, connection.hasResponded);
         },
       });
       this.#attempts.add(connection);
@@ -963,6 +968,7 @@ class Link {
   #lastLoss = "";
   #connection = null;
   finalError = null; // set once the link is closed or rejected
+  versionRetries = 0; // for the next search
 
   constructor(settings, events) {
     this.#settings = settings;
@@ -1028,7 +1034,7 @@ class Link {
       this.finalError = error;
       this.#changed.notifyAll();
       this.#events.onFatal(error);
-    });
+    }, this.versionRetries);
   }
 
   #use(connection) {
@@ -1458,6 +1464,7 @@ class Subscription {
 
 const UNCONFIRMED_ACKS_MAX = 65536;
 const JOIN_BACKOFF_MS_MAX = 1000;
+const VERSION_RETRIES = 16; // a load balancer may choose an old node many times in a row
 
 class GroupMember {
   #settings;
@@ -1466,6 +1473,7 @@ class GroupMember {
   #group;
   #link;
   #assignment;
+  #warnOfVersion;
   #topicId = null;
   #subscription = null;
   #unconfirmedAcks = new Set(); // if one of these messages comes again, it is acknowledged without the application
@@ -1477,6 +1485,7 @@ class GroupMember {
     this.#events = events;
     this.#topic = encodeName("topic", topic);
     this.#group = encodeName("group", group);
+    this.#warnOfVersion = () => client.warn(`group ${JSON.stringify(group)} gets no headers or timestamps until it reconnects: wire version 2 was refused`);
     this.#assignment = new Assignment(settings.reportsChanges, events.onChange);
     this.#link = new Link(client, {
       hasDownloads: true,
@@ -1578,9 +1587,10 @@ class GroupMember {
   #subscribe(connection) {
     const { isLatest, credit } = this.#settings;
     return new Promise((resolve) => connection.send(subFrame(this.#group, this.#topicId ?? 0, isLatest, credit, connection.version), (error, result) => {
-      if (!error) {
+      const terms = error ? null : readSubscription(result);
+      if (terms && !this.#leavesForVersion2(connection, terms)) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
-        this.#subscription = new Subscription(connection, readSubscription(result), this.#settings, this.#assignment, this.#events.onFatal);
+        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal);
         if (this.#isDraining) this.#subscription.drain();
         this.#subscription.pull();
         this.hasJoined = true;
@@ -1588,6 +1598,16 @@ class GroupMember {
       }
       resolve(error);
     }));
+  }
+
+  // One node may refuse version 2 and a load balancer then choose an upgraded one, which alone reports its lease.
+  #leavesForVersion2(connection, { member, renewal }) {
+    const isTooOld = connection.version === 1 && renewal !== null;
+    const leaves = isTooOld && this.#link.versionRetries === 0;
+    this.#link.versionRetries = leaves ? VERSION_RETRIES : 0;
+    if (leaves) connection.send(heartbeatFrame(member, MemberState.LEAVE), () => connection.end(connectionClosed("reconnecting with wire version 2")));
+    else if (isTooOld) this.#warnOfVersion();
+    return leaves;
   }
 }
 
@@ -1963,6 +1983,10 @@ async function loadPlatform() {
 
 const PARTITION_WINDOW = 1024;
 
+// Whether the broker refuses this message for its headers or its dead-letter envelope, and would take another one.
+const isOwnRefusal = ({ kind }, { name }) =>
+  kind !== "plain" && ["UPGRADE_REQUIRED", "INVALID_HEADERS", "MALFORMED_PAYLOAD", "DLQ_PATH_OVERFLOW"].includes(name);
+
 class PartitionQueue {
   #owner;
   #topicId;
@@ -1974,6 +1998,7 @@ class PartitionQueue {
   #sentCount = 0; // of #numbered, since the last failure
   #inFlightCount = 0;
   #failure = null; // nothing is sent until every request in flight has its response
+  #ownRefusals = new Map(); // among those responses
   #failures = 0;
   #isPaused = false;
   lastError = null;
@@ -2056,6 +2081,7 @@ class PartitionQueue {
     if (response instanceof Error) {
       // The first failure is the cause. Those behind it follow from it.
       this.#failure ??= response;
+      if (isOwnRefusal(publication, response)) this.#ownRefusals.set(publication, response);
       publication.mayBeStored ||= response.outcome === "unknown";
     } else {
       if (this.#numbered[0] === publication) this.#numbered.shift();
@@ -2079,8 +2105,15 @@ class PartitionQueue {
     const isForgotten = error.name === "SEQ_EXPIRED" || error.name === "SEQ_GAP";
     if (isForgotten && first.number > 1 && !first.mayBeStored) {
       this.#renumberFrom(0);
+    } else if (this.#ownRefusals.has(first)) {
+      // The others go on under a new producer id, except those that the old one may have stored.
+      for (const publication of this.#numbered) {
+        const refusal = this.#ownRefusals.get(publication);
+        if (refusal || (first.mayBeStored && publication.mayBeStored)) this.#owner.fail(publication, refusal ?? error);
+      }
+      this.#renumberFrom(0);
     } else if (isForgotten || !shouldRetry(error)) {
-      // Waiting messages fail too, so that none overtakes the refused one.
+      // Waiting messages fail too, so that the application can publish them all again in order.
       for (const publication of [...this.#numbered, ...this.#unnumbered]) this.#owner.fail(publication, error);
     } else if (!connection.isEnded) {
       this.#isPaused = true;
@@ -2089,6 +2122,7 @@ class PartitionQueue {
         this.#offer();
       });
     }
+    this.#ownRefusals.clear();
     this.dropExpired();
   }
 }

@@ -1188,6 +1188,7 @@ class Link:
         self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
         self.is_up = False
         self.version = WIRE_VERSION  # of the current connection or attempt
+        self.version_retries = 0  # so many refusals of the newest version lead to another attempt, not to version 1
         self.session = 0  # counts the connections
         self.failure: MortarError | None = None  # the latest, until a leader serves a request again
         self._dialer: Dialer | None = None
@@ -1384,7 +1385,11 @@ class Link:
 
     def _drop(self, error: MortarError, response: str | None, was_silent: bool = False, is_fatal: bool = False) -> None:
         if error.name == "UNSUPPORTED_VERSION" and self.version > 1:
-            self.version = 1
+            if self.version_retries:
+                self.version_retries -= 1
+                self._dial_at = self._loop.now + self._route.on_failed(self._loop.now, response, was_silent)
+            else:
+                self.version = 1
             self._disconnect(describe(error))
             self._loop.tick_again()
             return
@@ -2161,6 +2166,7 @@ _KEEPALIVE_SECONDS = 3.0
 _SETTLING_MAX = 512
 _REVOKE_GRACE_SECONDS = 3.0  # with a 0.1.0 broker
 _REVOKE_MARGIN_SECONDS = 10.0  # a REVOKE is confirmed this long before the broker stops waiting
+_VERSION_RETRIES = 16  # a load balancer may choose an old node many times in a row
 
 
 class GroupOptions(NamedTuple):
@@ -2182,7 +2188,7 @@ class Membership:
         self.holdings, self.settler = Holdings(), Settler(loop, self.link)
         self.assignment = Assignment(options.reports_changes)
         self.subscription: Subscription | None = None
-        self.has_reached_leader = self._has_joined = False
+        self.has_reached_leader = self._has_joined = self._is_upgrading = False
         self.joined_at = self.pulled_at = -math.inf  # pulled_at: when the latest PULL ended
         self.is_leaving = self._is_joining = self._is_pulling = self._is_pull_empty = False
         self._revoked: dict[int, tuple[Notice, float]] = {}
@@ -2306,8 +2312,19 @@ class Membership:
             self.subscription = decode_subscription(response)
             self._is_joining, self._has_joined, self._failures = False, True, 0
             self.joined_at = self._sent_at = self._loop.now
+            self._check_version(self.subscription)
         else:
             self._on_join_failed(response)
+
+    def _check_version(self, subscription: Subscription) -> None:
+        """One node may refuse version 2 and a load balancer then choose an upgraded one, which alone reports its lease."""
+        is_too_old = self.link.version == 1 and subscription.lease is not None
+        self._is_upgrading = is_too_old and not self._is_upgrading
+        self.link.version_retries = _VERSION_RETRIES if self._is_upgrading else 0
+        if self._is_upgrading:
+            self.leave(refusal("UPGRADE_REQUIRED", "reconnecting with wire version 2"))
+        elif is_too_old:
+            logger.warning("group %r gets no headers or timestamps until it reconnects: wire version 2 was refused", self._options.group)
 
     def _on_join_failed(self, error: MortarError) -> None:
         self._is_joining = False

@@ -1,14 +1,16 @@
 // A member of a group across connections: it subscribes again after every reconnect.
 import { Assignment } from "./assignment.js";
 import { shouldRetry } from "./connection.js";
+import { connectionClosed } from "./errors.js";
 import { Link } from "./link.js";
 import { Message } from "./message.js";
-import { Declare, declareFrame, encodeName, readSubscription, readTopic, subFrame } from "./protocol.js";
+import { Declare, MemberState, declareFrame, encodeName, heartbeatFrame, readSubscription, readTopic, subFrame } from "./protocol.js";
 import { Subscription, endsConsumer } from "./subscription.js";
 import { backoffMs, resolvesBy } from "./time.js";
 
 const UNCONFIRMED_ACKS_MAX = 65536;
 const JOIN_BACKOFF_MS_MAX = 1000;
+const VERSION_RETRIES = 16; // a load balancer may choose an old node many times in a row
 
 /**
  * @typedef {object} MemberEvents
@@ -25,6 +27,7 @@ export class GroupMember {
   #group;
   #link;
   #assignment;
+  #warnOfVersion;
   /** @type {number | null} */
   #topicId = null;
   /** @type {Subscription | null} */
@@ -46,6 +49,7 @@ export class GroupMember {
     this.#events = events;
     this.#topic = encodeName("topic", topic);
     this.#group = encodeName("group", group);
+    this.#warnOfVersion = () => client.warn(`group ${JSON.stringify(group)} gets no headers or timestamps until it reconnects: wire version 2 was refused`);
     this.#assignment = new Assignment(settings.reportsChanges, events.onChange);
     this.#link = new Link(client, {
       hasDownloads: true,
@@ -153,9 +157,10 @@ export class GroupMember {
   #subscribe(connection) {
     const { isLatest, credit } = this.#settings;
     return new Promise((resolve) => connection.send(subFrame(this.#group, this.#topicId ?? 0, isLatest, credit, connection.version), (error, result) => {
-      if (!error) {
+      const terms = error ? null : readSubscription(result);
+      if (terms && !this.#leavesForVersion2(connection, terms)) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
-        this.#subscription = new Subscription(connection, readSubscription(result), this.#settings, this.#assignment, this.#events.onFatal);
+        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal);
         if (this.#isDraining) this.#subscription.drain();
         this.#subscription.pull();
         this.hasJoined = true;
@@ -163,5 +168,16 @@ export class GroupMember {
       }
       resolve(error);
     }));
+  }
+
+  // One node may refuse version 2 and a load balancer then choose an upgraded one, which alone reports its lease.
+  /** @type {(connection: import("./connection.js").Connection, terms: ReturnType<typeof readSubscription>) => boolean} */
+  #leavesForVersion2(connection, { member, renewal }) {
+    const isTooOld = connection.version === 1 && renewal !== null;
+    const leaves = isTooOld && this.#link.versionRetries === 0;
+    this.#link.versionRetries = leaves ? VERSION_RETRIES : 0;
+    if (leaves) connection.send(heartbeatFrame(member, MemberState.LEAVE), () => connection.end(connectionClosed("reconnecting with wire version 2")));
+    else if (isTooOld) this.#warnOfVersion();
+    return leaves;
   }
 }

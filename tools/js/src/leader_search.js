@@ -27,14 +27,17 @@ export class LeaderSearch {
   #cancelTimer = () => {};
   #rejectedSince = Infinity;
   #isStopped = false;
+  #versionRetries;
 
   /**
    * @param {import("./options.js").ClientSettings} settings
    * @param {number} delayMs before the first attempt
    * @param {(connection: Connection) => void} onFound
    * @param {(error: MortarError) => void} onRejected the cluster will never accept this client
+   * @param {number} versionRetries so many refusals of the newest version lead to another attempt, not to version 1
    */
-  constructor(settings, delayMs, onFound, onRejected) {
+  constructor(settings, delayMs, onFound, onRejected, versionRetries) {
+    this.#versionRetries = versionRetries;
     this.#settings = settings;
     this.#onFound = onFound;
     this.#onRejected = onRejected;
@@ -87,12 +90,15 @@ export class LeaderSearch {
         onEnd: (error) => {
           this.#attempts.delete(connection);
           if (this.#isStopped) return;
-          if (error.name === "UNSUPPORTED_VERSION" && version > 1) {
+          if (error.name !== "UNSUPPORTED_VERSION" || version === 1) {
+            this.#onFailed(candidate, error, connection.hasResponded);
+          } else if (this.#versionRetries > 0) {
+            this.#versionRetries -= 1;
+            this.#onFailed(candidate, new MortarError("UPGRADE_REQUIRED", error.message, "not_executed", true), true);
+          } else {
             this.#attempt(candidate, 1);
             this.#schedule();
-            return;
           }
-          this.#onFailed(candidate, error, connection.hasResponded);
         },
       });
       this.#attempts.add(connection);

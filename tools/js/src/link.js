@@ -33,6 +33,7 @@ export class Link {
   #connection = null;
   /** @type {MortarError | null} */
   finalError = null; // set once the link is closed or rejected
+  versionRetries = 0; // for the next search
 
   /**
    * @param {import("./options.js").ClientSettings} settings
@@ -114,7 +115,7 @@ export class Link {
       this.finalError = error;
       this.#changed.notifyAll();
       this.#events.onFatal(error);
-    });
+    }, this.versionRetries);
   }
 
   /** @param {import("./connection.js").Connection} connection */

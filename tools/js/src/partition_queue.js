@@ -19,6 +19,11 @@ const PARTITION_WINDOW = 1024;
  * @property {(publication: Publication) => void} release the queue no longer holds its bytes
  */
 
+// Whether the broker refuses this message for its headers or its dead-letter envelope, and would take another one.
+/** @type {(publication: Publication, error: MortarError) => boolean} */
+const isOwnRefusal = ({ kind }, { name }) =>
+  kind !== "plain" && ["UPGRADE_REQUIRED", "INVALID_HEADERS", "MALFORMED_PAYLOAD", "DLQ_PATH_OVERFLOW"].includes(name);
+
 export class PartitionQueue {
   #owner;
   #topicId;
@@ -34,6 +39,8 @@ export class PartitionQueue {
   #inFlightCount = 0;
   /** @type {MortarError | null} */
   #failure = null; // nothing is sent until every request in flight has its response
+  /** @type {Map<Publication, MortarError>} */
+  #ownRefusals = new Map(); // among those responses
   #failures = 0;
   #isPaused = false;
   /** @type {MortarError | null} */
@@ -130,6 +137,7 @@ export class PartitionQueue {
     if (response instanceof Error) {
       // The first failure is the cause. Those behind it follow from it.
       this.#failure ??= response;
+      if (isOwnRefusal(publication, response)) this.#ownRefusals.set(publication, response);
       publication.mayBeStored ||= response.outcome === "unknown";
     } else {
       if (this.#numbered[0] === publication) this.#numbered.shift();
@@ -154,8 +162,15 @@ export class PartitionQueue {
     const isForgotten = error.name === "SEQ_EXPIRED" || error.name === "SEQ_GAP";
     if (isForgotten && first.number > 1 && !first.mayBeStored) {
       this.#renumberFrom(0);
+    } else if (this.#ownRefusals.has(first)) {
+      // The others go on under a new producer id, except those that the old one may have stored.
+      for (const publication of this.#numbered) {
+        const refusal = this.#ownRefusals.get(publication);
+        if (refusal || (first.mayBeStored && publication.mayBeStored)) this.#owner.fail(publication, refusal ?? error);
+      }
+      this.#renumberFrom(0);
     } else if (isForgotten || !shouldRetry(error)) {
-      // Waiting messages fail too, so that none overtakes the refused one.
+      // Waiting messages fail too, so that the application can publish them all again in order.
       for (const publication of [...this.#numbered, ...this.#unnumbered]) this.#owner.fail(publication, error);
     } else if (!connection.isEnded) {
       this.#isPaused = true;
@@ -164,6 +179,7 @@ export class PartitionQueue {
         this.#offer();
       });
     }
+    this.#ownRefusals.clear();
     this.dropExpired();
   }
 }

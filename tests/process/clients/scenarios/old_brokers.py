@@ -1,5 +1,7 @@
 """Scenarios for a broker of release 0.1.0, and for a cluster that is still in storage format 1."""
 
+import itertools
+
 from properties import HEADERS, pick
 from publishing import failure, receipts
 from world import numbers, scenario, wait_until
@@ -17,7 +19,7 @@ def start_old_broker(world):
 
 
 def check_that_headers_are_refused(world, client):
-    """In a pipeline, a client may also fail the messages behind a refused one. It must not misreport, reorder or double any."""
+    """In a pipeline, the messages behind a refused one are stored, once and in order."""
     client.publish("first")
     assert failure(client.publish("refused", headers=HEADERS)) == ("UPGRADE_REQUIRED", "refused")
     for value in numbers(30):
@@ -27,8 +29,7 @@ def check_that_headers_are_refused(world, client):
     stored = world.stored()
     assert receipts(client.events("published")) == stored
     assert {failure(event) for event in client.events("failed")} == {("UPGRADE_REQUIRED", "refused")}
-    middle = [int(value) for value in list(stored.values())[1:-1]]
-    assert middle == sorted(middle) and not any(number % 3 == 1 for number in middle), middle
+    assert list(stored.values()) == ["first", *(value for value in numbers(30) if int(value) % 3 != 1), "last"], stored
 
 
 @scenario()
@@ -59,6 +60,29 @@ def format_1_refuses_headers(world):
     check_that_headers_are_refused(world, client)
     assert client.refusal("purge", topic="t", force=True)["name"] == "UPGRADE_REQUIRED"
     assert [event["value"] for event in client.read("earliest")] == list(world.stored().values())
+
+
+@scenario()
+def consumer_gets_headers_behind_a_load_balancer_with_old_nodes(world):
+    """Every fallback to version 1 reaches the upgraded leader, and the attempt after it an old node again."""
+    world.start(delivery_max_attempts=1)
+    world.client().publish("a", headers=HEADERS)
+    proxy = world.proxy()
+    proxy.old_nodes = itertools.cycle([True, False])
+    assert pick(world.consumer(proxy.address).expect("message"), "value", "headers", "attempt") == [("a", HEADERS, 1)]
+    world.expect_group(acknowledged=1)
+    world.expect_members(1)
+
+
+@scenario("full")
+def consumer_warns_and_goes_on_if_version_2_is_always_refused(world):
+    world.start()
+    world.client().publish("a", headers=HEADERS)
+    proxy = world.proxy()
+    proxy.refuses_version_2 = True
+    consumer = world.consumer(proxy.address)
+    assert pick(consumer.expect("message"), "value", "headers", "attempt") == [("a", [], 1)]
+    assert "gets no headers" in consumer.report()
 
 
 @scenario("full")

@@ -20,8 +20,8 @@ def spoil_version(data):
 
 
 class Connection:
-    def __init__(self, client, server):
-        self.client, self.server = client, server
+    def __init__(self, client, server, is_old):
+        self.client, self.server, self.is_old = client, server, is_old
         self.muted = set()  # the sockets whose input is discarded
 
     def cut(self):
@@ -38,6 +38,7 @@ class Proxy:
         self.lock = threading.Lock()
         self.connections = []
         self.refuses_version_2 = False  # as a 0.1.0 broker does
+        self.old_nodes = itertools.repeat(False)  # the same for each connection in turn, as during a rolling upgrade
         self.mode, self.traps = "open", {}
         self.accepted = 0  # connections, including those that were then reset
         threading.Thread(target=self._accept, daemon=True).start()
@@ -88,7 +89,7 @@ class Proxy:
                     client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                     client.close()
                     continue
-                connection = Connection(client, server)
+                connection = Connection(client, server, next(self.old_nodes))
                 if self.mode == "black hole":
                     connection.muted = {client, server}
                 self.connections.append(connection)
@@ -119,7 +120,7 @@ class Proxy:
                 if source is connection.server and (meanwhile := self.traps.pop(data[4:6], None)):
                     meanwhile()
                     break
-                if self.refuses_version_2 and source is connection.client:
+                if (self.refuses_version_2 or connection.is_old) and source is connection.client:
                     data = spoil_version(data)
                 if self.bytes_per_second:
                     time.sleep(len(data) / self.bytes_per_second)

@@ -78,6 +78,7 @@ class Link:
         self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
         self.is_up = False
         self.version = WIRE_VERSION  # of the current connection or attempt
+        self.version_retries = 0  # so many refusals of the newest version lead to another attempt, not to version 1
         self.session = 0  # counts the connections
         self.failure: MortarError | None = None  # the latest, until a leader serves a request again
         self._dialer: Dialer | None = None
@@ -274,7 +275,11 @@ class Link:
 
     def _drop(self, error: MortarError, response: str | None, was_silent: bool = False, is_fatal: bool = False) -> None:
         if error.name == "UNSUPPORTED_VERSION" and self.version > 1:
-            self.version = 1
+            if self.version_retries:
+                self.version_retries -= 1
+                self._dial_at = self._loop.now + self._route.on_failed(self._loop.now, response, was_silent)
+            else:
+                self.version = 1
             self._disconnect(describe(error))
             self._loop.tick_again()
             return

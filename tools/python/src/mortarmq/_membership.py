@@ -6,7 +6,7 @@ import math
 from typing import Any, Callable, NamedTuple
 
 from ._assignment import Assignment
-from ._errors import JOIN_AGAIN, SEND_AGAIN, MortarError, Refused, describe
+from ._errors import JOIN_AGAIN, SEND_AGAIN, MortarError, Refused, describe, refusal
 from ._holdings import Delivery, Holdings
 from ._link import NOT_LEADER, Link, Response
 from ._loop import Loop, logger, retry_pause
@@ -35,6 +35,7 @@ _KEEPALIVE_SECONDS = 3.0
 _SETTLING_MAX = 512
 _REVOKE_GRACE_SECONDS = 3.0  # with a 0.1.0 broker
 _REVOKE_MARGIN_SECONDS = 10.0  # a REVOKE is confirmed this long before the broker stops waiting
+_VERSION_RETRIES = 16  # a load balancer may choose an old node many times in a row
 
 
 class GroupOptions(NamedTuple):
@@ -56,7 +57,7 @@ class Membership:
         self.holdings, self.settler = Holdings(), Settler(loop, self.link)
         self.assignment = Assignment(options.reports_changes)
         self.subscription: Subscription | None = None
-        self.has_reached_leader = self._has_joined = False
+        self.has_reached_leader = self._has_joined = self._is_upgrading = False
         self.joined_at = self.pulled_at = -math.inf  # pulled_at: when the latest PULL ended
         self.is_leaving = self._is_joining = self._is_pulling = self._is_pull_empty = False
         self._revoked: dict[int, tuple[Notice, float]] = {}
@@ -180,8 +181,19 @@ class Membership:
             self.subscription = decode_subscription(response)
             self._is_joining, self._has_joined, self._failures = False, True, 0
             self.joined_at = self._sent_at = self._loop.now
+            self._check_version(self.subscription)
         else:
             self._on_join_failed(response)
+
+    def _check_version(self, subscription: Subscription) -> None:
+        """One node may refuse version 2 and a load balancer then choose an upgraded one, which alone reports its lease."""
+        is_too_old = self.link.version == 1 and subscription.lease is not None
+        self._is_upgrading = is_too_old and not self._is_upgrading
+        self.link.version_retries = _VERSION_RETRIES if self._is_upgrading else 0
+        if self._is_upgrading:
+            self.leave(refusal("UPGRADE_REQUIRED", "reconnecting with wire version 2"))
+        elif is_too_old:
+            logger.warning("group %r gets no headers or timestamps until it reconnects: wire version 2 was refused", self._options.group)
 
     def _on_join_failed(self, error: MortarError) -> None:
         self._is_joining = False

@@ -2,11 +2,16 @@
 
 export interface ConnectOptions {
   /**
-   * The nodes of the cluster, as an array or separated by commas: `tcp://host:port` for `listen_client` (Node only), `ws://` or
-   * `wss://` for `listen_ws`, or `host:port` for either. Over WebSocket, list every node.
+   * The nodes of the cluster, as an array or separated by commas: `tcp://host:port` or `tls://host:port` for `listen_client` (Node
+   * only), `ws://` or `wss://` for `listen_ws`, or `host:port` for either. Over WebSocket, list every node.
    */
   addresses?: string | string[];
   token?: string;
+  /**
+   * Requires TLS on every connection: `true`, or in Node the options of `tls.connect`, such as `{ ca }`. A `tls://` address implies
+   * `true`. Options apply to `wss://` only with the package `ws` as `WebSocket`.
+   */
+  tls?: boolean | object;
   /** The time limit of a publish or an administrative call, from the moment of the call. Default 120,000; may be Infinity. */
   timeoutMs?: number;
   /** How long `connect` waits for a leader. Afterwards the client reconnects without limit. Default 10,000. */
@@ -24,7 +29,7 @@ export interface ConnectOptions {
   onWarning?: (text: string) => void;
 }
 
-/** Resolves once the leader responds. Fails with TIMED_OUT, AUTH_FAILED, UNSUPPORTED_VERSION or INVALID_ARGUMENT. */
+/** Resolves once the leader responds. Fails with TIMED_OUT, AUTH_FAILED, UNSUPPORTED_VERSION, INVALID_ARGUMENT or, for TLS, CONNECTION_REFUSED. */
 export function connect(options?: ConnectOptions | string | string[]): Promise<Client>;
 
 /** A string stands for its UTF-8. */

@@ -137,6 +137,91 @@ class Assignment {
   }
 }
 
+// ---- addresses.js
+// The addresses of a cluster: those that the application gave, and those that nodes named as the leader's.
+
+const DEFAULT_TCP_PORT = 7188;
+const DEFAULT_WEBSOCKET_PORT = 7191;
+const LEARNED_COUNT_MAX = 8;
+
+function parseUrl(text) {
+  try {
+    return new URL(text);
+  } catch {
+    return null;
+  }
+}
+
+// "tcp://host:port" or "tls://host:port" for "host" or "host:port", and null for anything else.
+function tcpUrl(address, isTls) {
+  const url = parseUrl(`tcp://${address}`);
+  if (!url?.hostname || url.username || url.pathname.length > 1 || url.search || url.hash || /[^\w.:[\]-]/.test(url.hostname)) return null;
+  return `${isTls ? "tls" : "tcp"}://${url.hostname}:${url.port || DEFAULT_TCP_PORT}`;
+}
+
+// The URLs that an address may mean. One without a scheme can be either listener if the platform has both transports.
+function interpretAddress(address, { hasTcp, hasWebSocket, prefersWebSocket, requiresTls, ignoresTlsOptions }) {
+  const [, scheme = "", rest] = /^(?:([a-z][a-z\d+.-]*):\/\/)?(.*)$/is.exec(address) ?? [];
+  const kind = scheme.toLowerCase();
+  const isTcp = kind === "tcp" || kind === "tls";
+  if (requiresTls && (kind === "tcp" || kind === "ws")) throw invalidArgument(`${address} is plain text, but this client uses TLS: write tls:// or wss://`);
+  if (isTcp && !hasTcp) throw invalidArgument(`${address}: TCP is available only in Node; use the ws:// or wss:// address of listen_ws`);
+  if ((kind === "ws" || kind === "wss") && !hasWebSocket)
+    throw invalidArgument(`${address}: this Node has no WebSocket; use the tcp:// or tls:// address of listen_client, or pass the option WebSocket`);
+  if (kind === "wss" && ignoresTlsOptions)
+    throw invalidArgument(`${address}: the global WebSocket takes no TLS options; pass the package ws as the option WebSocket, or set NODE_EXTRA_CA_CERTS`);
+  const urls = [];
+  if (hasWebSocket && !ignoresTlsOptions && ["", "ws", "wss"].includes(kind) && parseUrl(`ws://${rest}`))
+    urls.push(`${kind || (requiresTls ? "wss" : "ws")}://${rest}`);
+  const tcp = hasTcp && (isTcp || (kind === "" && !prefersWebSocket)) && tcpUrl(rest, requiresTls);
+  if (tcp) urls.push(tcp);
+  if (urls.length > 0) return urls;
+  throw invalidArgument(`${JSON.stringify(address)} is not a broker address: write tcp://host:port, or the same with tls, ws or wss`);
+}
+
+function defaultUrls({ hasTcp, hasWebSocket, prefersWebSocket, requiresTls, ignoresTlsOptions }) {
+  return [
+    ...(hasWebSocket && !ignoresTlsOptions ? [`${requiresTls ? "wss" : "ws"}://127.0.0.1:${DEFAULT_WEBSOCKET_PORT}`] : []),
+    ...(hasTcp && !prefersWebSocket ? [`${requiresTls ? "tls" : "tcp"}://127.0.0.1:${DEFAULT_TCP_PORT}`] : []),
+  ];
+}
+
+const isTcpUrl = (url) => /^(tcp|tls):/.test(url);
+
+// Shared by all links of a client.
+class AddressBook {
+  #configured;
+  #learned = [];
+  #requiresTls;
+  leader = null;
+
+  constructor(addresses, transports) {
+    const list = [addresses === undefined ? [] : addresses].flat();
+    if (!list.every((each) => typeof each === "string")) throw invalidArgument("addresses must be a string or an array of strings");
+    const given = list.flatMap((each) => each.split(",")).map((each) => each.trim()).filter((each) => each !== "");
+    // One tls:// address covers all, or a node that is reached in plain text could redirect the client to that one.
+    const requiresTls = transports.requiresTls || given.some((each) => /^tls:\/\//i.test(each));
+    this.#requiresTls = requiresTls;
+    this.#configured = addresses === undefined ? [defaultUrls(transports)] : given.map((each) => interpretAddress(each, { ...transports, requiresTls }));
+    if (this.#configured.flat().length === 0) throw invalidArgument("addresses must name at least one broker");
+  }
+
+  // The last known leader comes first.
+  get urls() { return [...new Set([...(this.leader ? [this.leader] : []), ...this.#configured.flat(), ...this.#learned])]; }
+
+  isConfigured(url) { return this.#configured.some((meanings) => meanings.includes(url)); }
+
+  // A broker responded at `url`, which settles the meaning of an ambiguous address.
+  confirm(url) { this.#configured = this.#configured.map((meanings) => (meanings.includes(url) ? [url] : meanings)); }
+
+  // Returns the URL of a hinted address, or null if it is malformed.
+  learn(hint) {
+    const url = tcpUrl(hint, this.#requiresTls);
+    if (url) this.#learned = [url, ...this.#learned.filter((each) => each !== url)].slice(0, LEARNED_COUNT_MAX);
+    return url;
+  }
+}
+
 // ---- bytes.js
 // Frames as bytes: big-endian integers and UTF-8 text.
 
@@ -462,8 +547,44 @@ class StallDetector {
   }
 }
 
+// ---- tls.js
+// TLS in Node: the option `tls`, starting it on a socket, and the causes of its failures.
+
+const NOT_TLS = /wrong version number|packet length too long|record layer failure/;
+
+// The options for tls.connect, or null if the application gave none. Parsing certificates is slow, so it happens once.
+function tlsOptionsOf(option, tls) {
+  if (option === undefined || option === null || typeof option === "boolean") return null;
+  if (typeof option !== "object" || Array.isArray(option) || ArrayBuffer.isView(option))
+    throw invalidArgument("tls must be true, false or the options of tls.connect, such as { ca }");
+  if (Object.keys(option).length === 0) return null;
+  if (!tls) throw invalidArgument("options for TLS need Node; a browser uses its own certificate authorities");
+  const { ca, secureContext } = (option);
+  // Node ignores what is not a certificate, and with an empty string trusts its default authorities.
+  const isPem = (each) => (typeof each === "string" ? each : new TextDecoder().decode(each)).includes("CERTIFICATE-----");
+  try {
+    if (![ca ?? []].flat().every(isPem)) throw new Error("ca must be the contents of a PEM file of certificates, not its path");
+    return { ...option, secureContext: secureContext ?? tls.createSecureContext(option) };
+  } catch (error) {
+    throw invalidArgument(`the option tls is invalid: ${messageOf(error)}`);
+  }
+}
+
+function startTls({ net, tls, tlsOptions }, socket, host) {
+  if (!tls) throw new Error("this Node has no TLS");
+  return tls.connect({ servername: net?.isIP(host) ? undefined : host, ...tlsOptions, host, socket });
+}
+
+// Why a handshake failed, or null if only the connection did.
+function tlsRejection(error) {
+  const { code = "", message = "", reason } = error ?? {};
+  if (NOT_TLS.test(message)) return "the server does not use TLS on this port";
+  if (/^ERR_(SSL|OSSL)_|^EPROTO$/.test(String(code))) return `the TLS handshake failed: ${reason ?? message.trim()}`;
+  return /CERT|^UNABLE_TO_|^INVALID_(CA|PURPOSE)$/.test(String(code)) ? `the TLS certificate is not accepted: ${message}` : null;
+}
+
 // ---- tcp_transport.js
-// Frames over a TCP socket of Node.
+// Frames over a TCP or TLS socket of Node.
 
 // Node reports a write only when all of it is done, so a large frame is written in parts to make its progress visible.
 const WRITE_BYTES_MAX = 256 * 1024;
@@ -479,7 +600,8 @@ function concatenate(parts, whole) {
 }
 
 class TcpTransport {
-  #socket;
+  #tcp;
+  #socket; // the same, or TLS on top of it
   #events;
   #isOpen = false;
   #isFlushQueued = false;
@@ -490,24 +612,29 @@ class TcpTransport {
   #unreadBytes = 0;
   #wantedBytes = LENGTH_BYTES;
 
-  constructor(net, url, events) {
-    const { hostname, port } = new URL(url);
+  constructor(net, settings, url, events) {
+    const { protocol, hostname, port } = new URL(url);
+    const host = hostname.replace(/^\[|\]$/g, "");
     this.#events = events;
-    this.#socket = net.connect({
-      host: hostname.replace(/^\[|\]$/g, ""), port: Number(port), noDelay: true,
+    this.#socket = this.#tcp = net.connect({
+      host, port: Number(port), noDelay: true,
       autoSelectFamily: true, autoSelectFamilyAttemptTimeout: NEXT_IP_ADDRESS_AFTER_MS,
     });
-    this.#socket.on("connect", () => {
-      this.#isOpen = true;
-      events.onOpen();
+    this.#tcp.on("error", this.#onError);
+    this.#tcp.on("connect", () => {
+      if (protocol !== "tls:") return this.#open();
+      try {
+        this.#socket = startTls(settings, this.#tcp, host);
+      } catch (error) {
+        return events.onRejected(`the TLS handshake failed: ${messageOf(error)}`);
+      }
+      this.#socket.on("error", this.#onError);
+      this.#socket.on("secureConnect", () => this.#open());
     });
-    this.#socket.on("data", (chunk) => this.#receive(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)));
-    this.#socket.on("error", (error) => events.onClose(error.message || error.code));
-    this.#socket.on("end", () => events.onClose("the broker closed the connection"));
   }
 
   get sentBytes() { return this.#writtenBytes - this.#socket.writableLength; }
-  get receivedBytes() { return this.#socket.bytesRead; }
+  get receivedBytes() { return this.#tcp.bytesRead; }
 
   // Frames that are sent in the same microtask share one system call.
   send(frame) {
@@ -520,10 +647,23 @@ class TcpTransport {
   // A reset discards what the kernel has not sent yet, which would otherwise compete with the next connection for a slow link.
   close(isReset) {
     this.#flush();
-    if (isReset && this.#isOpen && this.#socket.resetAndDestroy) this.#socket.resetAndDestroy();
-    else this.#socket.destroy();
+    if (isReset && this.#isOpen && this.#tcp.resetAndDestroy && !this.#tcp.destroyed) this.#tcp.resetAndDestroy();
+    this.#socket.destroy();
     this.#isOpen = false;
   }
+
+  #open() {
+    this.#isOpen = true;
+    this.#socket.on("data", (chunk) => this.#receive(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)));
+    this.#socket.on("end", () => this.#events.onClose("the broker closed the connection"));
+    this.#events.onOpen();
+  }
+
+  #onError = (error) => {
+    const rejection = !this.#isOpen && tlsRejection(error);
+    if (rejection) this.#events.onRejected(rejection);
+    else this.#events.onClose(error.message || error.code);
+  };
 
   #flush = () => {
     this.#isFlushQueued = false;
@@ -581,11 +721,14 @@ function socketBelow(webSocket) {
 }
 
 // For the WebSocket of later versions of Node, which names its local address just after the open event. Returns a function that
-// ends the watch.
-function watchForSocket(diagnostics, webSocket, onFound) {
+// ends the watch. That WebSocket's error event has no cause, so onFailed gets it from here.
+function watchForSocket(diagnostics, webSocket, onFound, onFailed) {
   const sockets = [];
   const listeners = {
     "undici:client:connected": ({ socket }) => sockets.push(socket),
+    "undici:client:connectError": ({ connectParams, error }) => {
+      if (webSocket.url?.startsWith(`wss://${connectParams?.host}/`)) onFailed(error);
+    },
     "undici:websocket:open": ({ websocket, address }) => {
       if (websocket === webSocket) onFound(sockets.find((each) => each.localPort === address?.port && each.localAddress === address?.address));
     },
@@ -604,18 +747,26 @@ class WebSocketTransport {
   #writtenBytes = 0;
   hidesUpload = true; // bufferedAmount may fall only when a whole message has left
 
-  constructor({ WebSocket: WebSocketClass, diagnostics }, url, events) {
-    const webSocket = (new WebSocketClass(url));
+  constructor({ WebSocket: WebSocketClass, diagnostics, tlsOptions }, url, events) {
+    const Class = (WebSocketClass);
+    const webSocket = tlsOptions ? new Class(url, [], tlsOptions) : new Class(url);
+    let cause;
     this.#webSocket = webSocket;
     webSocket.binaryType = "arraybuffer";
-    if (diagnostics?.subscribe) this.#endWatch = watchForSocket(diagnostics, webSocket, (socket) => { this.#socket ??= socket; });
+    if (diagnostics?.subscribe) this.#endWatch = watchForSocket(diagnostics, webSocket, (socket) => { this.#socket ??= socket; }, (error) => { cause = error; });
     webSocket.onopen = () => {
       this.#socket ??= socketBelow(webSocket);
       setTimeout(this.#endWatch);
       events.onOpen();
     };
     webSocket.onmessage = (event) => events.onFrame(new Uint8Array(event.data));
-    webSocket.onerror = (event) => events.onClose((event).message || "the WebSocket connection failed");
+    webSocket.onerror = (event) => {
+      const { error, message } = (event);
+      const rejection = this.#writtenBytes === 0 && tlsRejection(cause ?? error);
+      if (rejection) return events.onRejected(rejection);
+      const advice = url.startsWith("ws:") && /response: 400|non-101/.test(message) ? " (if this port requires TLS, write wss://)" : "";
+      events.onClose(`${message || "the WebSocket connection failed"}${advice}`);
+    };
     webSocket.onclose = (event) => events.onClose(event.reason || `the connection ended (${event.code})`);
   }
 
@@ -683,8 +834,9 @@ class Connection {
       onOpen: () => this.#shakeHands(token),
       onFrame: (frame) => this.#receive(frame),
       onClose: (reason) => this.end(connectionClosed(reason)),
+      onRejected: (reason) => this.end(new MortarError("CONNECTION_REFUSED", reason, "not_executed")),
     };
-    this.#transport = net && url.startsWith("tcp:") ? new TcpTransport(net, url, transportEvents) : new WebSocketTransport(settings, url, transportEvents);
+    this.#transport = net && isTcpUrl(url) ? new TcpTransport(net, settings, url, transportEvents) : new WebSocketTransport(settings, url, transportEvents);
     this.#ticker = setInterval(() => this.#tick(), CONNECTION_TICK_MS);
   }
 
@@ -834,6 +986,7 @@ const OVERLAP_AFTER_MS = 3000; // an attempt without a result is joined by anoth
 const ELECTION_BACKOFF_MS = 250;
 const HINT_INTERVAL_MS = 100;
 const MIXED_REJECTION_MS = 5000; // while tokens are rotated, one node may reject what the others accept
+const TLS_FAILURES_MAX = 3; // behind a load balancer, only one node may have a bad certificate
 
 const rejectsClient = (error) => error.name === "AUTH_FAILED" || error.name === "UNSUPPORTED_VERSION";
 
@@ -927,7 +1080,7 @@ class LeaderSearch {
     if (hasResponded) addressBook.confirm(candidate.url);
 
     // The hint names the leader's TCP port, which is of no use to a WebSocket client.
-    const hint = candidate.url.startsWith("tcp:") ? leaderHint(error) : undefined;
+    const hint = isTcpUrl(candidate.url) ? leaderHint(error) : undefined;
     const hinted = hint && addressBook.learn(hint);
     const { urls } = addressBook;
     this.#candidates = this.#candidates.filter(({ url }) => urls.includes(url));
@@ -941,6 +1094,12 @@ class LeaderSearch {
   }
 
   #checkRejection() {
+    // A client that has worked waits for the operator to repair the certificate.
+    const failsTls = this.#candidates.every(({ error, failures }) => error?.name === "CONNECTION_REFUSED" && failures >= TLS_FAILURES_MAX);
+    if (failsTls && !this.#settings.addressBook.leader) {
+      this.stop();
+      return this.#onRejected(new MortarError("CONNECTION_REFUSED", this.summary, "not_executed"));
+    }
     // A learned address may belong to another cluster by now, so its rejection is not final.
     const rejected = this.#candidates.find(({ url, error }) => error && rejectsClient(error) && this.#settings.addressBook.isConfigured(url));
     this.#rejectedSince = rejected ? Math.min(this.#rejectedSince, now()) : Infinity;
@@ -1611,78 +1770,6 @@ class GroupMember {
   }
 }
 
-// ---- addresses.js
-// The addresses of a cluster: those that the application gave, and those that nodes named as the leader's.
-
-const DEFAULT_TCP_PORT = 7188;
-const DEFAULT_WEBSOCKET_URL = "ws://127.0.0.1:7191";
-const LEARNED_COUNT_MAX = 8;
-
-function parseUrl(text) {
-  try {
-    return new URL(text);
-  } catch {
-    return null;
-  }
-}
-
-// "tcp://host:port" for "host" or "host:port", and null for anything else.
-function tcpUrl(address) {
-  const url = parseUrl(`tcp://${address}`);
-  if (!url?.hostname || url.username || url.pathname.length > 1 || url.search || url.hash || /[^\w.:[\]-]/.test(url.hostname)) return null;
-  return `tcp://${url.hostname}:${url.port || DEFAULT_TCP_PORT}`;
-}
-
-// The URLs that an address may mean. One without a scheme can be either listener if the platform has both transports.
-function interpretAddress(address, { hasTcp, hasWebSocket, prefersWebSocket }) {
-  const [, scheme = "", rest] = /^(?:([a-z][a-z\d+.-]*):\/\/)?(.*)$/is.exec(address) ?? [];
-  const kind = scheme.toLowerCase();
-  if (kind === "tcp" && !hasTcp) throw invalidArgument(`${address}: TCP is available only in Node; use the ws:// address of listen_ws`);
-  if ((kind === "ws" || kind === "wss") && !hasWebSocket)
-    throw invalidArgument(`${address}: this Node has no WebSocket; use the tcp:// address of listen_client, or pass the option WebSocket`);
-  const urls = [];
-  if (hasWebSocket && ["", "ws", "wss"].includes(kind) && parseUrl(`ws://${rest}`)) urls.push(`${kind || "ws"}://${rest}`);
-  const tcp = hasTcp && (kind === "tcp" || (kind === "" && !prefersWebSocket)) && tcpUrl(rest);
-  if (tcp) urls.push(tcp);
-  if (urls.length > 0) return urls;
-  throw invalidArgument(`${JSON.stringify(address)} is not a broker address: write tcp://host:port, ws://host:port or wss://host:port`);
-}
-
-// Shared by all links of a client.
-class AddressBook {
-  #configured;
-  #learned = [];
-  leader = null;
-
-  constructor(addresses, transports) {
-    if (addresses === undefined) {
-      const tcp = transports.prefersWebSocket ? [] : [`tcp://127.0.0.1:${DEFAULT_TCP_PORT}`];
-      this.#configured = [[...(transports.hasWebSocket ? [DEFAULT_WEBSOCKET_URL] : []), ...(transports.hasTcp ? tcp : [])]];
-    } else {
-      const list = [addresses].flat();
-      if (!list.every((each) => typeof each === "string")) throw invalidArgument("addresses must be a string or an array of strings");
-      this.#configured = list.flatMap((each) => each.split(",")).map((each) => each.trim()).filter((each) => each !== "")
-        .map((each) => interpretAddress(each, transports));
-    }
-    if (this.#configured.flat().length === 0) throw invalidArgument("addresses must name at least one broker");
-  }
-
-  // The last known leader comes first.
-  get urls() { return [...new Set([...(this.leader ? [this.leader] : []), ...this.#configured.flat(), ...this.#learned])]; }
-
-  isConfigured(url) { return this.#configured.some((meanings) => meanings.includes(url)); }
-
-  // A broker responded at `url`, which settles the meaning of an ambiguous address.
-  confirm(url) { this.#configured = this.#configured.map((meanings) => (meanings.includes(url) ? [url] : meanings)); }
-
-  // Returns the URL of a hinted address, or null if it is malformed.
-  learn(hint) {
-    const url = tcpUrl(hint);
-    if (url) this.#learned = [url, ...this.#learned.filter((each) => each !== url)].slice(0, LEARNED_COUNT_MAX);
-    return url;
-  }
-}
-
 // ---- options.js
 // Checks the application's options, fills in defaults, and wraps its callbacks.
 
@@ -1753,21 +1840,26 @@ function retentionFields(changes) {
   return names.map((name, index) => (changes[name] === undefined ? undefined : Number((index < 2 ? wholeNumber : strictFlag)(name, changes[name]))));
 }
 
-function clientSettings(options, { net, diagnostics, crypto }) {
+function clientSettings(options, { net, tls, diagnostics, crypto }) {
   const { addresses, token = "", timeoutMs = 120000, connectTimeoutMs = 10000, closeTimeoutMs, WebSocket = globalThis.WebSocket } = options;
   const warn = warner(options.onWarning);
   warnOfUnknownOptions(warn, "connect", options, [
     "addresses", "token", "timeoutMs", "connectTimeoutMs", "closeTimeoutMs", "bufferBytes", "WebSocket", "onConnected", "onDisconnected",
-    "onWarning",
+    "onWarning", "tls",
   ]);
   const { bufferBytes = 64 * 1024 * 1024 } = options;
   if (!(bufferBytes >= 0)) throw invalidArgument(`bufferBytes must be 0 or more, not ${bufferBytes}`);
   const tokenBytes = encodeText(token);
   if (tokenBytes.length > TOKEN_BYTES_MAX) throw invalidArgument(`the token has ${tokenBytes.length} bytes; the limit is ${TOKEN_BYTES_MAX}`);
+  const tlsOptions = tlsOptionsOf(options.tls, tls);
+  const transports = {
+    hasTcp: Boolean(net), hasWebSocket: Boolean(WebSocket), prefersWebSocket: Boolean(options.WebSocket), requiresTls: Boolean(options.tls),
+    ignoresTlsOptions: tlsOptions !== null && !options.WebSocket,
+  };
   return {
-    net, diagnostics, crypto, WebSocket, warn, bufferBytes,
+    net, tls, tlsOptions, diagnostics, crypto, WebSocket, warn, bufferBytes,
     token: tokenBytes,
-    addressBook: new AddressBook(addresses, { hasTcp: Boolean(net), hasWebSocket: Boolean(WebSocket), prefersWebSocket: Boolean(options.WebSocket) }),
+    addressBook: new AddressBook(addresses, transports),
     timeoutMs: duration("timeoutMs", timeoutMs),
     connectTimeoutMs: duration("connectTimeoutMs", connectTimeoutMs),
     closeTimeoutMs: closeTimeoutMs === undefined ? undefined : duration("closeTimeoutMs", closeTimeoutMs),
@@ -1970,6 +2062,7 @@ async function nodeModule(name) {
 async function loadPlatform() {
   return {
     net: await nodeModule("net"),
+    tls: await nodeModule("tls"),
     diagnostics: await nodeModule("diagnostics_channel"),
     crypto: globalThis.crypto ?? (await nodeModule("crypto")).webcrypto, // Node 18 has no global crypto
   };

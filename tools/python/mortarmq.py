@@ -146,6 +146,10 @@ class Closed(MortarError, ConnectionError):
     """The client or consumer was closed."""
 
 
+class TlsError(MortarError, ConnectionError):
+    """The client has never been connected, and every address keeps failing the TLS handshake."""
+
+
 class ConnectionLost(MortarError, ConnectionError):
     """Internal: a connection or an attempt to connect failed."""
 
@@ -949,6 +953,144 @@ class Loop:
                 command(*arguments)
 
 
+# ---- _stream.py
+"""The bytes of a connected, non-blocking socket, with or without TLS."""
+
+
+import contextlib
+import os
+import socket
+import sys
+from typing import Any
+
+with contextlib.suppress(ImportError):  # a Python without OpenSSL can still use plain text
+    import ssl
+
+if sys.platform == "linux":
+    import fcntl
+    import termios
+
+CHUNK_BYTES = 256 << 10
+_RECORD_BYTES = 16 << 10
+_NOT_TLS = ("WRONG_VERSION_NUMBER", "PACKET_LENGTH_TOO_LONG", "RECORD_LAYER_FAILURE", "UNKNOWN_PROTOCOL")
+
+
+class Stream:
+    """send and receive raise OSError if the connection has failed."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        self.socket = connection
+        self.backlog = bytearray()  # what send has accepted and the kernel has not
+
+    @property
+    def undelivered_bytes(self) -> int:
+        """What send has accepted and the peer has not, as far as that is known."""
+        if sys.platform == "linux":
+            with contextlib.suppress(OSError):
+                return len(self.backlog) + int.from_bytes(fcntl.ioctl(self.socket, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+        return len(self.backlog)
+
+    def send(self, data: bytearray) -> int:
+        """Returns how many bytes it accepted."""
+        try:
+            return self.socket.send(data)
+        except BlockingIOError:
+            return 0
+
+    def receive(self) -> bytes | None:
+        """None at the end of the stream. Empty if bytes have arrived that cannot be used yet, and BlockingIOError if none have."""
+        return self.socket.recv(CHUNK_BYTES) or None
+
+
+class TlsStream(Stream):
+    """TLS runs in memory, so that a partly received record counts as movement, and closing the socket after a fork sends nothing."""
+
+    def __init__(self, connection: socket.socket, context: ssl.SSLContext, host: str) -> None:
+        super().__init__(connection)
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._session = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host)
+
+    def shake_hands(self) -> bool:
+        """Returns whether the handshake is complete. Otherwise, call it again when the socket is ready."""
+        with contextlib.suppress(BlockingIOError):
+            if not self._fill():
+                raise ConnectionResetError("the other side closed the connection")
+        try:
+            self._session.do_handshake()
+        except ssl.SSLWantReadError:
+            self._flush()
+            return False
+        except ssl.SSLError:
+            with contextlib.suppress(OSError):
+                self._flush()  # the alert tells the broker's log why
+            raise
+        return True  # the last flight leaves with the first request
+
+    def send(self, data: bytearray) -> int:
+        self._flush()
+        count = 0
+        if not self.backlog:
+            while count < min(len(data), CHUNK_BYTES):
+                count += self._session.write(data[count:CHUNK_BYTES])
+            self._flush()
+        return count
+
+    def receive(self) -> bytes | None:
+        if not self._fill():
+            return None
+        # Everything is decrypted now, because the socket will not become readable for what is left in here.
+        parts = []
+        with contextlib.suppress(ssl.SSLWantReadError, ssl.SSLZeroReturnError):
+            while part := self._session.read(_RECORD_BYTES):
+                parts.append(part)
+        return b"".join(parts)
+
+    def _fill(self) -> int:
+        return self._incoming.write(self.socket.recv(CHUNK_BYTES))
+
+    def _flush(self) -> None:
+        self.backlog += self._outgoing.read()
+        if self.backlog:
+            del self.backlog[:super().send(self.backlog)]
+
+
+def tls_rejection(error: Exception) -> str | None:
+    """Why a handshake failed, or None if only the connection did."""
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"the TLS certificate is not accepted: {error.verify_message}"
+    if isinstance(error, ssl.SSLError) and getattr(error, "reason", None) in _NOT_TLS:
+        return "the server does not use TLS on this port"
+    return f"the TLS handshake failed: {error}" if isinstance(error, (ssl.SSLError, ValueError)) else None
+
+
+class TlsSettings:
+    """Copies share the context. A pickle loads the authorities again, which is impossible with the application's own context."""
+
+    def __init__(self, tls: bool | ssl.SSLContext | None, ca_file: str | os.PathLike[str] | None) -> None:
+        if "ssl" not in globals():
+            raise ValueError("TLS needs the module ssl, which this Python lacks")
+        if not isinstance(tls, (bool, ssl.SSLContext, type(None))):
+            raise TypeError(f"tls must be True, False or an ssl.SSLContext, not {type(tls).__name__}; a path belongs in ca_file")
+        if ca_file is not None and tls not in (None, True):
+            raise ValueError("ca_file cannot be combined with tls=False or with an ssl.SSLContext")
+        path = None if ca_file is None else os.path.abspath(ca_file)
+        self._arguments = tls, path
+        if isinstance(tls, ssl.SSLContext):
+            self.context = tls
+            return
+        try:
+            self.context = ssl.create_default_context(cafile=path)
+        except OSError as error:
+            raise ValueError(f"cannot read PEM certificates from the ca_file {path!r}: {error.strerror}") from error
+        self.context.minimum_version = ssl.TLSVersion.TLSv1_2
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return TlsSettings, self._arguments
+
+    def __deepcopy__(self, _memo: object) -> TlsSettings:
+        return self
+
+
 # ---- _route.py
 """Chooses the address that a connection tries next, and the pause before it."""
 
@@ -988,8 +1130,9 @@ def parse_addresses(addresses: str | Iterable[str]) -> list[str]:
 class Cluster:
     """What all connections of a client know. The application's threads may replace the token."""
 
-    def __init__(self, addresses: list[str], token: bytes) -> None:
-        self.addresses, self.token = addresses, token
+    def __init__(self, addresses: list[str], token: bytes, tls: TlsSettings | None = None) -> None:
+        self.addresses, self.token, self.tls = addresses, token, tls
+        self.has_connected = False  # a node has accepted CONNECT
         self.leader = addresses[0]  # the address that last served a request
 
 
@@ -1040,7 +1183,7 @@ class Route:
 
 
 # ---- _dialer.py
-"""Opens a TCP connection without blocking the I/O thread, trying each address of a host name in turn."""
+"""Opens a TCP or TLS connection without blocking the I/O thread, trying each address of a host name in turn."""
 
 
 import errno
@@ -1052,13 +1195,17 @@ from typing import Any, Callable
 
 CONNECT_SECONDS = 3.0
 _RESOLVE_SECONDS = 15.0
+_HANDSHAKE_SECONDS = 5.0
 
 
 class Dialer:
-    """Calls on_connected(socket) or on_failed(reason, was_silent) once, unless it is cancelled first."""
+    """Calls on_connected(stream), on_failed(reason, was_silent) or, for TLS, on_rejected(reason) once, unless it is cancelled first."""
 
-    def __init__(self, loop: Loop, on_connected: Callable[[socket.socket], None], on_failed: Callable[[str, bool], None]) -> None:
-        self._loop, self._on_connected, self._on_failed = loop, on_connected, on_failed
+    def __init__(self, loop: Loop, tls: TlsSettings | None, on_connected: Callable[[Stream], None], on_failed: Callable[[str, bool], None],
+                 on_rejected: Callable[[str], None]) -> None:
+        self._loop, self._tls, self._on_connected, self._on_failed, self._on_rejected = loop, tls, on_connected, on_failed, on_rejected
+        self._host = ""
+        self._handshake: TlsStream | None = None
         self._candidates: list[Any] = []
         self._socket: socket.socket | None = None
         self._deadline = loop.now + _RESOLVE_SECONDS
@@ -1066,6 +1213,7 @@ class Dialer:
 
     def start(self, address: str) -> None:
         host, port = split_address(address)
+        self._host = host
         try:
             self._candidates = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
         except (OSError, UnicodeError):
@@ -1076,7 +1224,8 @@ class Dialer:
 
     def tick(self) -> None:
         if self._loop.is_due(self._deadline):
-            self._try_next("connecting timed out" if self._socket else "resolving the name timed out", was_silent=True)
+            step = "the TLS handshake" if self._handshake else "connecting" if self._socket else "resolving the name"
+            self._try_next(f"{step} timed out", was_silent=True)
             self._loop.tick_again()
 
     def cancel(self) -> None:
@@ -1118,11 +1267,35 @@ class Dialer:
         assert self._socket
         if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             self._try_next(os.strerror(code))
+        elif self._tls:
+            self._deadline = self._loop.now + _HANDSHAKE_SECONDS
+            self._shake_hands(0)
         else:
-            connection, self._socket = self._socket, None
-            self._on_connected(connection)
+            self._finish(Stream(self._socket))
+
+    def _shake_hands(self, _events: int) -> None:
+        assert self._socket and self._tls
+        try:
+            stream = self._handshake = self._handshake or TlsStream(self._socket, self._tls.context, self._host)
+            is_complete = stream.shake_hands()
+        except (OSError, ValueError) as error:
+            if reason := tls_rejection(error):
+                self.cancel()
+                self._on_rejected(reason)
+            else:
+                self._try_next(f"the TLS handshake was interrupted: {error}")
+            return
+        if is_complete:
+            self._finish(stream)
+        else:
+            self._loop.watch(self._socket, selectors.EVENT_READ | (selectors.EVENT_WRITE if stream.backlog else 0), self._shake_hands)
+
+    def _finish(self, stream: Stream) -> None:
+        self._socket = None
+        self._on_connected(stream)
 
     def _close(self) -> None:
+        self._handshake = None
         if self._socket:
             self._loop.discard(self._socket)
             self._socket = None
@@ -1132,20 +1305,13 @@ class Dialer:
 """A connection to the leader that replaces itself: framing, matching responses to requests, and detecting a dead peer."""
 
 
-import contextlib
 import math
 import selectors
-import socket
 import struct
-import sys
 import time
 from collections import deque
 from typing import Any, Callable, Protocol, Union
 
-
-if sys.platform == "linux":
-    import fcntl
-    import termios
 
 Response = Union[bytes, MortarError]  # the result of an OK, or why there is none
 ResponseHandler = Callable[[Any, Response], None]
@@ -1158,7 +1324,7 @@ _PING_SECONDS = 15.0
 _NO_QUORUM_SECONDS = 5.0
 _REPORT_OUTAGE_SECONDS = 5.0
 _UNANSWERED_MAX = 1024  # the broker stops reading there
-_CHUNK_BYTES = 256 << 10
+_REJECTED_ROUNDS = 3  # behind a load balancer, only one node may have a bad certificate
 NOT_LEADER = {CODES[name] for name in ("PRODUCER_EPOCH_STALE", "STALE_LEADER_EPOCH", "LEASE_EXPIRED")}
 _NO_QUORUM = {CODES[name] for name in ("QUORUM_LOST", "IN_SYNC_REPLICAS_NOT_ENOUGH")}
 
@@ -1175,14 +1341,6 @@ def ignore_response(_context: Any, _response: Response) -> None:
     pass
 
 
-def _unacknowledged_bytes(connection: socket.socket) -> int:
-    """What the kernel has accepted and the peer has not; 0 where that is unknown."""
-    if sys.platform == "linux":
-        with contextlib.suppress(OSError):
-            return int.from_bytes(fcntl.ioctl(connection, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
-    return 0
-
-
 class Link:
     def __init__(self, loop: Loop, cluster: Cluster, owner: LinkOwner) -> None:
         self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
@@ -1192,7 +1350,7 @@ class Link:
         self.session = 0  # counts the connections
         self.failure: MortarError | None = None  # the latest, until a leader serves a request again
         self._dialer: Dialer | None = None
-        self._socket: socket.socket | None = None
+        self._stream: Stream | None = None
         self._input, self._output = bytearray(), bytearray()
         # op, the request's first and last offset in the stream, and who gets the response
         self._unanswered: deque[tuple[int, int, int, ResponseHandler, Any]] = deque()
@@ -1202,10 +1360,12 @@ class Link:
         self._no_quorum_since = self._down_since = math.inf
         self._is_outage_reported = False
         self._silences = 0  # large requests that timed out since one got its response
+        self._rejections: dict[str, TlsError] = {}  # the addresses whose latest TLS handshake failed
+        self._rejections_in_a_row = 0
 
     @property
     def has_room(self) -> bool:
-        return self.is_up and len(self._output) < _CHUNK_BYTES and len(self._unanswered) < _UNANSWERED_MAX
+        return self.is_up and len(self._output) < CHUNK_BYTES and len(self._unanswered) < _UNANSWERED_MAX
 
     @property
     def is_receiving(self) -> bool:
@@ -1214,7 +1374,7 @@ class Link:
 
     def send(self, frame: bytes, handler: ResponseHandler = ignore_response, context: Any = None) -> None:
         """Queues a request until flush(). handler(context, response) is called once, later."""
-        if len(frame) > _CHUNK_BYTES and not self._unanswered:
+        if len(frame) > CHUNK_BYTES and not self._unanswered:
             self.send(encode_frame(PING))  # restarts the time that the broker allows for the next frame
         if not self._unanswered:
             self._moved_at = self._answered_at = time.monotonic()
@@ -1235,12 +1395,12 @@ class Link:
 
     def tick(self, is_needed: bool) -> None:
         """Connects if needed, and keeps an existing connection alive."""
-        if self._socket:
+        if self._stream:
             if self.is_up and not self._unanswered and self._loop.is_due(self._answered_at + _PING_SECONDS):
                 self.send(encode_frame(PING))
             return
         if not self._dialer and is_needed and self._loop.is_due(self._dial_at):
-            self._dialer = Dialer(self._loop, self._on_connected, self._lose)
+            self._dialer = Dialer(self._loop, self._cluster.tls, self._on_connected, self._lose, self._on_rejected)
             self._dialer.start(self._route.address)
         if self._dialer:
             self._dialer.tick()
@@ -1249,10 +1409,10 @@ class Link:
 
     def flush(self) -> None:
         """Writes what the socket takes, and gives up a connection on which nothing moves."""
-        if self._socket and self._output and not self._is_blocked:
-            self._write(self._socket)
-        if self._socket and self._unanswered:
-            self._check_movement(self._socket)
+        if self._stream and (self._output or self._stream.backlog) and not self._is_blocked:
+            self._write(self._stream)
+        if self._stream and self._unanswered:
+            self._check_movement(self._stream)
 
     def restart(self, error: MortarError) -> None:
         self._drop(error, error.text)
@@ -1261,39 +1421,46 @@ class Link:
         """Tells all unanswered requests, but not the owner."""
         self._disconnect("the connection was closed")
 
-    def _on_connected(self, connection: socket.socket) -> None:
-        self._dialer, self._socket = None, connection
-        self._loop.watch(connection, selectors.EVENT_READ, self._on_ready)
+    def _on_connected(self, stream: Stream) -> None:
+        self._dialer, self._stream = None, stream
+        self._rejections.pop(self._route.address, None)
+        self._loop.watch(stream.socket, selectors.EVENT_READ, self._on_ready)
         self.send(encode_connect(self.version, self._cluster.token), self._on_greeted)
+
+    def _on_rejected(self, reason: str) -> None:
+        error = TlsError(CODES["CONNECTION_REFUSED"], f"{self._route.address}: {reason}")
+        self._rejections[self._route.address] = error
+        self._rejections_in_a_row += 1
+        # A client that has worked waits for the operator to repair the certificate.
+        is_fatal = not self._cluster.has_connected and self._rejections_in_a_row >= _REJECTED_ROUNDS * len(self._cluster.addresses)
+        self._drop(error, None, is_fatal=is_fatal)
 
     def _on_greeted(self, _context: Any, response: Response) -> None:
         if isinstance(response, bytes):
-            self.is_up = True
+            self.is_up = self._cluster.has_connected = True
             self.session += 1
         elif isinstance(response, Refused):
             self._drop(response, response.text, is_fatal=response.outcome == "refused" and response.name != "AUTH_TIMEOUT")
 
-    def _write(self, connection: socket.socket) -> None:
+    def _write(self, stream: Stream) -> None:
         try:
-            count = connection.send(self._output)
-        except BlockingIOError:
-            count = 0
+            count = stream.send(self._output)
         except OSError as error:
             self._lose(error.strerror or str(error))
             return
         del self._output[:count]
         self._written += count
-        if self._output:
+        if self._output or stream.backlog:
             self._is_blocked = True
-            self._loop.watch(connection, selectors.EVENT_READ | selectors.EVENT_WRITE, self._on_ready)
-        elif count >= _CHUNK_BYTES:
+            self._loop.watch(stream.socket, selectors.EVENT_READ | selectors.EVENT_WRITE, self._on_ready)
+        elif count >= CHUNK_BYTES:
             self._loop.tick_again()  # there is room again
 
-    def _check_movement(self, connection: socket.socket) -> None:
+    def _check_movement(self, stream: Stream) -> None:
         _, start, end, _, _ = self._unanswered[0]
         # Only the oldest request counts: a kernel or proxy accepts later ones long after the broker is gone.
         if self._delivered < end and self._loop.is_due(self._moved_at + 1):
-            delivered = self._written - _unacknowledged_bytes(connection)
+            delivered = self._written - stream.undelivered_bytes
             if delivered > max(self._delivered, start) and (delivered < end or self._delivered > start):
                 self._moved_at = self._loop.now
             self._delivered = delivered
@@ -1307,33 +1474,33 @@ class Link:
             self._lose(f"no response in {limit:.0f} s{advice}", was_silent=True)
 
     def _on_ready(self, events: int) -> None:
-        connection = self._socket
-        assert connection
+        stream = self._stream
+        assert stream
         if events & selectors.EVENT_WRITE:
             self._is_blocked = False
-            self._loop.watch(connection, selectors.EVENT_READ, self._on_ready)
+            self._loop.watch(stream.socket, selectors.EVENT_READ, self._on_ready)
         if not events & selectors.EVENT_READ:
             return
         try:
-            data = connection.recv(_CHUNK_BYTES)
+            data = stream.receive()
         except BlockingIOError:
             return
         except OSError as error:
             self._lose(error.strerror or str(error))
             return
-        if not data:
+        if data is None:
             self._lose("the connection was closed by the other side")
             return
         self._moved_at = self._loop.now
         self._input += data
         try:
-            self._read_frames(connection)
+            self._read_frames(stream)
         except struct.error:
             self._lose("the response is not MortarMQ's client protocol; is this the port of listen_client?")
 
-    def _read_frames(self, connection: socket.socket) -> None:
+    def _read_frames(self, stream: Stream) -> None:
         data, offset = self._input, 0
-        while len(data) - offset >= FRAME_HEAD.size and self._socket is connection:
+        while len(data) - offset >= FRAME_HEAD.size and self._stream is stream:
             length, op = FRAME_HEAD.unpack_from(data, offset)
             if not 1 < length <= FRAME_BYTES_MAX or op not in (OK, ERR, MSG, NOTICE):
                 raise struct.error("unknown frame")
@@ -1362,6 +1529,7 @@ class Link:
     def _on_served(self) -> None:
         self._is_serving, self._no_quorum_since = True, math.inf
         self._route.on_served()
+        self._rejections.clear()
         if self._is_outage_reported:
             logger.warning("connected to the leader at %s", self._route.address)
         self.failure, self._down_since, self._is_outage_reported = None, math.inf, False
@@ -1374,7 +1542,7 @@ class Link:
         if error.code in _NO_QUORUM:
             self._is_serving, self._no_quorum_since = False, min(self._no_quorum_since, self._loop.now)
         is_cut_off = error.code in _NO_QUORUM and self._loop.now - self._no_quorum_since >= _NO_QUORUM_SECONDS
-        if self._socket and (error.code in NOT_LEADER or is_cut_off):
+        if self._stream and (error.code in NOT_LEADER or is_cut_off):
             self._drop(error, error.text)
 
     def _lose(self, reason: str, was_silent: bool = False) -> None:
@@ -1394,6 +1562,11 @@ class Link:
             self._loop.tick_again()
             return
         now, self.version = self._loop.now, WIRE_VERSION  # the next node may be newer
+        if not isinstance(error, TlsError):
+            self._rejections_in_a_row = 0
+            if self._rejections and not is_fatal:  # a follower's redirect must not hide what is wrong with the leader
+                causes = [describe(error), *(each.text for each in self._rejections.values())]
+                error = ConnectionLost(CODES["CONNECTION_CLOSED"], "; ".join(causes))
         self.failure, self._down_since = error, min(self._down_since, now)
         if not self._is_outage_reported and now - self._down_since >= _REPORT_OUTAGE_SECONDS:
             self._is_outage_reported = True
@@ -1406,10 +1579,10 @@ class Link:
     def _disconnect(self, reason: str) -> None:
         if self._dialer:
             self._dialer.cancel()
-        if self._socket:
-            self._loop.discard(self._socket)
+        if self._stream:
+            self._loop.discard(self._stream.socket)
         unanswered, written = self._unanswered, self._written
-        self._dialer = self._socket = None
+        self._dialer = self._stream = None
         self._input, self._output, self._unanswered = bytearray(), bytearray(), deque()
         self.is_up = self._is_blocked = self._is_serving = False
         self.queued_bytes = self._written = self._delivered = 0
@@ -3184,8 +3357,11 @@ import threading
 import time
 import weakref
 from datetime import timedelta
-from typing import Any, Callable, Iterable, List, Literal
+from typing import TYPE_CHECKING, Any, Callable, Iterable, List, Literal
 
+
+if TYPE_CHECKING:
+    import ssl
 
 Start = Literal["earliest", "latest"]
 NackReason = Literal["retry", "reject", "requeue"]
@@ -3198,15 +3374,19 @@ in_handler: contextvars.ContextVar[bool] = contextvars.ContextVar("mortarmq.in_h
 
 class BaseClient:
     def __init__(self, addresses: str | Iterable[str], token: Data = b"", patience: float | None = 60, *,
-                 close_timeout: float | None = 30, buffer_bytes: int = 64 << 20, buffer_count: int = 16384) -> None:
+                 close_timeout: float | None = 30, buffer_bytes: int = 64 << 20, buffer_count: int = 16384,
+                 tls: bool | ssl.SSLContext | None = None, ca_file: str | os.PathLike[str] | None = None) -> None:
         """Connects at the first call.
 
         addresses: "host:port" of every node or of a load balancer, in a list or separated by commas.
         patience: seconds after which a call fails. 0 allows one attempt, and None waits for ever.
         close_timeout: the most seconds that closing takes.
         buffer_bytes, buffer_count: publish_async waits while more than this is unconfirmed.
+        tls: True for TLS with the system's certificate authorities, or a context of your own.
+        ca_file: a PEM file of authorities to trust instead of the system's. It turns TLS on.
         """
-        self._cluster = Cluster(parse_addresses(addresses), b"")
+        is_plain = (tls is None or tls is False) and ca_file is None
+        self._cluster = Cluster(parse_addresses(addresses), b"", None if is_plain else TlsSettings(tls, ca_file))
         self.token = to_bytes("token", token, TOKEN_BYTES_MAX)
         self.patience = patience
         self._close_timeout = check_seconds("close_timeout", close_timeout)
@@ -3237,7 +3417,7 @@ class BaseClient:
 
     def __getstate__(self) -> dict[str, Any]:
         state = {name: value for name, value in vars(self).items() if name not in ("_engines", "_locks")}
-        return {**state, "_cluster": Cluster(self._cluster.addresses, self.token)}
+        return {**state, "_cluster": Cluster(self._cluster.addresses, self.token, self._cluster.tls)}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
@@ -4149,6 +4329,6 @@ __all__ = [
     "ACK", "CONNECT", "CONTROL_ACK", "DECLARE", "ERR", "JOIN_AGAIN", "MSG", "NOTICE", "OK", "PUB", "PULL", "SEND_AGAIN", "SUB",
     "AsyncClient", "AsyncConsumer", "AsyncReader", "Client", "Closed", "Consumer", "DeadLetter", "Death", "GroupDescription",
     "GroupPartition", "GroupSummary", "Headers", "Message", "MortarError", "PublishFuture", "PurgeResult", "Reader", "Receipt",
-    "Refused", "Retention", "StoredMessage", "TimedOut", "TopicDescription", "TopicInfo", "TopicPartition", "TopicSummary",
-    "Unreachable",
+    "Refused", "Retention", "StoredMessage", "TimedOut", "TlsError", "TopicDescription", "TopicInfo", "TopicPartition",
+    "TopicSummary", "Unreachable",
 ]

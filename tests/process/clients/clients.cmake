@@ -19,8 +19,10 @@ set(PYTHON_DRIVER python3 -B ${PROCESS_DIR}/clients/scenarios/python_driver.py)
 add_test(NAME process.python_scenarios COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} -- ${PYTHON_DRIVER})
 add_test(NAME process.python_scenarios_full COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} --tier full -- ${PYTHON_DRIVER})
 add_test(NAME process.python_scenarios_asyncio COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} --tier default --tier full -- ${PYTHON_DRIVER} --asyncio)
-set_tests_properties(process.python_api process.python_scenarios PROPERTIES TIMEOUT 600)
-set_tests_properties(process.python_package process.python_scenarios_full process.python_scenarios_asyncio
+add_test(NAME process.python_scenarios_tls COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} --tier default --tier full --tls -- ${PYTHON_DRIVER})
+add_test(NAME process.client_tls_options COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/clients/tls_options_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.python_api process.python_scenarios process.client_tls_options PROPERTIES TIMEOUT 600)
+set_tests_properties(process.python_package process.python_scenarios_full process.python_scenarios_asyncio process.python_scenarios_tls
   PROPERTIES TIMEOUT 900 LABELS full)
 
 # These two include the header as applications do.

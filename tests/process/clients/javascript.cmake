@@ -17,6 +17,8 @@ mortar_javascript_test(api default ${js_tests} Package Api)
 mortar_javascript_test(scenarios default ${js_scenarios} -- ${js_driver})
 mortar_javascript_test(scenarios_full full ${js_scenarios} --tier full -- ${js_driver})
 mortar_javascript_test(scenarios_websocket full ${js_scenarios} --tier default --tier full --websocket -- ${js_driver} ws)
+mortar_javascript_test(scenarios_tls full ${js_scenarios} --tier default --tier full --tls -- ${js_driver})
+mortar_javascript_test(scenarios_wss full ${js_scenarios} --tls --websocket -- ${js_driver} ws)
 mortar_javascript_test(websockets full ${js_tests} WebSockets)
 mortar_javascript_test(package full ${PROCESS_DIR}/clients/javascript_package_test.sh ${CMAKE_BINARY_DIR}/bin)
 

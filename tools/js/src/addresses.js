@@ -2,7 +2,7 @@
 import { invalidArgument } from "./errors.js";
 
 const DEFAULT_TCP_PORT = 7188;
-const DEFAULT_WEBSOCKET_URL = "ws://127.0.0.1:7191";
+const DEFAULT_WEBSOCKET_PORT = 7191;
 const LEARNED_COUNT_MAX = 8;
 
 /** @param {string} text */
@@ -14,31 +14,54 @@ function parseUrl(text) {
   }
 }
 
-// "tcp://host:port" for "host" or "host:port", and null for anything else.
-/** @param {string} address */
-function tcpUrl(address) {
+// "tcp://host:port" or "tls://host:port" for "host" or "host:port", and null for anything else.
+/** @type {(address: string, isTls: boolean) => string | null} */
+function tcpUrl(address, isTls) {
   const url = parseUrl(`tcp://${address}`);
   if (!url?.hostname || url.username || url.pathname.length > 1 || url.search || url.hash || /[^\w.:[\]-]/.test(url.hostname)) return null;
-  return `tcp://${url.hostname}:${url.port || DEFAULT_TCP_PORT}`;
+  return `${isTls ? "tls" : "tcp"}://${url.hostname}:${url.port || DEFAULT_TCP_PORT}`;
 }
 
-/** @typedef {{ hasTcp: boolean, hasWebSocket: boolean, prefersWebSocket: boolean }} Transports */
+/**
+ * @typedef {object} Transports
+ * @property {boolean} hasTcp
+ * @property {boolean} hasWebSocket
+ * @property {boolean} prefersWebSocket
+ * @property {boolean} requiresTls
+ * @property {boolean} ignoresTlsOptions there are some, and the WebSocket class would not apply them
+ */
 
 // The URLs that an address may mean. One without a scheme can be either listener if the platform has both transports.
 /** @type {(address: string, transports: Transports) => string[]} */
-function interpretAddress(address, { hasTcp, hasWebSocket, prefersWebSocket }) {
+function interpretAddress(address, { hasTcp, hasWebSocket, prefersWebSocket, requiresTls, ignoresTlsOptions }) {
   const [, scheme = "", rest] = /^(?:([a-z][a-z\d+.-]*):\/\/)?(.*)$/is.exec(address) ?? [];
   const kind = scheme.toLowerCase();
-  if (kind === "tcp" && !hasTcp) throw invalidArgument(`${address}: TCP is available only in Node; use the ws:// address of listen_ws`);
+  const isTcp = kind === "tcp" || kind === "tls";
+  if (requiresTls && (kind === "tcp" || kind === "ws")) throw invalidArgument(`${address} is plain text, but this client uses TLS: write tls:// or wss://`);
+  if (isTcp && !hasTcp) throw invalidArgument(`${address}: TCP is available only in Node; use the ws:// or wss:// address of listen_ws`);
   if ((kind === "ws" || kind === "wss") && !hasWebSocket)
-    throw invalidArgument(`${address}: this Node has no WebSocket; use the tcp:// address of listen_client, or pass the option WebSocket`);
+    throw invalidArgument(`${address}: this Node has no WebSocket; use the tcp:// or tls:// address of listen_client, or pass the option WebSocket`);
+  if (kind === "wss" && ignoresTlsOptions)
+    throw invalidArgument(`${address}: the global WebSocket takes no TLS options; pass the package ws as the option WebSocket, or set NODE_EXTRA_CA_CERTS`);
   const urls = [];
-  if (hasWebSocket && ["", "ws", "wss"].includes(kind) && parseUrl(`ws://${rest}`)) urls.push(`${kind || "ws"}://${rest}`);
-  const tcp = hasTcp && (kind === "tcp" || (kind === "" && !prefersWebSocket)) && tcpUrl(rest);
+  if (hasWebSocket && !ignoresTlsOptions && ["", "ws", "wss"].includes(kind) && parseUrl(`ws://${rest}`))
+    urls.push(`${kind || (requiresTls ? "wss" : "ws")}://${rest}`);
+  const tcp = hasTcp && (isTcp || (kind === "" && !prefersWebSocket)) && tcpUrl(rest, requiresTls);
   if (tcp) urls.push(tcp);
   if (urls.length > 0) return urls;
-  throw invalidArgument(`${JSON.stringify(address)} is not a broker address: write tcp://host:port, ws://host:port or wss://host:port`);
+  throw invalidArgument(`${JSON.stringify(address)} is not a broker address: write tcp://host:port, or the same with tls, ws or wss`);
 }
+
+/** @param {Transports} transports */
+function defaultUrls({ hasTcp, hasWebSocket, prefersWebSocket, requiresTls, ignoresTlsOptions }) {
+  return [
+    ...(hasWebSocket && !ignoresTlsOptions ? [`${requiresTls ? "wss" : "ws"}://127.0.0.1:${DEFAULT_WEBSOCKET_PORT}`] : []),
+    ...(hasTcp && !prefersWebSocket ? [`${requiresTls ? "tls" : "tcp"}://127.0.0.1:${DEFAULT_TCP_PORT}`] : []),
+  ];
+}
+
+/** @param {string} url */
+export const isTcpUrl = (url) => /^(tcp|tls):/.test(url);
 
 // Shared by all links of a client.
 export class AddressBook {
@@ -46,6 +69,7 @@ export class AddressBook {
   #configured;
   /** @type {string[]} */
   #learned = [];
+  #requiresTls;
   /** @type {string | null} */
   leader = null;
 
@@ -54,15 +78,13 @@ export class AddressBook {
    * @param {Transports} transports
    */
   constructor(addresses, transports) {
-    if (addresses === undefined) {
-      const tcp = transports.prefersWebSocket ? [] : [`tcp://127.0.0.1:${DEFAULT_TCP_PORT}`];
-      this.#configured = [[...(transports.hasWebSocket ? [DEFAULT_WEBSOCKET_URL] : []), ...(transports.hasTcp ? tcp : [])]];
-    } else {
-      const list = [addresses].flat();
-      if (!list.every((each) => typeof each === "string")) throw invalidArgument("addresses must be a string or an array of strings");
-      this.#configured = list.flatMap((each) => each.split(",")).map((each) => each.trim()).filter((each) => each !== "")
-        .map((each) => interpretAddress(each, transports));
-    }
+    const list = [addresses === undefined ? [] : addresses].flat();
+    if (!list.every((each) => typeof each === "string")) throw invalidArgument("addresses must be a string or an array of strings");
+    const given = list.flatMap((each) => each.split(",")).map((each) => each.trim()).filter((each) => each !== "");
+    // One tls:// address covers all, or a node that is reached in plain text could redirect the client to that one.
+    const requiresTls = transports.requiresTls || given.some((each) => /^tls:\/\//i.test(each));
+    this.#requiresTls = requiresTls;
+    this.#configured = addresses === undefined ? [defaultUrls(transports)] : given.map((each) => interpretAddress(each, { ...transports, requiresTls }));
     if (this.#configured.flat().length === 0) throw invalidArgument("addresses must name at least one broker");
   }
 
@@ -79,7 +101,7 @@ export class AddressBook {
   // Returns the URL of a hinted address, or null if it is malformed.
   /** @param {string} hint */
   learn(hint) {
-    const url = tcpUrl(hint);
+    const url = tcpUrl(hint, this.#requiresTls);
     if (url) this.#learned = [url, ...this.#learned.filter((each) => each !== url)].slice(0, LEARNED_COUNT_MAX);
     return url;
   }

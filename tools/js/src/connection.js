@@ -1,4 +1,5 @@
 // One connection to one node. Requests are pipelined and get their responses in order. Nothing is resent here.
+import { isTcpUrl } from "./addresses.js";
 import { FieldReader, LENGTH_BYTES, NO_BYTES, encodeText } from "./bytes.js";
 import { MortarError, connectionClosed, isConnectionLoss, messageOf } from "./errors.js";
 import { Declare, FRAME_TIME_LIMIT_MS, Op, connectFrame, declareFrame, pingFrame, readError, readMessage, readNotice } from "./protocol.js";
@@ -71,8 +72,9 @@ export class Connection {
       onOpen: () => this.#shakeHands(token),
       onFrame: (frame) => this.#receive(frame),
       onClose: (reason) => this.end(connectionClosed(reason)),
+      onRejected: (reason) => this.end(new MortarError("CONNECTION_REFUSED", reason, "not_executed")),
     };
-    this.#transport = net && url.startsWith("tcp:") ? new TcpTransport(net, url, transportEvents) : new WebSocketTransport(settings, url, transportEvents);
+    this.#transport = net && isTcpUrl(url) ? new TcpTransport(net, settings, url, transportEvents) : new WebSocketTransport(settings, url, transportEvents);
     this.#ticker = setInterval(() => this.#tick(), CONNECTION_TICK_MS);
   }
 

@@ -1,5 +1,6 @@
 // Finds the leader. Every address has its own schedule and attempts overlap, so a silent address delays no other one, and a slow
 // handshake is not cut short.
+import { isTcpUrl } from "./addresses.js";
 import { Connection, meansNotLeader } from "./connection.js";
 import { MortarError, invalidArgument, messageOf } from "./errors.js";
 import { PROTOCOL_VERSION, leaderHint } from "./protocol.js";
@@ -10,6 +11,7 @@ const OVERLAP_AFTER_MS = 3000; // an attempt without a result is joined by anoth
 const ELECTION_BACKOFF_MS = 250;
 const HINT_INTERVAL_MS = 100;
 const MIXED_REJECTION_MS = 5000; // while tokens are rotated, one node may reject what the others accept
+const TLS_FAILURES_MAX = 3; // behind a load balancer, only one node may have a bad certificate
 
 /** @param {MortarError} error */
 const rejectsClient = (error) => error.name === "AUTH_FAILED" || error.name === "UNSUPPORTED_VERSION";
@@ -119,7 +121,7 @@ export class LeaderSearch {
     if (hasResponded) addressBook.confirm(candidate.url);
 
     // The hint names the leader's TCP port, which is of no use to a WebSocket client.
-    const hint = candidate.url.startsWith("tcp:") ? leaderHint(error) : undefined;
+    const hint = isTcpUrl(candidate.url) ? leaderHint(error) : undefined;
     const hinted = hint && addressBook.learn(hint);
     const { urls } = addressBook;
     this.#candidates = this.#candidates.filter(({ url }) => urls.includes(url));
@@ -133,6 +135,12 @@ export class LeaderSearch {
   }
 
   #checkRejection() {
+    // A client that has worked waits for the operator to repair the certificate.
+    const failsTls = this.#candidates.every(({ error, failures }) => error?.name === "CONNECTION_REFUSED" && failures >= TLS_FAILURES_MAX);
+    if (failsTls && !this.#settings.addressBook.leader) {
+      this.stop();
+      return this.#onRejected(new MortarError("CONNECTION_REFUSED", this.summary, "not_executed"));
+    }
     // A learned address may belong to another cluster by now, so its rejection is not final.
     const rejected = this.#candidates.find(({ url, error }) => error && rejectsClient(error) && this.#settings.addressBook.isConfigured(url));
     this.#rejectedSince = rejected ? Math.min(this.#rejectedSince, now()) : Infinity;

@@ -3,6 +3,7 @@ import { AddressBook } from "./addresses.js";
 import { encodeText } from "./bytes.js";
 import { invalidArgument } from "./errors.js";
 import { TOKEN_BYTES_MAX } from "./protocol.js";
+import { tlsOptionsOf } from "./tls.js";
 
 const CLOSE_TIMEOUT_MS = 30000;
 // close cannot tell whether the body of a loop is busy or is itself waiting for close, so by default it gives up sooner there.
@@ -92,21 +93,26 @@ export function retentionFields(changes) {
  * @param {import("../mortarmq.js").ConnectOptions} options
  * @param {import("./platform.js").Platform} platform
  */
-export function clientSettings(options, { net, diagnostics, crypto }) {
+export function clientSettings(options, { net, tls, diagnostics, crypto }) {
   const { addresses, token = "", timeoutMs = 120000, connectTimeoutMs = 10000, closeTimeoutMs, WebSocket = globalThis.WebSocket } = options;
   const warn = warner(options.onWarning);
   warnOfUnknownOptions(warn, "connect", options, [
     "addresses", "token", "timeoutMs", "connectTimeoutMs", "closeTimeoutMs", "bufferBytes", "WebSocket", "onConnected", "onDisconnected",
-    "onWarning",
+    "onWarning", "tls",
   ]);
   const { bufferBytes = 64 * 1024 * 1024 } = options;
   if (!(bufferBytes >= 0)) throw invalidArgument(`bufferBytes must be 0 or more, not ${bufferBytes}`);
   const tokenBytes = encodeText(token);
   if (tokenBytes.length > TOKEN_BYTES_MAX) throw invalidArgument(`the token has ${tokenBytes.length} bytes; the limit is ${TOKEN_BYTES_MAX}`);
+  const tlsOptions = tlsOptionsOf(options.tls, tls);
+  const transports = {
+    hasTcp: Boolean(net), hasWebSocket: Boolean(WebSocket), prefersWebSocket: Boolean(options.WebSocket), requiresTls: Boolean(options.tls),
+    ignoresTlsOptions: tlsOptions !== null && !options.WebSocket,
+  };
   return {
-    net, diagnostics, crypto, WebSocket, warn, bufferBytes,
+    net, tls, tlsOptions, diagnostics, crypto, WebSocket, warn, bufferBytes,
     token: tokenBytes,
-    addressBook: new AddressBook(addresses, { hasTcp: Boolean(net), hasWebSocket: Boolean(WebSocket), prefersWebSocket: Boolean(options.WebSocket) }),
+    addressBook: new AddressBook(addresses, transports),
     timeoutMs: duration("timeoutMs", timeoutMs),
     connectTimeoutMs: duration("connectTimeoutMs", connectTimeoutMs),
     closeTimeoutMs: closeTimeoutMs === undefined ? undefined : duration("closeTimeoutMs", closeTimeoutMs),

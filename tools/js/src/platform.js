@@ -7,13 +7,20 @@
  * @property {(bytes: Uint8Array, done: () => void) => void} write
  * @property {() => void} destroy
  * @property {() => void} [resetAndDestroy]
+ * @property {boolean} destroyed
  * @property {number} bytesRead
  * @property {number} writableLength
  * @property {number} localPort
  * @property {string} localAddress
  */
 /** @typedef {Record<"subscribe" | "unsubscribe", (channel: string, listener: (message: any) => void) => void>} Diagnostics */
-/** @typedef {{ net: { connect(options: object): NodeSocket } | null, diagnostics: Diagnostics | null, crypto: Crypto }} Platform */
+/**
+ * @typedef {object} Platform
+ * @property {{ connect(options: object): NodeSocket, isIP(host: string): number } | null} net
+ * @property {{ connect(options: object): NodeSocket, createSecureContext(options: object): unknown } | null} tls
+ * @property {Diagnostics | null} diagnostics
+ * @property {Crypto} crypto
+ */
 
 // The name is computed so that bundlers for browsers do not resolve it.
 /** @type {(name: string) => Promise<any>} */
@@ -28,6 +35,7 @@ async function nodeModule(name) {
 export async function loadPlatform() {
   return {
     net: await nodeModule("net"),
+    tls: await nodeModule("tls"),
     diagnostics: await nodeModule("diagnostics_channel"),
     crypto: globalThis.crypto ?? (await nodeModule("crypto")).webcrypto, // Node 18 has no global crypto
   };

@@ -1,8 +1,16 @@
-// Frames over a TCP socket of Node.
+// Frames over a TCP or TLS socket of Node.
 import { FieldReader, LENGTH_BYTES, NO_BYTES, decodeText } from "./bytes.js";
+import { messageOf } from "./errors.js";
 import { FRAME_BYTES_MAX } from "./protocol.js";
+import { startTls, tlsRejection } from "./tls.js";
 
-/** @typedef {{ onOpen(): void, onFrame(frame: Uint8Array): void, onClose(reason: string): void }} TransportEvents */
+/**
+ * @typedef {object} TransportEvents
+ * @property {() => void} onOpen
+ * @property {(frame: Uint8Array) => void} onFrame
+ * @property {(reason: string) => void} onClose
+ * @property {(reason: string) => void} onRejected the TLS handshake has failed
+ */
 
 // Node reports a write only when all of it is done, so a large frame is written in parts to make its progress visible.
 const WRITE_BYTES_MAX = 256 * 1024;
@@ -19,7 +27,8 @@ function concatenate(parts, whole) {
 }
 
 export class TcpTransport {
-  #socket;
+  #tcp;
+  #socket; // the same, or TLS on top of it
   #events;
   #isOpen = false;
   #isFlushQueued = false;
@@ -34,28 +43,34 @@ export class TcpTransport {
 
   /**
    * @param {NonNullable<import("./platform.js").Platform["net"]>} net
+   * @param {import("./options.js").ClientSettings} settings
    * @param {string} url
    * @param {TransportEvents} events
    */
-  constructor(net, url, events) {
-    const { hostname, port } = new URL(url);
+  constructor(net, settings, url, events) {
+    const { protocol, hostname, port } = new URL(url);
+    const host = hostname.replace(/^\[|\]$/g, "");
     this.#events = events;
-    this.#socket = net.connect({
-      host: hostname.replace(/^\[|\]$/g, ""), port: Number(port), noDelay: true,
+    this.#socket = this.#tcp = net.connect({
+      host, port: Number(port), noDelay: true,
       autoSelectFamily: true, autoSelectFamilyAttemptTimeout: NEXT_IP_ADDRESS_AFTER_MS,
     });
-    this.#socket.on("connect", () => {
-      this.#isOpen = true;
-      events.onOpen();
+    this.#tcp.on("error", this.#onError);
+    this.#tcp.on("connect", () => {
+      if (protocol !== "tls:") return this.#open();
+      try {
+        this.#socket = startTls(settings, this.#tcp, host);
+      } catch (error) {
+        return events.onRejected(`the TLS handshake failed: ${messageOf(error)}`);
+      }
+      this.#socket.on("error", this.#onError);
+      this.#socket.on("secureConnect", () => this.#open());
     });
-    this.#socket.on("data", (chunk) => this.#receive(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)));
-    this.#socket.on("error", (error) => events.onClose(error.message || error.code));
-    this.#socket.on("end", () => events.onClose("the broker closed the connection"));
   }
 
   get sentBytes() { return this.#writtenBytes - this.#socket.writableLength; }
   /** @returns {number | null} */
-  get receivedBytes() { return this.#socket.bytesRead; }
+  get receivedBytes() { return this.#tcp.bytesRead; }
 
   // Frames that are sent in the same microtask share one system call.
   /** @param {Uint8Array} frame */
@@ -70,10 +85,24 @@ export class TcpTransport {
   /** @param {boolean} isReset */
   close(isReset) {
     this.#flush();
-    if (isReset && this.#isOpen && this.#socket.resetAndDestroy) this.#socket.resetAndDestroy();
-    else this.#socket.destroy();
+    if (isReset && this.#isOpen && this.#tcp.resetAndDestroy && !this.#tcp.destroyed) this.#tcp.resetAndDestroy();
+    this.#socket.destroy();
     this.#isOpen = false;
   }
+
+  #open() {
+    this.#isOpen = true;
+    this.#socket.on("data", (chunk) => this.#receive(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)));
+    this.#socket.on("end", () => this.#events.onClose("the broker closed the connection"));
+    this.#events.onOpen();
+  }
+
+  /** @param {Error & { code: string }} error */
+  #onError = (error) => {
+    const rejection = !this.#isOpen && tlsRejection(error);
+    if (rejection) this.#events.onRejected(rejection);
+    else this.#events.onClose(error.message || error.code);
+  };
 
   #flush = () => {
     this.#isFlushQueued = false;

@@ -2,6 +2,7 @@
 //
 // The WebSocket API neither shows a partly received message nor closes without the peer's help. In Node, the TCP socket below it
 // does both. The client also works if it cannot find that socket.
+import { tlsRejection } from "./tls.js";
 
 /** @typedef {import("./platform.js").NodeSocket} Socket */
 
@@ -14,14 +15,22 @@ function socketBelow(webSocket) {
 }
 
 // For the WebSocket of later versions of Node, which names its local address just after the open event. Returns a function that
-// ends the watch.
-/** @type {(diagnostics: import("./platform.js").Diagnostics, webSocket: unknown, onFound: (socket?: Socket) => void) => () => void} */
-function watchForSocket(diagnostics, webSocket, onFound) {
+// ends the watch. That WebSocket's error event has no cause, so onFailed gets it from here.
+/**
+ * @param {import("./platform.js").Diagnostics} diagnostics
+ * @param {WebSocket} webSocket
+ * @param {(socket?: Socket) => void} onFound
+ * @param {(error: Error) => void} onFailed
+ */
+function watchForSocket(diagnostics, webSocket, onFound, onFailed) {
   /** @type {Socket[]} */
   const sockets = [];
   /** @type {Record<string, (message: any) => void>} */
   const listeners = {
     "undici:client:connected": ({ socket }) => sockets.push(socket),
+    "undici:client:connectError": ({ connectParams, error }) => {
+      if (webSocket.url?.startsWith(`wss://${connectParams?.host}/`)) onFailed(error);
+    },
     "undici:websocket:open": ({ websocket, address }) => {
       if (websocket === webSocket) onFound(sockets.find((each) => each.localPort === address?.port && each.localAddress === address?.address));
     },
@@ -46,18 +55,27 @@ export class WebSocketTransport {
    * @param {string} url
    * @param {import("./tcp_transport.js").TransportEvents} events
    */
-  constructor({ WebSocket: WebSocketClass, diagnostics }, url, events) {
-    const webSocket = /** @type {WebSocket} */ (new WebSocketClass(url));
+  constructor({ WebSocket: WebSocketClass, diagnostics, tlsOptions }, url, events) {
+    const Class = /** @type {new (url: string, protocols?: string[], options?: object) => WebSocket} */ (WebSocketClass);
+    const webSocket = tlsOptions ? new Class(url, [], tlsOptions) : new Class(url);
+    /** @type {Error | undefined} */
+    let cause;
     this.#webSocket = webSocket;
     webSocket.binaryType = "arraybuffer";
-    if (diagnostics?.subscribe) this.#endWatch = watchForSocket(diagnostics, webSocket, (socket) => { this.#socket ??= socket; });
+    if (diagnostics?.subscribe) this.#endWatch = watchForSocket(diagnostics, webSocket, (socket) => { this.#socket ??= socket; }, (error) => { cause = error; });
     webSocket.onopen = () => {
       this.#socket ??= socketBelow(webSocket);
       setTimeout(this.#endWatch);
       events.onOpen();
     };
     webSocket.onmessage = (event) => events.onFrame(new Uint8Array(event.data));
-    webSocket.onerror = (event) => events.onClose(/** @type {ErrorEvent} */ (event).message || "the WebSocket connection failed");
+    webSocket.onerror = (event) => {
+      const { error, message } = /** @type {ErrorEvent} */ (event);
+      const rejection = this.#writtenBytes === 0 && tlsRejection(cause ?? error);
+      if (rejection) return events.onRejected(rejection);
+      const advice = url.startsWith("ws:") && /response: 400|non-101/.test(message) ? " (if this port requires TLS, write wss://)" : "";
+      events.onClose(`${message || "the WebSocket connection failed"}${advice}`);
+    };
     webSocket.onclose = (event) => events.onClose(event.reason || `the connection ended (${event.code})`);
   }
 

@@ -1,6 +1,7 @@
 // The scenario driver for the JavaScript client. README.md describes the interface.
 // usage: node node_driver.mjs [ws|browser]
 // `ws` gives the client the WebSocket of that package, and `browser` one that hides its socket, as a browser's does.
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 import { connect } from "../../../../tools/js/mortarmq.js";
@@ -10,8 +11,8 @@ const PackageWebSocket = flavor && createRequire(import.meta.url)("ws");
 
 class BrowserWebSocket {
   #inner;
-  constructor(url) {
-    this.#inner = new PackageWebSocket(url);
+  constructor(...parameters) {
+    this.#inner = new PackageWebSocket(...parameters);
     this.#inner.binaryType = "arraybuffer";
     for (const name of ["onopen", "onmessage", "onerror", "onclose"]) this.#inner[name] = (event) => this[name]?.(event);
   }
@@ -83,9 +84,12 @@ async function loop(consumer) {
 }
 
 const commands = {
-  async open({ addresses, timeout_ms, close_timeout_ms, buffer_bytes }) {
+  async open({ addresses, timeout_ms, close_timeout_ms, buffer_bytes, ca_file, connect_timeout_ms = 90000 }) {
     const WebSocket = flavor === "browser" ? BrowserWebSocket : PackageWebSocket;
-    options = { addresses, WebSocket, timeoutMs: timeout_ms, closeTimeoutMs: close_timeout_ms, bufferBytes: buffer_bytes, connectTimeoutMs: 90000 };
+    options = {
+      addresses, WebSocket, timeoutMs: timeout_ms, closeTimeoutMs: close_timeout_ms, bufferBytes: buffer_bytes, connectTimeoutMs: connect_timeout_ms,
+      tls: ca_file && { ca: readFileSync(ca_file) },
+    };
     client = await connect(options);
   },
 

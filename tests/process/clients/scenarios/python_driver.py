@@ -102,6 +102,7 @@ def announce(message):
 
 
 def client_options(addresses, timeout_ms=60_000, close_timeout_ms=30_000, **options):
+    options.pop("connect_timeout_ms", None)
     return {"addresses": addresses, "patience": timeout_ms / 1000, "close_timeout": close_timeout_ms / 1000, **options}
 
 

@@ -1,18 +1,21 @@
 """The brokers, proxies and drivers of one scenario, and the list of all scenarios."""
 
 import contextlib
+import functools
 import itertools
 import pathlib
 import secrets
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 
 from driver import WAIT_SECONDS, Driver
 from proxy import Proxy
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "lib"))
+from certificates import Authority
 from local_broker import LocalBroker
 
 MIB = 1 << 20
@@ -47,7 +50,10 @@ class Node(LocalBroker):
 
     def __init__(self, programs):
         super().__init__(programs)
-        self.arguments, self.settings = (), {}
+        self.arguments, self.settings, self.cli_options = (), {}, ()
+
+    def cli(self, *arguments, **options):
+        return super().cli(*self.cli_options, *arguments, **options)
 
     def start(self):
         super().start(*self.arguments, **self.settings)
@@ -63,20 +69,29 @@ class Node(LocalBroker):
 
 
 class World(contextlib.ExitStack):
-    def __init__(self, programs, command, websocket=False, released=None):
+    def __init__(self, programs, command, websocket=False, released=None, tls=False):
         super().__init__()
         self.programs, self.command, self.websocket, self.released = programs, command, websocket, released
         self.nodes, self.drivers, self.notes = [], [], []
         self.groups = itertools.count()
+        self.tls = tls
+
+    @functools.cached_property
+    def authority(self):
+        return Authority(self.enter_context(tempfile.TemporaryDirectory()))
 
     def start(self, nodes=1, partitions=1, advertise_unreachable=False, arguments=(), **settings):
         """Starts a broker or a cluster, with the topic t."""
         self.nodes = [self.enter_context(contextlib.closing(Node(self.programs))) for _ in range(nodes)]
+        if self.tls:
+            certificate, private_key = self.authority.issue("node")
+            settings = {"tls_cert_file": certificate, "tls_key_file": private_key, "tls_ca_file": self.authority.file, "tls_admin": "allow"} | settings
         key = secrets.token_hex(32)
         peers = [{"node_id": number, "addr": node.peer, "client_addr": self.closed_port() if advertise_unreachable else node.address}
                  for number, node in enumerate(self.nodes, 1)]
         for number, node in enumerate(self.nodes, 1):
             node.arguments, node.settings = arguments, settings
+            node.cli_options = ("--ca-file", self.authority.file) if self.tls else ()
             if nodes > 1:
                 node.settings = settings | {"node_id": number, "peers": peers}
                 node.data.mkdir(mode=0o700)
@@ -105,13 +120,20 @@ class World(contextlib.ExitStack):
         """A proxy in front of these nodes, or of all."""
         return self.enter_context(contextlib.closing(Proxy(*map(self.address, nodes or self.nodes), **options)))
 
-    def client(self, *addresses, **options):
-        """A driver with an open client, which has the addresses of all nodes unless others are given."""
+    def start_client(self, *addresses, **options):
+        """A driver, and the response to opening its client, which has the addresses of all nodes unless others are given."""
         driver = Driver(self.command)
         self.callback(driver.stop)
         self.drivers.append(driver)
-        scheme = "ws://" if self.websocket else ""
-        driver.call("open", addresses=[scheme + address for address in addresses or map(self.address, self.nodes)], **options)
+        if self.tls:
+            options.setdefault("ca_file", self.authority.file)
+        scheme = "" if not self.websocket else "wss://" if options.get("ca_file") else "ws://"
+        urls = [scheme + address for address in addresses or map(self.address, self.nodes)]
+        return driver, driver.response(driver.send("open", addresses=urls, **options))
+
+    def client(self, *addresses, **options):
+        driver, response = self.start_client(*addresses, **options)
+        assert not response.get("error"), f"open failed: {response['error']}"
         return driver
 
     def consumer(self, *addresses, style="handler", **options):
@@ -121,7 +143,8 @@ class World(contextlib.ExitStack):
         return driver
 
     def fill(self, *values):
-        command = [pathlib.Path(self.programs) / "mortarmq", "--addr", self.leader().address, "produce", "t"]
+        leader = self.leader()
+        command = [pathlib.Path(self.programs) / "mortarmq", "--addr", leader.address, *leader.cli_options, "produce", "t"]
         subprocess.run(command, input="\n".join(values) + "\n", text=True, capture_output=True, check=True, timeout=WAIT_SECONDS)
 
     def committed(self, topic="t"):

@@ -15,7 +15,7 @@ the same calls for asyncio.
 from ._async_client import AsyncClient, AsyncConsumer
 from ._client import Client, Consumer
 from ._dead_letter import DeadLetter, Death
-from ._errors import JOIN_AGAIN, SEND_AGAIN, Closed, MortarError, Refused, TimedOut, Unreachable
+from ._errors import JOIN_AGAIN, SEND_AGAIN, Closed, MortarError, Refused, TimedOut, TlsError, Unreachable
 from ._futures import PublishFuture
 from ._headers import Headers
 from ._messages import Message, StoredMessage
@@ -39,6 +39,6 @@ __all__ = [
     "ACK", "CONNECT", "CONTROL_ACK", "DECLARE", "ERR", "JOIN_AGAIN", "MSG", "NOTICE", "OK", "PUB", "PULL", "SEND_AGAIN", "SUB",
     "AsyncClient", "AsyncConsumer", "AsyncReader", "Client", "Closed", "Consumer", "DeadLetter", "Death", "GroupDescription",
     "GroupPartition", "GroupSummary", "Headers", "Message", "MortarError", "PublishFuture", "PurgeResult", "Reader", "Receipt",
-    "Refused", "Retention", "StoredMessage", "TimedOut", "TopicDescription", "TopicInfo", "TopicPartition", "TopicSummary",
-    "Unreachable",
+    "Refused", "Retention", "StoredMessage", "TimedOut", "TlsError", "TopicDescription", "TopicInfo", "TopicPartition",
+    "TopicSummary", "Unreachable",
 ]

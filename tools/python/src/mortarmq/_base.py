@@ -9,7 +9,7 @@ import threading
 import time
 import weakref
 from datetime import timedelta
-from typing import Any, Callable, Iterable, List, Literal
+from typing import TYPE_CHECKING, Any, Callable, Iterable, List, Literal
 
 from ._admin import Call, Steps
 from ._arguments import (
@@ -50,7 +50,11 @@ from ._messages import Message, StoredMessage
 from ._route import Cluster, parse_addresses
 from ._settler import Settlement
 from ._start import StartPoint
+from ._stream import TlsSettings
 from ._wire import DECLARE_GROUP, KEY_BYTES_MAX, NACK_REASONS, PARTITIONS_MAX, START_POLICIES, TOKEN_BYTES_MAX, VALUE_BYTES_MAX, Extras
+
+if TYPE_CHECKING:
+    import ssl
 
 Start = Literal["earliest", "latest"]
 NackReason = Literal["retry", "reject", "requeue"]
@@ -63,15 +67,19 @@ in_handler: contextvars.ContextVar[bool] = contextvars.ContextVar("mortarmq.in_h
 
 class BaseClient:
     def __init__(self, addresses: str | Iterable[str], token: Data = b"", patience: float | None = 60, *,
-                 close_timeout: float | None = 30, buffer_bytes: int = 64 << 20, buffer_count: int = 16384) -> None:
+                 close_timeout: float | None = 30, buffer_bytes: int = 64 << 20, buffer_count: int = 16384,
+                 tls: bool | ssl.SSLContext | None = None, ca_file: str | os.PathLike[str] | None = None) -> None:
         """Connects at the first call.
 
         addresses: "host:port" of every node or of a load balancer, in a list or separated by commas.
         patience: seconds after which a call fails. 0 allows one attempt, and None waits for ever.
         close_timeout: the most seconds that closing takes.
         buffer_bytes, buffer_count: publish_async waits while more than this is unconfirmed.
+        tls: True for TLS with the system's certificate authorities, or a context of your own.
+        ca_file: a PEM file of authorities to trust instead of the system's. It turns TLS on.
         """
-        self._cluster = Cluster(parse_addresses(addresses), b"")
+        is_plain = (tls is None or tls is False) and ca_file is None
+        self._cluster = Cluster(parse_addresses(addresses), b"", None if is_plain else TlsSettings(tls, ca_file))
         self.token = to_bytes("token", token, TOKEN_BYTES_MAX)
         self.patience = patience
         self._close_timeout = check_seconds("close_timeout", close_timeout)
@@ -102,7 +110,7 @@ class BaseClient:
 
     def __getstate__(self) -> dict[str, Any]:
         state = {name: value for name, value in vars(self).items() if name not in ("_engines", "_locks")}
-        return {**state, "_cluster": Cluster(self._cluster.addresses, self.token)}
+        return {**state, "_cluster": Cluster(self._cluster.addresses, self.token, self._cluster.tls)}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)

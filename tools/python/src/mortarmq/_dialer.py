@@ -1,4 +1,4 @@
-"""Opens a TCP connection without blocking the I/O thread, trying each address of a host name in turn."""
+"""Opens a TCP or TLS connection without blocking the I/O thread, trying each address of a host name in turn."""
 
 from __future__ import annotations
 
@@ -10,16 +10,21 @@ from typing import Any, Callable
 
 from ._loop import Loop, start_thread
 from ._route import split_address
+from ._stream import Stream, TlsSettings, TlsStream, tls_rejection
 
 CONNECT_SECONDS = 3.0
 _RESOLVE_SECONDS = 15.0
+_HANDSHAKE_SECONDS = 5.0
 
 
 class Dialer:
-    """Calls on_connected(socket) or on_failed(reason, was_silent) once, unless it is cancelled first."""
+    """Calls on_connected(stream), on_failed(reason, was_silent) or, for TLS, on_rejected(reason) once, unless it is cancelled first."""
 
-    def __init__(self, loop: Loop, on_connected: Callable[[socket.socket], None], on_failed: Callable[[str, bool], None]) -> None:
-        self._loop, self._on_connected, self._on_failed = loop, on_connected, on_failed
+    def __init__(self, loop: Loop, tls: TlsSettings | None, on_connected: Callable[[Stream], None], on_failed: Callable[[str, bool], None],
+                 on_rejected: Callable[[str], None]) -> None:
+        self._loop, self._tls, self._on_connected, self._on_failed, self._on_rejected = loop, tls, on_connected, on_failed, on_rejected
+        self._host = ""
+        self._handshake: TlsStream | None = None
         self._candidates: list[Any] = []
         self._socket: socket.socket | None = None
         self._deadline = loop.now + _RESOLVE_SECONDS
@@ -27,6 +32,7 @@ class Dialer:
 
     def start(self, address: str) -> None:
         host, port = split_address(address)
+        self._host = host
         try:
             self._candidates = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
         except (OSError, UnicodeError):
@@ -37,7 +43,8 @@ class Dialer:
 
     def tick(self) -> None:
         if self._loop.is_due(self._deadline):
-            self._try_next("connecting timed out" if self._socket else "resolving the name timed out", was_silent=True)
+            step = "the TLS handshake" if self._handshake else "connecting" if self._socket else "resolving the name"
+            self._try_next(f"{step} timed out", was_silent=True)
             self._loop.tick_again()
 
     def cancel(self) -> None:
@@ -79,11 +86,35 @@ class Dialer:
         assert self._socket
         if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             self._try_next(os.strerror(code))
+        elif self._tls:
+            self._deadline = self._loop.now + _HANDSHAKE_SECONDS
+            self._shake_hands(0)
         else:
-            connection, self._socket = self._socket, None
-            self._on_connected(connection)
+            self._finish(Stream(self._socket))
+
+    def _shake_hands(self, _events: int) -> None:
+        assert self._socket and self._tls
+        try:
+            stream = self._handshake = self._handshake or TlsStream(self._socket, self._tls.context, self._host)
+            is_complete = stream.shake_hands()
+        except (OSError, ValueError) as error:
+            if reason := tls_rejection(error):
+                self.cancel()
+                self._on_rejected(reason)
+            else:
+                self._try_next(f"the TLS handshake was interrupted: {error}")
+            return
+        if is_complete:
+            self._finish(stream)
+        else:
+            self._loop.watch(self._socket, selectors.EVENT_READ | (selectors.EVENT_WRITE if stream.backlog else 0), self._shake_hands)
+
+    def _finish(self, stream: Stream) -> None:
+        self._socket = None
+        self._on_connected(stream)
 
     def _close(self) -> None:
+        self._handshake = None
         if self._socket:
             self._loop.discard(self._socket)
             self._socket = None

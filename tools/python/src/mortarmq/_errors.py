@@ -129,6 +129,10 @@ class Closed(MortarError, ConnectionError):
     """The client or consumer was closed."""
 
 
+class TlsError(MortarError, ConnectionError):
+    """The client has never been connected, and every address keeps failing the TLS handshake."""
+
+
 class ConnectionLost(MortarError, ConnectionError):
     """Internal: a connection or an attempt to connect failed."""
 

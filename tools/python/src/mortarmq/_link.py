@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import contextlib
 import math
 import selectors
-import socket
 import struct
-import sys
 import time
 from collections import deque
 from typing import Any, Callable, Protocol, Union
 
 from ._dialer import CONNECT_SECONDS, Dialer
-from ._errors import CODES, ConnectionLost, MortarError, Refused, describe, refusal
+from ._errors import CODES, ConnectionLost, MortarError, Refused, TlsError, describe, refusal
 from ._loop import Loop, logger
 from ._route import Cluster, Route
+from ._stream import CHUNK_BYTES, Stream
 from ._wire import (
     CONNECT,
     DECLARE_LOOKUP,
@@ -33,10 +31,6 @@ from ._wire import (
     encode_frame,
 )
 
-if sys.platform == "linux":
-    import fcntl
-    import termios
-
 Response = Union[bytes, MortarError]  # the result of an OK, or why there is none
 ResponseHandler = Callable[[Any, Response], None]
 
@@ -48,7 +42,7 @@ _PING_SECONDS = 15.0
 _NO_QUORUM_SECONDS = 5.0
 _REPORT_OUTAGE_SECONDS = 5.0
 _UNANSWERED_MAX = 1024  # the broker stops reading there
-_CHUNK_BYTES = 256 << 10
+_REJECTED_ROUNDS = 3  # behind a load balancer, only one node may have a bad certificate
 NOT_LEADER = {CODES[name] for name in ("PRODUCER_EPOCH_STALE", "STALE_LEADER_EPOCH", "LEASE_EXPIRED")}
 _NO_QUORUM = {CODES[name] for name in ("QUORUM_LOST", "IN_SYNC_REPLICAS_NOT_ENOUGH")}
 
@@ -65,14 +59,6 @@ def ignore_response(_context: Any, _response: Response) -> None:
     pass
 
 
-def _unacknowledged_bytes(connection: socket.socket) -> int:
-    """What the kernel has accepted and the peer has not; 0 where that is unknown."""
-    if sys.platform == "linux":
-        with contextlib.suppress(OSError):
-            return int.from_bytes(fcntl.ioctl(connection, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
-    return 0
-
-
 class Link:
     def __init__(self, loop: Loop, cluster: Cluster, owner: LinkOwner) -> None:
         self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
@@ -82,7 +68,7 @@ class Link:
         self.session = 0  # counts the connections
         self.failure: MortarError | None = None  # the latest, until a leader serves a request again
         self._dialer: Dialer | None = None
-        self._socket: socket.socket | None = None
+        self._stream: Stream | None = None
         self._input, self._output = bytearray(), bytearray()
         # op, the request's first and last offset in the stream, and who gets the response
         self._unanswered: deque[tuple[int, int, int, ResponseHandler, Any]] = deque()
@@ -92,10 +78,12 @@ class Link:
         self._no_quorum_since = self._down_since = math.inf
         self._is_outage_reported = False
         self._silences = 0  # large requests that timed out since one got its response
+        self._rejections: dict[str, TlsError] = {}  # the addresses whose latest TLS handshake failed
+        self._rejections_in_a_row = 0
 
     @property
     def has_room(self) -> bool:
-        return self.is_up and len(self._output) < _CHUNK_BYTES and len(self._unanswered) < _UNANSWERED_MAX
+        return self.is_up and len(self._output) < CHUNK_BYTES and len(self._unanswered) < _UNANSWERED_MAX
 
     @property
     def is_receiving(self) -> bool:
@@ -104,7 +92,7 @@ class Link:
 
     def send(self, frame: bytes, handler: ResponseHandler = ignore_response, context: Any = None) -> None:
         """Queues a request until flush(). handler(context, response) is called once, later."""
-        if len(frame) > _CHUNK_BYTES and not self._unanswered:
+        if len(frame) > CHUNK_BYTES and not self._unanswered:
             self.send(encode_frame(PING))  # restarts the time that the broker allows for the next frame
         if not self._unanswered:
             self._moved_at = self._answered_at = time.monotonic()
@@ -125,12 +113,12 @@ class Link:
 
     def tick(self, is_needed: bool) -> None:
         """Connects if needed, and keeps an existing connection alive."""
-        if self._socket:
+        if self._stream:
             if self.is_up and not self._unanswered and self._loop.is_due(self._answered_at + _PING_SECONDS):
                 self.send(encode_frame(PING))
             return
         if not self._dialer and is_needed and self._loop.is_due(self._dial_at):
-            self._dialer = Dialer(self._loop, self._on_connected, self._lose)
+            self._dialer = Dialer(self._loop, self._cluster.tls, self._on_connected, self._lose, self._on_rejected)
             self._dialer.start(self._route.address)
         if self._dialer:
             self._dialer.tick()
@@ -139,10 +127,10 @@ class Link:
 
     def flush(self) -> None:
         """Writes what the socket takes, and gives up a connection on which nothing moves."""
-        if self._socket and self._output and not self._is_blocked:
-            self._write(self._socket)
-        if self._socket and self._unanswered:
-            self._check_movement(self._socket)
+        if self._stream and (self._output or self._stream.backlog) and not self._is_blocked:
+            self._write(self._stream)
+        if self._stream and self._unanswered:
+            self._check_movement(self._stream)
 
     def restart(self, error: MortarError) -> None:
         self._drop(error, error.text)
@@ -151,39 +139,46 @@ class Link:
         """Tells all unanswered requests, but not the owner."""
         self._disconnect("the connection was closed")
 
-    def _on_connected(self, connection: socket.socket) -> None:
-        self._dialer, self._socket = None, connection
-        self._loop.watch(connection, selectors.EVENT_READ, self._on_ready)
+    def _on_connected(self, stream: Stream) -> None:
+        self._dialer, self._stream = None, stream
+        self._rejections.pop(self._route.address, None)
+        self._loop.watch(stream.socket, selectors.EVENT_READ, self._on_ready)
         self.send(encode_connect(self.version, self._cluster.token), self._on_greeted)
+
+    def _on_rejected(self, reason: str) -> None:
+        error = TlsError(CODES["CONNECTION_REFUSED"], f"{self._route.address}: {reason}")
+        self._rejections[self._route.address] = error
+        self._rejections_in_a_row += 1
+        # A client that has worked waits for the operator to repair the certificate.
+        is_fatal = not self._cluster.has_connected and self._rejections_in_a_row >= _REJECTED_ROUNDS * len(self._cluster.addresses)
+        self._drop(error, None, is_fatal=is_fatal)
 
     def _on_greeted(self, _context: Any, response: Response) -> None:
         if isinstance(response, bytes):
-            self.is_up = True
+            self.is_up = self._cluster.has_connected = True
             self.session += 1
         elif isinstance(response, Refused):
             self._drop(response, response.text, is_fatal=response.outcome == "refused" and response.name != "AUTH_TIMEOUT")
 
-    def _write(self, connection: socket.socket) -> None:
+    def _write(self, stream: Stream) -> None:
         try:
-            count = connection.send(self._output)
-        except BlockingIOError:
-            count = 0
+            count = stream.send(self._output)
         except OSError as error:
             self._lose(error.strerror or str(error))
             return
         del self._output[:count]
         self._written += count
-        if self._output:
+        if self._output or stream.backlog:
             self._is_blocked = True
-            self._loop.watch(connection, selectors.EVENT_READ | selectors.EVENT_WRITE, self._on_ready)
-        elif count >= _CHUNK_BYTES:
+            self._loop.watch(stream.socket, selectors.EVENT_READ | selectors.EVENT_WRITE, self._on_ready)
+        elif count >= CHUNK_BYTES:
             self._loop.tick_again()  # there is room again
 
-    def _check_movement(self, connection: socket.socket) -> None:
+    def _check_movement(self, stream: Stream) -> None:
         _, start, end, _, _ = self._unanswered[0]
         # Only the oldest request counts: a kernel or proxy accepts later ones long after the broker is gone.
         if self._delivered < end and self._loop.is_due(self._moved_at + 1):
-            delivered = self._written - _unacknowledged_bytes(connection)
+            delivered = self._written - stream.undelivered_bytes
             if delivered > max(self._delivered, start) and (delivered < end or self._delivered > start):
                 self._moved_at = self._loop.now
             self._delivered = delivered
@@ -197,33 +192,33 @@ class Link:
             self._lose(f"no response in {limit:.0f} s{advice}", was_silent=True)
 
     def _on_ready(self, events: int) -> None:
-        connection = self._socket
-        assert connection
+        stream = self._stream
+        assert stream
         if events & selectors.EVENT_WRITE:
             self._is_blocked = False
-            self._loop.watch(connection, selectors.EVENT_READ, self._on_ready)
+            self._loop.watch(stream.socket, selectors.EVENT_READ, self._on_ready)
         if not events & selectors.EVENT_READ:
             return
         try:
-            data = connection.recv(_CHUNK_BYTES)
+            data = stream.receive()
         except BlockingIOError:
             return
         except OSError as error:
             self._lose(error.strerror or str(error))
             return
-        if not data:
+        if data is None:
             self._lose("the connection was closed by the other side")
             return
         self._moved_at = self._loop.now
         self._input += data
         try:
-            self._read_frames(connection)
+            self._read_frames(stream)
         except struct.error:
             self._lose("the response is not MortarMQ's client protocol; is this the port of listen_client?")
 
-    def _read_frames(self, connection: socket.socket) -> None:
+    def _read_frames(self, stream: Stream) -> None:
         data, offset = self._input, 0
-        while len(data) - offset >= FRAME_HEAD.size and self._socket is connection:
+        while len(data) - offset >= FRAME_HEAD.size and self._stream is stream:
             length, op = FRAME_HEAD.unpack_from(data, offset)
             if not 1 < length <= FRAME_BYTES_MAX or op not in (OK, ERR, MSG, NOTICE):
                 raise struct.error("unknown frame")
@@ -252,6 +247,7 @@ class Link:
     def _on_served(self) -> None:
         self._is_serving, self._no_quorum_since = True, math.inf
         self._route.on_served()
+        self._rejections.clear()
         if self._is_outage_reported:
             logger.warning("connected to the leader at %s", self._route.address)
         self.failure, self._down_since, self._is_outage_reported = None, math.inf, False
@@ -264,7 +260,7 @@ class Link:
         if error.code in _NO_QUORUM:
             self._is_serving, self._no_quorum_since = False, min(self._no_quorum_since, self._loop.now)
         is_cut_off = error.code in _NO_QUORUM and self._loop.now - self._no_quorum_since >= _NO_QUORUM_SECONDS
-        if self._socket and (error.code in NOT_LEADER or is_cut_off):
+        if self._stream and (error.code in NOT_LEADER or is_cut_off):
             self._drop(error, error.text)
 
     def _lose(self, reason: str, was_silent: bool = False) -> None:
@@ -284,6 +280,11 @@ class Link:
             self._loop.tick_again()
             return
         now, self.version = self._loop.now, WIRE_VERSION  # the next node may be newer
+        if not isinstance(error, TlsError):
+            self._rejections_in_a_row = 0
+            if self._rejections and not is_fatal:  # a follower's redirect must not hide what is wrong with the leader
+                causes = [describe(error), *(each.text for each in self._rejections.values())]
+                error = ConnectionLost(CODES["CONNECTION_CLOSED"], "; ".join(causes))
         self.failure, self._down_since = error, min(self._down_since, now)
         if not self._is_outage_reported and now - self._down_since >= _REPORT_OUTAGE_SECONDS:
             self._is_outage_reported = True
@@ -296,10 +297,10 @@ class Link:
     def _disconnect(self, reason: str) -> None:
         if self._dialer:
             self._dialer.cancel()
-        if self._socket:
-            self._loop.discard(self._socket)
+        if self._stream:
+            self._loop.discard(self._stream.socket)
         unanswered, written = self._unanswered, self._written
-        self._dialer = self._socket = None
+        self._dialer = self._stream = None
         self._input, self._output, self._unanswered = bytearray(), bytearray(), deque()
         self.is_up = self._is_blocked = self._is_serving = False
         self.queued_bytes = self._written = self._delivered = 0

@@ -6,6 +6,7 @@ import re
 from typing import Iterable
 
 from ._loop import system_random
+from ._stream import TlsSettings
 
 DEFAULT_PORT = 7188
 _ADDRESS = re.compile(r"(?:\[(?P<ipv6>[^\[\]\s]+)\]|(?P<host>[^\[\]\s/]+?))(?::(?P<port>[0-9]+))?")
@@ -38,8 +39,9 @@ def parse_addresses(addresses: str | Iterable[str]) -> list[str]:
 class Cluster:
     """What all connections of a client know. The application's threads may replace the token."""
 
-    def __init__(self, addresses: list[str], token: bytes) -> None:
-        self.addresses, self.token = addresses, token
+    def __init__(self, addresses: list[str], token: bytes, tls: TlsSettings | None = None) -> None:
+        self.addresses, self.token, self.tls = addresses, token, tls
+        self.has_connected = False  # a node has accepted CONNECT
         self.leader = addresses[0]  # the address that last served a request
 
 

@@ -15,8 +15,8 @@ import unittest
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
-from certificates import Authority, openssl  # noqa: E402
-from local_broker import free_ports  # noqa: E402
+from certificates import Authority, openssl
+from local_broker import free_ports
 
 BIN = Path(sys.argv.pop(1)).resolve()
 

@@ -8,9 +8,10 @@
 namespace mortar {
 namespace {
 constexpr std::string_view SCHEME = "http://";
+constexpr std::string_view TLS_SCHEME = "https://";
 }  // namespace
 
-HttpAnswer dashboard_page(const std::vector<NodeStatus::Admin>& admins) {
+HttpAnswer dashboard_page(const std::vector<NodeStatus::Admin>& admins, bool has_tls) {
     HttpAnswer answer;
     answer.body = DASHBOARD_HTML;
     answer.content_type = "text/html; charset=utf-8";
@@ -19,15 +20,20 @@ HttpAnswer dashboard_page(const std::vector<NodeStatus::Admin>& admins) {
     policy = "default-src 'none'; script-src 'sha256-";
     policy.append(DASHBOARD_SCRIPT_SHA256).append("'; style-src 'sha256-");
     policy.append(DASHBOARD_STYLE_SHA256).append("'; img-src data:; connect-src 'self'");
-    for (const NodeStatus::Admin& admin : admins)
-        if (!admin.addr.empty()) policy.append(" ").append(SCHEME).append(admin.addr);
+    for (const NodeStatus::Admin& admin : admins) {
+        if (admin.addr.empty()) continue;
+        policy.append(" ").append(SCHEME).append(admin.addr);
+        if (has_tls) policy.append(" ").append(TLS_SCHEME).append(admin.addr);
+    }
     policy.append("; base-uri 'none'; form-action 'none'; frame-ancestors 'none'");
     return answer;
 }
 
-bool is_dashboard(std::string_view origin, const std::vector<NodeStatus::Admin>& admins) {
-    if (!origin.starts_with(SCHEME)) return false;
-    const Result<ListenAddress> page = parse_address(origin.substr(SCHEME.size()));
+bool is_dashboard(std::string_view origin, const std::vector<NodeStatus::Admin>& admins,
+                  bool has_tls) {
+    const std::string_view scheme = has_tls && origin.starts_with(TLS_SCHEME) ? TLS_SCHEME : SCHEME;
+    if (!origin.starts_with(scheme)) return false;
+    const Result<ListenAddress> page = parse_address(origin.substr(scheme.size()));
     if (!page.ok()) return false;
     return std::any_of(admins.begin(), admins.end(), [&](const NodeStatus::Admin& admin) {
         const Result<ListenAddress> own = parse_address(admin.addr);

@@ -12,8 +12,9 @@
 
 namespace mortar {
 
-HttpAnswer dashboard_page(const std::vector<NodeStatus::Admin>& admins);
-// origin: as a browser sends it, http://HOST:PORT.
-bool is_dashboard(std::string_view origin, const std::vector<NodeStatus::Admin>& admins);
+HttpAnswer dashboard_page(const std::vector<NodeStatus::Admin>& admins, bool has_tls = false);
+// origin: as a browser sends it, http://HOST:PORT, or with has_tls also https://HOST:PORT.
+bool is_dashboard(std::string_view origin, const std::vector<NodeStatus::Admin>& admins,
+                  bool has_tls = false);
 
 }  // namespace mortar

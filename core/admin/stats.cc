@@ -465,7 +465,10 @@ HttpAnswer answer_admin(const AdminState& state, const std::string& method,
     if (parsed->path == "/healthz") return answer_health(state, *parsed);
     if (parsed->path == "/stats") return answer_stats(state, *parsed);
     if (parsed->path == "/metrics") return answer_metrics(state);
-    if (parsed->path == "/") return dashboard_page(state.node_status().admins);
+    if (parsed->path == "/") {
+        const NodeStatus node = state.node_status();
+        return dashboard_page(node.admins, node.tls_expires_unix_s.has_value());
+    }
     return http_refusal(HTTP_NOT_FOUND, "there is /, /healthz, /metrics and /stats");
 }
 

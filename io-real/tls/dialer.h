@@ -2,7 +2,7 @@
 // Errors: connect: those of the inner Net, and CONNECTION_REFUSED with the cause if the handshake fails.
 #pragma once
 
-#include "core/client/link.h"
+#include "core/env/net.h"
 #include "io-real/tls/context.h"
 
 namespace mortar::tls {
@@ -25,7 +25,8 @@ class Dialer final : public Net {
 };
 
 // dialer may be null.
-inline client::ClientEnv with_dialer(const client::ClientEnv& env, Dialer* dialer) {
+template <class ClientEnv>
+ClientEnv with_dialer(const ClientEnv& env, Dialer* dialer) {
     return {env.clock, env.scheduler, dialer == nullptr ? env.net : *dialer, env.rng, env.log};
 }
 

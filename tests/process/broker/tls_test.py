@@ -91,8 +91,8 @@ class Case(unittest.TestCase):
         self.assertNotEqual(status, 0, output)
         return output
 
-    def curl(self, url):
-        status, output = run("curl", "--noproxy", "*", "-sS", "--cacert", self.ca.file, url)
+    def curl(self, *arguments):
+        status, output = run("curl", "--noproxy", "*", "-sS", "--cacert", self.ca.file, *arguments)
         self.assertEqual(status, 0, output)
         return output
 
@@ -117,6 +117,9 @@ class OneNode(Case):
         received = self.cli("consume", "t", "--group", "g", "--count", str(len(lines)))
         self.assertTrue(received.startswith("\n".join(lines) + "\n"))
         self.assertIn("mortarmq_tls_certificate_expiry_timestamp_seconds 1", self.curl(f"https://{self.node.admin}/metrics"))
+        own = f"https://{self.node.admin}"
+        self.assertIn(f" {own}; base-uri", self.curl("-i", f"{own}/"))
+        self.assertIn(f"Access-Control-Allow-Origin: {own}", self.curl("-i", "-H", f"Origin: {own}", f"{own}/healthz"))
         self.assertIn("WebSocket", self.curl(f"https://{self.node.ws}/mortarmq.js"))
         self.assertIn('"node_id":1', self.cli("--admin", self.node.admin, "broker", "status", "--json"))
 

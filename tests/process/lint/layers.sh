@@ -116,11 +116,11 @@ report "noexcept and Fiber& do not go together: a kill unwinds through" < <(prin
 report "the bare name epoch is banned" < <(printf '%s\n' "$core_code" | grep -E '\bepoch_?\b')
 
 # 6. The two worlds see core/env and what it stands on; they do not see each other. io-real/client is the
-# applications' wrapper over the client library (design 2).
+# applications' wrapper over the client library (design 2). io-real/tls runs on top of a world's Net, and may wait on a Mutex.
 report "io-real and io-sim include core/base and core/env only" < <(
     # shellcheck disable=SC2046
     code_of $(files_in io-real io-sim) | grep -vE '^io-real/client(\.cc:|/)' | grep -E '#[[:space:]]*include[[:space:]]*"core/' |
-        grep -vE '"core/(base|env)/')
+        grep -vE '"core/(base|env)/|^io-real/tls/.*"core/fiber/mutex[.]h"')
 report "io-real does not see the simulator" < <(
     # shellcheck disable=SC2046
     code_of $(files_in io-real) | grep -E '#[[:space:]]*include[[:space:]]*"(io-sim|nemesis|sim|tools|tests)/')

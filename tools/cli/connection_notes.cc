@@ -46,6 +46,11 @@ void ConnectionNotes::watch(Fiber& fiber) {
 void ConnectionNotes::look() {
     if (session_.is_quiet) return;
     // A session may have come, and even gone, between two looks.
+    if (seen_session_ == 0 && !link_.is_up() && link_.session() > newest_session_) {
+        seen_session_ = link_.session();
+        seen_broker_ = link_.broker();
+    }
+    newest_session_ = link_.session();
     const bool is_lost = seen_session_ != 0 && (!link_.is_up() || link_.session() != seen_session_);
     if (is_lost) tell_loss();
     const MonoTime now = session_.env.clock.now();

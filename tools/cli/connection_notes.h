@@ -26,6 +26,7 @@ class ConnectionNotes {
     Group group_;
     MonoTime last_up_;  // or the start
     std::uint64_t seen_session_ = 0;
+    std::uint64_t newest_session_ = 0;  // also if its loss has been reported
     std::string seen_broker_;
     bool is_told_ = false;  // that it is not there
     bool is_election_told_ = false;

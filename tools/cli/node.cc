@@ -52,6 +52,10 @@ int print_node(Fiber& fiber, Session& session, Columns columns, bool with_storag
         row["trouble"] = trouble;
         row["trouble_code"] = node.at("trouble_code");
     }
+    if (with_storage && node.contains("unclean_end")) {
+        row["unclean_end"] = node.at("unclean_end");
+        complain("the previous run ended uncleanly: " + row["unclean_end"].dump());
+    }
     if (is_for_person(session.options)) {
         if (row.contains("quorum_state")) row["quorum_state"] = quorum_text(row["quorum_state"]);
         row["admin"] = session.answered_by.address;

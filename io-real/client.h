@@ -295,7 +295,7 @@ struct Death {
     std::uint64_t sequence = 0;
     std::uint16_t group_id = 0;
     std::uint32_t failures = 0;
-    std::uint64_t first_failure_unix_ms = 0;
+    std::uint64_t first_failure_unix_ms = 0;  // 0: unknown
     std::uint64_t last_failure_unix_ms = 0;
     bool is_rejected = false;  // by Verdict::REJECT; else it failed too often
 };

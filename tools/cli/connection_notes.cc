@@ -45,7 +45,12 @@ void ConnectionNotes::watch(Fiber& fiber) {
 
 void ConnectionNotes::look() {
     if (session_.is_quiet) return;
-    // A session may have come, and even gone, between two looks.
+    // A session may have come and gone before the first look. If a follower ended it, that is no loss.
+    if (seen_broker_.empty() && link_.session() != 0 && !link_.is_up() && !is_told_ &&
+        !mentions_lost_leader(link_.tried())) {
+        seen_session_ = link_.session();
+        seen_broker_ = session_.options.clients.text();
+    }
     if (seen_session_ == 0 && !link_.is_up() && link_.session() > newest_session_) {
         seen_session_ = link_.session();
         seen_broker_ = link_.broker();

@@ -125,20 +125,23 @@ class QueriesTrue : public Checker {
                sequence <= world_.trimmed_through(log).value;
     }
 
+    bool is_on_majority(PartitionKey log, std::uint64_t sequence, DurableLogs::Read read) {
+        std::size_t copies = 0;
+        for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
+            if (world_.rotten.contains({broker, log}) || world_.replaced.contains(broker) ||
+                logs_->find(broker, log, Sequence(sequence), read) != nullptr)
+                ++copies;
+        }
+        return copies > world_.durable.size() / 2;
+    }
+    bool may_be_committed(PartitionKey log, std::uint64_t sequence) {
+        return sequence <= known_.end_of(log) || may_be_trimmed(log, sequence) ||
+               is_on_majority(log, sequence, DurableLogs::Read::ON) ||
+               is_on_majority(log, sequence, DurableLogs::Read::FROM_START);
+    }
     void judge_committed(PartitionKey log, std::uint64_t sequence) {
-        if (sequence <= known_.end_of(log) || may_be_trimmed(log, sequence)) return;
-        const auto is_on_majority = [&](DurableLogs::Read read) {
-            std::size_t copies = 0;
-            for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
-                if (world_.rotten.contains({broker, log}) || world_.replaced.contains(broker) ||
-                    logs_->find(broker, log, Sequence(sequence), read) != nullptr)
-                    ++copies;
-            }
-            return copies > world_.durable.size() / 2;
-        };
-        expect(
-            is_on_majority(DurableLogs::Read::ON) || is_on_majority(DurableLogs::Read::FROM_START),
-            "a query shows only committed messages", log, sequence, "is not on a majority");
+        expect(may_be_committed(log, sequence), "a query shows only committed messages", log,
+               sequence, "is not on a majority");
         note_committed(log, sequence);
     }
 
@@ -150,6 +153,7 @@ class QueriesTrue : public Checker {
                                           : std::min(read.max_bytes, wire::READ_BYTES_MAX);
         std::size_t count = 0;
         std::size_t bytes = sizeof(std::uint16_t);
+        std::vector<std::pair<PartitionKey, std::uint64_t>> unknown_next;
         for (const wire::Position& position : read.positions) {
             const PartitionKey log{read.topic_id, position.partition};
             std::uint64_t next = position.sequence.value;
@@ -162,14 +166,22 @@ class QueriesTrue : public Checker {
                 bytes += wire::ReadResultWriter::size_of(messages[count]);
             }
             if (next > position.sequence.value) judge_committed(log, next - 1);
-            if (next > before.end_of(log)) continue;
             const auto left = acked_[log].find(next);
             const std::size_t left_bytes =
                 left == acked_[log].end() ? bytes_max : left->second.payload_bytes;
             const bool is_full =
                 count == count_max ||
                 (count > 0 && bytes + wire::STORED_MESSAGE_FIXED_BYTES + left_bytes > bytes_max);
-            expect(is_full, UP_TO_DATE, log, next, "is left out of a READ that has room");
+            if (next > before.end_of(log)) {
+                // A message that was committed after the request can fill the result too.
+                if (is_full) unknown_next.emplace_back(log, next);
+                continue;
+            }
+            const auto may_have_filled = [this](const auto& each) {
+                return may_be_committed(each.first, each.second);
+            };
+            expect(is_full || std::ranges::any_of(unknown_next, may_have_filled), UP_TO_DATE, log,
+                   next, "is left out of a READ that has room");
             break;
         }
         judge(count == messages.size() && count <= count_max && (count <= 1 || bytes <= bytes_max),

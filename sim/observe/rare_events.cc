@@ -296,6 +296,14 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "windows: taken from the start file", "deduplication outlives the trimmed records",
          4},
 
+        // The client library's deadlines and recovery.
+        {BOTH, "checker: a call reaches its deadline", "it must not wait for a response any longer",
+         5},
+        {BOTH, "checker: a client resumes after a long outage", "its backoff must not have grown",
+         5},
+        {BOTH, "checker: a large message crosses a narrow link",
+         "it takes longer than a broker may be silent", 5},
+
         // Wire version 2.
         {BOTH, "seek: a group is moved", "committed, and not answered yet: a moment for an ambush",
          5},

@@ -7,6 +7,7 @@
 #include "core/base/assert.h"
 #include "sim/observe/group_views.h"
 #include "sim/run/phases.h"
+#include "sim/workload/progress_workload.h"
 
 namespace mortar::sim {
 
@@ -32,7 +33,8 @@ void Ending::heal_and_drain() {
                      "drain: the leader is restarting when the faults end");
     judge_service();
     if (state_.violations.any()) return;
-    const MonoTime limit = state_.world.now() + DRAIN_WITHIN;
+    const MonoTime limit =
+        state_.world.now() + DRAIN_WITHIN + ProgressWorkload::extra_time(state_.params);
     state_.run_while([this] { return !clients_.producers_done(); }, limit);
     if (state_.violations.any()) return;
     judge_liveness(clients_.producers_done(), "after the last fault every PUB is decided",

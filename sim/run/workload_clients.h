@@ -16,10 +16,13 @@ class WorkloadClients : public Clients {
   public:
     explicit WorkloadClients(RunState& state)
         : workload_(state.world, state.params, state.faults_end) {
+        workload_.allow_seeks();
         const bool has_faults = state.options.nemesis != "none" || !state.options.script.empty();
         state.checkers.push_back(workload_.make_handler_checker(state.violations, has_faults));
         state.checkers.push_back(workload_.make_library_checker(state.violations, state.view));
         if (auto checker = workload_.make_producer_checker(state.violations))
+            state.checkers.push_back(std::move(checker));
+        if (auto checker = workload_.make_progress_checker(state.violations))
             state.checkers.push_back(std::move(checker));
     }
 

@@ -66,7 +66,7 @@ void QueryWorkload::start(const client::LinkOptions& link,
     link_options_ = link;
     on_failure_ = std::move(on_failure);
     spawn(reader_, &QueryWorkload::read_some, milliseconds(300));
-    is_consumer_done_ = params_["seeks"] == 0 || params_["groups"] == 0;
+    is_consumer_done_ = !may_seek_ || params_["seeks"] == 0 || params_["groups"] == 0;
     if (is_consumer_done_) return;
     spawn(seeker_, &QueryWorkload::seek_some, milliseconds(1'000));
     node_.scheduler().spawn("app.moved", [this](Fiber& fiber) {

@@ -16,6 +16,8 @@ class QueryWorkload {
     QueryWorkload(const QueryWorkload&) = delete;
     QueryWorkload& operator=(const QueryWorkload&) = delete;
 
+    // Without it no group is moved.
+    void allow_seeks() { may_seek_ = true; }
     void start(const client::LinkOptions& link, std::function<void(std::string)> on_failure);
     bool are_queries_done() const { return querying_count_ == 0; }
     // The moved group is consumed until then, so that it has to drain like any other.
@@ -56,6 +58,7 @@ class QueryWorkload {
     std::unique_ptr<client::Consumer> consumer_;
     std::map<PartitionIndex, Sequence> replayed_through_;
     int querying_count_ = 0;
+    bool may_seek_ = false;
     bool is_finishing_ = false;
     bool is_consumer_done_ = false;
 };

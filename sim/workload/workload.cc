@@ -9,6 +9,7 @@
 #include "sim/workload/header_source.h"
 #include "sim/workload/hostile.h"
 #include "sim/workload/job_workload.h"
+#include "sim/workload/progress_workload.h"
 #include "sim/workload/query_workload.h"
 #include "sim/workload/raw_workload.h"
 
@@ -111,6 +112,7 @@ void Workload::start() {
     if (raw_ != nullptr) raw_->start(link_options("raw"), on_failure);
     if (jobs_ != nullptr) jobs_->start(link_options("jobs"), on_failure);
     if (queries_ != nullptr) queries_->start(link_options("queries"), on_failure);
+    if (progress_ != nullptr) progress_->start(link_options("progress"), on_failure);
     const std::vector<std::string> addresses =
         client_addresses(static_cast<std::size_t>(params_["nodes"]));
     for (std::size_t i = 0; i < hostile_nodes_.size(); ++i) {
@@ -144,7 +146,8 @@ bool Workload::producers_done() const {
     return std::all_of(producers_.begin(), producers_.end(), is_done) &&
            std::all_of(churns_.begin(), churns_.end(), is_done) &&
            (raw_ == nullptr || raw_->is_done()) && (jobs_ == nullptr || jobs_->is_done()) &&
-           (queries_ == nullptr || queries_->are_queries_done());
+           (queries_ == nullptr || queries_->are_queries_done()) &&
+           (progress_ == nullptr || progress_->is_done());
 }
 bool Workload::consumers_done() const {
     return std::all_of(consumers_.begin(), consumers_.end(),
@@ -461,6 +464,16 @@ std::unique_ptr<Checker> Workload::make_library_checker(Violations& violations,
 
 std::unique_ptr<Checker> Workload::make_producer_checker(Violations& violations) {
     return jobs_ == nullptr ? nullptr : jobs_->make_checker(violations);
+}
+
+std::unique_ptr<Checker> Workload::make_progress_checker(Violations& violations) {
+    if (!ProgressWorkload::is_wanted(params_)) return nullptr;
+    progress_ = std::make_unique<ProgressWorkload>(world_, params_, faults_end_);
+    return progress_->make_checker(violations);
+}
+
+void Workload::allow_seeks() {
+    if (queries_ != nullptr) queries_->allow_seeks();
 }
 
 void Workload::on_bytes_read(const SimNode& node) {

@@ -22,6 +22,7 @@ namespace mortar::sim {
 class HandlerChecker;
 class JobWorkload;
 class LibraryChecker;
+class ProgressWorkload;
 class QueryWorkload;
 class RawWorkload;
 
@@ -60,6 +61,10 @@ class Workload {
     std::unique_ptr<Checker> make_library_checker(Violations& violations, const WorldView& view);
     // The same for the publishing jobs; null if there are none.
     std::unique_ptr<Checker> make_producer_checker(Violations& violations);
+    // Adds the client that depends on deadlines and recovery, which needs simulated time. Call it before start; may be null.
+    std::unique_ptr<Checker> make_progress_checker(Violations& violations);
+    // For runs whose checkers see where each group starts, which those of realsim do not. Call it before start.
+    void allow_seeks();
     void on_bytes_read(const SimNode& node);
 
   private:
@@ -119,9 +124,10 @@ class Workload {
     std::set<std::uint64_t> joined_groups_;
     std::vector<SimNode*> hostile_nodes_;
     SimNode* intruder_ = nullptr;
-    std::unique_ptr<RawWorkload> raw_;        // null without raw consumers
-    std::unique_ptr<JobWorkload> jobs_;       // null without publishing jobs
-    std::unique_ptr<QueryWorkload> queries_;  // null without queries
+    std::unique_ptr<RawWorkload> raw_;            // null without raw consumers
+    std::unique_ptr<JobWorkload> jobs_;           // null without publishing jobs
+    std::unique_ptr<QueryWorkload> queries_;      // null without queries
+    std::unique_ptr<ProgressWorkload> progress_;  // null unless a parameter asks for it
     std::vector<std::string> failures_;
     std::uint64_t published_ = 0;
     std::uint64_t settled_ = 0;

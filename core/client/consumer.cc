@@ -467,6 +467,9 @@ void Consumer::on_notice(const wire::Notice& notice) {
         send_control_ack(notice, wire::ControlResult::STALE);
         return;
     }
+    // The group was moved or created again, and wants those messages once more.
+    if (group_id_ != GroupId() && group_id_ != notice.group_id) unconfirmed_acks_.clear();
+    group_id_ = notice.group_id;
     sub_.membership_epoch = std::max(sub_.membership_epoch, notice.membership_epoch);
     sub_.assignment_epoch = std::max(sub_.assignment_epoch, notice.assignment_epoch);
     // A PULL that was refused for what this NOTICE tells goes again at once.

@@ -260,6 +260,7 @@ class Consumer : private LinkHandler {
     std::size_t prefetch_count_;  // so many may wait in queue_
     MonoTime prefetch_cut_at_;
     std::set<std::pair<PartitionIndex, Sequence>> unconfirmed_acks_;
+    GroupId group_id_;                   // to which they were sent
     std::size_t waiting_count_ = 0;      // fibers in next
     int subscribe_failure_count_ = 0;    // in a row
     std::optional<Error> join_refusal_;  // since the latest subscription

@@ -407,7 +407,7 @@ function readNotice(reader) {
   const head = reader.bytes(27);
   const fields = new FieldReader(head);
   return {
-    head, isRevoke: fields.skip(8).u8() === 1, membershipEpoch: fields.skip(2).u32(), assignmentEpoch: fields.u32(),
+    head, isRevoke: fields.skip(8).u8() === 1, groupId: fields.u16(), membershipEpoch: fields.u32(), assignmentEpoch: fields.u32(),
     partition: reader.skip(2).u16(), memberId: reader.bytes(8),
   };
 }
@@ -1636,6 +1636,7 @@ class GroupMember {
   #topicId = null;
   #subscription = null;
   #unconfirmedAcks = new Set(); // if one of these messages comes again, it is acknowledged without the application
+  #groupId = 0; // to which they were sent
   #isDraining = false;
   hasJoined = false;
 
@@ -1657,7 +1658,12 @@ class GroupMember {
       onFatal: events.onFatal,
       // The connection may only be slow, and a message that is still on its way has not failed.
       onStalled: () => this.#subscription?.leave(),
-      onNotice: (notice) => this.#subscription?.onNotice(notice),
+      onNotice: (notice) => {
+        // The group was moved or created again, and wants those messages once more.
+        if (notice.groupId !== this.#groupId) this.#unconfirmedAcks.clear();
+        this.#groupId = notice.groupId;
+        this.#subscription?.onNotice(notice);
+      },
       onMessage: (frame) => {
         if (!this.#subscription?.onMessage(frame)) return;
         const { deliveries } = this.#subscription;

@@ -34,6 +34,7 @@ export class GroupMember {
   #subscription = null;
   /** @type {Set<string>} */
   #unconfirmedAcks = new Set(); // if one of these messages comes again, it is acknowledged without the application
+  #groupId = 0; // to which they were sent
   #isDraining = false;
   hasJoined = false;
 
@@ -62,7 +63,12 @@ export class GroupMember {
       onFatal: events.onFatal,
       // The connection may only be slow, and a message that is still on its way has not failed.
       onStalled: () => this.#subscription?.leave(),
-      onNotice: (notice) => this.#subscription?.onNotice(notice),
+      onNotice: (notice) => {
+        // The group was moved or created again, and wants those messages once more.
+        if (notice.groupId !== this.#groupId) this.#unconfirmedAcks.clear();
+        this.#groupId = notice.groupId;
+        this.#subscription?.onNotice(notice);
+      },
       onMessage: (frame) => {
         if (!this.#subscription?.onMessage(frame)) return;
         const { deliveries } = this.#subscription;

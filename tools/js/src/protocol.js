@@ -141,7 +141,7 @@ export function readNotice(reader) {
   const head = reader.bytes(27);
   const fields = new FieldReader(head);
   return {
-    head, isRevoke: fields.skip(8).u8() === 1, membershipEpoch: fields.skip(2).u32(), assignmentEpoch: fields.u32(),
+    head, isRevoke: fields.skip(8).u8() === 1, groupId: fields.u16(), membershipEpoch: fields.u32(), assignmentEpoch: fields.u32(),
     partition: reader.skip(2).u16(), memberId: reader.bytes(8),
   };
 }

@@ -123,3 +123,22 @@ def refused_members_take_over(world):
     world.fill(*numbers(40))
     wait_until(lambda: {value for consumer in new for value in consumer.received()} == set(numbers(40)), "the new members got everything")
     assert not any(consumer.events("ended") for consumer in new)
+
+
+@scenario()
+def a_rewound_message_is_handled_although_its_ack_was_unconfirmed(world):
+    world.start()
+    world.fill("hold")
+    proxy = world.proxy()
+    consumer = world.consumer(proxy.address)
+    consumer.expect_value("hold")
+    proxy.drop_responses()
+    consumer.call("release")
+    world.expect_group(acknowledged=1)
+    proxy.outage()
+    world.expect_members(0)
+    world.client().call("seek", topic="t", group="g", origin="earliest")
+    proxy.heal()
+    consumer.expect("message", 2)
+    consumer.call("release")
+    world.expect_group(acknowledged=1)

@@ -101,7 +101,7 @@ std::vector<Row> world_rows() {
     };
 }
 
-std::vector<Row> client_rows() {
+std::vector<Row> load_rows() {
     using enum Part;
     return {
         {LOAD, "topics", "", "topics", 1, 16, from_to(1, 2)},
@@ -143,7 +143,12 @@ std::vector<Row> client_rows() {
         {LOAD, "hostile", "", "clients that break the rules", 0, 16, one_of({0, 0, 0, 1})},
         {LOAD, "intruder", "", "1 = a client poses as a peer, and publishes into the ledger", 0, 1,
          always(0), one_of({0, 0, 1})},
+    };
+}
 
+std::vector<Row> consumer_rows() {
+    using enum Part;
+    return {
         {CONSUMERS, "members", "", "consumers in each group", 1, 10, one_of({1, 1, 2, 3})},
         {CONSUMERS, "window", "", "credit of a consumer in messages", 1, 65535,
          one_of({1, 4, 32, 256})},
@@ -237,7 +242,7 @@ std::vector<Row> broker_rows() {
 const std::vector<Row>& rows() {
     static const std::vector<Row> ROWS = [] {
         std::vector<Row> all;
-        for (const auto& part : {world_rows(), client_rows(), broker_rows()})
+        for (const auto& part : {world_rows(), load_rows(), consumer_rows(), broker_rows()})
             all.insert(all.end(), part.begin(), part.end());
         return all;
     }();

@@ -31,6 +31,8 @@ RunOptions scenario() {
     options.pins = {{"nodes", 1},
                     {"raw_consumers", 0},
                     {"jobs", 0},
+                    {"client_outage_s", 0},
+                    {"narrow_message_bytes", 0},
                     {"producer_crowd", 0},
                     {"backlog_ms", 0},
                     {"low_disk_ms", 0},

@@ -87,8 +87,9 @@ void describe_crash(const siginfo_t& signal, std::span<void* const> frames, Fixe
 }
 
 void report_crash(const siginfo_t& signal, std::span<void* const> frames) {
-    FixedText cause;
-    FixedText place;
+    // One thread reports, once, so these need not take 8 KiB of its stack.
+    static constinit FixedText cause;
+    static constinit FixedText place;
     describe_crash(signal, frames, cause, place);
     const Timestamp now = current_timestamp();
     FixedText record;

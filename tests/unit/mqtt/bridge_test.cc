@@ -30,9 +30,11 @@ TEST_P(MqttBridgeWorlds, loses_nothing_either_way_while_everything_dies_in_turn)
     std::set<std::string> commands;                          // that a device got
     std::set<std::string> temperatures;                      // that a consumer got, with their keys
     std::map<std::pair<PartitionIndex, Sequence>, int> log;  // where they lie
-    Session device(client::client_env(user->env()), options, [&](const Received& message) {
-        commands.insert(std::string(message.topic) + " " + std::string(message.payload));
-    });
+    const auto session = std::make_unique<Session>(
+        client::client_env(user->env()), options, [&](const Received& message) {
+            commands.insert(std::string(message.topic) + " " + std::string(message.payload));
+        });
+    Session& device = *session;
     client::Producer producer(client::client_env(user->env()), link_options("producer"));
     client::ConsumerOptions consumer_options;
     consumer_options.topic = "temperatures";

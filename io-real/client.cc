@@ -123,7 +123,13 @@ Result<Client> Client::connect(ClientOptions options) {
         impl.runtime->deadline_after(impl.runtime->options().connect_timeout);
     const Result<void> up = impl.runtime->call([&](Fiber& fiber) {
         impl.publisher.start();
-        return impl.publisher.link().wait_up(fiber, deadline);
+        mortar::client::Link& link = impl.publisher.link();
+        mortar::Result<void> waited = link.wait_up(fiber, deadline);
+        if (!waited.is(mortar::ErrorCode::TIMED_OUT) ||
+            link.tried().find("CONNECTION_REFUSED: TLS: ") == std::string::npos)
+            return waited;
+        return mortar::Result<void>(
+            mortar::make_error(mortar::ErrorCode::CONNECTION_REFUSED, waited.error().detail));
     });
     if (up.ok()) return client;
     Error error = up.error();

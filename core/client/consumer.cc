@@ -187,6 +187,9 @@ Result<void> Consumer::subscribe(Fiber& fiber) {
         Result<void> outcome;
         if (!answer.ok()) {
             outcome = std::move(answer).error();
+        } else if (wire::decode_sub_terms(*answer) && link_.retry_newest_version()) {
+            // Only an upgraded broker reports terms.
+            outcome = make_error(ErrorCode::CONNECTION_CLOSED, "reconnecting with wire version 2");
         } else if (Result<wire::SubResult> result = wire::decode_sub_result(*answer); result.ok()) {
             on_subscribed(*result,
                           options_.requests_renew ? wire::decode_sub_terms(*answer) : std::nullopt);

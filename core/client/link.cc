@@ -201,6 +201,21 @@ Result<ByteVector> Link::request(Fiber& fiber, wire::Op op, ByteVector frame, Mo
     return std::move(*waiting->answer);
 }
 
+bool Link::retry_newest_version() {
+    if (wire_version_ == options_.wire_version) return false;
+    is_retrying_version_ = !is_retrying_version_;
+    if (!is_retrying_version_) {
+        env_.log.error("wire_version_refused",
+                       {{"effect", "the group gets no headers or timestamps until it reconnects"}});
+        return false;
+    }
+    // A load balancer may choose an old node many times in a row.
+    constexpr int VERSION_RETRIES = 16;
+    version_retries_ = VERSION_RETRIES;
+    restart(make_error(ErrorCode::CONNECTION_CLOSED, "reconnecting with wire version 2"));
+    return true;
+}
+
 void Link::restart(Error why) {
     if (conn_ != nullptr) end_session(std::move(why));
 }
@@ -219,6 +234,10 @@ void Link::run(Fiber& fiber) {
         broker_ = attempt.address;
         wire_version_ = options_.wire_version;
         Error why = serve_session(fiber, attempt);
+        for (; why.code == ErrorCode::UNSUPPORTED_VERSION && version_retries_ > 0;
+             --version_retries_)
+            why = serve_session(fiber, attempt);
+        if (came_up_) is_retrying_version_ = false;
         if (why.code == ErrorCode::UNSUPPORTED_VERSION && wire_version_ != wire::WIRE_VERSION) {
             wire_version_ = wire::WIRE_VERSION;
             why = serve_session(fiber, attempt);

@@ -48,7 +48,7 @@ inline ClientEnv client_env(const Env& env) {
 template <class Request>
 ByteVector encoded(const Request& request) {
     ByteVector frame;
-    wire::encode(frame, request);
+    encode(frame, request);
     return frame;
 }
 
@@ -117,6 +117,9 @@ class Link {
     std::uint64_t session() const { return session_; }
     // Of the present session.
     std::uint8_t wire_version() const { return wire_version_; }
+    // For a session that fell back to version 1 and then turns out to have an upgraded broker, as can happen behind a load
+    // balancer: ends it and asks for the newest version again. False if there was no fallback, or that has just failed.
+    bool retry_newest_version();
     // TIMED_OUT names the addresses and the last reason.
     Result<void> wait_up(Fiber& fiber, MonoTime deadline);
     // The address of the present or the last attempt; empty before the first.
@@ -221,6 +224,8 @@ class Link {
     std::unique_ptr<Conn> conn_;
     std::optional<Error> end_reason_;
     std::uint8_t wire_version_ = wire::WIRE_VERSION;
+    int version_retries_ = 0;
+    bool is_retrying_version_ = false;
     bool came_up_ = false;
     bool proven_ = false;
     bool has_no_leader_ = false;

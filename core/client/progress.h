@@ -14,8 +14,8 @@
 namespace mortar::client {
 
 // The slowest rate assumed for a request in buffers that the client cannot observe.
-inline constexpr std::int64_t HIDDEN_BYTES_PER_S = 128 * 1024;
-inline constexpr std::size_t LARGE_FRAME_BYTES = 16 * 1024;
+inline constexpr std::int64_t HIDDEN_BYTES_PER_S = std::int64_t{128} * 1024;
+inline constexpr std::size_t LARGE_FRAME_BYTES = std::size_t{16} * 1024;
 // The broker's time for a frame starts at the previous frame, which may be somewhat earlier than the client's.
 inline constexpr Duration FRAME_LIMIT_MARGIN = seconds(5);
 

@@ -52,7 +52,7 @@ Result<std::shared_ptr<const Context>> Context::load(const ContextOptions& optio
                                      ? SSL_CTX_set_default_verify_paths(ssl) == 1
                                      : SSL_CTX_load_verify_file(ssl, options.ca_file.c_str()) == 1;
     if (!has_authorities)
-        return bad_file(options.ca_file, "cannot read certificates (PEM): " + take_reason());
+        return bad_file("cannot read certificates (PEM) from " + options.ca_file, take_reason());
     return std::shared_ptr<const Context>(context);
 }
 

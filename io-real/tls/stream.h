@@ -5,6 +5,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 
 #include "core/env/net.h"
 #include "io-real/tls/openssl.h"

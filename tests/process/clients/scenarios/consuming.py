@@ -140,5 +140,4 @@ def a_rewound_message_is_handled_although_its_ack_was_unconfirmed(world):
     world.client().call("seek", topic="t", group="g", origin="earliest")
     proxy.heal()
     consumer.expect("message", 2)
-    consumer.call("release")
     world.expect_group(acknowledged=1)

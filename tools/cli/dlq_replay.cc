@@ -89,7 +89,7 @@ class Replay {
             if (taken.published) reader_.consumer().ack(taken.letter);
             return {};
         }
-        const Result<void> accepted =
+        Result<void> accepted =
             producer_.send_async(fiber, names_.source_topic, std::move(outgoing),
                                  [this, &taken](Result<client::Published> published) {
                                      on_answer(taken, std::move(published));

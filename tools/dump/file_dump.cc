@@ -88,6 +88,11 @@ Dumped dump_filler(ByteSpan bytes, const std::string& /*path*/) {
     return {};
 }
 
+Dumped dump_run_marker(ByteSpan bytes, const std::string& /*path*/) {
+    std::cout << "marker of a running or crashed broker file_bytes=" << bytes.size() << "\n";
+    return {};
+}
+
 std::string sequence_list(const std::vector<Sequence>& sequences) {
     std::string text;
     for (const Sequence sequence : sequences)
@@ -181,6 +186,7 @@ constexpr Dumper DUMPERS[] = {
     {START_FILE.magic, START_FILE_NAME, dump_start},
     {"", "reserve", dump_filler},
     {"", "probe", dump_filler},
+    {"", "running", dump_run_marker},
     {"", ".idx", dump_index},
 };
 

@@ -169,6 +169,8 @@ mortarmq_topic_messages_removed_total{topic="a\"b\\c"} 0
 mortarmq_group_messages_expired_total{topic="orders",group="billing"} 0
 mortarmq_group_messages_expired_total{topic="orders",group="audit"} 0
 mortarmq_group_messages_expired_total{topic="a\"b\\c",group="q\"\\"} 0
+# HELP mortarmq_tls_certificate_expiry_timestamp_seconds When this node's TLS certificate expires, in Unix time.
+# TYPE mortarmq_tls_certificate_expiry_timestamp_seconds gauge
 )");
 }
 
@@ -227,7 +229,7 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     });
     const std::string text = page();
     is_done = true;
-    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 44 + 4 + 100 * 7 + 100 * 100 * 2);
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 46 + 4 + 100 * 7 + 100 * 100 * 2);
     EXPECT_LE(at_once_max, 30u);
 }
 

@@ -49,7 +49,7 @@ void add_global_options(cmdline::App& app, GlobalOptions& global) {
     app.add_flag("--tls", global.uses_tls,
                  "use TLS on the client and admin ports, and trust the system's authorities");
     app.add_option("--ca-file", global.ca_file,
-                   "use TLS and trust these authorities (PEM); default: MORTARMQ_TLS_CA_FILE")
+                   "use TLS and trust these authorities (PEM); default: MORTARMQ_CA_FILE")
         ->type_name("FILE");
     add_duration(app, "--connect-timeout", global.connect_timeout, milliseconds(1), ONE_HOUR,
                  "how long to wait for a broker");

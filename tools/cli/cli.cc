@@ -34,7 +34,7 @@ void choose_token(Fiber& fiber, Session& session, const Token& token) {
 
 // Null without TLS.
 Result<std::unique_ptr<tls::Dialer>> make_dialer(Net& net, const GlobalOptions& options) {
-    const char* variable = std::getenv("MORTARMQ_TLS_CA_FILE");
+    const char* variable = std::getenv("MORTARMQ_CA_FILE");
     const std::string ca_file =
         options.ca_file.empty() && variable != nullptr ? variable : options.ca_file;
     if (ca_file.empty() && !options.uses_tls) return std::unique_ptr<tls::Dialer>();

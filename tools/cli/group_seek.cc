@@ -33,7 +33,10 @@ int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek
     const wire::GroupDescription before =
         found.ok() ? *found : wire::GroupDescription{GroupId(), arguments.topic, 0, {}};
     if (before.topic.empty()) {
-        complain(fmt::format("there is no group {}: --topic TOPIC creates it", arguments.name));
+        complain(
+            fmt::format("there is no group {}: `mortarmq groups list` shows the groups, and "
+                        "--topic TOPIC creates it",
+                        arguments.name));
         return EXIT_REFUSED;
     }
     if (!arguments.topic.empty() && arguments.topic != before.topic) {
@@ -44,6 +47,8 @@ int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek
         const auto located = client::locate(fiber, session.query(link), before.topic, start);
         if (!located.ok()) return report_position(located.error(), start);
         print_moves(session, before, *located);
+        if (before.member_count > 0)
+            complain("the group has members, so this move would be refused");
         fmt::print(stderr, "dry run: nothing was changed\n");
         return EXIT_DONE;
     }

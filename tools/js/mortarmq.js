@@ -2499,6 +2499,8 @@ const POSITION_OPTIONS = ["start", "sequence", "time", "last", "partition"];
 const PARTITION_INDEX_MAX = 1023;
 
 function unixMs(time) {
+  // As milliseconds this would be 1970 to 1973, and select every message.
+  if (typeof time === "number" && time >= 1e9 && time < 1e11) throw invalidArgument(`time must be Unix milliseconds (not seconds), not ${time}`);
   const ms = time instanceof Date ? Math.max(time.getTime(), 0) : time;
   if (typeof ms === "number" && ms >= 0 && ms <= Number.MAX_SAFE_INTEGER) return Math.floor(ms);
   throw invalidArgument(`time must be a valid Date or Unix milliseconds, not ${typeof time === "string" ? "a string" : time}`);

@@ -16,7 +16,8 @@ ByteVector client_refusal() {
 }
 
 ByteVector http_refusal() {
-    const std::string body = "this port requires TLS: use https:// or wss://\n";
+    const std::string body =
+        "this port requires TLS: use https:// or wss://, or mortarmq --ca-file FILE\n";
     const std::string response =
         "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: "
         "close\r\nContent-Length: " +

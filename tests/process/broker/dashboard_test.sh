@@ -123,7 +123,8 @@ is "document.documentElement.dataset.error === undefined" || fail "a script of t
 cluster down >/dev/null
 { write_config && start_broker; } || exit 1
 mortarmq topics create orders --partitions 1 >/dev/null && echo apple | mortarmq produce orders 2>/dev/null || exit 1
-kill_broker
+kill "$broker_pid" # a clean stop writes the segment
+while kill -0 "$broker_pid" 2>/dev/null; do sleep 0.01; done
 log=$work/data/topics/1/0
 { mv "$log" "$work/log" && ln -s "$work/broker.json" "$log" && start_broker; } || exit 1
 open "http://$admin/"

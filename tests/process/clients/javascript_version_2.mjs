@@ -47,7 +47,7 @@ test("bad arguments name their cause", async (t) => {
   await refused(client.publish(topic, "", { headers: { "\ud800": "" } }), /surrogate/, "INVALID_HEADERS");
   for (const [position, text] of [
     [{ last: 1, start: "latest" }, /start and last/], [{ last: -1 }, /last/], [{ start: "first" }, /earliest/], [{ time: new Date("x") }, /Date/],
-    [{ time: "today" }, /Date/], [{ sequence: 1.5 }, /whole/], [{ sequence: {} }, /one partition/], [{ last: 1, partition: 0xffff }, /partition/],
+    [{ time: "today" }, /Date/], [{ time: 1772375400 }, /not seconds/], [{ sequence: 1.5 }, /whole/], [{ sequence: {} }, /one partition/], [{ last: 1, partition: 0xffff }, /partition/],
   ]) {
     await refused(client.read(topic, position), text);
     await refused(client.seekGroup(topic, topic, position), text);

@@ -221,7 +221,8 @@ class Driver {
         options_.buffered_bytes_max = command.value("buffer_bytes", options_.buffered_bytes_max);
         options_.connect_timeout =
             milliseconds(command.value("connect_timeout_ms", options_.connect_timeout.count()));
-        options_.ca_file = command.value("ca_file", "");
+        if (const Json file = command.value("ca_file", Json()); file.is_string())
+            options_.ca_file = file.get<std::string>();
         client_ = std::make_unique<Client>(check(Client::connect(options_)));
     }
 

@@ -1,6 +1,7 @@
 """Scenarios for what only TLS can get wrong. The runner's --tls runs the others over TLS."""
 
 import contextlib
+import re
 import select
 import socket
 import ssl
@@ -150,5 +151,5 @@ def redirect_to_a_leader_without_tls_is_refused(world):
     leader = world.leader()
     follower = front(world, next(node for node in world.nodes if node is not leader).address)
     error = first_error(world, follower.address, ca_file=world.authority.file, timeout_ms=8000, connect_timeout_ms=8000)
-    assert f"{leader.address}: the server does not use TLS" in error["message"], error
+    assert re.search(rf"{re.escape(leader.address)}[^,;]*: the server does not use TLS", error["message"]), error
     assert world.committed() == 0

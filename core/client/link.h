@@ -6,7 +6,7 @@
 //           and the end of a session go to a LinkHandler. Nothing is resent here: an end answers what waits with an error.
 // Owns:     its connection and fibers. Bytes handed to send are kept until they are written.
 // Errors:   an answer carries the broker's code and text; CONNECTION_CLOSED when the session ended first (the outcome
-//           is unknown then). Wrong token or version ends the link for good: wait_up and last_error tell why.
+//           is unknown then). A wrong token, or a refusal of version 1 too, ends the link for good: wait_up and last_error tell why.
 // Suspends: wait_up, request, close. send and restart do not.
 // Invariant: each Answer is called exactly once, in the order of the sends, before on_down of its session; never
 //           from inside send. Close a link before destroying it (unless its node is killed). In a cluster nothing follows

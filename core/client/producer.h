@@ -4,12 +4,12 @@
 //           has at most partition_window messages outstanding; after a failure it waits for the answers under way, then sends
 //           everything from the first failure on, in order.
 // Owns:     its Link, and copies of key and value until they are answered.
-// Errors:   INVALID_ARGUMENT (key or value too large); the broker's final ones (UNKNOWN_TOPIC, PRODUCER_SEQ_INVALID ..);
+// Errors:   INVALID_ARGUMENT (key or value too large), INVALID_HEADERS; the broker's final ones (UNKNOWN_TOPIC, UPGRADE_REQUIRED ..);
 //           SEQ_EXPIRED only when a response was lost before the broker evicted this producer: the message may be stored;
 //           TIMED_OUT after delivery_timeout: then the message may be stored, and while this producer lives it still tries, so
 //           that later messages do not overtake it; CONNECTION_CLOSED by close. outcome_of (outcome.h) tells whether
 //           a message that failed may be stored.
-// Suspends: publish, flush, close; publish_async and replay_async while too much is buffered, or for the first message to a
+// Suspends: publish, flush, close; publish_async, replay_async and send_async while too much is buffered, or for the first message to a
 //           topic.
 // Invariant: a Callback is called exactly once, not from inside publish_async. In a partition, what is stored is in the
 //           order of the publish_async calls.

@@ -9,11 +9,7 @@ namespace {
 template <class Request>
 Result<ByteVector> query(Fiber& fiber, const QueryContext& context, wire::Op op,
                          const Request& request) {
-    const auto encode = [&request] {
-        ByteVector frame;
-        wire::encode(frame, request);
-        return frame;
-    };
+    const auto encode = [&request] { return encoded(request); };
     return request_until(fiber, context.env, context.link, op, encode, context.deadline,
                          op == wire::Op::SEEK);
 }

@@ -4,7 +4,7 @@
 // Owns:     all consumer state. The session must call on_session_closed before its outbox dies.
 // Errors:   answered through Reply with the registry's codes; see each handler.
 // Suspends: what takes Fiber&; the others never do.
-// Durable:  an answered ACK, NACK (its failure) and SUB: a majority has synced them.
+// Durable:  an answered ACK, NACK (its failure) and SUB, and a seek that returned OK: a majority has synced them.
 // Source:   contract G, C, D points; design 5.
 #pragma once
 

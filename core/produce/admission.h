@@ -5,7 +5,7 @@
 // Owns:     the latest sample of free disk space; a fiber takes one a second, the path of a PUB
 //           never asks the disk.
 // Errors:   route: UNKNOWN_TOPIC, UNKNOWN_PARTITION, INVALID_TOPIC, PRODUCER_SEQ_INVALID,
-//           MALFORMED_PAYLOAD, DLQ_PATH_OVERFLOW, METADATA_QUARANTINED, QUORUM_LOST, DIVERGENT_COMMITTED. check_room:
+//           MALFORMED_PAYLOAD, INVALID_HEADERS, DLQ_PATH_OVERFLOW, METADATA_QUARANTINED, QUORUM_LOST, DIVERGENT_COMMITTED. check_room:
 //           QUORUM_LOST, BACKPRESSURE, STORAGE_HIGH_WATERMARK.
 // Suspends: sample_space only.
 // Source:   contract P1, P5, R1, L1, L4, 8 (full disk).

@@ -1,7 +1,7 @@
 // codec: strict encode and decode of every message of the wire, without allocation on decode.
 // Shape:  decode_x takes the payload of one frame; encode appends one whole frame (length, op,
-//         payload) to out and grows out at most once. encode_head leaves out the bytes of value,
-//         which the caller writes right behind.
+//         payload) to out. encode_head leaves out the bytes of value and any properties,
+//         which the caller writes right behind, in that order.
 // Owns:   nothing; a decoded message borrows its payload.
 // Errors: MALFORMED_PAYLOAD, detail "OP field: what is wrong"; decode_connect also
 //         UNSUPPORTED_VERSION. encode stops the process on a message that breaks a limit: check

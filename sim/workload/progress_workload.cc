@@ -143,6 +143,9 @@ Result<void> ProgressWorkload::cross_narrow_link(Fiber& fiber) {
     const std::size_t bytes = std::max<std::size_t>(params_["narrow_message_bytes"], 3);
     // The last faults, or the outage, may still be ending a connection.
     MORTAR_TRY(sleep(fiber, seconds(6)));
+    // An idle producer stays connected to a former leader, and learns of it from the next response.
+    MORTAR_TRY(send(fiber, 1));
+    MORTAR_TRY(receive(fiber, 1));
     const MonoTime started_at = node_.clock().now();
     const std::uint64_t sessions_before = session_count();
     PathFault narrow;

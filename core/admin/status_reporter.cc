@@ -41,7 +41,9 @@ NodeStatus StatusReporter::node_status() const {
     }
     if (sources_.disk != nullptr && sources_.disk->space()) {
         const peer::DiskReport disk = sources_.disk->report();
-        status.is_disk_full = status.is_disk_full || disk.is_full;
+        // A leader reports the sample by which it refuses PUBs, so that the two never disagree.
+        if (sources_.office == nullptr || sources_.office->serving() == nullptr)
+            status.is_disk_full = disk.is_full;
         status.storage = {sources_.metadata->catalog().format(),
                           sources_.disk->space()->free_bytes,
                           sources_.disk->space()->total_bytes,

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <map>
 #include <memory>
 
 #include "core/base/text_input.h"
@@ -140,8 +141,13 @@ void write_message_fields(JsonWriter& json, const HandlerMessage& message) {
     json.key("key").string(message.key);
     json.key("value").string(message.value);
     json.key("headers").begin_object();
+    // JSON parsers disagree about a repeated name, so only its last value is written.
+    std::map<std::string_view, const wire::Header*> last;
     for (const wire::Header& header : message.headers)
-        json.key(header.name).string(header.value);
+        last[header.name] = &header;
+    for (const wire::Header& header : message.headers) {
+        if (last[header.name] == &header) json.key(header.name).string(header.value);
+    }
     json.end_object();
 }
 

@@ -8,6 +8,7 @@
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
+#include <optional>
 
 #include "sim/cli/say.h"
 #include "sim/handler/seed_mark.h"
@@ -26,15 +27,19 @@ constexpr std::uint64_t IDLE_TRIES_AN_EVENT = 50;
 // Each try starts the user's programs, and there is little to take away.
 constexpr std::uint64_t HANDLER_IDLE_TRIES_MAX = 60;
 
-volatile std::sig_atomic_t g_is_interrupted = 0;
+constexpr int EXIT_SIGNAL_BASE = 128;
+
+volatile std::sig_atomic_t g_interrupt = 0;  // the number of the signal
 
 // SIGINT and SIGTERM end the search, not the program, while this lives.
 class Interrupts {
   public:
     Interrupts() {
-        g_is_interrupted = 0;
+        g_interrupt = 0;
         struct sigaction action {};
-        action.sa_handler = [](int) { g_is_interrupted = 1; };
+        action.sa_handler = [](int number) {
+            if (g_interrupt != SIGTERM) g_interrupt = number;
+        };
         ::sigaction(SIGINT, &action, &was_int_);
         ::sigaction(SIGTERM, &action, &was_term_);
     }
@@ -104,16 +109,16 @@ class Search {
           shrinker_(options.seed) {}
 
     Minimized run() {
-        if (!repeats()) return std::move(result_);
+        std::optional<RunPool::Ended> first = run_alone(options_);
+        result_.exit_code = first ? first->report.exit_code : EXIT_SIGNAL_BASE + g_interrupt;
+        if (!first || result_.exit_code != EXIT_VIOLATION) return std::move(result_);
+        best_ = std::move(*first);
         // Parameters and schedule as data must give the same run again, before anything is taken away.
         best_.options = take_apart(options_, best_.report.schedule);
         result_.before = size_of(best_);
-        const auto is_repeated = [this] {
-            return is_same_run(run_alone(best_.options).report, best_.report);
-        };
-        if (is_repeated()) {
+        if (!differs(options_) && !differs(best_.options)) {
             shrink();
-            if (is_repeated()) {
+            if (!differs(best_.options)) {
                 result_.violation = best_.report.violations.front();
                 result_.after = size_of(best_);
                 result_.file.options = best_.options;
@@ -125,30 +130,35 @@ class Search {
     }
 
   private:
-    bool repeats() {
-        best_ = run_alone(options_);
-        result_.exit_code = best_.report.exit_code;
-        if (result_.exit_code != EXIT_VIOLATION) return false;
-        if (is_same_run(run_alone(options_).report, best_.report)) return true;
-        result_.exit_code = EXIT_NON_DETERMINISM;
-        return false;
+    // A signal often goes to a whole process group or tree. The pool's processes ignore SIGINT, but not SIGTERM, and the user's
+    // programs ignore neither.
+    bool may_signal_reach_runs() const {
+        return g_interrupt == SIGTERM || (g_interrupt != 0 && options_.scenario != nullptr);
     }
 
-    // Not bounded by the time: a run ends.
-    RunPool::Ended run_alone(const RunOptions& options) {
+    bool differs(const RunOptions& options) {
+        const std::optional<RunPool::Ended> again = run_alone(options);
+        result_.is_confirmed = again.has_value();
+        return again && !is_same_run(again->report, best_.report);
+    }
+
+    // Not bounded by the time: a run ends. Null if a signal may have changed the run.
+    std::optional<RunPool::Ended> run_alone(const RunOptions& options) {
+        if (may_signal_reach_runs()) return std::nullopt;
         RunPool one(options_, 1);
         RunOptions whole = options;
         whole.steps_max = 0;
         one.give(whole);
         while (true) {
             std::vector<RunPool::Ended> ended = one.wait(std::chrono::seconds(1));
+            if (may_signal_reach_runs()) return std::nullopt;
             if (!ended.empty()) return std::move(ended.front());
         }
     }
 
     void shrink() {
         std::uint64_t idle_tries = 0;
-        while (Clock::now() < end_ && g_is_interrupted == 0 && !has_tried_enough() &&
+        while (Clock::now() < end_ && g_interrupt == 0 && !has_tried_enough() &&
                idle_tries < idle_tries_max()) {
             while (pool_.has_idle()) {
                 pool_.give(shrinker_.propose(best_.options, best_.report.violations.front().time,
@@ -158,6 +168,7 @@ class Search {
                 std::chrono::duration_cast<std::chrono::milliseconds>(end_ - Clock::now());
             for (RunPool::Ended& tried :
                  pool_.wait(std::clamp(left, std::chrono::milliseconds(0), TELL_EVERY))) {
+                if (may_signal_reach_runs()) break;
                 ++result_.tries;
                 ++idle_tries;
                 if (!breaks_the_same(tried.report, best_.report) || price(tried) >= price(best_))
@@ -257,6 +268,10 @@ int minimize_to_file(const RunOptions& options, const MinimizeLimits& limits,
             options.seed);
         return minimized.exit_code;
     }
+    if (minimized.exit_code > EXIT_SIGNAL_BASE) {
+        say("interrupted before seed {} came to a verdict: nothing was written\n", options.seed);
+        return minimized.exit_code;
+    }
     if (minimized.exit_code == EXIT_HARNESS) {
         say("HARNESS FAULT: seed {} comes to no verdict\n", options.seed);
         return minimized.exit_code;
@@ -271,6 +286,8 @@ int minimize_to_file(const RunOptions& options, const MinimizeLimits& limits,
         violation.seen);
     say("{}\n{} tries in {:.1f} s\n", describe_removed(minimized), minimized.tries,
         minimized.real_seconds);
+    if (!minimized.is_confirmed)
+        say("interrupted: this is the smallest failure so far, and it was not run a second time\n");
     const std::string text = format_seed_file(minimized.file);
     std::ofstream out(path);
     out << text << std::flush;
@@ -300,7 +317,7 @@ void minimize_folder(const std::string& folder, const MinimizeLimits& limits,
         if (std::filesystem::exists(small, failed)) continue;
         say("minimise {}\n", path);
         minimize_to_file(file->options, limits, small, program);
-        if (g_is_interrupted != 0) return;
+        if (g_interrupt != 0) return;
     }
 }
 

@@ -47,6 +47,9 @@ EOF
 echo '{"topic":"t","partition":3,"sequence":9,"attempt":null,"key":"k","value":"{\"a\":1}","timestamp_unix_ms":1,"headers":[{"name":"trace","value":"t1"}]}' >consumed.jsonl
 ends 0 clean "${calm[@]}" --set partitions=1 --messages consumed.jsonl --handler "$acks" --check 'cat >checked'
 [ "$(cat checked)" = "$first"'"deliveries":1,"acked":true}' ] || fail "the output of consume --json: $(cat checked)"
+echo '{"value":"v","headers":[{"name":"n","value":"1"},{"name":"m","value":"2"},{"name":"n","value":"3"}]}' >repeated.jsonl
+ends 0 clean "${calm[@]}" --messages repeated.jsonl --handler "$acks" --check 'cat >checked'
+grep -qF '"headers":{"m":"2","n":"3"}' checked || fail "a repeated header: $(cat checked)"
 printf '{"value":"%s"}\n' "$(head -c 300000 /dev/zero | tr '\0' x)" >large.jsonl
 ends 0 clean "${calm[@]}" --messages large.jsonl --handler 'head -n 1 >line; echo ack; cat' --check true
 [ "$(wc -c <line)" -gt 300000 ] || fail "a message larger than a pipe was cut"
@@ -75,6 +78,23 @@ printf 'seed 1\nhandler touch ran\n' >command.seed
 ends 2 "cannot read 'handler touch ran'" replay command.seed --handler "$acks"
 [ ! -e ran ] || fail "a command from a seed file ran"
 ends 4 "may depend on time" "${calm[@]}" --handler "$acks" --check 'test -e flag || { touch flag; false; }'
+
+# A signal that reaches the runs as well as the minimizer is no sign of non-determinism. The check of the n-th run sends it to
+# sim, the process of its run, and itself.
+signals='echo >>runs; [ "$(wc -l <runs)" -ne "$SIGNAL_RUN" ] || kill -s "$SIGNAL" "$(cut -d " " -f 4 /proc/$PPID/stat)" $PPID $$; false'
+interrupted() {
+    rm -f runs early.seed
+    SIGNAL=$1 SIGNAL_RUN=$2 ends "$3" "$4" "${calm[@]}" --set bursts_max=1 --minimize early.seed --handler "$acks" --check "$signals"
+}
+interrupted INT 1 130 "nothing was written"
+interrupted TERM 1 143 "nothing was written"
+[ ! -e early.seed ] || fail "a run that a signal ended was saved"
+for run in 2 3 5; do
+    for signal in INT TERM; do
+        interrupted "$signal" "$run" 1 "interrupted: this is the smallest failure so far"
+        ends 1 "the check command passes" replay early.seed --handler "$acks" --check false
+    done
+done
 
 # Broken handlers and checks.
 broken() {

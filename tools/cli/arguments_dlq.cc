@@ -6,15 +6,19 @@ namespace {
 
 constexpr const char* LIMIT_HELP = "maximum number of dead letters; 0 means all";
 
-void add_letter_options(cmdline::App& command, DeadLetters& letters) {
+constexpr const char* MOVE_TIMEOUT_HELP =
+    "how long to wait for a message that may be about to become a dead letter (default: 250ms; "
+    "2s on a 0.1.0 broker)";
+
+void add_letter_options(cmdline::App& command, DeadLetters& letters,
+                        const char* timeout_help = MOVE_TIMEOUT_HELP) {
     command.add_option("TOPIC", letters.topic, "source topic of the dead letters")->required();
     command
         .add_option("-g,--group", letters.group,
                     "group that tracks which dead letters were replayed (default: TOPIC.dlq); a "
                     "new group starts at the first dead letter")
         ->type_name("GROUP");
-    add_duration(command, "--timeout", letters.timeout, milliseconds(1), ONE_HOUR,
-                 "how long to wait for further dead letters");
+    add_duration(command, "--timeout", letters.timeout, milliseconds(1), ONE_HOUR, timeout_help);
 }
 
 void add_dlq_list(cmdline::App& dlq, Invocation& invocation) {
@@ -66,7 +70,7 @@ void add_dlq_replay(cmdline::App& dlq, Invocation& invocation) {
     cmdline::App& command =
         *dlq.add_subcommand("replay", "republish dead letters to their source topic");
     DeadLetters& letters = bind_command(command, invocation, Access::DESTRUCTIVE, dlq_replay);
-    add_letter_options(command, letters);
+    add_letter_options(command, letters, "how long to wait for further dead letters (default: 2s)");
     add_count(command, "--limit", letters.limit, LIMIT_HELP);
     set_examples(command,
                  "  mortarmq dlq replay orders --limit 1     try one first\n"

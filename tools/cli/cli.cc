@@ -135,6 +135,10 @@ std::string error_text(const Error& error) {
                "nodes are up, or the leader's address is unreachable from here\n" +
                error.to_string();
     }
+    // The broker's default text tells authors of clients which request to send.
+    if (error.code == ErrorCode::UNKNOWN_TOPIC &&
+        error.detail == error_info(error.code).client_does)
+        return fmt::format("UNKNOWN_TOPIC: it does not exist ({})", next_step(error.code));
     const bool needs_tls = error.detail.find("requires TLS") != std::string::npos;
     const char* step = needs_tls ? "give --ca-file FILE or --tls" : next_step(error.code);
     return fmt::format("{} ({})", error.to_string(),

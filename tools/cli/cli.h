@@ -215,9 +215,9 @@ int consume_without_group(Fiber& fiber, Session& session, const Consume& argumen
                           const Format& format, const client::StartPoint& start);
 
 struct DeadLetters {
-    std::string topic;  // where the messages died
-    std::string group;  // reads the letters; empty: `<topic>.dlq`
-    Duration timeout = seconds(2);
+    std::string topic;        // where the messages died
+    std::string group;        // reads the letters; empty: `<topic>.dlq`
+    Duration timeout{};       // 0: not given
     std::uint64_t limit = 0;  // list, replay; 0 = none
     // show
     std::uint16_t partition = 0;

@@ -11,6 +11,7 @@
 #include "core/fiber/deadline.h"
 #include "tools/cli/cli.h"
 #include "tools/cli/connection_notes.h"
+#include "tools/cli/dlq_moves.h"
 #include "tools/cli/format.h"
 #include "tools/cli/message_json.h"
 #include "tools/cli/output.h"
@@ -28,6 +29,7 @@ constexpr std::size_t BATCH_BYTES_MAX = client::ACK_BATCH_BYTES;
 // somebody who reads: what he got would come again. Programs around this one pass on each Ctrl-C, so that it often comes twice.
 constexpr Duration LAST_WRITE_MAX = seconds(1);
 constexpr Duration LAST_WRITE_MIN = milliseconds(250);
+constexpr Duration REJECTS_MOVED_WITHIN = seconds(2);
 
 class Consumption {
   public:
@@ -55,6 +57,7 @@ class Consumption {
         int exit_code = wait_connected(fiber, session_, consumer_.link(), interrupted_);
         const bool is_up = exit_code == EXIT_DONE;
         if (is_up) exit_code = consume_all(fiber);
+        if (exit_code == EXIT_DONE) wait_for_dead_letters(fiber);
         notes_.stop(fiber);
         consumer_.close(fiber);
         if (is_up && isatty(STDERR_FILENO) == 1) {
@@ -104,6 +107,15 @@ class Consumption {
         notes.stop(fiber);
         link.close(fiber);
         return exit_code;
+    }
+
+    // So that a `dlq list` that follows shows them.
+    void wait_for_dead_letters(Fiber& fiber) {
+        if (last_rejected_.empty() || interrupted_) return;
+        const MonoTime deadline = deadline_after(session_.env.clock, REJECTS_MOVED_WITHIN);
+        if (!consumer_.flush(fiber, deadline).ok() || is_refused_) return;
+        wait_until_settled(fiber, {session_.env, consumer_.link(), deadline}, group_,
+                           last_rejected_);
     }
 
     void interrupt() {
@@ -202,6 +214,8 @@ class Consumption {
         for (const client::Message& message : batch_) {
             if (arguments_.reject) {
                 consumer_.nack(message, wire::NackReason::REJECT);
+                Sequence& last = last_rejected_[message.partition];
+                last = std::max(last, message.sequence);
             } else if (!arguments_.no_ack) {
                 consumer_.ack(message);
             }
@@ -227,6 +241,7 @@ class Consumption {
     std::vector<client::Message> batch_;  // collected, not printed; without key and value
     std::string text_;                    // of the batch
     std::uint64_t printed_count_ = 0;
+    std::map<PartitionIndex, Sequence> last_rejected_;
 };
 
 }  // namespace

@@ -24,7 +24,7 @@ int report_letters(const Error& error, const LetterNames& names) {
 LetterMember::LetterMember(Session& session, const DeadLetters& arguments,
                            std::uint32_t window_bytes)
     : session_(session),
-      timeout_(arguments.timeout),
+      timeout_(arguments.timeout == Duration{} ? LETTER_IDLE_TIMEOUT : arguments.timeout),
       names_(arguments),
       window_bytes_(window_bytes) {}
 

@@ -16,6 +16,7 @@
 namespace mortar::cli {
 
 inline constexpr std::uint16_t LETTER_WINDOW_COUNT = 65'535;
+inline constexpr Duration LETTER_IDLE_TIMEOUT = seconds(2);
 
 struct Letter {
     client::Message message;

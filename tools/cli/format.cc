@@ -101,8 +101,9 @@ void Format::append(std::string& out, const std::string& topic,
                 break;
             case '{': {
                 const auto header =
-                    std::ranges::find(message.headers, piece.text, &wire::Header::name);
-                if (header != message.headers.end()) out.append(header->value);
+                    std::ranges::find(message.headers.rbegin(), message.headers.rend(), piece.text,
+                                      &wire::Header::name);
+                if (header != message.headers.rend()) out.append(header->value);
                 break;
             }
             case 'T':

@@ -222,6 +222,10 @@ def round_trip(mq: Cli) -> None:
         expect(mq(f"consume {topic} -n 1 --format %k%v"), b"\xfe" + value)
         headers = mq(f"consume {topic} --format", r"%h %{Trace-Id} %a\n")
         expect(headers, b"a=1\\x2c2,a=,Trace-Id=x=y,bin=\\xff x=y -\n  -\n  -\n")
+    mq("topics create repeats -p 1")
+    mq("produce repeats -H n=first -H other=x -H n=last", stdin=b"repeated\n")
+    expect(mq("consume repeats --format %{n}|%h"), b"last|n=first,other=x,n=last")
+    mq("consume missing", code=4, says="UNKNOWN_TOPIC: it does not exist (`mortarmq topics create")
     for alone, in_group in zip(mq.objects("consume a"), mq.objects("consume a -g g -n 3"), strict=True):
         expect(alone | {"attempt": 1}, in_group)
     mq("produce b --from-json", stdin=BOM + b'{"value":"v","key":null,"headers":{"h":"1"}}\r\n\r\n')
@@ -348,7 +352,9 @@ def dead_letters(mq: Cli) -> None:
     mq("produce t --whole-file -H trace=7 --key", key, stdin=b"\x00\xff\n")
     mq("produce t", stdin=b"second\n")
     originals = mq.objects("consume t -g billing -n 2 --reject")
-    wait_for_letters(mq, "billing", 2)
+    # No group has an unsettled message, so there is nothing to wait for, however long the timeout is.
+    expect(len(mq.rows("dlq list t --timeout 1h")), 2)
+    mq("dlq show t 0 3 --timeout 1h", code=4, says="no open dead letter")
     with concurrent.futures.ThreadPoolExecutor() as pool:
         for rows in pool.map(mq.rows, ["dlq list t --timeout 1"] * 3):
             expect([row[-1] for row in rows], ["\\xc2\\x9b\\xff\\x1b\u202eü", ""])
@@ -368,7 +374,16 @@ def dead_letters(mq: Cli) -> None:
     with mortarmq.Client(mq.broker.address) as client, client.consume("t.dlq", "gaps") as consumer:
         consumer.receive()
         consumer.ack(consumer.receive())
-    expect([row[1] for row in mq.rows("dlq list t --group gaps")], ["1"])
+    expect([row[1] for row in mq.rows("dlq list t --group gaps --timeout 1h")], ["1"])
+
+    # Behind a backlog, a message that is rejected within the timeout is listed too.
+    mq("produce t", stdin=b"late\n")
+    with mq.running("dlq list t --timeout 1h") as listing:
+        mq("consume t -g billing -n 1 --reject")
+        expect([line.split(b"\t")[1] for line in listing.communicate(timeout=120)[0].splitlines()], [b"2", b"3"])
+    mq("produce t", stdin=b"rejected\nbacklog\n")
+    mq("consume t -g billing -n 1 --reject")
+    expect([row[1] for row in mq.rows("dlq list t")], ["2", "3", "4"])
 
 
 def released_broker(mq: Cli) -> None:

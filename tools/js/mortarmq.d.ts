@@ -208,6 +208,8 @@ export class MessageHeaders implements Iterable<[string, Uint8Array]> {
   get(name: string): string | undefined;
   getBytes(name: string): Uint8Array | undefined;
   getAll(name: string): string[];
+  /** All `[name, value]` pairs, with the values as UTF-8. `console.log` in Node shows the same. */
+  toJSON(): [string, string][];
 }
 
 export interface DeadLetter {

@@ -76,7 +76,9 @@ class MortarError extends Error {
 function brokerError(code, text) {
   const row = ERRORS.find((each) => each[0] === code);
   if (!row) return new MortarError("INTERNAL", `unknown code ${code}: ${text}`, "unknown", true);
-  return new MortarError(row[1], text, row[2], row[3]);
+  // The broker's default text for UNKNOWN_TOPIC names a request of the protocol, which means nothing to an application.
+  const shown = text === "DECLARE it, or fix the name" ? "there is no topic of that name" : text;
+  return new MortarError(row[1], shown, row[2], row[3]);
 }
 
 const connectionClosed = (text, outcome) => new MortarError("CONNECTION_CLOSED", text, outcome);
@@ -325,6 +327,7 @@ const SUB_FLAG_PROPERTIES = 2;
 const ACK_FLAG_PROGRESS = 1;
 
 function encodeName(what, name) {
+  if (typeof name === "object" && String(name) === "[object Object]") throw invalidArgument(`a ${what} name must be a string, not an object`);
   const bytes = encodeText(name);
   if (bytes.length >= 1 && bytes.length <= NAME_BYTES_MAX) return bytes;
   throw invalidArgument(`a ${what} name must have 1 to ${NAME_BYTES_MAX} bytes, not ${bytes.length}`);
@@ -1261,6 +1264,11 @@ class MessageHeaders {
   getBytes(name) { return this.#valuesOf(name).pop(); }
 
   [Symbol.iterator]() { return this.#pairs.values(); }
+
+  toJSON() { return this.#pairs.map(([name, value]) => [name, decodeText(value)]); }
+
+  // Otherwise console.log shows every message's headers as empty.
+  [Symbol.for("nodejs.util.inspect.custom")]() { return this.toJSON(); }
 
   #valuesOf(name) { return this.#pairs.filter(([each]) => each === name).map(([, value]) => value); }
 }
@@ -2786,7 +2794,9 @@ class Client {
     if (!isAcknowledged) throw new MortarError("TIMED_OUT", `acknowledgements got no response within ${this.#settings.timeoutMs} ms`);
   }
 
-  async createTopic(name, partitionCount = 0) {
+  async createTopic(name, partitionCount = 0, options = undefined) {
+    if (partitionCount?.constructor === Object) throw invalidArgument("createTopic takes a number of partitions, not options; alterTopic sets the retention");
+    if (options !== undefined) this.#settings.warn("createTopic ignores its third argument; alterTopic sets the retention");
     if (!(partitionCount >= 0 && partitionCount <= 0xffff))
       throw invalidArgument(`partitionCount must be 1 to 1024, or 0 for the broker's default, not ${partitionCount}`);
     const topic = await this.#declare(encodeName("topic", name), Declare.CREATE, partitionCount);

@@ -617,7 +617,9 @@ def encode_settlement(message: Message, delivery_id: int, verdict: str) -> bytes
 def decode_error(payload: bytes) -> tuple[int, Refused]:
     """Returns the op of the request, which is 0 if the error is about the connection, and the error."""
     code, op, length = struct.unpack_from(">HBH", payload)
-    return op, Refused(code, payload[5:5 + length].decode(errors="replace"))
+    text = payload[5:5 + length].decode(errors="replace")
+    # The broker's default text for UNKNOWN_TOPIC names a request of the protocol, which means nothing to an application.
+    return op, Refused(code, "it does not exist" if text == "DECLARE it, or fix the name" else text)
 
 
 def decode_topic(result: bytes) -> TopicInfo:
@@ -723,7 +725,7 @@ def deadline_after(what: str, seconds: float | None) -> float:
 
 
 def check_count(what: str, count: int, least: int, most: float = math.inf) -> int:
-    if not isinstance(count, int):
+    if isinstance(count, bool) or not isinstance(count, int):
         raise TypeError(f"{what} must be an int, not {type(count).__name__}")
     if not least <= count <= most:
         raise ValueError(f"{what} must be {f'at least {least}' if most == math.inf else f'from {least} to {most}'}, not {count}")
@@ -1114,7 +1116,7 @@ def split_address(address: str) -> tuple[str, int]:
 
 
 def parse_addresses(addresses: str | Iterable[str]) -> list[str]:
-    entries = [addresses] if isinstance(addresses, (str, bytes)) else list(addresses)
+    entries = list(addresses) if isinstance(addresses, Iterable) and not isinstance(addresses, (str, bytes)) else [addresses]
     result = []
     for entry in entries:
         if not isinstance(entry, str):

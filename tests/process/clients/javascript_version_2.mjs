@@ -1,6 +1,7 @@
 // What the shared scenarios do not reach of headers, readers, administration and rebalance callbacks. TCP names a broker.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { inspect } from "node:util";
 import { connect } from "../../../tools/js/mortarmq.js";
 
 let topicCount = 0;
@@ -34,6 +35,8 @@ test("headers may be an object, a map, pairs or those of a message, and are copi
   const [{ headers }] = await all(client.read(topic));
   assert.deepEqual([headers.size, headers.get("n"), headers.getAll("n"), headers.getBytes("__proto__")], [3, "ü", ["1", "ü"], Uint8Array.of(255)]);
   assert.deepEqual([headers.has("n"), headers.has("N"), headers.get("N")], [true, false, undefined]);
+  assert.equal(JSON.stringify(headers), '[["n","1"],["__proto__","\ufffd"],["n","ü"]]');
+  assert.match(inspect(headers), /'n', '1'.*'n', 'ü'/s);
   for (const each of [headers, { n: "2" }, new Map([["n", "3"]]), {}, null]) await client.publish(topic, "", { headers: each });
   const rest = await all(client.read(topic, { sequence: 2 }));
   assert.deepEqual(rest.map((message) => message.headers.getAll("n")), [["1", "ü"], ["2"], ["3"], [], []]);
@@ -53,6 +56,9 @@ test("bad arguments name their cause", async (t) => {
     await refused(client.seekGroup(topic, topic, position), text);
   }
   await refused(client.read(topic, "latest"), /object/);
+  await refused(client.createTopic("new", { partitions: 2 }), /number of partitions/);
+  await refused(client.createTopic({ name: "new" }), /must be a string/);
+  await refused(client.publish("missing", "v"), /no topic of that name/, "UNKNOWN_TOPIC");
   await refused(client.seekGroup(topic, topic, {}), /give one of/);
   await refused(client.seekGroup(topic, topic, { start: "latest", partiton: 0 }), /partiton/);
   for (const [changes, text] of [[{}, /at least one/], [{ maxAge: 1 }, /maxAgeMs/], [{ maxBytes: -1 }, /maxBytes/], [{ whenSettled: "no" }, /true or false/]])
@@ -64,6 +70,16 @@ test("bad arguments name their cause", async (t) => {
   await refused(client.replay(topic, plain), /not a dead letter/);
   await refused(client.replay(topic, broken), /malformed/);
   await refused(client.replay(topic, "text"), /dead-letter topic/);
+});
+
+test("createTopic warns of a retention that it does not set", async (t) => {
+  const warnings = [];
+  const client = await connect({ addresses: `tcp://${process.env.TCP}`, connectTimeoutMs: 60000, onWarning: (text) => warnings.push(text) });
+  t.after(() => client.close());
+  await client.createTopic("warned", 1);
+  assert.deepEqual(warnings, []);
+  await client.createTopic("warned", 1, { maxAgeMs: 5000 });
+  assert.match(warnings.join(), /alterTopic/);
 });
 
 test("positions continue a read and move a group", async (t) => {

@@ -47,9 +47,13 @@ class Messages(BrokerTest):
             self.assertRaisesRegex((TypeError, ValueError), text, client.seek_group, "t", "g", **position)
         self.assertRaisesRegex(ValueError, "give one of", client.seek_group, "t", "g")
         for policy, text in (({}, "at least one"), ({"max_age": -1}, "max_age"), ({"max_age": "1d"}, "timedelta"),
-                             ({"max_age": float("inf")}, "finite"), ({"max_bytes": 1.5}, "int"), ({"when_settled": "no"}, "True or False")):
+                             ({"max_age": float("inf")}, "finite"), ({"max_bytes": 1.5}, "int"), ({"max_bytes": True}, "not bool"),
+                             ({"when_settled": "no"}, "True or False")):
             self.assertRaisesRegex((TypeError, ValueError), text, client.alter_topic, "t", **policy)
         self.assertRaisesRegex(TypeError, "True or False", client.purge_topic, "t", force="false")
+        self.assertRaisesRegex(mortarmq.Refused, "'missing': UNKNOWN_TOPIC: it does not exist", client.publish, "missing", "a")
+        for addresses in (None, 7188):
+            self.assertRaisesRegex(TypeError, "an address must be a str", mortarmq.Client, addresses)
         self.assertRaisesRegex(ValueError, "not a dead letter", client.replay, "t", stored)
         for envelope in (b"MMDL\1\0", b"MMDL\1\1short", b"MMDL\2\1" + bytes(35), b"MMDL\1\1" + b"\7" * 35):
             self.assertRaisesRegex(ValueError, "this dead letter", stored._replace(value=envelope).dead_letter)

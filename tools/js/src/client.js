@@ -74,8 +74,10 @@ export class Client {
     if (!isAcknowledged) throw new MortarError("TIMED_OUT", `acknowledgements got no response within ${this.#settings.timeoutMs} ms`);
   }
 
-  /** @type {(name: string, partitionCount?: number) => Promise<{ partitionCount: number, existed: boolean }>} */
-  async createTopic(name, partitionCount = 0) {
+  /** @type {(name: string, partitionCount?: number, options?: unknown) => Promise<{ partitionCount: number, existed: boolean }>} */
+  async createTopic(name, partitionCount = 0, options = undefined) {
+    if (partitionCount?.constructor === Object) throw invalidArgument("createTopic takes a number of partitions, not options; alterTopic sets the retention");
+    if (options !== undefined) this.#settings.warn("createTopic ignores its third argument; alterTopic sets the retention");
     if (!(partitionCount >= 0 && partitionCount <= 0xffff))
       throw invalidArgument(`partitionCount must be 1 to 1024, or 0 for the broker's default, not ${partitionCount}`);
     const topic = await this.#declare(encodeName("topic", name), Declare.CREATE, partitionCount);

@@ -21,7 +21,9 @@ export class MortarError extends Error {
 export function brokerError(code, text) {
   const row = ERRORS.find((each) => each[0] === code);
   if (!row) return new MortarError("INTERNAL", `unknown code ${code}: ${text}`, "unknown", true);
-  return new MortarError(row[1], text, row[2], row[3]);
+  // The broker's default text for UNKNOWN_TOPIC names a request of the protocol, which means nothing to an application.
+  const shown = text === "DECLARE it, or fix the name" ? "there is no topic of that name" : text;
+  return new MortarError(row[1], shown, row[2], row[3]);
 }
 
 /** @type {(text: string, outcome?: Outcome) => MortarError} */

@@ -32,6 +32,11 @@ export class MessageHeaders {
 
   [Symbol.iterator]() { return this.#pairs.values(); }
 
+  toJSON() { return this.#pairs.map(([name, value]) => [name, decodeText(value)]); }
+
+  // Otherwise console.log shows every message's headers as empty.
+  [Symbol.for("nodejs.util.inspect.custom")]() { return this.toJSON(); }
+
   /** @param {string} name */
   #valuesOf(name) { return this.#pairs.filter(([each]) => each === name).map(([, value]) => value); }
 }

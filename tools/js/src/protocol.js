@@ -37,6 +37,7 @@ const ACK_FLAG_PROGRESS = 1;
 
 /** @type {(what: string, name: string) => Uint8Array} */
 export function encodeName(what, name) {
+  if (typeof name === "object" && String(name) === "[object Object]") throw invalidArgument(`a ${what} name must be a string, not an object`);
   const bytes = encodeText(name);
   if (bytes.length >= 1 && bytes.length <= NAME_BYTES_MAX) return bytes;
   throw invalidArgument(`a ${what} name must have 1 to ${NAME_BYTES_MAX} bytes, not ${bytes.length}`);

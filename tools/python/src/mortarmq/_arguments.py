@@ -55,7 +55,7 @@ def deadline_after(what: str, seconds: float | None) -> float:
 
 
 def check_count(what: str, count: int, least: int, most: float = math.inf) -> int:
-    if not isinstance(count, int):
+    if isinstance(count, bool) or not isinstance(count, int):
         raise TypeError(f"{what} must be an int, not {type(count).__name__}")
     if not least <= count <= most:
         raise ValueError(f"{what} must be {f'at least {least}' if most == math.inf else f'from {least} to {most}'}, not {count}")

@@ -23,7 +23,7 @@ def split_address(address: str) -> tuple[str, int]:
 
 
 def parse_addresses(addresses: str | Iterable[str]) -> list[str]:
-    entries = [addresses] if isinstance(addresses, (str, bytes)) else list(addresses)
+    entries = list(addresses) if isinstance(addresses, Iterable) and not isinstance(addresses, (str, bytes)) else [addresses]
     result = []
     for entry in entries:
         if not isinstance(entry, str):

@@ -110,7 +110,9 @@ def encode_settlement(message: Message, delivery_id: int, verdict: str) -> bytes
 def decode_error(payload: bytes) -> tuple[int, Refused]:
     """Returns the op of the request, which is 0 if the error is about the connection, and the error."""
     code, op, length = struct.unpack_from(">HBH", payload)
-    return op, Refused(code, payload[5:5 + length].decode(errors="replace"))
+    text = payload[5:5 + length].decode(errors="replace")
+    # The broker's default text for UNKNOWN_TOPIC names a request of the protocol, which means nothing to an application.
+    return op, Refused(code, "it does not exist" if text == "DECLARE it, or fix the name" else text)
 
 
 def decode_topic(result: bytes) -> TopicInfo:

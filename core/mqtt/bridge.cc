@@ -26,6 +26,7 @@ Bridge::Bridge(const client::ClientEnv& env, Net& mqtt_net, BridgeConfig config,
         watches_.push_back({{fmt::format("out[{}]", i), ""}});
         outlets_.emplace_back(context_, i);
     }
+    watches_.push_back({{"fallback", ""}});
 }
 
 void Bridge::start() {
@@ -43,10 +44,11 @@ void Bridge::watch_rules(Fiber& fiber) {
         watch.progress_at = env.clock.now();
     const std::size_t in_count = context_.config.in.size();
     while (env.scheduler.sleep_until(fiber, deadline_after(env.clock, WATCH_INTERVAL)).ok()) {
-        for (std::size_t i = 0; i < watches_.size(); ++i) {
-            watch_rule(watches_[i],
-                       i < in_count ? inbound_.activity(i) : outlets_[i - in_count].activity());
-        }
+        for (std::size_t i = 0; i < in_count; ++i)
+            watch_rule(watches_[i], inbound_.activity(i));
+        for (std::size_t i = 0; i < outlets_.size(); ++i)
+            watch_rule(watches_[in_count + i], outlets_[i].activity());
+        watch_rule(watches_.back(), inbound_.fallback_activity());
     }
 }
 

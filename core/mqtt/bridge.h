@@ -43,7 +43,7 @@ class Bridge {
     BridgeContext context_;
     Inbound inbound_;
     std::deque<Outlet> outlets_;
-    std::vector<Watch> watches_;  // the inbound rules, then the outbound ones
+    std::vector<Watch> watches_;  // the inbound rules, the outbound ones, then the fallback topic
     Group group_;
 };
 

@@ -177,6 +177,25 @@ Result<void> check_name(const std::string& where, const Result<void>& checked) {
     return checked.ok() ? Result<void>() : invalid(where + ": " + checked.error().detail);
 }
 
+Result<void> check_filter(const std::string& where, const std::string& filter) {
+    if (mqtt_is_filter(as_mqtt(filter))) return {};
+    return invalid(fmt::format("{}: '{}' is no MQTT filter: + and # stand for whole levels, # last",
+                               where, filter));
+}
+
+Field filters(std::string_view key, std::vector<std::string>& into) {
+    return {key, false, [&into](const std::string& where, const JsonValue& value) -> Result<void> {
+                if (!value.is(Kind::ARRAY)) return invalid(where + " must be an array of filters");
+                for (const JsonValue& item : value.items) {
+                    const std::string place = fmt::format("{}[{}]", where, into.size());
+                    if (!item.is(Kind::STRING)) return invalid(place + " must be a string");
+                    MORTAR_TRY(check_filter(place, item.text));
+                    into.push_back(item.text);
+                }
+                return {};
+            }};
+}
+
 Result<InRule> take_in_rule(const std::string& where, const JsonValue& value) {
     InRule rule;
     MORTAR_TRY(take_object(
@@ -184,11 +203,7 @@ Result<InRule> take_in_rule(const std::string& where, const JsonValue& value) {
         {text("filter", rule.filter, true), text("topic", rule.topic, true), text("key", rule.key),
          flag("headers", rule.headers), flag("retained", rule.retained)}));
     MORTAR_TRY(check_name(where + ".topic", check_topic_name(rule.topic, false)));
-    if (!mqtt_is_filter(as_mqtt(rule.filter))) {
-        return invalid(
-            fmt::format("{}.filter: '{}' is no MQTT filter: + and # stand for whole levels, # last",
-                        where, rule.filter));
-    }
+    MORTAR_TRY(check_filter(where + ".filter", rule.filter));
     const auto is_known = [](std::string_view name) {
         return name == "topic" || level_number(name) > 0;
     };
@@ -247,6 +262,28 @@ void warn_of_overlaps(const BridgeConfig& config, std::size_t later,
     }
 }
 
+// An outbound rule on the fallback topic could loop through a subscription that the bridge does not know.
+Result<void> check_fallback_topic(const BridgeConfig& config) {
+    const std::string& fallback = config.fallback_topic;
+    MORTAR_TRY(check_name("fallback_topic", check_topic_name(fallback, false)));
+    const auto uses_it = [&fallback](const auto& rule) {
+        return rule.topic == fallback || rule.topic == fallback + std::string(DLQ_SUFFIX);
+    };
+    if (std::none_of(config.in.begin(), config.in.end(), uses_it) &&
+        std::none_of(config.out.begin(), config.out.end(), uses_it))
+        return {};
+    return invalid(fmt::format("fallback_topic: a rule uses '{}'; choose another topic", fallback));
+}
+
+Result<void> check_unsubscribe(const BridgeConfig& config) {
+    for (std::size_t i = 0; i < config.in.size(); ++i) {
+        const std::string& filter = config.in[i].filter;
+        if (std::count(config.unsubscribe.begin(), config.unsubscribe.end(), filter) > 0)
+            return invalid(fmt::format("unsubscribe: '{}' is the filter of in[{}]", filter, i));
+    }
+    return {};
+}
+
 Result<void> check_out_rules(const BridgeConfig& config) {
     std::set<std::string> groups;
     for (std::size_t i = 0; i < config.out.size(); ++i) {
@@ -286,7 +323,9 @@ Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
                             rules("in", config.in, take_in_rule),
                             rules("out", config.out, take_out_rule),
                             text("listen_admin", config.listen_admin),
-                            number("stall_after_s", config.stall_after_s, 1, TIMEOUT_S_MAX)}));
+                            number("stall_after_s", config.stall_after_s, 1, TIMEOUT_S_MAX),
+                            text("fallback_topic", config.fallback_topic),
+                            filters("unsubscribe", config.unsubscribe)}));
     if (config.in.empty() && config.out.empty()) return invalid("no rule: give in, out, or both");
     if (!config.listen_admin.empty() && !parse_address(config.listen_admin).ok())
         return invalid("listen_admin must be host:port");
@@ -295,6 +334,8 @@ Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
     if (!config.ca_file.empty() && !config.tls) return invalid("mqtt.ca_file needs \"tls\": true");
     if (!config.cluster_ca_file.empty() && !config.cluster_tls)
         return invalid("mortarmq.ca_file needs \"tls\": true");
+    MORTAR_TRY(check_fallback_topic(config));
+    MORTAR_TRY(check_unsubscribe(config));
     MORTAR_TRY(check_out_rules(config));
     return config;
 }

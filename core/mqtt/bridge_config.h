@@ -50,6 +50,8 @@ struct BridgeConfig {
     std::uint32_t stall_after_s = 10;
     bool cluster_tls = false;
     std::string cluster_ca_file;
+    std::string fallback_topic = "mqtt-bridge.fallback";  // for what no inbound rule can store
+    std::vector<std::string> unsubscribe;                 // filters of removed rules
 };
 
 Result<BridgeConfig> parse_bridge_config(std::string_view text);

@@ -14,7 +14,7 @@ namespace {
 // A message that waits for the cluster is never given up, since the MQTT broker gets its PUBACK only afterwards.
 constexpr Duration FOR_EVER = seconds(10LL * 365 * 24 * 3600);
 constexpr Duration CREATE_TOPIC_TIMEOUT = seconds(30);
-// Whatever the cluster holds can go out, and what is left of a truncated payload is still too large for the cluster.
+// Whatever the cluster holds can go out.
 constexpr std::size_t PACKET_BYTES_MAX = wire::MAX_VALUE_LEN + MQTT_TEXT_BYTES_MAX + 16;
 
 client::ProducerOptions producer_options() {
@@ -33,7 +33,7 @@ SessionOptions session_options(const BridgeConfig& config, std::optional<std::st
     options.response_timeout = seconds(config.response_timeout_s);
     options.clean_session = false;
     options.manual_ack = true;
-    options.cut_payloads = true;
+    options.receive_any_size = true;
     options.packet_bytes_max = PACKET_BYTES_MAX;
     options.rng_name = "bridge.mqtt";
     return options;

@@ -18,7 +18,7 @@ namespace mortar::mqtt {
 inline constexpr Duration REFUSED_PAUSE = seconds(1);
 
 struct RuleStatus {
-    std::string name;   // in[0], out[2]
+    std::string name;   // in[0], out[2], fallback
     std::string stall;  // why it makes no progress; empty if it does, or has no work
 };
 
@@ -29,10 +29,10 @@ struct BridgeStatus {
     std::uint64_t in_repeated = 0;  // recognized as copies, and not counted as received
     std::uint64_t in_stored = 0;
     std::uint64_t in_dropped = 0;  // QoS 0 only
-    // These three are acknowledged and not stored. Without their PUBACK, no later message could get one.
+    // These two go to the fallback topic. Without their PUBACK, no later message could get one.
     std::uint64_t in_too_large = 0;
     std::uint64_t in_unmatched = 0;
-    std::uint64_t in_retained_skipped = 0;
+    std::uint64_t in_retained_skipped = 0;  // acknowledged and not stored, as the rule asks
     std::uint64_t out_received = 0;
     std::uint64_t out_published = 0;
     std::uint64_t out_rejected = 0;  // became dead letters
@@ -41,6 +41,7 @@ struct BridgeStatus {
     std::string trouble;             // a current reason for which the bridge is unhealthy
     std::optional<Error> fatal;      // the cluster refuses token or version: it is not asked again
     std::vector<RuleStatus> rules;
+    std::uint64_t in_fallback_stored = 0;  // with all their parts; not counted in in_stored
 };
 
 // A rule is stalled while it keeps waiting and its progress does not change.

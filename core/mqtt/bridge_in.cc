@@ -13,6 +13,7 @@ Inbound::Inbound(BridgeContext& context) : context_(context), rules_(context.con
         rules_[i].subscriber = covering_rule(context.config, i);
         lanes_.try_emplace(context.config.in[i].topic);
     }
+    lanes_.try_emplace(context.config.fallback_topic);
 }
 
 void Inbound::start(Group& group) {
@@ -25,6 +26,8 @@ void Inbound::start(Group& group) {
             group.spawn("bridge.retire", [this, i](Fiber& fiber) { retire_filter(fiber, i); });
         }
     }
+    if (!context_.config.unsubscribe.empty())
+        group.spawn("bridge.unsubscribe", [this](Fiber& fiber) { remove_stale_filters(fiber); });
     for (auto& lane : lanes_) {
         group.spawn("bridge.store",
                     [this, &lane](Fiber& fiber) { store_all(fiber, lane.first, lane.second); });
@@ -72,6 +75,26 @@ void Inbound::retire_filter(Fiber& fiber, std::size_t rule) {
     }
 }
 
+// On every connection, because the MQTT broker may have restored an older session.
+void Inbound::remove_stale_filters(Fiber& fiber) {
+    Session& session = context_.session;
+    const std::vector<std::string>& filters = context_.config.unsubscribe;
+    MonoTime ready_since = context_.env.clock.now();
+    std::uint64_t connection = 0;
+    std::size_t next = 0;
+    while (context_.pause(fiber)) {
+        const MonoTime now = context_.env.clock.now();
+        if (std::exchange(connection, session.stats().connections) != session.stats().connections ||
+            missing_filter() != nullptr) {
+            ready_since = now;
+            next = 0;
+        }
+        if (now - ready_since < REDUNDANT_FILTER_GRACE || session.has_unacked()) continue;
+        for (; next < filters.size() && session.unsubscribe(filters[next]); ++next)
+            context_.env.log.info("bridge_unsubscribed", {{"filter", filters[next]}});
+    }
+}
+
 bool Inbound::is_subscribed(std::size_t rule) const {
     const std::vector<InRule>& in = context_.config.in;
     return context_.session.is_subscribed(in[rules_[rule].subscriber].filter) ||
@@ -86,29 +109,28 @@ const std::string* Inbound::missing_filter() const {
 
 RuleActivity Inbound::activity(std::size_t rule) const {
     const InRule& in = context_.config.in[rule];
-    RuleActivity activity{"", rules_[rule].progress};
-    if (!rules_[rule].unstored.empty()) {
+    const Backlog& backlog = rules_[rule].backlog;
+    RuleActivity activity{"", backlog.progress};
+    if (!backlog.unstored.empty()) {
         activity.waits_for = fmt::format("the cluster to store {} messages in {}",
-                                         rules_[rule].unstored.size(), in.topic);
+                                         backlog.unstored.size(), in.topic);
     } else if (!is_subscribed(rule)) {
         activity.waits_for = "the subscription to " + in.filter;
     }
     return activity;
 }
 
+RuleActivity Inbound::fallback_activity() const {
+    if (fallback_.unstored.empty()) return {"", fallback_.progress};
+    return {fmt::format("the cluster to store {} records in {}", fallback_.unstored.size(),
+                        context_.config.fallback_topic),
+            fallback_.progress};
+}
+
 bool Inbound::should_store(const InRule* rule, const Received& message) {
     BridgeStatus& counters = context_.counters;
-    if (rule == nullptr) {
-        // The MQTT broker keeps the subscriptions of rules that were removed.
-        ++counters.in_unmatched;
-        context_.env.log.warn("bridge_no_rule", {{"mqtt_topic", std::string(message.topic)}});
-    } else if (message.retain && !rule->retained) {
+    if (rule != nullptr && message.retain && !rule->retained) {
         ++counters.in_retained_skipped;
-    } else if (message.payload.size() > wire::MAX_VALUE_LEN) {
-        ++counters.in_too_large;
-        context_.env.log.error("bridge_too_large",
-                               {{"mqtt_topic", std::string(message.topic)},
-                                {"bytes_max", std::to_string(wire::MAX_VALUE_LEN)}});
     } else if (message.ack_id == 0 && (qos0_waiting_ >= QOS0_WAITING_MAX ||
                                        qos0_waiting_bytes_ >= QOS0_WAITING_BYTES_MAX)) {
         ++counters.in_dropped;
@@ -132,28 +154,52 @@ void Inbound::on_message(const Received& message) {
         ++qos0_waiting_;
         qos0_waiting_bytes_ += message.payload.size();
     }
-    auto incoming = std::make_shared<Incoming>(
-        Incoming{++last_number_, static_cast<std::size_t>(rule - in.data()),
-                 client::Outgoing{fill_key(rule->key, message.topic), std::string(message.payload)},
-                 message.ack_id});
+    if (rule == nullptr || message.payload.size() > wire::MAX_VALUE_LEN)
+        return divert(rule, message);
+    Incoming incoming{&rules_[static_cast<std::size_t>(rule - in.data())].backlog,
+                      message.ack_id,
+                      {fill_key(rule->key, message.topic), std::string(message.payload)}};
     if (rule->headers) {
         std::vector<wire::Header> headers =
             mqtt_headers(message.topic, message.qos, message.retain);
         const Result<ByteVector> encoded = wire::encode_headers(headers, message.payload.size());
         if (encoded.ok()) {
-            incoming->message.headers = std::move(headers);
+            incoming.message.headers = std::move(headers);
         } else {
-            context_.env.log.warn("bridge_headers_omitted", {{"key", incoming->message.key},
+            context_.env.log.warn("bridge_headers_omitted", {{"key", incoming.message.key},
                                                              {"reason", encoded.error().detail}});
         }
     }
-    rules_[incoming->rule].unstored.insert(last_number_);
-    Lane& lane = lanes_[rule->topic];
-    lane.waiting.emplace(last_number_, std::move(incoming));
+    enqueue(rule->topic, std::move(incoming));
+}
+
+// A message without a rule comes from the subscription of a removed rule, which the MQTT broker keeps.
+void Inbound::divert(const InRule* rule, const Received& message) {
+    const std::string& topic = context_.config.fallback_topic;
+    ++(rule == nullptr ? context_.counters.in_unmatched : context_.counters.in_too_large);
+    context_.env.log.warn(rule == nullptr ? "bridge_no_rule" : "bridge_too_large",
+                          {{"mqtt_topic", std::string(message.topic)},
+                           {"bytes", std::to_string(message.payload.size())},
+                           {"fallback_topic", topic}});
+    const auto diverted = std::make_shared<Diverted>(Diverted{FallbackMessage(
+        rule == nullptr ? "no_rule" : "too_large", message.topic, message.payload)});
+    for (std::size_t part = 0; part < diverted->message.part_count(); ++part)
+        enqueue(topic, {&fallback_, message.ack_id, {}, diverted, part});
+}
+
+void Inbound::enqueue(const std::string& topic, Incoming incoming) {
+    incoming.number = ++last_number_;
+    incoming.backlog->unstored.insert(last_number_);
+    Lane& lane = lanes_[topic];
+    lane.waiting.emplace(last_number_, std::make_shared<Incoming>(std::move(incoming)));
     lane.changed.notify_one();
 }
 
 void Inbound::store_all(Fiber& fiber, const std::string& topic, Lane& lane) {
+    // Most bridges never need the fallback topic, so it is created for its first message.
+    while (topic == context_.config.fallback_topic && lane.waiting.empty()) {
+        if (!lane.changed.wait(fiber).ok()) return;
+    }
     if (!context_.make_topic(fiber, topic)) return;
     while (true) {
         while ((lane.waiting.empty() && !lane.needs_pause) ||
@@ -169,18 +215,19 @@ void Inbound::store_all(Fiber& fiber, const std::string& topic, Lane& lane) {
         lane.waiting.erase(lane.waiting.begin());
         ++lane.in_flight;
         const Result<void> accepted = context_.producer.send_async(
-            fiber, topic, incoming->message,
-            [this, &lane, incoming](const Result<client::Published>& stored) {
-                on_stored(lane, incoming, stored.ok() ? Result<void>() : stored.error());
+            fiber, topic,
+            incoming->diverted ? incoming->diverted->message.record(incoming->part)
+                               : incoming->message,
+            [this, &topic, &lane, incoming](const Result<client::Published>& stored) {
+                on_stored(topic, lane, incoming, stored.ok() ? Result<void>() : stored.error());
             });
         if (fiber.is_cancelled()) return;
-        if (!accepted.ok()) on_stored(lane, incoming, accepted);
+        if (!accepted.ok()) on_stored(topic, lane, incoming, accepted);
     }
 }
 
-void Inbound::on_stored(Lane& lane, const std::shared_ptr<Incoming>& incoming,
-                        const Result<void>& stored) {
-    const std::string& topic = context_.config.in[incoming->rule].topic;
+void Inbound::on_stored(const std::string& topic, Lane& lane,
+                        const std::shared_ptr<Incoming>& incoming, const Result<void>& stored) {
     --lane.in_flight;
     if (!stored.ok()) {
         if (context_.is_closing) return;
@@ -191,21 +238,27 @@ void Inbound::on_stored(Lane& lane, const std::shared_ptr<Incoming>& incoming,
         lane.changed.notify_one();
         return;
     }
-    ++context_.counters.in_stored;
-    context_.session.ack(incoming->ack_id);
-    if (incoming->ack_id == 0) {
-        --qos0_waiting_;
-        qos0_waiting_bytes_ -= incoming->message.value.size();
-    }
-    Rule& rule = rules_[incoming->rule];
-    if (*rule.unstored.begin() == incoming->number) ++rule.progress;
-    rule.unstored.erase(incoming->number);
+    finish_record(*incoming);
     if (!lane.is_refused) return;
     if (!lane.needs_pause) {
         lane.is_refused = false;
         context_.resolve("store in " + topic);
     }
     lane.changed.notify_one();
+}
+
+void Inbound::finish_record(const Incoming& incoming) {
+    Backlog& backlog = *incoming.backlog;
+    if (*backlog.unstored.begin() == incoming.number) ++backlog.progress;
+    backlog.unstored.erase(incoming.number);
+    Diverted* diverted = incoming.diverted.get();
+    if (diverted != nullptr && ++diverted->stored_parts < diverted->message.part_count()) return;
+    ++(diverted != nullptr ? context_.counters.in_fallback_stored : context_.counters.in_stored);
+    context_.session.ack(incoming.ack_id);
+    if (incoming.ack_id != 0) return;
+    --qos0_waiting_;
+    qos0_waiting_bytes_ -=
+        diverted != nullptr ? diverted->message.payload_bytes() : incoming.message.value.size();
 }
 
 }  // namespace mortar::mqtt

@@ -1,6 +1,7 @@
 // The inbound direction of a bridge: subscribes to the rules' filters and stores what arrives.
 // Invariant: a message is acknowledged after the cluster has committed it. Messages for one topic are sent to the cluster in
 //            the order of their arrival, and a topic that refuses them does not keep other topics from storing theirs.
+//            A message that is too large or matches no rule is stored in the fallback topic.
 // Bounds:    the session limits QoS 1 messages. QoS 0 messages beyond the limits below are dropped and counted.
 #pragma once
 
@@ -9,6 +10,7 @@
 #include <set>
 
 #include "core/mqtt/bridge_context.h"
+#include "core/mqtt/fallback.h"
 
 namespace mortar::mqtt {
 
@@ -26,13 +28,26 @@ class Inbound {
     // A filter that is needed and that the broker has not granted on this connection, or null.
     const std::string* missing_filter() const;
     RuleActivity activity(std::size_t rule) const;
+    RuleActivity fallback_activity() const;
 
   private:
+    // The records that a rule or the fallback topic has yet to store.
+    struct Backlog {
+        std::set<std::uint64_t> unstored;
+        std::uint64_t progress = 0;
+    };
+    struct Diverted {
+        FallbackMessage message;
+        std::size_t stored_parts = 0;
+    };
+    // One record: a message, or one part of a diverted message.
     struct Incoming {
-        std::uint64_t number = 0;  // in the order of arrival
-        std::size_t rule = 0;
-        client::Outgoing message;
+        Backlog* backlog = nullptr;
         std::uint64_t ack_id = 0;
+        client::Outgoing message = {};
+        std::shared_ptr<Diverted> diverted = nullptr;
+        std::size_t part = 0;
+        std::uint64_t number = 0;  // in the order of arrival
     };
     // The queue of one MortarMQ topic.
     struct Lane {
@@ -45,21 +60,25 @@ class Inbound {
     struct Rule {
         std::size_t subscriber = 0;  // the rule whose subscription covers this one's filter
         bool has_fallback = false;   // subscribes by itself, since that subscription was refused
-        std::set<std::uint64_t> unstored;
-        std::uint64_t progress = 0;
+        Backlog backlog;
         MonoTime received_at;
     };
 
     void subscribe(Fiber& fiber, Group& group, std::size_t rule);
     void retire_filter(Fiber& fiber, std::size_t rule);
+    void remove_stale_filters(Fiber& fiber);
     bool is_subscribed(std::size_t rule) const;
     bool should_store(const InRule* rule, const Received& message);
+    void divert(const InRule* rule, const Received& message);
+    void enqueue(const std::string& topic, Incoming incoming);
     void store_all(Fiber& fiber, const std::string& topic, Lane& lane);
-    void on_stored(Lane& lane, const std::shared_ptr<Incoming>& incoming,
+    void on_stored(const std::string& topic, Lane& lane, const std::shared_ptr<Incoming>& incoming,
                    const Result<void>& stored);
+    void finish_record(const Incoming& incoming);
 
     BridgeContext& context_;
     std::vector<Rule> rules_;
+    Backlog fallback_;
     std::map<std::string, Lane> lanes_;
     std::uint64_t last_number_ = 0;
     std::size_t qos0_waiting_ = 0;

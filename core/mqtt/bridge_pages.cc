@@ -43,10 +43,12 @@ HttpAnswer answer_metrics(const BridgeStatus& status) {
     add("mqtt_bridge_in_dropped_total", "counter",
         "Messages of QoS 0 dropped because too many waited for the cluster.", status.in_dropped);
     add("mqtt_bridge_in_too_large_total", "counter",
-        "Messages acknowledged and not stored: no message of the cluster may be so large.",
+        "Messages for the fallback topic because they exceed the maximum value size.",
         status.in_too_large);
     add("mqtt_bridge_in_unmatched_total", "counter",
-        "Messages acknowledged and not stored: no rule fits them any more.", status.in_unmatched);
+        "Messages for the fallback topic because they match no rule.", status.in_unmatched);
+    add("mqtt_bridge_in_fallback_stored_total", "counter",
+        "Messages stored completely in the fallback topic.", status.in_fallback_stored);
     add("mqtt_bridge_in_retained_skipped_total", "counter",
         "Retained messages acknowledged and not stored, as their rule asks.",
         status.in_retained_skipped);

@@ -6,9 +6,7 @@
 
 namespace mortar::mqtt {
 
-namespace {
-
-void write_bytes(JsonWriter& writer, const std::string& name, std::string_view bytes) {
+void write_text_or_hex(JsonWriter& writer, const std::string& name, std::string_view bytes) {
     std::string_view rest = bytes;
     std::uint32_t code_point = 0;
     while (take_code_point(rest, code_point)) {
@@ -20,22 +18,20 @@ void write_bytes(JsonWriter& writer, const std::string& name, std::string_view b
     }
 }
 
-}  // namespace
-
 std::string json_envelope(const client::Message& message) {
     std::string text;
     JsonWriter writer(text);
     writer.begin_object();
-    write_bytes(writer, "key", message.key);
+    write_text_or_hex(writer, "key", message.key);
     writer.key("timestamp_unix_ms").number(message.timestamp_unix_ms);
     writer.key("headers").begin_array();
     for (const wire::Header& header : message.headers) {
         writer.begin_object().key("name").string(header.name);
-        write_bytes(writer, "value", header.value);
+        write_text_or_hex(writer, "value", header.value);
         writer.end_object();
     }
     writer.end_array();
-    write_bytes(writer, "value", message.value);
+    write_text_or_hex(writer, "value", message.value);
     writer.end_object();
     return text;
 }

@@ -1,5 +1,7 @@
 #include "core/mqtt/inbox.h"
 
+#include <utility>
+
 #include "core/mqtt/text.h"
 
 namespace mortar::mqtt {
@@ -7,6 +9,7 @@ namespace mortar::mqtt {
 void Inbox::begin_connection() {
     ++connection_;
     order_.clear();
+    answered_.clear();
     std::erase_if(deliveries_, [this](const auto& item) { return !may_be_resent(item.second); });
 }
 
@@ -35,6 +38,7 @@ Inbox::Arrival Inbox::add(const MqttPublish& message) {
             return {false, 0};
         }
     }
+    if (message.qos > 0 && has_crossed_puback(message, content)) return {false, 0};
     if (const std::optional<std::uint64_t> first = find_retained(message, content)) {
         if (message.qos > 0) expect_puback(message.packet_id, content, *first);
         return {false, 0};
@@ -50,6 +54,22 @@ Inbox::Arrival Inbox::add(const MqttPublish& message) {
     }
     remember(message, content, ack_id);
     return {true, ack_id};
+}
+
+// A broker with a resend timer may send a DUP while the PUBACK is on its way. It is not a new message with a reused id: the first
+// transmission of that would have arrived on this connection.
+bool Inbox::has_crossed_puback(const MqttPublish& message, const Content& content) {
+    // NATS can set DUP on a first transmission, so an id is forgotten before the ids wrap around.
+    answered_.erase(static_cast<std::uint16_t>(message.packet_id + 0x8000));
+    const auto found = answered_.find(message.packet_id);
+    if (found == answered_.end()) return false;
+    if (!message.dup || found->second.content != content) {
+        answered_.erase(found);
+        return false;
+    }
+    // The broker could take a second PUBACK for that of the id's next message, so it gets one only if it keeps resending.
+    if (std::exchange(found->second.was_resent, true)) expect_puback(message.packet_id, content, 0);
+    return true;
 }
 
 // Each SUBSCRIBE makes the broker send its retained messages again [3.8.4-3]. Returns the ack id of the earlier copy.
@@ -101,7 +121,8 @@ std::optional<std::uint16_t> Inbox::due_puback() const {
 }
 
 void Inbox::pop_puback() {
-    deliveries_.erase(order_.begin()->second);
+    const auto delivery = deliveries_.extract(order_.begin()->second);
+    answered_[delivery.key()] = {delivery.mapped().content};
     order_.erase(order_.begin());
 }
 

@@ -1,6 +1,6 @@
 // Decides which PUBLISH packets of a session are new messages, and when their PUBACKs may be sent.
 // A packet id does not identify a message: a broker that restarts from an older state uses the same ids again.
-// Owns:      digests of the unacknowledged messages and of each topic's latest ones, but no payloads.
+// Owns:      digests of the unacknowledged and recent messages and of each topic's latest ones, but no payloads.
 // Invariant: a PUBACK is due only after the application has acknowledged a message with the same topic and payload.
 //            PUBACKs are due in the order in which the packets arrived on the current connection.
 #pragma once
@@ -60,6 +60,11 @@ class Inbox {
         std::uint64_t connection = 0;  // on which it arrived last
         std::uint64_t position = 0;    // in order_
     };
+    // A packet whose PUBACK was sent on the current connection.
+    struct Answered {
+        Content content;
+        bool was_resent = false;
+    };
     struct Copy {
         Sha256Digest payload{};
         std::uint64_t ack_id = 0;  // 0: QoS 0
@@ -71,6 +76,7 @@ class Inbox {
     };
 
     bool may_be_resent(const Delivery& delivery) const;
+    bool has_crossed_puback(const MqttPublish& message, const Content& content);
     std::optional<std::uint64_t> find_retained(const MqttPublish& message, const Content& content);
     void remember(const MqttPublish& message, const Content& content, std::uint64_t ack_id);
     void expect_puback(std::uint16_t packet_id, const Content& content, std::uint64_t ack_id);
@@ -82,6 +88,7 @@ class Inbox {
     std::size_t held_bytes_ = 0;
     std::map<std::uint16_t, Delivery> deliveries_;  // by packet id
     std::map<std::uint64_t, std::uint16_t> order_;  // packet ids of this connection, by position
+    std::map<std::uint16_t, Answered> answered_;    // by packet id
     std::map<Sha256Digest, Topic> topics_;
     std::uint64_t connection_ = 0;
     std::uint64_t newest_message_connection_ = 0;

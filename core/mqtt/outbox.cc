@@ -24,7 +24,12 @@ Outbox::Message* Outbox::next(bool is_probed, MonoTime now) {
 Outbox::Message* Outbox::next_alone(MonoTime now) {
     Message& first = messages_[cursor_];
     const bool needs_witness = first.failures >= SUSPECT_FAILURES && !first.has_witness;
-    return needs_witness && !is_patience_over(first, now) ? &choose_witness(first) : &first;
+    if (!needs_witness || is_patience_over(first, now)) return &first;
+    Message& chosen = choose_witness(first);
+    const bool must_pause = chosen.failures >= SUSPECT_FAILURES &&
+                            last_failure_ == Ending::CLOSED &&
+                            now - last_failure_at_ < SUSPECT_RETRY_PAUSE;
+    return must_pause ? nullptr : &chosen;
 }
 
 // The candidate with the fewest failures, so that all take turns during an outage.
@@ -96,6 +101,7 @@ void Outbox::on_disconnect(Ending ending, MonoTime now) {
 
 void Outbox::note_failure(Message& message, Ending ending, MonoTime now) {
     last_failure_ = ending;
+    last_failure_at_ = now;
     if (++message.failures == 1) message.first_failure_at = now;
     if (message.has_witness) ++message.witnessed_failures;
     if (message.witnessed_failures >= SUSPECT_FAILURES) {

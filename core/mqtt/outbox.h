@@ -27,6 +27,8 @@ inline constexpr int SUSPECT_FAILURES = 2;
 inline constexpr Duration LONE_SUSPECT_PATIENCE = seconds(10);
 inline constexpr Duration SUSPECT_PATIENCE = seconds(60);
 inline constexpr Duration SILENT_SUSPECT_PATIENCE = seconds(600);
+// Each failure of a suspect ends the connection, which subscriptions share. Without a witness it waits this long between attempts.
+inline constexpr Duration SUSPECT_RETRY_PAUSE = seconds(3);
 // A smaller message is not refused for its size, so a witness must have another topic.
 inline constexpr std::size_t OVERSIZE_BYTES_MIN = 1024;
 inline constexpr std::size_t REFUSED_TOPICS_MAX = 1024;
@@ -99,6 +101,7 @@ class Outbox {
     std::size_t suspect_count_ = 0;
     bool is_sent_alone_ = false;
     Ending last_failure_ = Ending::CLOSED;
+    MonoTime last_failure_at_;
     // The latest rejection without a witness, unless a message has been accepted since.
     std::optional<MonoTime> unwitnessed_at_;
     // The size of a message that was rejected with a witness, by topic.

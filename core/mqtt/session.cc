@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <bit>
-#include <cstring>
 #include <utility>
 
 #include "core/fiber/deadline.h"
@@ -14,11 +13,6 @@ namespace mortar::mqtt {
 
 namespace {
 
-constexpr std::size_t READ_BYTES = 64 * 1024;
-// Of a PUBLISH besides topic and payload, and of what the client keeps free.
-constexpr std::size_t PACKET_EXTRA_BYTES = 32;
-// A TLS connection reports progress only when a whole write is done.
-constexpr std::size_t WRITE_BYTES = 64 * 1024;
 // The reader cannot be woken when a response becomes due, so it checks this often.
 constexpr Duration CHECK_INTERVAL = milliseconds(500);
 // A written message may still be in socket buffers. Its PUBACK gets extra time for this many bytes at this rate.
@@ -60,6 +54,14 @@ Outbox::Ending ending_of(const Error& why) {
     }
 }
 
+Connection::Options connection_options(const SessionOptions& options) {
+    using Oversize = Connection::Oversize;
+    const Oversize oversize = options.receive_any_size ? Oversize::RECEIVE
+                              : options.cut_payloads   ? Oversize::TRUNCATE
+                                                       : Oversize::DISCONNECT;
+    return {options.packet_bytes_max, oversize, options.response_timeout};
+}
+
 }  // namespace
 
 Session::Session(const client::ClientEnv& env, SessionOptions options, Handler handler)
@@ -68,21 +70,10 @@ Session::Session(const client::ClientEnv& env, SessionOptions options, Handler h
       handler_(std::move(handler)),
       route_(client::split_addresses(options_.addresses), env.rng.stream(options_.rng_name)),
       group_(env.scheduler),
-      receive_buffer_(options_.packet_bytes_max + PACKET_EXTRA_BYTES),
-      send_buffer_(options_.packet_bytes_max + PACKET_EXTRA_BYTES),
+      connection_(env.clock, connection_options(options_),
+                  [this](const MqttPacket& packet) { on_packet(packet); }),
       inbox_(options_.unacked_count_max, options_.unacked_bytes_max, !options_.clean_session),
-      outbox_(options_.window) {
-    MqttOptions client{};
-    client.transport = {this, take_unsent, give_incoming, nullptr};
-    client.on_packet = on_packet;
-    client.context = this;
-    client.receive_buffer = receive_buffer_.data();
-    client.receive_buffer_bytes = receive_buffer_.size();
-    client.send_buffer = send_buffer_.data();
-    client.send_buffer_bytes = send_buffer_.size();
-    client.cut_payloads = options_.cut_payloads;
-    mqtt_client_init(&client_, &client);
-}
+      outbox_(options_.window) {}
 
 void Session::start() {
     MORTAR_ASSERT(!started_);
@@ -109,7 +100,7 @@ void Session::run(Fiber& fiber) {
         env_.log.warn(ending.was_good ? "mqtt_disconnected" : "mqtt_not_connected",
                       {{"broker", attempt.address}, {"reason", why.detail}});
         why.detail = fmt::format("{}: {}", attempt.address, why.detail);
-        if (client_.error == MQTT_CONNECT_REFUSED) refusal_ = why;
+        if (connection_.client()->error == MQTT_CONNECT_REFUSED) refusal_ = why;
         if (ending.was_good) {
             short_connections_ = ending.was_short ? short_connections_ + 1 : 0;
             last_disconnect_ = why;
@@ -118,7 +109,7 @@ void Session::run(Fiber& fiber) {
         last_error_ = std::move(why);
         complete_publishes();
         changed_.notify_all();
-        while (connection_.paused_at && !inbox_.is_half_free()) {
+        while (waits_.paused_at && !inbox_.is_half_free()) {
             if (!acked_.wait(fiber).ok()) return;
         }
     }
@@ -126,29 +117,27 @@ void Session::run(Fiber& fiber) {
 
 std::optional<Error> Session::instability() const {
     const bool has_lasted =
-        is_connected() && env_.clock.now() - connection_.opened_at >= SESSION_PROVEN_AFTER;
+        is_connected() && env_.clock.now() - connection_.opened_at() >= SESSION_PROVEN_AFTER;
     if (short_connections_ < UNSTABLE_CONNECTIONS || has_lasted) return std::nullopt;
     return last_disconnect_;
 }
 
 Error Session::connect_and_serve(Fiber& fiber, const std::string& address) {
-    connection_ = {};
-    const MqttOptions options = client_.options;
-    mqtt_client_init(&client_, &options);
+    connection_.reset();
+    waits_ = {};
     auto conn =
         env_.net.connect(fiber, address, deadline_after(env_.clock, options_.connect_timeout));
     if (!conn.ok()) return std::move(conn).error();
-    connection_.conn = std::move(*conn);
-    connection_.opened_at = connection_.heard_at = env_.clock.now();
-    connection_.connack_since = response_clock();
+    connection_.open(std::move(*conn));
+    waits_.connack_since = response_clock();
     inbox_.begin_connection();
     Group writing(env_.scheduler);
     writing.spawn("mqtt.write", [this](Fiber& writer) { write_out(writer); });
     const Result<void> said = send_connect();
     Error why = said.ok() ? serve(fiber) : said.error();
-    connection_.conn->close();
+    connection_.close();
     // Only changes the client's state, if the session ended the connection.
-    (void)mqtt_client_disconnect(&client_, now_ms());
+    (void)mqtt_client_disconnect(connection_.client(), now_ms());
     writing.cancel_and_join(fiber);
     return why;
 }
@@ -176,8 +165,8 @@ Result<void> Session::send_connect() {
         will.retain = options_.will->retain;
         connect.will = &will;
     }
-    const MqttResult result = mqtt_client_connect(&client_, &connect, now_ms());
-    mqtt_client_delegate_messages(&client_);
+    const MqttResult result = mqtt_client_connect(connection_.client(), &connect, now_ms());
+    mqtt_client_delegate_messages(connection_.client());
     if (result == MQTT_OK) return {};
     return make_error(
         ErrorCode::INVALID_ARGUMENT,
@@ -187,66 +176,43 @@ Result<void> Session::send_connect() {
 
 // Reads, and calls the client when bytes came or its time has come.
 Error Session::serve(Fiber& fiber) {
-    ByteVector read_buffer(READ_BYTES);
-    while (true) {
-        if (closed_) return drain(fiber, read_buffer);
+    while (!closed_) {
         const Result<void> driven = drive();
         if (!driven.ok()) return driven.error();
-        if (connection_.incoming_first < connection_.incoming.size() &&
-            mqtt_client_is_reading(&client_))
-            continue;
-        const Result<void> waited = mqtt_client_is_reading(&client_) ? read_some(fiber, read_buffer)
-                                                                     : wait_while_paused(fiber);
+        const bool is_reading = mqtt_client_is_reading(connection_.client());
+        if (is_reading && connection_.has_unprocessed()) continue;
+        const Result<void> waited = is_reading ? read_some(fiber) : wait_while_paused(fiber);
         if (!waited.ok()) return waited.error();
     }
+    Error why = connection_.drain(fiber);
+    changed_.notify_all();
+    return why;
 }
 
 Result<void> Session::wait_while_paused(Fiber& fiber) {
     const MonoTime began = env_.clock.now();
-    if (connection_.broken) return *connection_.broken;
-    const MonoTime paused_at = connection_.paused_at.value_or(began);
-    connection_.paused_at = paused_at;
+    if (const std::optional<Error>& why = connection_.broken()) return *why;
+    const MonoTime paused_at = waits_.paused_at.value_or(began);
+    waits_.paused_at = paused_at;
     if (!options_.clean_session && began - paused_at >= READ_PAUSE_MAX) {
         return make_error(ErrorCode::LIMIT_REACHED,
                           "disconnected until the received messages have been processed");
     }
     const Result<void> waited = acked_.wait(fiber, next_deadline());
     if (waited.is(ErrorCode::CANCELLED)) return waited.error();
-    excuse_since(began);
-    connection_.heard_at = env_.clock.now();
+    connection_.note_paused_since(began);
     return {};
 }
 
-Result<void> Session::read_some(Fiber& fiber, MutableByteSpan buffer) {
-    connection_.paused_at.reset();
-    const Result<std::size_t> count = connection_.conn->read(fiber, buffer, next_deadline());
-    if (count.is(ErrorCode::CANCELLED)) return count.error();
-    if (count.is(ErrorCode::TIMED_OUT)) return check_responses();
-    if (!count.ok() || *count == 0) {
-        if (connection_.broken) return {};
-        connection_.broken = count.ok()
-                                 ? make_error(ErrorCode::CONNECTION_CLOSED, "closed by the broker")
-                                 : count.error();
-        return {};
-    }
-    if (mqtt_client_is_mid_message(&client_))
-        transfer_time_ = transfer_time_ + excuse_since(connection_.heard_at);
-    connection_.heard_at = env_.clock.now();
-    const auto* bytes = reinterpret_cast<const std::uint8_t*>(buffer.data());
-    connection_.incoming.assign(bytes, bytes + *count);
-    connection_.incoming_first = 0;
-    if (closed_) return {};
+Result<void> Session::read_some(Fiber& fiber) {
+    waits_.paused_at.reset();
+    const Result<bool> has_read = connection_.read(fiber, next_deadline());
+    if (has_read.is(ErrorCode::TIMED_OUT)) return check_responses();
+    if (!has_read.ok()) return has_read.error();
+    if (!*has_read || closed_) return {};
     // What has arrived counts before any deadline, however late it was read.
     MORTAR_TRY(drive());
     return check_responses();
-}
-
-// Returns the part of the time since then that was not excused already.
-Duration Session::excuse_since(MonoTime since) {
-    const MonoTime now = env_.clock.now();
-    const Duration excused = now - std::max(since, std::exchange(excused_until_, now));
-    excused_time_ = excused_time_ + excused;
-    return excused;
 }
 
 Result<void> Session::check_responses() const {
@@ -259,164 +225,75 @@ Result<void> Session::check_responses() const {
                                       topic.empty() ? "" : fmt::format(" for '{}'", topic),
                                       options_.response_timeout.to_ms() / 1000));
     };
-    if (client_.state == MQTT_CONNECTING) return check(connection_.connack_since, "CONNACK");
+    if (connection_.client()->state == MQTT_CONNECTING)
+        return check(waits_.connack_since, "CONNACK");
     for (const auto& [text, filter] : filters_) {
         if (filter.state == Filter::State::ASKED)
             MORTAR_TRY(check(filter.asked_at, "SUBACK", text));
     }
-    if (connection_.probe_since && !client_.was_ping_answered)
-        MORTAR_TRY(check(*connection_.probe_since, "PINGRESP"));
+    if (waits_.probe_since && !connection_.client()->was_ping_answered)
+        MORTAR_TRY(check(*waits_.probe_since, "PINGRESP"));
     const Outbox::Message* oldest = outbox_.oldest_in_flight();
     if (oldest == nullptr) return {};
     const Duration extra = milliseconds(static_cast<std::int64_t>(
         std::min(oldest->size_bytes, SOCKET_BUFFER_BYTES) / SLOW_LINK_BYTES_PER_MS));
-    return check(connection_.puback_since + extra, "PUBACK", oldest->topic);
+    return check(waits_.puback_since + extra, "PUBACK", oldest->topic);
 }
 
 void Session::ping_if_needed() {
     const bool needs_probe =
-        outbox_.has_suspects() && !client_.was_ping_answered && !connection_.probe_since;
+        outbox_.has_suspects() && !connection_.client()->was_ping_answered && !waits_.probe_since;
     // The client pings only when it has sent nothing, so a stream of QoS 0 would hide a dead broker.
-    const bool is_silent = options_.keepalive_s > 0 && !client_.is_pinging &&
-                           outbox_.oldest_in_flight() == nullptr &&
-                           env_.clock.now() - connection_.heard_at >= seconds(options_.keepalive_s);
+    const bool is_silent =
+        options_.keepalive_s > 0 && !connection_.client()->is_pinging &&
+        outbox_.oldest_in_flight() == nullptr &&
+        env_.clock.now() - connection_.heard_at() >= seconds(options_.keepalive_s);
     if (!needs_probe && !is_silent) return;
-    if (mqtt_client_ping(&client_, now_ms()) == MQTT_OK && needs_probe)
-        connection_.probe_since = response_clock();
-}
-
-// To close with bytes unread resets the connection, and the broker loses the last PUBACKs and the goodbye: it closes first.
-Error Session::drain(Fiber& fiber, MutableByteSpan buffer) {
-    while (!connection_.broken) {
-        const Result<std::size_t> count = connection_.conn->read(fiber, buffer, NEVER);
-        if (!count.ok() || *count == 0)
-            connection_.broken = make_error(ErrorCode::CONNECTION_CLOSED, "the session was closed");
-    }
-    changed_.notify_all();
-    return *connection_.broken;
+    if (mqtt_client_ping(connection_.client(), now_ms()) == MQTT_OK && needs_probe)
+        waits_.probe_since = response_clock();
 }
 
 // Whatever has gathered goes in one write.
 void Session::write_out(Fiber& fiber) {
-    ByteVector batch;
-    while (true) {
-        while (connection_.unsent.empty()) {
-            if (!out_ready_.wait(fiber).ok()) return;
-        }
-        batch.clear();
-        std::swap(batch, connection_.unsent);
-        connection_.is_writing = true;
-        const Result<void> written = write_batch(fiber, batch);
-        connection_.is_writing = false;
-        if (!written.ok() && !connection_.broken) connection_.broken = written.error();
+    while (connection_.wait_for_unsent(fiber).ok()) {
+        const Result<void> written = connection_.write_unsent(fiber);
         changed_.notify_all();
-        const bool is_over = client_.state == MQTT_DISCONNECTED;  // and this was the goodbye
+        const bool is_over =
+            connection_.client()->state == MQTT_DISCONNECTED;  // and this was the goodbye
         if (written.ok() && (is_over || drive().ok())) continue;
-        connection_.conn->close();  // the reader finds out why
+        connection_.close();  // the reader finds out why
         return;
     }
 }
 
-Result<void> Session::write_batch(Fiber& fiber, ByteSpan batch) {
-    while (!batch.empty()) {
-        const MonoTime began = env_.clock.now();
-        const ByteSpan part = batch.first(std::min(batch.size(), WRITE_BYTES));
-        const Result<std::size_t> count =
-            connection_.conn->write_some(fiber, {&part, 1}, began + options_.response_timeout);
-        if (count.is(ErrorCode::TIMED_OUT))
-            return make_error(ErrorCode::TIMED_OUT, "the broker has stopped reading");
-        if (!count.ok()) return count.error();
-        batch = batch.subspan(*count);
-        const Duration took = excuse_since(began);
-        transfer_time_ = transfer_time_ + took;
-        mqtt_client_extend_ping(&client_, static_cast<std::uint64_t>(took.to_ms()));
-    }
-    return {};
-}
-
 Result<void> Session::drive() {
-    mqtt_client_pause(&client_, inbox_.is_full());
-    const MqttResult result = mqtt_client_process(&client_, now_ms());
-    if (result == MQTT_OK) send_waiting();
+    mqtt_client_pause(connection_.client(), inbox_.is_full());
+    Result<void> processed = connection_.process();
+    if (processed.ok()) send_waiting();
     complete_publishes();
-    if (result != MQTT_OK) return error_of(result);
-    return {};
-}
-
-Error Session::error_of(MqttResult result) const {
-    const std::string text = mqtt_result_text(result);
-    switch (result) {
-        case MQTT_CONNECT_REFUSED: {
-            const std::string why =
-                fmt::format("{}: {} (code {})", text, mqtt_return_code_text(client_.return_code),
-                            client_.return_code);
-            const bool is_about_rights = client_.return_code == 4 || client_.return_code == 5;
-            return make_error(
-                is_about_rights ? ErrorCode::AUTH_FAILED : ErrorCode::PERMISSION_DENIED, why);
-        }
-        case MQTT_TRANSPORT:
-        case MQTT_NOT_CONNECTED:
-            if (connection_.broken) return *connection_.broken;
-            return make_error(ErrorCode::CONNECTION_CLOSED, text);
-        case MQTT_CONNECT_TIMEOUT:
-        case MQTT_KEEPALIVE_TIMEOUT:
-            return make_error(ErrorCode::TIMED_OUT, text);
-        case MQTT_BUFSIZE:
-            return make_error(ErrorCode::LIMIT_REACHED,
-                              fmt::format("the broker sent a packet of more than {} bytes",
-                                          options_.packet_bytes_max));
-        default:
-            return make_error(ErrorCode::MALFORMED_PAYLOAD, text);
-    }
+    return processed;
 }
 
 MonoTime Session::next_deadline() const {
-    const std::uint64_t at_ms = mqtt_client_next_deadline(&client_, now_ms());
+    const std::uint64_t at_ms = mqtt_client_next_deadline(connection_.client(), now_ms());
     const MonoTime check_at = deadline_after(env_.clock, CHECK_INTERVAL);
     if (at_ms == UINT64_MAX) return check_at;
     return std::min(check_at, MonoTime() + milliseconds(static_cast<std::int64_t>(at_ms)));
 }
 
-std::uint64_t Session::now_ms() const {
-    return static_cast<std::uint64_t>((env_.clock.now() - MonoTime()).to_ms());
-}
-
-std::ptrdiff_t Session::take_unsent(void* context, const std::uint8_t* bytes, std::size_t size) {
-    Session& session = *static_cast<Session*>(context);
-    ByteVector& unsent = session.connection_.unsent;
-    if (session.connection_.broken) return -1;
-    size = std::min(size, UNSENT_BYTES_MAX - std::min(unsent.size(), UNSENT_BYTES_MAX));
-    const auto* from = reinterpret_cast<const std::byte*>(bytes);
-    unsent.insert(unsent.end(), from, from + size);
-    session.out_ready_.notify_one();
-    return static_cast<std::ptrdiff_t>(size);
-}
-
-std::ptrdiff_t Session::give_incoming(void* context, std::uint8_t* bytes, std::size_t size) {
-    Connection& connection = static_cast<Session*>(context)->connection_;
-    size = std::min(size, connection.incoming.size() - connection.incoming_first);
-    // What was received counts, though nothing more comes.
-    if (size == 0) return connection.broken ? -1 : 0;
-    std::memcpy(bytes, connection.incoming.data() + connection.incoming_first, size);
-    connection.incoming_first += size;
-    return static_cast<std::ptrdiff_t>(size);
-}
-
-void Session::on_packet(void* context, const MqttPacket* packet) {
-    Session& session = *static_cast<Session*>(context);
-    switch (packet->type) {
+void Session::on_packet(const MqttPacket& packet) {
+    switch (packet.type) {
         case MQTT_CONNACK:
-            session.on_connack(packet->session_present);
+            on_connack(packet.session_present);
             break;
         case MQTT_PUBLISH:
-            session.on_message(packet->publish);
+            on_message(packet.publish);
             break;
         case MQTT_PUBACK:
-            if (session.outbox_.on_puback(packet->packet_id))
-                session.connection_.puback_since = session.response_clock();
+            if (outbox_.on_puback(packet.packet_id)) waits_.puback_since = response_clock();
             break;
         case MQTT_SUBACK:
-            session.on_suback(*packet);
+            on_suback(packet);
             break;
         default:
             break;
@@ -440,7 +317,8 @@ void Session::send_waiting() {
     send_pubacks();
     send_subscriptions();
     ping_if_needed();
-    while (Outbox::Message* message = outbox_.next(client_.was_ping_answered, env_.clock.now())) {
+    while (Outbox::Message* message =
+               outbox_.next(connection_.client()->was_ping_answered, env_.clock.now())) {
         if (!send_message(*message)) break;
     }
 }
@@ -452,9 +330,9 @@ bool Session::send_message(Outbox::Message& message) {
     const MqttPublish publish{
         as_mqtt(message.topic), as_mqtt(message.payload), packet_id, message.qos, is_again,
         message.retain};
-    if (mqtt_client_publish(&client_, &publish, now_ms()) != MQTT_OK) return false;
+    if (mqtt_client_publish(connection_.client(), &publish, now_ms()) != MQTT_OK) return false;
     if (is_again) ++stats_.resent;
-    if (outbox_.oldest_in_flight() == nullptr) connection_.puback_since = response_clock();
+    if (outbox_.oldest_in_flight() == nullptr) waits_.puback_since = response_clock();
     outbox_.on_sent(message, packet_id);
     return true;
 }
@@ -475,7 +353,7 @@ void Session::complete_publishes() {
 
 void Session::on_message(const MqttPublish& message) {
     ++stats_.received;
-    connection_.paused_at.reset();
+    waits_.paused_at.reset();
     const Inbox::Arrival arrival = inbox_.add(message);
     if (!arrival.is_new) {
         ++stats_.joined;
@@ -486,7 +364,7 @@ void Session::on_message(const MqttPublish& message) {
                   message.dup, options_.manual_ack ? arrival.ack_id : 0});
     }
     if (!options_.manual_ack) ack(arrival.ack_id);
-    mqtt_client_pause(&client_, inbox_.is_full());
+    mqtt_client_pause(connection_.client(), inbox_.is_full());
 }
 
 void Session::ack(std::uint64_t ack_id) {
@@ -497,7 +375,7 @@ void Session::ack(std::uint64_t ack_id) {
 
 void Session::send_pubacks() {
     while (const std::optional<std::uint16_t> packet_id = inbox_.due_puback()) {
-        if (mqtt_client_puback(&client_, *packet_id, now_ms()) != MQTT_OK) return;
+        if (mqtt_client_puback(connection_.client(), *packet_id, now_ms()) != MQTT_OK) return;
         inbox_.pop_puback();
     }
 }
@@ -508,7 +386,8 @@ void Session::send_subscriptions() {
         const std::uint16_t packet_id = next_packet_id();
         const MqttSubscription subscription{as_mqtt(text), filter.qos};
         // No room now: an answer makes some.
-        if (mqtt_client_subscribe(&client_, packet_id, &subscription, 1, now_ms()) != MQTT_OK)
+        if (mqtt_client_subscribe(connection_.client(), packet_id, &subscription, 1, now_ms()) !=
+            MQTT_OK)
             return;
         filter.packet_id = packet_id;
         filter.state = Filter::State::ASKED;
@@ -525,10 +404,10 @@ void Session::on_suback(const MqttPacket& packet) {
             env_.log.warn("mqtt_subscription_refused", {{"filter", text}});
             // Nobody waits for this answer. To go on would be to miss messages and look healthy: try again, with pauses.
             if (filter.was_granted) {
-                connection_.broken = make_error(
+                connection_.fail(make_error(
                     ErrorCode::PERMISSION_DENIED,
                     fmt::format("the broker refuses the subscription to '{}' that it had granted",
-                                text));
+                                text)));
             }
         }
         filter.was_granted = filter.was_granted || granted <= 2;
@@ -570,7 +449,8 @@ bool Session::is_subscribed(const std::string& filter) const {
 
 bool Session::unsubscribe(const std::string& filter) {
     const MqttBytes bytes = as_mqtt(filter);
-    if (mqtt_client_unsubscribe(&client_, next_packet_id(), &bytes, 1, now_ms()) != MQTT_OK)
+    if (mqtt_client_unsubscribe(connection_.client(), next_packet_id(), &bytes, 1, now_ms()) !=
+        MQTT_OK)
         return false;
     filters_.erase(filter);
     changed_.notify_all();
@@ -655,19 +535,19 @@ void Session::close(Fiber& fiber, MonoTime deadline) {
     accept_no_more();
     // QoS 0 is done once the client has it; a large one leaves in pieces.
     const auto is_under_way = [this] {
-        return outbox_.size() > 0 || (is_connected() && mqtt_client_unsent_bytes(&client_) > 0);
+        return outbox_.size() > 0 ||
+               (is_connected() && mqtt_client_unsent_bytes(connection_.client()) > 0);
     };
     while (is_under_way() && changed_.wait(fiber, deadline).ok()) {
     }
     closed_ = true;
     acked_.notify_all();
-    if (mqtt_client_disconnect(&client_, now_ms()) == MQTT_OK) {
-        const Connection& connection = connection_;
-        while ((!connection.unsent.empty() || connection.is_writing) && !connection.broken &&
+    if (mqtt_client_disconnect(connection_.client(), now_ms()) == MQTT_OK) {
+        while (!connection_.is_flushed() && !connection_.broken() &&
                changed_.wait(fiber, deadline).ok()) {
         }
         deadline = std::min(deadline, deadline_after(env_.clock, DRAIN_MAX));
-        while (!connection.broken && changed_.wait(fiber, deadline).ok()) {
+        while (!connection_.broken() && changed_.wait(fiber, deadline).ok()) {
         }
     }
     group_.cancel_and_join(fiber);

@@ -1,5 +1,5 @@
 // session: publishes to an MQTT broker and gets its messages over a connection that heals itself.
-// Shape:    one fiber connects, feeds the client (client.h) and waits with backoff between connections; another writes. A
+// Shape:    one fiber connects, reads (connection.h) and waits with backoff between connections; another writes. A
 //           QoS 1 message that was accepted is sent until its PUBACK comes, over as many connections as it takes; filters are
 //           subscribed again on each connection.
 // Owns:     its connection and fibers, and copies of what is to be published until it is done.
@@ -27,7 +27,7 @@
 #include "core/client/route.h"
 #include "core/fiber/event.h"
 #include "core/fiber/group.h"
-#include "core/mqtt/client.h"
+#include "core/mqtt/connection.h"
 #include "core/mqtt/inbox.h"
 #include "core/mqtt/outbox.h"
 
@@ -35,8 +35,6 @@ namespace mortar::mqtt {
 
 // A connection that lasted so long was a good one: the next attempt comes soon.
 inline constexpr Duration SESSION_PROVEN_AFTER = seconds(5);
-// Handed to the network at once at most; the rest waits, and more is refused by publish_async.
-inline constexpr std::size_t UNSENT_BYTES_MAX = 1024 * 1024;
 // A persistent session disconnects when it has been unable to take a message for this long, and returns when it has room. A
 // broker with a resend timer would otherwise queue copies that are read after their PUBACK and look like new messages.
 inline constexpr Duration READ_PAUSE_MAX = seconds(10);
@@ -74,6 +72,8 @@ struct SessionOptions {
     // QoS 1 messages that were handed out and wait for ack; one message may go beyond the bytes.
     std::size_t unacked_count_max = 16 * 1024;
     std::size_t unacked_bytes_max = 64 * 1024 * 1024;
+    // A received message may exceed packet_bytes_max, up to MQTT's limit of 256 MiB. Overrides cut_payloads.
+    bool receive_any_size = false;
 };
 
 // Borrowed for the call of the handler.
@@ -106,7 +106,7 @@ class Session {
 
     // Begins to connect, and never stops trying until close.
     void start();
-    bool is_connected() const { return client_.state == MQTT_CONNECTED; }
+    bool is_connected() const { return connection_.client()->state == MQTT_CONNECTED; }
     // Why the latest connection ended, while connections keep ending early.
     std::optional<Error> instability() const;
     // At once with the broker's reason when it refuses this client: that seldom becomes right by itself. Trying goes on.
@@ -147,7 +147,7 @@ class Session {
     std::size_t buffered_count() const { return outbox_.size(); }
     bool has_unacked() const { return !inbox_.is_empty(); }
     // The total time spent waiting for a slow link that did make progress.
-    Duration transfer_time() const { return transfer_time_; }
+    Duration transfer_time() const { return connection_.transfer_time(); }
 
   private:
     struct Filter {
@@ -158,15 +158,8 @@ class Session {
         bool was_granted = false;     // on any connection
         MonoTime asked_at = {};       // by response_clock
     };
-    struct Connection {
-        std::unique_ptr<Conn> conn;
-        std::vector<std::uint8_t> incoming;  // read, not taken by the client
-        std::size_t incoming_first = 0;
-        ByteVector unsent;
-        bool is_writing = false;
-        std::optional<Error> broken;
-        MonoTime opened_at;
-        MonoTime heard_at;
+    // Of the current connection.
+    struct Waits {
         std::optional<MonoTime> paused_at;
         // By response_clock: since when each response is awaited.
         MonoTime connack_since;
@@ -179,22 +172,16 @@ class Session {
     Result<void> send_connect();
     Error serve(Fiber& fiber);
     Result<void> wait_while_paused(Fiber& fiber);
-    Result<void> read_some(Fiber& fiber, MutableByteSpan buffer);
-    Error drain(Fiber& fiber, MutableByteSpan buffer);
+    Result<void> read_some(Fiber& fiber);
     void write_out(Fiber& fiber);
-    Result<void> write_batch(Fiber& fiber, ByteSpan batch);
     Result<void> drive();
     Result<void> check_responses() const;
     void ping_if_needed();
-    MonoTime response_clock() const { return env_.clock.now() - excused_time_; }
-    Duration excuse_since(MonoTime since);
-    Error error_of(MqttResult result) const;
+    MonoTime response_clock() const { return connection_.response_clock(); }
     MonoTime next_deadline() const;
-    std::uint64_t now_ms() const;
+    std::uint64_t now_ms() const { return connection_.now_ms(); }
 
-    static std::ptrdiff_t take_unsent(void* session, const std::uint8_t* bytes, std::size_t size);
-    static std::ptrdiff_t give_incoming(void* session, std::uint8_t* bytes, std::size_t size);
-    static void on_packet(void* session, const MqttPacket* packet);
+    void on_packet(const MqttPacket& packet);
     void on_connack(bool session_present);
     void on_message(const MqttPublish& message);
     void on_suback(const MqttPacket& packet);
@@ -210,10 +197,8 @@ class Session {
     Handler handler_;
     client::Route route_;
     Group group_;
-    std::vector<std::uint8_t> receive_buffer_;
-    std::vector<std::uint8_t> send_buffer_;
-    MqttClient client_;
     Connection connection_;
+    Waits waits_;
 
     bool started_ = false;
     bool accepts_ = true;
@@ -222,13 +207,9 @@ class Session {
     std::optional<Error> refusal_;  // of the latest CONNECT
     Event changed_;                 // of anything that a caller waits for
     Event acked_;
-    Event out_ready_;
 
     int short_connections_ = 0;  // in a row
     std::optional<Error> last_disconnect_;
-    Duration transfer_time_;
-    Duration excused_time_;  // transfer_time_, and the time during which reading was paused
-    MonoTime excused_until_;
 
     Inbox inbox_;
     Outbox outbox_;

@@ -37,6 +37,7 @@ void log_counters(Log& log, const BridgeStatus& status) {
                                  {"cluster", status.is_cluster_connected ? "up" : "down"},
                                  {"in_received", std::to_string(status.in_received)},
                                  {"in_stored", std::to_string(status.in_stored)},
+                                 {"in_fallback_stored", std::to_string(status.in_fallback_stored)},
                                  {"in_dropped", std::to_string(status.in_dropped)},
                                  {"out_received", std::to_string(status.out_received)},
                                  {"out_published", std::to_string(status.out_published)},
@@ -177,8 +178,9 @@ int main(int argc, char** argv) {
         "message is settled\n"
         "after the MQTT broker has acknowledged it. Delivery is at least once, provided that the "
         "MQTT broker\n"
-        "keeps what it acknowledges. Inbound messages larger than 16 MiB minus 1 KiB are dropped "
-        "and counted.\n"
+        "keeps what it acknowledges. Inbound messages that exceed 16 MiB minus 1 KiB or match no "
+        "rule\n"
+        "are stored in the fallback topic, mqtt-bridge.fallback by default.\n"
         "Ctrl-C finishes the messages in flight.\n"
         "Exit codes: 0 success, 2 invalid arguments or configuration, 4 refused by the cluster.\n");
     try {

@@ -18,7 +18,6 @@ using namespace mortar;
 using namespace mortar::mqtt;
 
 constexpr const char* PROGRAM = "mqtt_sub";
-constexpr std::size_t PAYLOAD_BYTES_MAX = 16 * 1024 * 1024;
 // Of QoS 0: those of QoS 1 wait with the broker.
 constexpr std::size_t UNPRINTED_BYTES_MAX = 64 * 1024 * 1024;
 constexpr Duration GOODBYE_MAX = seconds(2);
@@ -68,12 +67,6 @@ class Subscribing {
     void take(const Received& message) {
         if (is_over_ || (arguments_.count != 0 && taken_count_ == arguments_.count))
             return;  // stays with the broker
-        if (message.payload.size() > PAYLOAD_BYTES_MAX) {
-            fmt::print(stderr, "{}: left out a message of {}: it is larger than 16 MiB\n", PROGRAM,
-                       message.topic);
-            if (message.ack_id != 0) session_.ack(message.ack_id);
-            return;
-        }
         if (message.ack_id == 0 && text_.size() > UNPRINTED_BYTES_MAX) {
             ++dropped_count_;
             return;
@@ -160,9 +153,7 @@ class Subscribing {
 
 int run(const Arguments& arguments) {
     SessionOptions options;
-    // What is left of a payload that was cut is still too large.
-    options.packet_bytes_max = PAYLOAD_BYTES_MAX + MQTT_TEXT_BYTES_MAX + 16;
-    options.cut_payloads = true;
+    options.receive_any_size = true;
     options.clean_session = !arguments.keep_session;
     options.manual_ack = true;
     if (!arguments.will.topic.empty()) options.will = arguments.will;

@@ -23,5 +23,5 @@ add_test(NAME process.mqtt_files COMMAND ${PROCESS_DIR}/mqtt/mqtt_brokers_test.p
 add_test(NAME process.mqtt_mosquitto COMMAND
   ${OWN_NETWORK} ${PROCESS_DIR}/mqtt/mqtt_brokers_test.py ${CMAKE_BINARY_DIR}/bin Mosquitto)
 add_test(NAME process.mqtt_nats COMMAND
-  ${OWN_NETWORK} ${PROCESS_DIR}/mqtt/mqtt_brokers_test.py ${CMAKE_BINARY_DIR}/bin Nats)
+  ${OWN_NETWORK} ${PROCESS_DIR}/mqtt/mqtt_brokers_test.py ${CMAKE_BINARY_DIR}/bin Nats NatsBacklog)
 set_tests_properties(process.mqtt_mosquitto process.mqtt_nats PROPERTIES TIMEOUT 600 LABELS full)

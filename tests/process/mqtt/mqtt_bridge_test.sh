@@ -49,11 +49,12 @@ for i in $(seq 600); do
 done
 mosquitto_sub -p "$mqtt_port" -t nothing -W 1 >/dev/null 2>&1  # by now the bridge has subscribed
 
-# What cannot be carried is counted, and stops nothing behind it.
+# What no rule can store goes to the fallback topic, and stops nothing behind it.
 head -c 20M /dev/zero | mosquitto_pub -p "$mqtt_port" -q 1 -t in/a -s
 mosquitto_pub -p "$mqtt_port" -q 1 -t former -m x
 passes in_too_large 0 || fail "a message of 20 MiB is not counted"
 passes in_unmatched 0 || fail "a message without a rule is not counted"
+passes in_fallback_stored 1 || fail "the fallback topic does not get both"
 
 seq "$count" | sed 's/^/in /' >"$work/in"
 seq "$count" | sed 's/^/out /' >"$work/out"

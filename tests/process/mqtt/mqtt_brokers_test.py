@@ -4,6 +4,7 @@
 usage: mqtt_brokers_test.py BIN_DIRECTORY [TEST...]
 """
 
+import hashlib
 import json
 import os
 import shutil
@@ -122,10 +123,10 @@ class Scenario(unittest.TestCase):
         self.wait_for("Mosquitto", lambda: is_listening(self.mqtt_port))
         return process
 
-    def start_nats(self) -> None:
+    def start_nats(self, mqtt_settings: str = 'ack_wait: "20s"') -> None:
         (self.work / "nats.conf").write_text(
             f'server_name: test\nlisten: "127.0.0.1:{free_port()}"\njetstream {{ store_dir: "{self.work}/nats" }}\n'
-            f'mqtt {{ listen: "127.0.0.1:{self.mqtt_port}", ack_wait: "20s" }}\n'
+            f'mqtt {{ listen: "127.0.0.1:{self.mqtt_port}", {mqtt_settings} }}\n'
         )
         self.start("mqtt", system_program("nats-server"), "-c", self.work / "nats.conf")
         self.wait_for("nats-server", lambda: "Server is ready" in self.log("mqtt"))
@@ -288,6 +289,23 @@ class Mosquitto(Scenario):
         self.wait_for("the small message", lambda: self.metric("out_published_total") == 1)
         self.assertEqual(self.metric("out_rejected_total"), 1)
 
+    def test_what_no_rule_can_store_is_recovered_from_the_fallback_topic(self) -> None:
+        self.start_mosquitto()
+        self.start_cluster()
+        self.kill(self.start_bridge([{"filter": "former/#", "topic": "former"}]))
+        self.publish("former/a", ["left over"])
+        self.start_bridge()
+        payload = os.urandom(20 * 1024 * 1024 + 1)
+        publisher = [system_program("mosquitto_pub"), "-h", "127.0.0.1", "-p", str(self.mqtt_port)]
+        subprocess.run([*publisher, "-q", "1", "-t", "in/a", "-s"], input=payload, timeout=PATIENCE_S, check=True)
+        self.assert_stored([])
+        self.wait_for("both messages", lambda: self.metric("in_fallback_stored_total") == 2)
+        lines = self.mq("consume", "mqtt-bridge.fallback", "--group", "check", "--count", "22", "--timeout", "60")
+        records = [json.loads(line) for line in lines]
+        self.assertEqual([record["value"] for record in records if record["reason"] == "no_rule"], ["left over"])
+        parts = [record for record in records if record["sha256"] == hashlib.sha256(payload).hexdigest()]
+        self.assertTrue(b"".join(bytes.fromhex(part["value_hex"]) for part in parts) == payload)
+
 
 class Nats(Scenario):
     def setUp(self) -> None:
@@ -334,6 +352,21 @@ class Nats(Scenario):
             device.sendall(packet(0x32, text(b"in/\xff") + b"\x00\x01odd"))
             is_accepted = device.recv(4, socket.MSG_WAITALL) != b""  # later versions refuse it
         self.assert_stored(["odd"] if is_accepted else [])
+
+
+class NatsBacklog(Scenario):
+    def test_a_backlog_of_86_mib_is_stored_once_with_the_documented_setting(self) -> None:
+        self.start_nats('ack_wait: "5s", max_ack_pending: 16')
+        cluster = self.start_cluster()
+        self.start_bridge()
+        self.kill(cluster)
+        payloads = [f"{number:03}" + "x" * 900_000 for number in range(100)]
+        self.publish("in/a", payloads)
+        self.wait_for("two rounds of resends", lambda: self.metric("in_repeated_total") >= 32)
+        self.start_cluster()
+        self.assert_stored(payloads)
+        self.assertEqual(self.metric("in_received_total"), 101)
+        self.assertNotIn("Slow Consumer", self.log("mqtt"))
 
 
 class Files(Scenario):

@@ -83,14 +83,14 @@ holds steady "$(printf 'before\nafter')"
 pub -t anew -m resubscribed -r || fail "retained after the restart"
 holds anew resubscribed
 
-# A session that was kept: its backlog comes once and in order, also behind a message that is too large.
+# A session that was kept: its backlog comes once and in order, also behind a message of 17 MiB.
 kept() { timeout 30 "$bin/mqtt_sub" -p "$mqtt_port" -t backlog -i backlog --keep-session "$@" 2>>"$work/kept.err"; }
 mosquitto_sub -p "$mqtt_port" -t backlog -i backlog -c -q 1 -E
 head -c 17M /dev/zero | mosquitto_pub -p "$mqtt_port" -t backlog -q 1 -s
 seq 1000 | timeout 30 "$bin/mqtt_pub" -p "$mqtt_port" -t backlog -l
+kept --count 1 | cmp -s - <(head -c 17M /dev/zero; echo) || fail "the large message"
 for count in 10 10 10 970; do kept --count $count; done >"$work/backlog"
 holds backlog "$(seq 1000)"
-grep -q 'left out' "$work/kept.err" || fail "nobody tells of the large message"
 
 # What goes wrong is told in words.
 timeout 30 "$bin/mqtt_pub" -p 1 -t a -m x 2>"$work/err"

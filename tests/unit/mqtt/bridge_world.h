@@ -60,7 +60,9 @@ class MqttBridge : public testing::ClusterWorld {
             if (!nodes[i]->alive() || leader_of(i) != NodeId(static_cast<std::uint16_t>(i)))
                 continue;
             kill(i);
-            world.after(seconds(3), [this, i] { restart(i); });
+            world.after(seconds(3), [this, i] {
+                if (!nodes[i]->alive()) restart(i);
+            });
             return;
         }
     }

@@ -299,6 +299,33 @@ TEST_F(MqttSession, a_large_message_crosses_a_slow_link_both_ways_on_one_connect
     EXPECT_EQ(state.connect_count, 1U);
 }
 
+TEST_F(MqttSession, receives_messages_beyond_its_packet_limit_when_asked_to) {
+    SessionOptions options;
+    options.client_id = "sub";
+    options.packet_bytes_max = 100;
+    options.receive_any_size = true;
+    options.manual_ack = true;
+    options.unacked_count_max = 1;
+    std::vector<std::string> sent;
+    for (const std::size_t size : {1U, 900'000U, 300'000U, 101U, 0U, 262'140U, 2U})
+        sent.emplace_back(size, static_cast<char>('a' + sent.size()));
+    std::vector<std::string> received;
+    std::uint64_t ack_id = 0;
+    run([&](Fiber& fiber) {
+        Session& one = open(options, [&](const Received& message) {
+            received.emplace_back(message.payload);
+            ack_id = message.ack_id;
+        });
+        ASSERT_TRUE(one.subscribe(fiber, "a", 1).ok());
+        for (const std::string& payload : sent)
+            state.publish("a", payload);
+        for (; undelivered("sub") > 0; sleep(fiber, seconds(1)))
+            one.ack(ack_id);
+    });
+    EXPECT_TRUE(received == sent);
+    EXPECT_EQ(state.connect_count, 1U);
+}
+
 TEST_F(MqttSession, says_why_it_is_not_connected_and_what_is_refused) {
     state.refused_filters = {"secret/#"};
     run([&](Fiber& fiber) {

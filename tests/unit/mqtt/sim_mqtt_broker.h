@@ -47,6 +47,7 @@ struct MqttBrokerState {
     Predicate hangs_up_on;
     Predicate withholds_puback;  // of a message that it has accepted
     Predicate ignores;           // neither accepts nor acknowledges it
+    bool drops_subscriber_pubacks = false;
     bool withholds_connack = false;
     bool withholds_suback = false;
     bool withholds_pingresp = false;
@@ -165,7 +166,7 @@ class SimMqttBroker {
             case MQTT_PUBLISH:
                 return on_publish(client, first, body);
             case MQTT_PUBACK:
-                on_puback(client, u16(body, 0));
+                if (!state_.drops_subscriber_pubacks) on_puback(client, u16(body, 0));
                 break;
             case MQTT_SUBSCRIBE:
                 on_subscribe(client, body);

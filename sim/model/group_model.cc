@@ -5,7 +5,6 @@
 namespace mortar::sim::model {
 namespace {
 
-constexpr std::uint64_t MEMBERS_MAX = 10;
 constexpr Time GATHERING = 2 * SECOND;
 
 }  // namespace
@@ -24,12 +23,12 @@ void GroupModel::restore(const Progress& progress) {
 }
 
 bool GroupModel::is_full() const {
-    return members_.size() >= MEMBERS_MAX;
+    return members_.size() >= context_.settings().members_max;
 }
 
 void GroupModel::add(const std::shared_ptr<Member>& member) {
-    context_.expect(!is_full(), "G1: a group has at most 10 members", {history_.name},
-                    "member {} is the eleventh", member->state.id());
+    context_.expect(!is_full(), "G1: a group has no more members than its limit", {history_.name},
+                    "member {} is one too many", member->state.id());
     members_[member->state.id()] = member;
     ++joined_count_;
     is_gathered_ = is_gathered_ || members_.size() >= awaited_count_;

@@ -304,6 +304,16 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "checker: a large message crosses a narrow link",
          "it takes longer than a broker may be silent", 5},
 
+        // Episodes, which only wide runs draw.
+        {NONE, "balancer: a client tries the leader's own address",
+         "it cannot reach it, and must return to the load balancer", 5},
+        {NONE, "checker: the failures of a poison message are counted",
+         "no fault has added or lost one", 5},
+        {NONE, "closing: a handler is running", "it settles its message during or after the close",
+         5},
+        {NONE, "closing: publishes are unconfirmed", "each must get one true result", 5},
+        {NONE, "standby: a group has more than ten members", "most of them own no partition", 5},
+
         // Wire version 2.
         {BOTH, "seek: a group is moved", "committed, and not answered yet: a moment for an ambush",
          5},

@@ -48,6 +48,14 @@ std::vector<std::string> client_addresses(std::size_t broker_count) {
     return addresses;
 }
 
+bool has_large_group(const Params& params) {
+    return params["large_group"] != 0 && params["format"] == FORMAT_STARTS_AT_2;
+}
+
+std::uint32_t group_member_limit(const Params& params) {
+    return has_large_group(params) ? GROUP_MEMBER_COUNT_MAX : FORMAT_1_MEMBER_COUNT_MAX;
+}
+
 BrokerOptions BrokerNode::options() const {
     BrokerOptions options;
     options.config = dev_config();
@@ -59,7 +67,7 @@ BrokerOptions BrokerNode::options() const {
     options.config.delivery_lease_ms = static_cast<std::uint32_t>(params_["lease_ms"]);
     options.config.poll_max_wait_ms = static_cast<std::uint32_t>(params_["poll_max_wait_ms"]);
     options.config.delivery_max_attempts = static_cast<std::uint32_t>(params_["max_attempts"]);
-    options.config.group_members_max = FORMAT_1_MEMBER_COUNT_MAX;  // as the model expects
+    options.config.group_members_max = group_member_limit(params_);
     options.config.credit_initial_count = static_cast<std::uint32_t>(params_["default_credit"]);
     options.unsettled_count_max = params_["unsettled_max"];
     options.delivery_observer = delivery_observer;

@@ -24,6 +24,10 @@ inline constexpr std::uint16_t PEER_PORT = 7189;
 std::string broker_name(std::size_t index, std::size_t count);
 // host:port, in order of the brokers.
 std::vector<std::string> client_addresses(std::size_t broker_count);
+// Whether the run has a group with stand-by members, which needs storage format 2 from the start.
+bool has_large_group(const Params& params);
+// The brokers' setting group_members_max.
+std::uint32_t group_member_limit(const Params& params);
 
 class BrokerNode {
   public:

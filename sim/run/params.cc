@@ -60,6 +60,10 @@ Draw earlier_always(std::uint64_t value, Draw draw, std::uint64_t since_version 
     draw.earlier = value;
     return draw;
 }
+// For an episode: on in a third of the runs, from scenario version 5.
+Draw sometimes(std::uint64_t value) {
+    return earlier_always(0, one_of({0, 0, value}), 5);
+}
 
 struct Row {
     Part part;
@@ -140,6 +144,16 @@ std::vector<Row> load_rows() {
         {LOAD, "narrow_message_bytes", "bytes",
          "after the faults, a message of this size crosses a 2 Mbit/s link twice", 0, 8388608,
          earlier_always(0, rarely(5242880, 32, {0}), 5)},
+        {LOAD, "load_balancer", "", "1 = a client reaches the brokers only through one address", 0,
+         1, always(0), sometimes(1)},
+        {LOAD, "health_probe", "", "1 = a client must make progress while the leader is healthy", 0,
+         1, always(0), sometimes(1)},
+        {LOAD, "failing_handlers", "", "1 = a worker's handler throws at a poison message", 0, 1,
+         always(0), sometimes(1)},
+        {LOAD, "closes", "", "1 = clients are closed at random moments", 0, 1, always(0),
+         sometimes(1)},
+        {LOAD, "large_group", "", "members of a group on three partitions; needs format 2", 0, 200,
+         always(0), sometimes(14)},
         {LOAD, "hostile", "", "clients that break the rules", 0, 16, one_of({0, 0, 0, 1})},
         {LOAD, "intruder", "", "1 = a client poses as a peer, and publishes into the ledger", 0, 1,
          always(0), one_of({0, 0, 1})},
@@ -262,10 +276,11 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
         const auto pin = pins.find(row.name);
         const bool differs = is_wide && !row.wide.values.empty();
         const bool is_old_churn = version < 2 && row.name == std::string_view("churn");
-        const Draw& draw = is_old_churn ? CHURN_OF_VERSION_1 : row.draw;
+        const Draw& usual = is_old_churn ? CHURN_OF_VERSION_1 : row.draw;
+        const Draw& draw = differs ? row.wide : usual;
         Rng rng(stream_seed(seed, "params", row.name));
-        std::uint64_t drawn = differs ? row.wide(rng) : draw(rng);
-        if (version < draw.since_version && !differs) drawn = draw.earlier.value_or(drawn);
+        std::uint64_t drawn = draw(rng);
+        if (version < draw.since_version) drawn = draw.earlier.value_or(drawn);
         values_[row.name] = pin == pins.end() ? drawn : pin->second;
     }
 }

@@ -8,6 +8,7 @@
 
 #include "sim/run/run_state.h"
 #include "sim/run/scenario.h"
+#include "sim/workload/episodes.h"
 #include "sim/workload/workload.h"
 
 namespace mortar::sim {
@@ -15,7 +16,7 @@ namespace mortar::sim {
 class WorkloadClients : public Clients {
   public:
     explicit WorkloadClients(RunState& state)
-        : workload_(state.world, state.params, state.faults_end) {
+        : workload_(state.world, state.params, state.faults_end), episodes_(state) {
         workload_.allow_seeks();
         const bool has_faults = state.options.nemesis != "none" || !state.options.script.empty();
         state.checkers.push_back(workload_.make_handler_checker(state.violations, has_faults));
@@ -29,13 +30,16 @@ class WorkloadClients : public Clients {
     void start(RunControl control) override {
         workload_.set_on_death(std::move(control.on_death));
         workload_.start();
+        episodes_.start();
     }
     std::vector<SimNode*> nodes() const override { return workload_.nodes(); }
     void on_node_down(SimNode& node) override { workload_.on_node_down(node); }
     void on_node_up(SimNode& node) override { workload_.on_node_up(node); }
     void on_bytes_read(const SimNode& node) override { workload_.on_bytes_read(node); }
 
-    bool producers_done() const override { return workload_.producers_done(); }
+    bool producers_done() const override {
+        return workload_.producers_done() && episodes_.are_done();
+    }
     bool all_groups_joined() const override { return workload_.all_groups_joined(); }
     std::vector<std::string> groups() const override { return workload_.groups(); }
     std::vector<std::string> failures() const override { return workload_.failures(); }
@@ -44,6 +48,7 @@ class WorkloadClients : public Clients {
 
   private:
     Workload workload_;
+    Episodes episodes_;
 };
 
 }  // namespace mortar::sim

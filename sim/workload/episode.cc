@@ -1,0 +1,67 @@
+#include "sim/workload/episode.h"
+
+#include <fmt/format.h>
+
+#include "core/client/admin.h"
+
+namespace mortar::sim {
+
+Episode::Episode(RunState& state, const std::string& name)
+    : state_(state),
+      node_(state.world.add_node(name)),
+      env_(client::client_env(node_.env())),
+      rng_(state.world.stream(name, "episode")) {}
+
+void Episode::start() {
+    node_.scheduler().spawn("app." + node_.name(), [this](Fiber& fiber) {
+        if (const Result<void> done = run(fiber); !done.ok()) {
+            state_.violations.report(13, "clients get through after every honest crash",
+                                     node_.name() + ": " + done.error().to_string());
+        }
+        is_done_ = true;
+    });
+}
+
+void Episode::kill() {
+    if (node_.alive()) node_.kill();
+}
+
+Result<void> Episode::create_topic(Fiber& fiber, const std::string& topic,
+                                   std::uint16_t partition_count) {
+    admin_ = std::make_unique<client::Link>(env_, link_options());
+    admin_->start();
+    MORTAR_TRY(
+        client::create_topic(fiber, env_, *admin_, topic, partition_count, after(patience())));
+    admin_->close(fiber);
+    return {};
+}
+
+Result<void> Episode::delete_topic(Fiber& fiber, const std::string& topic) {
+    admin_ = std::make_unique<client::Link>(env_, link_options());
+    admin_->start();
+    const Result<client::TopicInfo> deleted =
+        client::delete_topic(fiber, env_, *admin_, topic, after(patience()));
+    admin_->close(fiber);
+    return deleted.ok() || deleted.is(ErrorCode::UNKNOWN_TOPIC) ? Result<void>() : deleted.error();
+}
+
+client::LinkOptions Episode::link_options() const {
+    client::LinkOptions options;
+    options.addresses = client_addresses(state_.brokers.size());
+    options.token = CLIENT_TOKEN;
+    return options;
+}
+
+Duration Episode::patience() const {
+    return std::max(state_.faults_end - state_.world.now(), Duration{}) + seconds(100);
+}
+
+Result<void> Episode::sleep(Fiber& fiber, Duration duration) {
+    return node_.scheduler().sleep_until(fiber, after(duration));
+}
+
+std::string Episode::next_value() {
+    return fmt::format("{}:{}", node_.name(), ++value_count_);
+}
+
+}  // namespace mortar::sim

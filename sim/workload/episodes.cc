@@ -1,0 +1,32 @@
+#include "sim/workload/episodes.h"
+
+#include <algorithm>
+
+#include "sim/workload/episode.h"
+
+namespace mortar::sim {
+
+Episodes::Episodes(RunState& state) {
+    const Params& params = state.params;
+    if (params["load_balancer"] != 0) episodes_.push_back(make_balancer_episode(state));
+    if (params["health_probe"] != 0) episodes_.push_back(make_health_episode(state));
+    if (params["failing_handlers"] != 0) episodes_.push_back(make_poison_episode(state));
+    if (params["closes"] != 0) episodes_.push_back(make_close_episode(state));
+    if (has_large_group(params)) episodes_.push_back(make_standby_episode(state));
+}
+
+Episodes::~Episodes() {
+    for (const auto& episode : episodes_)
+        episode->kill();
+}
+
+void Episodes::start() {
+    for (const auto& episode : episodes_)
+        episode->start();
+}
+
+bool Episodes::are_done() const {
+    return std::ranges::all_of(episodes_, &Episode::is_done);
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,33 @@
+// Episodes: those that the parameters of a run switch on. One that is off adds no node and draws no random number.
+#pragma once
+
+#include <memory>
+#include <vector>
+
+namespace mortar::sim {
+
+class Episode;
+struct RunState;
+
+// Each is described in its source file.
+std::unique_ptr<Episode> make_balancer_episode(RunState& state);
+std::unique_ptr<Episode> make_health_episode(RunState& state);
+std::unique_ptr<Episode> make_poison_episode(RunState& state);
+std::unique_ptr<Episode> make_close_episode(RunState& state);
+std::unique_ptr<Episode> make_standby_episode(RunState& state);
+
+class Episodes {
+  public:
+    explicit Episodes(RunState& state);
+    ~Episodes();
+    Episodes(const Episodes&) = delete;
+    Episodes& operator=(const Episodes&) = delete;
+
+    void start();
+    bool are_done() const;
+
+  private:
+    std::vector<std::unique_ptr<Episode>> episodes_;
+};
+
+}  // namespace mortar::sim

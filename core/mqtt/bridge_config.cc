@@ -412,8 +412,8 @@ Result<std::string> fill_mqtt_topic(const OutRule& rule, std::string_view partit
             if (name == "topic") return rule.topic;
             if (name == "partition") return partition;
             name.remove_prefix(HEADER_PREFIX.size());
-            for (const wire::Header& header : headers)
-                if (header.name == name) return header.value;
+            for (auto header = headers.rbegin(); header != headers.rend(); ++header)
+                if (header->name == name) return header->value;
             missing = name;
             return {};
         });

@@ -47,6 +47,13 @@ TEST(MqttLoops, are_refused_through_key_and_header_templates) {
               "out[0] -> in[1] -> out[1] -> in[0] -> out[0]");
 }
 
+TEST(MqttTemplates, a_repeated_header_gives_its_last_value) {
+    OutRule rule;
+    rule.mqtt_topic = "devices/{header:device}";
+    const std::vector<wire::Header> headers{{"device", "lamp"}, {"device", "fan"}};
+    EXPECT_EQ(fill_mqtt_topic(rule, "0", "k", headers).value(), "devices/fan");
+}
+
 TEST(MqttLoops, rules_whose_messages_leave_are_accepted) {
     EXPECT_EQ(loop_of(in_rule("sensors/#"), out_rule("copy/{key}")), "");
     EXPECT_EQ(loop_of(in_rule("sensors/+"), out_rule("{key}/state")), "");

@@ -227,7 +227,11 @@ class Sweep {
 
     // --- what came of it
     void finished(const std::vector<RunPool::Ended>& runs) {
+        // A signal to the process group, as `timeout` sends it, also ends workers and handlers.
+        const bool were_signalled =
+            g_signal == SIGTERM || (g_signal != 0 && options_.run.scenario != nullptr);
         for (const RunPool::Ended& run : runs) {
+            if (were_signalled && run.report.exit_code != EXIT_CLEAN) continue;
             if (!run.said.empty() && terminal()) say("\r\033[K");
             std::fflush(stdout);
             std::fwrite(run.said.data(), 1, run.said.size(), stderr);

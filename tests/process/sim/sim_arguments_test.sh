@@ -110,4 +110,13 @@ code=$?
 grep -q "^interrupted: [0-9]* of 100000 seeds were not run" "$work/out" || fail "an interrupted sweep does not say so"
 [ ! -e "$work/failures/3.min.seed" ] || fail "an interrupted sweep still makes failures small"
 grep -q "^seeds [1-9]" "$work/out" || fail "an interrupted sweep has no summary"
+
+# timeout passes SIGTERM on to its whole process group, the workers included.
+timeout 600 "$sim" sweep --seeds 1..100000 --jobs 2 --state "$work/group" >"$work/out" 2>&1 &
+pid=$!
+until [ "$(wc -l 2>/dev/null <"$work/group")" -ge 2 ] 2>/dev/null || ! kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
+kill -TERM "$pid"
+wait "$pid"
+code=$?
+[ $code -eq 143 ] || fail "a sweep whose workers are terminated with it ends with $code"
 exit $status

@@ -49,6 +49,7 @@ bool is_whole_file(const std::string& path) {
 
 void DiskWatch::start(bool has_plan) {
     has_plan_ = has_plan;
+    plan_ = options_.crash;
     first_operation_ = node_.disk().operation_count();
     node_.disk().set_operation_hook([this](OperationPoint point, const DiskOperation& operation) {
         on_operation(point, operation);
@@ -92,8 +93,15 @@ void DiskWatch::tell_rewritten(const DiskOperation& operation) {
 }
 
 void DiskWatch::crash_if_planned(OperationPoint point, const DiskOperation& operation) {
-    const CrashPlan& plan = options_.crash;
-    if (plan.at_operation == 0 || node_.stopping()) return;
+    if (node_.stopping()) return;
+    if (plan_.at_operation == 0 && options_.choose_crash) {
+        plan_ =
+            options_
+                .choose_crash(operation.number - first_operation_, point == OperationPoint::AFTER)
+                .value_or(plan_);
+    }
+    const CrashPlan& plan = plan_;
+    if (plan.at_operation == 0) return;
     const bool first = crashes_ == 0 && operation.number == first_operation_ + plan.at_operation &&
                        (point == OperationPoint::AFTER) == plan.after;
     const bool again = crashes_ == 1 && plan.again_after != 0 && point == OperationPoint::BEFORE &&
@@ -106,7 +114,7 @@ void DiskWatch::crash_if_planned(OperationPoint point, const DiskOperation& oper
                              plan.after && first ? "after" : "before", operation.number,
                              disk_op_name(operation.op), operation.path));
     node_.stop_after_step([this] {
-        if (options_.crash.power) {
+        if (plan_.power) {
             node_.power_loss(power_image());
         } else {
             node_.kill();
@@ -144,9 +152,8 @@ void DiskWatch::judge_replacement(OperationPoint point, const DiskOperation& ope
 PowerImage DiskWatch::power_image() const {
     using Kind = PowerImage::Kind;
     static constexpr Kind FIXED[] = {Kind::NONE, Kind::ALL, Kind::METADATA_ONLY, Kind::DATA_ONLY};
-    if (options_.crash.image < std::size(FIXED)) return {.kind = FIXED[options_.crash.image]};
-    return PowerImage::random(stream_seed(options_.crash.image, "crash", std::to_string(crashes_)),
-                              true);
+    if (plan_.image < std::size(FIXED)) return {.kind = FIXED[plan_.image]};
+    return PowerImage::random(stream_seed(plan_.image, "crash", std::to_string(crashes_)), true);
 }
 
 }  // namespace mortar::sim

@@ -60,6 +60,7 @@ class DiskWatch {
     Violations& violations_;
     DiskWatchEvents events_;
     bool has_plan_ = false;
+    CrashPlan plan_;
     std::uint64_t first_operation_ = 0;
     // By fiber: what it renamed last, its folder not synced yet.
     std::map<FiberId, std::string> replaced_;

@@ -6,8 +6,10 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -51,6 +53,9 @@ struct RunOptions {
     std::vector<Fault> script;                  // besides what the nemeses plan
     std::string seed_file;                      // where it stands, for the line that repeats a run
     CrashPlan crash;
+    // In a run without a planned crash: called before and after each operation of `crash.broker`, until it returns a plan for
+    // that very point.
+    std::function<std::optional<CrashPlan>(std::uint64_t operation, bool after)> choose_crash;
     std::uint64_t steps_max =
         0;  // a run that takes more is broken off as a harness fault; 0 = far more than any
     bool record_syncs = false;  // fill RunReport::sync_sites

@@ -9,6 +9,7 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -31,6 +32,8 @@ RunOptions scenario() {
     options.pins = {{"nodes", 1},
                     {"raw_consumers", 0},
                     {"jobs", 0},
+                    {"queries", 0},
+                    {"deadlines", 0},
                     {"client_outage_s", 0},
                     {"narrow_message_bytes", 0},
                     {"producer_crowd", 0},
@@ -99,6 +102,16 @@ struct Tally {
     std::uint64_t broken = 0;
     std::uint64_t harness_faults = 0;
 
+    bool has_failed() const { return broken + harness_faults != 0; }
+
+    void count(int exit_code) {
+        ++explored;
+        // A crash before anything was promised cannot break a promise.
+        if (exit_code == EXIT_VACUOUS) ++vacuous;
+        if (exit_code == EXIT_CLEAN || exit_code == EXIT_VACUOUS) return;
+        (exit_code == EXIT_HARNESS ? harness_faults : broken) += 1;
+    }
+
     void add(const Tally& other) {
         explored += other.explored;
         explored_twice += other.explored_twice;
@@ -107,6 +120,22 @@ struct Tally {
         harness_faults += other.harness_faults;
     }
 };
+
+// The child ends with its parent.
+pid_t fork_worker() {
+    std::fflush(stdout);
+    const pid_t pid = ::fork();
+    MORTAR_ASSERT(pid >= 0);
+    if (pid == 0) ::prctl(PR_SET_PDEATHSIG, SIGTERM);
+    return pid;
+}
+
+// A child that dies is a harness fault.
+int wait_for(pid_t child) {
+    int status = 0;
+    if (::waitpid(child, &status, 0) != child || !WIFEXITED(status)) return EXIT_HARNESS;
+    return WEXITSTATUS(status);
+}
 
 class Explorer {
   public:
@@ -187,10 +216,10 @@ class Explorer {
 
     Tally explore_all(const RunOptions& calm) {
         return in_processes([&](unsigned job) {
-            std::vector<std::uint64_t> share;
+            std::set<std::uint64_t> share;
             for (std::uint64_t at = 1 + job * options_.every; at <= operations_;
                  at += options_.every * options_.jobs) {
-                share.push_back(at);
+                share.insert(at);
             }
             return explore(calm, share, false);
         });
@@ -216,10 +245,7 @@ class Explorer {
         for (unsigned job = 0; job < options_.jobs; ++job) {
             int pipe_ends[2];
             MORTAR_ASSERT(::pipe(pipe_ends) == 0);
-            const pid_t pid = ::fork();
-            MORTAR_ASSERT(pid >= 0);
-            if (pid == 0) {
-                ::prctl(PR_SET_PDEATHSIG, SIGTERM);
+            if (fork_worker() == 0) {
                 is_telling_ = job == 0;
                 const Tally tally = work(job);
                 std::fflush(stdout);
@@ -244,71 +270,80 @@ class Explorer {
         return sum;
     }
 
-    // Stops at the first broken promise.
-    Tally explore(const RunOptions& calm, const std::vector<std::uint64_t>& operations,
-                  bool quiet) {
-        Tally tally;
-        if (broken(calm, quiet, tally)) return tally;
-        for (const std::uint64_t at : operations) {
-            for (const bool after : {false, true}) {
-                RunOptions run = calm;
-                run.crash = {.broker = calm.crash.broker, .at_operation = at, .after = after};
-                if (broken(run, quiet, tally)) return tally;
-                run.crash.power = true;
-                for (std::uint64_t image = 0; image < options_.images_per_point; ++image) {
-                    run.crash.image = image < 4 ? image : at * 64 + image * 2 + (after ? 1 : 0);
-                    if (broken(run, quiet, tally)) return tally;
-                }
-                // And again while it recovers, early and late.
-                run.crash.again_after = 1 + (at * 7 + (after ? 3 : 0)) % RECOVERY_OPERATIONS_TRIED;
-                ++tally.explored_twice;
-                if (broken(run, quiet, tally)) return tally;
-            }
-            progress(at, tally);
+    std::vector<CrashPlan> crashes_at(std::size_t broker, std::uint64_t at, bool after) const {
+        CrashPlan plan{.broker = broker, .at_operation = at, .after = after};
+        std::vector<CrashPlan> plans{plan};
+        plan.power = true;
+        for (std::uint64_t image = 0; image < options_.images_per_point; ++image) {
+            plan.image = image < 4 ? image : at * 64 + image * 2 + (after ? 1 : 0);
+            plans.push_back(plan);
         }
-        return tally;
+        // And again while it recovers, early and late.
+        plan.again_after = 1 + (at * 7 + (after ? 3 : 0)) % RECOVERY_OPERATIONS_TRIED;
+        plans.push_back(plan);
+        return plans;
     }
 
-    bool broken(const RunOptions& run, bool quiet, Tally& tally) {
-        ++tally.explored;
+    // Runs the scenario once, and forks for each crash, so that no crash repeats the steps before it. Stops crashing at the
+    // first broken promise.
+    Tally explore(const RunOptions& calm, const std::set<std::uint64_t>& operations, bool quiet) {
+        Tally tally;
+        RunOptions run = calm;
+        run.choose_crash = [&](std::uint64_t at, bool after) -> std::optional<CrashPlan> {
+            if (!operations.contains(at)) return std::nullopt;
+            for (const CrashPlan& plan : crashes_at(calm.crash.broker, at, after)) {
+                if (tally.has_failed()) return std::nullopt;
+                const pid_t child = fork_worker();
+                if (child == 0) return run.crash = plan;
+                const int exit_code = wait_for(child);
+                if (exit_code == EXIT_HARNESS && !quiet) name_crash(plan, exit_code);
+                tally.count(exit_code);
+                if (plan.again_after != 0) ++tally.explored_twice;
+            }
+            if (after) progress(at, tally);
+            return std::nullopt;
+        };
         const RunReport report = run_seed(run, stacks_);
-        // A crash before anything was promised cannot break a promise.
-        if (report.exit_code == EXIT_VACUOUS) ++tally.vacuous;
-        if (report.exit_code == EXIT_CLEAN || report.exit_code == EXIT_VACUOUS) return false;
-        (report.exit_code == EXIT_HARNESS ? tally.harness_faults : tally.broken) += 1;
-        if (!quiet) describe(run, report);
-        return true;
+        const bool is_kept = report.exit_code == EXIT_CLEAN || report.exit_code == EXIT_VACUOUS;
+        if (!is_kept && !quiet) describe(run, report);
+        if (run.crash.at_operation != 0) {
+            std::fflush(stdout);
+            std::_Exit(report.exit_code);
+        }
+        tally.count(report.exit_code);
+        return tally;
     }
 
     // Crashes right behind a call that did nothing show it first, so they are tried first.
     Tally prove(const std::string& site, const std::vector<std::uint64_t>& calls) {
-        std::vector<std::uint64_t> order;
-        std::vector<bool> taken(operations_ + 1);
-        const auto take = [&](std::uint64_t at) {
-            if (at > operations_ || taken[at]) return;
-            taken[at] = true;
-            order.push_back(at);
-        };
+        std::set<std::uint64_t> behind;
         for (const std::uint64_t call : calls) {
             for (std::uint64_t at = call + 1; at <= call + OPERATIONS_BEHIND_SYNC; ++at)
-                take(at);
+                behind.insert(at);
         }
-        for (std::uint64_t at = 1; at <= operations_; at += options_.every)
-            take(at);
+        std::set<std::uint64_t> others;
+        for (std::uint64_t at = 1; at <= operations_; at += options_.every) {
+            if (!behind.contains(at)) others.insert(at);
+        }
         RunOptions without = scenario();
         without.drop_sync = site;
-        const Tally tally = explore(without, order, true);
+        Tally tally = explore(without, {}, true);
+        if (!tally.has_failed()) tally.add(explore(without, behind, true));
+        if (!tally.has_failed()) tally.add(explore(without, others, true));
         fmt::print("{}  {} ({} crashes)\n", tally.broken != 0 ? "needed    " : "NOT NEEDED", site,
                    tally.explored);
         std::fflush(stdout);
         return tally;
     }
 
-    void describe(const RunOptions& run, const RunReport& report) {
+    static void name_crash(const CrashPlan& plan, int exit_code) {
         fmt::print("crash of broker {} {} operation {} ({}, image {}, again after {}): exit {}\n",
-                   run.crash.broker + 1, run.crash.after ? "after" : "before",
-                   run.crash.at_operation, run.crash.power ? "power" : "kill", run.crash.image,
-                   run.crash.again_after, report.exit_code);
+                   plan.broker + 1, plan.after ? "after" : "before", plan.at_operation,
+                   plan.power ? "power" : "kill", plan.image, plan.again_after, exit_code);
+    }
+
+    void describe(const RunOptions& run, const RunReport& report) {
+        name_crash(run.crash, report.exit_code);
         for (const Violation& violation : report.violations) {
             fmt::print("  {}\n  promised: {}\n  seen:     {}\n", checker_label(violation.checker),
                        violation.promise, violation.seen);

@@ -4,20 +4,29 @@ namespace mortar::sim {
 
 void TrimWatch::look() {
     for (const auto& broker : brokers_) {
-        if (broker->is_ready()) read_catalog(broker->broker()->catalog());
+        std::uint64_t& ready_life = ready_lives_[broker->index()];
+        if (broker->is_ready()) ready_life = broker->node().life();
+        // A leader that is stopping still commits and responds.
+        if (broker->broker() == nullptr || ready_life != broker->node().life()) continue;
+        const bool has_news = read_catalog(broker->broker()->catalog());
+        MORTAR_SOMETIMES(has_news && !broker->is_ready(),
+                         "observer: a trim is first seen on a stopping broker");
     }
 }
 
-void TrimWatch::read_catalog(const Catalog& catalog) {
+bool TrimWatch::read_catalog(const Catalog& catalog) {
+    bool has_news = false;
     for (const auto& [topic_id, topic] : catalog.topics()) {
         for (std::size_t i = 0; i < topic.retention.trimmed.size(); ++i) {
             const PartitionKey log{topic_id, PartitionIndex(static_cast<std::uint16_t>(i))};
             if (topic.retention.trimmed[i] <= committed_[log]) continue;
+            has_news = true;
             committed_[log] = topic.retention.trimmed[i];
             for (auto& checker : checkers_)
                 checker->on_trim_committed(topic.name, log, committed_[log]);
         }
     }
+    return has_news;
 }
 
 Sequence TrimWatch::committed(PartitionKey log) {

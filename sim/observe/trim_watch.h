@@ -26,12 +26,14 @@ class TrimWatch {
     void on_written(BrokerNode& broker, std::string_view path);
 
   private:
-    void read_catalog(const Catalog& catalog);
+    // True if it has a trim that was not known.
+    bool read_catalog(const Catalog& catalog);
 
     const std::vector<std::unique_ptr<BrokerNode>>& brokers_;
     std::vector<std::unique_ptr<Checker>>& checkers_;
     TrimmedRecords records_;
     std::map<PartitionKey, Sequence> committed_;
+    std::map<std::size_t, std::uint64_t> ready_lives_;  // by broker: the last life in which it was ready
 };
 
 }  // namespace mortar::sim

@@ -246,7 +246,8 @@ Result<void> LeaderRole::check_publish() const {
 
 Result<void> LeaderRole::check_settle() const {
     MORTAR_TRY(check_lease());
-    if (stalls_.is_read_only()) return quorum_lost();
+    // A single node only reports a stall: its clients have no other node to turn to.
+    if (!options_.is_single() && stalls_.is_read_only()) return quorum_lost();
     return {};
 }
 

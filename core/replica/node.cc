@@ -255,7 +255,7 @@ Result<void> ReplicaNode::check_append(const ReplicatedLog& log) const {
 }
 
 void ReplicaNode::on_quorum_timeout(const ReplicatedLog& log) {
-    if (!is_single() && leader() != nullptr) leader()->on_commit_timeout(log);
+    if (leader() != nullptr) leader()->on_commit_timeout(log);
 }
 
 Result<void> ReplicaNode::check_peers_speak(std::uint16_t version) const {

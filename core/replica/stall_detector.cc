@@ -25,7 +25,9 @@ bool StallDetector::is_read_only() const {
     if (replication_.last_commit_at() > last_stall_at_) return false;
     return std::any_of(stalled_at_.begin(), stalled_at_.end(), [this](const auto& each) {
         const ReplicatedLog* log = logs_.find(each.first);
-        return log != nullptr && is_stalled(*log) && replication_.can_commit(*log);
+        // A single node's log can be reopened without the record that stalled it.
+        return log != nullptr && is_stalled(*log) && log->commit_seq() < log->end().last &&
+               replication_.can_commit(*log);
     });
 }
 

@@ -12,7 +12,8 @@ const std::vector<RareEvent>& rare_events() {
         // These show that a frozen seed still reaches its bug.
         {NONE, "log: a batch continues after a full write chunk",
          "the next chunk may be its neighbor in memory", 3},
-        {NONE, "observer: a trim is first seen on a stopping broker", "its responses already show the new start", 3},
+        {NONE, "observer: a trim is first seen on a stopping broker",
+         "its responses already show the new start", 3},
         {NONE, "checker: a majority includes a disk that was replaced",
          "its confirmation was on the way when the broker came back blank", 3},
         {NONE, "checker: a NACK names an earlier delivery of a settled message",

@@ -33,7 +33,8 @@ class TrimWatch {
     std::vector<std::unique_ptr<Checker>>& checkers_;
     TrimmedRecords records_;
     std::map<PartitionKey, Sequence> committed_;
-    std::map<std::size_t, std::uint64_t> ready_lives_;  // by broker: the last life in which it was ready
+    std::map<std::size_t, std::uint64_t>
+        ready_lives_;  // by broker: the last life in which it was ready
 };
 
 }  // namespace mortar::sim

@@ -379,6 +379,7 @@ TEST(ContractCodes, of_a_disk_that_does_not_answer) {
             expect_code(client->read_answer().value_or(RawClient::closed_answer()),
                         ErrorCode::READ_ONLY_DEGRADED);
         }
+        EXPECT_NE(broker.http_get("/healthz").find("\"read_only\""), std::string::npos);
         expect_code(client->ask(ack), ErrorCode::QUORUM_LOST);
         // The node takes 64 MiB that it cannot write, a connection 32 MiB.
         const std::string value(wire::MAX_VALUE_LEN, 'x');

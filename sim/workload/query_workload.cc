@@ -106,8 +106,10 @@ Result<void> QueryWorkload::read_some(Fiber& fiber, App& app) {
 }
 
 Result<void> QueryWorkload::follow(Fiber& fiber, App& app, const wire::ListEntry& topic) {
-    client::Reader reader = MORTAR_TRY(client::Reader::open(
-        fiber, context(app), topic.name, draw_start(app.rng), !app.rng.one_in(4)));
+    // Compilers evaluate arguments in different orders, so each draw has its own statement.
+    const client::StartPoint start = draw_start(app.rng);
+    client::Reader reader = MORTAR_TRY(
+        client::Reader::open(fiber, context(app), topic.name, start, !app.rng.one_in(4)));
     for (std::int64_t left = app.rng.between(1, 6); left > 0 && faults_on(); --left) {
         const auto count_max = static_cast<std::uint16_t>(app.rng.below(40));
         MORTAR_TRY(

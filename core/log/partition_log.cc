@@ -491,7 +491,10 @@ class LogOnDisk final : public PartitionLog {
         if (through <= trimmed_.last) return {};
         if (through > flushed_sequence() || plan_trim(through) != through)
             return make_error(ErrorCode::LOG_CLOSED, name_ + " changed meanwhile");
-        if (flushed_.sequence < through) MORTAR_TRY(writer_.flush(fiber));
+        const bool is_awaited = segment_to_open_ && *segment_to_open_ <= through;
+        MORTAR_SOMETIMES(is_awaited && flushed_.sequence >= through,
+                         "log: a trim waits for the writer to open a segment");
+        if (flushed_.sequence < through || is_awaited) MORTAR_TRY(writer_.flush(fiber));
         const LogEnd last{through, MORTAR_TRY(epoch_at(fiber, through))};
         MORTAR_TRY(write_log_start(fiber, env_.disk, folder_, {last, std::move(state)}));
         // Damage that was found meanwhile is repaired with these segments in place.
@@ -648,11 +651,13 @@ class LogOnDisk final : public PartitionLog {
     void continue_segment(std::uint64_t first_offset) {
         LogWriter::NextFile next;
         const std::string path = segments_.back()->path();
+        segment_to_open_ = segments_.back()->base_sequence();
         next.open = [this, path, segment = segments_.back().get()](
                         Fiber& fiber) -> Result<std::shared_ptr<File>> {
             std::shared_ptr<File> file =
                 MORTAR_TRY(env_.disk.open(fiber, path, OpenMode::READ_WRITE));
             segment->set_file(file);
+            segment_to_open_.reset();
             return file;
         };
         next.first_offset = first_offset;
@@ -845,6 +850,8 @@ class LogOnDisk final : public PartitionLog {
     bool folder_is_durable_;         // a segment is made only in a folder that is
     std::optional<std::uint64_t>
         append_offset_;  // in the last segment, until the writer has a file
+    // The writer has yet to open this existing segment, which it does even if the next record did not fit there.
+    std::optional<Sequence> segment_to_open_;
     bool has_writer_file_ = false;
     bool must_roll_ = false;  // at the next append
     bool skips_write_back_ = false;

@@ -14,6 +14,8 @@ const std::vector<RareEvent>& rare_events() {
          "the next chunk may be its neighbor in memory", 3},
         {NONE, "observer: a trim is first seen on a stopping broker",
          "its responses already show the new start", 3},
+        {NONE, "log: a trim waits for the writer to open a segment",
+         "it would remove that segment first", 3},
         {NONE, "checker: a majority includes a disk that was replaced",
          "its confirmation was on the way when the broker came back blank", 3},
         {NONE, "checker: a NACK names an earlier delivery of a settled message",

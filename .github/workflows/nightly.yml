@@ -104,7 +104,10 @@ jobs:
       matrix:
         step: [mutants, frozen, mechanical, determinism, fuzz, crashpoints, syncs, killround, killcluster, mqttbridge, realsim]
     runs-on: ubuntu-latest
-    container: buildpack-deps:bookworm
+    container:
+      image: buildpack-deps:bookworm
+      # realsim --kernel-network creates network namespaces, and skips its rounds without them.
+      options: --privileged
     timeout-minutes: 350
     steps:
       - uses: actions/checkout@v4

@@ -59,8 +59,8 @@ struct Arguments {
 };
 
 constexpr std::string_view DAMAGE_ADVICE =
-    "restore the data_dir from a backup, or start with an empty one; mortarmq-dump shows what is "
-    "damaged";
+    "mortarmq-dump shows what is damaged; restore a single node from a backup, but start one node "
+    "of a cluster with an empty data_dir, never from a backup";
 
 // ADDRESS_INVALID is an environment error: an interface or a name may appear late at boot.
 int exit_code_of(ErrorCode code) {

@@ -12,7 +12,7 @@
 namespace mortar {
 namespace {
 
-Result<std::vector<SocketAddress>> look_up(const HostPort& where, int flags) {
+NameAnswer look_up(const HostPort& where, int flags) {
     addrinfo hints{};
     hints.ai_family = AF_UNSPEC;
     hints.ai_socktype = SOCK_STREAM;
@@ -22,8 +22,9 @@ Result<std::vector<SocketAddress>> look_up(const HostPort& where, int flags) {
         getaddrinfo(where.host.c_str(), std::to_string(where.port).c_str(), &hints, &found);
     if (failure != 0) {
         const std::string reason = failure == EAI_SYSTEM ? os_reason(errno) : gai_strerror(failure);
-        return make_error(ErrorCode::ADDRESS_INVALID,
-                          fmt::format("cannot find host {}: {}", where.host, reason));
+        return {make_error(ErrorCode::ADDRESS_INVALID,
+                           fmt::format("cannot find host {}: {}", where.host, reason)),
+                failure == EAI_AGAIN || failure == EAI_SYSTEM};
     }
     std::vector<SocketAddress> addresses;
     for (const addrinfo* entry = found; entry != nullptr; entry = entry->ai_next) {
@@ -32,7 +33,7 @@ Result<std::vector<SocketAddress>> look_up(const HostPort& where, int flags) {
         address.length = entry->ai_addrlen;
     }
     freeaddrinfo(found);
-    return addresses;
+    return {std::move(addresses)};
 }
 
 }  // namespace
@@ -79,13 +80,17 @@ Result<HostPort> parse_host_port(const std::string& address) {
 }
 
 std::vector<SocketAddress> numeric_address(const HostPort& where) {
-    Result<std::vector<SocketAddress>> found = look_up(where, AI_NUMERICHOST);
+    Result<std::vector<SocketAddress>> found = look_up(where, AI_NUMERICHOST).addresses;
     if (!found.ok()) return {};
     return std::move(found).value();
 }
 
-Result<std::vector<SocketAddress>> resolve_name(const HostPort& where) {
+NameAnswer ask_resolver(const HostPort& where) {
     return look_up(where, 0);
+}
+
+Result<std::vector<SocketAddress>> resolve_name(const HostPort& where) {
+    return ask_resolver(where).addresses;
 }
 
 }  // namespace mortar

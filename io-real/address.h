@@ -30,7 +30,13 @@ struct HostPort {
 Result<HostPort> parse_host_port(const std::string& address);
 // Empty when host is a name.
 std::vector<SocketAddress> numeric_address(const HostPort& where);
+
+struct NameAnswer {
+    Result<std::vector<SocketAddress>> addresses;
+    bool is_temporary_failure = false;  // as opposed to a name that does not exist
+};
 // Asks the system's resolver: may take many seconds.
+NameAnswer ask_resolver(const HostPort& where);
 Result<std::vector<SocketAddress>> resolve_name(const HostPort& where);
 
 }  // namespace mortar

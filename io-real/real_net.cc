@@ -11,7 +11,6 @@
 #include <utility>
 
 #include "io-real/os_error.h"
-#include "io-real/threads.h"
 
 namespace mortar {
 namespace {
@@ -322,12 +321,6 @@ Result<std::unique_ptr<Conn>> RealListener::accept(Fiber& fiber) {
 }
 
 // A look-up on a thread of its own; the waiting fiber may be gone when it ends.
-struct Lookup {
-    Result<std::vector<SocketAddress>> answer = std::vector<SocketAddress>{};
-    bool done = false;
-    Fiber* waiter = nullptr;
-};
-
 Result<std::unique_ptr<Conn>> connect_to(Fiber& fiber, RealScheduler& loop,
                                          const SocketAddress& address, MonoTime deadline) {
     const std::string name = address.to_string();
@@ -365,8 +358,7 @@ Result<std::unique_ptr<Conn>> connect_to(Fiber& fiber, RealScheduler& loop,
 
 }  // namespace
 
-RealNet::RealNet(RealScheduler& loop, Log& log)
-    : loop_(loop), log_(log), resolvers_(std::make_shared<std::atomic<int>>(0)) {}
+RealNet::RealNet(RealScheduler& loop, Log& log) : loop_(loop), log_(log), resolver_(loop) {}
 
 Result<std::unique_ptr<Listener>> RealNet::listen(const std::string& address) {
     const HostPort where = MORTAR_TRY(parse_host_port(address));
@@ -396,7 +388,7 @@ Result<std::unique_ptr<Conn>> RealNet::connect(Fiber& fiber, const std::string& 
     loop_.count_call(fiber);
     const HostPort where = MORTAR_TRY(parse_host_port(address));
     std::vector<SocketAddress> found = numeric_address(where);
-    if (found.empty()) found = MORTAR_TRY(resolve(fiber, where, deadline));
+    if (found.empty()) found = MORTAR_TRY(resolver_.resolve(fiber, where, deadline));
     return connect_any(fiber, found, deadline);
 }
 
@@ -412,42 +404,6 @@ Result<std::unique_ptr<Conn>> RealNet::connect_any(Fiber& fiber,
             return conn;
     }
     return connect_to(fiber, loop_, found.back(), deadline);
-}
-
-Result<std::vector<SocketAddress>> RealNet::resolve(Fiber& fiber, const HostPort& where,
-                                                    MonoTime deadline) {
-    if (resolvers_->load() >= RESOLVERS_MAX) {
-        return make_error(ErrorCode::LIMIT_REACHED,
-                          fmt::format("cannot look up {}: too many look-ups hang", where.host));
-    }
-    ++*resolvers_;
-    const auto lookup = std::make_shared<Lookup>();
-    // Detached: a resolver may hang far longer than anyone here is ready to wait, also at the end
-    // of the process.
-    start_thread("resolve", [where, lookup, inbox = loop_.inbox(), loop = &loop_,
-                             running = resolvers_] {
-        Result<std::vector<SocketAddress>> answer = resolve_name(where);
-        --*running;
-        inbox->post([lookup, loop, answer = std::move(answer)] {
-            lookup->answer = answer;
-            lookup->done = true;
-            if (lookup->waiter != nullptr) loop->wake(*lookup->waiter);
-        });
-    }).detach();
-    struct Waiting {
-        Lookup& lookup;
-        ~Waiting() { lookup.waiter = nullptr; }
-    } waiting{*lookup};
-    lookup->waiter = &fiber;
-    while (!lookup->done) {
-        const WakeReason reason = loop_.park(fiber, deadline, CancelMode::ALLOWED);
-        if (reason == WakeReason::CANCELLED) return make_error(ErrorCode::CANCELLED);
-        if (reason == WakeReason::DEADLINE) {
-            return make_error(ErrorCode::TIMED_OUT,
-                              fmt::format("no answer from the resolver for {}", where.host));
-        }
-    }
-    return std::move(lookup->answer);
 }
 
 }  // namespace mortar

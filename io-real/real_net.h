@@ -12,7 +12,6 @@
 // Source:   design 2, contract S5 (accept pauses when descriptors run out).
 #pragma once
 
-#include <atomic>
 #include <memory>
 #include <vector>
 
@@ -20,13 +19,14 @@
 #include "core/env/net.h"
 #include "io-real/address.h"
 #include "io-real/loop.h"
+#include "io-real/resolver.h"
 
 namespace mortar {
 
 class RealNet final : public Net {
   public:
     static constexpr int LISTEN_BACKLOG = 1024;
-    static constexpr int RESOLVERS_MAX = 16;
+    static constexpr int RESOLVERS_MAX = Resolver::LOOKUPS_MAX;
     static constexpr Duration ACCEPT_PAUSE = milliseconds(100);
     static constexpr Duration CONNECT_SHARE_MIN = milliseconds(250);
 
@@ -40,12 +40,9 @@ class RealNet final : public Net {
                                               MonoTime deadline);
 
   private:
-    Result<std::vector<SocketAddress>> resolve(Fiber& fiber, const HostPort& where,
-                                               MonoTime deadline);
-
     RealScheduler& loop_;
     Log& log_;
-    std::shared_ptr<std::atomic<int>> resolvers_;  // shared with their threads
+    Resolver resolver_;
 };
 
 }  // namespace mortar

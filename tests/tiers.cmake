@@ -26,7 +26,7 @@ mortar_label(asan
   "sim[.].*"
   "process.(ContractCodes|HostileClients|QuorumLevels|Refusals|Shutdown|hostile_web|killround.*)")
 add_custom_target(asan_tests)
-add_dependencies(asan_tests unit_tests process_tests sim mortarmqd mortarmq)
+add_dependencies(asan_tests unit_tests process_tests sim mortarmqd mortarmq mqtt-bridge)
 
 # These start before the short unit tests, so that a run does not end with one long test on one core.
 set_property(TEST ${REGISTERED_TESTS} PROPERTY COST 100)

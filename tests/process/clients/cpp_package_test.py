@@ -17,7 +17,7 @@ from world import World
 
 COUNT = 300
 # The including project may lack these.
-NOT_NEEDED = ("GTest", "rapidcheck", "CLI11", "OpenSSL", "roaring", "nlohmann_json")
+NOT_NEEDED = ("GTest", "rapidcheck", "CLI11", "roaring", "nlohmann_json")
 
 
 def run(*command, **options):

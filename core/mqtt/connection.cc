@@ -10,11 +10,11 @@ namespace mortar::mqtt {
 
 namespace {
 
-constexpr std::size_t READ_BYTES = 64 * 1024;
+constexpr std::size_t READ_BYTES = 64U << 10;
 // Of a PUBLISH besides topic and payload, and of what the client keeps free.
 constexpr std::size_t PACKET_EXTRA_BYTES = 32;
 // A TLS connection reports progress only when a whole write is done.
-constexpr std::size_t WRITE_BYTES = 64 * 1024;
+constexpr std::size_t WRITE_BYTES = 64U << 10;
 
 // A buffer that grows must not fill up within the call of process that first sees a packet's length.
 std::size_t usual_receive_bytes(const Connection::Options& options) {

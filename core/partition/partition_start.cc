@@ -63,7 +63,7 @@ Result<void> PartitionTable::wait_committed(Fiber& fiber, PartitionKey key, cons
 
 Result<void> PartitionTable::adopt_start(Fiber& fiber, PartitionKey key, const LogStart& start) {
     if (!is_journaled())
-        return make_error(ErrorCode::LOG_CLOSED, "this node's data is not in format 2 yet");
+        return make_error(ErrorCode::UPGRADE_REQUIRED, "this node's data is not in format 2 yet");
     const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
     Partition* partition = find(key);
     if (partition == nullptr || partition->is_closed()) return changed_meanwhile(key);

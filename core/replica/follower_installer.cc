@@ -167,11 +167,18 @@ Result<void> FollowerInstaller::reconcile_log(Fiber& fiber, PartitionKey key,
     if (reconciled.ok()) return {};
     // A leader has every log of its topics, so this one was deleted.
     if (reconciled.is(ErrorCode::NOT_FOUND)) {
+        MORTAR_SOMETIMES(true, "node: a log to be caught up is deleted at the leader");
         MORTAR_TRY(learn_commit(fiber, source));
         if (logs_.find(key) == nullptr) return {};
         // The next heartbeat brings the deletion. Installed without it, this node would conclude
         // that the log has lost records.
         return make_error(ErrorCode::NOT_FOUND, log_name(key) + ": " + reconciled.error().detail);
+    }
+    // The format was raised, and the log trimmed, after the term began. This node converts its directory once it has that
+    // mutation, which no APPEND brings before it is installed.
+    if (reconciled.is(ErrorCode::UPGRADE_REQUIRED)) {
+        MORTAR_SOMETIMES(true, "node: a trimmed log is caught up before the format is raised");
+        MORTAR_TRY(learn_commit(fiber, source));
     }
     MORTAR_TRY(repair_.mark_for_exclusion(fiber, key, reconciled.error()));
     excluded.insert(key);
@@ -183,7 +190,6 @@ Result<void> FollowerInstaller::learn_commit(Fiber& fiber, const CopySource& sou
     const LeaderEpoch leader_epoch = source.leader_epoch;
     const std::optional<KnownLeader> known = tracker_.last_known();
     if (!known || known->leader_epoch != leader_epoch) return {};
-    MORTAR_SOMETIMES(true, "node: a log to be caught up is deleted at the leader");
     const LogEnd committed{known->metadata_commit_seq, leader_epoch};
     MORTAR_TRY(catch_up_.fill(fiber, METADATA_LOG, {source.node, leader_epoch, committed}));
     MORTAR_TRY(catch_up_.still(leader_epoch));

@@ -16,6 +16,8 @@ const std::vector<RareEvent>& rare_events() {
          "its responses already show the new start", 3},
         {NONE, "log: a trim waits for the writer to open a segment",
          "it would remove that segment first", 3},
+        {NONE, "node: a trimmed log is caught up before the format is raised",
+         "both happened after the term began", 3},
         {NONE, "checker: a majority includes a disk that was replaced",
          "its confirmation was on the way when the broker came back blank", 3},
         {NONE, "checker: a NACK names an earlier delivery of a settled message",

@@ -109,6 +109,14 @@ Result<void> NodeStorage::open_partitions(Fiber& fiber, ReplicatedLogObserver& r
         [this](Fiber& own, PartitionKey key) { return mark_torn_tail(own, key); });
     partitions_->set_before_removal([this](Fiber& own) { return save_deletion(own); });
     MORTAR_TRY(keeper_->open_all(fiber));
+    // The process may have died between a repair's rename and its sync, which recovery cannot tell from the files.
+    for (const LogMark& mark : std::vector(promises_->marks())) {
+        if (mark.faulty_from == Sequence(0) || mark.log.topic_id == TopicId(0)) continue;
+        const Partition* partition = partitions_->find(mark.log);
+        if (partition != nullptr && (partition->is_closed() || partition->faulty_from())) continue;
+        Result<void> synced = env_.disk.sync_folder(fiber, partition_folder(mark.log));
+        if (!synced.ok() && !synced.is(ErrorCode::NOT_FOUND)) return synced;
+    }
     return has_vote_in_cluster() ? find_orphans(fiber) : Result<void>();
 }
 

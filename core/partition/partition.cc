@@ -594,6 +594,11 @@ Result<void> PartitionTable::try_reopen(Fiber& fiber, PartitionKey key) {
         if (closed.is(ErrorCode::CANCELLED)) return closed;
         partition->end_log();
     }
+    if (!partition->is_end_known_) {
+        // A repair may have failed between its rename and this sync.
+        Result<void> synced = env_.disk.sync_folder(fiber, partition_folder(key));
+        if (!synced.ok() && !synced.is(ErrorCode::NOT_FOUND)) return synced;
+    }
     take_opened(*partition, MORTAR_TRY(open_log_and_windows(fiber, key, partition->known_synced_)));
     MORTAR_SOMETIMES(!partition->is_quarantined(), "partition: log opened again after a failure");
     return {};
@@ -666,6 +671,12 @@ Result<void> PartitionTable::put_in_place(Fiber& fiber, Partition& partition,
     if (rewritten.ends_earlier() && is_journaled())
         rewritten.set_cut_id(log_options_.journal->draw_cut_id());
     Result<void> placed = rewritten.put_in_place(fiber);
+    // Recovery cannot tell that a segment was replaced under its old name, and would trust a rename that is not durable.
+    if (!placed.ok() && !env_.disk.sync_folder(fiber, partition_folder(partition.key_)).ok()) {
+        MORTAR_SOMETIMES(true, "partition: stays closed until its repair is durable");
+        leave_closed(partition, placed.error());
+        return placed;
+    }
     MORTAR_TRY(open_again(fiber, partition));
     MORTAR_SOMETIMES(placed.ok() && !partition.is_quarantined(), "partition: repaired");
     return placed;

@@ -18,6 +18,8 @@ const std::vector<RareEvent>& rare_events() {
          "it would remove that segment first", 3},
         {NONE, "node: a trimmed log is caught up before the format is raised",
          "both happened after the term began", 3},
+        {NONE, "partition: stays closed until its repair is durable",
+         "the directory's sync failed after the rename", 3},
         {NONE, "checker: a majority includes a disk that was replaced",
          "its confirmation was on the way when the broker came back blank", 3},
         {NONE, "checker: a NACK names an earlier delivery of a settled message",

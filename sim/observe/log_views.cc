@@ -43,6 +43,14 @@ const LogViews::Copy& LogViews::copy_in(const Image& image, std::size_t broker, 
 
 // All records up to it are there: the reader goes on behind a bad one.
 Sequence LogViews::durable_through(BrokerNode& broker, PartitionKey key) const {
+    // The removal of trimmed segments is not synced, so they can make a log with a corrupt start file look whole.
+    if (is_rotten(broker, key)) {
+        const Image image = broker.durable_image();
+        const std::string start =
+            partition_folder(key.topic_id.value, key.partition.value) + "/start.mqs";
+        if (!image.read(start, 0, 1).empty() && read_start_file(image, start).sequence == 0)
+            return Sequence(0);
+    }
     std::uint64_t through = 0;
     for (const auto& [sequence, record] : durable_copy(broker, key).log.records()) {
         if (sequence != through + 1) break;

@@ -5,8 +5,8 @@
 // Owns:     nothing after its Conns and Listeners: each socket is shared by its handle and by those
 // who wait in it, so a
 //           handle may be destroyed under a waiting fiber, which then gets CONNECTION_CLOSED.
-// Errors:   see env/net.h. A look-up of a name: ADDRESS_INVALID, LIMIT_REACHED past RESOLVERS_MAX
-// at a time. Suspends: accept, connect, read, write. Names are looked up on threads of their own;
+// Errors:   see env/net.h. A look-up of a name: see resolver.h, which may give the name's last
+// addresses. Suspends: accept, connect, read, write. Names are looked up on threads of their own;
 // listen, at start-up, is the
 //           exception and waits for the resolver.
 // Source:   design 2, contract S5 (accept pauses when descriptors run out).

@@ -1,6 +1,6 @@
 // StallDetector tracks the logs whose commits have timed out, and derives from them whether the
 // leader is read-only. A log is stalled until its commit_seq advances; the leader is read-only until
-// any log commits.
+// any log commits. On a single node this affects only the reported health, and refuses no request.
 #pragma once
 
 #include <map>

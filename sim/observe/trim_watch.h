@@ -18,7 +18,7 @@ class TrimWatch {
         : brokers_(brokers), checkers_(checkers) {}
 
     const TrimmedRecords& records() const { return records_; }
-    // Reads the catalogs of the brokers that are up.
+    // Reads the catalogs of the brokers that are ready or stopping.
     void look();
     // The last record whose removal some broker has applied.
     Sequence committed(PartitionKey log);
@@ -33,8 +33,8 @@ class TrimWatch {
     std::vector<std::unique_ptr<Checker>>& checkers_;
     TrimmedRecords records_;
     std::map<PartitionKey, Sequence> committed_;
-    std::map<std::size_t, std::uint64_t>
-        ready_lives_;  // by broker: the last life in which it was ready
+    // By broker: the last life in which it was ready.
+    std::map<std::size_t, std::uint64_t> ready_lives_;
 };
 
 }  // namespace mortar::sim

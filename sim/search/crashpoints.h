@@ -3,7 +3,7 @@
 //          turn is the one that crashes: first leader and then behind, next leader, and the one that catches up.
 // Shape:   a first run counts the operations; then each is crashed before and after it, by kill and by power loss with
 //          distinct images, and the recovery that follows is crashed again. After each the broker must come up and keep
-//          every promise made before the crash.
+//          every promise made before the crash. Each crash runs in a process forked at its point.
 // Prove:   taking out any single sync site must make some crash point fail, or that sync is not needed.
 // Source:  design 6 (sim crashpoints).
 #pragma once

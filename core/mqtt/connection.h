@@ -16,7 +16,7 @@
 namespace mortar::mqtt {
 
 // Handed to the network at once at most; the rest waits in the state machine's buffer.
-inline constexpr std::size_t UNSENT_BYTES_MAX = 1024 * 1024;
+inline constexpr std::size_t UNSENT_BYTES_MAX = std::size_t{1024} * 1024;
 
 class Connection {
   public:

@@ -1,5 +1,7 @@
 // The options and help of `leader`, `broker`, `cluster` and `top`.
 #include "tools/cli/arguments.h"
+#include "tools/cli/cluster_init.h"
+#include "tools/cli/local_command.h"
 
 namespace mortar::cli {
 namespace {
@@ -37,17 +39,76 @@ void add_broker(cmdline::App& app, Invocation& invocation) {
                      "add the columns format, free, total and disk (ok, full or failing)");
 }
 
-void add_cluster(cmdline::App& app, Invocation& invocation) {
-    cmdline::App& upgrade =
-        add_pair(app, "cluster", "manage the whole cluster", "upgrade",
-                 "raise the storage format; this ends rollback to release 0.1.0",
+void add_cluster_file_options(cmdline::App& command, ClusterFiles& arguments,
+                              const char* directory_description) {
+    command.add_option("--dir", arguments.directory, directory_description)
+        ->type_name("DIR")
+        ->check([](const std::string& path) { return path.empty() ? "the path is empty" : ""; })
+        ->capture_default_str();
+    command.add_option("--days", arguments.certificate_days, "validity of the nodes' certificates")
+        ->range(std::uint32_t{1}, CERTIFICATE_DAYS_MAX)
+        ->capture_default_str();
+}
+
+void add_cluster_init(cmdline::App& cluster, Invocation& invocation) {
+    cmdline::App& command = *cluster.add_subcommand(
+        "init", "write the configuration, keys and certificates of a three-node cluster");
+    ClusterFiles& arguments = bind_local_command(command, invocation, cluster_init);
+    command
+        .add_option("HOST", arguments.hosts,
+                    "three names or IP addresses, each with an optional :PORT for clients (7188)")
+        ->delimiter(',')
+        ->required();
+    add_cluster_file_options(command, arguments, "directory to create; it must not exist");
+    set_examples(
+        command,
+        "  mortarmq cluster init mq1 mq2 mq3\n"
+        "  mortarmq cluster init 10.0.0.1 10.0.0.2 10.0.0.3 --dir production\n"
+        "  mortarmq cluster init localhost:7188 localhost:7198 localhost:7208\n"
+        "\nNeeds no broker. Writes node1, node2 and node3 for the hosts, client with the CA "
+        "certificate and a token,\nand ca with the CA key, and prints the next steps. A node also "
+        "uses the two ports after its client port.\nWrite an IPv6 address with a port in "
+        "brackets.\n"
+        "\nColumns: node_id, directory, expires, address.\n");
+}
+
+void add_cluster_renew(cmdline::App& cluster, Invocation& invocation) {
+    cmdline::App& command =
+        *cluster.add_subcommand("renew", "renew the certificates that `cluster init` wrote");
+    add_cluster_file_options(command, bind_local_command(command, invocation, cluster_renew),
+                             "directory that `cluster init` created");
+    set_examples(command,
+                 "  mortarmq cluster renew\n"
+                 "  mortarmq cluster renew --dir production --days 90\n"
+                 "\nNeeds no broker. Replaces node.pem in the three node directories, also if it "
+                 "has expired. Keys and names\nstay the same, and clients need no change. Copy "
+                 "each file to its node and reload the node.\n"
+                 "\nColumns: node_id, certificate, expires.\n");
+}
+
+void add_cluster_upgrade(cmdline::App& cluster, Invocation& invocation) {
+    cmdline::App& command = *cluster.add_subcommand(
+        "upgrade", "raise the storage format; this ends rollback to release 0.1.0");
+    set_examples(command,
                  "  mortarmq cluster upgrade\n"
                  "\nRetention, purge, headers and moving a group need storage format 2. Every node "
                  "must be up and run this\n"
                  "release. The upgrade cannot be undone: release 0.1.0 cannot read the data "
                  "afterwards. Running it again\nchanges nothing.\n"
                  "\nColumns: result (upgraded), format.\n");
-    on_parsed(upgrade, invocation, Access::DESTRUCTIVE, cluster_upgrade);
+    on_parsed(command, invocation, Access::DESTRUCTIVE, cluster_upgrade);
+}
+
+void add_cluster(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& cluster = *app.add_subcommand("cluster", "manage the whole cluster");
+    cluster.require_subcommand(1, 1);
+    add_cluster_init(cluster, invocation);
+    add_cluster_renew(cluster, invocation);
+    add_cluster_upgrade(cluster, invocation);
+    set_examples(cluster,
+                 "  mortarmq cluster init mq1 mq2 mq3\n"
+                 "  mortarmq cluster renew\n"
+                 "  mortarmq cluster upgrade\n");
 }
 
 void add_top(cmdline::App& app, Invocation& invocation) {

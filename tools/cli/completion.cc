@@ -83,7 +83,7 @@ Suggestions suggest_values(const cmdline::Option& option) {
     const std::string type = option.get_type_name();
     const std::string what = option.positional_name().empty() ? type : option.positional_name();
     Suggestions suggestions;
-    if (what == "FILE") suggestions.kind = Suggestions::Kind::FILES;
+    if (what == "FILE" || what == "DIR") suggestions.kind = Suggestions::Kind::FILES;
     if (what == "TOPIC") suggestions.kind = Suggestions::Kind::TOPICS;
     if (what == "GROUP") suggestions.kind = Suggestions::Kind::GROUPS;
     if (what == "POSITION") suggestions.lines = "earliest\t\nlatest\t\n";

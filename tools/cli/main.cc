@@ -6,6 +6,7 @@
 
 #include "tools/cli/arguments.h"
 #include "tools/cli/completion.h"
+#include "tools/cli/local_command.h"
 #include "tools/cli/words.h"
 #include "tools/common/program.h"
 
@@ -89,5 +90,7 @@ int main(int argc, char** argv) {
         fmt::print("{}", completion_script(invocation.shell));
         return finish(EXIT_DONE);
     }
+    if (const auto* local = invocation.command.target<LocalCommand>())
+        return finish(local->run(invocation.global));
     return run_command(invocation.global, invocation.access, invocation.command);
 }

@@ -7,6 +7,11 @@ add_test(NAME process.completion COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/compl
 set_tests_properties(process.completion PROPERTIES TIMEOUT 300)
 add_test(NAME process.cli_cluster COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/cli_cluster_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.cli_cluster PROPERTIES TIMEOUT 300)
+foreach(scenario files refusals renewal one_machine ipv6)
+  add_test(NAME process.cluster_init_${scenario} COMMAND ${OWN_NETWORK}
+    ${PROCESS_DIR}/cli/cluster_init_test.py ${CMAKE_BINARY_DIR}/bin ${scenario})
+  set_tests_properties(process.cluster_init_${scenario} PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 77)
+endforeach()
 add_test(NAME process.dlq COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/dlq_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dlq PROPERTIES TIMEOUT 300)
 foreach(scenario arguments when_settled size_limit age_limit held purge in_flight dead_letters upgrade older_broker)

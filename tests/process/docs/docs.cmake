@@ -9,7 +9,7 @@ endif()
 
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
   # Its machines have a network and folders of their own.
-  add_test(NAME process.operations COMMAND ${PROCESS_DIR}/docs/operations_test.sh ${CMAKE_BINARY_DIR}/bin)
+  add_test(NAME process.operations COMMAND ${PROCESS_DIR}/docs/operations_test.sh ${CMAKE_BINARY_DIR})
   set_tests_properties(process.operations PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77)
 endif()
 

@@ -6,11 +6,12 @@ set -uo pipefail
 
 usage() {
     cat <<'TXT'
-usage: operations_test.sh BIN_FOLDER
+usage: operations_test.sh BUILD_FOLDER
 
-  Exit 77, saying so, without root and the right to make namespaces and mounts.
+  Builds the Debian package and installs it on each machine.
+  Exit 77, saying so, without dpkg-dev, root and the right to make namespaces and mounts.
 
-example: operations_test.sh build/bin
+example: operations_test.sh build
 TXT
 }
 [ "${1:-}" = --help ] && { usage; exit 0; }
@@ -23,10 +24,11 @@ if [ -z "${OPERATIONS_INSIDE:-}" ]; then
     if [ "$(id -u)" -ne 0 ] || ! unshare -nm bash -c "$probe" 2>/dev/null >&2; then
         skip "this needs root, and namespaces and mounts are not allowed here"
     fi
+    command -v dpkg-shlibdeps >/dev/null && [ -L /lib ] || skip "this needs Debian with a merged /usr, and dpkg-dev"
     OPERATIONS_INSIDE=1 exec unshare -nmp --fork --kill-child --mount-proc "$0" "$@"
 fi
 
-bin=$(realpath "$1") work=$(mktemp -d)
+build=$(realpath "$1") work=$(mktemp -d)
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../lib/shown_commands.sh"
 . "$here/../lib/machines.sh"
@@ -60,8 +62,8 @@ type_in() {
         on "$name" "$2" >"$work/output" 2>&1 || fail "on $name: $2"
     done
 }
-mq() { on mq1 "mortarmq --addr mq1:7188,mq2:7188,mq3:7188 --token-file ${token:-/root/token} $*"; }
-all_healthy() { [ "$(on mq1 'curl -s mq{1,2,3}:7190/healthz' | grep -o '"healthy"' | wc -l)" -eq 3 ]; }
+mq() { on mq1 "mortarmq --addr mq1:7188,mq2:7188,mq3:7188 --ca-file /root/ca.pem --token-file ${token:-/root/token} $*"; }
+all_healthy() { [ "$(on mq1 'curl -s --cacert /etc/mortarmq/ca.pem https://mq{1,2,3}:7190/healthz' | grep -o '"healthy"' | wc -l)" -eq 3 ]; }
 until_healthy() { wait_until 60 all_healthy || fail "not healthy after: $1"; }
 # publish WORD COUNT: numbered lines to orders; they must be there from now on.
 publish() {
@@ -98,13 +100,50 @@ finish_publishing() {
     grep -q "was lost" "$work/produced" || fail "the producer never lost its broker: nothing was tried"
 }
 
+# setup_refused NAME DIRECTORY TEXT: mortarmq-setup-node says so, and leaves the machine as it is.
+setup_refused() {
+    local state='cat /etc/mortarmq/* /run/mortarmqd.pid; kill -0 "$(cat /run/mortarmqd.pid)"; ls /var/lib' before
+    before=$(on "$1" "$state")
+    on "$1" "mortarmq-setup-node $2" >"$work/output" 2>&1
+    [ $? -eq 2 ] && grep -q "$3" "$work/output" || fail "mortarmq-setup-node $2 on $1 is not refused with: $3"
+    [ "$(on "$1" "$state")" = "$before" ] || fail "a refused mortarmq-setup-node changed $1"
+}
+served_serial() { on ops "openssl s_client -connect $1:7188 </dev/null 2>/dev/null | openssl x509 -noout -serial"; }
+
+(cd "$work" && cpack --config "$build/CPackConfig.cmake" -B "$work/package") >"$work/output" 2>&1 || fail "cpack"
+package=$(ls "$work"/package/mortarmq_*.deb)
 make_machines || fail "no machines"
-for name in mq1 mq2 mq3 old; do machine_up $name >"$work/output" 2>&1 || fail "no machine $name"; done
+for name in mq1 mq2 mq3 ops old; do machine_up $name >"$work/output" 2>&1 || fail "no machine $name"; done
+for name in ops old; do install_package $name >"$work/output" 2>&1 || fail "no package on $name"; done
+# A data directory that is a mount point cannot be renamed.
+on mq2 'mkdir /var/lib/mortarmq /var/disk; mount --bind /var/disk /var/lib/mortarmq'
 follow operations.md "Set up three machines"
+for name in mq1 mq2 mq3; do
+    # The commands that run on it or copy to it.
+    count=$(shown_commands "$here/../../../docs/operations.md" "Set up three machines" |
+        awk -v name=$name '/^# on / { is_here = index($0, name); next } is_here || index($0, name ":") { n++ } END { print n }')
+    [ "$count" -le 3 ] || fail "$name needs $count commands"
+    [ "$(on $name 'cd /etc/mortarmq; stat -c "%a %U:%G" node.key peer.key client.sha256 | uniq')" = "640 root:mortarmq" ] ||
+        fail "the secrets on $name have other modes or owners"
+    [ -z "$(on $name 'find /root /etc/mortarmq /var/lib/mortarmq* -name ca.key; find /var/lib/mortarmq/ -name "*.key"')" ] ||
+        fail "$name has the CA key, or a key in its data directory"
+done
+setup_refused mq1 node1 "already a node of a cluster"
+follow operations.md "Test the cluster"
 grep -q 'it works' "$work/output" || fail "the first message does not come back"
 echo 'it works' >"$work/expected"
 until_healthy "set up"
 follow operations.md "Operating a cluster"
+on mq1 'mortarmq --addr mq1,mq2,mq3 --token-file token topics create plain' >"$work/output" 2>&1
+grep -q 'requires TLS' "$work/output" || fail "a client without TLS is not refused"
+
+declare -A old_serial
+for name in mq1 mq2 mq3; do old_serial[$name]=$(served_serial $name); done
+follow operations.md "Renew the certificates"
+serves_renewed() { [ "$(served_serial "$1")" = "$(on ops "openssl x509 -noout -serial -in mortarmq-cluster/node${1#mq}/node.pem")" ]; }
+for name in mq1 mq2 mq3; do
+    wait_until 30 serves_renewed $name && [ "$(served_serial $name)" != "${old_serial[$name]}" ] || fail "$name serves its old certificate"
+done
 
 publish first 2000
 machine_down mq3
@@ -117,6 +156,8 @@ on mq1 'systemctl stop mortarmqd'
 expect_all "replace"
 on mq1 'systemctl start mortarmqd'
 until_healthy "start again"
+follow operations.md "Rebuild a node's data"
+until_healthy "rebuild"
 
 keep_publishing rolling
 follow operations.md "Rolling restart"
@@ -129,13 +170,13 @@ cp "$work/expected" "$work/saved"
 publish lost 100
 # A fire: what is left are the backups, and the token that clients have.
 for name in mq1 mq2 mq3; do on $name "cat /var/backups/*" >"$work/$name.backup"; done
-on mq1 'cat ~/token' >"$work/token"
 for name in mq1 mq2 mq3; do
     machine_down $name
     machine_up $name >"$work/output" 2>&1 || fail "no new machine"
+    install_package $name >"$work/output" 2>&1 || fail "no package on $name"
     on $name "cat >/var/backups/mortarmq-$name.tar.gz" <"$work/$name.backup"
 done
-on mq1 'cat >~/token' <"$work/token"
+on ops 'scp -rp mortarmq-cluster/client/* mq1:'
 follow operations.md "Restore"
 cp "$work/saved" "$work/expected"
 until_healthy "restore"
@@ -192,6 +233,11 @@ publish "metadata is back" 100
 on old 'mortarmq topics create orders --partitions 2 >&2
     for i in $(seq 100); do echo "ada:ada $i"; echo "bob:bob $i"; echo "nobody $i"; done | mortarmq produce orders --key-sep :' 2>"$work/output" ||
     fail "a node alone takes nothing"
+on ops 'scp -rp mortarmq-cluster/node1 old:'
+setup_refused old node1 "has topics"
+setup_refused old . "has no broker.json"
+on old 'echo short >node1/peer.key'
+setup_refused old node1 "are not valid"
 follow operations.md "Migrate from one node to three"
 on old 'cut -f 2 ~/orders.txt' >"$work/moved"
 [ "$(wc -l <"$work/moved")" -eq 300 ] || fail "not all messages were moved"
@@ -215,7 +261,9 @@ expect_all "messages out of a folder"
 # Two disks are lost: the three are set up anew, and get what the third one had.
 for name in mq2 mq3; do machine_down $name; done
 for name in mq2 mq3; do machine_up $name >"$work/output" 2>&1 || fail "no new machine"; done
+follow operations.md "Recover from the loss of two nodes"
 follow operations.md "Set up three machines"
+follow operations.md "Test the cluster"
 until_healthy "set up anew"
 follow operations.md "Extract messages from a data directory" mq1
 echo 'it works' >>"$work/expected"

@@ -1,9 +1,8 @@
-# machines: computers with the Debian package, as namespaces of this one: each has its own network, name, /etc, /var, /root and
+# machines: computers for the Debian package, as namespaces of this one: each has its own network, name, /etc, /usr, /var, /root and
 # processes' journal. Sourced, not run; the caller is root in mount, pid and network namespaces of its own, so nothing outlives it.
-#   bin   folder of the programs       work   an empty folder
+#   package   the .deb file       work   an empty folder
 # Their systemctl, journalctl and scp do what the pages of docs/ ask of the real ones.
 
-machines_root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 declare -A machine_pid
 machine_count=0
 
@@ -11,7 +10,6 @@ make_machines() {
     mount -t tmpfs tmpfs /run
     ip link add br0 type bridge && ip link set br0 up || return
     mkdir -p "$work/programs"
-    cp "$bin"/{mortarmqd,mortarmq,mortarmq-hash-token,mortarmq-dump} "$work/programs" || return
     cat >"$work/programs/systemctl" <<'SH'
 #!/bin/bash
 # The service of tools/package/mortarmqd.service.
@@ -53,20 +51,29 @@ exec cat /run/journal
 SH
     cat >"$work/programs/scp" <<'SH'
 #!/bin/bash
-# scp -rp HOST:PATH FOLDER
-[ $# -eq 3 ] && [ "$1" = -rp ] || { echo "scp: nobody thought of: $*" >&2; exit 1; }
-host=$(sed -n "s/.* ${2%%:*} # //p" /etc/hosts)
-from=${2#*:}
-nsenter -t "$host" -m tar -C "$(dirname "$from")" -c "$(basename "$from")" | tar -C "$3" --no-same-owner -px
+# scp -rp [HOST:]PATH... [HOST:]FOLDER
+set -eo pipefail
+[ $# -ge 3 ] && [ "$1" = -rp ] || { echo "scp: nobody thought of: $*" >&2; exit 1; }
+# at [HOST:]PATH COMMAND...: runs it where that path is. A remote path is relative to root's home.
+at() {
+    if [[ $1 == *:* ]]; then nsenter -t "$(sed -n "s/.* ${1%%:*} # //p" /etc/hosts)" -m env -C /root "${@:2}"; else "${@:2}"; fi
+}
+to=${!#}
+folder=${to#*:}
+for from in "${@:2:$#-2}"; do
+    at "$from" tar -C "$(dirname "${from#*:}")" -c "$(basename "${from#*:}")" | at "$to" tar -C "${folder:-.}" --no-same-owner -px
+done
 SH
     cp "$work/programs/systemctl" "$work/programs/deb-systemd-invoke"
     echo '#!/bin/sh' >"$work/programs/deb-systemd-helper"
-    cp "$machines_root/tools/package/postinst" "$work/programs/mortarmq.postinst"
     chmod a+rx "$work/programs"/*
     touch "$work/hosts"
+    # The package's scripts must find these programs. Triggers would only rebuild the index of manual pages.
+    printf '%s\n' 'DPkg::Path "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";' 'DPkg::Options:: "--no-triggers";' \
+        'DPkg::TriggersPending "false";' 'Dpkg::Use-Pty "false";' >"$work/apt.conf"
 }
 
-# machine_up NAME: a new one, with the package just installed. One of that name that was there before had another address.
+# machine_up NAME: a new one, with the package file in /root. One of that name that was there before had another address.
 machine_up() {
     local name=$1 folder=$work/$1 pid hosts
     machine_count=$((machine_count + 1))
@@ -83,26 +90,34 @@ machine_up() {
     on "$name" "
         hostname $name
         ip link set lo up; ip addr add 10.77.0.$machine_count/24 dev eth0; ip link set eth0 up
-        mount -t tmpfs -o size=400m tmpfs '$folder'
-        mkdir -p '$folder'/{etc,scratch,root,var/lib,var/backups}
-        mount -t overlay overlay -o 'lowerdir=/etc,upperdir=$folder/etc,workdir=$folder/scratch' /etc
-        mkdir /etc/mortarmq
-        cp '$machines_root/tools/package/broker.json' /etc/mortarmq
+        mount -t tmpfs tmpfs '$folder'
+        mkdir '$folder'/{root,var}
+        cp '$package' '$folder/root'
+        mount -t tmpfs -o size=400m tmpfs '$folder/var'
+        mkdir -p '$folder'/var/{backups,lib/dpkg,lib/apt/lists/partial,cache/apt/archives/partial,log/apt}
+        overlay() {
+            mkdir -p '$folder'/{upper,scratch}\$1
+            mount -t overlay overlay -o lowerdir=\$1,upperdir='$folder'/upper\$1,workdir='$folder'/scratch\$1 \$2
+        }
+        overlay /etc /etc
+        overlay /usr /usr
+        overlay /var/lib/dpkg '$folder/var/lib/dpkg'
+        cp '$work/apt.conf' /etc/apt/apt.conf.d/99machine
         mount --bind '$work/hosts' /etc/hosts
         mount --bind '$work/programs' /usr/local/bin
         mount -t tmpfs tmpfs /run
         mkdir -p /run/systemd/system
         mount --bind '$folder/root' /root
-        mount --bind '$folder/var' /var
-        mortarmq.postinst configure"
+        mount --rbind '$folder/var' /var"
 }
+install_package() { on "$1" 'apt-get install ./mortarmq_*.deb'; }
 # It is gone, with its disk.
 machine_down() {
     on "$1" 'kill -9 "$(cat /run/mortarmqd.pid)"'
     kill -9 "${machine_pid[$1]}"
 }
 
-# on NAME SCRIPT: as root there; ends at the first command that fails.
+# on NAME SCRIPT: as root there, in its home; ends at the first command that fails.
 on() {
-    nsenter -t "${machine_pid[$1]}" -m -n -u env HOME=/root bash -eu -c "cd /; $2"
+    nsenter -t "${machine_pid[$1]}" -m -n -u env HOME=/root bash -eu -c "cd; $2"
 }

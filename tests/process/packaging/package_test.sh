@@ -55,7 +55,7 @@ wait "$listening" || fail "it was not told that the broker stops"
 (cd "$work" && cpack --config "$build/CPackConfig.cmake" -B "$work") >"$work/log" 2>&1 || fail "cpack"
 package=$(ls "$work"/mortarmq_*.deb) || fail "no package"
 dpkg-deb --contents "$package" >"$work/log" || fail "dpkg-deb"
-for program in $(sed -n 's|.* \./usr/bin/||p' "$work/log"); do
+for program in $(sed -n 's|.* \./usr/s\?bin/||p' "$work/log"); do
     grep -Eq "/man[18]/$program\.[18](\.gz)?\$" "$work/log" || fail "the package has no manual page of $program"
 done
 for program in mqtt_pub mqtt_sub mqtt-bridge sim; do

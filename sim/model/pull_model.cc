@@ -46,7 +46,10 @@ void PullModel::on_read_started() {
 }
 
 void PullModel::on_read_ended(std::uint64_t partition, bool has_succeeded) {
-    if (waiting_) waiting_->is_reading = false;
+    if (waiting_) {
+        waiting_->is_reading = false;
+        waiting_->largest_read_bytes = std::max(waiting_->largest_read_bytes, largest_next_bytes());
+    }
     if (has_succeeded) return;
     read_failed_at_[partition] = context_.now();
     backlogs_.erase(partition);
@@ -159,7 +162,7 @@ void PullModel::judge_lack_of_credit(Code code) {
     const Window& window = waiting_->window;
     context_.expect(waiting_->sent_count == 0, rule, member_.place(), "{} follows a message", code);
     if (!waiting_->is_disturbed) {
-        const std::uint64_t largest = largest_next_bytes();
+        const std::uint64_t largest = std::max(waiting_->largest_read_bytes, largest_next_bytes());
         const bool is_justified = code == EXCEEDS_CREDIT
                                       ? largest > window.bytes
                                       : largest > window.free_bytes() ||

@@ -32,6 +32,8 @@ class PullModel {
         bool must_end = false;
         bool is_disturbed = false;  // credit or partitions may have changed under it
         bool is_reading = false;
+        // Of the messages that were next when a read ended. They may expire while another partition is read.
+        std::uint64_t largest_read_bytes = 0;
         bool is_satisfied() const;
     };
     // A message that was deliverable while the broker was idle. Nothing of its partition was sent since.

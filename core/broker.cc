@@ -13,9 +13,11 @@
 #include "core/node/format_check.h"
 #include "core/node/format_converter.h"
 #include "core/node/memory_budgets.h"
+#include "core/node/peer_settings.h"
 #include "core/partition/log_trimmer.h"
 #include "core/partition/node_storage.h"
 #include "core/peer/peer_link.h"
+#include "core/replica/image_guard.h"
 #include "core/replica/node.h"
 #include "core/session/leader_office.h"
 #include "core/session/server.h"
@@ -76,9 +78,9 @@ struct BrokerParts {
     std::unique_ptr<Listener> client_listener;
     std::unique_ptr<Listener> peer_listener;  // in a cluster of more than one
     std::unique_ptr<Listener> ws_listener;    // for browsers, when it is on
+    ClientAuth auth;
     std::unique_ptr<HttpServer> admin;
     std::unique_ptr<DataFolder> folder;
-    ClientAuth auth;
     SecretKey peer_key{};
     NodeStorage storage;
     std::unique_ptr<FormatConverter> converter;
@@ -87,6 +89,9 @@ struct BrokerParts {
     std::unique_ptr<LeaderOffice> office;
     std::unique_ptr<peer::PeerLinks> links;  // in a cluster of more than one
     std::unique_ptr<ReplicaNode> replica;
+    // Peers' messages pass the guard and then the settings. Both are null on a single node.
+    std::unique_ptr<PeerSettings> settings;
+    std::unique_ptr<ImageGuard> guard;
     wire::FrameBudget frame_budget;
     std::unique_ptr<SessionServer> server;
     Group accepting;
@@ -165,13 +170,14 @@ Result<void> Broker::listen() {
             web::WebSocketContext{env_.clock, env_.log, config.ws_origins},
             MORTAR_TRY(listen_on(nets.websocket, config.listen_ws)));
     }
-    parts_->admin = MORTAR_TRY(start_admin_server(admin_env_, *this, config.listen_admin));
+    parts_->admin = MORTAR_TRY(start_admin_server(admin_env_, *this, config.listen_admin,
+                                                  AdminGate(config, parts_->auth)));
     client_address_ = bound_address(config.listen_client, parts_->client_listener->port());
     admin_address_ = bound_address(config.listen_admin, parts_->admin->port());
     const ListenAddress admin = MORTAR_TRY(parse_address(config.listen_admin));
-    if (!is_loopback_host(admin.host)) {
+    if (!is_loopback_host(admin.host) && !config.admin_requires_token) {
         env_.log.warn("admin_is_open",
-                      {{"addr", admin_address_}, {"advice", "it has no authentication"}});
+                      {{"addr", admin_address_}, {"advice", "set admin_requires_token"}});
     }
     return {};
 }
@@ -181,6 +187,9 @@ Result<void> Broker::recover(Fiber& fiber) {
     if (parts_->folder->identity().format >= 2) MORTAR_TRY(parts_->storage.open_journal(fiber));
     if (knows_format_2()) build_maintenance();
     build_replica();
+    parts_->auth.metadata = parts_->storage.metadata();
+    if (is_cluster() && options_.peer_version_max >= peer::PEER_VERSION_OF_STAMPS)
+        MORTAR_TRY(build_peer_checks(fiber));
     return parts_->storage.open_partitions(fiber, *parts_->replica);
 }
 
@@ -239,6 +248,9 @@ void Broker::build_replica() {
     replica.incarnation = env_.rng.stream("broker.incarnation").next();
     replica.priority = config.leader_priority;
     replica.care = options_.care;
+    replica.shares_priority = [&parts](NodeId node) {
+        return parts.settings == nullptr || parts.settings->has_same_priority(node);
+    };
     if (knows_format_2()) replica.disk = std::bind_front(&DiskMonitor::report, parts.monitor.get());
     peer::PeerLinksOptions links;
     links.key = parts.peer_key;
@@ -267,12 +279,33 @@ void Broker::build_replica() {
     parts.office->set_replica(parts.replica.get());
 }
 
+Result<void> Broker::build_peer_checks(Fiber& fiber) {
+    BrokerParts& parts = *parts_;
+    parts.settings = std::make_unique<PeerSettings>(env_.log, options_.config, *parts.replica);
+    ImageGuard::Options guard;
+    for (const PeerConfig& peer : options_.config.peers) {
+        if (peer.node_id != options_.config.node_id) guard.peers.push_back(peer.node_id);
+    }
+    guard.has_quorum = [&parts] {
+        return parts.replica->status().quorum_state != QuorumState::READ_ONLY;
+    };
+    guard.on_outdated = [this] { stop(); };
+    parts.guard = std::make_unique<ImageGuard>(env_, *parts.storage.promises(), *parts.links,
+                                               *parts.settings, std::move(guard));
+    return parts.guard->load(fiber);
+}
+
 Result<void> Broker::serve(Fiber& fiber) {
     BrokerParts& parts = *parts_;
     parts.keeping.spawn("broker.topics",
                         [&keeper = *parts.storage.keeper()](Fiber& own) { keeper.run(own); });
     if (knows_format_2()) start_maintenance();
-    if (parts.links != nullptr) parts.links->start(std::move(parts.peer_listener), *parts.replica);
+    if (parts.guard != nullptr) {
+        parts.links->start(std::move(parts.peer_listener), *parts.guard);
+        parts.maintaining.spawn("broker.stamps", [&parts](Fiber& own) { parts.guard->run(own); });
+    } else if (parts.links != nullptr) {
+        parts.links->start(std::move(parts.peer_listener), *parts.replica);
+    }
     parts.playing.spawn("broker.replica", [this](Fiber& own) {
         parts_->played = parts_->replica->run(own);
         stop_asked_.notify_all();
@@ -288,6 +321,7 @@ Result<void> Broker::serve(Fiber& fiber) {
                        std::make_shared<Quota>(parts.memory.reserved_frame_bytes),
                        parts.memory.outbox_bytes, parts.memory.full_read_count},
         std::move(parts.client_listener), options_.connection_count_max);
+    parts.storage.keeper()->set_on_revoked([&parts] { parts.server->end_revoked_connections(); });
     parts.accepting.spawn("broker.accept",
                           [&server = *parts.server](Fiber& own) { server.serve(own); });
     if (parts.ws_listener != nullptr) {
@@ -326,6 +360,10 @@ Result<void> Broker::shut_down(Fiber& fiber) {
     const Result<void> kept = parts.keeping.join(fiber);
     if (!kept.ok()) parts.keeping.cancel_and_join(fiber);
     Result<void> result = parts.storage.close(fiber);
+    if (parts.guard != nullptr) {
+        if (const std::optional<Error> outdated = parts.guard->verdict())
+            result = first_error(parts.guard->make_blank(fiber), *outdated);
+    }
     if (parts.admin != nullptr) parts.admin->stop(fiber);
     if (parts.client_listener != nullptr) parts.client_listener->close();
     if (options_.run_marker != nullptr) options_.run_marker->end_run(fiber);
@@ -349,6 +387,7 @@ void Broker::stop_playing(Fiber& fiber) {
 
 void Broker::set_token_digests(std::vector<Sha256Digest> digests) {
     parts_->auth.token_digests = std::move(digests);
+    if (parts_->server != nullptr) parts_->server->end_revoked_connections();
 }
 
 std::size_t Broker::token_digest_count() const {

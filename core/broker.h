@@ -4,7 +4,7 @@
 //           then answers what was read, closes and syncs everything. All wiring is in broker.cc.
 // Owns:     every part of the node. The Env outlives it.
 // Errors:   run: ADDRESS_IN_USE, ADDRESS_INVALID, PERMISSION_DENIED, LOCKED, IO_ERROR, NO_SPACE
-//           (environment); INVALID_CONFIG; UNSUPPORTED_FORMAT, DAMAGED (data refused). Until the
+//           (environment); INVALID_CONFIG; UNSUPPORTED_FORMAT, DAMAGED (data refused); OUTDATED_DISK. Until the
 //           listeners and the lock are held nothing on disk is changed, and no epoch is taken
 //           before all data was read.
 // Suspends: run, for the life of the node.
@@ -81,7 +81,7 @@ class Broker : public AdminState {
     bool is_ready() const { return ready_; }
     // Once ready; the ports are those really bound.
     const std::string& client_address() const { return client_address_; }
-    // Once ready. New digests apply to later connections; open ones stay.
+    // Once ready. Connections whose token is not among them any more are closed.
     void set_token_digests(std::vector<Sha256Digest> digests);
     std::size_t token_digest_count() const;
     // What is committed and how far groups are, for checkers; once ready.
@@ -107,6 +107,7 @@ class Broker : public AdminState {
     Result<void> listen();
     Result<void> recover(Fiber& fiber);
     void build_replica();
+    Result<void> build_peer_checks(Fiber& fiber);
     bool knows_format_2() const {
         return options_.peer_version_max >= peer::PEER_VERSION_OF_FORMAT_2;
     }

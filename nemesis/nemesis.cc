@@ -84,7 +84,13 @@ const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count,
                                          &tail_rot_nemesis()});
         return families;
     }();
+    static const std::vector<const Nemesis*> SEVERAL_6 = [] {
+        std::vector<const Nemesis*> families = SEVERAL_3;
+        families.push_back(&old_image_nemesis());
+        return families;
+    }();
     if (broker_count == 1) return ONE;
+    if (scenario_version >= 6) return SEVERAL_6;
     if (scenario_version == 1) return SEVERAL;
     return scenario_version == 2 ? SEVERAL_2 : SEVERAL_3;
 }
@@ -201,6 +207,7 @@ void FaultRunner::restart_if_due(SimNode& node) {
     if (lost_disks_.erase(node.name()) != 0) {
         if (control_.on_wiped) control_.on_wiped(node);
         node.disk().wipe();
+        if (control_.after_wipe) control_.after_wipe(node);
     }
     node.restart();
     if (control_.on_up) control_.on_up(node);

@@ -51,6 +51,10 @@ struct FaultControl {
     std::function<void(SimNode&)> before_journal_rot = nullptr;
     // The dead node comes back at once, with an empty disk: what an operator installs must be installed again.
     std::function<void(SimNode&)> on_wiped = nullptr;
+    // Copies the broker's disk. True instead if an earlier copy is now due to replace it: both peers can tell that it is old.
+    std::function<bool(SimNode&)> copy_or_roll_back = nullptr;
+    // The disk of a node that comes back has just been emptied.
+    std::function<void(SimNode&)> after_wipe = nullptr;
     // The broker has not been installed since its disk was new.
     std::function<bool(SimNode&)> is_blank = nullptr;
     std::vector<SimNode*> brokers = {};
@@ -113,6 +117,7 @@ const Nemesis& blackout_nemesis();
 const Nemesis& blackout_rot_nemesis();
 const Nemesis& new_log_nemesis();
 const Nemesis& wipe_nemesis();
+const Nemesis& old_image_nemesis();
 const Nemesis& upgrade_nemesis();
 const Nemesis& ambush_nemesis();
 const Nemesis& tail_rot_nemesis();
@@ -123,7 +128,8 @@ const Nemesis& wild_clock_nemesis();
 // 2 added faults of single files, outages of all brokers, and more churn.
 // 3 defaults to three brokers, adds wipe, upgrade, ambush and tail-rot to their swarm, leaves calm periods between faults, and
 // adds raw consumers and small limits.
-inline constexpr std::uint64_t SCENARIO_VERSION = 5;
+// 6 adds peer protocol 4, old-image, named tokens and backups.
+inline constexpr std::uint64_t SCENARIO_VERSION = 6;
 
 // In the order of the documents. With one broker: kill, power, torn, pause, reset; what else there is asks for a second
 // copy, or has one broker wait.

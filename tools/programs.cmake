@@ -45,7 +45,8 @@ target_link_libraries(mortarmq-dump PRIVATE mortar_dump)
 
 file(GLOB CLI_SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} tools/cli/*.cc)
 list(REMOVE_ITEM CLI_SOURCES ${CLI_SHARED} tools/cli/completion.cc tools/cli/main.cc)
-add_library(mortar_cli OBJECT ${CLI_SOURCES})
+# `restore` reads a node's settings as the broker does.
+add_library(mortar_cli OBJECT ${CLI_SOURCES} tools/mortarmqd/settings.cc)
 target_link_libraries(mortar_cli PUBLIC mortar_broker mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
 mortar_compile_in_batches(mortar_cli 20)
 mortar_program(mortarmq tools/cli/main.cc tools/cli/completion.cc)

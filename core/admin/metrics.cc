@@ -47,6 +47,12 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
      "Messages removed before the group had settled them."},
     {"mortarmq_tls_certificate_expiry_timestamp_seconds", "gauge",
      "When this node's TLS certificate expires, in Unix time."},
+    {"mortarmq_publishing_stopped", "gauge",
+     "1 if this node leads and refuses messages for at least one partition, else 0."},
+    {"mortarmq_consuming_stopped", "gauge",
+     "1 if this node leads and cannot serve at least one partition or group, else 0."},
+    {"mortarmq_group_stalled", "gauge",
+     "1 if the group has messages and credit, but nothing was delivered for 10 s, else 0."},
 }};
 
 namespace {
@@ -107,6 +113,9 @@ void add_node(Samples& samples, const NodeStatus& node) {
     samples.add(Metric::CONNECTIONS, "", node.connection_count);
     samples.add(Metric::LEADER_EPOCH, "", node.leader_epoch.value);
     samples.add(Metric::QUORUM_STATE, "", node.quorum_state);
+    samples.add(Metric::PUBLISHING_STOPPED, "",
+                std::uint64_t{node.is_publishing_stopped ? 1u : 0u});
+    samples.add(Metric::CONSUMING_STOPPED, "", std::uint64_t{node.is_consuming_stopped ? 1u : 0u});
     if (node.tls_expires_unix_s) samples.add(Metric::TLS_EXPIRY, "", *node.tls_expires_unix_s);
     if (!node.storage) return;
     samples.add(Metric::DISK_FREE, "", node.storage->free_bytes);
@@ -171,6 +180,7 @@ class LeaderPage {
         samples_.add(Metric::IN_FLIGHT, labels, in_flight);
         samples_.add(Metric::RETRIES, labels, group.retries);
         samples_.add(Metric::EXPIRED, labels, group.expired);
+        samples_.add(Metric::STALLED, labels, std::uint64_t{group.is_stalled ? 1u : 0u});
     }
 
     Result<void> add_topic(Fiber& fiber, const TopicStatus& topic) {

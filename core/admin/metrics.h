@@ -47,8 +47,11 @@ enum class Metric : std::uint8_t {
     REMOVED,
     EXPIRED,
     TLS_EXPIRY,
+    PUBLISHING_STOPPED,
+    CONSUMING_STOPPED,
+    STALLED,
 };
-inline constexpr std::size_t METRIC_COUNT = 23;
+inline constexpr std::size_t METRIC_COUNT = 26;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

@@ -5,14 +5,31 @@
 #include "core/fiber/mutex.h"
 
 namespace mortar {
+namespace {
+
+// Probes need no token, and the dashboard asks for one.
+HttpAnswer answer_if_admitted(const AdminState& state, const AdminGate& gate,
+                              const HttpRequest& request) {
+    if (std::optional<HttpAnswer> refusal = gate.check_host(request)) return std::move(*refusal);
+    // A browser asks before it sends a token to another node.
+    if (gate.requires_token() && request.method == "OPTIONS") return {};
+    std::optional<HttpAnswer> refusal = gate.check_token(request);
+    if (!refusal) return answer_admin(state, request.method, request.target);
+    const std::optional<HttpTarget> target = parse_http_target(request.target);
+    if (!target || (target->path != "/healthz" && target->path != "/")) return std::move(*refusal);
+    return answer_admin(state, request.method, request.target, Names::HIDDEN);
+}
+
+}  // namespace
 
 Result<std::unique_ptr<HttpServer>> start_admin_server(Env& env, const AdminState& state,
-                                                       const std::string& address) {
+                                                       const std::string& address,
+                                                       const AdminGate& gate) {
     // Many pages at once would hold up the node's other work with a slice each.
     const auto one_page = std::make_shared<Mutex>();
-    const auto answer = [&env, &state, one_page](Fiber& fiber,
-                                                 const HttpRequest& request) -> Result<HttpAnswer> {
-        HttpAnswer made = answer_admin(state, request.method, request.target);
+    const auto answer = [&env, &state, gate, one_page](
+                            Fiber& fiber, const HttpRequest& request) -> Result<HttpAnswer> {
+        HttpAnswer made = answer_if_admitted(state, gate, request);
         if (made.content_type == METRICS_CONTENT_TYPE) {
             const Mutex::Guard guard = MORTAR_TRY(one_page->lock(fiber));
             made.body = MORTAR_TRY(make_metrics(fiber, env, state));

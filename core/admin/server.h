@@ -3,6 +3,7 @@
 // Source: contract 5, contract 4 (listen_admin).
 #pragma once
 
+#include "core/admin/admin_gate.h"
 #include "core/admin/stats.h"
 #include "core/env/env.h"
 #include "core/http/http_server.h"
@@ -10,6 +11,7 @@
 namespace mortar {
 
 Result<std::unique_ptr<HttpServer>> start_admin_server(Env& env, const AdminState& state,
-                                                       const std::string& address);
+                                                       const std::string& address,
+                                                       const AdminGate& gate = {});
 
 }  // namespace mortar

@@ -55,7 +55,7 @@ void write_unavailable_groups(JsonWriter& writer, const NodeStatus& node) {
 
 // --- healthz
 
-HttpAnswer answer_health(const AdminState& state, const HttpTarget& target) {
+HttpAnswer answer_health(const AdminState& state, const HttpTarget& target, Names names) {
     bool is_live_probe = false;
     for (const auto& [name, value] : target.query) {
         if (name != "probe" || value != "live")
@@ -72,7 +72,15 @@ HttpAnswer answer_health(const AdminState& state, const HttpTarget& target) {
             .key("total")
             .number(node.recovering_count);
     }
-    write_unavailable_groups(writer, node);
+    // Every other status says by itself what works.
+    if (node.health == HealthStatus::SOFT &&
+        (node.is_publishing_stopped || node.is_consuming_stopped)) {
+        writer.key("stopped").begin_array();
+        if (node.is_publishing_stopped) writer.string("publishing");
+        if (node.is_consuming_stopped) writer.string("consuming");
+        writer.end_array();
+    }
+    if (names == Names::SHOWN) write_unavailable_groups(writer, node);
     writer.end_object();
     const bool serves = node.health == HealthStatus::HEALTHY || node.health == HealthStatus::SOFT;
     answer.status = serves || is_live_probe ? HTTP_OK : HTTP_UNAVAILABLE;
@@ -457,12 +465,12 @@ std::uint64_t SlowestFloors::depth(PartitionIndex partition, Sequence last_seq) 
 }
 
 HttpAnswer answer_admin(const AdminState& state, const std::string& method,
-                        const std::string& target) {
+                        const std::string& target, Names names) {
     if (method != "GET" && method != "HEAD")
         return http_refusal(HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD");
     const std::optional<HttpTarget> parsed = parse_http_target(target);
     if (!parsed.has_value()) return http_refusal(HTTP_BAD_REQUEST, "the target is not a path");
-    if (parsed->path == "/healthz") return answer_health(state, *parsed);
+    if (parsed->path == "/healthz") return answer_health(state, *parsed, names);
     if (parsed->path == "/stats") return answer_stats(state, *parsed);
     if (parsed->path == "/metrics") return answer_metrics(state);
     if (parsed->path == "/") {

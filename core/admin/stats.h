@@ -92,6 +92,9 @@ struct NodeStatus {
     std::vector<UnavailableGroup> unavailable_groups;  // their cursors cannot be decoded
     std::optional<UncleanEnd> unclean_end;             // of the previous run
     std::optional<std::uint64_t> tls_expires_unix_s;
+    // Of a leader: for at least one partition or group.
+    bool is_publishing_stopped = false;
+    bool is_consuming_stopped = false;
 };
 
 struct PartitionStatus {
@@ -226,8 +229,11 @@ class AdminState {
 // Of an answer whose body is for make_metrics to fill.
 inline constexpr std::string_view METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
+// Whether /healthz may name groups.
+enum class Names : std::uint8_t { SHOWN, HIDDEN };
+
 // method is GET or HEAD, or refused with 405.
 HttpAnswer answer_admin(const AdminState& state, const std::string& method,
-                        const std::string& target);
+                        const std::string& target, Names names = Names::SHOWN);
 
 }  // namespace mortar

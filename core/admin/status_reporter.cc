@@ -10,6 +10,16 @@ const Delivery* StatusReporter::delivery() const {
     return sources_.office == nullptr ? nullptr : sources_.office->delivery();
 }
 
+namespace {
+
+bool has_log_without_quorum(const StatusSources& sources) {
+    return std::ranges::any_of(sources.partitions->keys(), [&sources](PartitionKey key) {
+        return !sources.replica->check_append(*sources.partitions->find(key)).ok();
+    });
+}
+
+}  // namespace
+
 NodeStatus StatusReporter::node_status() const {
     NodeStatus status;
     status.node_id = sources_.config.node_id;
@@ -83,6 +93,15 @@ NodeStatus StatusReporter::node_status() const {
             delivery()->is_ledger_unavailable() || !status.unavailable_groups.empty();
     }
     const bool quarantined = sources_.metadata != nullptr && sources_.metadata->is_quarantined();
+    if (replica.is_in_office) {
+        const bool is_impaired = quarantined || status.unserved_partition_count > 0 ||
+                                 replica.quorum_state == QuorumState::READ_ONLY;
+        status.is_publishing_stopped =
+            is_impaired || status.is_disk_full ||
+            (replica.quorum_state == QuorumState::SOFT && has_log_without_quorum(sources_));
+        status.is_consuming_stopped =
+            is_impaired || is_delivery_impaired || sources_.metadata->is_read_only();
+    }
     if (!sources_.is_ready) {
         status.health = HealthStatus::RECOVERING;
     } else if (quarantined) {

@@ -59,9 +59,10 @@ Result<ByteVector> request_until(Fiber& fiber, const ClientEnv& env, Link& link,
         }
         if (up.is(ErrorCode::CANCELLED)) return up.error();
         if (!up.ok()) return fail(up.error());
-        // The response to a READ can be 16 MiB long, and is awaited for as long as its bytes move.
+        // The response to these can be 16 MiB long, and is awaited for as long as its bytes move.
+        const bool may_be_large = op == wire::Op::READ || op == wire::Op::BACKUP;
         Result<ByteVector> answer =
-            link.request(fiber, op, encode(), op == wire::Op::READ ? NEVER : deadline);
+            link.request(fiber, op, encode(), may_be_large ? NEVER : deadline);
         if (answer.ok() || answer.is(ErrorCode::CANCELLED)) return answer;
         const ErrorInfo& info = error_info(answer.error().code);
         may_have_taken_effect = may_have_taken_effect || info.outcome == ErrorOutcome::UNKNOWN;

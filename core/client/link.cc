@@ -353,6 +353,8 @@ void Link::send_connect(Duration patience) {
 
 void Link::on_connected(const Result<ByteSpan>& answer) {
     if (!answer.ok()) {
+        // A follower refers a named token that it does not know to the leader.
+        if (means_not_leader(answer.error().code)) return leave_for_leader(answer.error());
         end_session(answer.error());
         return;
     }

@@ -66,6 +66,9 @@ class DeliveryService final : public Delivery {
     Result<wire::SeekResult> seek(Fiber& fiber, const wire::Seek& request) override {
         return admin_.seek(fiber, request);
     }
+    Result<ByteVector> serve_backup(Fiber& fiber, const wire::BackupRequest& request) override {
+        return backups_.serve(fiber, request);
+    }
     void stop() override;
     void close(Fiber& fiber) override;
 
@@ -113,6 +116,7 @@ class DeliveryService final : public Delivery {
     DeadLetterMover mover_;
     Dispatcher dispatcher_;
     GroupCoordinator coordinator_;
+    BackupSource backups_;
     RetentionService retention_;
     TopicView view_;
     GroupAdmin admin_;
@@ -132,7 +136,8 @@ DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable
       coordinator_(
           {env, timers_, fibers_, metadata, partitions, store_, dispatcher_, options_.observer},
           options_.has_peers, options_.delivery_lease, options_.group_members_max),
-      retention_(env, metadata, partitions, store_, options_.retention_interval),
+      backups_(env, metadata, partitions, options_),
+      retention_(env, metadata, partitions, store_, backups_, options_.retention_interval),
       view_(env.clock, metadata, partitions, options_.has_peers),
       admin_(env.clock, metadata, store_, view_) {
     if (options_.observer != nullptr)

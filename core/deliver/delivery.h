@@ -22,6 +22,7 @@
 #include "core/ledger/ledger.h"
 #include "core/meta/metadata_log.h"
 #include "core/produce/publish.h"
+#include "core/wire/admin_ops.h"
 #include "core/wire/messages.h"
 #include "core/wire/outbox.h"
 #include "core/wire/queries.h"
@@ -137,6 +138,10 @@ class Delivery {
         return make_error(ErrorCode::UPGRADE_REQUIRED);
     }
     virtual Result<wire::SeekResult> seek(Fiber&, const wire::Seek&) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED);
+    }
+    // See BackupSource.
+    virtual Result<ByteVector> serve_backup(Fiber&, const wire::BackupRequest&) {
         return make_error(ErrorCode::UPGRADE_REQUIRED);
     }
 

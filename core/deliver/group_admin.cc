@@ -86,6 +86,7 @@ Result<MutationBody> GroupAdmin::plan(const wire::Seek& request) {
         }
     }
     if (group != nullptr) return MutationBody(GroupMoved{group->group_id, std::move(start_after)});
+    MORTAR_TRY(check_new_name(request.group));
     return MutationBody(GroupCreated{request.group, request.topic_id, std::move(start_after)});
 }
 

@@ -36,6 +36,7 @@ void RetentionService::run(Fiber& fiber) {
     while (env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, interval_)).ok()) {
         if (is_stopped_) return;
         store_.compact_if_due();
+        backups_.end_idle(fiber);
         std::vector<TopicId> topics;
         for (const auto& [topic_id, topic] : metadata_.catalog().topics()) {
             if (!topic.retention.policy.keeps_everything()) topics.push_back(topic_id);
@@ -226,6 +227,12 @@ RetentionService::Decision RetentionService::decide(const Topic& topic, const Go
             decision.through[i] = std::min(decision.through[i], released);
             if (released < goal.through[i] && !decision.holder) decision.holder = group_id;
         }
+    }
+    for (std::size_t i = 0; i < goal.through.size(); ++i) {
+        const Sequence copied = backups_.released_through({topic.topic_id, partition_at(i)});
+        MORTAR_SOMETIMES(copied < std::min(decision.through[i], goal.through[i]),
+                         "retention: it waits for a backup");
+        decision.through[i] = std::min(decision.through[i], copied);
     }
     if (goal.when_settled && has_group) return decision;
     for (std::size_t i = 0; i < goal.through.size(); ++i)

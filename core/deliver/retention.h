@@ -1,6 +1,6 @@
 // RetentionService decides, for one term of a leader, which messages are removed, and commits that as a TopicTrimmed mutation.
 // A topic's policy says what should go. Its groups say what may go: only what each has settled in a committed ledger event, and
-// has not parked. A topic that drops unsettled messages first settles them as expired.
+// has not parked. A topic that drops unsettled messages first settles them as expired. What a running backup has yet to copy stays.
 // The decision is made at the mutation's turn, so a group that is created at the same time either holds its messages or starts
 // after them.
 // Errors:   purge: UNKNOWN_TOPIC, UPGRADE_REQUIRED, those of GroupStore::wait_loaded and of MetadataLog::propose.
@@ -11,6 +11,7 @@
 #include <optional>
 #include <vector>
 
+#include "core/deliver/backup_source.h"
 #include "core/deliver/group_store.h"
 
 namespace mortar {
@@ -18,11 +19,12 @@ namespace mortar {
 class RetentionService {
   public:
     RetentionService(Env& env, MetadataLog& metadata, PartitionTable& partitions, GroupStore& store,
-                     Duration interval)
+                     BackupSource& backups, Duration interval)
         : env_(env),
           metadata_(metadata),
           partitions_(partitions),
           store_(store),
+          backups_(backups),
           interval_(interval) {}
 
     // Once the ledger is loaded; until it is stopped or cancelled.
@@ -61,6 +63,7 @@ class RetentionService {
     MetadataLog& metadata_;
     PartitionTable& partitions_;
     GroupStore& store_;
+    BackupSource& backups_;
     Duration interval_;
     bool is_stopped_ = false;
     std::map<TopicId, MonoTime> aged_at_;  // time up to here is counted, or given up

@@ -181,6 +181,7 @@ Result<MutationBody> GroupCoordinator::make_group(const Catalog& catalog,
     const Topic* topic = catalog.find_topic(request.topic_id);
     if (topic == nullptr)
         return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted meanwhile");
+    if (catalog.find_group(request.group) == nullptr) MORTAR_TRY(check_new_name(request.group));
     GroupCreated body{request.group, request.topic_id, {}};
     for (std::uint16_t i = 0; i < topic->partition_count; ++i) {
         Sequence start_after;

@@ -1,6 +1,8 @@
 #include "core/http/http_server.h"
 
+#include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "core/base/json.h"
 #include "core/fiber/deadline.h"
@@ -24,6 +26,10 @@ std::string_view reason_of(int status) {
             return "OK";
         case HTTP_BAD_REQUEST:
             return "Bad Request";
+        case HTTP_UNAUTHORIZED:
+            return "Unauthorized";
+        case HTTP_FORBIDDEN:
+            return "Forbidden";
         case HTTP_NOT_FOUND:
             return "Not Found";
         case HTTP_METHOD_NOT_ALLOWED:
@@ -49,8 +55,12 @@ std::string head_of(const HttpAnswer& answer, bool keep_alive) {
         head.append("\r\nContent-Security-Policy: ").append(answer.content_security_policy);
         head.append("\r\nX-Content-Type-Options: nosniff\r\nReferrer-Policy: no-referrer");
     }
-    if (!answer.allowed_origin.empty())
+    if (!answer.allowed_origin.empty()) {
         head.append("\r\nAccess-Control-Allow-Origin: ").append(answer.allowed_origin);
+        head.append(
+            "\r\nAccess-Control-Allow-Headers: Authorization\r\nAccess-Control-Max-Age: 600");
+    }
+    if (answer.status == HTTP_UNAUTHORIZED) head.append("\r\nWWW-Authenticate: Bearer");
     if (answer.status == HTTP_METHOD_NOT_ALLOWED) head.append("\r\nAllow: GET, HEAD");
     head.append(keep_alive ? "\r\nConnection: keep-alive\r\n\r\n"
                            : "\r\nConnection: close\r\n\r\n");
@@ -74,10 +84,17 @@ class ListeningServer : public HttpServer {
     }
 
   private:
+    struct Visitor {
+        std::unique_ptr<Conn> conn;
+        std::uint64_t active_at = 0;  // activity_ when it came, or completed a request
+        bool is_in_handler = false;
+    };
+
     void accept_all(Fiber& fiber);
-    void serve(Fiber& fiber, Conn& conn, bool is_full);
+    bool make_room();
+    void serve(Fiber& fiber, Visitor& visitor, bool is_full);
     // False when the connection is over.
-    bool serve_one(Fiber& fiber, Conn& conn, ByteVector& received);
+    bool serve_one(Fiber& fiber, Visitor& visitor, ByteVector& received);
     bool answer(Fiber& fiber, Conn& conn, const HttpAnswer& answer, bool keep_alive,
                 bool with_body);
     void drain(Fiber& fiber, Conn& conn);
@@ -85,7 +102,8 @@ class ListeningServer : public HttpServer {
     Clock& clock_;
     std::unique_ptr<Listener> listener_;
     HttpHandler handler_;
-    std::size_t connection_count_ = 0;
+    std::vector<std::shared_ptr<Visitor>> visitors_;
+    std::uint64_t activity_ = 0;
     std::size_t refusing_count_ = 0;
     Group fibers_;
 };
@@ -94,31 +112,49 @@ void ListeningServer::accept_all(Fiber& fiber) {
     while (true) {
         Result<std::unique_ptr<Conn>> accepted = listener_->accept(fiber);
         if (!accepted.ok()) return;
-        const std::shared_ptr<Conn> conn = std::move(accepted).value();
+        const auto visitor =
+            std::make_shared<Visitor>(Visitor{std::move(accepted).value(), ++activity_});
+        const bool is_full = !make_room();
         // As many as are served are told at one time that they are not.
-        const bool is_full = connection_count_ >= HTTP_CONNECTION_COUNT_MAX;
-        std::size_t& count = is_full ? refusing_count_ : connection_count_;
-        if (count >= HTTP_CONNECTION_COUNT_MAX) continue;
-        ++count;
-        fibers_.spawn("http.connection", [this, conn, is_full, &count](Fiber& own) {
-            serve(own, *conn, is_full);
-            --count;
+        if (is_full && refusing_count_ >= HTTP_CONNECTION_COUNT_MAX) continue;
+        if (is_full) {
+            ++refusing_count_;
+        } else {
+            visitors_.push_back(visitor);
+        }
+        fibers_.spawn("http.connection", [this, visitor, is_full](Fiber& own) {
+            serve(own, *visitor, is_full);
+            if (is_full) --refusing_count_;
+            std::erase(visitors_, visitor);
         });
     }
 }
 
-void ListeningServer::serve(Fiber& fiber, Conn& conn, bool is_full) {
+// Idle connections must not lock out monitoring. False if the handler is at work for every one.
+bool ListeningServer::make_room() {
+    if (visitors_.size() < HTTP_CONNECTION_COUNT_MAX) return true;
+    const auto quietest = std::ranges::min_element(visitors_, {}, [](const auto& visitor) {
+        return std::pair{visitor->is_in_handler, visitor->active_at};
+    });
+    if ((*quietest)->is_in_handler) return false;
+    (*quietest)->conn->close();
+    visitors_.erase(quietest);
+    return true;
+}
+
+void ListeningServer::serve(Fiber& fiber, Visitor& visitor, bool is_full) {
     if (is_full) {
-        (void)answer(fiber, conn, http_refusal(HTTP_UNAVAILABLE, "too many connections"), false,
-                     true);
+        (void)answer(fiber, *visitor.conn, http_refusal(HTTP_UNAVAILABLE, "too many connections"),
+                     false, true);
         return;
     }
     ByteVector received;
-    while (serve_one(fiber, conn, received)) {
+    while (serve_one(fiber, visitor, received)) {
     }
 }
 
-bool ListeningServer::serve_one(Fiber& fiber, Conn& conn, ByteVector& received) {
+bool ListeningServer::serve_one(Fiber& fiber, Visitor& visitor, ByteVector& received) {
+    Conn& conn = *visitor.conn;
     HttpRequest request;
     std::size_t head_bytes = 0;
     HttpHead head = parse_http_head(received, request, head_bytes);
@@ -148,7 +184,10 @@ bool ListeningServer::serve_one(Fiber& fiber, Conn& conn, ByteVector& received) 
     }
     received.erase(received.begin(), received.begin() + static_cast<std::ptrdiff_t>(head_bytes));
     const bool keep_alive = request.keep_alive && !request.has_body;
+    visitor.is_in_handler = true;
     const Result<HttpAnswer> made = handler_(fiber, request);
+    visitor.is_in_handler = false;
+    visitor.active_at = ++activity_;
     if (!made.ok()) return false;
     return answer(fiber, conn, *made, keep_alive, request.method != "HEAD");
 }

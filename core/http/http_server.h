@@ -3,8 +3,7 @@
 // Owns:     listener, connections, fibers. What the handler refers to must outlive stop.
 // Errors:   start: those of Net::listen. Clients get 400, 408, 431 and 503 from here, the rest from the handler.
 // Suspends: stop, and the handler where it wants to.
-// Bounds:   64 connections (the next gets 503), 16 KiB of head, 30 s idle, 10 s for a head and for each answer.
-// Use:      it has no authentication: whoever starts it warns when the address is not on loopback.
+// Bounds:   64 connections (the next replaces the one that has been quiet longest), 16 KiB of head, 30 s idle, 10 s for a head and for each answer.
 // Source:   contract 5.
 #pragma once
 
@@ -25,6 +24,8 @@ inline constexpr std::size_t HTTP_CONNECTION_COUNT_MAX = 64;
 enum HttpStatus : int {
     HTTP_OK = 200,
     HTTP_BAD_REQUEST = 400,
+    HTTP_UNAUTHORIZED = 401,
+    HTTP_FORBIDDEN = 403,
     HTTP_NOT_FOUND = 404,
     HTTP_METHOD_NOT_ALLOWED = 405,
     HTTP_REQUEST_TIMEOUT = 408,

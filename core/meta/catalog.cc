@@ -105,6 +105,20 @@ Result<void> check_group_name(std::string_view name) {
     return check_characters("group", name);
 }
 
+Result<void> check_new_name(std::string_view name) {
+    for (std::uint32_t point = 0; take_code_point(name, point);) {
+        const bool reorders = point == 0x061C || point == 0x200E || point == 0x200F ||
+                              (point >= 0x2028 && point <= 0x202E) ||
+                              (point >= 0x2066 && point <= 0x2069);
+        if (reorders) {
+            return make_error(
+                ErrorCode::INVALID_TOPIC,
+                "bad name: it contains a Unicode bidirectional control or line separator");
+        }
+    }
+    return {};
+}
+
 // --- validate
 
 Result<void> Catalog::validate(const MutationBody& body) const {

@@ -13,6 +13,7 @@
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <variant>
 #include <vector>
@@ -21,6 +22,7 @@
 #include "core/base/ids.h"
 #include "core/base/result.h"
 #include "core/meta/group_id_pool.h"
+#include "core/meta/token_table.h"
 #include "core/meta/topic_retention.h"
 
 namespace mortar {
@@ -35,12 +37,15 @@ inline constexpr std::size_t GROUP_MEMBER_COUNT_MAX = 1024;
 inline constexpr std::size_t FORMAT_1_MEMBER_COUNT_MAX = 10;
 inline constexpr std::size_t MUTATION_PAYLOAD_BYTES_MAX = 64 * 1024;
 inline constexpr std::string_view DLQ_SUFFIX = ".dlq";
-// Format 2 adds the journal, retention, record extensions, large groups and the reuse of group ids.
+inline constexpr std::size_t RUNNING_BACKUP_COUNT_MAX = 8;
+// Format 2 adds the journal, retention, record extensions, large groups, named tokens and the reuse of group ids.
 inline constexpr std::uint16_t STORAGE_FORMAT_MAX = 2;
 
 // Contract T1; dlq_allowed for look-ups and group names.
 Result<void> check_topic_name(std::string_view name, bool dlq_allowed);
 Result<void> check_group_name(std::string_view name);
+// In addition, for a topic or group that is about to be created. Stored names may break this rule.
+Result<void> check_new_name(std::string_view name);
 
 struct Topic {
     TopicId topic_id;
@@ -157,10 +162,20 @@ struct MembersJoined {
     std::uint16_t count = 0;
     bool operator==(const MembersJoined&) const = default;
 };
+// Retention waits for a running backup, under any leader (deliver/backup_source.h).
+struct BackupStarted {
+    std::uint64_t backup_id = 0;
+    bool operator==(const BackupStarted&) const = default;
+};
+struct BackupEnded {
+    std::uint64_t backup_id = 0;
+    bool operator==(const BackupEnded&) const = default;
+};
 using MutationBody =
     std::variant<TopicCreated, TopicDeleted, GroupCreated, GroupDeleted, MemberJoined, MembersLeft,
                  PartitionsReleased, TargetsChanged, LedgerStarted, LedgerEnded, FormatRaised,
-                 RetentionSet, TopicAged, TopicTrimmed, GroupMoved, MembersJoined>;
+                 RetentionSet, TopicAged, TopicTrimmed, GroupMoved, MembersJoined, TokenCreated,
+                 TokenRevoked, BackupStarted, BackupEnded>;
 
 // A member's id is that of its mutation, with its index in that mutation above these bits. Ids stay below 2^53, which JSON
 // readers represent exactly.
@@ -203,6 +218,8 @@ class Catalog {
     const std::map<TopicId, Topic>& topics() const { return topics_; }  // twins included
     const std::map<GroupId, ConsumerGroup>& groups() const { return groups_; }
     const LedgerGenerations& ledger() const { return ledger_; }
+    const TokenTable& tokens() const { return tokens_; }
+    const std::set<std::uint64_t>& running_backups() const { return running_backups_; }
     std::uint16_t format() const { return format_; }
     // The format's limit. A node's setting only limits what it proposes, so that all replicas apply the same joins.
     std::size_t group_members_max() const {
@@ -235,6 +252,10 @@ class Catalog {
     Result<void> check(const TopicTrimmed& body) const;
     Result<void> check(const GroupMoved& body) const;
     Result<void> check(const MembersJoined& body) const;
+    Result<void> check(const TokenCreated& body) const;
+    Result<void> check(const TokenRevoked& body) const { return tokens_.check(body); }
+    Result<void> check(const BackupStarted& body) const;
+    Result<void> check(const BackupEnded& body) const;
     Result<void> check_member_count(std::size_t count) const;
     Result<void> check_retention(TopicId topic_id, const std::vector<Sequence>& list) const;
     void take(const Mutation& mutation, const TopicCreated& body);
@@ -253,10 +274,17 @@ class Catalog {
     void take(const Mutation& mutation, const TopicTrimmed& body);
     void take(const Mutation& mutation, const GroupMoved& body);
     void take(const Mutation& mutation, const MembersJoined& body);
+    void take(const Mutation& mutation, const TokenCreated& body);
+    void take(const Mutation&, const TokenRevoked& body) { tokens_.apply(body); }
+    void take(const Mutation&, const BackupStarted& body) {
+        running_backups_.insert(body.backup_id);
+    }
+    void take(const Mutation&, const BackupEnded& body) { running_backups_.erase(body.backup_id); }
     std::optional<GroupId> next_group_id() const;
     void release_group_id(GroupId group_id);
     void encode_format2(ByteWriter& writer) const;
     Result<void> decode_format2(ByteReader& reader);
+    Result<void> decode_tokens_and_backups(ByteReader& reader);
     void insert_pair(Topic source);
     void insert_group(ConsumerGroup group);
     void remove_topic(TopicId topic_id);
@@ -271,6 +299,8 @@ class Catalog {
     std::uint16_t next_pair_ = 0;  // topic pairs ever made
     std::uint32_t next_group_ = 1;
     GroupIdPool group_ids_;
+    TokenTable tokens_;
+    std::set<std::uint64_t> running_backups_;
     std::uint16_t format_ = 1;
     LedgerGenerations ledger_;
     MutationId last_mutation_;

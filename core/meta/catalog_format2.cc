@@ -1,4 +1,5 @@
-// The part of Catalog that storage format 2 adds: the format itself, retention, moving groups, large groups, and the reuse of group ids.
+// The part of Catalog that storage format 2 adds: the format itself, retention, moving groups, large groups, named tokens,
+// running backups, and the reuse of group ids.
 #include <string>
 
 #include "core/meta/catalog.h"
@@ -8,6 +9,7 @@ namespace {
 
 // A quarter of all ids.
 constexpr std::size_t RESTING_IDS_MAX = 16384;
+constexpr TopicId END_OF_TOPICS{0};
 
 }  // namespace
 
@@ -73,6 +75,29 @@ Result<void> Catalog::check(const MembersJoined& body) const {
     return check_member_count(group->members.size() + body.count);
 }
 
+Result<void> Catalog::check(const TokenCreated& body) const {
+    if (format_ >= 2) return tokens_.check(body);
+    return make_error(ErrorCode::UPGRADE_REQUIRED,
+                      "named tokens need storage format 2, and this cluster is at format 1");
+}
+
+Result<void> Catalog::check(const BackupStarted& body) const {
+    if (format_ < 2 || running_backups_.contains(body.backup_id))
+        return make_error(ErrorCode::INVALID_ARGUMENT, "that backup needs no start");
+    if (running_backups_.size() < RUNNING_BACKUP_COUNT_MAX) return {};
+    return make_error(ErrorCode::QUOTA_EXCEEDED,
+                      "8 backups are running; an abandoned one ends after a minute");
+}
+
+Result<void> Catalog::check(const BackupEnded& body) const {
+    if (running_backups_.contains(body.backup_id)) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT, "that backup is not running");
+}
+
+void Catalog::take(const Mutation& mutation, const TokenCreated& body) {
+    tokens_.add({mutation.mutation_id, mutation.timestamp_unix_ms, body});
+}
+
 void Catalog::take(const Mutation& mutation, const MembersJoined& body) {
     ConsumerGroup& group = groups_.at(body.group_id);
     group.membership_epoch = group.membership_epoch.next();
@@ -133,6 +158,12 @@ void Catalog::encode_format2(ByteWriter& writer) const {
         writer.id(topic_id);
         topic.retention.encode(writer);
     }
+    if (tokens_.was_never_used() && running_backups_.empty()) return;
+    writer.id(END_OF_TOPICS);
+    tokens_.encode(writer);
+    writer.u8(static_cast<std::uint8_t>(running_backups_.size()));
+    for (const std::uint64_t backup_id : running_backups_)
+        writer.u64(backup_id);
 }
 
 Result<void> Catalog::decode_format2(ByteReader& reader) {
@@ -140,10 +171,24 @@ Result<void> Catalog::decode_format2(ByteReader& reader) {
     if (format_ != 2) return make_error(ErrorCode::DAMAGED, "the state has an unknown format");
     group_ids_.decode(reader);
     while (reader.remaining() > 0) {
-        const auto topic = topics_.find(reader.id<TopicId>());
+        const auto topic_id = reader.id<TopicId>();
+        if (topic_id == END_OF_TOPICS) return decode_tokens_and_backups(reader);
+        const auto topic = topics_.find(topic_id);
         if (topic == topics_.end() ||
             !topic->second.retention.decode(reader, topic->second.partition_count))
             return make_error(ErrorCode::DAMAGED, "the state holds impossible retention");
+    }
+    return {};
+}
+
+Result<void> Catalog::decode_tokens_and_backups(ByteReader& reader) {
+    if (!tokens_.decode(reader))
+        return make_error(ErrorCode::DAMAGED, "the state holds an impossible token");
+    for (std::size_t left = reader.u8(); left > 0; --left) {
+        const BackupStarted backup{reader.u64()};
+        if (!check(backup).ok())
+            return make_error(ErrorCode::DAMAGED, "the state holds an impossible backup");
+        running_backups_.insert(backup.backup_id);
     }
     return {};
 }

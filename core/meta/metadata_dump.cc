@@ -24,7 +24,29 @@ std::string list_of(const std::vector<Id>& ids) {
     return text + "]";
 }
 
+std::string list_of(const Permissions::Patterns& patterns) {
+    std::string text = "[";
+    for (const std::string& pattern : patterns)
+        text.append(text.size() > 1 ? "," : "").append(quoted(pattern));
+    return text + "]";
+}
+
 struct Describe {
+    std::string operator()(const TokenCreated& body) const {
+        const Permissions& may = body.permissions;
+        return "name=" + quoted(body.name) + " publish=" + list_of(may.publish) +
+               " consume=" + list_of(may.consume) + " administer=" + list_of(may.administer) +
+               " groups=" + list_of(may.groups) + (may.monitor ? " monitor" : "");
+    }
+    std::string operator()(const TokenRevoked& body) const {
+        return "token_id=" + std::to_string(body.token_id.value);
+    }
+    std::string operator()(const BackupStarted& body) const {
+        return "backup_id=" + std::to_string(body.backup_id);
+    }
+    std::string operator()(const BackupEnded& body) const {
+        return "backup_id=" + std::to_string(body.backup_id);
+    }
     std::string operator()(const TopicCreated& body) const {
         return "name=" + quoted(body.name) +
                " partition_count=" + std::to_string(body.partition_count);
@@ -158,6 +180,10 @@ bool dump_metadata_snapshot(ByteSpan file, const std::string& path, const DumpLi
                  " target=" + std::to_string(group.ownership[i].target.value));
         }
     }
+    for (const auto& [token_id, token] : catalog->tokens().all())
+        line("token_id=" + std::to_string(token_id.value) + " " + Describe{}(token.grant));
+    for (const std::uint64_t backup_id : catalog->running_backups())
+        line(Describe{}(BackupStarted{backup_id}));
     return true;
 }
 

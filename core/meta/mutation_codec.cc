@@ -87,6 +87,18 @@ void put(ByteWriter& writer, const MembersJoined& body) {
     writer.id(body.group_id);
     writer.u16(body.count);
 }
+void put(ByteWriter& writer, const TokenCreated& body) {
+    body.encode(writer);
+}
+void put(ByteWriter& writer, const TokenRevoked& body) {
+    writer.id(body.token_id);
+}
+void put(ByteWriter& writer, const BackupStarted& body) {
+    writer.u64(body.backup_id);
+}
+void put(ByteWriter& writer, const BackupEnded& body) {
+    writer.u64(body.backup_id);
+}
 
 void take_body(ByteReader& reader, TopicCreated& body) {
     body.name = take_name(reader);
@@ -150,6 +162,18 @@ void take_body(ByteReader& reader, MembersJoined& body) {
     body.group_id = reader.id<GroupId>();
     body.count = reader.u16();
 }
+void take_body(ByteReader& reader, TokenCreated& body) {
+    body = TokenCreated::decode(reader);
+}
+void take_body(ByteReader& reader, TokenRevoked& body) {
+    body.token_id = reader.id<MutationId>();
+}
+void take_body(ByteReader& reader, BackupStarted& body) {
+    body.backup_id = reader.u64();
+}
+void take_body(ByteReader& reader, BackupEnded& body) {
+    body.backup_id = reader.u64();
+}
 
 template <class Body>
 Result<MutationBody> decode_as(ByteSpan payload) {
@@ -185,6 +209,12 @@ struct PayloadSize {
     std::size_t operator()(const TopicTrimmed& body) const { return 4 + 8 * body.through.size(); }
     std::size_t operator()(const GroupMoved& body) const { return 4 + 8 * body.start_after.size(); }
     std::size_t operator()(const MembersJoined&) const { return 4; }
+    std::size_t operator()(const TokenCreated& body) const {
+        return 2 + body.name.size() + body.digest.size() + body.permissions.encoded_bytes();
+    }
+    std::size_t operator()(const TokenRevoked&) const { return 8; }
+    std::size_t operator()(const BackupStarted&) const { return 8; }
+    std::size_t operator()(const BackupEnded&) const { return 8; }
 };
 
 }  // namespace
@@ -228,6 +258,14 @@ Result<MutationBody> decode_mutation(std::uint16_t type, ByteSpan payload) {
             return decode_as<GroupMoved>(payload);
         case 16:
             return decode_as<MembersJoined>(payload);
+        case 17:
+            return decode_as<TokenCreated>(payload);
+        case 18:
+            return decode_as<TokenRevoked>(payload);
+        case 19:
+            return decode_as<BackupStarted>(payload);
+        case 20:
+            return decode_as<BackupEnded>(payload);
         default:
             return make_error(ErrorCode::DAMAGED,
                               "unknown type of mutation: " + std::to_string(type));
@@ -243,7 +281,8 @@ std::string_view mutation_name(const MutationBody& body) {
         "topic_created",  "topic_deleted", "group_created",       "group_deleted",
         "member_joined",  "members_left",  "partitions_released", "targets_changed",
         "ledger_started", "ledger_ended",  "format_raised",       "retention_set",
-        "topic_aged",     "topic_trimmed", "group_moved",         "members_joined"};
+        "topic_aged",     "topic_trimmed", "group_moved",         "members_joined",
+        "token_created",  "token_revoked", "backup_started",      "backup_ended"};
     static_assert(std::size(NAMES) == std::variant_size_v<MutationBody>);
     return NAMES[body.index()];
 }

@@ -240,15 +240,6 @@ Result<std::string> take_path(std::string_view key, const JsonValue& value) {
     return path;
 }
 
-Result<void> take_metrics_enabled(Config& config, const JsonValue& value) {
-    if (!value.is(Kind::BOOLEAN)) return wrong_type("metrics_enabled", value, "true or false");
-    config.metrics_enabled = value.flag;
-    return {};
-}
-void print_metrics_enabled(JsonWriter& writer, const Config& config) {
-    writer.boolean(config.metrics_enabled);
-}
-
 Result<void> take_log_level(Config& config, const JsonValue& value) {
     constexpr std::string_view ALLOWED = "error, warn, info, debug";
     std::string name = MORTAR_TRY(take_string("log_level", value, ALLOWED));
@@ -307,13 +298,33 @@ Result<void> take_ws_origins(Config& config, const JsonValue& value) {
     }
     return {};
 }
-void print_ws_origins(JsonWriter& writer, const Config& config) {
-    writer.begin_array();
-    for (const std::string& origin : config.ws_origins)
-        writer.string(origin);
-    writer.end_array();
+
+Result<void> take_admin_hosts(Config& config, const JsonValue& value) {
+    constexpr std::string_view ALLOWED = "an array of host names without ports; empty accepts any";
+    if (!value.is(Kind::ARRAY)) return wrong_type("admin_hosts", value, ALLOWED);
+    if (value.items.size() > ORIGIN_COUNT_MAX)
+        return refused("admin_hosts", value, "has more than 64 entries", ALLOWED);
+    config.admin_hosts.clear();
+    for (const JsonValue& item : value.items) {
+        std::string host = MORTAR_TRY(take_string("admin_hosts", item, ALLOWED));
+        if (!parse_address(host + ":1").ok())
+            return refused("admin_hosts", item, "is not a host name", ALLOWED);
+        config.admin_hosts.push_back(std::move(host));
+    }
+    return {};
 }
 
+template <std::vector<std::string> Config::*member>
+void print_list(JsonWriter& writer, const Config& config) {
+    writer.begin_array();
+    for (const std::string& item : config.*member)
+        writer.string(item);
+    writer.end_array();
+}
+template <bool Config::*member>
+void print_flag(JsonWriter& writer, const Config& config) {
+    writer.boolean(config.*member);
+}
 template <std::string Config::*member>
 void print_text(JsonWriter& writer, const Config& config) {
     writer.string(config.*member);
@@ -347,6 +358,9 @@ constexpr std::string_view TLS_MODE_SCHEMA = R"({"enum":["off","allow","prefer",
 constexpr std::string_view QUANTITY_PATTERN = "^[ +]*[0-9.][0-9A-Za-z._ ]*$";
 constexpr std::string_view ORIGINS_SCHEMA =
     R"({"type":"array","maxItems":64,"items":{"type":"string","pattern":"^https?://."}})";
+
+constexpr std::string_view HOSTS_SCHEMA =
+    R"({"type":"array","maxItems":64,"items":{"type":"string","minLength":1}})";
 
 // --- the table
 
@@ -393,6 +407,12 @@ Result<void> tls_mode_into(const Key& key, Config& config, const JsonValue& valu
     config.*member = mode;
     return {};
 }
+template <bool Config::*member>
+Result<void> flag_into(const Key& key, Config& config, const JsonValue& value) {
+    if (!value.is(Kind::BOOLEAN)) return wrong_type(key.name, value, "true or false");
+    config.*member = value.flag;
+    return {};
+}
 template <Result<void> (*take)(Config&, const JsonValue&)>
 Result<void> plain(const Key&, Config& config, const JsonValue& value) {
     return take(config, value);
@@ -415,6 +435,10 @@ template <std::string Config::*member>
 constexpr Key tls_mode_key(std::string_view name, std::string_view about) {
     return {name, about, {}, 0, 0, tls_mode_into<member>, print_text<member>, TLS_MODE_SCHEMA,
             false};
+}
+template <bool Config::*member>
+constexpr Key flag_key(std::string_view name, std::string_view about) {
+    return {name, about, {}, 0, 0, flag_into<member>, print_flag<member>, BOOLEAN_SCHEMA, true};
 }
 template <Result<void> (*take)(Config&, const JsonValue&)>
 constexpr Key plain_key(std::string_view name, std::string_view about,
@@ -462,17 +486,22 @@ constexpr Key KEYS[] = {
     number_key<&Config::metadata_snapshot_records>(
         "metadata_snapshot_records", "metadata changes between snapshots, 64..1048576",
         "64..1048576", 64, 1'048'576),
-    plain_key<take_metrics_enabled>("metrics_enabled", "serve /metrics, true or false",
-                                    print_metrics_enabled, BOOLEAN_SCHEMA),
+    flag_key<&Config::metrics_enabled>("metrics_enabled", "serve /metrics, true or false"),
     plain_key<take_log_level>("log_level", "error, warn, info or debug", print_log_level,
                               LEVEL_SCHEMA),
     plain_key<take_listen_ws>("listen_ws", "address for WebSocket clients, or off", print_listen_ws,
                               LISTEN_WS_SCHEMA),
-    address_key<&Config::listen_admin>(
-        "listen_admin", "address of the read-only admin HTTP; it has no authentication"),
+    address_key<&Config::listen_admin>("listen_admin",
+                                       "address of the read-only admin HTTP server"),
+    flag_key<&Config::admin_requires_token>("admin_requires_token",
+                                            "/stats and /metrics need a token, true or false"),
+    plain_key<take_admin_hosts>(
+        "admin_hosts",
+        "further host names that the admin port responds to; an empty list accepts any",
+        print_list<&Config::admin_hosts>, HOSTS_SCHEMA),
     plain_key<take_ws_origins>("ws_origins",
                                "origins that WebSocket accepts; an empty list rejects all",
-                               print_ws_origins, ORIGINS_SCHEMA),
+                               print_list<&Config::ws_origins>, ORIGINS_SCHEMA),
     path_key<&Config::tls_cert_file>("tls_cert_file",
                                      "this node's certificate chain (PEM); it turns TLS on", false),
     path_key<&Config::tls_key_file>("tls_key_file", "the certificate's private key (PEM)", false),
@@ -696,6 +725,12 @@ std::string print_config(const Config& config) {
 
 std::string default_config_text() {
     return print(Config{}, true);
+}
+
+std::string config_value_text(const Config& config, std::string_view key) {
+    const Key* found = std::ranges::find(KEYS, key, &Key::name);
+    MORTAR_ASSERT(found != std::end(KEYS));
+    return value_text(*found, config);
 }
 
 std::string differing_config_keys(const Config& left, const Config& right) {

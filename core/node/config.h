@@ -57,6 +57,8 @@ struct Config {
     std::string tls_ws;
     std::string tls_admin;
     std::string tls_peer;
+    bool admin_requires_token = false;
+    std::vector<std::string> admin_hosts;  // empty = any
     bool operator==(const Config&) const = default;
 };
 
@@ -78,6 +80,8 @@ std::string print_config(const Config& config);
 // A file to start from: the defaults, each key explained in _comment.
 std::string default_config_text();
 
+// As JSON.
+std::string config_value_text(const Config& config, std::string_view key);
 // Separated by commas; empty if the two are equal.
 std::string differing_config_keys(const Config& left, const Config& right);
 // The key that `name` is, or is probably a misspelling of; else empty.

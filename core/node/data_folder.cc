@@ -78,6 +78,11 @@ std::string print_identity(const NodeIdentity& identity) {
 }
 
 Result<NodeIdentity> parse_identity(std::string_view text) {
+    if (text == UNFINISHED_RESTORE) {
+        return make_error(
+            ErrorCode::INVALID_CONFIG,
+            "data_dir: a restore into it has not finished; run mortarmq restore again");
+    }
     const std::string_view whole = text;
     const auto version = parse_number_between(take_line(text), FIRST_LINE, "");
     if (!version.has_value()) return damaged_identity("it does not begin as one");

@@ -25,6 +25,9 @@
 
 namespace mortar {
 
+// The identity file's text while a restore writes the directory.
+inline constexpr std::string_view UNFINISHED_RESTORE = "mortarmq unfinished restore\n";
+
 struct NodeIdentity {
     NodeId node_id;
     std::array<std::byte, 16> cluster_id{};  // drawn at random

@@ -129,6 +129,8 @@ void TopicKeeper::on_applied(const Mutation& mutation) {
         ledgers_.insert(*change.ledger_started);
     } else if (const auto* ended = std::get_if<LedgerEnded>(&mutation.body)) {
         change.ledger_ended = ledger_log(ended->generation);
+    } else if (std::holds_alternative<TokenRevoked>(mutation.body) && on_revoked_) {
+        on_revoked_();
     }
     end_service(change);
     changes_.push_back(std::move(change));
@@ -154,6 +156,7 @@ void TopicKeeper::end_service(const Change& change) {
 }
 
 void TopicKeeper::on_replaced() {
+    if (on_revoked_) on_revoked_();
     const Catalog& catalog = metadata_.catalog();
     std::map<TopicId, std::uint16_t> wanted;  // partition_count
     for (const auto& [topic_id, topic] : catalog.topics()) {

@@ -47,6 +47,8 @@ class TopicKeeper {
         delivery_ = GroupHooks{std::bind_front(&Groups::end_group, delivery),
                                std::bind_front(&Groups::remove_group, delivery)};
     }
+    // Called as soon as a revocation is applied, or the catalog is replaced. It must not suspend.
+    void set_on_revoked(std::function<void()> on_revoked) { on_revoked_ = std::move(on_revoked); }
     // No delivery any more, once run does not use it. Not ended by a cancel.
     void release_delivery(Fiber& fiber);
     void run(Fiber& fiber);
@@ -84,6 +86,7 @@ class TopicKeeper {
     MetadataLog& metadata_;
     PartitionTable& partitions_;
     std::optional<GroupHooks> delivery_;
+    std::function<void()> on_revoked_;
     bool is_in_delivery_ = false;                // run is at work in it
     std::map<GroupId, TopicId> topic_of_group_;  // the catalog forgets groups before we hear of it
     std::map<TopicId, std::uint16_t> sources_;   // partition_count; opened or to be opened

@@ -339,6 +339,22 @@ void fields(V& v, Of<V, Refused>& m) {
     leader_epoch(v, "promised_epoch", m.promised_epoch);
 }
 
+template <class V>
+void part(V& v, const char* field, Of<V, DiskStamp>& stamp) {
+    leader_epoch(v, field, stamp.installed_epoch);
+    v.value(field, stamp.series);
+    v.value(field, stamp.counter);
+}
+template <class V>
+void fields(V& v, Of<V, Stamps>& m) {
+    part(v, "own", m.own);
+    part(v, "yours", m.yours);
+}
+template <class V>
+void fields(V& v, Of<V, Settings>& m) {
+    v.bytes("text", m.text);
+}
+
 // How many bytes its records have, and what else stands before all records.
 template <class V, class Section, class Size>
 void section_head(V& v, Section& section, Size& records_bytes) {
@@ -488,6 +504,10 @@ std::string_view op_name(Op op) {
             return "INSTALLED";
         case Op::REFUSED:
             return "REFUSED";
+        case Op::STAMPS:
+            return "STAMPS";
+        case Op::SETTINGS:
+            return "SETTINGS";
         case Op::APPEND:
             return "APPEND";
         case Op::FLUSHED:
@@ -549,6 +569,8 @@ MORTAR_PEER_MESSAGE(PromiseGiven);
 MORTAR_PEER_MESSAGE(Install);
 MORTAR_PEER_MESSAGE(Installed);
 MORTAR_PEER_MESSAGE(Refused);
+MORTAR_PEER_MESSAGE(Stamps);
+MORTAR_PEER_MESSAGE(Settings);
 MORTAR_PEER_MESSAGE(Append);
 MORTAR_PEER_MESSAGE(Flushed);
 MORTAR_PEER_MESSAGE(LogGap);

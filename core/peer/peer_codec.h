@@ -63,6 +63,10 @@ inline constexpr Op OP_OF<Installed> = Op::INSTALLED;
 template <>
 inline constexpr Op OP_OF<Refused> = Op::REFUSED;
 template <>
+inline constexpr Op OP_OF<Stamps> = Op::STAMPS;
+template <>
+inline constexpr Op OP_OF<Settings> = Op::SETTINGS;
+template <>
 inline constexpr Op OP_OF<Append> = Op::APPEND;
 template <>
 inline constexpr Op OP_OF<Flushed> = Op::FLUSHED;

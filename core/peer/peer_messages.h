@@ -8,6 +8,7 @@
 // Errors:   decode is strict: MALFORMED_PAYLOAD, also for an epoch above LEADER_EPOCH_MAX that is led, asked for or promised.
 // Source:   design 4, contract 8 (F6: peer protocol v1 has one log an APPEND, v2 many).
 //           v3 reports the health of disks, and lets a replica adopt the start of a trimmed log.
+//           v4 exchanges disk stamps and settings.
 #pragma once
 
 #include <array>
@@ -31,9 +32,11 @@ namespace mortar::peer {
 
 inline constexpr std::uint32_t PEER_FRAME_LEN_MAX = 20u << 20;
 inline constexpr std::uint16_t PEER_VERSION_MIN = 1;
-inline constexpr std::uint16_t PEER_VERSION_MAX = 3;
+inline constexpr std::uint16_t PEER_VERSION_MAX = 4;
 // A node that speaks this or a later version can store format 2.
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_2 = 3;
+// From this version on, STAMPS and SETTINGS are sent.
+inline constexpr std::uint16_t PEER_VERSION_OF_STAMPS = 4;
 
 using Nonce = std::array<std::byte, 32>;
 using Mac = std::array<std::byte, 32>;
@@ -58,6 +61,8 @@ enum class Op : std::uint8_t {
     INSTALL = 23,
     INSTALLED = 24,
     REFUSED = 25,
+    STAMPS = 26,
+    SETTINGS = 27,
     APPEND = 32,
     FLUSHED = 33,
     LOG_GAP = 34,
@@ -100,6 +105,29 @@ struct Welcome {
     Identity identity;
 };
 struct Ping {};
+
+// How far a node's data directory has come. The node syncs it before it tells it. All zero: none.
+struct DiskStamp {
+    LeaderEpoch installed_epoch;
+    std::uint64_t series = 0;  // drawn when the counter starts
+    std::uint64_t counter = 0;
+
+    bool is_before(const DiskStamp& other) const {
+        if (installed_epoch != other.installed_epoch)
+            return installed_epoch < other.installed_epoch;
+        return series == other.series && counter < other.counter;
+    }
+    bool operator==(const DiskStamp&) const = default;
+};
+// v4: the first message in each direction of every connection, and then every few seconds on lane CONTROL.
+struct Stamps {
+    DiskStamp own;
+    DiskStamp yours;  // the latest that the sender has heard from the receiver
+};
+// v4, once on a dialed connection of lane CONTROL: lines of key=value, for the keys that should be equal on all nodes.
+struct Settings {
+    ByteSpan text;
+};
 
 // --- lane CONTROL
 // By the leader, every heartbeat interval. sent_at: its own clock, comes back unread.

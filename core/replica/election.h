@@ -44,6 +44,8 @@ struct ReplicaOptions {
     std::function<void(const peer::ClusterId&)> on_joined;
     // The health of this node's disk. Null: it is not watched.
     std::function<peer::DiskReport()> disk = nullptr;
+    // Whether that node has the same priority list. Null: all do.
+    std::function<bool(NodeId)> shares_priority = nullptr;
 
     bool is_single() const { return nodes.size() == 1; }
     // The position in priority; lower is preferred.

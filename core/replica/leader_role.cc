@@ -217,6 +217,8 @@ std::optional<NodeId> LeaderRole::preferred_successor() const {
         });
     }
     return best_in_sync([&](const FollowerStatus& follower) {
+        // With another list it might hand leadership back.
+        if (options_.shares_priority && !options_.shares_priority(follower.node_id)) return false;
         return disks_.has_been_well_for(follower.node_id, PREFERRED_LEADER_WAIT, now) &&
                options_.rank_of(follower.node_id) < options_.rank_of(options_.self) &&
                now >= follower.in_sync_since + PREFERRED_LEADER_WAIT;

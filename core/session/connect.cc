@@ -1,28 +1,59 @@
 #include "core/session/connect.h"
 
+#include <algorithm>
+
+#include "core/meta/metadata_log.h"
 #include "core/wire/codec.h"
 
 namespace mortar {
+namespace {
 
-bool is_token_accepted(const ClientAuth& auth, ByteSpan token) {
-    if (auth.token_digests.empty()) return token.empty();
+const Sha256Digest* find_in_token_file(const ClientAuth& auth, ByteSpan token) {
     const Sha256Digest digest = sha256(token);
     // `echo TOKEN | sha256sum` hashes the line end too.
     const std::string line = std::string(as_string_view(token)) + "\n";
     const Sha256Digest line_digest = token.empty() ? digest : sha256(as_byte_span(line));
-    bool accepted = false;
+    const Sha256Digest* found = nullptr;
     for (const Sha256Digest& known : auth.token_digests) {
         const bool equal = equal_constant_time(known, digest);
         const bool equal_as_line = equal_constant_time(known, line_digest);
-        accepted = accepted || equal || equal_as_line;
+        if (equal || equal_as_line) found = &known;
     }
-    return accepted;
+    return found;
+}
+
+}  // namespace
+
+bool is_token_accepted(const ClientAuth& auth, ByteSpan token) {
+    return authenticate(auth, token).has_value();
+}
+
+// No name of a named token has a colon.
+std::optional<Principal> authenticate(const ClientAuth& auth, ByteSpan token) {
+    constexpr std::size_t DIGEST_BYTES_SHOWN = 4;
+    if (auth.token_digests.empty() && token.empty()) return Principal{"file:none"};
+    if (const Sha256Digest* known = find_in_token_file(auth, token))
+        return Principal{"file:" + to_hex(ByteSpan(*known).first(DIGEST_BYTES_SHOWN)), *known};
+    if (auth.metadata == nullptr) return std::nullopt;
+    const NamedToken* named = auth.metadata->catalog().tokens().find(sha256(token));
+    if (named == nullptr) return std::nullopt;
+    return Principal{named->grant.name, named->grant.digest, named->token_id,
+                     std::make_shared<const Permissions>(named->grant.permissions)};
+}
+
+bool is_still_accepted(const ClientAuth& auth, const Principal& principal) {
+    if (principal.permissions != nullptr)
+        return auth.metadata->catalog().tokens().find(principal.token_id) != nullptr;
+    if (!principal.digest) return auth.token_digests.empty();
+    return std::ranges::count(auth.token_digests, *principal.digest) > 0;
+}
+
+Result<ByteSpan> token_of_connect(ByteSpan payload) {
+    return MORTAR_TRY(wire::decode_connect_up_to(payload, wire::WIRE_VERSION_MAX)).token;
 }
 
 Result<void> judge_connect(const ClientAuth& auth, ByteSpan payload) {
-    const wire::Connect connect =
-        MORTAR_TRY(wire::decode_connect_up_to(payload, wire::WIRE_VERSION_MAX));
-    if (!is_token_accepted(auth, connect.token))
+    if (!is_token_accepted(auth, MORTAR_TRY(token_of_connect(payload))))
         return make_error(ErrorCode::AUTH_FAILED, "check the token");
     return {};
 }

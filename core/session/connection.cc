@@ -38,6 +38,7 @@ Connection::Connection(SessionContext& context, SessionShared& shared, std::uniq
 void Connection::run(Fiber& fiber) {
     reader_ = group_.spawn("session.read", [this](Fiber& reader) { read_requests(reader); });
     write_answers(fiber);
+    is_ending_ = true;
     close_timer_.cancel();
     dispatch_.close();
     group_.cancel_and_join(fiber);
@@ -141,18 +142,42 @@ void Connection::handle_frame(Fiber& fiber, const wire::FrameView& frame) {
 
 void Connection::handle_connect(Fiber& fiber, const wire::FrameView& frame) {
     Reply reply = replies_->open(Op::CONNECT, wire::FRAME_HEAD_BYTES + frame.payload.size());
-    const Result<void> judged = judge_connect(context_.auth, frame.payload);
-    if (judged.is(ErrorCode::AUTH_FAILED)) {
-        context_.env.log.warn("auth_failed", {{"peer", peer_}});
-        const MonoTime answer_at = deadline_after(context_.env.clock, AUTH_FAILURE_DELAY);
-        const Result<void> waited = context_.env.scheduler.sleep_until(fiber, answer_at);
-        if (!waited.ok())
-            return reply.error(judged.error());  // the node stops; nothing else is read
-    }
-    if (!judged.ok()) return reply.error(judged.error());
+    Result<Principal> principal = identify(fiber, frame.payload);
+    if (!principal.ok()) return reply.error(principal.error());
     connected_ = true;
-    dispatch_.set_version(std::to_integer<std::uint8_t>(frame.payload.front()));
+    dispatch_.on_connected(
+        std::to_integer<std::uint8_t>(frame.payload.front()),
+        std::make_unique<Access>(context_.env, context_.auth, peer_, std::move(principal).value()));
     reply.ok();
+}
+
+Result<Principal> Connection::identify(Fiber& fiber, ByteSpan payload) {
+    const ByteSpan token = MORTAR_TRY(token_of_connect(payload));
+    if (std::optional<Principal> principal = authenticate(context_.auth, token))
+        return std::move(*principal);
+    // Only a leader with a lease knows all named tokens. From another node AUTH_FAILED would end a client for good.
+    Result<void> knows_all;
+    if (as_string_view(token).starts_with(NAMED_TOKEN_PREFIX))
+        knows_all = context_.gate.check(Op::CONNECT);
+    MORTAR_SOMETIMES(!knows_all.ok(), "access: an unknown token is referred to the leader");
+    if (knows_all.ok()) context_.env.log.warn("auth_failed", {{"peer", peer_}});
+    const MonoTime answer_at = deadline_after(context_.env.clock, AUTH_FAILURE_DELAY);
+    (void)context_.env.scheduler.sleep_until(fiber,
+                                             answer_at);  // a node that stops responds at once
+    MORTAR_TRY(knows_all);
+    return make_error(ErrorCode::AUTH_FAILED, "check the token");
+}
+
+void Connection::end_if_revoked() {
+    const Access* access = dispatch_.access();
+    if (access == nullptr || aborted_ || is_ending_ || replies_->is_closing() ||
+        is_still_accepted(context_.auth, access->principal()))
+        return;
+    MORTAR_SOMETIMES(true, "access: a revocation closes a connection");
+    context_.env.log.warn("connection_revoked",
+                          {{"token", access->principal().name}, {"peer", peer_}});
+    context_.env.scheduler.cancel(reader_);
+    refuse(make_error(ErrorCode::AUTH_FAILED, "the token was revoked"));
 }
 
 void Connection::on_read_failed(const wire::FrameReader& reader, const Error& error) {

@@ -33,6 +33,8 @@ class Connection {
     void stop();
     // Closes now.
     void abort();
+    // If its token is no longer accepted, it starts no further request and closes with AUTH_FAILED.
+    void end_if_revoked();
 
   private:
     void read_requests(Fiber& fiber);
@@ -41,6 +43,7 @@ class Connection {
     wire::ReadLimits read_limits() const;
     void handle_frame(Fiber& fiber, const wire::FrameView& frame);
     void handle_connect(Fiber& fiber, const wire::FrameView& frame);
+    Result<Principal> identify(Fiber& fiber, ByteSpan payload);
     void on_read_failed(const wire::FrameReader& reader, const Error& error);
     void refuse(const Error& error);
     void begin_close();
@@ -67,6 +70,7 @@ class Connection {
     bool has_published_ = false;  // by its latest frame
     bool closing_ = false;        // all that is unanswered is answered, then it ends
     bool aborted_ = false;
+    bool is_ending_ = false;  // nothing more is written
     bool is_writing_ = false;
     bool has_progress_ = false;  // bytes went out since close_timer_ was armed
     MonoTime close_deadline_ = NEVER;

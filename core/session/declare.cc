@@ -58,6 +58,8 @@ Result<DeclareResult> DeclareHandler::create(Fiber& fiber, const DeclareRequest&
     if (const Topic* topic = metadata_.catalog().find_topic(request.name)) {
         return existing(fiber, topic->topic_id, request.partition_count);
     }
+    if (!request.may_create) return make_error(ErrorCode::UNKNOWN_TOPIC);
+    MORTAR_TRY(check_new_name(request.name));
     const Result<MutationId> committed = metadata_.propose(fiber, make);
     if (committed.is(ErrorCode::ALREADY_EXISTS))
         return existing(fiber, found, request.partition_count);
@@ -127,7 +129,9 @@ Result<DeclareResult> DeclareHandler::delete_group(Fiber& fiber, const DeclareRe
     const Result<MutationId> committed = metadata_.propose(
         fiber, [&request, &result](const Catalog& catalog) -> Result<MutationBody> {
             const ConsumerGroup* group = catalog.find_group(request.name);
-            if (group == nullptr) return no_such_group();
+            if (group == nullptr ||
+                request.group_topic.value_or(group->topic_id) != group->topic_id)
+                return no_such_group();
             if (!group->members.empty()) {
                 return make_error(ErrorCode::GROUP_EXISTS_MISMATCH,
                                   "the group has members: stop them first");

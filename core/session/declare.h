@@ -25,6 +25,9 @@ struct DeclareRequest {
     std::uint16_t partition_count = 0;
     std::uint16_t flags = 0;
     std::optional<wire::Manage> manage = {};
+    // Set by Access: what it has checked must still hold at the mutation's turn.
+    bool may_create = true;
+    std::optional<TopicId> group_topic = {};
 };
 
 class DeclareHandler {

@@ -4,6 +4,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/session/limits.h"
+#include "core/session/token_handler.h"
 #include "core/wire/codec.h"
 
 namespace mortar {
@@ -27,6 +28,18 @@ void with(const Result<T>& message, const Result<void>& allowed, Reply& reply,
     handler(*message, std::move(reply));
 }
 
+template <class T>
+const Error* refusal_of(const Result<T>& result) {
+    return result.ok() ? nullptr : &result.error();
+}
+
+// CANCELLED gets no response, because the node is stopping.
+template <class T>
+void respond(Reply& reply, const Result<T>& result) {
+    if (result.ok()) return reply.ok(*result);
+    if (!result.is(ErrorCode::CANCELLED)) reply.error(result.error());
+}
+
 }  // namespace
 
 Dispatch::Dispatch(SessionContext& context, SessionShared& shared, Session& session,
@@ -38,6 +51,11 @@ Dispatch::Dispatch(SessionContext& context, SessionShared& shared, Session& sess
       requests_(requests),
       reads_(context.env, shared, context.full_reads_max),
       deadline_timer_(shared.timers, [this] { on_deadline(); }) {}
+
+void Dispatch::on_connected(std::uint8_t version, std::unique_ptr<Access> access) {
+    version_ = version;
+    access_ = std::move(access);
+}
 
 bool Dispatch::open_request(const wire::FrameView& frame, Reply& reply) {
     const Op op{frame.op};
@@ -97,7 +115,9 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
                         });
         case Op::PUB:
             return with(wire::decode_pub_of(version_, frame.payload), allowed, reply,
-                        [&serving](const wire::Pub& pub, Reply r) {
+                        [this, &serving](const wire::Pub& pub, Reply r) {
+                            const Result<void> may = access_->check_publish(pub.topic_id);
+                            if (!may.ok()) return r.error(may.error());
                             serving->publisher.handle_pub(pub, std::move(r));
                         });
         case Op::SUB:
@@ -147,6 +167,16 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
             return with(
                 decode_query(reply.op(), frame.payload), allowed, reply,
                 [this](const QueryRequest& query, Reply r) { start_query(query, std::move(r)); });
+        case Op::TOKEN:
+            return with(wire::decode_token_request(frame.payload), allowed, reply,
+                        [this](const wire::TokenRequest& request, Reply r) {
+                            start_token(request, std::move(r));
+                        });
+        case Op::BACKUP:
+            return with(wire::decode_backup_request(frame.payload), allowed, reply,
+                        [this](const wire::BackupRequest& request, Reply r) {
+                            start_backup(request, std::move(r));
+                        });
         case Op::ERR:
         case Op::OK:
         case Op::MSG:
@@ -199,16 +229,20 @@ void Dispatch::start_declare(const wire::Declare& declare, Reply reply) {
     DeclareRequest request{std::string(declare.topic), declare.partition_count, declare.flags,
                            declare.manage};
     start(std::move(reply),
-          [request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) {
+          [this, request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) mutable {
+              const Result<void> may = access_->check(request);
+              if (!may.ok()) return r.error(may.error());
               const Result<wire::DeclareResult> result = serving.declare.handle(fiber, request);
-              if (result.ok()) return r.ok(*result);
-              if (!result.is(ErrorCode::CANCELLED)) r.error(result.error());
+              access_->audit(request, refusal_of(result));
+              respond(r, result);
           });
 }
 
 void Dispatch::start_sub(const wire::Sub& sub, Reply reply) {
     start(std::move(reply),
           [this, sub, group = std::string(sub.group)](Fiber& fiber, Serving& serving, Reply r) {
+              const Result<void> may = access_->check_subscribe(group, sub.topic_id);
+              if (!may.ok()) return r.error(may.error());
               wire::Sub owned = sub;
               owned.group = group;
               if (version_ == wire::WIRE_VERSION)
@@ -221,12 +255,47 @@ void Dispatch::start_query(QueryRequest query, Reply reply) {
     start(std::move(reply), [this, query = std::move(query), arrived_at = context_.env.clock.now()](
                                 Fiber& fiber, Serving& serving, Reply r) {
         if (serving.queries == nullptr) return r.error(make_error(ErrorCode::UPGRADE_REQUIRED));
+        const Result<void> may = access_->check(query);
+        if (!may.ok()) return r.error(may.error());
         const auto serve = [&](const QueryRequest& request, Reply response) {
-            serving.queries->handle(fiber, request, arrived_at, std::move(response));
+            const Result<void> served = serving.queries->handle(
+                fiber, request, arrived_at, std::move(response), access_->permissions());
+            if (const auto* seek = std::get_if<wire::Seek>(&request))
+                access_->audit("move group", seek->group, refusal_of(served));
         };
         const auto* read = std::get_if<wire::Read>(&query);
         if (read == nullptr) return serve(query, std::move(r));
         reads_.run(fiber, *read, arrived_at, std::move(r), serve);
+    });
+}
+
+void Dispatch::start_token(wire::TokenRequest request, Reply reply) {
+    start(std::move(reply),
+          [this, request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) {
+              if (serving.metadata == nullptr)
+                  return r.error(make_error(ErrorCode::UPGRADE_REQUIRED));
+              const Result<void> may = access_->check_administrator("manage tokens");
+              if (!may.ok()) return r.error(may.error());
+              Result<wire::TokenList> list = serve_token_request(fiber, *serving.metadata, request);
+              if (request.action != wire::TokenAction::LIST) {
+                  const bool creates = request.action == wire::TokenAction::CREATE;
+                  access_->audit(creates ? "create token" : "revoke token", request.name,
+                                 refusal_of(list));
+              }
+              if (!list.ok()) return respond(r, Result<ByteVector>(list.error()));
+              list->admits_anonymous = context_.auth.token_digests.empty();
+              r.ok(wire::encode_result(*list));
+          });
+}
+
+void Dispatch::start_backup(const wire::BackupRequest& request, Reply reply) {
+    start(std::move(reply), [this, request](Fiber& fiber, Serving& serving, Reply r) {
+        const Result<void> may = access_->check_administrator("take a backup");
+        if (!may.ok()) return r.error(may.error());
+        const Result<ByteVector> result = serving.delivery.serve_backup(fiber, request);
+        if (request.action == wire::BackupAction::MANIFEST && request.from == 0)
+            access_->audit("start backup", std::to_string(request.backup_id), refusal_of(result));
+        respond(r, result);
     });
 }
 

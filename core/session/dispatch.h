@@ -6,7 +6,7 @@
 // Owns:     the queue, and the deadlines of what is in it or under way.
 //           A request is served by what serves at its start. When the node has led anew since, the session's
 //           subscriptions are gone (contract R4).
-// Errors:   answered as ERR with the op of the request; what Gate::check says; a frame that is not one of ours ends the
+// Errors:   answered as ERR with the op of the request; what Gate::check and Access say; a frame that is not one of ours ends the
 //           connection by its code. READ_ONLY_DEGRADED when time ran out (what has started goes on,
 //           what has not never does); QUOTA_EXCEEDED when too many connections wait like that.
 // Suspends: handle, while a request before this one has not started, and during an election.
@@ -19,7 +19,7 @@
 
 #include "core/fiber/group.h"
 #include "core/fiber/quota.h"
-#include "core/session/connect.h"
+#include "core/session/access.h"
 #include "core/session/gate.h"
 #include "core/session/read_throttle.h"
 #include "core/session/shared.h"
@@ -47,8 +47,10 @@ class Dispatch {
 
     // Any frame but CONNECT before the connection is authenticated.
     void handle_early(const wire::FrameView& frame);
-    // The wire version of its CONNECT.
-    void set_version(std::uint8_t version) { version_ = version; }
+    // With the wire version of its CONNECT.
+    void on_connected(std::uint8_t version, std::unique_ptr<Access> access);
+    // Null before that.
+    const Access* access() const { return access_.get(); }
     // Any frame afterwards.
     void handle(Fiber& fiber, const wire::FrameView& frame);
     // The session is closed: what has not started by now never does, and nobody waits for it.
@@ -77,6 +79,8 @@ class Dispatch {
     void start_declare(const wire::Declare& declare, Reply reply);
     void start_sub(const wire::Sub& sub, Reply reply);
     void start_query(QueryRequest query, Reply reply);
+    void start_token(wire::TokenRequest request, Reply reply);
+    void start_backup(const wire::BackupRequest& request, Reply reply);
     void start_leave(const wire::Heartbeat& heartbeat, Reply reply);
     // In its turn, in the fiber of suspending requests.
     void start(Reply reply, Work work);
@@ -94,6 +98,7 @@ class Dispatch {
     std::shared_ptr<ReplyQueue> replies_;
     Group& requests_;
     ReadThrottle reads_;
+    std::unique_ptr<Access> access_;
     std::weak_ptr<Serving> entered_;  // whose subscriptions the session holds
     std::deque<Request> queue_;       // not started yet
     Event started_;                   // the queue became empty

@@ -21,6 +21,7 @@ struct Serving {
     Publisher& publisher;
     DeclareHandler& declare;
     QueryHandler* queries = nullptr;
+    MetadataLog* metadata = nullptr;
 };
 
 class Gate {

@@ -56,8 +56,8 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *delivery_,
                                               !replica_->is_single(),
                                               [this] { return check(wire::Op::READ); });
-    serving_ =
-        std::make_unique<Serving>(Serving{*delivery_, *publisher_, *declare_, queries_.get()});
+    serving_ = std::make_unique<Serving>(
+        Serving{*delivery_, *publisher_, *declare_, queries_.get(), &metadata_});
     keeper_.set_delivery(delivery_.get());
     publisher_->start(fibers_);
     if (!replica_->is_single())

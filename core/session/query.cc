@@ -10,15 +10,18 @@ template <class Map, class Describe>
 wire::ListResult page_of(const Map& by_id, std::uint16_t after_id, const Describe& describe) {
     wire::ListResult page;
     auto at = by_id.upper_bound(typename Map::key_type(after_id));
-    for (; at != by_id.end() && page.entries.size() < wire::LIST_PAGE_COUNT_MAX; ++at)
-        page.entries.push_back(describe(at->second));
+    for (; at != by_id.end() && page.entries.size() < wire::LIST_PAGE_COUNT_MAX; ++at) {
+        if (std::optional<wire::ListEntry> entry = describe(at->second))
+            page.entries.push_back(std::move(*entry));
+    }
     page.has_more = at != by_id.end();
     return page;
 }
 
 // CANCELLED gets no response, because the node is stopping.
-void refuse_query(Reply& reply, const Error& error) {
+Result<void> refuse_query(Reply& reply, const Error& error) {
     if (error.code != ErrorCode::CANCELLED) reply.error(error);
+    return error;
 }
 
 }  // namespace
@@ -41,20 +44,25 @@ QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable
       view_(env.clock, metadata, partitions, has_peers),
       reader_(env, view_, std::move(check_lease)) {}
 
-void QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at,
-                          Reply reply) {
+Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at,
+                                  Reply reply, const Permissions* viewer) {
     if (const auto* read = std::get_if<wire::Read>(&query)) {
         const Result<wire::ReadResultWriter> result = reader_.read(fiber, *read, arrived_at);
-        return result.ok() ? reply.ok(result->bytes()) : refuse_query(reply, result.error());
+        if (!result.ok()) return refuse_query(reply, result.error());
+        reply.ok(result->bytes());
+        return {};
     }
-    const Result<ByteVector> result = serve(fiber, query);
-    return result.ok() ? reply.ok(*result) : refuse_query(reply, result.error());
+    const Result<ByteVector> result = serve(fiber, query, viewer);
+    if (!result.ok()) return refuse_query(reply, result.error());
+    reply.ok(*result);
+    return {};
 }
 
-Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query) {
+Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query,
+                                       const Permissions* viewer) {
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     if (const auto* request = std::get_if<wire::List>(&query))
-        return wire::encode_result(list(*request));
+        return wire::encode_result(list(*request, viewer));
     if (const auto* request = std::get_if<wire::Locate>(&query))
         return wire::encode_result(MORTAR_TRY(reader_.locate(fiber, *request)));
     if (const auto* request = std::get_if<wire::Seek>(&query))
@@ -65,17 +73,20 @@ Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query) 
     return wire::encode_result(MORTAR_TRY(describe_topic(fiber, request.name)));
 }
 
-wire::ListResult QueryHandler::list(const wire::List& request) const {
+wire::ListResult QueryHandler::list(const wire::List& request, const Permissions* viewer) const {
+    using Entry = std::optional<wire::ListEntry>;
     const Catalog& catalog = metadata_.catalog();
     if (request.subject == wire::Subject::TOPIC) {
-        return page_of(catalog.topics(), request.after_id, [](const Topic& topic) {
+        return page_of(catalog.topics(), request.after_id, [viewer](const Topic& topic) -> Entry {
+            if (viewer != nullptr && !viewer->may_see(topic.name)) return std::nullopt;
             return wire::ListEntry{topic.topic_id.value, topic.name, topic.partition_count, {}};
         });
     }
-    return page_of(catalog.groups(), request.after_id, [&catalog](const ConsumerGroup& group) {
+    return page_of(catalog.groups(), request.after_id, [&](const ConsumerGroup& group) -> Entry {
+        const std::string& topic = catalog.find_topic(group.topic_id)->name;
+        if (viewer != nullptr && !viewer->may_see_group(group.name, topic)) return std::nullopt;
         return wire::ListEntry{group.group_id.value, group.name,
-                               static_cast<std::uint16_t>(group.members.size()),
-                               catalog.find_topic(group.topic_id)->name};
+                               static_cast<std::uint16_t>(group.members.size()), topic};
     });
 }
 

@@ -1,4 +1,4 @@
-// QueryHandler serves the ops of wire version 2 for one term. Each function returns the result of the OK.
+// QueryHandler serves LIST, DESCRIBE, LOCATE, READ and SEEK for one term. Each function returns the result of the OK.
 // Errors:   those of TopicReader and GroupAdmin; INVALID_TOPIC.
 // Suspends: all but LIST.
 #pragma once
@@ -11,7 +11,7 @@
 namespace mortar {
 
 using QueryRequest = std::variant<wire::List, wire::Describe, wire::Locate, wire::Read, wire::Seek>;
-// op: one that version 2 adds.
+// op: one of those five.
 Result<QueryRequest> decode_query(wire::Op op, ByteSpan payload);
 
 class QueryHandler {
@@ -19,11 +19,13 @@ class QueryHandler {
     QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
                  Delivery& delivery, bool has_peers, std::function<Result<void>()> check_lease);
 
-    void handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at, Reply reply);
+    // viewer: limits LIST; null if the client may see everything. Returns the error that it responded with.
+    Result<void> handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at, Reply reply,
+                        const Permissions* viewer = nullptr);
 
   private:
-    Result<ByteVector> serve(Fiber& fiber, const QueryRequest& query);
-    wire::ListResult list(const wire::List& request) const;
+    Result<ByteVector> serve(Fiber& fiber, const QueryRequest& query, const Permissions* viewer);
+    wire::ListResult list(const wire::List& request, const Permissions* viewer) const;
     Result<wire::TopicDescription> describe_topic(Fiber& fiber, const std::string& name);
 
     const MetadataLog& metadata_;

@@ -54,6 +54,11 @@ void SessionServer::drain(Fiber& fiber) {
     timing_.cancel_and_join(fiber);
 }
 
+void SessionServer::end_revoked_connections() {
+    for (const auto& [id, connection] : connections_)
+        connection->end_if_revoked();
+}
+
 void SessionServer::start(std::unique_ptr<Conn> conn) {
     const std::uint64_t id = next_connection_++;
     connections_.emplace(id, std::make_unique<Connection>(context_, shared_, std::move(conn)));

@@ -30,6 +30,8 @@ class SessionServer {
     void stop_accepting() { listener_->close(); }
     // Reads nothing more, answers what was read, closes.
     void drain(Fiber& fiber);
+    // Does not suspend.
+    void end_revoked_connections();
     std::size_t connection_count() const { return connections_.size(); }
     std::uint16_t port() const { return listener_->port(); }
 

@@ -18,7 +18,7 @@
 namespace mortar::wire {
 
 inline constexpr std::uint8_t WIRE_VERSION = 1;
-// Version 2 adds the ops of queries.h and the flags that are named PROPERTIES.
+// Version 2 adds the ops of queries.h and admin_ops.h, and the flags that are named PROPERTIES.
 inline constexpr std::uint8_t WIRE_VERSION_MAX = 2;
 inline constexpr std::uint32_t MAX_FRAME_LEN = 16 * 1024 * 1024;  // op byte + payload
 inline constexpr std::uint32_t MAX_VALUE_LEN = MAX_FRAME_LEN - 1024;
@@ -66,10 +66,12 @@ enum class Op : std::uint8_t {
     LOCATE = 0x12,
     READ = 0x13,
     SEEK = 0x14,
+    TOKEN = 0x15,
+    BACKUP = 0x16,
 };
 inline constexpr std::uint8_t FIRST_OP = 0x01;
 inline constexpr std::uint8_t LAST_OP = 0x0F;
-inline constexpr std::uint8_t LAST_OP_OF_VERSION_2 = 0x14;
+inline constexpr std::uint8_t LAST_OP_OF_VERSION_2 = 0x16;
 // request_op of an ERR for bytes of which no op was read.
 inline constexpr std::uint8_t NO_OP = 0x00;
 

@@ -164,7 +164,8 @@ bool BrokerNode::has_deleted(PartitionKey key) const {
 std::uint16_t BrokerNode::newest_peer_version() const {
     const bool knows_format_2 =
         params_[SCENARIO_VERSION_PARAMETER] >= 4 || params_["format"] != FORMAT_STAYS_1;
-    return knows_format_2 ? peer::PEER_VERSION_MAX : peer::PEER_VERSION_OF_FORMAT_2 - 1;
+    if (params_[SCENARIO_VERSION_PARAMETER] >= 6) return peer::PEER_VERSION_MAX;
+    return knows_format_2 ? peer::PEER_VERSION_OF_FORMAT_2 : peer::PEER_VERSION_OF_FORMAT_2 - 1;
 }
 
 std::vector<PartitionKey> BrokerNode::on_journal_rot() {
@@ -178,6 +179,7 @@ std::vector<PartitionKey> BrokerNode::on_journal_rot() {
 Image BrokerNode::durable_image() {
     return {[this](const std::string& folder) { return node_.disk().durable_names(folder); },
             [this](const std::string& path, std::uint64_t offset, std::uint64_t count) {
+                if (is_on_old_image && path == "replica/state") return ByteVector();
                 return node_.disk().durable_read_part(path, offset, count);
             },
             [this](const std::string& path) { return node_.disk().durable_stamp(path); },

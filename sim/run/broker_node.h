@@ -69,7 +69,7 @@ class BrokerNode {
     Image cached_image();
     std::string fiber_names() const;
 
-    // Scenario versions before 4 know no storage format 2.
+    // Scenario versions before 4 know no storage format 2, and those before 6 no stamps.
     std::uint16_t newest_peer_version() const;
     // Its journal has changed at rest. Returns the logs that it is known to have held.
     std::vector<PartitionKey> on_journal_rot();
@@ -81,6 +81,11 @@ class BrokerNode {
     std::function<void(BrokerOptions&)> configure = nullptr;
     DeliveryObserver* delivery_observer = nullptr;
     const TrimmedRecords* trimmed = nullptr;
+
+    // Until it has durably set that image's replica/state aside, which durable_image hides meanwhile.
+    bool is_on_old_image = false;
+    // It was put back to an old image, and may end with OUTDATED_DISK once.
+    bool owes_outdated_exit = false;
 
     // As the run has seen it; ends with the life.
     bool serving = false;

@@ -15,6 +15,7 @@
 #include "sim/run/ending.h"
 #include "sim/run/fault_plan.h"
 #include "sim/run/low_disks.h"
+#include "sim/run/old_images.h"
 #include "sim/run/personality.h"
 #include "sim/run/phases.h"
 #include "sim/run/releases.h"
@@ -181,6 +182,12 @@ class Run {
         control.on_rot = [this](SimNode& node, const std::string& path) {
             on_rot(*state_.broker_of(node), path);
         };
+        control.copy_or_roll_back = [this](SimNode& node) {
+            return old_images_.copy_or_roll_back(*state_.broker_of(node));
+        };
+        control.after_wipe = [this](SimNode& node) {
+            old_images_.after_wipe(*state_.broker_of(node));
+        };
         control.is_blank = [this](SimNode& node) {
             return !read_state(state_.broker_of(node)->durable_image());
         };
@@ -200,6 +207,7 @@ class Run {
 
     void on_rot(BrokerNode& broker, const std::string& path) {
         state_.tell(broker.name() + " rots: " + path);
+        old_images_.on_rot(broker);
         std::vector<PartitionKey> logs;
         if (path.starts_with("journal/")) logs = broker.on_journal_rot();
         if (path.starts_with("metadata/")) logs = {METADATA_LOG};
@@ -316,6 +324,7 @@ class Run {
         if (done.op == DiskOp::WRITE) state_.trims.on_written(broker, done.path);
         if (done.op == DiskOp::WRITE || done.op == DiskOp::RENAME || done.op == DiskOp::REMOVE)
             faults_.on_moment(broker.node(), {disk_op_name(done.op), done.path, done.fiber});
+        if (done.op == DiskOp::SYNC_FOLDER) OldImages::on_folder_synced(broker, done.path);
         if (done.op != DiskOp::SYNC_FOLDER && done.op != DiskOp::RENAME) return;
         const auto key = log_of_folder(done.path);
         if (!key) return;
@@ -420,6 +429,7 @@ class Run {
     TrafficWatch traffic_{state_, leaders_, faults_};
     Supervisor supervisor_{state_, faults_, [this](SimNode& node) { on_down(node); }};
     Releases releases_{state_, supervisor_};
+    OldImages old_images_{state_};
     RetentionChecker* retention_checker_ = nullptr;
     std::optional<OperatorWorkload> operator_;
     bool had_respite_ = false;

@@ -19,6 +19,14 @@ void Supervisor::on_end(BrokerNode& broker, const Result<void>& ended) {
         return start_again(broker, milliseconds(5));
     const std::string how =
         ended.ok() ? std::string("without an error") : ended.error().to_string();
+    if (ended.is(ErrorCode::OUTDATED_DISK)) {
+        if (!std::exchange(broker.owes_outdated_exit, false))
+            state_.violations.report(24, "a broker finds its disk outdated only if it is",
+                                     broker.name() + ": " + how);
+        state_.tell(broker.name() + " stopped: " + how);
+        broker.restart_asked = true;
+        return start_again(broker, SUPERVISOR_WAITS);
+    }
     const bool may_give_up = disks_fail_ || faults_.fired().contains("fsync-fail");  // by an ambush
     if (may_give_up && !(ended.ok() && broker.stopping)) {
         // A supervisor starts again what gave up.

@@ -34,6 +34,8 @@ RunOptions scenario() {
                     {"jobs", 0},
                     {"queries", 0},
                     {"deadlines", 0},
+                    {"tokens", 0},
+                    {"backups", 0},
                     {"client_outage_s", 0},
                     {"narrow_message_bytes", 0},
                     {"producer_crowd", 0},

@@ -87,6 +87,7 @@ std::optional<std::pair<Weight, std::string>> words_of(const TraceEvent& fault) 
         return {{STEP, fmt::format("has writes to some files stalled for {} ms", lasts_ms)}};
     if (family == "file-fail") return {{STEP, "has a disk that fails writes to some files"}};
     if (family == "wipe") return {{TURN, "comes back with an empty disk"}};
+    if (family == "old-image") return {{TURN, "has its disk copied, or put back to that copy"}};
     if (family == "bitrot" || family == "tail-rot")
         return {{TURN, "has bits of a log flipped on its disk"}};
     if (family == "fsync-fail") return {{STEP, "has a disk that fails syncs or writes"}};

@@ -26,6 +26,22 @@ void Episode::kill() {
     if (node_.alive()) node_.kill();
 }
 
+// A new cluster stays in format 1 if a node was missing at its first election.
+Result<void> Episode::raise_format(Fiber& fiber) {
+    admin_ = std::make_unique<client::Link>(env_, link_options());
+    admin_->start();
+    const MonoTime deadline = after(patience());
+    while (true) {
+        const Result<wire::ManageResult> raised =
+            client::manage(fiber, env_, *admin_, "", {wire::ManageAction::RAISE_FORMAT}, deadline);
+        if (raised.ok()) break;
+        if (node_.clock().now() >= deadline) return raised.error();
+        MORTAR_TRY(sleep(fiber, milliseconds(500)));
+    }
+    admin_->close(fiber);
+    return {};
+}
+
 Result<void> Episode::create_topic(Fiber& fiber, const std::string& topic,
                                    std::uint16_t partition_count) {
     admin_ = std::make_unique<client::Link>(env_, link_options());

@@ -32,7 +32,8 @@ class Episode {
         return added;
     }
 
-    // These two leave no connection or fiber behind.
+    // These leave no connection or fiber behind.
+    Result<void> raise_format(Fiber& fiber);
     Result<void> create_topic(Fiber& fiber, const std::string& topic,
                               std::uint16_t partition_count);
     Result<void> delete_topic(Fiber& fiber, const std::string& topic);

@@ -13,6 +13,9 @@ Episodes::Episodes(RunState& state) {
     if (params["failing_handlers"] != 0) episodes_.push_back(make_poison_episode(state));
     if (params["closes"] != 0) episodes_.push_back(make_close_episode(state));
     if (has_large_group(params)) episodes_.push_back(make_standby_episode(state));
+    if (params["tokens"] != 0 && params["format"] == FORMAT_STARTS_AT_2)
+        episodes_.push_back(make_token_episode(state));
+    if (params["backups"] != 0) episodes_.push_back(make_backup_episode(state));
 }
 
 Episodes::~Episodes() {

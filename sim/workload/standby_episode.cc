@@ -52,22 +52,6 @@ class StandbyEpisode final : public Episode {
         return delete_topic(fiber, TOPIC);
     }
 
-    // A new cluster stays in format 1 if a node was missing at its first election.
-    Result<void> raise_format(Fiber& fiber) {
-        link_ = std::make_unique<client::Link>(env_, link_options());
-        link_->start();
-        const MonoTime deadline = after(patience());
-        while (true) {
-            const Result<wire::ManageResult> raised = client::manage(
-                fiber, env_, *link_, "", {wire::ManageAction::RAISE_FORMAT}, deadline);
-            if (raised.ok()) break;
-            if (node_.clock().now() >= deadline) return raised.error();
-            MORTAR_TRY(sleep(fiber, milliseconds(500)));
-        }
-        link_->close(fiber);
-        return {};
-    }
-
     Result<void> publish(Fiber& fiber) {
         const client::Published published =
             MORTAR_TRY(producer_->publish(fiber, TOPIC, "", next_value()));
@@ -131,7 +115,6 @@ class StandbyEpisode final : public Episode {
 
     std::vector<Member> members_;
     Group fibers_;
-    std::unique_ptr<client::Link> link_;
     std::unique_ptr<client::Producer> producer_;
     std::map<PartitionIndex, Sequence> published_;
     std::map<PartitionIndex, Sequence> received_;

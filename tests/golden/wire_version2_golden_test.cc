@@ -209,6 +209,55 @@ const char* const OK_SEEK_FRAME = R"(
 
 constexpr std::uint64_t TIME = 1099511627777;
 constexpr Position POSITION{PartitionIndex(2), Sequence(7)};
+const char* const TOKEN_FRAME = R"(
+    00 00 00 41              ; length 65
+    15                       ; TOKEN
+    01                       ; action CREATE
+    00 01                    ; name_len 1
+    6E                       ; name "n"
+    00 00 00 00 00 00 00 02  ; expected 2
+    07 00 00 00 00 00 00 00  ; digest
+    00 00 00 00 00 00 00 00  ;
+    00 00 00 00 00 00 00 00  ;
+    00 00 00 00 00 00 00 00  ;
+    00 10                    ; permissions_len 16
+    01                       ; monitor
+    00 01 00 02 74 2A        ; publish "t*"
+    00 00                    ; consume
+    00 00                    ; administer
+    00 01 00 01 67           ; groups "g"
+    00 00                    ; flags 0
+)";
+const char* const OK_TOKEN_FRAME = R"(
+    00 00 00 36              ; length 54
+    09                       ; OK
+    15                       ; request_op TOKEN
+    00 00 00 30              ; result_len 48
+    00 00 00 00 00 00 00 02  ; revocation_count 2
+    01                       ; anonymous
+    00 01                    ; tokens_len 1
+    00 00 00 00 00 00 00 05  ; token_id 5
+    00 01                    ; name_len 1
+    6E                       ; name "n"
+    00 00 00 00 00 00 00 06  ; created_unix_ms 6
+    00 10                    ; permissions_len 16
+    01                       ; monitor
+    00 01 00 02 74 2A        ; publish "t*"
+    00 00                    ; consume
+    00 00                    ; administer
+    00 01 00 01 67           ; groups "g"
+)";
+const char* const BACKUP_FRAME = R"(
+    00 00 00 20              ; length 32
+    16                       ; BACKUP
+    02                       ; action RECORDS
+    00 00 00 00 00 00 00 05  ; backup_id 5
+    00 01                    ; topic_id 1
+    00 03                    ; partition 3
+    00 00 00 00 00 00 00 07  ; from 7
+    00 00 00 00 00 00 00 09  ; through 9
+    00 00                    ; flags 0
+)";
 
 ByteVector bytes_of(const char* text) {
     ByteVector bytes;
@@ -297,6 +346,17 @@ TEST(WireVersion2Golden, results_have_these_bytes) {
               bytes_of(OK_SEEK_FRAME));
 }
 
+TEST(WireVersion2Golden, tokens_and_backups_have_these_bytes) {
+    const Permissions may{.publish = {"t*"}, .groups = {"g"}, .monitor = true};
+    EXPECT_EQ(frame_of(TokenRequest{TokenAction::CREATE, "n", 2, {std::byte{7}}, may}),
+              bytes_of(TOKEN_FRAME));
+    EXPECT_EQ(ok_of(Op::TOKEN, encode_result(TokenList{2, true, {{5, "n", 6, may}}})),
+              bytes_of(OK_TOKEN_FRAME));
+    const PartitionKey log{TopicId(1), PartitionIndex(3)};
+    EXPECT_EQ(frame_of(BackupRequest{BackupAction::RECORDS, 5, log, 7, Sequence(9)}),
+              bytes_of(BACKUP_FRAME));
+}
+
 TEST(WireVersion2Golden, each_decodes_to_what_it_encodes_and_no_shorter_part_decodes) {
     // In the order of the reencoders. The headers are last, and any whole number of them is valid.
     const std::vector<ByteVector> inputs = {
@@ -304,7 +364,8 @@ TEST(WireVersion2Golden, each_decodes_to_what_it_encodes_and_no_shorter_part_dec
         payload_of(OK_SEEK_FRAME),  payload_of(LIST_FRAME),    payload_of(DESCRIBE_FRAME),
         payload_of(LOCATE_FRAME),   payload_of(READ_FRAME),    payload_of(SEEK_FRAME),
         result_of(OK_LIST_FRAME),   result_of(OK_TOPIC_FRAME), result_of(OK_GROUP_FRAME),
-        result_of(OK_LOCATE_FRAME), result_of(OK_SEEK_FRAME),  result_of(OK_READ_FRAME)};
+        result_of(OK_LOCATE_FRAME), result_of(OK_SEEK_FRAME),  result_of(OK_READ_FRAME),
+        payload_of(TOKEN_FRAME),    payload_of(BACKUP_FRAME),  result_of(OK_TOKEN_FRAME)};
     ASSERT_EQ(inputs.size() + 1, testing::VERSION_2_REENCODERS.size());
     for (std::size_t i = 0; i < inputs.size(); ++i) {
         const testing::Reencoder reencode = testing::VERSION_2_REENCODERS[i];

@@ -72,6 +72,7 @@ class ClusterWorld : public ::testing::Test {
         options.config.group_members_max = group_limits.at(i);
         options.initial_format = initial_format;
         options.peer_version_max = peer_versions.at(i);
+        if (configure) configure(i, options.config);
         brokers[i] = std::make_unique<Broker>(nodes[i]->env(), std::move(options));
         nodes[i]->scheduler().spawn("test.broker", [this, i](Fiber& fiber) {
             Disk& disk = nodes[i]->disk();
@@ -82,7 +83,7 @@ class ClusterWorld : public ::testing::Test {
             const ByteSpan digest = as_byte_span(TOKEN_SHA256);
             EXPECT_TRUE(write_new_file(fiber, disk, "auth/client.tmp", digest).ok());
             EXPECT_TRUE(publish_file(fiber, disk, "auth", "client.tmp", "client.sha256").ok());
-            (void)brokers[i]->run(fiber);
+            ended.at(i) = brokers[i]->run(fiber);
         });
     }
     void kill(std::size_t i) {
@@ -118,6 +119,10 @@ class ClusterWorld : public ::testing::Test {
         peer::PEER_VERSION_MAX, peer::PEER_VERSION_MAX, peer::PEER_VERSION_MAX};
     // group_members_max, from the next start on.
     std::array<std::uint32_t, NODES> group_limits = {1024, 1024, 1024};
+    // From the next start on; may be null.
+    std::function<void(std::size_t, Config&)> configure;
+    // Of the last life that ended by itself.
+    std::array<Result<void>, NODES> ended;
     std::vector<std::string> lines;
 };
 

@@ -18,8 +18,12 @@ constexpr const char* LEADER_ADMIN = "leader_admin";  // there when another node
 
 AdminPage ask_node(Fiber& fiber, Session& session, const std::string& address,
                    const std::string& query, const char* member, MonoTime deadline) {
-    const Result<HttpAnswer> answer =
-        http_get(fiber, session.env, address, "/stats?" + query, deadline);
+    Result<HttpAnswer> answer = http_get(fiber, session.env, address, "/stats?" + query, deadline);
+    // The token goes only to a port that asks for it.
+    const bool fits_in_header = session.token.find_first_of("\r\n") == std::string::npos;
+    if (answer.ok() && answer->status == HTTP_UNAUTHORIZED && !session.token.empty() &&
+        fits_in_header)
+        answer = http_get(fiber, session.env, address, "/stats?" + query, deadline, session.token);
     if (!answer.ok()) {
         return AdminRefusal{EXIT_UNREACHABLE, 0,
                             fmt::format("cannot ask the admin server at {}: {}", address,

@@ -21,6 +21,8 @@ struct AdminRefusal {
 };
 using AdminPage = std::variant<nlohmann::ordered_json, AdminRefusal>;
 
+inline constexpr int HTTP_UNAUTHORIZED = 401;
+inline constexpr int HTTP_FORBIDDEN = 403;
 inline constexpr int HTTP_NOT_FOUND = 404;
 
 // An object that has a member of that name.

@@ -88,6 +88,8 @@ void add_commands(cmdline::App& app, Invocation& invocation) {
     add_produce(app, invocation);
     add_consume(app, invocation);
     add_dlq(app, invocation);
+    add_tokens(app, invocation);
+    add_backup_commands(app, invocation);
     add_cluster_commands(app, invocation);
     add_completion(app, invocation);
 }

@@ -25,6 +25,8 @@ void add_groups(cmdline::App& app, Invocation& invocation);
 void add_produce(cmdline::App& app, Invocation& invocation);
 void add_consume(cmdline::App& app, Invocation& invocation);
 void add_dlq(cmdline::App& app, Invocation& invocation);
+void add_tokens(cmdline::App& app, Invocation& invocation);
+void add_backup_commands(cmdline::App& app, Invocation& invocation);
 void add_cluster_commands(cmdline::App& app, Invocation& invocation);
 
 void on_parsed(cmdline::App& command, Invocation& invocation, Access access, Command run);

@@ -27,10 +27,11 @@ Result<HttpAnswer> parse_http_answer(std::string_view text) {
 }
 
 Result<HttpAnswer> http_get(Fiber& fiber, const client::ClientEnv& env, const std::string& address,
-                            const std::string& target, MonoTime deadline) {
+                            const std::string& target, MonoTime deadline, std::string_view token) {
     const std::unique_ptr<Conn> conn = MORTAR_TRY(env.net.connect(fiber, address, deadline));
     const std::string request =
-        fmt::format("GET {} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", target, address);
+        fmt::format("GET {} HTTP/1.1\r\nHost: {}\r\n{}Connection: close\r\n\r\n", target, address,
+                    token.empty() ? "" : fmt::format("Authorization: Bearer {}\r\n", token));
     const ByteSpan parts[] = {as_byte_span(request)};
     MORTAR_TRY(conn->write(fiber, parts, deadline));
     std::string text;

@@ -15,7 +15,8 @@ struct HttpAnswer {
 };
 
 Result<HttpAnswer> http_get(Fiber& fiber, const client::ClientEnv& env, const std::string& address,
-                            const std::string& target, MonoTime deadline);
+                            const std::string& target, MonoTime deadline,
+                            std::string_view token = {});
 // The head and body of a whole answer.
 Result<HttpAnswer> parse_http_answer(std::string_view text);
 

@@ -152,8 +152,11 @@ AdminPage fetch(Fiber& fiber, Session& session, bool prefers_client,
     }
     AdminPage page = from_admin();
     const auto* refusal = std::get_if<AdminRefusal>(&page);
-    if (refusal == nullptr || refusal->exit_code != EXIT_UNREACHABLE || !is_client_known ||
-        options.clients.source == Source::DEFAULT)
+    if (refusal == nullptr || !is_client_known) return page;
+    // A token that may not monitor the cluster still sees its own topics and groups.
+    if (refusal->http_status == HTTP_FORBIDDEN)
+        return as_page(session, ask_client_port(fiber, session, from_client));
+    if (refusal->exit_code != EXIT_UNREACHABLE || options.clients.source == Source::DEFAULT)
         return page;
     if (!session.is_quiet)
         complain(fmt::format("no usable response from {}; asking --addr", options.admins.text()));

@@ -16,6 +16,7 @@ const ERRORS = [
   [0x0009, "UNKNOWN_PARTITION", "refused", false],
   [0x000a, "INTERNAL", "unknown", true],
   [0x000b, "INVALID_TOPIC", "refused", false],
+  [0x000c, "NOT_AUTHORIZED", "refused", false],
   [0x0010, "SEQ_GAP", "refused", true],
   [0x0011, "SEQ_EXPIRED", "refused", false],
   [0x0012, "PRODUCER_EPOCH_STALE", "unknown", true],
@@ -40,6 +41,7 @@ const ERRORS = [
   [0x2006, "MUTATION_FENCED", "unknown", true],
   [0x2007, "MUTATION_NOT_PACKABLE", "refused", false],
   [0x2008, "UPGRADE_REQUIRED", "refused", false],
+  [0x2009, "TOKEN_CONFLICT", "refused", false],
   [0x4001, "BACKPRESSURE", "not_executed", true],
   [0x4002, "QUOTA_EXCEEDED", "not_executed", false],
   [0x4003, "RATE_LIMITED", "not_executed", true],
@@ -803,6 +805,7 @@ const UNAVAILABLE_MS = 5000; // a leader that refuses everything for so long may
 const EMPTY_RESULT = new FieldReader(NO_BYTES);
 
 const leaderProbe = () => declareFrame(encodeText("leader"), Declare.LOOKUP);
+const provesLeader = (error) => error.name === "UNKNOWN_TOPIC" || error.name === "NOT_AUTHORIZED";
 
 // These two decide where a request is retried. The error table decides whether it is.
 const meansNotLeader = (error) => ["STALE_LEADER_EPOCH", "LEASE_EXPIRED", "PRODUCER_EPOCH_STALE"].includes(error.name);
@@ -866,7 +869,7 @@ class Connection {
   // In place of a request that version 1 lacks. A lookup takes its turn, so that the refusal comes in order and from the leader.
   refuseInTurn(feature, onResponse) {
     this.send(leaderProbe(), (error) => {
-      const refusal = error && error.name !== "UNKNOWN_TOPIC"
+      const refusal = error && !provesLeader(error)
         ? new MortarError(error.name, error.message, "not_executed", error.isRetryable)
         : new MortarError("UPGRADE_REQUIRED", `the broker at ${this.url} runs a release without ${feature}`, "refused");
       onResponse(refusal, EMPTY_RESULT);
@@ -900,7 +903,7 @@ class Connection {
       if (error) return this.end(error);
       // Every node accepts CONNECT, but only the leader looks up a topic.
       this.send(leaderProbe(), (refusal) => {
-        if (refusal && refusal.name !== "UNKNOWN_TOPIC") this.end(refusal);
+        if (refusal && !provesLeader(refusal)) this.end(refusal);
         else this.#events.onReady?.();
       });
     });
@@ -1085,6 +1088,7 @@ class LeaderSearch {
     // The hint names the leader's TCP port, which is of no use to a WebSocket client.
     const hint = isTcpUrl(candidate.url) ? leaderHint(error) : undefined;
     const hinted = hint && addressBook.learn(hint);
+    candidate.hinted = hinted || undefined;
     const { urls } = addressBook;
     this.#candidates = this.#candidates.filter(({ url }) => urls.includes(url));
     const next = hinted
@@ -1103,8 +1107,10 @@ class LeaderSearch {
       this.stop();
       return this.#onRejected(new MortarError("CONNECTION_REFUSED", this.summary, "not_executed"));
     }
-    // A learned address may belong to another cluster by now, so its rejection is not final.
-    const rejected = this.#candidates.find(({ url, error }) => error && rejectsClient(error) && this.#settings.addressBook.isConfigured(url));
+    // A learned address may belong to another cluster by now, so its rejection is final only while a node names it as the leader.
+    const isNamed = (url) => this.#candidates.some(({ hinted }) => hinted === url);
+    const rejected = this.#candidates.find(
+      ({ url, error }) => error && rejectsClient(error) && (this.#settings.addressBook.isConfigured(url) || isNamed(url)));
     this.#rejectedSince = rejected ? Math.min(this.#rejectedSince, now()) : Infinity;
     if (!rejected?.error) return;
     const mayBeAccepted = this.#candidates.some(({ error }) => !error || error.isRetryable);
@@ -1489,7 +1495,7 @@ const EMPTY_PULL_PAUSE_MS = 50;
 const REVOKE_WAIT_WITHOUT_RENEWAL_MS = 3000;
 const REVOKE_MARGIN_MS = 10000; // a REVOKE is confirmed so long before the broker stops waiting for that
 
-const endsConsumer = (error) => error.name === "UNKNOWN_TOPIC" || error.name === "GROUP_EXISTS_MISMATCH";
+const endsConsumer = (error) => ["UNKNOWN_TOPIC", "GROUP_EXISTS_MISMATCH", "NOT_AUTHORIZED"].includes(error.name);
 
 class Subscription {
   #connection;

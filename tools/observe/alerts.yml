@@ -37,6 +37,22 @@ groups:
         annotations:
           summary: "A node of {{ $labels.job }} finds no leader, or leads and can commit nothing."
 
+      - alert: MortarmqPublishingStopped
+        expr: max by (job) (mortarmq_publishing_stopped) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The leader of {{ $labels.job }} refuses messages: its disk is full, or a partition is corrupt or has no quorum. See /stats?node=self."
+
+      - alert: MortarmqConsumingStopped
+        expr: max by (job) (mortarmq_consuming_stopped) == 1 or max by (job) (mortarmq_group_stalled) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The leader of {{ $labels.job }} cannot deliver to at least one group. See /stats?node=self and mortarmq top."
+
       - alert: MortarmqQuorumSoft
         expr: max by (job) (mortarmq_quorum_state) == 1
         for: 5m

@@ -161,6 +161,34 @@ tests:
             exp_annotations:
               summary: "The disk of n2 is below the watermark: as leader it accepts no messages. Purge or delete topics, or add space."
 
+  - name: publishing stops on the leader, and later one group stalls
+    interval: 30s
+    input_series:
+      - series: 'mortarmq_publishing_stopped{job="mortarmq", instance="n1"}'
+        values: '0x3 1x6 0x20'
+      - series: 'mortarmq_publishing_stopped{job="mortarmq", instance="n2"}'
+        values: '0x31'
+      - series: 'mortarmq_consuming_stopped{job="mortarmq", instance="n1"}'
+        values: '0x31'
+      - series: 'mortarmq_group_stalled{job="mortarmq", instance="n1", topic="t", group="g"}'
+        values: '0x15 1x15'
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MortarmqPublishingStopped, exp_alerts: []}
+      - eval_time: 4m
+        alertname: MortarmqPublishingStopped
+        exp_alerts:
+          - exp_labels: {severity: critical, job: mortarmq}
+            exp_annotations:
+              summary: "The leader of mortarmq refuses messages: its disk is full, or a partition is corrupt or has no quorum. See /stats?node=self."
+      - {eval_time: 7m, alertname: MortarmqPublishingStopped, exp_alerts: []}
+      - {eval_time: 7m, alertname: MortarmqConsumingStopped, exp_alerts: []}
+      - eval_time: 10m
+        alertname: MortarmqConsumingStopped
+        exp_alerts:
+          - exp_labels: {severity: critical, job: mortarmq}
+            exp_annotations:
+              summary: "The leader of mortarmq cannot deliver to at least one group. See /stats?node=self and mortarmq top."
+
   - name: one scrape sees a disk failure
     interval: 30s
     input_series:

@@ -36,6 +36,7 @@ _REGISTRY: tuple[tuple[int, str, Outcome, bool], ...] = (
     (0x0009, "UNKNOWN_PARTITION", "refused", False),
     (0x000a, "INTERNAL", "unknown", True),
     (0x000b, "INVALID_TOPIC", "refused", False),
+    (0x000c, "NOT_AUTHORIZED", "refused", False),
     (0x0010, "SEQ_GAP", "refused", True),
     (0x0011, "SEQ_EXPIRED", "refused", False),
     (0x0012, "PRODUCER_EPOCH_STALE", "unknown", True),
@@ -60,6 +61,7 @@ _REGISTRY: tuple[tuple[int, str, Outcome, bool], ...] = (
     (0x2006, "MUTATION_FENCED", "unknown", True),
     (0x2007, "MUTATION_NOT_PACKABLE", "refused", False),
     (0x2008, "UPGRADE_REQUIRED", "refused", False),
+    (0x2009, "TOKEN_CONFLICT", "refused", False),
     (0x4001, "BACKPRESSURE", "not_executed", True),
     (0x4002, "QUOTA_EXCEEDED", "not_executed", False),
     (0x4003, "RATE_LIMITED", "not_executed", True),
@@ -98,6 +100,7 @@ _REGISTRY: tuple[tuple[int, str, Outcome, bool], ...] = (
     (0xf023, "DAMAGED", "not_executed", False),
     (0xf024, "LOG_CLOSED", "unknown", False),
     (0xf025, "TRIMMED", "not_executed", False),
+    (0xf026, "OUTDATED_DISK", "not_executed", False),
     (0xf030, "INVALID_CONFIG", "not_executed", False),
     (0xf031, "INVALID_ARGUMENT", "not_executed", False),
     # END ERROR TABLE

@@ -57,6 +57,8 @@ constexpr Elsewhere ELSEWHERE[] = {
     {ErrorCode::UPGRADE_REQUIRED, "needs a cluster in storage format 1: process.rolling_upgrade"},
     {ErrorCode::INVALID_HEADERS, "wire version 2: the Queries unit tests"},
     {ErrorCode::OUT_OF_RANGE, "wire version 2: the Queries unit tests"},
+    {ErrorCode::NOT_AUTHORIZED, "needs a named token: the Tokens unit tests"},
+    {ErrorCode::TOKEN_CONFLICT, "wire version 2: the Tokens unit tests"},
 };
 
 // Provoked by the cases below.
@@ -109,7 +111,7 @@ TEST(ContractCodes, are_all_accounted_for) {
         ++counts[code];
     for (const Elsewhere& each : ELSEWHERE)
         ++counts[each.code];
-    EXPECT_EQ(counts.size(), 54u);
+    EXPECT_EQ(counts.size(), 56u);
     for (const ErrorInfo& info : all_errors()) {
         if (is_local(info.code)) continue;
         EXPECT_EQ(counts[info.code], 1) << info.name;

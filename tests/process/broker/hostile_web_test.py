@@ -150,7 +150,7 @@ def say(port, data):
 
 
 def attack(admin, web, fills_admin):
-    """All kinds at once for a slice of time; how many there were. fills_admin: the others find no room there."""
+    """All kinds at once for a slice of time; how many there were. fills_admin: idle connections must make room there."""
     end = time.monotonic() + SLICE_S
     idle = [connect(admin) for _ in range(ADMIN_CONNECTIONS_MAX if fills_admin else 20)]
     slow = [connect(admin) for _ in range(0 if fills_admin else 20)]
@@ -172,7 +172,7 @@ def attack(admin, web, fills_admin):
             time.sleep(PAUSE_S)
         return done
 
-    kinds = [(name, ask, admin, data, 503 if fills_admin else status) for name, (data, status) in HTTP.items()]
+    kinds = [(name, ask, admin, data, status) for name, (data, status) in HTTP.items()]
     kinds += [(name, ask, web, *row) for name, row in (HTTP | HTTP_WEB).items()]
     kinds += [(name, say, web, *row) for name, row in MESSAGES.items()]
     with ThreadPoolExecutor(len(kinds)) as threads:
@@ -305,7 +305,11 @@ def run(broker, log, attacker):
             quiet, attacked, attack_count = [], [], 0
             for i in range(PAIR_COUNT):
                 quiet += measure(publishers, values)
-                attacks = attacker.submit(attack, admin, web, i == 1)
+                fills_admin = i == PAIR_COUNT - 1
+                # A full admin port would close the slow connection before its time limit.
+                while fills_admin and not all(each.done() for each in slow):
+                    quiet += measure(publishers, values)
+                attacks = attacker.submit(attack, admin, web, fills_admin)
                 attacked += measure(publishers, values)
                 attack_count += attacks.result()
             for each, expected in slow.items():

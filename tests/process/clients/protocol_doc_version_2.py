@@ -3,6 +3,7 @@
 usage: protocol_doc_version_2.py SOURCE_DIRECTORY ADDRESS
 """
 
+import hashlib
 import pathlib
 import re
 import socket
@@ -19,13 +20,15 @@ PROPERTIES = re.search(r"The properties are `(.*?)`", PAGE)[1]
 HEADER = re.search(r"`headers` is a series of `(.*?)`", PAGE)[1]
 ITEMS = dict(re.findall(r"^\| (\w+) \| (.*) \|$", PAGE.split("| Item | Fields |")[1].split("\n\n")[0], re.MULTILINE))
 ITEMS["message"] = ITEMS["message"].replace("and the properties", PROPERTIES)
+ITEMS["token"] = re.search(r"A token in the result is `(.*?)`", PAGE)[1]
+RESULTS["BACKUP"] = ""
 untested = {name for _, name, _, _ in QUERIES}
 
 
 def layout(fields):
     """For each field: its name, its size if that is fixed, and the fields of its items if it is a list."""
-    for star, name, bits in re.findall(r"(\*?)(\w+)(?: u(\d+))?", fields):
-        yield name, int(bits or 0) // 8, star and ITEMS[name.replace("ies", "ys")[:-1]]
+    for star, name, bits, count in re.findall(r"(\*?)(\w+)(?: u(\d+)| (\d+))?", fields):
+        yield name, int(bits or 0) // 8 + int(count or 0), star and ITEMS[name.replace("ies", "ys")[:-1]]
 
 
 def encode(fields, values):
@@ -93,5 +96,14 @@ with socket.create_connection((host, int(port)), timeout=60) as connection, conn
     group = ask("DESCRIBE of a group", subject=1, name=b"sought")
     expect(group, group_id=group_id, topic=b"version2", member_count=0)
     expect(group["cursors"][1], next_seq=2, last_seq=3, lag=2, in_flight=0, owner=0)
+    permissions = b"\0" + b"\0\1\0\2v*" + b"\0\0" * 3
+    digest = int.from_bytes(hashlib.sha256(b"mqn_example").digest(), "big")
+    none = bytes(9)
+    revocations = ask("TOKEN", permissions=none)["revocation_count"]
+    ask("TOKEN", action=1, name=b"example", expected=revocations, digest=digest, permissions=permissions)
+    token, = ask("TOKEN", permissions=none)["tokens"]
+    expect(token, name=b"example", permissions=permissions)
+    expect(ask("TOKEN", action=2, name=b"example", expected=token["token_id"], permissions=none), revocation_count=1, tokens=[])
+    ask("BACKUP", action=3, backup_id=7)
 assert QUERIES and not untested, f"not tested: {untested}"
 print(f"{len(QUERIES)} queries")

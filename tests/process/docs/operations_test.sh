@@ -162,19 +162,17 @@ until_healthy "rebuild"
 keep_publishing rolling
 follow operations.md "Rolling restart"
 finish_publishing
-keep_publishing patient
 follow operations.md "Back up"
-finish_publishing
-until_healthy "back up"
 cp "$work/expected" "$work/saved"
 publish lost 100
-# A fire: what is left are the backups, and the token that clients have.
-for name in mq1 mq2 mq3; do on $name "cat /var/backups/*" >"$work/$name.backup"; done
+# A fire: only the operator's machine is left.
 for name in mq1 mq2 mq3; do
     machine_down $name
     machine_up $name >"$work/output" 2>&1 || fail "no new machine"
-    install_package $name >"$work/output" 2>&1 || fail "no package on $name"
-    on $name "cat >/var/backups/mortarmq-$name.tar.gz" <"$work/$name.backup"
+done
+for name in mq1 mq2 mq3; do
+    on ops "scp -rp mortarmq-cluster/node${name#mq} $name:"
+    install_package $name >"$work/output" 2>&1 && on $name 'mortarmq-setup-node ~/node[123]' >"$work/output" 2>&1 || fail "cannot set up $name"
 done
 on ops 'scp -rp mortarmq-cluster/client/* mq1:'
 follow operations.md "Restore"
@@ -202,7 +200,8 @@ follow operations.md "Add the new token"
 publish "old token" 100
 token=/root/token.new mq topics create orders >"$work/output" 2>&1 || fail "the new token is refused"
 follow operations.md "Remove the old token"
-token=/root/token.old refused AUTH_FAILED topics create orders
+is_old_token_refused() { token=/root/token.old mq topics create orders 2>&1 | grep AUTH_FAILED >/dev/null; [ "${PIPESTATUS[1]}" -eq 0 ]; }
+wait_until 30 is_old_token_refused || fail "the old token is still accepted"
 follow operations.md "Remove the old token"
 mq topics create orders >"$work/output" 2>&1 || fail "typed twice, it shuts out the good token too"
 publish "new token" 100
@@ -239,15 +238,15 @@ setup_refused old . "has no broker.json"
 on old 'echo short >node1/peer.key'
 setup_refused old node1 "are not valid"
 follow operations.md "Migrate from one node to three"
-on old 'cut -f 2 ~/orders.txt' >"$work/moved"
-[ "$(wc -l <"$work/moved")" -eq 300 ] || fail "not all messages were moved"
-cat "$work/moved" >>"$work/expected"
+follow operations.md "Restore"
+until_healthy "move"
+for word in ada bob nobody; do seq -f "$word %.0f" 100; done >"$work/moved"
+cp "$work/moved" "$work/expected"
 expect_all "move"
 mq consume orders --group keys --timeout 2 --format "'%k:%v\n'" >"$work/got" 2>"$work/output"
 diff <(seq -f 'ada:ada %.0f' 100) <(grep ^ada "$work/got") >"$work/output" || fail "keys or their order were lost"
 
-on old 'systemctl stop mortarmqd; tar -C / -czf /var/backups/mortarmq-$(hostname).tar.gz var/lib/mortarmq etc/mortarmq; systemctl start mortarmqd
-    (echo "naïve"; echo "hex:6869") | mortarmq produce orders' 2>"$work/output" || fail "a node alone does not start again"
+on old '(echo "naïve"; echo "hex:6869") | mortarmq produce orders' 2>"$work/output" || fail "a node alone takes nothing after its backup"
 # In the second record, with sound ones behind it: no crash does that.
 damage_metadata old 1030
 ! on old 'mortarmq topics create orders' >"$work/output" 2>&1 && grep -q METADATA_QUARANTINED "$work/output" || fail "no quarantine"

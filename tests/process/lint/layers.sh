@@ -58,7 +58,7 @@ core_code=$(code_of $core)
 # 1. Order in core: a part includes only itself and parts left of it.
 report "core parts include only leftward" < <(printf '%s\n' "$core_code" | awk '
     BEGIN {
-        count = split("base env fiber wire log peer replica meta partition produce ledger group deliver session node http admin web broker", name, " ")
+        count = split("base env fiber wire log peer replica meta partition produce ledger group deliver session node backup http admin web broker", name, " ")
         for (i = 1; i <= count; ++i) rank[name[i]] = i
         rank["client"] = rank["wire"] + 0.5
     }
@@ -75,7 +75,7 @@ report "core parts include only leftward" < <(printf '%s\n' "$core_code" | awk '
         if (to == "mqtt" || !(from in rank) || !(to in rank)) { print; next }
         if (rank[to] > rank[from]) print
         # What is to the right of wire does not use the client library, nor the library the broker.
-        if (to == "client") print
+        if (to == "client" && file !~ /^backup\/copier[.]/) print
     }')
 
 # 2. core meets the world in core/env only.

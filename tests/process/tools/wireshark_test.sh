@@ -71,7 +71,7 @@ all_whole "$work/peers.pcap"
 dissect "$work/peers.pcap" -Y 'mortarmq_peer.op == 39' -T fields -e _ws.col.Info
 [ "$(cat "$work/out")" = "SNAPSHOT through 3 from byte 16" ] || fail "the info column of peers"
 dissect "$work/clients.pcap" -T fields -e mortarmq.op
-[ "$(sort -u "$work/out" | wc -l)" -eq 20 ] || fail "not all 20 ops"
+[ "$(sort -u "$work/out" | wc -l)" -eq 22 ] || fail "not all 22 ops"
 dissect "$work/clients.pcap" -Y 'mortarmq.op == 3 && mortarmq.producer_seq == 42' -T fields -e _ws.col.Info
 [ "$(cat "$work/out")" = "PUB topic 1/2 seq 42, 5 bytes" ] || fail "the info column"
 
@@ -89,6 +89,8 @@ expect_golden 'mortarmq.request_op == 16' "mortarmq.name mortarmq.topic" "g;t"
 expect_golden 'mortarmq.request_op == 17' _ws.col.Info $'OK DESCRIBE topic 1, 1 partitions\nOK DESCRIBE group 5 of t'
 expect_golden 'mortarmq.request_op == 19' "mortarmq.sequence mortarmq.header_name" "7,8;id"
 expect_golden 'mortarmq.request_op == 20' _ws.col.Info "OK SEEK group 6 CREATED"
+expect_golden 'mortarmq.op == 21' _ws.col.Info "TOKEN CREATE n"
+expect_golden 'mortarmq.op == 22' _ws.col.Info "BACKUP RECORDS log 1/3 from 7"
 
 # --- optional fields. expect_fields PORT HEX FIELDS VALUES: the frame is taken apart, and these fields have these values.
 expect_fields() {

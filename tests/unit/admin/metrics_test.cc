@@ -171,6 +171,17 @@ mortarmq_group_messages_expired_total{topic="orders",group="audit"} 0
 mortarmq_group_messages_expired_total{topic="a\"b\\c",group="q\"\\"} 0
 # HELP mortarmq_tls_certificate_expiry_timestamp_seconds When this node's TLS certificate expires, in Unix time.
 # TYPE mortarmq_tls_certificate_expiry_timestamp_seconds gauge
+# HELP mortarmq_publishing_stopped 1 if this node leads and refuses messages for at least one partition, else 0.
+# TYPE mortarmq_publishing_stopped gauge
+mortarmq_publishing_stopped 0
+# HELP mortarmq_consuming_stopped 1 if this node leads and cannot serve at least one partition or group, else 0.
+# TYPE mortarmq_consuming_stopped gauge
+mortarmq_consuming_stopped 0
+# HELP mortarmq_group_stalled 1 if the group has messages and credit, but nothing was delivered for 10 s, else 0.
+# TYPE mortarmq_group_stalled gauge
+mortarmq_group_stalled{topic="orders",group="billing"} 0
+mortarmq_group_stalled{topic="orders",group="audit"} 0
+mortarmq_group_stalled{topic="a\"b\\c",group="q\"\\"} 0
 )");
 }
 
@@ -179,7 +190,8 @@ TEST_F(Metrics, of_a_node_that_does_not_lead_name_all_and_tell_its_own) {
     state.leads = false;
     EXPECT_EQ(samples(),
               "mortarmq_broker_uptime_seconds 61.999\nmortarmq_connections 2\n"
-              "mortarmq_leader_epoch 3\nmortarmq_quorum_state 0\n");
+              "mortarmq_leader_epoch 3\nmortarmq_quorum_state 0\n"
+              "mortarmq_publishing_stopped 0\nmortarmq_consuming_stopped 0\n");
     const std::string text = page();
     for (const MetricInfo& metric : METRICS) {
         EXPECT_NE(text.find("# TYPE " + std::string(metric.name) + " "), std::string::npos);
@@ -229,7 +241,7 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     });
     const std::string text = page();
     is_done = true;
-    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 46 + 4 + 100 * 7 + 100 * 100 * 2);
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 52 + 6 + 100 * 7 + 100 * 100 * 2);
     EXPECT_LE(at_once_max, 30u);
 }
 

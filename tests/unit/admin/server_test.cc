@@ -307,17 +307,17 @@ TEST_F(AdminServerTest, ends_slow_and_idle_connections) {
     });
 }
 
-TEST_F(AdminServerTest, bounds_its_connections_and_recovers) {
+TEST_F(AdminServerTest, replaces_the_quietest_connection_when_it_is_full) {
     run_on(client_node, [&](Fiber& fiber) {
         std::vector<std::unique_ptr<Conn>> idle;
-        for (std::size_t i = 0; i < HTTP_CONNECTION_COUNT_MAX; ++i)
+        for (std::size_t i = 0; i < 2 * HTTP_CONNECTION_COUNT_MAX; ++i) {
             idle.push_back(connect(fiber));
+            ASSERT_TRUE(
+                send_text(fiber, *idle.back(), i % 2 == 0 ? "G" : "GET /healthz HTTP/1.1\r\n\r\n")
+                    .ok());
+        }
         ASSERT_TRUE(fiber.scheduler().sleep_until(fiber, client_env.clock.now() + seconds(1)).ok());
-        // Also while another one takes its time to hear it.
-        idle.push_back(connect(fiber));
-        EXPECT_TRUE(exchange(fiber, "").starts_with("HTTP/1.1 503 Service Unavailable\r\n"));
-        idle.clear();
-        ASSERT_TRUE(fiber.scheduler().sleep_until(fiber, client_env.clock.now() + seconds(1)).ok());
+        EXPECT_EQ(server_node.scheduler().fiber_count(), 1 + HTTP_CONNECTION_COUNT_MAX);
         EXPECT_TRUE(
             exchange(fiber, "GET /healthz HTTP/1.0\r\n\r\n").starts_with("HTTP/1.1 200 OK\r\n"));
     });

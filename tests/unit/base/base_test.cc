@@ -12,7 +12,7 @@
 namespace mortar::base_test {
 namespace {
 
-TEST(Errors, registry_has_54_codes_with_unique_names_in_order) {
+TEST(Errors, registry_has_56_codes_with_unique_names_in_order) {
     int registered = 0;
     std::set<std::string_view> names;
     int last = 0;
@@ -24,8 +24,8 @@ TEST(Errors, registry_has_54_codes_with_unique_names_in_order) {
         if (!is_local(info.code)) ++registered;
         EXPECT_EQ(find_error(static_cast<std::uint16_t>(number)), &info);
     }
-    EXPECT_EQ(registered, 54);
-    EXPECT_EQ(find_error(0x000c), nullptr);
+    EXPECT_EQ(registered, 56);
+    EXPECT_EQ(find_error(0x000d), nullptr);
 }
 
 Result<int> half(int n) {

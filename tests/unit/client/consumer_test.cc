@@ -768,7 +768,8 @@ TEST(ConsumerProperty, every_message_is_settled_and_none_comes_after_its_ack_und
 bool is_final(wire::Op op, ErrorCode code) {
     if (op == wire::Op::CONNECT)
         return code == ErrorCode::AUTH_FAILED || code == ErrorCode::UNSUPPORTED_VERSION;
-    return code == ErrorCode::UNKNOWN_TOPIC || code == ErrorCode::GROUP_EXISTS_MISMATCH;
+    return code == ErrorCode::UNKNOWN_TOPIC || code == ErrorCode::GROUP_EXISTS_MISMATCH ||
+           code == ErrorCode::NOT_AUTHORIZED;
 }
 
 // The longest pause of the link, a lease, and what all else takes.

@@ -59,7 +59,7 @@ TEST_F(NemesisTest, families_are_parsed_by_name) {
         of_version_1 + ",slow-file,file-fail,blackout,blackout-rot,new-log";
     EXPECT_EQ(format_families(parse_families("all", 1, 3, 2).value()), of_version_2);
     EXPECT_EQ(format_families(parse_families("all", 1, 3).value()),
-              of_version_2 + ",wipe,upgrade,ambush,tail-rot");
+              of_version_2 + ",wipe,upgrade,ambush,tail-rot,old-image");
     for (const Nemesis* nemesis : all_nemeses())
         EXPECT_EQ(parse_families(nemesis->name(), 1).value(), std::vector{nemesis});
     EXPECT_TRUE(parse_families("kill,flood", 1).is(ErrorCode::INVALID_ARGUMENT));

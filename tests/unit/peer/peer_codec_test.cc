@@ -100,6 +100,10 @@ TEST(PeerCodec, control_lane_byte_for_byte) {
     expect_bytes(PreVoteReply{LeaderEpoch(6), true, false, LeaderEpoch(5)},
                  "0000000000000006 01 00 0000000000000005");
     expect_bytes(Refused{Op::APPEND, LeaderEpoch(9)}, "20 0000000000000009");
+    expect_bytes(Stamps{{LeaderEpoch(1), 2, 3}, {LeaderEpoch(4), 5, 6}},
+                 "0000000000000001 0000000000000002 0000000000000003 "
+                 "0000000000000004 0000000000000005 0000000000000006");
+    expect_bytes(Settings{as_byte_span("a=1\n")}, "00000004 613d310a");
     PromiseGiven promise{LeaderEpoch(8), LeaderEpoch(7), filled<16>(0x33), true, {}};
     const std::string head = "0000000000000008 0000000000000007" + repeated("33", 16) + "01";
     expect_bytes(promise, head + "00000000");
@@ -260,6 +264,8 @@ void each_message(Draw& draw, Visit visit) {
     visit(install);
     visit(installed);
     visit(Refused{Op::FETCH, epoch});
+    visit(Stamps{{epoch, request_id, sequence.value}, {epoch, 1, 2}});
+    visit(Settings{draw.bytes()});
     visit(append);
     visit(flushed);
     visit(LogGap{epoch, key, draw.end()});
@@ -285,7 +291,7 @@ TEST(PeerCodec, what_was_encoded_decodes_to_the_same) {
             ASSERT_TRUE(again.ok()) << again.error().to_string();
             EXPECT_EQ(to_hex(*again), to_hex(frame));
         });
-        EXPECT_EQ(count, 25);
+        EXPECT_EQ(count, 27);
     }
 }
 

@@ -27,7 +27,7 @@ TEST(ErrorsDoc, lists_every_registered_code_once_and_no_local_one) {
         ++registered;
         EXPECT_EQ(page.find(cell, at + 1), std::string::npos) << info.name;
     }
-    EXPECT_EQ(registered, 54);
+    EXPECT_EQ(registered, 56);
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 
 #include <array>
 
+#include "core/wire/admin_ops.h"
 #include "core/wire/codec.h"
 #include "core/wire/headers.h"
 #include "core/wire/queries.h"
@@ -45,7 +46,7 @@ inline Result<ByteVector> reencode_headers(ByteSpan encoded) {
     return wire::encode_headers(wire::decode_headers(encoded).value(), 0);
 }
 
-inline constexpr std::array<Reencoder, 16> VERSION_2_REENCODERS = {
+inline constexpr std::array<Reencoder, 19> VERSION_2_REENCODERS = {
     reencode_connect,
     reencode_versioned<wire::decode_pub_of>,
     reencode_versioned<wire::decode_msg_of>,
@@ -61,6 +62,9 @@ inline constexpr std::array<Reencoder, 16> VERSION_2_REENCODERS = {
     reencode_query_result<wire::decode_locate_result>,
     reencode_query_result<wire::decode_seek_result>,
     reencode_read_result,
+    reencode_request<wire::decode_token_request>,
+    reencode_request<wire::decode_backup_request>,
+    reencode_query_result<wire::decode_token_list>,
     reencode_headers};
 
 }  // namespace mortar::testing

@@ -16,6 +16,8 @@ const UNAVAILABLE_MS = 5000; // a leader that refuses everything for so long may
 const EMPTY_RESULT = new FieldReader(NO_BYTES);
 
 const leaderProbe = () => declareFrame(encodeText("leader"), Declare.LOOKUP);
+/** @param {MortarError} error a refusal of the probe, which only the leader gives */
+const provesLeader = (error) => error.name === "UNKNOWN_TOPIC" || error.name === "NOT_AUTHORIZED";
 
 // These two decide where a request is retried. The error table decides whether it is.
 /** @param {MortarError} error */
@@ -111,7 +113,7 @@ export class Connection {
   /** @type {(feature: string, onResponse: OnResponse) => void} */
   refuseInTurn(feature, onResponse) {
     this.send(leaderProbe(), (error) => {
-      const refusal = error && error.name !== "UNKNOWN_TOPIC"
+      const refusal = error && !provesLeader(error)
         ? new MortarError(error.name, error.message, "not_executed", error.isRetryable)
         : new MortarError("UPGRADE_REQUIRED", `the broker at ${this.url} runs a release without ${feature}`, "refused");
       onResponse(refusal, EMPTY_RESULT);
@@ -149,7 +151,7 @@ export class Connection {
       if (error) return this.end(error);
       // Every node accepts CONNECT, but only the leader looks up a topic.
       this.send(leaderProbe(), (refusal) => {
-        if (refusal && refusal.name !== "UNKNOWN_TOPIC") this.end(refusal);
+        if (refusal && !provesLeader(refusal)) this.end(refusal);
         else this.#events.onReady?.();
       });
     });

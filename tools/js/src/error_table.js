@@ -14,6 +14,7 @@ export const ERRORS = [
   [0x0009, "UNKNOWN_PARTITION", "refused", false],
   [0x000a, "INTERNAL", "unknown", true],
   [0x000b, "INVALID_TOPIC", "refused", false],
+  [0x000c, "NOT_AUTHORIZED", "refused", false],
   [0x0010, "SEQ_GAP", "refused", true],
   [0x0011, "SEQ_EXPIRED", "refused", false],
   [0x0012, "PRODUCER_EPOCH_STALE", "unknown", true],
@@ -38,6 +39,7 @@ export const ERRORS = [
   [0x2006, "MUTATION_FENCED", "unknown", true],
   [0x2007, "MUTATION_NOT_PACKABLE", "refused", false],
   [0x2008, "UPGRADE_REQUIRED", "refused", false],
+  [0x2009, "TOKEN_CONFLICT", "refused", false],
   [0x4001, "BACKPRESSURE", "not_executed", true],
   [0x4002, "QUOTA_EXCEEDED", "not_executed", false],
   [0x4003, "RATE_LIMITED", "not_executed", true],
@@ -76,6 +78,7 @@ export const ERRORS = [
   [0xf023, "DAMAGED", "not_executed", false],
   [0xf024, "LOG_CLOSED", "unknown", false],
   [0xf025, "TRIMMED", "not_executed", false],
+  [0xf026, "OUTDATED_DISK", "not_executed", false],
   [0xf030, "INVALID_CONFIG", "not_executed", false],
   [0xf031, "INVALID_ARGUMENT", "not_executed", false],
   // END ERROR TABLE

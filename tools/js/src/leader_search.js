@@ -16,7 +16,8 @@ const TLS_FAILURES_MAX = 3; // behind a load balancer, only one node may have a 
 /** @param {MortarError} error */
 const rejectsClient = (error) => error.name === "AUTH_FAILED" || error.name === "UNSUPPORTED_VERSION";
 
-/** @typedef {{ url: string, dueAt: number, startedAt: number, attempts: number, failures: number, error: MortarError | null }} Candidate */
+/** @typedef {{ url: string, dueAt: number, startedAt: number, attempts: number, failures: number, error: MortarError | null,
+ *   hinted?: string }} Candidate */
 
 export class LeaderSearch {
   #settings;
@@ -123,6 +124,7 @@ export class LeaderSearch {
     // The hint names the leader's TCP port, which is of no use to a WebSocket client.
     const hint = isTcpUrl(candidate.url) ? leaderHint(error) : undefined;
     const hinted = hint && addressBook.learn(hint);
+    candidate.hinted = hinted || undefined;
     const { urls } = addressBook;
     this.#candidates = this.#candidates.filter(({ url }) => urls.includes(url));
     const next = hinted
@@ -141,8 +143,10 @@ export class LeaderSearch {
       this.stop();
       return this.#onRejected(new MortarError("CONNECTION_REFUSED", this.summary, "not_executed"));
     }
-    // A learned address may belong to another cluster by now, so its rejection is not final.
-    const rejected = this.#candidates.find(({ url, error }) => error && rejectsClient(error) && this.#settings.addressBook.isConfigured(url));
+    // A learned address may belong to another cluster by now, so its rejection is final only while a node names it as the leader.
+    const isNamed = (/** @type {string} */ url) => this.#candidates.some(({ hinted }) => hinted === url);
+    const rejected = this.#candidates.find(
+      ({ url, error }) => error && rejectsClient(error) && (this.#settings.addressBook.isConfigured(url) || isNamed(url)));
     this.#rejectedSince = rejected ? Math.min(this.#rejectedSince, now()) : Infinity;
     if (!rejected?.error) return;
     const mayBeAccepted = this.#candidates.some(({ error }) => !error || error.isRetryable);

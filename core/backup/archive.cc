@@ -1,0 +1,208 @@
+#include "core/backup/archive.h"
+
+#include <algorithm>
+#include <array>
+
+#include "core/base/hash.h"
+#include "core/log/checked_file.h"
+#include "core/log/log_start.h"
+#include "core/log/record.h"
+#include "core/partition/producer_window.h"
+#include "core/replica/replicated_log.h"
+#include "core/wire/messages.h"
+
+namespace mortar::backup {
+namespace {
+
+constexpr FileKind ARCHIVE{"MMBK"};
+constexpr std::size_t SECTION_HEAD_BYTES = 9;
+constexpr std::size_t CHECKED_HEAD_BYTES = 5;
+constexpr std::size_t MANIFEST_BYTES_MAX = std::size_t{1} << 30;
+
+Error corrupt(std::string why) {
+    return make_error(ErrorCode::DAMAGED, std::move(why));
+}
+
+std::size_t size_limit(Section section) {
+    return section == Section::MANIFEST ? MANIFEST_BYTES_MAX : wire::MAX_FRAME_LEN;
+}
+
+// Dead letters go with their topic.
+bool is_same_topic(TopicId left, TopicId right) {
+    return (left.value + 1) / 2 == (right.value + 1) / 2;
+}
+
+// In steps, so that a corrupt length allocates no more than the archive holds.
+Result<bool> read_payload(Fiber& fiber, const Source& source, std::size_t size,
+                          ByteVector& payload) {
+    constexpr std::size_t STEP_BYTES = std::size_t{4} << 20;
+    payload.clear();
+    while (payload.size() < size) {
+        const std::size_t before = payload.size();
+        payload.resize(before + std::min(size - before, STEP_BYTES));
+        if (MORTAR_TRY(source(fiber, MutableByteSpan(payload).subspan(before))) <
+            payload.size() - before)
+            return false;
+    }
+    return true;
+}
+
+}  // namespace
+
+Contents::Place Contents::due() const {
+    if (!has_manifest_) return {};
+    if (log_index_ == manifest_.logs.size()) return {Section::END};
+    return {lacks_start_ ? Section::LOG_START : Section::RECORDS, manifest_.logs[log_index_],
+            last_.next()};
+}
+
+bool Contents::may_restart() const {
+    return !has_manifest_ || due().log.key.topic_id == LEDGER_TOPIC;
+}
+
+Result<void> Contents::add(Section section, ByteSpan payload) {
+    const Place place = due();
+    if (section == Section::MANIFEST && may_restart()) return add_manifest(payload);
+    const bool is_in_topic = !may_restart() && place.section != Section::END;
+    if (section == Section::TOPIC_DELETED && is_in_topic && payload.empty()) {
+        delete_current_topic();
+        return {};
+    }
+    if (section != place.section || is_complete_)
+        return corrupt("a section is missing or out of place");
+    if (section == Section::LOG_START) return add_start(payload);
+    if (section == Section::RECORDS) return add_records(payload);
+    if (!payload.empty()) return corrupt("the last section is not empty");
+    is_complete_ = true;
+    return {};
+}
+
+Result<void> Contents::add_manifest(ByteSpan payload) {
+    manifest_ = MORTAR_TRY(BackupManifest::decode(payload));
+    has_manifest_ = true;
+    while (!manifest_.catalog.running_backups().empty())
+        change_catalog(BackupEnded{*manifest_.catalog.running_backups().begin()});
+    message_count_ = 0;
+    for (const BackupManifest::Log& log : manifest_.logs) {
+        if (log.key.topic_id != LEDGER_TOPIC)
+            message_count_ += sequence_distance(log.trimmed, log.last);
+    }
+    enter_log(0);
+    return {};
+}
+
+void Contents::enter_log(std::size_t index) {
+    log_index_ = index;
+    last_ = index < manifest_.logs.size() ? manifest_.logs[index].trimmed : Sequence(0);
+    lacks_start_ = last_ > Sequence(0);
+    last_epoch_ = LeaderEpoch(1);
+}
+
+Result<void> Contents::add_start(ByteSpan payload) {
+    const BackupManifest::Log& log = manifest_.logs[log_index_];
+    const std::string name = "the start of log " + log_name(log.key);
+    const LogStart start = MORTAR_TRY(decode_log_start(payload, name));
+    if (start.trimmed.last != log.trimmed || start.trimmed.leader_epoch < last_epoch_ ||
+        start.trimmed.leader_epoch > manifest_.leader_epoch ||
+        MORTAR_TRY(ProducerWindows::decode(start.state, name)).through != log.trimmed)
+        return corrupt(name + " does not match the manifest");
+    lacks_start_ = false;
+    last_epoch_ = start.trimmed.leader_epoch;
+    if (last_ == log.last) enter_log(log_index_ + 1);
+    return {};
+}
+
+Result<void> Contents::add_records(ByteSpan payload) {
+    const BackupManifest::Log& log = manifest_.logs[log_index_];
+    do {
+        const Result<Record> record = parse_record(payload);
+        if (!record.ok() || record->sequence != last_.next() || record->sequence > log.last ||
+            record->leader_epoch < last_epoch_ || record->leader_epoch > manifest_.leader_epoch) {
+            return corrupt("record " + std::to_string(last_.next().value) + " of log " +
+                           log_name(log.key) + " is missing or corrupt");
+        }
+        last_ = record->sequence;
+        last_epoch_ = record->leader_epoch;
+        if (log.key.topic_id != LEDGER_TOPIC) ++messages_added_;
+        payload = payload.subspan(record_bytes(*record));
+    } while (!payload.empty());
+    if (last_ == log.last) enter_log(log_index_ + 1);
+    return {};
+}
+
+void Contents::delete_current_topic() {
+    const TopicId current = manifest_.logs[log_index_].key.topic_id;
+    const TopicId source(static_cast<std::uint16_t>((current.value - 1) | 1));
+    deleted_topics_.push_back(manifest_.catalog.find_topic(source)->name);
+    change_catalog(TopicDeleted{source});
+    std::size_t next_index = log_index_;
+    for (std::size_t i = 0; i < manifest_.logs.size(); ++i) {
+        const BackupManifest::Log& log = manifest_.logs[i];
+        if (!is_same_topic(log.key.topic_id, source)) continue;
+        message_count_ -= sequence_distance(log.trimmed, log.last);
+        if (i <= log_index_)
+            messages_added_ -= sequence_distance(log.trimmed, i < log_index_ ? log.last : last_);
+        next_index = i + 1;
+    }
+    enter_log(next_index);
+}
+
+void Contents::change_catalog(MutationBody mutation) {
+    Catalog& catalog = manifest_.catalog;
+    catalog.apply({catalog.last_mutation().next(), manifest_.leader_epoch, manifest_.taken_unix_ms,
+                   std::move(mutation)});
+}
+
+Result<void> ArchiveWriter::add(Fiber& fiber, Section section, ByteSpan payload) {
+    if (payload.size() > size_limit(section))
+        return make_error(ErrorCode::LIMIT_REACHED, "the cluster's metadata is larger than 1 GiB");
+    MORTAR_TRY(contents_.add(section, payload));
+    ByteVector head = checksum_ ? ByteVector() : encode_checked_file(ARCHIVE, {});
+    ByteWriter writer(head);
+    writer.u8(static_cast<std::uint8_t>(section));
+    writer.u32(static_cast<std::uint32_t>(payload.size()));
+    const std::uint32_t checksum =
+        crc32c(payload, crc32c(ByteSpan(head).last(CHECKED_HEAD_BYTES), checksum_.value_or(0)));
+    checksum_ = checksum;
+    writer.u32(checksum);
+    MORTAR_TRY(sink_(fiber, head));
+    return sink_(fiber, payload);
+}
+
+Result<Contents> read_archive(Fiber& fiber, const Source& source, const Visitor& visitor) {
+    std::array<std::byte, CHECKED_FILE_HEAD_BYTES> header{};
+    const std::size_t header_size = MORTAR_TRY(source(fiber, header));
+    if (header_size < header.size() || !as_string_view(header).starts_with(ARCHIVE.magic))
+        return corrupt(header_size == 0
+                           ? "it is empty"
+                           : "it is not a MortarMQ backup; if it is compressed, unpack it");
+    MORTAR_TRY(decode_checked_file(ARCHIVE, header, "the archive's header"));
+    Contents contents;
+    ByteVector payload;
+    std::uint64_t offset = header.size();
+    std::uint32_t checksum = 0;
+    std::array<std::byte, SECTION_HEAD_BYTES> head{};
+    while (!contents.is_complete()) {
+        const auto at_section = [offset](const char* what) {
+            return corrupt(what + (" in the section at byte " + std::to_string(offset)));
+        };
+        if (MORTAR_TRY(source(fiber, head)) < head.size()) return at_section("it is truncated");
+        ByteReader reader(head);
+        const auto section = static_cast<Section>(reader.u8());
+        const std::size_t size = reader.u32();
+        if (size > size_limit(section)) return at_section("the length is corrupt");
+        if (!MORTAR_TRY(read_payload(fiber, source, size, payload)))
+            return at_section("it is truncated");
+        checksum = crc32c(payload, crc32c(ByteSpan(head).first(CHECKED_HEAD_BYTES), checksum));
+        if (checksum != reader.u32()) return at_section("the checksum does not match");
+        const Contents::Place place = contents.due();
+        MORTAR_TRY(contents.add(section, payload));
+        if (visitor) MORTAR_TRY(visitor(fiber, contents, place, section, payload));
+        offset += head.size() + size;
+    }
+    if (MORTAR_TRY(source(fiber, head)) > 0)
+        return corrupt("more bytes follow the end of the backup");
+    return contents;
+}
+
+}  // namespace mortar::backup

@@ -1,0 +1,93 @@
+// A backup archive: a header, then sections whose checksums form a chain. docs/file-formats.md gives the layout.
+// The manifest decides which sections follow in which order, so a missing, repeated or misplaced record is noticed.
+// Errors:   DAMAGED and CHECKSUM_MISMATCH name the cause; UNSUPPORTED_FORMAT; those of the source or sink.
+// Suspends: what takes Fiber&, in the source, the sink or the visitor.
+// Memory:   the catalog and one section.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+
+#include "core/env/fiber.h"
+#include "core/meta/backup_manifest.h"
+
+namespace mortar::backup {
+
+enum class Section : std::uint8_t {
+    MANIFEST =
+        1,  // may come again before the first partition, and then replaces everything before it
+    LOG_START = 2,
+    RECORDS = 3,
+    TOPIC_DELETED = 4,  // the topic of the current log was deleted before it could be copied
+    END = 5,
+};
+
+// Checks the sections of an archive in order, and says which one is due.
+class Contents {
+  public:
+    struct Place {
+        Section section = Section::MANIFEST;
+        // Of LOG_START and RECORDS:
+        BackupManifest::Log log = {};
+        Sequence next = {};
+    };
+
+    Place due() const;
+    Result<void> add(Section section, ByteSpan payload);
+    bool may_restart() const;
+    bool is_complete() const { return is_complete_; }
+
+    // Its catalog is what a restore gives: without running backups, and without the topics that were deleted.
+    const BackupManifest& manifest() const { return manifest_; }
+    const std::vector<std::string>& deleted_topics() const { return deleted_topics_; }
+    // Messages and dead letters.
+    std::uint64_t message_count() const { return message_count_; }
+    std::uint64_t messages_added() const { return messages_added_; }
+
+  private:
+    Result<void> add_manifest(ByteSpan payload);
+    Result<void> add_start(ByteSpan payload);
+    Result<void> add_records(ByteSpan payload);
+    void delete_current_topic();
+    void enter_log(std::size_t index);
+    void change_catalog(MutationBody mutation);
+
+    BackupManifest manifest_;
+    bool has_manifest_ = false;
+    bool is_complete_ = false;
+    std::size_t log_index_ = 0;
+    bool lacks_start_ = false;
+    Sequence last_;
+    LeaderEpoch last_epoch_;
+    std::vector<std::string> deleted_topics_;
+    std::uint64_t message_count_ = 0;
+    std::uint64_t messages_added_ = 0;
+};
+
+using Sink = std::function<Result<void>(Fiber&, ByteSpan bytes)>;
+// Fills the span, except at the end of the archive. Returns the count.
+using Source = std::function<Result<std::size_t>(Fiber&, MutableByteSpan into)>;
+
+class ArchiveWriter {
+  public:
+    explicit ArchiveWriter(Sink sink) : sink_(std::move(sink)) {}
+
+    // It checks the section first.
+    Result<void> add(Fiber& fiber, Section section, ByteSpan payload);
+    const Contents& contents() const { return contents_; }
+
+  private:
+    Sink sink_;
+    Contents contents_;
+    std::optional<std::uint32_t> checksum_;  // nothing before the header
+};
+
+// Gets each section after it was checked. `place` is what was due before it.
+using Visitor =
+    std::function<Result<void>(Fiber&, const Contents& contents, const Contents::Place& place,
+                               Section section, ByteSpan payload)>;
+// OK only for a complete archive with nothing after it. The visitor may be null.
+Result<Contents> read_archive(Fiber& fiber, const Source& source, const Visitor& visitor = nullptr);
+
+}  // namespace mortar::backup

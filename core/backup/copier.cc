@@ -1,0 +1,83 @@
+#include "core/backup/copier.h"
+
+#include "core/client/admin.h"
+#include "core/fiber/deadline.h"
+
+namespace mortar::backup {
+namespace {
+
+constexpr int MANIFEST_ATTEMPTS_MAX = 20;
+
+}  // namespace
+
+Copier::Copier(const client::ClientEnv& env, client::Link& link, Duration patience,
+               ArchiveWriter& archive)
+    : env_(env),
+      link_(link),
+      patience_(patience),
+      archive_(archive),
+      rng_(env.rng.stream("backup.id")) {}
+
+Result<ByteVector> Copier::ask(Fiber& fiber, const wire::BackupRequest& request,
+                               Duration patience) {
+    const auto encode = [&request] { return client::encoded(request); };
+    return client::request_until(fiber, env_, link_, wire::Op::BACKUP, encode,
+                                 deadline_after(env_.clock, patience), false);
+}
+
+Result<void> Copier::copy_more(Fiber& fiber) {
+    const Contents::Place due = archive_.contents().due();
+    if (due.section == Section::MANIFEST) return copy_manifest(fiber);
+    if (due.section == Section::END) return archive_.add(fiber, Section::END, {});
+    const bool is_start = due.section == Section::LOG_START;
+    const Result<ByteVector> result =
+        ask(fiber,
+            {is_start ? wire::BackupAction::LOG_START : wire::BackupAction::RECORDS,
+             archive_.contents().manifest().backup_id, due.log.key, due.next.value,
+             is_start ? due.log.trimmed : due.log.last},
+            patience_);
+    if (result.ok()) return archive_.add(fiber, due.section, *result);
+    MORTAR_SOMETIMES(result.is(ErrorCode::UNKNOWN_TOPIC), "backup: a topic is deleted meanwhile");
+    if (result.is(ErrorCode::UNKNOWN_TOPIC)) return archive_.add(fiber, Section::TOPIC_DELETED, {});
+    if (!result.is(ErrorCode::OUT_OF_RANGE) || !archive_.contents().may_restart())
+        return result.error();
+    MORTAR_SOMETIMES(true, "backup: it starts again because the ledger has moved");
+    return copy_manifest(fiber);
+}
+
+// Each attempt has an id of its own, so that a delayed request of an earlier one releases nothing.
+Result<void> Copier::copy_manifest(Fiber& fiber) {
+    while (++attempt_count_ <= MANIFEST_ATTEMPTS_MAX) {
+        MORTAR_TRY(release(fiber, patience_));
+        backup_id_ = rng_.next();
+        const Result<ByteVector> manifest = fetch_manifest(fiber);
+        if (manifest.ok()) return archive_.add(fiber, Section::MANIFEST, *manifest);
+        if (!manifest.is(ErrorCode::OUT_OF_RANGE)) return manifest.error();
+    }
+    return make_error(
+        ErrorCode::TIMED_OUT,
+        "the leader or the delivery ledger changed during each of 20 attempts to start");
+}
+
+Result<ByteVector> Copier::fetch_manifest(Fiber& fiber) {
+    ByteVector manifest;
+    while (true) {
+        const ByteVector result = MORTAR_TRY(
+            ask(fiber, {wire::BackupAction::MANIFEST, backup_id_.value_or(0), {}, manifest.size()},
+                patience_));
+        ByteReader reader(result);
+        const std::uint64_t total_bytes = reader.u64();
+        if (reader.remaining() == 0)
+            return make_error(ErrorCode::MALFORMED_PAYLOAD, "BACKUP result: it is empty");
+        ByteWriter(manifest).bytes(reader.rest());
+        if (manifest.size() >= total_bytes) return manifest;
+    }
+}
+
+Result<void> Copier::release(Fiber& fiber, Duration patience) {
+    if (backup_id_) MORTAR_TRY(ask(fiber, {wire::BackupAction::END, *backup_id_}, patience));
+    backup_id_.reset();
+    return {};
+}
+
+}  // namespace mortar::backup

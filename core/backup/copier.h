@@ -1,0 +1,37 @@
+// Copies a running cluster into an archive, across failovers. deliver/backup_source.h is the broker's side.
+// Errors:   the broker's; TIMED_OUT if no leader serves a request for `patience`; those of ArchiveWriter.
+// Suspends: all.
+#pragma once
+
+#include "core/backup/archive.h"
+#include "core/client/link.h"
+#include "core/wire/admin_ops.h"
+
+namespace mortar::backup {
+
+class Copier {
+  public:
+    // link: a started one.
+    Copier(const client::ClientEnv& env, client::Link& link, Duration patience,
+           ArchiveWriter& archive);
+
+    // Adds one section. The backup is done when the archive's contents are complete.
+    Result<void> copy_more(Fiber& fiber);
+    // Lets retention go on at once, whether or not the backup is done. Otherwise the broker waits for a minute.
+    Result<void> release(Fiber& fiber, Duration patience);
+
+  private:
+    Result<ByteVector> ask(Fiber& fiber, const wire::BackupRequest& request, Duration patience);
+    Result<void> copy_manifest(Fiber& fiber);
+    Result<ByteVector> fetch_manifest(Fiber& fiber);
+
+    client::ClientEnv env_;
+    client::Link& link_;
+    Duration patience_;
+    ArchiveWriter& archive_;
+    Rng rng_;
+    std::optional<std::uint64_t> backup_id_;
+    int attempt_count_ = 0;
+};
+
+}  // namespace mortar::backup

@@ -1,0 +1,20 @@
+// Makes the data directory of one node of a new cluster from an archive. Every node of that cluster gets the same archive.
+// Shape:    The identity file says first that a restore is under way, which keeps brokers out, and is replaced last.
+//           A failed restore removes what it wrote. After a crash, the next restore does that.
+//           The cluster id follows from the backup's id, so the nodes agree on it and refuse those of the old cluster.
+// Errors:   INVALID_CONFIG if the directory holds data; LOCKED; those of read_archive and of Disk.
+// Suspends: restore.
+// Durable:  the whole directory, once it returned OK.
+#pragma once
+
+#include "core/backup/archive.h"
+#include "core/env/env.h"
+#include "core/node/config.h"
+
+namespace mortar::backup {
+
+// env's disk is the data directory. on_progress may be null; its error ends the restore.
+Result<Contents> restore(Fiber& fiber, Env& env, const Config& config, const Source& source,
+                         const std::function<Result<void>(const Contents&)>& on_progress = nullptr);
+
+}  // namespace mortar::backup

@@ -1,0 +1,95 @@
+#include "core/base/permissions.h"
+
+#include <algorithm>
+
+namespace mortar {
+namespace {
+
+constexpr std::uint8_t MONITOR_BIT = 1;
+
+bool matches_name(const Permissions::Patterns& patterns, std::string_view name) {
+    return std::ranges::any_of(patterns, [name](std::string_view pattern) {
+        return pattern.ends_with('*') ? name.starts_with(pattern.substr(0, pattern.size() - 1))
+                                      : name == pattern;
+    });
+}
+
+// "orders.*" must not reach the dead letters of "orders".
+bool matches_topic(const Permissions::Patterns& patterns, std::string_view topic) {
+    constexpr std::string_view SUFFIX = ".dlq";
+    if (!topic.ends_with(SUFFIX)) return matches_name(patterns, topic);
+    return std::ranges::find(patterns, topic) != patterns.end() ||
+           matches_name(patterns, topic.substr(0, topic.size() - SUFFIX.size()));
+}
+
+}  // namespace
+
+bool Permissions::may_publish(std::string_view topic) const {
+    return matches_topic(publish, topic);
+}
+
+bool Permissions::may_consume(std::string_view topic) const {
+    return matches_topic(consume, topic);
+}
+
+bool Permissions::may_administer(std::string_view topic) const {
+    return matches_topic(administer, topic);
+}
+
+bool Permissions::may_see(std::string_view topic) const {
+    return monitor || may_publish(topic) || may_consume(topic) || may_administer(topic);
+}
+
+bool Permissions::may_use_group(std::string_view group, std::string_view topic) const {
+    return covers_group(group) && (may_consume(topic) || may_administer(topic));
+}
+
+bool Permissions::covers_group(std::string_view group) const {
+    return groups.empty() || matches_name(groups, group);
+}
+
+bool Permissions::is_administrator() const {
+    return std::ranges::count(administer, "*") > 0 &&
+           (groups.empty() || std::ranges::count(groups, "*") > 0);
+}
+
+std::size_t Permissions::pattern_count() const {
+    return publish.size() + consume.size() + administer.size() + groups.size();
+}
+
+std::size_t Permissions::encoded_bytes() const {
+    std::size_t bytes = 1;
+    for (const Patterns* patterns : {&publish, &consume, &administer, &groups}) {
+        bytes += sizeof(std::uint16_t);
+        for (const std::string& pattern : *patterns)
+            bytes += sizeof(std::uint16_t) + pattern.size();
+    }
+    return bytes;
+}
+
+void Permissions::encode(ByteWriter& writer) const {
+    writer.u8(monitor ? MONITOR_BIT : 0);
+    for (const Patterns* patterns : {&publish, &consume, &administer, &groups}) {
+        writer.u16(static_cast<std::uint16_t>(patterns->size()));
+        for (const std::string& pattern : *patterns) {
+            writer.u16(static_cast<std::uint16_t>(pattern.size()));
+            writer.bytes(as_byte_span(pattern));
+        }
+    }
+}
+
+Permissions Permissions::decode(ByteReader& reader) {
+    Permissions decoded;
+    const std::uint8_t bits = reader.u8();
+    // An unknown bit may be a restriction.
+    if (bits > MONITOR_BIT) (void)reader.bytes(reader.remaining() + 1);
+    decoded.monitor = bits == MONITOR_BIT;
+    for (Patterns* patterns :
+         {&decoded.publish, &decoded.consume, &decoded.administer, &decoded.groups}) {
+        for (std::size_t left = reader.u16(); left > 0 && !reader.failed(); --left)
+            patterns->emplace_back(as_string_view(reader.bytes(reader.u16())));
+    }
+    return decoded;
+}
+
+}  // namespace mortar

@@ -1,0 +1,67 @@
+#include "core/meta/backup_manifest.h"
+
+#include "core/log/checked_file.h"
+#include "core/peer/peer_messages.h"
+#include "core/replica/replicated_log.h"
+
+namespace mortar {
+namespace {
+
+constexpr FileKind BACKUP_MANIFEST{"MMBM"};
+
+}  // namespace
+
+std::vector<BackupManifest::Log> logs_to_copy(const Catalog& catalog) {
+    std::vector<BackupManifest::Log> logs{{ledger_log(catalog.ledger().first), {}, {}}};
+    if (catalog.ledger().last != catalog.ledger().first)
+        logs.push_back({ledger_log(catalog.ledger().last), {}, {}});
+    for (const auto& [topic_id, topic] : catalog.topics()) {
+        for (std::uint16_t i = 0; i < topic.partition_count; ++i)
+            logs.push_back({{topic_id, PartitionIndex(i)}, topic.retention.trimmed_through(i), {}});
+    }
+    return logs;
+}
+
+ByteVector BackupManifest::encode() const {
+    ByteVector body;
+    ByteWriter writer(body);
+    writer.u64(backup_id);
+    writer.u64(taken_unix_ms);
+    writer.id(leader_epoch);
+    writer.u32(static_cast<std::uint32_t>(logs.size()));
+    for (const Log& log : logs) {
+        writer.id(log.key.topic_id);
+        writer.id(log.key.partition);
+        writer.id(log.last);
+    }
+    catalog.encode(body);
+    return encode_checked_file(BACKUP_MANIFEST, body);
+}
+
+Result<BackupManifest> BackupManifest::decode(ByteSpan bytes) {
+    constexpr std::size_t ENTRY_BYTES = 12;
+    const auto impossible = [] {
+        return make_error(ErrorCode::DAMAGED, "the manifest is inconsistent");
+    };
+    ByteReader reader(MORTAR_TRY(decode_checked_file(BACKUP_MANIFEST, bytes, "the manifest")));
+    BackupManifest manifest{reader.u64(), reader.u64(), reader.id<LeaderEpoch>()};
+    ByteReader entries(reader.bytes(reader.u32() * ENTRY_BYTES));
+    manifest.catalog = MORTAR_TRY(Catalog::decode(reader.rest()));
+    if (manifest.leader_epoch == LeaderEpoch(0) || manifest.leader_epoch.value > LEADER_EPOCH_MAX ||
+        manifest.leader_epoch < manifest.catalog.last_leader_epoch())
+        return impossible();
+    for (Log log : logs_to_copy(manifest.catalog)) {
+        ByteReader next = entries;
+        const PartitionKey key{next.id<TopicId>(), next.id<PartitionIndex>()};
+        if (key == log.key) {
+            log.last = next.id<Sequence>();
+            entries = next;
+        }
+        if (log.last < log.trimmed || log.last.value == UINT64_MAX) return impossible();
+        if (log.last > Sequence(0)) manifest.logs.push_back(log);
+    }
+    if (!entries.finished()) return impossible();
+    return manifest;
+}
+
+}  // namespace mortar

@@ -1,0 +1,60 @@
+#include "core/node/peer_settings.h"
+
+#include <algorithm>
+
+namespace mortar {
+
+PeerSettings::PeerSettings(Log& log, const Config& config, peer::PeerHandler& next)
+    : log_(log), next_(next) {
+    for (const char* key : {"leader_priority", "partition_default_count", "delivery_max_attempts",
+                            "delivery_lease_ms", "poll_max_wait_ms", "credit_initial_count",
+                            "group_members_max", "admin_requires_token"})
+        own_[key] = config_value_text(config, key);
+}
+
+bool PeerSettings::has_same_priority(NodeId node) const {
+    const auto found = differences_.find(node);
+    return found == differences_.end() || !found->second.contains("leader_priority");
+}
+
+void PeerSettings::on_channel_up(peer::PeerChannel& channel) {
+    if (channel.is_dialed() && channel.lane() == peer::Lane::CONTROL &&
+        channel.version() >= peer::PEER_VERSION_OF_STAMPS) {
+        std::string text;
+        for (const auto& [key, value] : own_)
+            text.append(key).append("=").append(value).append("\n");
+        channel.send_message(peer::Settings{as_byte_span(text)});
+    }
+    next_.on_channel_up(channel);
+}
+
+Result<void> PeerSettings::on_frame(Fiber& fiber, peer::PeerChannel& channel, peer::Op op,
+                                    ByteSpan payload) {
+    if (op != peer::Op::SETTINGS) return next_.on_frame(fiber, channel, op, payload);
+    compare(channel.peer(), as_string_view(MORTAR_TRY(peer::decode<peer::Settings>(payload)).text));
+    return {};
+}
+
+// A later release may send more keys.
+void PeerSettings::compare(NodeId node, std::string_view text) {
+    constexpr std::size_t VALUE_BYTES_MAX = 256;
+    Values differences;
+    while (!text.empty()) {
+        const std::string_view line = text.substr(0, text.find('\n'));
+        text.remove_prefix(std::min(line.size() + 1, text.size()));
+        const std::size_t equals = line.find('=');
+        const auto own = own_.find(line.substr(0, equals));
+        if (equals == std::string_view::npos || own == own_.end()) continue;
+        const std::string_view value = line.substr(equals + 1, VALUE_BYTES_MAX);
+        if (value != own->second) differences[own->first] = value;
+    }
+    if (std::exchange(differences_[node], differences) == differences) return;
+    for (const auto& [key, value] : differences) {
+        log_.warn("settings_differ", {{"peer", std::to_string(node.value)},
+                                      {"key", key},
+                                      {"own", own_.at(key)},
+                                      {"theirs", value}});
+    }
+}
+
+}  // namespace mortar

@@ -1,0 +1,37 @@
+// PeerSettings compares the settings that should be equal on all nodes, and warns of differences.
+// It stands between the links and the handler of all other messages.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "core/env/log.h"
+#include "core/node/config.h"
+#include "core/peer/peer_channel.h"
+
+namespace mortar {
+
+class PeerSettings final : public peer::PeerHandler {
+  public:
+    PeerSettings(Log& log, const Config& config, peer::PeerHandler& next);
+
+    // Also true of a node that has not said, as older releases do not.
+    bool has_same_priority(NodeId node) const;
+
+    void on_channel_up(peer::PeerChannel& channel) override;
+    void on_channel_down(peer::PeerChannel& channel) override { next_.on_channel_down(channel); }
+    Result<void> on_frame(Fiber& fiber, peer::PeerChannel& channel, peer::Op op,
+                          ByteSpan payload) override;
+
+  private:
+    using Values = std::map<std::string, std::string, std::less<>>;
+
+    void compare(NodeId node, std::string_view text);
+
+    Log& log_;
+    peer::PeerHandler& next_;
+    Values own_;
+    std::map<NodeId, Values> differences_;  // the peers' values
+};
+
+}  // namespace mortar

@@ -1,0 +1,66 @@
+// ImageGuard notices that this node's data directory was put back to an older copy. Such a node has forgotten promises and
+// confirmations, so its vote could lose acknowledged records.
+// Shape:     While it is part of a working cluster, a node raises a counter on its disk and then tells its peers, who store
+//            it. Every connection begins with what the other side has heard. A node that is behind that acts on nothing
+//            more, and makes itself blank. The counter stands still otherwise, so an isolated copy cannot overtake it.
+//            It stands between the links and the handler of all other messages.
+// Errors:    load, make_blank: those of Disk; load also UNSUPPORTED_FORMAT. on_frame: OUTDATED_DISK.
+// Suspends:  what takes Fiber&.
+// Invariant: a stamp is durable before it is told, so an honest restart is never taken for an old copy.
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "core/env/env.h"
+#include "core/peer/peer_channel.h"
+#include "core/replica/promise.h"
+#include "core/replica/stamp_file.h"
+
+namespace mortar {
+
+inline constexpr Duration STAMP_INTERVAL = seconds(2);
+
+class ImageGuard final : public peer::PeerHandler {
+  public:
+    struct Options {
+        std::vector<NodeId> peers;
+        std::function<bool()> has_quorum;   // this node leads with a lease, or hears a leader
+        std::function<void()> on_outdated;  // the node must stop
+    };
+
+    ImageGuard(Env& env, const PromiseStore& store, const peer::PeerRoster& roster,
+               peer::PeerHandler& next, Options options)
+        : env_(env), store_(store), roster_(roster), next_(next), options_(std::move(options)) {}
+
+    // Before the first channel.
+    Result<void> load(Fiber& fiber);
+    // Until it is cancelled.
+    void run(Fiber& fiber);
+    // OUTDATED_DISK, once a peer has shown that.
+    const std::optional<Error>& verdict() const { return verdict_; }
+    // Sets replica/state aside. Nothing may save it afterwards.
+    Result<void> make_blank(Fiber& fiber);
+
+    void on_channel_up(peer::PeerChannel& channel) override;
+    void on_channel_down(peer::PeerChannel& channel) override { next_.on_channel_down(channel); }
+    Result<void> on_frame(Fiber& fiber, peer::PeerChannel& channel, peer::Op op,
+                          ByteSpan payload) override;
+
+  private:
+    peer::DiskStamp own_stamp() const;
+    void tell(peer::PeerChannel& channel);
+    Result<void> on_stamps(NodeId node, const peer::Stamps& stamps);
+    Result<void> save(Fiber& fiber, std::uint64_t counter);
+
+    Env& env_;
+    const PromiseStore& store_;
+    const peer::PeerRoster& roster_;
+    peer::PeerHandler& next_;
+    Options options_;
+    StampFile saved_;
+    std::map<NodeId, peer::DiskStamp> heard_;
+    std::optional<Error> verdict_;
+};
+
+}  // namespace mortar

@@ -1,0 +1,56 @@
+// Access decides what one connection may do, and logs its denials and its destructive requests.
+// A request is checked when it starts, against the leader's catalog. ACK, NACK, PULL and the like need a subscription, so the
+// check of SUB covers them: permissions never change, and a revocation closes the connection.
+// Errors: NOT_AUTHORIZED. What does not exist yet is refused as unknown here, because it may exist by the time the request runs.
+#pragma once
+
+#include <string>
+
+#include "core/session/connect.h"
+#include "core/session/declare.h"
+#include "core/session/query.h"
+
+namespace mortar {
+
+class Access {
+  public:
+    Access(Env& env, const ClientAuth& auth, std::string peer, Principal principal)
+        : env_(env), auth_(auth), peer_(std::move(peer)), principal_(std::move(principal)) {}
+
+    const Principal& principal() const { return principal_; }
+    // Null: everything is allowed.
+    const Permissions* permissions() const { return principal_.permissions.get(); }
+
+    Result<void> check_publish(TopicId topic_id) {
+        if (permissions() == nullptr || topic_id == last_published_) return {};
+        return check_new_publish(topic_id);
+    }
+    Result<void> check_subscribe(std::string_view group, TopicId topic_id);
+    // It also narrows the request to what was checked.
+    Result<void> check(DeclareRequest& request);
+    Result<void> check(const QueryRequest& query);
+    Result<void> check_administrator(std::string_view action);
+
+    // refusal: null if the request succeeded.
+    void audit(std::string_view action, std::string_view name, const Error* refusal) const;
+    void audit(const DeclareRequest& request, const Error* refusal) const;
+
+  private:
+    const Catalog& catalog() const { return auth_.metadata->catalog(); }
+    Result<const Topic*> find_topic(TopicId topic_id) const;
+    Result<void> check_new_publish(TopicId topic_id);
+    Result<void> check_topic(DeclareRequest& request);
+    Result<void> check_group(DeclareRequest& request);
+    Result<void> check_describe(const wire::Describe& request);
+    Result<void> require(bool is_allowed, std::string_view action, std::string_view name = {});
+
+    Env& env_;
+    const ClientAuth& auth_;
+    std::string peer_;
+    Principal principal_;
+    std::optional<TopicId> last_published_;  // topic ids are never reused
+    MonoTime quiet_until_;
+    std::uint64_t unlogged_count_ = 0;
+};
+
+}  // namespace mortar

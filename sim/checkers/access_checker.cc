@@ -1,0 +1,49 @@
+#include "sim/checkers/access_checker.h"
+
+#include <fmt/format.h>
+
+#include "sim/checkers/subjects.h"
+
+namespace mortar::sim {
+
+void AccessChecker::on_response(Right right, std::string_view request, const Error* refusal) {
+    const auto seen = [&] {
+        return Seen{
+            fmt::format("{} got {}", request, refusal == nullptr ? "OK" : refusal->to_string())};
+    };
+    if (right == Right::ALLOWED) {
+        const bool is_denied = refusal != nullptr && (refusal->code == ErrorCode::NOT_AUTHORIZED ||
+                                                      refusal->code == ErrorCode::AUTH_FAILED);
+        judge(!is_denied, "a token may do what it was created for, under every leader", seen);
+    } else if (right == Right::FORBIDDEN) {
+        judge(refusal != nullptr, "a request without permission is refused", seen);
+    } else {
+        judge(refusal != nullptr, "a request after the revocation of its token is refused", seen);
+    }
+}
+
+void AccessChecker::on_forbidden_message(const std::string& value) {
+    forbidden_.insert(payload_digest(nullptr, 0, as_byte_span(value).data(), value.size()));
+}
+
+void AccessChecker::on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
+                                const std::vector<SeenRecord>&) {
+    for (const auto& entry : log) {
+        judge(!forbidden_.contains(entry.second.digest),
+              "a message without permission is never stored", [&] {
+                  return Seen{
+                      fmt::format("partition {} holds one at {}", name_of(key), entry.first),
+                      about(key, entry.first)};
+              });
+    }
+}
+
+void AccessChecker::on_protected_topic(const Result<wire::TopicDescription>& topic) {
+    const bool is_untouched = topic.ok() && topic->policy.keeps_everything() &&
+                              topic->partitions.at(0).last_seq == Sequence(0);
+    judge(is_untouched, "a request without permission changes nothing", [&] {
+        return Seen{topic.ok() ? "the topic has messages or a policy" : topic.error().to_string()};
+    });
+}
+
+}  // namespace mortar::sim

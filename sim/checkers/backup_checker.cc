@@ -1,0 +1,125 @@
+#include "sim/checkers/backup_checker.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sim/checkers/subjects.h"
+
+namespace mortar::sim {
+
+void BackupChecker::on_pub_ok(const PubRequest& request, const wire::PubResult& result) {
+    if (request.asked.partition != ANY_PARTITION)
+        published_.push_back({request.asked, result.sequence, request.digest});
+}
+
+void BackupChecker::on_ack_ok(const GroupPartition& where, Sequence sequence, DeliveryId) {
+    settled_.emplace_back(where, sequence);
+}
+
+// A deposed leader that still believes in its lease backs up an older state.
+void BackupChecker::on_backup_began() {
+    published_before_ = world_.clocks_keep_margin ? published_.size() : 0;
+    settled_before_ = world_.clocks_keep_margin ? settled_.size() : 0;
+}
+
+void BackupChecker::on_backup_failed(const Error& error) {
+    judge(!world_.clocks_keep_margin, "a backup outlasts failovers and retention",
+          [&] { return Seen{error.to_string()}; });
+}
+
+Result<void> BackupChecker::on_archive(Fiber& fiber, ByteSpan archive) {
+    const auto source = [&archive](Fiber&, MutableByteSpan into) -> Result<std::size_t> {
+        const std::size_t count = std::min(into.size(), archive.size());
+        std::copy_n(archive.begin(), count, into.begin());
+        archive = archive.subspan(count);
+        return count;
+    };
+    Restored restored;
+    const auto visit = [&](Fiber&, const backup::Contents& contents,
+                           const backup::Contents::Place& place, backup::Section section,
+                           ByteSpan payload) -> Result<void> {
+        if (section == backup::Section::MANIFEST) restored = {};
+        if (section != backup::Section::RECORDS) return {};
+        return add_records(restored, contents.manifest().catalog, place.log.key, payload);
+    };
+    const backup::Contents contents = MORTAR_TRY(backup::read_archive(fiber, source, visit));
+    judge_messages(contents.manifest().catalog, restored);
+    judge_cursors(contents.manifest(), restored);
+    return {};
+}
+
+Result<void> BackupChecker::add_records(Restored& restored, const Catalog& catalog,
+                                        PartitionKey log, ByteSpan records) {
+    const auto on_event = [&](const LedgerEvent& event) -> Result<void> {
+        const ConsumerGroup* group = catalog.find_group(event.key.group_id);
+        if (group == nullptr) return {};
+        const Sequence start = group->start_after.at(event.key.partition.value);
+        return apply_ledger_event(restored.cursors.try_emplace(event.key, start).first->second,
+                                  event);
+    };
+    while (!records.empty()) {
+        const Record record = MORTAR_TRY(parse_record(records));
+        records = records.subspan(record_bytes(record));
+        if (record.kind == RecordKind::LEDGER)
+            MORTAR_TRY(read_ledger_events(record.value, on_event));
+        restored.digests[{log, record.sequence}] = payload_digest(
+            record.key.data(), record.key.size(), record.value.data(), record.value.size());
+    }
+    return {};
+}
+
+void BackupChecker::judge_messages(const Catalog& catalog, const Restored& restored) {
+    for (const Published& message : std::span(published_).first(published_before_)) {
+        const Topic* topic = catalog.find_topic(message.log.topic_id);
+        const auto found = restored.digests.find({message.log, message.sequence});
+        const bool is_kept =
+            topic == nullptr
+                ? doomed_.contains(message.log.topic_id)
+                : message.sequence <=
+                          topic->retention.trimmed_through(message.log.partition.value) ||
+                      (found != restored.digests.end() && found->second == message.digest);
+        judge(is_kept, "a backup holds every message that was acknowledged before it began", [&] {
+            return Seen{fmt::format("partition {} lacks sequence {}", name_of(message.log),
+                                    message.sequence.value),
+                        about(message.log, message.sequence.value)};
+        });
+    }
+}
+
+void BackupChecker::judge_cursors(const BackupManifest& manifest, const Restored& restored) {
+    const Catalog& catalog = manifest.catalog;
+    for (const auto& ack : std::span(settled_).first(settled_before_)) {
+        const GroupPartition& where = ack.first;
+        const ConsumerGroup* group = catalog.find_group(where.group_id);
+        if (group == nullptr || ack.second <= group->start_after.at(where.key.partition.value))
+            continue;
+        const auto cursor = restored.cursors.find({where.group_id, where.key.partition});
+        judge(cursor != restored.cursors.end() && cursor->second.settled().contains(ack.second),
+              "a backup holds every ACK that was acknowledged before it began", [&] {
+                  return Seen{
+                      fmt::format("{}: sequence {} is unsettled", name_of(where), ack.second.value),
+                      about(where, ack.second.value)};
+              });
+    }
+    for (const auto& entry : restored.cursors) {
+        const ConsumerGroup* group = catalog.find_group(entry.first.group_id);
+        if (group == nullptr) continue;
+        const PartitionKey key{group->topic_id, entry.first.partition};
+        const auto found = std::ranges::find(manifest.logs, key, &BackupManifest::Log::key);
+        const BackupManifest::Log log =
+            found == manifest.logs.end() ? BackupManifest::Log{} : *found;
+        const Cursor& cursor = entry.second;
+        judge(cursor.next_first() <= log.last.next() && cursor.settled().ack_floor() >= log.trimmed,
+              "a backup holds every message that its groups have received and not settled", [&] {
+                  return Seen{
+                      fmt::format("{} has settled {} and received {}; partition {} holds {} to {}",
+                                  group->name, cursor.settled().ack_floor().value,
+                                  cursor.next_first().value - 1, name_of(key),
+                                  log.trimmed.value + 1, log.last.value),
+                      about(key, log.last.value)};
+              });
+    }
+}
+
+}  // namespace mortar::sim

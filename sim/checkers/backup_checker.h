@@ -1,0 +1,50 @@
+// 35: a backup holds every message and every ACK that was acknowledged before it began, and its cursors fit its logs.
+#pragma once
+
+#include <vector>
+
+#include "core/backup/archive.h"
+#include "core/ledger/ledger_event.h"
+#include "sim/checkers/checker.h"
+
+namespace mortar::sim {
+
+class BackupChecker final : public Checker {
+  public:
+    BackupChecker(Violations& violations, const WorldView& world)
+        : Checker(35, violations), world_(world) {}
+
+    void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override;
+    void on_ack_ok(const GroupPartition& where, Sequence sequence, DeliveryId) override;
+    void on_topic_delete_sent(TopicId topic_id) override { doomed_.insert(topic_id); }
+
+    void on_backup_began();
+    Result<void> on_archive(Fiber& fiber, ByteSpan archive);
+    // Its cause lies neither with the client nor with a change of the storage format.
+    void on_backup_failed(const Error& error);
+
+  private:
+    struct Published {
+        PartitionKey log;
+        Sequence sequence;
+        std::uint64_t digest = 0;
+    };
+    struct Restored {
+        std::map<std::pair<PartitionKey, Sequence>, std::uint64_t> digests;
+        std::map<LedgerKey, Cursor> cursors;
+    };
+
+    static Result<void> add_records(Restored& restored, const Catalog& catalog, PartitionKey log,
+                                    ByteSpan records);
+    void judge_messages(const Catalog& catalog, const Restored& restored);
+    void judge_cursors(const BackupManifest& manifest, const Restored& restored);
+
+    const WorldView& world_;
+    std::vector<Published> published_;
+    std::vector<std::pair<GroupPartition, Sequence>> settled_;
+    std::size_t published_before_ = 0;
+    std::size_t settled_before_ = 0;
+    std::set<TopicId> doomed_;
+};
+
+}  // namespace mortar::sim

@@ -1,0 +1,68 @@
+// An operator takes one backup after another. The copy is slow, so that failovers, retention and deletions come in between.
+#include "core/backup/copier.h"
+#include "core/deliver/backup_source.h"
+#include "sim/checkers/backup_checker.h"
+#include "sim/workload/episode.h"
+#include "sim/workload/episodes.h"
+
+namespace mortar::sim {
+namespace {
+
+class BackupEpisode final : public Episode {
+  public:
+    explicit BackupEpisode(RunState& state)
+        : Episode(state, "backups"), checker_(add_checker<BackupChecker>(state.view)) {}
+
+  private:
+    Result<void> run(Fiber& fiber) override {
+        link_ = std::make_unique<client::Link>(env_, link_options());
+        link_->start();
+        do {
+            MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(1, 6'000))));
+            MORTAR_TRY(take_backup(fiber));
+        } while (faults_on());
+        link_->close(fiber);
+        return {};
+    }
+
+    Result<void> take_backup(Fiber& fiber) {
+        archive_.clear();
+        backup::ArchiveWriter writer([this](Fiber&, ByteSpan bytes) -> Result<void> {
+            ByteWriter(archive_).bytes(bytes);
+            return {};
+        });
+        backup::Copier copier(env_, *link_, patience(), writer);
+        const backup::Contents& contents = writer.contents();
+        const MonoTime may_expire_at = after(BACKUP_IDLE_MAX / 2);
+        const std::int64_t pause_ms_max = rng_.one_in(3) ? 1 : 800;
+        checker_.on_backup_began();
+        Result<void> copied;
+        while (copied.ok() && !contents.is_complete()) {
+            copied = copier.copy_more(fiber);
+            if (faults_on() && (!contents.may_restart() || rng_.one_in(4)))
+                MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, pause_ms_max))));
+        }
+        // Nothing holds back retention for a backup that began in format 1, or that was cut off for long.
+        const bool is_excused =
+            copied.is(ErrorCode::OUT_OF_RANGE) &&
+            (contents.manifest().catalog.format() < 2 || node_.clock().now() >= may_expire_at);
+        if (copied.ok()) {
+            MORTAR_TRY(checker_.on_archive(fiber, archive_));
+        } else if (!is_excused) {
+            checker_.on_backup_failed(copied.error());
+        }
+        return copier.release(fiber, patience());
+    }
+
+    BackupChecker& checker_;
+    std::unique_ptr<client::Link> link_;
+    ByteVector archive_;
+};
+
+}  // namespace
+
+std::unique_ptr<Episode> make_backup_episode(RunState& state) {
+    return std::make_unique<BackupEpisode>(state);
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,297 @@
+// Backups of three whole brokers, and restores into the same three.
+#include "core/backup/copier.h"
+#include "core/backup/restore.h"
+#include "core/client/tokens.h"
+#include "core/node/data_folder.h"
+#include "tests/unit/cluster_app.h"
+
+namespace mortar::backup_test {
+namespace {
+
+using backup::Contents;
+
+backup::Source source_of(ByteSpan bytes) {
+    return [bytes](Fiber&, MutableByteSpan into) mutable -> Result<std::size_t> {
+        const std::size_t count = std::min(into.size(), bytes.size());
+        std::copy_n(bytes.begin(), count, into.begin());
+        bytes = bytes.subspan(count);
+        return count;
+    };
+}
+
+class Backups : public testing::ClusterApp {
+  protected:
+    explicit Backups(std::uint16_t format = STORAGE_FORMAT_MAX) : ClusterApp(format) {}
+
+    // `between` runs after each section.
+    Result<void> back_up(const std::function<void(const Contents&)>& between = nullptr) {
+        archive.clear();
+        backup::ArchiveWriter writer([this](Fiber&, ByteSpan bytes) -> Result<void> {
+            ByteWriter(archive).bytes(bytes);
+            return {};
+        });
+        backup::Copier copier(env, link(), seconds(30), writer);
+        while (!writer.contents().is_complete()) {
+            MORTAR_TRY(copier.copy_more(*fiber));
+            if (between) between(writer.contents());
+        }
+        return copier.release(*fiber, seconds(30));
+    }
+
+    static Config config_of(std::size_t node) {
+        Config config;
+        config.node_id = NodeId(static_cast<std::uint16_t>(node));
+        config.peers.resize(testing::NODES);
+        return config;
+    }
+    // In a new life of the node, which then dies. TIMED_OUT if it died earlier.
+    Result<Contents> restore_on(sim::SimNode& node, std::size_t index, ByteSpan bytes) {
+        Result<Contents> result = make_error(ErrorCode::TIMED_OUT);
+        bool is_done = false;
+        Env node_env = node.env();
+        const Config config = config_of(index);
+        node.restart();
+        node.scheduler().spawn("restore", [&](Fiber& own) {
+            result = backup::restore(own, node_env, config, source_of(bytes));
+            is_done = true;
+        });
+        EXPECT_TRUE(run_until([&] { return is_done || !node.alive(); }, seconds(60)));
+        if (node.alive()) node.power_loss({});
+        return result;
+    }
+    void replace_cluster() {
+        for (std::size_t i = 0; i < testing::NODES; ++i) {
+            if (nodes.at(i)->alive()) kill(i);
+            nodes.at(i)->disk().wipe();
+            ASSERT_TRUE(restore_on(*nodes.at(i), i, archive).ok());
+        }
+        for (std::size_t i = 0; i < testing::NODES; ++i)
+            restart(i);
+    }
+    // Of the producer 7.
+    Result<wire::PubResult> publish_numbered(std::uint64_t number) {
+        const std::string value = "n" + std::to_string(number);
+        wire::Pub pub;
+        pub.topic_id = topic_id;
+        pub.producer_id = ProducerId(7);
+        pub.producer_seq = ProducerSeq(number);
+        pub.value = as_byte_span(value);
+        return wire::decode_pub_result(MORTAR_TRY(client::request_until(
+            *fiber, env, link(), wire::Op::PUB, [&pub] { return client::encoded(pub); }, NEVER)));
+    }
+    std::uint64_t purge() {
+        return client::manage(*fiber, env, link(), "t", {wire::ManageAction::PURGE}, NEVER)
+            ->removed_count;
+    }
+    // A trimmed log, an unsettled message and a ledger.
+    void make_small_archive() {
+        run(1, [&] {
+            publish({"purged"});
+            purge();
+            publish({"settled"});
+            consume_values();
+            publish({"unsettled"});
+            ASSERT_TRUE(back_up().ok());
+        });
+    }
+
+    ByteVector archive;
+};
+
+TEST_F(Backups, a_restore_has_messages_cursors_letters_producers_and_tokens) {
+    run(1, [&] {
+        ASSERT_TRUE(publish_numbered(1).ok());
+        EXPECT_EQ(purge(), 1u);
+        ASSERT_TRUE(publish_numbered(2).ok());
+        publish({"left", "rejected"});
+        ASSERT_TRUE(
+            send({"key", std::string(wire::MAX_VALUE_LEN - 100, 'v'), {{"trace", "1"}}}).ok());
+        client::Consumer consumer(env, link_options("consumer"), {"t", "g"});
+        consumer.start();
+        for (int i = 0; i < 4; ++i) {
+            const Message message = consumer.next(*fiber, NEVER).value();
+            if (message.value == "rejected") consumer.nack(message, wire::NackReason::REJECT);
+            if (message.value != "rejected" && message.value != "left") consumer.ack(message);
+        }
+        pause(seconds(1));
+        ASSERT_TRUE(
+            client::create_token(*fiber, context(), "shop", "mqn_shop", {.publish = {"t"}}).ok());
+        ASSERT_TRUE(back_up().ok());
+        consumer.close(*fiber);
+        publish({"too late"});
+    });
+    replace_cluster();
+    run(1, [&] {
+        const std::vector<Message> messages = read_all({});
+        ASSERT_EQ(messages.size(), 4u);
+        EXPECT_EQ(messages[0].sequence, Sequence(2));
+        EXPECT_EQ(messages[3].headers, (std::vector<wire::Header>{{"trace", "1"}}));
+        EXPECT_EQ(read_all({}, "t.dlq").size(), 1u);
+        pause(seconds(15));  // the member of the old cluster is expelled
+        EXPECT_EQ(consume_values(), Values{"left"});
+        for (const std::uint64_t number : {1u, 2u})
+            EXPECT_EQ(publish_numbered(number)->sequence, Sequence(number));
+        EXPECT_EQ(publish_numbered(3)->sequence, Sequence(6));
+        EXPECT_EQ(client::list_tokens(*fiber, context())->tokens.at(0).name, "shop");
+        EXPECT_EQ(purge(), 4u);
+        fail_over();
+        EXPECT_EQ(consume_values(), Values{"n3"});
+    });
+}
+
+TEST_F(Backups, retention_waits_for_a_backup_under_every_leader) {
+    const Values values(6, std::string(600'000, 'v'));
+    run(1, [&] {
+        publish(values);
+        std::vector<std::uint64_t> removed;
+        ASSERT_TRUE(back_up([&](const Contents& contents) {
+                        if (contents.messages_added() == 3) fail_over();
+                        if (!contents.is_complete()) removed.push_back(purge());
+                    }).ok());
+        // A request releases what lies before it, and only at the leader that gets it.
+        EXPECT_EQ(removed, (std::vector<std::uint64_t>{0, 0, 1, 0, 2, 1, 1}));
+        EXPECT_EQ(purge(), 1u);
+    });
+    replace_cluster();
+    run(1, [&] { EXPECT_TRUE(read_values({}) == values); });
+}
+
+TEST_F(Backups, an_abandoned_backup_stops_holding_messages_after_a_minute) {
+    run(1, [&] {
+        publish({"a"});
+        const auto begin = [] {
+            return client::encoded(wire::BackupRequest{wire::BackupAction::MANIFEST, 1});
+        };
+        ASSERT_TRUE(
+            client::request_until(*fiber, env, link(), wire::Op::BACKUP, begin, NEVER).ok());
+        pause(seconds(55));
+        EXPECT_EQ(purge(), 0u);
+        pause(seconds(10));
+        EXPECT_EQ(purge(), 1u);
+    });
+}
+
+TEST_F(Backups, a_topic_that_is_deleted_meanwhile_is_left_out) {
+    run(2, [&] {
+        publish({"a", "b", "c", "d"});
+        ASSERT_TRUE(client::create_topic(*fiber, env, link(), "u", 1, NEVER).ok());
+        ASSERT_TRUE(producer.publish(*fiber, "u", "", "kept").ok());
+        Contents last;
+        ASSERT_TRUE(back_up([&](const Contents& contents) {
+                        if (contents.due().log.key == PartitionKey{topic_id, PartitionIndex(1)}) {
+                            EXPECT_TRUE(client::delete_topic(*fiber, env, link(), "t", NEVER).ok());
+                        }
+                        last = contents;
+                    }).ok());
+        EXPECT_EQ(last.deleted_topics(), Values{"t"});
+        EXPECT_EQ(last.message_count(), 1u);
+        EXPECT_EQ(last.messages_added(), 1u);
+    });
+    replace_cluster();
+    EXPECT_EQ(nodes[0]->disk().durable_names("topics"), Values{"3"});
+    run(2, [&] {
+        EXPECT_TRUE(read_values({}).empty());
+        EXPECT_EQ(read_all({}, "u").size(), 1u);
+    });
+}
+
+TEST_F(Backups, any_changed_or_missing_byte_is_noticed) {
+    make_small_archive();
+    run(1, [&] {
+        const auto is_valid = [this](ByteSpan bytes) {
+            return backup::read_archive(*fiber, source_of(bytes)).ok();
+        };
+        ASSERT_TRUE(is_valid(archive));
+        for (std::size_t at = 0; at < archive.size(); ++at) {
+            EXPECT_FALSE(is_valid(ByteSpan(archive).first(at))) << at;
+            archive[at] ^= std::byte{1};
+            EXPECT_FALSE(is_valid(archive)) << at;
+            archive[at] ^= std::byte{1};
+        }
+        archive.push_back({});
+        EXPECT_FALSE(is_valid(archive));
+    });
+}
+
+TEST_F(Backups, a_failed_restore_leaves_no_data_and_a_used_directory_is_refused) {
+    make_small_archive();
+    kill(0);
+    sim::SimDisk& disk = nodes[0]->disk();
+    const std::vector<std::string> names = disk.durable_names("");
+    EXPECT_TRUE(restore_on(*nodes[0], 0, archive).is(ErrorCode::INVALID_CONFIG));
+    EXPECT_EQ(disk.durable_names(""), names);
+    disk.wipe();
+    EXPECT_TRUE(restore_on(*nodes[0], 0, ByteSpan(archive).first(archive.size() - 1))
+                    .is(ErrorCode::DAMAGED));
+    EXPECT_EQ(disk.durable_names(""), (Values{"LOCK", "topics"}));
+    EXPECT_TRUE(disk.durable_names("topics").empty());
+}
+
+// After a power loss or an I/O error at any disk operation, the directory is empty, keeps brokers out, or is complete.
+TEST_F(Backups, an_interrupted_restore_is_never_half_done) {
+    make_small_archive();
+    sim::SimNode& node = world.add_node("restored");
+    sim::SimDisk& disk = node.disk();
+    for (std::size_t i = 0; i < testing::NODES; ++i)
+        kill(i);
+    node.kill();
+    ASSERT_TRUE(restore_on(node, 0, archive).ok());
+    const std::uint64_t operation_count = disk.operation_count();
+    const auto layout = [&disk] {
+        return std::vector{disk.cached_names("topics/1/0"), disk.cached_names("topics/65535/1"),
+                           disk.cached_names("replica"), disk.cached_names("journal")};
+    };
+    const auto complete = layout();
+    for (std::uint64_t step = 0; step < 2 * operation_count; ++step) {
+        disk.wipe();
+        const std::uint64_t at = disk.operation_count() + 1 + step / 2;
+        disk.faults().fails = [&](const sim::DiskOperation& operation) {
+            return step % 2 == 0 && operation.number == at;
+        };
+        disk.set_operation_hook([&](sim::OperationPoint point,
+                                    const sim::DiskOperation& operation) {
+            if (step % 2 == 1 && operation.number == at && point == sim::OperationPoint::AFTER)
+                node.stop_after_step([&] { node.power_loss(sim::PowerImage::random(step, true)); });
+        });
+        const bool is_reported_done = restore_on(node, 0, archive).ok();
+        disk.faults().fails = nullptr;
+        disk.set_operation_hook(nullptr);
+        const std::optional<ByteVector> identity = disk.cached_read("identity");
+        const bool is_done = identity && parse_identity(as_string_view(*identity)).ok();
+        EXPECT_TRUE(is_done || !is_reported_done) << step;
+        EXPECT_TRUE(identity || disk.cached_names("topics").empty()) << step;
+        if (!is_done) {
+            ASSERT_TRUE(restore_on(node, 0, archive).ok()) << step;
+        }
+        for (std::size_t i = 0; i < complete.size(); ++i) {
+            // An index is only a hint, and is not synced.
+            const auto needed = [](Values names) {
+                std::erase_if(names, [](const std::string& name) {
+                    return name.find(".idx") != std::string::npos;
+                });
+                return names;
+            };
+            EXPECT_EQ(needed(layout()[i]), needed(complete[i])) << step;
+        }
+    }
+}
+
+class BackupsInFormat1 : public Backups {
+  protected:
+    BackupsInFormat1() : Backups(1) {}
+};
+
+TEST_F(BackupsInFormat1, are_restored_in_format_1) {
+    run(1, [&] {
+        publish({"settled"});
+        consume_values();
+        publish({"unsettled"});
+        ASSERT_TRUE(back_up().ok());
+    });
+    replace_cluster();
+    run(1, [&] { EXPECT_EQ(consume_values(), Values{"unsettled"}); });
+    EXPECT_EQ(brokers[0]->catalog().format(), 1);
+}
+
+}  // namespace
+}  // namespace mortar::backup_test

@@ -71,9 +71,10 @@ TEST_F(PeerChecks, copies_of_a_stopped_cluster_and_a_lost_stamp_file_raise_no_al
 
 TEST_F(PeerChecks, nodes_with_different_priorities_warn_and_keep_one_leader) {
     configure = [](std::size_t node, Config& config) {
-        std::ranges::rotate(config.leader_priority,
-                            config.leader_priority.begin() +
-                                static_cast<std::ptrdiff_t>((node + 1) % testing::NODES));
+        std::rotate(config.leader_priority.begin(),
+                    config.leader_priority.begin() +
+                        static_cast<std::ptrdiff_t>((node + 1) % testing::NODES),
+                    config.leader_priority.end());
     };
     for (std::size_t i = 0; i < testing::NODES; ++i) {
         kill(i);

@@ -147,7 +147,8 @@ class Backups(unittest.TestCase):
         cluster.start()
         for _ in range(2):
             stamps = (node.data / "replica/stamps").read_bytes
-            wait_until(lambda seen=stamps(), stamps=stamps: stamps() != seen, "a new stamp")
+            seen = stamps()
+            wait_until(lambda seen=seen, stamps=stamps: stamps() != seen, "a new stamp")
         node.kill()
         shutil.rmtree(node.data)
         (self.root / "copy").rename(node.data)

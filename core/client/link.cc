@@ -256,6 +256,7 @@ void Link::run(Fiber& fiber) {
         // One node of several may not know a new token yet.
         if (hopeless_ && !is_accepted_ && route_.is_round_over()) fatal_ = hopeless_;
         if (fatal_) up_changed_.notify_all();
+        if (fatal_ && handler_ != nullptr) handler_->on_rejected(*fatal_);
     }
 }
 

@@ -94,6 +94,8 @@ class LinkHandler {
     virtual ~LinkHandler() = default;
     virtual void on_up() {}
     virtual void on_down(const Error& why) { (void)why; }
+    // The link has ended for good.
+    virtual void on_rejected(const Error& why) { (void)why; }
     // More of a frame arrived. On a slow link a frame takes many seconds.
     virtual void on_frame_continues() {}
     virtual void on_msg(const wire::Msg& msg) { (void)msg; }

@@ -122,6 +122,7 @@ Result<void> Producer::accept(Fiber& fiber, std::string_view topic_name, Entry e
     MORTAR_TRY(wait_for_space(fiber, entry.bytes(), entry.deadline));
     Topic* topic = MORTAR_TRY(resolve(fiber, topic_name, entry.deadline));
     if (closed_) return make_error(ErrorCode::CONNECTION_CLOSED, "the producer was closed");
+    if (link_.fatal_error()) return *link_.fatal_error();
     Partition& partition = topic->partitions[choose_partition(*topic, entry.key)];
     enqueue(partition, std::move(entry));
     pump(partition);
@@ -463,6 +464,16 @@ void Producer::on_up() {
     for (const std::unique_ptr<Topic>& topic : topics_) {
         for (Partition& partition : topic->partitions)
             pump(partition);
+    }
+}
+
+void Producer::on_rejected(const Error& why) {
+    for (const std::unique_ptr<Topic>& topic : topics_) {
+        for (Partition& partition : topic->partitions) {
+            partition.reset = Reset::ALL_REFUSED;
+            partition.reset_error = why;
+            apply_reset(partition);
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 //           has at most partition_window messages outstanding; after a failure it waits for the answers under way, then sends
 //           everything from the first failure on, in order.
 // Owns:     its Link, and copies of key and value until they are answered.
-// Errors:   INVALID_ARGUMENT (key or value too large), INVALID_HEADERS; the broker's final ones (UNKNOWN_TOPIC, UPGRADE_REQUIRED ..);
+// Errors:   INVALID_ARGUMENT (key or value too large), INVALID_HEADERS; the broker's final ones (UNKNOWN_TOPIC, AUTH_FAILED ..);
 //           SEQ_EXPIRED only when a response was lost before the broker evicted this producer: the message may be stored;
 //           TIMED_OUT after delivery_timeout: then the message may be stored, and while this producer lives it still tries, so
 //           that later messages do not overtake it; CONNECTION_CLOSED by close. outcome_of (outcome.h) tells whether
@@ -163,6 +163,7 @@ class Producer : private LinkHandler {
     };
 
     void on_up() override;
+    void on_rejected(const Error& why) override;
 
     Result<Topic*> resolve(Fiber& fiber, std::string_view name, MonoTime deadline);
     Topic* add_topic(std::string_view name, const TopicInfo& info);

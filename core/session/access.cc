@@ -78,7 +78,7 @@ Result<void> Access::check_group(DeclareRequest& request) {
     request.group_topic = group->topic_id;
     const std::string& topic = catalog().find_topic(group->topic_id)->name;
     if ((request.flags & wire::DECLARE_FLAG_DELETE) == 0)
-        return require(permissions()->may_see_group(group->name, topic), "see group", group->name);
+        return require(permissions()->may_see_group(group->name, topic), "use group", group->name);
     return require(permissions()->covers_group(group->name) && permissions()->may_administer(topic),
                    "delete group", group->name);
 }
@@ -95,7 +95,7 @@ Result<void> Access::check(const QueryRequest& query) {
     if (const auto* locate = std::get_if<wire::Locate>(&query)) {
         const std::string& topic = MORTAR_TRY(find_topic(locate->topic_id))->name;
         return require(permissions()->may_consume(topic) || permissions()->may_administer(topic),
-                       "search topic", topic);
+                       "consume", topic);
     }
     const std::string& topic = MORTAR_TRY(find_topic(std::get<wire::Read>(query).topic_id))->name;
     return require(permissions()->may_consume(topic), "consume", topic);
@@ -108,11 +108,15 @@ Result<void> Access::check_describe(const wire::Describe& request) {
     if (group == nullptr)
         return make_error(ErrorCode::UNKNOWN_GROUP, "there is no group of that name");
     const std::string& topic = catalog().find_topic(group->topic_id)->name;
-    return require(permissions()->may_see_group(group->name, topic), "see group", group->name);
+    return require(permissions()->may_see_group(group->name, topic), "use group", group->name);
 }
 
 Result<void> Access::check_administrator(std::string_view action) {
-    return require(permissions() == nullptr || permissions()->is_administrator(), action);
+    const Result<void> allowed =
+        require(permissions() == nullptr || permissions()->is_administrator(), action);
+    if (allowed.ok()) return {};
+    return make_error(ErrorCode::NOT_AUTHORIZED,
+                      allowed.error().detail + ": it must administer all topics and groups");
 }
 
 Result<void> Access::require(bool is_allowed, std::string_view action, std::string_view name) {

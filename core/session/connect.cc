@@ -35,7 +35,9 @@ std::optional<Principal> authenticate(const ClientAuth& auth, ByteSpan token) {
     if (const Sha256Digest* known = find_in_token_file(auth, token))
         return Principal{"file:" + to_hex(ByteSpan(*known).first(DIGEST_BYTES_SHOWN)), *known};
     if (auth.metadata == nullptr) return std::nullopt;
-    const NamedToken* named = auth.metadata->catalog().tokens().find(sha256(token));
+    // Applications pass the contents of a file, with its line end.
+    const std::size_t size = as_string_view(token).find_last_not_of("\r\n") + 1;
+    const NamedToken* named = auth.metadata->catalog().tokens().find(sha256(token.first(size)));
     if (named == nullptr) return std::nullopt;
     return Principal{named->grant.name, named->grant.digest, named->token_id,
                      std::make_shared<const Permissions>(named->grant.permissions)};

@@ -157,15 +157,16 @@ Result<Principal> Connection::identify(Fiber& fiber, ByteSpan payload) {
         return std::move(*principal);
     // Only a leader with a lease knows all named tokens. From another node AUTH_FAILED would end a client for good.
     Result<void> knows_all;
-    if (as_string_view(token).starts_with(NAMED_TOKEN_PREFIX))
-        knows_all = context_.gate.check(Op::CONNECT);
+    const bool is_named = as_string_view(token).starts_with(NAMED_TOKEN_PREFIX);
+    if (is_named) knows_all = context_.gate.check(Op::CONNECT);
     MORTAR_SOMETIMES(!knows_all.ok(), "access: an unknown token is referred to the leader");
     if (knows_all.ok()) context_.env.log.warn("auth_failed", {{"peer", peer_}});
     const MonoTime answer_at = deadline_after(context_.env.clock, AUTH_FAILURE_DELAY);
-    (void)context_.env.scheduler.sleep_until(fiber,
-                                             answer_at);  // a node that stops responds at once
+    // A node that stops responds at once.
+    (void)context_.env.scheduler.sleep_until(fiber, answer_at);
     MORTAR_TRY(knows_all);
-    return make_error(ErrorCode::AUTH_FAILED, "check the token");
+    return make_error(ErrorCode::AUTH_FAILED,
+                      is_named ? "the token is unknown or was revoked" : "check the token");
 }
 
 void Connection::end_if_revoked() {

@@ -147,6 +147,21 @@ TEST_F(Tokens, every_operation_needs_its_permission) {
     EXPECT_GT(count_lines("audit token=file:9f86d081"), 0u);
 }
 
+TEST_F(Tokens, a_producer_fails_its_messages_once_its_token_is_revoked) {
+    run(1, [&] {
+        ASSERT_TRUE(create("lost", {.publish = {"t"}}).ok());
+        client::Producer lost(env, {{"n0:7188,n1:7188,n2:7188"}, secret_of("lost"), "lost"}, {});
+        lost.start();
+        EXPECT_TRUE(lost.publish(*fiber, "t", "", "before").ok());
+        EXPECT_TRUE(client::revoke_token(*fiber, context(), "lost").value());
+        const MonoTime revoked_at = env.clock.now();
+        for (const char* value : {"queued while it reconnects", "after it has given up"})
+            EXPECT_TRUE(lost.publish(*fiber, "t", "", value).is(ErrorCode::AUTH_FAILED)) << value;
+        EXPECT_LT(env.clock.now() - revoked_at, seconds(10));
+        lost.close(*fiber);
+    });
+}
+
 TEST_F(Tokens, a_revocation_ends_connections_and_outlives_failovers_and_restarts) {
     configure = [](std::size_t, Config& config) { config.metadata_snapshot_records = 1; };
     run(1, [&] {

@@ -1,10 +1,14 @@
 #include "tools/cli/archive_file.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
+#include <climits>
+#include <csignal>
 #include <cstdlib>
 #include <filesystem>
 #include <system_error>
@@ -18,6 +22,20 @@ constexpr std::uint64_t ARCHIVE_SYNC_BYTES = std::uint64_t{4} << 20;
 Error archive_error(const char* what) {
     return make_error(ErrorCode::INVALID_ARGUMENT,
                       what + (": " + std::generic_category().message(errno)));
+}
+
+// The event loop has blocked the signals, and cannot take them while a pipe stalls this thread.
+Result<void> wait_ready(int descriptor, short events) {
+    constexpr int SIGNAL_CHECK_MS = 100;
+    pollfd polled{descriptor, events, 0};
+    while (::poll(&polled, 1, SIGNAL_CHECK_MS) == 0) {
+        sigset_t pending;
+        ::sigpending(&pending);
+        for (const int signal : {SIGINT, SIGTERM, SIGHUP}) {
+            if (::sigismember(&pending, signal) == 1) return make_error(ErrorCode::CANCELLED);
+        }
+    }
+    return {};
 }
 
 }  // namespace
@@ -56,7 +74,12 @@ ArchiveOutput::~ArchiveOutput() {
 
 Result<void> ArchiveOutput::write(ByteSpan bytes) {
     while (!bytes.empty()) {
-        const ssize_t count = ::write(file_.get(), bytes.data(), bytes.size());
+        // A pipe that is ready takes PIPE_BUF bytes without blocking.
+        const bool is_stream = partial_path_.empty();
+        if (is_stream) MORTAR_TRY(wait_ready(file_.get(), POLLOUT));
+        const std::size_t size =
+            is_stream ? std::min<std::size_t>(bytes.size(), PIPE_BUF) : bytes.size();
+        const ssize_t count = ::write(file_.get(), bytes.data(), size);
         if (count < 0 && errno == EINTR) continue;
         if (count < 0) return archive_error("cannot write it");
         bytes = bytes.subspan(static_cast<std::size_t>(count));
@@ -96,6 +119,7 @@ Result<ArchiveInput> ArchiveInput::open(const std::string& path) {
 Result<std::size_t> ArchiveInput::read(MutableByteSpan into) {
     std::size_t filled = 0;
     while (filled < into.size()) {
+        MORTAR_TRY(wait_ready(file_.get(), POLLIN));
         const ssize_t count = ::read(file_.get(), into.data() + filled, into.size() - filled);
         if (count < 0 && errno == EINTR) continue;
         if (count < 0) return archive_error("cannot read it");

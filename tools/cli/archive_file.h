@@ -1,5 +1,5 @@
 // A backup archive as a file, a pipe, or "-" for standard input or output. All calls block.
-// Errors: INVALID_ARGUMENT, which names the cause but not the path.
+// Errors: INVALID_ARGUMENT, which names the cause but not the path. CANCELLED: a signal came while a pipe was stalled.
 #pragma once
 
 #include <memory>

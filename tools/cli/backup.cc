@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <csignal>
 #include <cstdio>
+#include <filesystem>
 
 #include "core/backup/copier.h"
 #include "core/backup/restore.h"
@@ -183,9 +184,12 @@ int restore_backup(const GlobalOptions& options, const Restore& arguments) {
     if (!input.ok()) return refuse_archive(arguments.file, input.error());
     if (!become_owner_of(config->data_dir))
         return refuse("cannot become the owner of " + config->data_dir);
+    std::error_code ignored;
     fmt::print(stderr, "restoring node {} of {} into {}\n", config->node_id.value,
                config->peers.size() > 1 ? "a cluster of three" : "a single-node broker",
-               displayable(config->data_dir));
+               displayable((std::filesystem::current_path(ignored) / config->data_dir)
+                               .lexically_normal()
+                               .string()));
     const auto read = [&config](Fiber& fiber, Env& env, const backup::Source& source,
                                 const auto& on_progress) {
         return backup::restore(fiber, env, *config, source, on_progress);

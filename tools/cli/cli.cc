@@ -46,7 +46,8 @@ const char* next_step(ErrorCode code) {
         case ErrorCode::UNKNOWN_TOPIC:
             return "`mortarmq topics create NAME` makes a topic, `topics list` shows them";
         case ErrorCode::AUTH_FAILED:
-            return "check --token-file or MORTARMQ_TOKEN against auth/client.sha256 of the broker";
+            return "--token-file or MORTARMQ_TOKEN must give a token from the broker's "
+                   "client.sha256 or from `mortarmq tokens create`";
         case ErrorCode::TOPIC_EXISTS_MISMATCH:
             return "use the partition count it has, or another name";
         case ErrorCode::GROUP_EXISTS_MISMATCH:

@@ -23,6 +23,18 @@ void warn_if_open(const wire::TokenList& list) {
             "warning: the broker has no token file, so a client without a token may do everything");
 }
 
+// A comma is legal in a name, but more likely meant as a separator.
+void warn_of_commas(const Permissions& may) {
+    for (const Permissions::Patterns* patterns :
+         {&may.publish, &may.consume, &may.administer, &may.groups}) {
+        for (const std::string& pattern : *patterns) {
+            if (pattern.find(',') == std::string::npos) continue;
+            complain(fmt::format("warning: {} is one pattern; repeat the option for several",
+                                 displayable(pattern)));
+        }
+    }
+}
+
 nlohmann::ordered_json patterns_column(const Session& session,
                                        const Permissions::Patterns& patterns) {
     if (session.options.json) return patterns;
@@ -35,6 +47,7 @@ nlohmann::ordered_json patterns_column(const Session& session,
 int tokens_create(Fiber& fiber, Session& session, const TokensCreate& arguments) {
     if (const Result<void> valid = check_token(arguments.name, arguments.permissions); !valid.ok())
         return refuse(valid.error().detail);
+    warn_of_commas(arguments.permissions);
     std::array<std::byte, 32> random{};
     if (::getrandom(random.data(), random.size(), 0) != std::ssize(random))
         return refuse("the system gives no random bytes");
@@ -46,10 +59,16 @@ int tokens_create(Fiber& fiber, Session& session, const TokensCreate& arguments)
             complain("if `mortarmq tokens list` shows the token, revoke it and create it again");
         if (!created.ok()) return report(created.error());
         warn_if_open(*created);
+        const std::string line = session.options.json
+                                     ? json_line({{"name", arguments.name}, {"token", secret}})
+                                     : secret + "\n";
+        if (std::fputs(line.c_str(), stdout) == EOF || std::fflush(stdout) != 0) {
+            const bool is_revoked =
+                client::revoke_token(fiber, session.query(link), arguments.name).ok();
+            return refuse(is_revoked ? "cannot write the secret, so the token was revoked again"
+                                     : "cannot write the secret: revoke the token");
+        }
         fmt::print(stderr, "created token {}; its secret cannot be shown again\n", arguments.name);
-        fmt::print("{}", session.options.json
-                             ? json_line({{"name", arguments.name}, {"token", secret}})
-                             : secret + "\n");
         return EXIT_DONE;
     });
 }

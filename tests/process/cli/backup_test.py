@@ -118,11 +118,14 @@ class Backups(unittest.TestCase):
             cluster.cli("verify", self.archive, code=2, says=cause)
             cluster.cli("restore", self.archive, "--config", node.config, code=2, says=cause)
             self.assertEqual([path.name for path in node.data.rglob("*") if path.is_file()], ["LOCK"])
-        with cluster.popen("restore", "-", "--config", node.config, stdin=subprocess.PIPE) as restore:
-            restore.stdin.write(good[:-9])
-            restore.stdin.flush()
-            wait_until(lambda: list(node.data.glob("topics/1/0/*.seg")), "a segment")
-            restore.send_signal(signal.SIGKILL)
+        for number, code in ((signal.SIGINT, 130), (signal.SIGKILL, -signal.SIGKILL)):
+            self.assertFalse(list(node.data.glob("topics/*")))
+            with cluster.popen("restore", "-", "--config", node.config, stdin=subprocess.PIPE) as restore:
+                restore.stdin.write(good[:-9])
+                restore.stdin.flush()
+                wait_until(lambda: list(node.data.glob("topics/1/0/*.seg")), "a segment")
+                restore.send_signal(number)
+                self.assertEqual(restore.wait(60), code)
         node.start()
         self.assertEqual(node.process.wait(60), 2)
         self.assertIn("a restore into it has not finished", node.log.read_text())

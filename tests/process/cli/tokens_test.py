@@ -54,7 +54,7 @@ class Tokens(Case):
         self.cli("tokens", "list", token=token, code=4, says="may not manage tokens")
         self.cli("backup", "-", token=token, code=4, says="may not take a backup")
 
-        client = self.client(token)
+        client = self.client(token + "\r\n")
         self.assertEqual([topic.name for topic in client.list_topics()], ["own", "own.dlq"])
         self.assert_fails("NOT_AUTHORIZED", client.publish, "other", "x")
         self.assert_fails("NOT_AUTHORIZED", lambda: client.consume("own", "foreign").receive(60))
@@ -72,7 +72,16 @@ class Tokens(Case):
             self.assertEqual([reader.stdout.readline() for _ in range(2)], ["x\n"] * 2)
         consumer.ack(consumer.receive(60))
 
+        producer = self.enterContext(self.cluster.popen("produce", "own", token=token, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
+        self.addCleanup(producer.kill)
+        print("y", file=producer.stdin, flush=True)
+        for reader in (node, command):
+            self.assertEqual(reader.stdout.readline(), "y\n")
+        consumer.ack(consumer.receive(60))
+
         self.cli("tokens", "revoke", "app", "--yes")
+        self.assertIn("AUTH_FAILED", producer.communicate("z\n", timeout=60)[1])
+        self.assertEqual(producer.returncode, 4)
         self.assert_fails("AUTH_FAILED", consumer.receive, 60)
         self.assert_fails("AUTH_FAILED", client.publish, "own", "x")
         self.assertEqual(node.communicate(timeout=60)[0], "AUTH_FAILED\n")
@@ -127,6 +136,9 @@ class Tokens(Case):
         self.cli("tokens", "create", "b c", "--monitor", code=2, says="letters, digits")
         self.cli("tokens", "create", "b", "--publish", "orders.", code=2, says="add * to match a prefix")
         self.cli("tokens", "create", "b", "--publish", "a", "file-of-a-glob", code=2, says="file-of-a-glob")
+        self.cli("tokens", "create", "c", "--publish", "x,y", says="x,y is one pattern")
+        with open("/dev/full", "w") as full:
+            self.assertEqual(self.cluster.popen("tokens", "create", "b", "--monitor", stdout=full, stderr=subprocess.DEVNULL).wait(60), 2)
         self.cli("tokens", "revoke", "b", "--yes", code=4, says="there is no token b")
         self.cli("tokens", "revoke", "a", code=2, says="--yes")
 

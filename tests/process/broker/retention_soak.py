@@ -20,6 +20,8 @@ PARTITIONS = 16
 VALUE_BYTES = 128 << 10
 PER_VOLUME = (VOLUME_MIB << 20) // VALUE_BYTES
 IN_FLIGHT = 64
+# Retention keeps unsettled messages, so an unbounded backlog would fill any volume.
+BACKLOG_MAX = 256
 
 
 @contextlib.contextmanager
@@ -40,9 +42,9 @@ def usage(node):
     return shutil.disk_usage(node.data).used >> 20, memory, len(os.listdir(f"/proc/{node.process.pid}/fd"))
 
 
-def consume(consumer):
+def consume(consumer, numbers):
     """Returns when it has had every message, each partition's without a gap."""
-    numbers, ends = set(), [0] * PARTITIONS
+    ends = [0] * PARTITIONS
     while len(numbers) < VOLUMES * PER_VOLUME:
         message = consumer.receive(PATIENCE_SECONDS)
         assert message and message.sequence <= ends[message.partition] + 1, "a message is lost"
@@ -57,12 +59,13 @@ def soak(cluster):
     subprocess.run([cluster.programs / "mortarmq", "--addr", cluster.addresses(), "topics", "create", "soak", "--partitions",
                     str(PARTITIONS), "--max-size", "32MiB"], check=True)
     padding = os.urandom(VALUE_BYTES - 8)
-    peaks = []
+    peaks, consumed = [], set()
     with cluster.client() as producer, cluster.client() as client, client.consume("soak", "all") as consumer, ThreadPoolExecutor() as pool:
-        consuming = pool.submit(consume, consumer)
+        consuming = pool.submit(consume, consumer, consumed)
         for volume in range(VOLUMES):
             samples = []
             for first in range(volume * PER_VOLUME, (volume + 1) * PER_VOLUME, IN_FLIGHT):
+                wait_until(lambda first=first: first - len(consumed) < BACKLOG_MAX or consuming.done(), "the consumer keeps up")
                 for future in [producer.publish_async("soak", b"%8d" % n + padding) for n in range(first, first + IN_FLIGHT)]:
                     future.result()
                 samples += map(usage, cluster.nodes)
@@ -73,6 +76,7 @@ def soak(cluster):
             cluster.start(victim)
             print(f"volume {volume + 1}: %d MiB on disk, %d MiB of memory, %d descriptors" % tuple(peaks[-1]), flush=True)
         consuming.result()
+    assert max(disk for disk, _, _ in peaks) < VOLUME_MIB, "a volume was full"
     for column in zip(*peaks):
         assert max(column[VOLUMES // 2:]) <= 1.5 * max(column[:VOLUMES // 2]), f"it grows: {column}"
 

@@ -72,7 +72,7 @@ let_in new.digest
 restart_all
 end new
 mq --token-file "$work/old" topics create old --partitions 1 >/dev/null 2>"$work/old.err"
-[ $? -eq 4 ] && grep -q "check --token-file" "$work/old.err" || fail "the old token is still good"
+[ $? -eq 4 ] && grep -q "AUTH_FAILED.*--token-file" "$work/old.err" || fail "the old token is still good"
 for topic in old new; do
     lines=$(wc -l <"$work/$topic.acks")
     got=$(mq --token-file "$work/new" consume "$topic" --group "check-$topic" --count "$lines" --timeout 30 2>"$work/check.err" | sort -u | wc -l)

@@ -256,6 +256,7 @@ damage_metadata old 1030
 follow runbook.md "On a single node"
 on old 'mortarmq consume orders --group check --count 300 --timeout 20' 2>"$work/output" | sort | diff - <(sort "$work/moved") >"$work/output" ||
     fail "a node alone has not what was saved"
+on old 'scp -rp mq1:/root/token mq1:/root/ca.pem ~'
 follow operations.md "Extract messages from a data directory"
 (cat "$work/moved" && echo "naïve" && echo "hex:6869") >>"$work/expected"
 expect_all "messages out of a folder"

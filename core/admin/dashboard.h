@@ -2,7 +2,7 @@
 // Shape:    dashboard.html, which cmake puts into the program. It asks every node of the cluster for /healthz and /stats, so
 //           that it shows all of them and goes on when the node it came from is away. Hence a node lets the pages of the others
 //           read its answers, and no other page.
-// Source:   contract 5 (GET /), contract 4 (the admin server has no authentication).
+// Source:   contract 5 (GET /), contract 4 (listen_admin).
 #pragma once
 
 #include <string_view>

@@ -121,10 +121,6 @@ void Publisher::pump(Fiber& fiber) {
 
 void Publisher::hand_over(Fiber& fiber, Publication publication) {
     const std::size_t bytes = publication.message.bytes();
-    if (const std::optional<mortar::Error>& rejection = link().fatal_error()) {
-        release(bytes);
-        return complete(publication.completion, to_public(*rejection));
-    }
     const mortar::Result<void> accepted = producer_.send_async(
         fiber, publication.topic, std::move(publication.message),
         [this, completion = publication.completion](

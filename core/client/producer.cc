@@ -541,6 +541,12 @@ void Producer::wake_tender_at(MonoTime when) {
     tend_changed_.notify_one();
 }
 
+void Producer::on_topic_changed(std::string_view name, std::optional<TopicId> topic_id) {
+    const auto known = topic_by_name_.find(name);
+    if (known != topic_by_name_.end() && known->second->info.topic_id != topic_id)
+        forget_topic(known->second->info.topic_id);
+}
+
 // The next publish under this name looks the topic up again: it may have been created anew.
 void Producer::forget_topic(TopicId topic_id) {
     std::erase_if(topic_by_name_,

@@ -93,6 +93,8 @@ class Producer : private LinkHandler {
     // The general form of those two. INVALID_HEADERS; the callback gets UPGRADE_REQUIRED if the cluster cannot store headers.
     Result<void> send_async(Fiber& fiber, std::string_view topic, Outgoing message,
                             Callback callback);
+    // The name now stands for this topic, or for none. Later messages do not go to an earlier topic of that name.
+    void on_topic_changed(std::string_view name, std::optional<TopicId> topic_id);
     // Waits until every message accepted so far was answered. TIMED_OUT.
     Result<void> flush(Fiber& fiber, MonoTime deadline = NEVER);
     // Answers what is left with CONNECTION_CLOSED; flush first to wait for it. Idempotent.

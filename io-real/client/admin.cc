@@ -62,8 +62,10 @@ Result<void> Client::Impl::query(const Query& body) {
 
 Result<TopicInfo> Client::create_topic(std::string name, std::uint16_t partition_count) {
     const auto body = [&](Fiber& fiber, const QueryContext& at) {
-        return mortar::client::create_topic(fiber, at.env, at.link, name, partition_count,
-                                            at.deadline);
+        auto created = mortar::client::create_topic(fiber, at.env, at.link, name, partition_count,
+                                                    at.deadline);
+        if (created.ok()) impl_->publisher.on_topic_changed(name, created->topic_id);
+        return created;
     };
     return run_query<TopicInfo>(*impl_, body, to_topic_info);
 }
@@ -77,7 +79,9 @@ Result<TopicInfo> Client::lookup_topic(std::string name) {
 
 Result<TopicInfo> Client::delete_topic(std::string name) {
     const auto body = [&](Fiber& fiber, const QueryContext& at) {
-        return mortar::client::delete_topic(fiber, at.env, at.link, name, at.deadline);
+        auto deleted = mortar::client::delete_topic(fiber, at.env, at.link, name, at.deadline);
+        if (deleted.ok()) impl_->publisher.on_topic_changed(name, std::nullopt);
+        return deleted;
     };
     return run_query<TopicInfo>(*impl_, body, to_topic_info);
 }

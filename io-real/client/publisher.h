@@ -17,6 +17,9 @@ class Publisher {
     // A fiber.
     void start();
     mortar::client::Link& link() { return producer_.link(); }
+    void on_topic_changed(std::string_view name, std::optional<mortar::TopicId> topic_id) {
+        producer_.on_topic_changed(name, topic_id);
+    }
     // A fiber, after stop_admitting. Fails what is left.
     void disconnect(Fiber& fiber);
 

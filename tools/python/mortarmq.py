@@ -1601,7 +1601,7 @@ class Link:
 
 
 import struct
-from typing import Any, Generator, Literal, NamedTuple, TypeVar
+from typing import Any, Callable, Generator, Literal, NamedTuple, TypeVar
 
 
 
@@ -1609,6 +1609,7 @@ class Request(NamedTuple):
     frame: bytes
     effect: Literal["none", "create", "delete", "change"] = "none"
     needs_version_2: bool = False
+    changed_topic: str | None = None  # the name that stands for another topic id afterwards, or for none
 
 
 _Result = TypeVar("_Result")
@@ -1627,8 +1628,8 @@ class Call:
 
 
 class Admin:
-    def __init__(self, loop: Loop, link: Link) -> None:
-        self._loop, self._link = loop, link
+    def __init__(self, loop: Loop, link: Link, on_topic_changed: Callable[[str], None]) -> None:
+        self._loop, self._link, self._on_topic_changed = loop, link, on_topic_changed
         self.calls: list[Call] = []
 
     def tick(self) -> None:
@@ -1671,6 +1672,8 @@ class Admin:
             self._fail(call, final_error(call.what, response, self._may_have_run(call) and not is_decided))
 
     def _advance(self, call: Call, result: bytes) -> None:
+        if call.request.changed_topic:
+            self._on_topic_changed(call.request.changed_topic)
         try:
             call.request = call.steps.send(result)
             call.is_in_doubt, call.failures, call.refusal = False, 0, None
@@ -1904,13 +1907,13 @@ def lookup_steps(name: str, flags: int = 0) -> Steps[TopicInfo]:
 
 
 def create_steps(name: str, partitions: int) -> Steps[TopicInfo]:
-    return decode_topic((yield Request(encode_declare(name, DECLARE_CREATE, partitions), "create")))
+    return decode_topic((yield Request(encode_declare(name, DECLARE_CREATE, partitions), "create", changed_topic=name)))
 
 
 def delete_steps(name: str, flags: int) -> Steps[None]:
     # With the id, a resend cannot delete a newer topic or group of the same name.
     found = yield from lookup_steps(name, flags)
-    yield Request(encode_declare(name, flags | DECLARE_DELETE, found.topic_id), "delete")
+    yield Request(encode_declare(name, flags | DECLARE_DELETE, found.topic_id), "delete", changed_topic=None if flags else name)
 
 
 def _manage_steps(name: str, action: int, selected: int, policy: list[int]) -> Steps[_Fields]:
@@ -2943,6 +2946,11 @@ class Producer:
                 pass
         self._buffer.admit_waiting()
 
+    def on_topic_changed(self, name: str) -> None:
+        """A message sent to the old id would be in doubt if the connection broke, so the next one waits for a lookup."""
+        if topic := self._topics.get(name):
+            topic.session = 0
+
     def on_down(self, error: MortarError) -> None:
         self._time_out([entry for entry in self._buffer.unreported if entry.deadline is None], error)
 
@@ -3187,7 +3195,8 @@ class Engine:
         self.pid, self.buffer, self.close_timeout = os.getpid(), buffer, close_timeout
         self.loop, self.callbacks = Loop(), CallbackThread()
         self._link = Link(self.loop, cluster, self)
-        self._producer, self._admin = Producer(self.loop, self._link, buffer), Admin(self.loop, self._link)
+        self._producer = Producer(self.loop, self._link, buffer)
+        self._admin = Admin(self.loop, self._link, self._producer.on_topic_changed)
         self._members: list[Member] = []
         self._readings: list[Reading] = []
         # For each flush: its deadline, and what it waits for, each with the collection that holds it until it is done.

@@ -33,6 +33,22 @@ def topics_and_groups_are_described_altered_and_purged(world):
         assert client.refusal(op, topic="missing", **fields)["name"] == "UNKNOWN_TOPIC"
 
 
+@scenario()
+def publishing_follows_a_topic_that_the_client_created_again(world):
+    world.start()
+    proxy = world.proxy()
+    client = world.client(proxy.address)
+    client.publish("first")
+    for value in ("connection kept", "connection lost"):
+        client.call("delete_topic", topic="t")
+        client.call("create_topic", topic="t")
+        if value == "connection lost":
+            proxy.cut_at_request()
+        result = client.publish(value)
+        assert result["event"] == "published", result
+        assert list(world.stored().values()) == [value]
+
+
 @scenario("full")
 def lists_have_more_than_one_page(world):
     world.start()

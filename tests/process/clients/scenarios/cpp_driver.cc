@@ -126,6 +126,8 @@ Json administer(Client& client, const std::string& op, const Json& command) {
         check(client.alter_topic(topic, change));
         return {};
     }
+    if (op == "create_topic") return check(client.create_topic(topic, 1)).topic_id;
+    if (op == "delete_topic") return check(client.delete_topic(topic)).topic_id;
     if (op == "purge") {
         const mortarmq::PurgeCounts counts = check(client.purge_topic(topic, command["force"]));
         return {{"removed", counts.removed}, {"kept", counts.kept}};

@@ -67,6 +67,10 @@ class Proxy:
         """Once, cuts a connection in place of an OK to this op, after calling meanwhile(). For one TCP request at a time."""
         self.traps[bytes([OK, op])] = meanwhile
 
+    def cut_at_request(self):
+        """Once, cuts a connection in place of the next bytes from its client."""
+        self.traps["request"] = True
+
     def heal(self):
         with self.lock:
             self.mode = "open"
@@ -117,6 +121,8 @@ class Proxy:
             while data := source.recv(CHUNK_BYTES):
                 if source in connection.muted:
                     continue
+                if source is connection.client and self.traps.pop("request", False):
+                    break
                 if source is connection.server and (meanwhile := self.traps.pop(data[4:6], None)):
                     meanwhile()
                     break

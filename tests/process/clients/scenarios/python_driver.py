@@ -109,6 +109,12 @@ def client_options(addresses, timeout_ms=60_000, close_timeout_ms=30_000, **opti
 class Administration:
     """For AsyncClient, these return coroutines."""
 
+    def create_topic(self, topic):
+        return self.client.create_topic(topic, 1)
+
+    def delete_topic(self, topic):
+        return self.client.delete_topic(topic)
+
     def list_topics(self):
         return self.client.list_topics()
 

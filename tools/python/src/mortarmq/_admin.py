@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import struct
-from typing import Any, Generator, Literal, NamedTuple, TypeVar
+from typing import Any, Callable, Generator, Literal, NamedTuple, TypeVar
 
 from ._errors import CODES, SEND_AGAIN, MortarError, Refused, deadline_error, final_error
 from ._link import Link, Response
@@ -14,6 +14,7 @@ class Request(NamedTuple):
     frame: bytes
     effect: Literal["none", "create", "delete", "change"] = "none"
     needs_version_2: bool = False
+    changed_topic: str | None = None  # the name that stands for another topic id afterwards, or for none
 
 
 _Result = TypeVar("_Result")
@@ -32,8 +33,8 @@ class Call:
 
 
 class Admin:
-    def __init__(self, loop: Loop, link: Link) -> None:
-        self._loop, self._link = loop, link
+    def __init__(self, loop: Loop, link: Link, on_topic_changed: Callable[[str], None]) -> None:
+        self._loop, self._link, self._on_topic_changed = loop, link, on_topic_changed
         self.calls: list[Call] = []
 
     def tick(self) -> None:
@@ -76,6 +77,8 @@ class Admin:
             self._fail(call, final_error(call.what, response, self._may_have_run(call) and not is_decided))
 
     def _advance(self, call: Call, result: bytes) -> None:
+        if call.request.changed_topic:
+            self._on_topic_changed(call.request.changed_topic)
         try:
             call.request = call.steps.send(result)
             call.is_in_doubt, call.failures, call.refusal = False, 0, None

@@ -89,13 +89,13 @@ def lookup_steps(name: str, flags: int = 0) -> Steps[TopicInfo]:
 
 
 def create_steps(name: str, partitions: int) -> Steps[TopicInfo]:
-    return decode_topic((yield Request(encode_declare(name, DECLARE_CREATE, partitions), "create")))
+    return decode_topic((yield Request(encode_declare(name, DECLARE_CREATE, partitions), "create", changed_topic=name)))
 
 
 def delete_steps(name: str, flags: int) -> Steps[None]:
     # With the id, a resend cannot delete a newer topic or group of the same name.
     found = yield from lookup_steps(name, flags)
-    yield Request(encode_declare(name, flags | DECLARE_DELETE, found.topic_id), "delete")
+    yield Request(encode_declare(name, flags | DECLARE_DELETE, found.topic_id), "delete", changed_topic=None if flags else name)
 
 
 def _manage_steps(name: str, action: int, selected: int, policy: list[int]) -> Steps[_Fields]:

@@ -27,7 +27,8 @@ class Engine:
         self.pid, self.buffer, self.close_timeout = os.getpid(), buffer, close_timeout
         self.loop, self.callbacks = Loop(), CallbackThread()
         self._link = Link(self.loop, cluster, self)
-        self._producer, self._admin = Producer(self.loop, self._link, buffer), Admin(self.loop, self._link)
+        self._producer = Producer(self.loop, self._link, buffer)
+        self._admin = Admin(self.loop, self._link, self._producer.on_topic_changed)
         self._members: list[Member] = []
         self._readings: list[Reading] = []
         # For each flush: its deadline, and what it waits for, each with the collection that holds it until it is done.

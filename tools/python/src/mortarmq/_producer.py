@@ -57,6 +57,11 @@ class Producer:
                 pass
         self._buffer.admit_waiting()
 
+    def on_topic_changed(self, name: str) -> None:
+        """A message sent to the old id would be in doubt if the connection broke, so the next one waits for a lookup."""
+        if topic := self._topics.get(name):
+            topic.session = 0
+
     def on_down(self, error: MortarError) -> None:
         self._time_out([entry for entry in self._buffer.unreported if entry.deadline is None], error)
 

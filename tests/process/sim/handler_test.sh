@@ -80,10 +80,11 @@ ends 2 "cannot read 'handler touch ran'" replay command.seed --handler "$acks"
 ends 4 "may depend on time" "${calm[@]}" --handler "$acks" --check 'test -e flag || { touch flag; false; }'
 
 # A signal that reaches the runs as well as the minimizer is no sign of non-determinism. The check of the n-th run sends it to
-# sim, the process of its run, and itself.
-signals='echo >>runs; [ "$(wc -l <runs)" -ne "$SIGNAL_RUN" ] || kill -s "$SIGNAL" "$(cut -d " " -f 4 /proc/$PPID/stat)" $PPID $$; false'
+# sim, the process of its run, and itself. Runs overlap, so each takes its number with mkdir, which is atomic.
+signals='n=1; until mkdir run$n 2>/dev/null; do n=$((n + 1)); done
+    [ $n -ne "$SIGNAL_RUN" ] || kill -s "$SIGNAL" "$(cut -d " " -f 4 /proc/$PPID/stat)" $PPID $$; false'
 interrupted() {
-    rm -f runs early.seed
+    rm -rf run[0-9]* early.seed
     SIGNAL=$1 SIGNAL_RUN=$2 ends "$3" "$4" "${calm[@]}" --set bursts_max=1 --minimize early.seed --handler "$acks" --check "$signals"
 }
 interrupted INT 1 130 "nothing was written"

@@ -98,6 +98,12 @@ Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backu
             MORTAR_TRY(committed);
     }
     if (options_.check_lease) MORTAR_TRY(options_.check_lease());
+    // Format 1 stored no start, and without one retention would not wait for this backup.
+    const bool lacks_start = metadata_.catalog().format() >= 2 &&
+                             !metadata_.catalog().running_backups().contains(backup_id);
+    MORTAR_SOMETIMES(lacks_start, "backup: the format is raised while it starts");
+    if (lacks_start)
+        return make_error(ErrorCode::QUORUM_LOST, "the start of the backup is not stored: retry");
     BackupManifest manifest{backup_id, env_.clock.wall_unix_ms(), options_.leader_epoch,
                             metadata_.catalog()};
     for (BackupManifest::Log log : logs_to_copy(manifest.catalog)) {

@@ -77,6 +77,8 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "access: a revocation closes a connection", "its holder is still connected", 6},
         {THREE, "backup: it continues under another leader",
          "a failover comes between two requests", 6},
+        {NONE, "backup: the format is raised while it starts", "its start must be stored after all",
+         6},
         {BOTH, "backup: a topic is deleted meanwhile", "the archive leaves it out", 6},
         {BOTH, "backup: it starts again because the ledger has moved",
          "the old log is gone before it is copied", 6},

@@ -10,6 +10,7 @@ import ssl
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import unittest
 from pathlib import Path
@@ -244,6 +245,55 @@ class Cluster(Case):
             node.process.send_signal(signal.SIGHUP)
             node.wait_for("reloaded")
         self.assertEqual(self.cli("consume", "t", "--group", "g", "--count", str(len(sent))).split("\n")[:len(sent)], sent)
+
+    def test_certificates_and_their_authority_rotate_under_load(self):
+        successor, trusted = Authority(self.root, "successor"), self.root / "trusted.pem"
+        both = Path(self.ca.file).read_text() + Path(successor.file).read_text()
+        trusted.write_text(Path(self.ca.file).read_text())
+        for node in self.nodes:
+            node.start(**self.identity(f"node{node.number}"), tls_ca_file=str(trusted))
+        self.cli("topics", "create", "t", "--partitions", "1")
+        (self.root / "both.pem").write_text(both)
+        producer = subprocess.Popen(self.command("--ca-file", self.root / "both.pem", "produce", "t"), stdin=subprocess.PIPE)
+        self.addCleanup(producer.kill)
+        sent, is_done = [], threading.Event()
+
+        def publish():
+            while not is_done.wait(0.001):
+                sent.append(str(len(sent)))
+                producer.stdin.write(f"{sent[-1]}\n".encode())
+                producer.stdin.flush()
+
+        def reload(node):
+            count, before = node.log.read_text().count("reloaded"), len(sent)
+            node.process.send_signal(signal.SIGHUP)
+            node.wait_for("reloaded", count + 1)
+            wait_until(lambda: len(sent) > before + 50, lambda: "the producer takes no more messages")
+
+        load = threading.Thread(target=publish, daemon=True)
+        load.start()
+        self.addCleanup(is_done.set)
+        trusted.write_text(both)
+        for node in self.nodes:
+            reload(node)
+        for node in self.nodes:
+            for key, issued in self.identity(f"next{node.number}", successor).items():
+                shutil.copy(issued, node.settings[key])
+            reload(node)
+        trusted.write_text(Path(successor.file).read_text())
+        for node in self.nodes:
+            reload(node)
+        # The nodes that are not restarted must show, and accept, the new certificates.
+        self.nodes[0].start()
+        self.nodes[0].wait_for("peer_channel_up", 8)
+        is_done.set()
+        load.join()
+        producer.communicate(timeout=120)
+        self.assertEqual(producer.returncode, 0)
+        self.ca = successor
+        self.assertEqual(self.cli("consume", "t", "--group", "g", "--count", str(len(sent))).split("\n")[:len(sent)], sent)
+        for node in self.nodes:
+            self.assertNotIn("tls_refused", node.log.read_text())
 
     def test_the_peer_port_takes_only_certificates_of_the_other_nodes(self):
         node = self.nodes[0]

@@ -32,7 +32,7 @@ ByteVector with_checksums(backup::Section section, ByteSpan body) {
     ByteVector records;
     for (ByteReader reader(body); section == backup::Section::RECORDS && reader.remaining() > 0;) {
         Record record;
-        record.sequence = Sequence(reader.u8());
+        record.sequence = Sequence(reader.u8()).next();  // the encoder refuses 0
         record.leader_epoch = LeaderEpoch(reader.u8());
         encode_record(records, record);
     }

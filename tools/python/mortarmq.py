@@ -1628,7 +1628,7 @@ class Call:
 
 
 class Admin:
-    def __init__(self, loop: Loop, link: Link, on_topic_changed: Callable[[str], None]) -> None:
+    def __init__(self, loop: Loop, link: Link, on_topic_changed: Callable[[str], None] = lambda _: None) -> None:
         self._loop, self._link, self._on_topic_changed = loop, link, on_topic_changed
         self.calls: list[Call] = []
 

@@ -18,6 +18,11 @@ Error broken(const std::string& reason) {
     return make_error(ErrorCode::CONNECTION_CLOSED, "TLS: " + reason);
 }
 
+// ERR_clear_error visits every slot of the queue, even if it is empty.
+void clear_errors() {
+    if (ERR_peek_error() != 0) ERR_clear_error();
+}
+
 }  // namespace
 
 const BIO_METHOD* Stream::bio_method() {
@@ -133,6 +138,15 @@ Result<void> Stream::send(Fiber& fiber, MonoTime deadline) {
     return sent;
 }
 
+int Stream::decrypt(MutableByteSpan into, std::size_t& count) {
+    // OpenSSL would allocate a record buffer only to find that there is no input.
+    if (unread_.empty() && SSL_has_pending(ssl_.get()) == 0 && SSL_get_shutdown(ssl_.get()) == 0)
+        return SSL_ERROR_WANT_READ;
+    clear_errors();
+    if (SSL_read_ex(ssl_.get(), into.data(), into.size(), &count) == 1) return SSL_ERROR_NONE;
+    return SSL_get_error(ssl_.get(), 0);
+}
+
 Result<std::size_t> Stream::read(Fiber& fiber, MutableByteSpan into, MonoTime deadline) {
     if (std::exchange(owes_goodbye_, false)) {
         SSL_shutdown(ssl_.get());
@@ -142,12 +156,10 @@ Result<std::size_t> Stream::read(Fiber& fiber, MutableByteSpan into, MonoTime de
     std::size_t total = 0;
     while (total < into.size() && !read_failure_) {
         if (is_closed_) return make_error(ErrorCode::CONNECTION_CLOSED, "closed");
-        ERR_clear_error();
         std::size_t count = 0;
-        const int result = SSL_read_ex(ssl_.get(), &into[total], into.size() - total, &count);
+        const int error = decrypt(into.subspan(total), count);
         total += count;
-        if (result == 1) continue;
-        const int error = SSL_get_error(ssl_.get(), result);
+        if (error == SSL_ERROR_NONE) continue;
         if (error == SSL_ERROR_ZERO_RETURN) break;
         if (error != SSL_ERROR_WANT_READ) {
             read_failure_ = broken(take_reason());
@@ -162,7 +174,7 @@ Result<std::size_t> Stream::read(Fiber& fiber, MutableByteSpan into, MonoTime de
 
 Result<void> Stream::encrypt(ByteSpan bytes) {
     std::size_t count = 0;
-    ERR_clear_error();
+    clear_errors();
     if (bytes.empty() || SSL_write_ex(ssl_.get(), bytes.data(), bytes.size(), &count) == 1)
         return {};
     return read_failure_.value_or(broken(take_reason()));

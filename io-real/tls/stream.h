@@ -39,6 +39,8 @@ class Stream final : public Conn {
     // False at the end of the inner connection.
     Result<bool> receive(Fiber& fiber, MonoTime deadline);
     Result<void> send(Fiber& fiber, MonoTime deadline);
+    // Returns one of OpenSSL's SSL_ERROR values.
+    int decrypt(MutableByteSpan into, std::size_t& count);
     Result<void> encrypt(ByteSpan bytes);
     Result<std::size_t> write_from(Fiber& fiber, std::span<const ByteSpan> parts,
                                    std::size_t skipped, MonoTime deadline);

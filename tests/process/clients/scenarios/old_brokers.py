@@ -82,7 +82,7 @@ def consumer_warns_and_goes_on_if_version_2_is_always_refused(world):
     proxy.refuses_version_2 = True
     consumer = world.consumer(proxy.address)
     assert pick(consumer.expect("message"), "value", "headers", "attempt") == [("a", [], 1)]
-    assert "gets no headers" in consumer.report()
+    wait_until(lambda: "gets no headers" in consumer.report(), "the client warns")
 
 
 @scenario("full")

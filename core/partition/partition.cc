@@ -269,6 +269,8 @@ Result<void> PartitionTable::open(Fiber& fiber, PartitionKey first, std::uint16_
     const auto at = sets_.emplace(first, std::move(opened).value()).first;
     for (const std::unique_ptr<Partition>& partition : at->second.partitions) {
         if (replication_ != nullptr) replication_->on_opened(*partition);
+        // A failure before attach was reported to nobody.
+        if (partition->is_closed() && !partition->reopening_) on_flushed(*partition);
     }
     if (opening_is_retired_) retire(first);
     return {};
@@ -618,6 +620,9 @@ void PartitionTable::take_opened(Partition& partition, Opened opened) {
                   {{"partition", partition_name(partition.key_)},
                    {"last_sequence", std::to_string(partition.log_->last_sequence().value)}});
     partition.committed_.notify_all();
+    // A log writes what it got from the journal as soon as it is open, and a failure before attach was reported to nobody.
+    MORTAR_SOMETIMES(partition.is_closed(), "partition: its log fails while it is opened again");
+    if (partition.is_closed()) on_flushed(partition);
 }
 
 // --- repair

@@ -138,7 +138,8 @@ class Dispatcher final : public GroupCoordinator::Listener {
     // Called after the first partition that had a message. False if the others must wait for it.
     static bool end_turn(PullRun& run, PartitionIndex partition);
     Result<void> serve(Fiber& fiber, PullRun& run, PartitionIndex partition);
-    Result<void> pace_backlog(Fiber& fiber, std::uint64_t bytes, std::uint32_t count);
+    Result<void> pace_backlog(Fiber& fiber, MemberId member_id, std::uint64_t bytes,
+                              std::uint32_t count);
     bool may_send(const PullRun& run) const;
     void send_batch(PullRun& run, GroupPartition& source, PartitionIndex partition,
                     RecordBatch batch);

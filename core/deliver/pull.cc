@@ -308,9 +308,10 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
         const std::uint64_t bytes_before = run.sent_bytes;
         const std::uint32_t count_before = run.sent_count;
         send_batch(run, source, partition, std::move(batch).value());
-        if (is_backlog)
-            MORTAR_TRY(
-                pace_backlog(fiber, run.sent_bytes - bytes_before, run.sent_count - count_before));
+        if (is_backlog) {
+            MORTAR_TRY(pace_backlog(fiber, consumer.member->member_id(),
+                                    run.sent_bytes - bytes_before, run.sent_count - count_before));
+        }
         if (run.has_no_credit || run.exceeds_window) return {};
         env_.scheduler.yield(fiber);
         // A client that settles as fast as it gets could keep one PULL going, and the answers to all behind it wait.
@@ -319,11 +320,15 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
     return {};
 }
 
-Result<void> Dispatcher::pace_backlog(Fiber& fiber, std::uint64_t bytes, std::uint32_t count) {
+Result<void> Dispatcher::pace_backlog(Fiber& fiber, MemberId member_id, std::uint64_t bytes,
+                                      std::uint32_t count) {
     if (options_.backlog_pace == nullptr) return {};
     const MonoTime now = env_.clock.now();
     const MonoTime until = options_.backlog_pace->on_delivered(now, bytes, count);
-    return until > now ? env_.scheduler.sleep_until(fiber, until) : Result<void>();
+    if (until <= now) return {};
+    MORTAR_SOMETIMES(true, "dispatch: a backlog waits for the publishers");
+    if (options_.observer != nullptr) options_.observer->on_paced(member_id, until - now);
+    return env_.scheduler.sleep_until(fiber, until);
 }
 
 void Dispatcher::send_batch(PullRun& run, GroupPartition& source, PartitionIndex partition,

@@ -47,6 +47,8 @@ class DeliveryObserver : public OutboxObserver {
     virtual void on_read_started(MemberId member_id) = 0;
     virtual void on_read_ended(MemberId member_id, PartitionIndex partition,
                                const RecordBatch* batch) = 0;
+    // The PULL drains a backlog, and pauses for the sake of the publishers.
+    virtual void on_paced(MemberId /*member_id*/, Duration /*pause*/) {}
 
     // Leases expired, or the owner let go. An on_appended follows for each failed message.
     virtual void on_deliveries_ended(LedgerKey key, const std::vector<Sequence>& failed,

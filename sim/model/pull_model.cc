@@ -55,6 +55,12 @@ void PullModel::on_read_ended(std::uint64_t partition, bool has_succeeded) {
     backlogs_.erase(partition);
 }
 
+void PullModel::on_paced(Time pause) {
+    context_.expect(pause <= 100 * MILLISECOND, "a backlog pauses for at most 100 ms at a time",
+                    member_.place(), "it pauses for {} ms", pause / MILLISECOND);
+    if (waiting_) waiting_->paced_until = context_.now() + pause;
+}
+
 void PullModel::on_delivery(const Delivery& delivery) {
     const Place where{member_.group().name, delivery.topic, delivery.partition, delivery.sequence};
     const auto held = member_.holdings().find(delivery.partition);
@@ -206,6 +212,7 @@ void PullModel::check_timers() {
     }
     if (!waiting_ || waiting_->is_reading || is_socket_full()) return;
     const Waiting& pull = *waiting_;
+    if (pull.paced_until && !context_.is_late(*pull.paced_until)) return;
     const bool is_out_of_credit = pull.sent_count > 0 && (member_.window().free_count() == 0 ||
                                                           member_.window().free_bytes() == 0);
     context_.expect(!pull.must_end && !pull.is_satisfied() && !is_out_of_credit &&

@@ -16,6 +16,7 @@ class PullModel {
     void on_notice();
     void on_read_started();
     void on_read_ended(std::uint64_t partition, bool has_succeeded);
+    void on_paced(Time pause);
     void on_delivery(const Delivery& delivery);
     void on_response(Code code);
     // While the broker is idle.
@@ -32,6 +33,7 @@ class PullModel {
         bool must_end = false;
         bool is_disturbed = false;  // credit or partitions may have changed under it
         bool is_reading = false;
+        std::optional<Time> paced_until = {};
         // Of the messages that were next when a read ended. They may expire while another partition is read.
         std::uint64_t largest_read_bytes = 0;
         bool is_satisfied() const;

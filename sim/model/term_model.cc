@@ -159,6 +159,10 @@ void TermModel::on_read_started(std::uint64_t member) {
     members_.at(member)->pulls.on_read_started();
 }
 
+void TermModel::on_paced(std::uint64_t member, Time pause) {
+    members_.at(member)->pulls.on_paced(pause);
+}
+
 void TermModel::on_read_ended(std::uint64_t member, std::uint64_t partition,
                               const std::vector<Record>* records) {
     Member& reader = *members_.at(member);

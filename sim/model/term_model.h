@@ -36,6 +36,7 @@ class TermModel {
 
     void on_read_started(std::uint64_t member);
     // records is null if the read failed.
+    void on_paced(std::uint64_t member, Time pause);
     void on_read_ended(std::uint64_t member, std::uint64_t partition,
                        const std::vector<Record>* records);
     // Null if there is none.

@@ -123,6 +123,10 @@ void DeliveryTap::on_read_started(MemberId member_id) {
     if (term() != nullptr) term_->on_read_started(member_id.value);
 }
 
+void DeliveryTap::on_paced(MemberId member_id, Duration pause) {
+    if (term() != nullptr) term_->on_paced(member_id.value, pause.ns);
+}
+
 void DeliveryTap::on_read_ended(MemberId member_id, PartitionIndex partition,
                                 const RecordBatch* batch) {
     if (term() == nullptr) return;

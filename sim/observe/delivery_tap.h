@@ -45,6 +45,7 @@ class DeliveryTap final : public DeliveryObserver, private model::Host {
     void on_other_frame(const Outbox& outbox) override;
     void on_session_closed(const Outbox& outbox) override;
     void on_read_started(MemberId member_id) override;
+    void on_paced(MemberId member_id, Duration pause) override;
     void on_read_ended(MemberId member_id, PartitionIndex partition,
                        const RecordBatch* batch) override;
     void on_deliveries_ended(LedgerKey key, const std::vector<Sequence>& failed,

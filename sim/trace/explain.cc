@@ -31,18 +31,18 @@ class CausalPast {
   public:
     CausalPast(const Trace& trace, const TraceEvent& violation) {
         std::vector<const TraceEvent*> read;
-        const TraceEvent* last_sent = nullptr;
+        std::set<std::string>
+            senders;  // at the time of the violation; real brokers are seen several at once
         for (const TraceEvent& event : trace.events) {
             if (event.kind != TraceKind::MESSAGE || event.at_us > violation.at_us) continue;
-            last_sent = &event;
+            if (event.at_us == violation.at_us) senders.insert(event.node);
             if (event.until_us != NEVER_US && event.until_us <= violation.at_us)
                 read.push_back(&event);
         }
         // Most promises are judged as an answer is sent; the others by somebody who sees all nodes at once.
-        const bool is_of_a_message = last_sent != nullptr && last_sent->at_us == violation.at_us;
         for (const auto* names : {&trace.head.brokers, &trace.head.clients}) {
             for (const std::string& name : *names) {
-                const bool is_there = !is_of_a_message || name == last_sent->node;
+                const bool is_there = senders.empty() || senders.contains(name);
                 until_us_[name] = is_there ? violation.at_us : NEVER_US;
             }
         }

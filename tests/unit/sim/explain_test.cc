@@ -76,6 +76,16 @@ TEST_F(ExplainTest, says_on_whose_disk_an_answered_record_is) {
     EXPECT_EQ(told(), wanted);
 }
 
+TEST_F(ExplainTest, keeps_the_response_when_another_node_sends_at_the_same_time) {
+    message("producer0", "broker1", "PUB", 17, 17);
+    message("broker1", "producer0", "PUB OK", 17, 17);
+    now_us -= 10;
+    message("broker3", "broker1", "FLUSHED", 0, 16);
+    now_us -= 10;
+    violation(17);
+    EXPECT_EQ(told().back(), "broker1 answers OK to producer0, with it on no disk");
+}
+
 TEST_F(ExplainTest, names_the_follower_that_confirms_what_it_has_not_synced) {
     message("producer0", "broker1", "PUB", 17, 17);
     message("broker1", "broker2", "APPEND", 17, 17);

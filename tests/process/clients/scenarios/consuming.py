@@ -20,7 +20,8 @@ def restarted_loop_gets_past_a_poison_message(world, poison):
     world.start(delivery_max_attempts=2)
     world.fill(poison, "2")
     for _ in range(2):
-        consumer = world.consumer(style="loop")
+        consumer = world.client()
+        consumer.send("consume", topic="t", group="g", style="loop")  # it may die before it responds
         consumer.expect_value(poison)
         if poison == "throw":
             assert consumer.expect("ended")[0]["error"]["name"] == "HANDLER"

@@ -378,8 +378,10 @@ def dead_letters(mq: Cli) -> None:
 
     # Behind a backlog, a message that is rejected within the timeout is listed too.
     mq("produce t", stdin=b"late\n")
+    mq("consume t -g behind -n 1")  # billing has no backlog while its consumer holds the last message
     with mq.running("dlq list t --timeout 1h") as listing:
         mq("consume t -g billing -n 1 --reject")
+        mq("groups delete behind --yes")
         expect([line.split(b"\t")[1] for line in listing.communicate(timeout=120)[0].splitlines()], [b"2", b"3"])
     mq("produce t", stdin=b"rejected\nbacklog\n")
     mq("consume t -g billing -n 1 --reject")

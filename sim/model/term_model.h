@@ -35,8 +35,8 @@ class TermModel {
     void on_closed(Connection connection);
 
     void on_read_started(std::uint64_t member);
-    // records is null if the read failed.
     void on_paced(std::uint64_t member, Time pause);
+    // records is null if the read failed.
     void on_read_ended(std::uint64_t member, std::uint64_t partition,
                        const std::vector<Record>* records);
     // Null if there is none.

@@ -31,8 +31,8 @@ class CausalPast {
   public:
     CausalPast(const Trace& trace, const TraceEvent& violation) {
         std::vector<const TraceEvent*> read;
-        std::set<std::string>
-            senders;  // at the time of the violation; real brokers are seen several at once
+        // At the time of the violation. With real brokers, the messages of several can have the same time.
+        std::set<std::string> senders;
         for (const TraceEvent& event : trace.events) {
             if (event.kind != TraceKind::MESSAGE || event.at_us > violation.at_us) continue;
             if (event.at_us == violation.at_us) senders.insert(event.node);

@@ -58,6 +58,7 @@ class Recovery {
             has_remains_ && !known_.is_all && !MORTAR_TRY(is_tail_in_journal(fiber));
         if (is_tail_torn && before_repair_) MORTAR_TRY(before_repair_(fiber));
         if (!log_.faulty_from) MORTAR_TRY(secure_last_batch(fiber));
+        if (!log_.faulty_from && is_start_corrupt_) MORTAR_TRY(remove_corrupt_start(fiber));
         for (std::size_t i = 0; i < listed_.size(); ++i) {
             log_.size_bytes += listed_[i].size_bytes;
             log_.segments[i]->set_size(listed_[i].size_bytes);
@@ -104,6 +105,15 @@ class Recovery {
         log_.next_sequence = next_ = start->trimmed.last.next();
         log_.last_leader_epoch = start->trimmed.leader_epoch;
         return {};
+    }
+
+    // The log is intact from record 1, for example after a repair from a peer that has not trimmed yet.
+    Result<void> remove_corrupt_start(Fiber& fiber) {
+        MORTAR_SOMETIMES(true, "log: a corrupt start file is removed");
+        const std::string path = join_path(folder_, START_FILE_NAME);
+        env_.log.warn("corrupt_start_removed", {{"path", path}});
+        MORTAR_TRY(env_.disk.remove(fiber, path));
+        return env_.disk.sync_folder(fiber, folder_);
     }
 
     void consult_journal(const std::optional<Checkpoint>& checkpoint) {

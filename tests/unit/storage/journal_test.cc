@@ -229,6 +229,29 @@ TEST_F(JournaledLogs, keep_their_sequences_across_a_trimmed_start) {
     EXPECT_EQ(values_of(0), Values{"next"});
 }
 
+TEST_F(JournaledLogs, keep_a_corrupt_start_file_only_until_they_are_repaired) {
+    const std::string directory = "topics/1/0";
+    const std::string start = directory + "/start.mqs";
+    append_and_commit(0, "a");
+    ByteVector records;
+    run([&](Fiber& fiber) {
+        encode_record(records, logs[0]->read(fiber, Sequence(1), Sequence(1), 1)->records.front());
+        ASSERT_TRUE(logs[0]->trim(fiber, Sequence(1), {}).ok());
+        ASSERT_TRUE(node.disk().sync_folder(fiber, directory).ok());
+    });
+    ASSERT_TRUE(node.disk().flip_bit(start, 12, 0));
+    crash_and_recover();
+    ASSERT_EQ(logs[0]->faulty_from(), Sequence(1));
+    EXPECT_EQ(std::ranges::count(node.disk().durable_files(directory), start), 1);
+
+    run([&](Fiber& fiber) {
+        ASSERT_TRUE(create_segment(fiber, env->disk, directory, Sequence(1), records).ok());
+    });
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), Values{"a"});
+    EXPECT_EQ(std::ranges::count(node.disk().durable_files(directory), start), 0);
+}
+
 TEST_F(JournaledLogs, keep_a_record_s_extensions) {
     run([this](Fiber&) {
         Record record;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/assert.h"
 #include "core/base/bytes.h"
 #include "sim/observe/journal_view.h"
 
@@ -46,7 +47,16 @@ void parse_ledger_record(ByteSpan value, const OnEntry& on_entry) {
 
 }  // namespace
 
+void DurableLedger::on_term_started(std::uint64_t leader_epoch) {
+    newest_epoch_ = std::max(newest_epoch_, leader_epoch);
+    if (disks_.size() == 1) return;
+    for (std::size_t broker = 0; broker < disks_.size(); ++broker)
+        disks_[broker].read_on(world_.durable[broker]);
+}
+
 bool DurableLedger::is_on_majority(std::uint64_t leader_epoch, const model::LedgerEntry& entry) {
+    MORTAR_SOMETIMES(leader_epoch < newest_epoch_,
+                     "checker: a deposed leader commits a ledger entry");
     const Key key{leader_epoch, entry};
     for (const Read read : {Read::NOTHING, Read::ON, Read::FROM_START}) {
         std::size_t copies = 0;

@@ -37,8 +37,18 @@ ByteVector pub_frame(Rng& rng, PartitionKey log = {TopicId(1), PartitionIndex(0)
     return bytes;
 }
 
+// Turns the id of any topic but the first into one that no run reaches.
+void spare_other_topics(ByteVector& pub) {
+    constexpr std::uint16_t UNUSED_TOPIC_BIT = 0x4000;
+    std::byte* const field = &pub[wire::FRAME_HEAD_BYTES];
+    const auto topic_id = load_be<std::uint16_t>(field);
+    if (topic_id <= 1 || topic_id >= UNUSED_TOPIC_BIT) return;
+    MORTAR_SOMETIMES(true, "hostile: a flipped bit would name another client's topic");
+    store_be<std::uint16_t>(field, topic_id | UNUSED_TOPIC_BIT);
+}
+
 // What goes out in one round.
-ByteVector bad_bytes(Rng& rng) {
+ByteVector bad_bytes(Rng& rng, bool spares_topics) {
     ByteVector bytes = rng.one_in(3) ? ByteVector() : connect_frame();
     ByteWriter writer(bytes);
     switch (rng.below(8)) {
@@ -65,6 +75,7 @@ ByteVector bad_bytes(Rng& rng) {
             ByteVector pub = pub_frame(rng);
             const std::size_t at = wire::FRAME_HEAD_BYTES + rng.below(wire::PUB_FIXED_BYTES);
             pub[at] ^= static_cast<std::byte>(1u << rng.below(8));
+            if (spares_topics) spare_other_topics(pub);
             writer.bytes(pub);
             break;
         }
@@ -128,10 +139,12 @@ bool one_round(Fiber& fiber, Env& env, const std::string& address, Rng& rng,
 
 }  // namespace
 
-void run_hostile(Fiber& fiber, Env& env, const std::string& address, MonoTime until) {
+void run_hostile(Fiber& fiber, Env& env, const std::string& address, MonoTime until,
+                 bool spares_topics) {
     Rng rng = env.rng.stream("hostile");
     while (env.clock.now() < until) {
-        if (!one_round(fiber, env, address, rng, [&] { return bad_bytes(rng); })) return;
+        if (!one_round(fiber, env, address, rng, [&] { return bad_bytes(rng, spares_topics); }))
+            return;
     }
 }
 

@@ -120,7 +120,8 @@ void Workload::start() {
         const std::string& address = addresses[i % addresses.size()];
         node->scheduler().spawn("app.hostile", [this, node, address](Fiber& fiber) {
             Env env = node->env();
-            run_hostile(fiber, env, address, node->clock().from_true(faults_end_));
+            run_hostile(fiber, env, address, node->clock().from_true(faults_end_),
+                        params_[SCENARIO_VERSION_PARAMETER] >= 6);
         });
     }
     if (intruder_ == nullptr) return;

@@ -2,13 +2,13 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <limits>
 #include <optional>
 
 #include "core/base/json.h"
 #include "core/base/quantity.h"
 #include "core/base/text_input.h"
+#include "core/node/config_checks.h"
 #include "core/node/memory_budgets.h"
 #include "core/node/override_value.h"
 
@@ -18,7 +18,6 @@ using Kind = JsonValue::Kind;
 
 constexpr std::size_t SHOWN_VALUE_BYTES_MAX = 120;
 constexpr std::size_t PATH_BYTES_MAX = 4096;
-constexpr std::size_t HOST_BYTES_MAX = 253;
 constexpr std::size_t ORIGIN_BYTES_MAX = 300;
 constexpr std::size_t ORIGIN_COUNT_MAX = 64;
 constexpr std::string_view COMMENT_KEY = "_comment";
@@ -589,91 +588,6 @@ Result<void> from_source(std::string_view source, Result<void> result) {
     return invalid(std::string(source) + ": " + result.error().detail);
 }
 
-// --- what holds between keys
-
-Result<void> check_listeners(const Config& config) {
-    struct Listener {
-        std::string_view key;
-        const std::string& address;
-    };
-    const Listener listeners[] = {{"listen_client", config.listen_client},
-                                  {"listen_peer", config.listen_peer},
-                                  {"listen_ws", config.listen_ws},
-                                  {"listen_admin", config.listen_admin}};
-    for (const Listener& a : listeners) {
-        for (const Listener& b : listeners) {
-            if (&a >= &b || a.address.empty() || b.address.empty()) continue;
-            const ListenAddress x = MORTAR_TRY(parse_address(a.address));
-            const ListenAddress y = MORTAR_TRY(parse_address(b.address));
-            if (x.port != y.port || x.port == 0) continue;
-            const bool same_host =
-                x.host == y.host || (is_loopback_host(x.host) && is_loopback_host(y.host) &&
-                                     (x.host == "localhost" || y.host == "localhost"));
-            if (!same_host && !is_wildcard_host(x.host) && !is_wildcard_host(y.host)) continue;
-            return invalid(std::string(b.key) + ": \"" + b.address + "\" collides with " +
-                           std::string(a.key) + " \"" + a.address +
-                           "\"; allowed: another port, or another specific address");
-        }
-    }
-    return {};
-}
-
-Result<void> check_tls(const Config& config) {
-    if (config.tls_cert_file.empty() != config.tls_key_file.empty())
-        return invalid("tls_cert_file and tls_key_file: one is missing; allowed: both or neither");
-    for (const std::string* mode :
-         {&config.tls_client, &config.tls_ws, &config.tls_admin, &config.tls_peer}) {
-        if (config.tls_cert_file.empty() && !mode->empty() && *mode != OFF)
-            return invalid("tls_cert_file is missing, and the TLS mode \"" + *mode + "\" needs it");
-    }
-    if (!config.tls_cert_file.empty() && config.peers.size() > 1 && config.tls_peer != OFF &&
-        config.tls_ca_file.empty())
-        return invalid("tls_ca_file is missing, and TLS between the nodes needs it");
-    return {};
-}
-
-// A node that is alone reaches itself on its own listener.
-void fill_peers(Config& config) {
-    if (config.peers.empty()) {
-        const Result<ListenAddress> address = parse_address(config.listen_peer);
-        MORTAR_ASSERT(address.ok());
-        const bool is_wildcard = is_wildcard_host(address->host) || address->port == 0;
-        const std::uint16_t port = address->port == 0 ? std::uint16_t{7189} : address->port;
-        config.peers.push_back(
-            {config.node_id,
-             is_wildcard ? "127.0.0.1:" + std::to_string(port) : config.listen_peer,
-             {}});
-    }
-    if (config.leader_priority.empty()) {
-        for (const PeerConfig& peer : config.peers)
-            config.leader_priority.push_back(peer.node_id);
-    }
-}
-
-Result<void> check_peers(const Config& config) {
-    const auto is_peer = [&config](NodeId node_id) {
-        return std::any_of(config.peers.begin(), config.peers.end(),
-                           [node_id](const PeerConfig& peer) { return peer.node_id == node_id; });
-    };
-    if (!is_peer(config.node_id)) {
-        return invalid("peers: no entry for this node, node_id " +
-                       std::to_string(config.node_id.value) +
-                       "; allowed: 1 or 3 entries, one of them this node");
-    }
-    std::vector<NodeId> order = config.leader_priority;
-    std::sort(order.begin(), order.end());
-    const bool is_twice = std::adjacent_find(order.begin(), order.end()) != order.end();
-    if (is_twice || order.size() != config.peers.size() ||
-        !std::all_of(order.begin(), order.end(), is_peer)) {
-        std::string value;
-        JsonWriter writer(value);
-        print_priority(writer, config);
-        return invalid("leader_priority: " + value +
-                       " is not the peers; allowed: the node_id of each peer once");
-    }
-    return {};
-}
-
 std::string print(const Config& config, bool is_default_text) {
     std::string text;
     JsonWriter writer(text, 2);
@@ -703,9 +617,7 @@ Result<Config> parse_config(std::string_view text, const std::vector<ConfigOverr
     for (const ConfigOverride& setting : overrides)
         MORTAR_TRY(from_source(setting.source, take_override(config, setting)));
     fill_peers(config);
-    MORTAR_TRY(check_peers(config));
-    MORTAR_TRY(check_listeners(config));
-    MORTAR_TRY(check_tls(config));
+    MORTAR_TRY(check_across_keys(config));
     return config;
 }
 
@@ -771,49 +683,6 @@ std::vector<ConfigKeyInfo> all_config_keys() {
         if (key.is_in_default_text) info.default_value = value_text(key, Config{});
     }
     return keys;
-}
-
-// --- addresses
-
-Result<ListenAddress> parse_address(std::string_view address) {
-    const auto bad = [address](std::string_view why) {
-        return make_error(
-            ErrorCode::ADDRESS_INVALID,
-            std::string(address.substr(0, SHOWN_VALUE_BYTES_MAX)) + ": " + std::string(why));
-    };
-    const std::size_t colon = address.rfind(':');
-    if (colon == std::string_view::npos) return bad("no port");
-    std::string_view host = address.substr(0, colon);
-    const std::string_view digits = address.substr(colon + 1);
-    ListenAddress result;
-    const auto [end, error] =
-        std::from_chars(digits.data(), digits.data() + digits.size(), result.port);
-    if (digits.empty() || error != std::errc{} || end != digits.data() + digits.size()) {
-        return bad("the port is not a number 0..65535");
-    }
-    const bool is_v6 = host.size() > 2 && host.front() == '[' && host.back() == ']';
-    if (is_v6) host = host.substr(1, host.size() - 2);
-    if (host.empty() || host.size() > HOST_BYTES_MAX) return bad("no host");
-    const auto is_host_letter = [is_v6](char c) {
-        const bool is_hex =
-            (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
-        if (is_v6) return is_hex || c == ':' || c == '.';
-        return is_hex || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '.' || c == '-' ||
-               c == '_';
-    };
-    if (!std::all_of(host.begin(), host.end(), is_host_letter)) return bad("not a host");
-    result.host = std::string(host);
-    return result;
-}
-
-bool is_loopback_host(std::string_view host) {
-    if (host == "localhost" || host == "::1") return true;
-    const auto is_v4_letter = [](char c) { return (c >= '0' && c <= '9') || c == '.'; };
-    return host.starts_with("127.") && std::all_of(host.begin(), host.end(), is_v4_letter);
-}
-
-bool is_wildcard_host(std::string_view host) {
-    return host == "0.0.0.0" || host == "::";
 }
 
 }  // namespace mortar

@@ -1,0 +1,102 @@
+#include "core/node/config_checks.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace mortar {
+namespace {
+
+Error conflict(std::string detail) {
+    return make_error(ErrorCode::INVALID_CONFIG, std::move(detail));
+}
+
+Result<void> check_listeners(const Config& config) {
+    struct Listener {
+        std::string_view key;
+        const std::string& address;
+    };
+    const Listener listeners[] = {{"listen_client", config.listen_client},
+                                  {"listen_peer", config.listen_peer},
+                                  {"listen_ws", config.listen_ws},
+                                  {"listen_admin", config.listen_admin}};
+    for (const Listener& a : listeners) {
+        for (const Listener& b : listeners) {
+            if (&a >= &b || a.address.empty() || b.address.empty()) continue;
+            const ListenAddress x = MORTAR_TRY(parse_address(a.address));
+            const ListenAddress y = MORTAR_TRY(parse_address(b.address));
+            if (x.port != y.port || x.port == 0) continue;
+            const bool same_host =
+                x.host == y.host || (is_loopback_host(x.host) && is_loopback_host(y.host) &&
+                                     (x.host == "localhost" || y.host == "localhost"));
+            if (!same_host && !is_wildcard_host(x.host) && !is_wildcard_host(y.host)) continue;
+            return conflict(std::string(b.key) + ": \"" + b.address + "\" collides with " +
+                            std::string(a.key) + " \"" + a.address +
+                            "\"; allowed: another port, or another specific address");
+        }
+    }
+    return {};
+}
+
+Result<void> check_tls(const Config& config) {
+    if (config.tls_cert_file.empty() != config.tls_key_file.empty())
+        return conflict("tls_cert_file and tls_key_file: one is missing; allowed: both or neither");
+    for (const std::string* mode :
+         {&config.tls_client, &config.tls_ws, &config.tls_admin, &config.tls_peer}) {
+        if (config.tls_cert_file.empty() && !mode->empty() && *mode != "off")
+            return conflict("tls_cert_file is missing, and the TLS mode \"" + *mode +
+                            "\" needs it");
+    }
+    if (!config.tls_cert_file.empty() && config.peers.size() > 1 && config.tls_peer != "off" &&
+        config.tls_ca_file.empty())
+        return conflict("tls_ca_file is missing, and TLS between the nodes needs it");
+    return {};
+}
+
+Result<void> check_peers(const Config& config) {
+    const auto is_peer = [&config](NodeId node_id) {
+        return std::any_of(config.peers.begin(), config.peers.end(),
+                           [node_id](const PeerConfig& peer) { return peer.node_id == node_id; });
+    };
+    if (!is_peer(config.node_id)) {
+        return conflict("peers: no entry for this node, node_id " +
+                        std::to_string(config.node_id.value) +
+                        "; allowed: 1 or 3 entries, one of them this node");
+    }
+    std::vector<NodeId> order = config.leader_priority;
+    std::sort(order.begin(), order.end());
+    const bool is_twice = std::adjacent_find(order.begin(), order.end()) != order.end();
+    if (is_twice || order.size() != config.peers.size() ||
+        !std::all_of(order.begin(), order.end(), is_peer)) {
+        return conflict("leader_priority: " + config_value_text(config, "leader_priority") +
+                        " is not the peers; allowed: the node_id of each peer once");
+    }
+    return {};
+}
+
+}  // namespace
+
+// A node that is alone reaches itself on its own listener.
+void fill_peers(Config& config) {
+    if (config.peers.empty()) {
+        const Result<ListenAddress> address = parse_address(config.listen_peer);
+        MORTAR_ASSERT(address.ok());
+        const bool is_wildcard = is_wildcard_host(address->host) || address->port == 0;
+        const std::uint16_t port = address->port == 0 ? std::uint16_t{7189} : address->port;
+        config.peers.push_back(
+            {config.node_id,
+             is_wildcard ? "127.0.0.1:" + std::to_string(port) : config.listen_peer,
+             {}});
+    }
+    if (config.leader_priority.empty()) {
+        for (const PeerConfig& peer : config.peers)
+            config.leader_priority.push_back(peer.node_id);
+    }
+}
+
+Result<void> check_across_keys(const Config& config) {
+    MORTAR_TRY(check_peers(config));
+    MORTAR_TRY(check_listeners(config));
+    return check_tls(config);
+}
+
+}  // namespace mortar

@@ -34,8 +34,10 @@ void name_holding_groups(Fiber& fiber, const Session& session, const std::string
         const ordered_json parked = field_or_null(group, "parked");
         if (group.at("topic") != topic || (unsettled == 0 && (parked == 0 || parked.is_null())))
             continue;
-        fmt::print(stderr, "group {}: {} unsettled, {} parked\n", as_column(group.at("group")),
-                   as_column(unsettled), as_column(parked));
+        // Only the admin port reports parked messages.
+        fmt::print(stderr, "group {}: {} unsettled{}\n", as_column(group.at("group")),
+                   as_column(unsettled),
+                   parked.is_null() ? "" : fmt::format(", {} parked", as_column(parked)));
     }
 }
 

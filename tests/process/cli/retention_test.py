@@ -181,7 +181,10 @@ def purge(broker):
     run(broker, "topics purge t", 2, "--yes")
     run(broker, "topics purge missing --yes", 4, "UNKNOWN_TOPIC")
     expect(topic(broker)["removed"], 0)
-    expect(run(broker, "topics purge t --yes", says="group g: 300 unsettled"), "purged\t100\t300\n")
+    expect(run(broker, "topics purge t --yes", says="group g: 300 unsettled, 0 parked\n"), "purged\t100\t300\n")
+    without_admin = [broker.programs / "mortarmq", "--addr", broker.address, "topics", "purge", "t", "--yes"]
+    done = subprocess.run(without_admin, check=True, capture_output=True, text=True, timeout=60)
+    expect(done.stderr.splitlines()[-1], "group g: 300 unsettled")
     expect(consume(broker, "new", 1), [101])
     purged = json.loads(run(broker, "topics purge t --yes --drop-unsettled --json"))
     expect(purged, {"result": "purged", "removed": 300, "kept": 0})

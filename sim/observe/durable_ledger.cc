@@ -49,7 +49,7 @@ void parse_ledger_record(ByteSpan value, const OnEntry& on_entry) {
 
 void DurableLedger::on_term_started(std::uint64_t leader_epoch) {
     newest_epoch_ = std::max(newest_epoch_, leader_epoch);
-    if (disks_.size() == 1) return;
+    if (disks_.size() == 1) return;  // a single broker is never deposed
     for (std::size_t broker = 0; broker < disks_.size(); ++broker)
         disks_[broker].read_on(world_.durable[broker]);
 }

@@ -13,7 +13,7 @@ namespace mortar::sim {
 // Ends at the deadline. With spares_topics it publishes to no topic but the first, for others belong to workloads that count
 // their messages.
 void run_hostile(Fiber& fiber, Env& env, const std::string& address, MonoTime until,
-                 bool spares_topics);
+                 bool spares_topics = false);
 // The same of one who knows both protocols: it publishes into the delivery ledger, and dials as a peer without the key.
 void run_intruder(Fiber& fiber, Env& env, std::size_t broker_count, MonoTime until);
 

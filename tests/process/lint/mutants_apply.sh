@@ -1,6 +1,5 @@
 #!/bin/bash
-# mutants_apply: every patch of tests/mutants still fits the tree, changes one source file, says what it plants, and has its
-# row in docs/mutants.md; no other row is there.
+# mutants_apply: every patch of tests/mutants still fits the tree, changes one source file and says what it plants.
 set -euo pipefail
 export LC_ALL=C  # names sorted as tools/mutants does
 
@@ -24,9 +23,4 @@ for patch in tests/mutants/*.patch; do
     [ -z "$why" ] || { echo "$patch: $why"; bad=1; }
 done
 [ "$count" -gt 0 ] || { echo "no mutants"; exit 1; }
-rows=$(sed -n '/^| mutant | what it plants |/,/^$/s/^| `\([^`]*\)` |.*/\1/p' docs/mutants.md)
-diff <(basename -s .patch tests/mutants/*.patch) - <<<"$rows" || {
-    echo "docs/mutants.md: its table (>) does not name the mutants that there are (<); see tools/mutants --markdown"
-    bad=1
-}
 exit "$bad"

@@ -129,7 +129,8 @@ const Nemesis& wild_clock_nemesis();
 // 3 defaults to three brokers, adds wipe, upgrade, ambush and tail-rot to their swarm, leaves calm periods between faults, and
 // adds raw consumers and small limits.
 // 6 adds peer protocol 4, old-image, named tokens and backups.
-inline constexpr std::uint64_t SCENARIO_VERSION = 6;
+// 7 adds the cost of computation, small windows, lasting faults, second faults and block faults.
+inline constexpr std::uint64_t SCENARIO_VERSION = 7;
 
 // In the order of the documents. With one broker: kill, power, torn, pause, reset; what else there is asks for a second
 // copy, or has one broker wait.

@@ -2079,11 +2079,11 @@ class CallbackThread:
             logger.exception("a publish callback failed")
 
 
-class _Failure:
+class Failure:
     """Logs its error if it is collected before the application has looked at it."""
 
-    def __init__(self, error: MortarError) -> None:
-        self.error, self.is_observed = error, False
+    def __init__(self, error: MortarError, is_observed: bool = False) -> None:
+        self.error, self.is_observed = error, is_observed
 
     def __del__(self) -> None:
         if not self.is_observed:
@@ -2097,7 +2097,7 @@ class PublishFuture:
 
     def __init__(self, callback_thread: CallbackThread) -> None:
         self._callback_thread = callback_thread
-        self._outcome: Receipt | _Failure | None = None
+        self._outcome: Receipt | Failure | None = None
         self._listeners: list[Callable[[], object]] = []  # whoever removes a listener calls it
 
     def done(self) -> bool:
@@ -2130,7 +2130,7 @@ class PublishFuture:
         if not self._listen(functools.partial(self._callback_thread.submit, functools.partial(callback, self))):
             callback(self)
 
-    def set_result(self, result: Receipt | _Failure) -> None:
+    def set_result(self, result: Receipt | Failure) -> None:
         """For the client's own use."""
         self._outcome = result
         while self._listeners:
@@ -2143,7 +2143,7 @@ class PublishFuture:
     def set_exception(self, error: BaseException) -> None:
         """For the client's own use."""
         assert isinstance(error, MortarError)
-        self.set_result(_Failure(error))
+        self.set_result(Failure(error))
 
     def _listen(self, listener: Callable[[], object]) -> bool:
         """False if the future is done and will not call the listener."""
@@ -2571,10 +2571,15 @@ class Receiver:
 
 
 class CloseRequest:
-    """`closer` is not waited for. If `has_failed`, the messages in the application's hands count as failed."""
+    """`closer` is not waited for. If `has_failed`, the messages in the application's hands count as failed.
 
-    def __init__(self, deadline: float, closer: Taker, has_failed: bool, waits_for_handlers: bool = True) -> None:
+    `within` has the members whose handlers of run() make this request. Those handlers finish first, whoever the closer is.
+    """
+
+    def __init__(self, deadline: float, closer: Taker, has_failed: bool, waits_for_handlers: bool = True,
+                 within: tuple[Member, ...] = ()) -> None:
         self.deadline, self.closer, self.has_failed, self.waits_for_handlers = deadline, closer, has_failed, waits_for_handlers
+        self.within = within
 
 
 class Member:
@@ -2629,16 +2634,21 @@ class Member:
 
     def close(self, request: CloseRequest, promise: Promise | None = None) -> None:
         self._stop(closed_error("the consumer is closed"))
-        self._closes.append(request)
-        if request.has_failed:
+        is_own = self in request.within
+        self._closes.append(CloseRequest(request.deadline, None, has_failed=False) if is_own else request)
+        if request.has_failed and not is_own:
             running = self._running()
             for delivery in self._group.holdings.in_hand():
                 if delivery not in running:
                     self.settle(Settlement(delivery.message, "retry"))
-        if promise and self.is_closed:
+        if promise and (self.is_closed or self.outlasts(request)):
             promise.set_result(None)
         elif promise:
             self._close_promises.append(promise)
+
+    def outlasts(self, request: CloseRequest) -> bool:
+        """A handler that closes waits for no handler: it would wait for itself, or two would wait for each other."""
+        return self in request.within or bool(request.within and self._running())
 
     def abort(self, error: MortarError) -> None:
         self._stop(error)
@@ -3180,14 +3190,13 @@ class Reading:
 """Everything that runs on one client's I/O thread, from its first call until it is closed."""
 
 
-import atexit
 import math
 import os
 import time
 from typing import Any, Callable, Container
 
 
-_engines: set[Engine] = set()  # those that run in this process
+running_engines: set[Engine] = set()  # those that run in this process
 
 
 class Engine:
@@ -3205,7 +3214,7 @@ class Engine:
         self._close_promises: list[Promise] = []
         self._end: MortarError | None = None
         self.has_thread = True
-        _engines.add(self)
+        running_engines.add(self)
         if not start_thread("io", self._run):
             self.has_thread = False
 
@@ -3255,6 +3264,8 @@ class Engine:
             member.close(request)
         if promise and self._end:
             promise.set_result(None)
+        elif promise and any(member.outlasts(request) for member in self._members):
+            self.flush(math.inf, promise)  # whatever is left fails at the close's deadline
         elif promise:
             self._close_promises.append(promise)
 
@@ -3291,7 +3302,7 @@ class Engine:
             self._fail_everything(error)
         finally:
             self.loop.finish()
-            _engines.discard(self)
+            running_engines.discard(self)
             self.callbacks.stop()
             for promise in self._close_promises:
                 promise.set_result(None)
@@ -3339,8 +3350,76 @@ class Engine:
                 self._flushes.append((deadline, items, promise))
 
 
+# ---- _handlers.py
+"""Which handlers of run() the calling code is a part of. A close from there must not wait for them."""
+
+
+import contextvars
+import os
+
+
+_scopes: contextvars.ContextVar[tuple[HandlerScope, ...]] = contextvars.ContextVar("mortarmq.handlers", default=())
+
+
+class HandlerScope:
+    """Encloses one call of a handler. Tasks and forked processes inherit it, so it names its process and records its end."""
+
+    __slots__ = ("_token", "member", "pid")
+
+    def __init__(self, member: Member) -> None:
+        self.member: Member | None = member
+        self.pid = os.getpid()
+
+    def __enter__(self) -> None:
+        self._token = _scopes.set((*(scope for scope in _scopes.get() if scope.member), self))
+
+    def __exit__(self, *exception: object) -> None:
+        self.member = None
+        _scopes.reset(self._token)
+
+
+def enclosing_handlers() -> tuple[Member, ...]:
+    return tuple(scope.member for scope in _scopes.get() if scope.member and scope.pid == os.getpid())
+
+
+# ---- _process.py
+"""What happens to the clients of a process when it exits or forks."""
+
+
+import atexit
+import os
+import sys
+import time
+
+
+_watched_workers: set[int] = set()
+
+
+def watch_worker_exit() -> None:
+    """A multiprocessing worker ends with os._exit, which runs no exit handler."""
+    process, util = sys.modules.get("multiprocessing.process"), sys.modules.get("multiprocessing.util")
+    if process and util and process.parent_process() and os.getpid() not in _watched_workers:
+        _watched_workers.add(os.getpid())
+        util.Finalize(None, _flush_at_worker_exit, exitpriority=0)
+
+
+def _own_engines() -> list[Engine]:
+    return [engine for engine in list(running_engines) if engine.pid == os.getpid() and engine.has_thread]
+
+
+def _flush_at_worker_exit() -> None:
+    """Closes nothing, because the worker's other threads may go on."""
+    start = time.monotonic()
+    for engine in _own_engines():
+        engine.loop.post(engine.flush, start + engine.close_timeout, waiter := Waiter())
+        try:
+            waiter.wait()
+        except TimedOut as error:
+            logger.error("the worker process is exiting, and may lose messages: %s", error)
+
+
 def _close_at_exit() -> None:
-    closing = [(engine, Waiter()) for engine in list(_engines) if engine.pid == os.getpid() and engine.has_thread]
+    closing = [(engine, Waiter()) for engine in _own_engines()]
     for engine, waiter in closing:
         engine.abandon(waiter)
     for engine, waiter in closing:
@@ -3351,8 +3430,8 @@ def _close_at_exit() -> None:
 
 def _forget_after_fork() -> None:
     """The child must not keep its parent's connections open."""
-    while _engines:
-        _engines.pop().loop.close_sockets()
+    while running_engines:
+        running_engines.pop().loop.close_sockets()
 
 
 atexit.register(_close_at_exit)
@@ -3364,7 +3443,6 @@ if hasattr(os, "register_at_fork"):
 """What the blocking and the asyncio interface share: settings, the engine's lifetime, and starting each operation."""
 
 
-import contextvars
 import os
 import sys
 import threading
@@ -3381,9 +3459,6 @@ Start = Literal["earliest", "latest"]
 NackReason = Literal["retry", "reject", "requeue"]
 ErrorHandler = Callable[[Exception, Message], object]
 RebalanceHandler = Callable[[List[int]], object]
-
-# Set while a handler of run() is executing. A close from there cannot wait, because it waits for that handler.
-in_handler: contextvars.ContextVar[bool] = contextvars.ContextVar("mortarmq.in_handler", default=False)
 
 
 class BaseClient:
@@ -3459,6 +3534,7 @@ class BaseClient:
                 return engine
             for _, finalizer in list(self._engines.values()):
                 finalizer.detach()
+            watch_worker_exit()
             engine = Engine(self._cluster, Buffer(*self._buffer_limits), self._close_timeout)
             finalizer = weakref.finalize(self, engine.abandon)
             finalizer.atexit = False
@@ -3552,13 +3628,12 @@ class BaseClient:
 
     def _close_request(self, timeout: float | None, closer: Taker, has_failed: bool) -> CloseRequest:
         deadline = deadline_after("timeout", self._close_timeout if timeout is None else timeout)
-        return CloseRequest(deadline, None if in_handler.get() else closer, has_failed and not in_handler.get())
+        return CloseRequest(deadline, closer, has_failed, within=enclosing_handlers())
 
     def _start_close(self, request: CloseRequest, promise: Promise) -> None:
-        engine = self._running_engine()
-        if engine:
-            engine.loop.post(engine.close, request, None if in_handler.get() else promise)
-        if not engine or in_handler.get():
+        if engine := self._running_engine():
+            engine.loop.post(engine.close, request, promise)
+        else:
             promise.set_result(None)
 
 
@@ -3604,10 +3679,10 @@ class MemberHandle:
             self.engine.loop.post(self.member.settle, Settlement(message, verdict), True)
 
     def close(self, request: CloseRequest, promise: Promise) -> None:
-        if not self.is_inherited:
-            self.engine.loop.post(self.member.close, request, None if in_handler.get() else promise)
-        if self.is_inherited or in_handler.get():
+        if self.is_inherited:
             promise.set_result(None)
+        else:
+            self.engine.loop.post(self.member.close, request, promise)
 
     def abandon(self) -> None:
         if not self.is_inherited:
@@ -3661,6 +3736,63 @@ class LoopGuard:
     def __del__(self) -> None:
         if self._current:
             self._guarded._handle.settle_if_held(self._current, "retry")
+
+
+# ---- _mailbox.py
+"""Promises for asyncio, which carry results from the I/O thread to an event loop."""
+
+
+import asyncio
+import contextlib
+from collections import deque
+from typing import Any
+
+
+
+class Mailbox:
+    """Wakes the event loop once for all results that arrive together."""
+
+    def __init__(self, event_loop: asyncio.AbstractEventLoop) -> None:
+        self.event_loop = event_loop
+        self._results: deque[tuple[asyncio.Future[Any], Any, Failure | None]] = deque()
+        self._is_scheduled = False
+
+    def put(self, future: asyncio.Future[Any], result: Any, failure: Failure | None) -> None:
+        if self.event_loop.is_closed():
+            return
+        self._results.append((future, result, failure))
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            with contextlib.suppress(RuntimeError):  # the event loop has just been closed
+                self.event_loop.call_soon_threadsafe(self._deliver)
+
+    def _deliver(self) -> None:
+        self._is_scheduled = False
+        for _ in range(len(self._results)):
+            future, result, failure = self._results.popleft()
+            if future.done():
+                continue
+            if failure is None:
+                future.set_result(result)
+            else:
+                failure.is_observed = True  # asyncio logs an exception that is never retrieved
+                future.set_exception(failure.error)
+
+
+class AsyncPromise:
+    """With `is_publish`, an error is logged if the future is cancelled or its event loop has ended."""
+
+    __slots__ = ("_is_publish", "_mailbox", "future")
+
+    def __init__(self, mailbox: Mailbox, is_publish: bool) -> None:
+        self._mailbox, self._is_publish, self.future = mailbox, is_publish, mailbox.event_loop.create_future()
+
+    def set_result(self, result: Any) -> None:
+        self._mailbox.put(self.future, result, None)
+
+    def set_exception(self, error: BaseException) -> None:
+        assert isinstance(error, MortarError)
+        self._mailbox.put(self.future, None, Failure(error, is_observed=not self._is_publish))
 
 
 # ---- _reader.py
@@ -3805,10 +3937,8 @@ class AsyncReader(BaseReader):
 
 
 import asyncio
-import contextlib
 import inspect
 import sys
-from collections import deque
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, cast
 
@@ -3817,50 +3947,10 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
 
-class _Mailbox:
-    """Carries results to an event loop, with one wake-up for all that arrive together."""
-
-    def __init__(self, event_loop: asyncio.AbstractEventLoop) -> None:
-        self.event_loop = event_loop
-        self._results: deque[tuple[asyncio.Future[Any], Any, BaseException | None]] = deque()
-        self._is_scheduled = False
-
-    def put(self, future: asyncio.Future[Any], result: Any, error: BaseException | None) -> None:
-        self._results.append((future, result, error))
-        if not self._is_scheduled:
-            self._is_scheduled = True
-            with contextlib.suppress(RuntimeError):  # the event loop is closed, so nothing waits
-                self.event_loop.call_soon_threadsafe(self._deliver)
-
-    def _deliver(self) -> None:
-        self._is_scheduled = False
-        for _ in range(len(self._results)):
-            future, result, error = self._results.popleft()
-            if future.done():
-                continue
-            if error is None:
-                future.set_result(result)
-            else:
-                future.set_exception(error)
-
-
-class _AsyncPromise:
-    __slots__ = ("_mailbox", "future")
-
-    def __init__(self, mailbox: _Mailbox) -> None:
-        self._mailbox, self.future = mailbox, mailbox.event_loop.create_future()
-
-    def set_result(self, result: Any) -> None:
-        self._mailbox.put(self.future, result, None)
-
-    def set_exception(self, error: BaseException) -> None:
-        self._mailbox.put(self.future, None, error)
-
-
 class AsyncClient(BaseClient):
     """The calls of Client for asyncio. Cancelling a publish does not withdraw it."""
 
-    _mailbox: _Mailbox | None = None
+    _mailbox: Mailbox | None = None
 
     async def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
         """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
@@ -3869,7 +3959,7 @@ class AsyncClient(BaseClient):
     async def publish_async(self, topic: str, value: Data, key: Data | None = b"", *,
                             headers: HeadersLike | None = None) -> asyncio.Future[Receipt]:
         """Starts a publish and returns its future. Waits only while the buffer is full, and at most until the deadline."""
-        promise = self._promise()
+        promise = self._promise(is_publish=True)
         if room := self._start_publish(self._engine(), topic, value, key, headers, promise, self._promise):
             await room.future
         return promise.future
@@ -3956,11 +4046,11 @@ class AsyncClient(BaseClient):
     def __getstate__(self) -> dict[str, Any]:
         return {**super().__getstate__(), "_mailbox": None}
 
-    def _promise(self) -> _AsyncPromise:
+    def _promise(self, is_publish: bool = False) -> AsyncPromise:
         mailbox, event_loop = self._mailbox, asyncio.get_running_loop()
         if not mailbox or mailbox.event_loop is not event_loop:
-            mailbox = self._mailbox = _Mailbox(event_loop)
-        return _AsyncPromise(mailbox)
+            mailbox = self._mailbox = Mailbox(event_loop)
+        return AsyncPromise(mailbox, is_publish)
 
     def _wait_for(self, start: Callable[..., object], *arguments: Any) -> asyncio.Future[Any]:
         promise = self._promise()
@@ -4003,17 +4093,15 @@ class AsyncConsumer(BaseConsumer):
     async def run(self, handler: Callable[[Message], object], on_error: ErrorHandler | None = None) -> None:
         """Like Consumer.run. The handler may be a coroutine function."""
         async for message in self:
-            token = in_handler.set(True)
-            try:
-                if inspect.isawaitable(result := handler(message)):
-                    await result
-            except BaseException as error:
-                if not self._on_handler_failed(error, message, on_error):
-                    raise
-            else:
-                self._handle.settle_if_held(message, "ack")
-            finally:
-                in_handler.reset(token)
+            with HandlerScope(self._handle.member):
+                try:
+                    if inspect.isawaitable(result := handler(message)):
+                        await result
+                except BaseException as error:
+                    if not self._on_handler_failed(error, message, on_error):
+                        raise
+                else:
+                    self._handle.settle_if_held(message, "ack")
         await self.close()
 
     async def ack(self, message: Message, *, wait: bool = True) -> bool:
@@ -4232,7 +4320,7 @@ class Client(BaseClient):
         engine = self._running_engine()
         request = self._close_request(timeout, threading.current_thread(), _is_unwinding())
         _wait_for(self._start_close, request)
-        if engine and not in_handler.get():
+        if engine and engine.loop.has_stopped:
             engine.callbacks.join(request.deadline)
 
     def __enter__(self) -> Self:
@@ -4278,16 +4366,14 @@ class Consumer(BaseConsumer):
         on_error(exception, message) replaces the logging of the handler's exceptions.
         """
         for message in self:
-            token = in_handler.set(True)
-            try:
-                _check_not_awaitable("the handler", handler(message))
-            except BaseException as error:
-                if not self._on_handler_failed(error, message, on_error):
-                    raise
-            else:
-                self._handle.settle_if_held(message, "ack")
-            finally:
-                in_handler.reset(token)
+            with HandlerScope(self._handle.member):
+                try:
+                    _check_not_awaitable("the handler", handler(message))
+                except BaseException as error:
+                    if not self._on_handler_failed(error, message, on_error):
+                        raise
+                else:
+                    self._handle.settle_if_held(message, "ack")
         self.close()
 
     def ack(self, message: Message, *, wait: bool = True) -> bool:

@@ -1,5 +1,6 @@
 """Scenarios for consuming: failing and slow handlers, closing, and group membership."""
 
+import signal
 import time
 
 from world import numbers, scenario, wait_until
@@ -62,6 +63,26 @@ def close_waits_for_the_handler(world):
     assert not consumer.response(closing).get("error")
     consumer.finish()
     assert world.group()["acknowledged"] == 2
+
+
+def close_from_a_handler(world, value):
+    world.start()
+    world.leader().cli("topics", "create", "results", "--partitions", "1")
+    world.fill(value)
+    consumer = world.client()
+    consumer.send("consume", topic="t", group="g", style="handler")  # it may die before it responds
+    wait_until(lambda: consumer.process.poll() == -signal.SIGKILL, "the handler has closed the client and died")
+    assert world.committed("results") == 100
+
+
+@scenario()
+def handler_flushes_another_client(world):
+    close_from_a_handler(world, "forward")
+
+
+@scenario("full")
+def handler_flushes_its_own_client(world):
+    close_from_a_handler(world, "finish")
 
 
 @scenario()

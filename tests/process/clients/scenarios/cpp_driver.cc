@@ -166,6 +166,13 @@ std::string handle(const Message& message, const std::shared_future<void>& relea
     return value;
 }
 
+void publish_results_and_die(Client& client) {
+    for (int number = 0; number < 100; ++number)
+        (void)client.publish_async("results", "", std::to_string(number));
+    client.close();
+    (void)std::raise(SIGKILL);
+}
+
 mortarmq::Verdict judge(const std::string& value, const Message& message) {
     return value == "reject" && !message.is_replayed ? mortarmq::Verdict::REJECT
                                                      : mortarmq::Verdict::ACK;
@@ -268,8 +275,14 @@ class Driver {
             return;
         }
         consumer.run(
-            [released = released_](const Message& message) {
-                return judge(handle(message, released), message);
+            [this, released = released_](const Message& message) {
+                const std::string value = handle(message, released);
+                if (value == "finish") publish_results_and_die(*client_);
+                if (value == "forward") {
+                    Client other = check(Client::connect(options_));
+                    publish_results_and_die(other);
+                }
+                return judge(value, message);
             },
             [](const mortarmq::Error& error) {
                 emit({{"event", "ended"}, {"error", describe(error)}});

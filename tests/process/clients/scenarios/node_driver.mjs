@@ -70,6 +70,12 @@ async function handle(message) {
   if (value === "throw") throw Object.assign(new Error("thrown by the handler"), { name: "HANDLER", outcome: "refused" });
   if (value === "die") process.kill(process.pid, "SIGKILL");
   if (value === "hold") await released;
+  if (value === "forward" || value === "finish") {
+    const target = value === "finish" ? client : await connect(options);
+    for (let number = 0; number < 100; ++number) target.publish("results", String(number));
+    await target.close();
+    process.kill(process.pid, "SIGKILL");
+  }
   return value;
 }
 

@@ -15,6 +15,7 @@ import threading
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "tools/python/src"))
 mortarmq = importlib.import_module("mortarmq")
 
+RESULT_COUNT = 100
 output = threading.Lock()
 
 
@@ -92,12 +93,16 @@ def reporting_end():
         emit(event="ended", error=None)
 
 
+def die():
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
 def announce(message):
     value = show(message, attempt=message.attempt)
     if value == "throw":
         raise HandlerError
     if value == "die":
-        os.kill(os.getpid(), signal.SIGKILL)
+        die()
     return value
 
 
@@ -169,6 +174,12 @@ class BlockingDriver(Administration):
     def handle(self, consumer, message):
         if (value := announce(message)) == "hold":
             self.released.wait()
+        if value in ("forward", "finish"):
+            client = self.client if value == "finish" else mortarmq.Client(**self.options)
+            for number in range(RESULT_COUNT):
+                client.publish_async("results", str(number))
+            client.close()
+            die()
         if value == "reject" and not message.is_replayed:
             consumer.nack(message, "reject")
             return None
@@ -245,6 +256,12 @@ class AsyncDriver(Administration):
         value = announce(message)
         while value == "hold" and not self.released.is_set():
             await asyncio.sleep(0.02)
+        if value in ("forward", "finish"):
+            client = self.client if value == "finish" else mortarmq.AsyncClient(**self.options)
+            for number in range(RESULT_COUNT):
+                await client.publish_async("results", str(number))
+            await client.close()
+            die()
         if value == "reject" and not message.is_replayed:
             await consumer.nack(message, "reject")
             return None

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import inspect
 import sys
-from collections import deque
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, cast
 
@@ -21,11 +19,12 @@ from ._base import (
     RebalanceHandler,
     Start,
     group_options,
-    in_handler,
     nack_verdict,
 )
 from ._errors import Closed
+from ._handlers import HandlerScope
 from ._headers import Data, HeadersLike
+from ._mailbox import AsyncPromise, Mailbox
 from ._member import CloseRequest, Receiver
 from ._messages import Message, StoredMessage
 from ._reader import AsyncReader
@@ -36,50 +35,10 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
 
-class _Mailbox:
-    """Carries results to an event loop, with one wake-up for all that arrive together."""
-
-    def __init__(self, event_loop: asyncio.AbstractEventLoop) -> None:
-        self.event_loop = event_loop
-        self._results: deque[tuple[asyncio.Future[Any], Any, BaseException | None]] = deque()
-        self._is_scheduled = False
-
-    def put(self, future: asyncio.Future[Any], result: Any, error: BaseException | None) -> None:
-        self._results.append((future, result, error))
-        if not self._is_scheduled:
-            self._is_scheduled = True
-            with contextlib.suppress(RuntimeError):  # the event loop is closed, so nothing waits
-                self.event_loop.call_soon_threadsafe(self._deliver)
-
-    def _deliver(self) -> None:
-        self._is_scheduled = False
-        for _ in range(len(self._results)):
-            future, result, error = self._results.popleft()
-            if future.done():
-                continue
-            if error is None:
-                future.set_result(result)
-            else:
-                future.set_exception(error)
-
-
-class _AsyncPromise:
-    __slots__ = ("_mailbox", "future")
-
-    def __init__(self, mailbox: _Mailbox) -> None:
-        self._mailbox, self.future = mailbox, mailbox.event_loop.create_future()
-
-    def set_result(self, result: Any) -> None:
-        self._mailbox.put(self.future, result, None)
-
-    def set_exception(self, error: BaseException) -> None:
-        self._mailbox.put(self.future, None, error)
-
-
 class AsyncClient(BaseClient):
     """The calls of Client for asyncio. Cancelling a publish does not withdraw it."""
 
-    _mailbox: _Mailbox | None = None
+    _mailbox: Mailbox | None = None
 
     async def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
         """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
@@ -88,7 +47,7 @@ class AsyncClient(BaseClient):
     async def publish_async(self, topic: str, value: Data, key: Data | None = b"", *,
                             headers: HeadersLike | None = None) -> asyncio.Future[Receipt]:
         """Starts a publish and returns its future. Waits only while the buffer is full, and at most until the deadline."""
-        promise = self._promise()
+        promise = self._promise(is_publish=True)
         if room := self._start_publish(self._engine(), topic, value, key, headers, promise, self._promise):
             await room.future
         return promise.future
@@ -175,11 +134,11 @@ class AsyncClient(BaseClient):
     def __getstate__(self) -> dict[str, Any]:
         return {**super().__getstate__(), "_mailbox": None}
 
-    def _promise(self) -> _AsyncPromise:
+    def _promise(self, is_publish: bool = False) -> AsyncPromise:
         mailbox, event_loop = self._mailbox, asyncio.get_running_loop()
         if not mailbox or mailbox.event_loop is not event_loop:
-            mailbox = self._mailbox = _Mailbox(event_loop)
-        return _AsyncPromise(mailbox)
+            mailbox = self._mailbox = Mailbox(event_loop)
+        return AsyncPromise(mailbox, is_publish)
 
     def _wait_for(self, start: Callable[..., object], *arguments: Any) -> asyncio.Future[Any]:
         promise = self._promise()
@@ -222,17 +181,15 @@ class AsyncConsumer(BaseConsumer):
     async def run(self, handler: Callable[[Message], object], on_error: ErrorHandler | None = None) -> None:
         """Like Consumer.run. The handler may be a coroutine function."""
         async for message in self:
-            token = in_handler.set(True)
-            try:
-                if inspect.isawaitable(result := handler(message)):
-                    await result
-            except BaseException as error:
-                if not self._on_handler_failed(error, message, on_error):
-                    raise
-            else:
-                self._handle.settle_if_held(message, "ack")
-            finally:
-                in_handler.reset(token)
+            with HandlerScope(self._handle.member):
+                try:
+                    if inspect.isawaitable(result := handler(message)):
+                        await result
+                except BaseException as error:
+                    if not self._on_handler_failed(error, message, on_error):
+                        raise
+                else:
+                    self._handle.settle_if_held(message, "ack")
         await self.close()
 
     async def ack(self, message: Message, *, wait: bool = True) -> bool:

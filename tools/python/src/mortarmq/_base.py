@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextvars
 import os
 import sys
 import threading
@@ -41,12 +40,14 @@ from ._calls import (
 )
 from ._engine import Engine
 from ._errors import refusal
+from ._handlers import enclosing_handlers
 from ._headers import Data, HeadersLike, encode_headers
 from ._holdings import Taker
 from ._loop import Promise, logger
 from ._member import CloseRequest, Member, Receiver
 from ._membership import GroupOptions
 from ._messages import Message, StoredMessage
+from ._process import watch_worker_exit
 from ._route import Cluster, parse_addresses
 from ._settler import Settlement
 from ._start import StartPoint
@@ -60,9 +61,6 @@ Start = Literal["earliest", "latest"]
 NackReason = Literal["retry", "reject", "requeue"]
 ErrorHandler = Callable[[Exception, Message], object]
 RebalanceHandler = Callable[[List[int]], object]
-
-# Set while a handler of run() is executing. A close from there cannot wait, because it waits for that handler.
-in_handler: contextvars.ContextVar[bool] = contextvars.ContextVar("mortarmq.in_handler", default=False)
 
 
 class BaseClient:
@@ -138,6 +136,7 @@ class BaseClient:
                 return engine
             for _, finalizer in list(self._engines.values()):
                 finalizer.detach()
+            watch_worker_exit()
             engine = Engine(self._cluster, Buffer(*self._buffer_limits), self._close_timeout)
             finalizer = weakref.finalize(self, engine.abandon)
             finalizer.atexit = False
@@ -231,13 +230,12 @@ class BaseClient:
 
     def _close_request(self, timeout: float | None, closer: Taker, has_failed: bool) -> CloseRequest:
         deadline = deadline_after("timeout", self._close_timeout if timeout is None else timeout)
-        return CloseRequest(deadline, None if in_handler.get() else closer, has_failed and not in_handler.get())
+        return CloseRequest(deadline, closer, has_failed, within=enclosing_handlers())
 
     def _start_close(self, request: CloseRequest, promise: Promise) -> None:
-        engine = self._running_engine()
-        if engine:
-            engine.loop.post(engine.close, request, None if in_handler.get() else promise)
-        if not engine or in_handler.get():
+        if engine := self._running_engine():
+            engine.loop.post(engine.close, request, promise)
+        else:
             promise.set_result(None)
 
 
@@ -283,10 +281,10 @@ class MemberHandle:
             self.engine.loop.post(self.member.settle, Settlement(message, verdict), True)
 
     def close(self, request: CloseRequest, promise: Promise) -> None:
-        if not self.is_inherited:
-            self.engine.loop.post(self.member.close, request, None if in_handler.get() else promise)
-        if self.is_inherited or in_handler.get():
+        if self.is_inherited:
             promise.set_result(None)
+        else:
+            self.engine.loop.post(self.member.close, request, promise)
 
     def abandon(self) -> None:
         if not self.is_inherited:

@@ -20,11 +20,11 @@ from ._base import (
     RebalanceHandler,
     Start,
     group_options,
-    in_handler,
     nack_verdict,
 )
 from ._errors import Closed
 from ._futures import PublishFuture, Waiter
+from ._handlers import HandlerScope
 from ._headers import Data, HeadersLike
 from ._member import Receiver
 from ._membership import GroupOptions
@@ -191,7 +191,7 @@ class Client(BaseClient):
         engine = self._running_engine()
         request = self._close_request(timeout, threading.current_thread(), _is_unwinding())
         _wait_for(self._start_close, request)
-        if engine and not in_handler.get():
+        if engine and engine.loop.has_stopped:
             engine.callbacks.join(request.deadline)
 
     def __enter__(self) -> Self:
@@ -237,16 +237,14 @@ class Consumer(BaseConsumer):
         on_error(exception, message) replaces the logging of the handler's exceptions.
         """
         for message in self:
-            token = in_handler.set(True)
-            try:
-                _check_not_awaitable("the handler", handler(message))
-            except BaseException as error:
-                if not self._on_handler_failed(error, message, on_error):
-                    raise
-            else:
-                self._handle.settle_if_held(message, "ack")
-            finally:
-                in_handler.reset(token)
+            with HandlerScope(self._handle.member):
+                try:
+                    _check_not_awaitable("the handler", handler(message))
+                except BaseException as error:
+                    if not self._on_handler_failed(error, message, on_error):
+                        raise
+                else:
+                    self._handle.settle_if_held(message, "ack")
         self.close()
 
     def ack(self, message: Message, *, wait: bool = True) -> bool:

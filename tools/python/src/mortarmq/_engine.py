@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import atexit
 import math
 import os
 import time
@@ -11,7 +10,7 @@ from typing import Any, Callable, Container
 from ._admin import Admin, Call
 from ._buffer import Buffer, Entry
 from ._errors import CODES, MortarError, TimedOut, closed_error
-from ._futures import CallbackThread, Waiter
+from ._futures import CallbackThread
 from ._link import Link
 from ._loop import Loop, Promise, logger, start_thread
 from ._member import CloseRequest, Member
@@ -19,7 +18,7 @@ from ._producer import Producer
 from ._reading import Reading
 from ._route import Cluster
 
-_engines: set[Engine] = set()  # those that run in this process
+running_engines: set[Engine] = set()  # those that run in this process
 
 
 class Engine:
@@ -37,7 +36,7 @@ class Engine:
         self._close_promises: list[Promise] = []
         self._end: MortarError | None = None
         self.has_thread = True
-        _engines.add(self)
+        running_engines.add(self)
         if not start_thread("io", self._run):
             self.has_thread = False
 
@@ -87,6 +86,8 @@ class Engine:
             member.close(request)
         if promise and self._end:
             promise.set_result(None)
+        elif promise and any(member.outlasts(request) for member in self._members):
+            self.flush(math.inf, promise)  # whatever is left fails at the close's deadline
         elif promise:
             self._close_promises.append(promise)
 
@@ -123,7 +124,7 @@ class Engine:
             self._fail_everything(error)
         finally:
             self.loop.finish()
-            _engines.discard(self)
+            running_engines.discard(self)
             self.callbacks.stop()
             for promise in self._close_promises:
                 promise.set_result(None)
@@ -169,24 +170,3 @@ class Engine:
                 promise.set_exception(TimedOut(CODES["TIMED_OUT"], f"cannot flush in time: {count} requests have no result yet"))
             else:
                 self._flushes.append((deadline, items, promise))
-
-
-def _close_at_exit() -> None:
-    closing = [(engine, Waiter()) for engine in list(_engines) if engine.pid == os.getpid() and engine.has_thread]
-    for engine, waiter in closing:
-        engine.abandon(waiter)
-    for engine, waiter in closing:
-        deadline = time.monotonic() + engine.close_timeout
-        waiter.wait()
-        engine.callbacks.join(deadline)
-
-
-def _forget_after_fork() -> None:
-    """The child must not keep its parent's connections open."""
-    while _engines:
-        _engines.pop().loop.close_sockets()
-
-
-atexit.register(_close_at_exit)
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_forget_after_fork)

@@ -81,11 +81,11 @@ class CallbackThread:
             logger.exception("a publish callback failed")
 
 
-class _Failure:
+class Failure:
     """Logs its error if it is collected before the application has looked at it."""
 
-    def __init__(self, error: MortarError) -> None:
-        self.error, self.is_observed = error, False
+    def __init__(self, error: MortarError, is_observed: bool = False) -> None:
+        self.error, self.is_observed = error, is_observed
 
     def __del__(self) -> None:
         if not self.is_observed:
@@ -99,7 +99,7 @@ class PublishFuture:
 
     def __init__(self, callback_thread: CallbackThread) -> None:
         self._callback_thread = callback_thread
-        self._outcome: Receipt | _Failure | None = None
+        self._outcome: Receipt | Failure | None = None
         self._listeners: list[Callable[[], object]] = []  # whoever removes a listener calls it
 
     def done(self) -> bool:
@@ -132,7 +132,7 @@ class PublishFuture:
         if not self._listen(functools.partial(self._callback_thread.submit, functools.partial(callback, self))):
             callback(self)
 
-    def set_result(self, result: Receipt | _Failure) -> None:
+    def set_result(self, result: Receipt | Failure) -> None:
         """For the client's own use."""
         self._outcome = result
         while self._listeners:
@@ -145,7 +145,7 @@ class PublishFuture:
     def set_exception(self, error: BaseException) -> None:
         """For the client's own use."""
         assert isinstance(error, MortarError)
-        self.set_result(_Failure(error))
+        self.set_result(Failure(error))
 
     def _listen(self, listener: Callable[[], object]) -> bool:
         """False if the future is done and will not call the listener."""

@@ -30,10 +30,15 @@ class Receiver:
 
 
 class CloseRequest:
-    """`closer` is not waited for. If `has_failed`, the messages in the application's hands count as failed."""
+    """`closer` is not waited for. If `has_failed`, the messages in the application's hands count as failed.
 
-    def __init__(self, deadline: float, closer: Taker, has_failed: bool, waits_for_handlers: bool = True) -> None:
+    `within` has the members whose handlers of run() make this request. Those handlers finish first, whoever the closer is.
+    """
+
+    def __init__(self, deadline: float, closer: Taker, has_failed: bool, waits_for_handlers: bool = True,
+                 within: tuple[Member, ...] = ()) -> None:
         self.deadline, self.closer, self.has_failed, self.waits_for_handlers = deadline, closer, has_failed, waits_for_handlers
+        self.within = within
 
 
 class Member:
@@ -88,16 +93,21 @@ class Member:
 
     def close(self, request: CloseRequest, promise: Promise | None = None) -> None:
         self._stop(closed_error("the consumer is closed"))
-        self._closes.append(request)
-        if request.has_failed:
+        is_own = self in request.within
+        self._closes.append(CloseRequest(request.deadline, None, has_failed=False) if is_own else request)
+        if request.has_failed and not is_own:
             running = self._running()
             for delivery in self._group.holdings.in_hand():
                 if delivery not in running:
                     self.settle(Settlement(delivery.message, "retry"))
-        if promise and self.is_closed:
+        if promise and (self.is_closed or self.outlasts(request)):
             promise.set_result(None)
         elif promise:
             self._close_promises.append(promise)
+
+    def outlasts(self, request: CloseRequest) -> bool:
+        """A handler that closes waits for no handler: it would wait for itself, or two would wait for each other."""
+        return self in request.within or bool(request.within and self._running())
 
     def abort(self, error: MortarError) -> None:
         self._stop(error)

@@ -13,7 +13,8 @@ install(FILES io-real/client.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/mortarmq 
 install(EXPORT mortarmqTargets NAMESPACE mortarmq:: DESTINATION ${MORTAR_PACKAGE_DIR} COMPONENT library)
 configure_package_config_file(io-real/mortarmqConfig.cmake.in ${CMAKE_BINARY_DIR}/mortarmqConfig.cmake
   INSTALL_DESTINATION ${MORTAR_PACKAGE_DIR})
-write_basic_package_version_file(${CMAKE_BINARY_DIR}/mortarmqConfigVersion.cmake COMPATIBILITY SameMinorVersion)
+# A project that asks for an earlier release, as in find_package(mortarmq 0.1), works with this one.
+write_basic_package_version_file(${CMAKE_BINARY_DIR}/mortarmqConfigVersion.cmake COMPATIBILITY SameMajorVersion)
 install(FILES ${CMAKE_BINARY_DIR}/mortarmqConfig.cmake ${CMAKE_BINARY_DIR}/mortarmqConfigVersion.cmake
   DESTINATION ${MORTAR_PACKAGE_DIR} COMPONENT library)
 

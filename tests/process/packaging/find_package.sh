@@ -24,6 +24,8 @@ block() { awk -v fence="\`\`\`$1" '$0 == fence { inside = 1; next } /^```/ { if 
 mkdir "$work/app"
 {
     block cmake
+    # Projects that were written against earlier releases may ask for their version.
+    echo 'find_package(mortarmq 0.1 REQUIRED)'
     echo 'target_compile_options(app PRIVATE -Wall -Wextra -Werror)'
 } >"$work/app/CMakeLists.txt"
 block cpp >"$work/app/main.cc"

@@ -89,7 +89,7 @@ Result<Partition*> Ledger::find_log(PartitionKey key) const {
     if (log->is_closed())
         return not_served(ErrorCode::LOG_CLOSED, "failed and is being opened again");
     if (log->is_quarantined())
-        return not_served(ErrorCode::DAMAGED, "is damaged: see RB-1, level -2");
+        return not_served(ErrorCode::DAMAGED, "is damaged: see runbook RB-1");
     return log;
 }
 

@@ -409,7 +409,7 @@ void PartitionTable::report_quarantine(Partition& partition) {
               (faulty_from ? *faulty_from : partition.log_->flushed_sequence().next()).value)},
          {"commit_seq", std::to_string(partition.commit_seq().value)},
          {"advice",
-          "keep a copy of the folder; nothing is written to it any more (RB-1, level -2)"}});
+          "keep a copy of the folder; nothing is written to it any more (runbook RB-1)"}});
     on_state_changed(partition);
 }
 

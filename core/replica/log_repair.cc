@@ -127,7 +127,7 @@ Result<void> LogRepair::mark_for_exclusion(Fiber& fiber, PartitionKey key, const
         {{"log", log_name(key)},
          {"reason", error.to_string()},
          {"advice", is_divergent ? "the copies of this log differ in what was committed: keep "
-                                   "this node's folder, decide which is right (level -2)"
+                                   "this node's folder, decide which is right (RB-1)"
                                  : "it is tried again; see that the other nodes are up (RB-1)"}});
     MORTAR_TRY(store_.mark(fiber, {mark}));
     caretaker_.on_damaged(key);

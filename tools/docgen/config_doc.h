@@ -74,7 +74,7 @@ mortarmqd: broker.json: unknown key: partition_defaul_count (did you mean partit
 | Keys that end in `_ms` | Milliseconds, or a string with `ms`, `s`, `m`, `h` or `d`: `"30s"`, `"1m30s"` |
 | Keys that end in `_bytes` | Bytes, or a string with a unit: `"64MiB"`. `KB`, `MB` and `GB` are powers of 1000; `KiB`, `MiB`, `GiB`, `K`, `M` and `G` are powers of 1024 |
 | Addresses | `host:port`, with IPv6 hosts in brackets |
-| Paths | Absolute, relative to the working directory, or beginning with `~` or `~user`. If release 0.1.0 stored data in a directory literally named `~`, that one stays in use |
+| Paths | Absolute, relative to the working directory, or beginning with `~` or `~user` |
 
 The file is UTF-8, with or without a byte order mark. The top-level keys `_comment` and `$schema` are ignored. Editors that support
 JSON Schema can validate and complete the file with `tools/config.schema.json`. The schema checks each key on its own; only
@@ -97,13 +97,8 @@ Write a list with commas, or as a JSON array. Peers with a `client_addr` need th
 
 ## Development mode
 
-`mortarmqd --dev` runs one node without a file. Variables apply to it too, and these options override them:
-
-| Option | Default | Meaning |
-|---|---|---|
-| `--data-dir` | `./data` | The data directory |
-| `--host` | `127.0.0.1` | The address of all listeners. Any other than loopback, such as `0.0.0.0` in a container, needs a token |
-| `--port` | `7188` | The client port. The admin port is two higher and the WebSocket port three. With 0, the log shows the free ports that were picked |
+`mortarmqd --dev` runs one node on 127.0.0.1 without a file. Variables apply to it too, and `--data-dir`, `--host` and `--port` override them.
+The admin port is two above the client port, and the WebSocket port three. A host other than loopback needs a token.
 
 ## Tokens and keys
 
@@ -116,13 +111,7 @@ is named by one of these keys must exist. In both files, `#` starts a comment, a
 | `peer.key` | 64 hex digits, identical on all three nodes. Its mode must be 0600, 0400, 0640 or 0440. A single node does not need it. |
 
 `mortarmq-hash-token --new` prints a token and its digest. Clients present the token, and the broker stores only the digest.
-
-To rotate a token without downtime ([Operations](operations.md#rotate-a-client-token) has the commands):
-
-1. Add the new digest to `client.sha256` on every node and send the broker SIGHUP. Both tokens are now valid.
-2. Give the new token to all clients.
-3. Remove the old digest on every node and do a rolling restart, which also closes the connections that used it. Clients with the
-   old token now get AUTH_FAILED.
+SIGHUP reloads the digests and closes the connections of a removed token, so [rotation](operations.md#rotate-a-client-token) needs no restart.
 )DOC";
     return text;
 }

@@ -49,7 +49,7 @@ The code is the first field of an ERR frame. New codes may be added, but a code 
     text += R"DOC(
 ## Codes that clients never receive
 
-- GROUP_ASSIGNMENT_LIMIT, UNKNOWN_GROUP, RATE_LIMITED, CATCHUP_REQUIRED and QUORUM_RECOVERED are reserved. The broker never sends them.
+- GROUP_ASSIGNMENT_LIMIT, RATE_LIMITED, CATCHUP_REQUIRED and QUORUM_RECOVERED are reserved. The broker never sends them.
 - LOG_GAP is used only between nodes.
 - TRIMMED (0xf025) is internal. It tells a node that is catching up that retention has removed the records it asked for.
 - FOLLOWER_LAG, UNCLEAN_ELECTION_REJECTED and ELECTION_TIMEOUT appear only in the log and in `/stats`. During an election, clients

@@ -13,6 +13,8 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release")
   set_tests_properties(process.operations PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77)
 endif()
 
+add_test(NAME process.links COMMAND python3 -B ${PROCESS_DIR}/docs/links_test.py ${CMAKE_SOURCE_DIR})
+
 foreach(page cli configuration)
   add_test(NAME process.page_${page} COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/docs/transcript_test.sh ${CMAKE_BINARY_DIR}/bin ${CMAKE_SOURCE_DIR}/docs/${page}.md)
   set_tests_properties(process.page_${page} PROPERTIES TIMEOUT 300)

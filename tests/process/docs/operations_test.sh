@@ -208,7 +208,7 @@ publish "new token" 100
 
 for name in mq1 mq2; do on $name 'kill -9 "$(cat /run/mortarmqd.pid)"'; done
 refused TIMED_OUT produce unsure --timeout 2 <<<"a line"
-follow runbook.md "RB-1: quorum levels"
+follow runbook.md "RB-1: degraded cluster"
 until_healthy "RB-1"
 publish "before the cut" 500
 for name in mq1 mq2 mq3; do on $name 'kill -9 "$(cat /run/mortarmqd.pid)"'; done

@@ -36,7 +36,9 @@ while IFS= read -r line; do
         tools/deps | "cmake --preset release") ;;  # tools/test begins with them
         "cmake --build --preset release --target programs")
             cmake --build "$build" --target programs -- -n >"$work/output" 2>&1 || fail "there is no target programs" ;;
-        "cmake --install build "*) ;;        # process.find_package
+        "cmake --install build "*)
+            HOME=$work bash -c "${line/ build / \"\$0\" }" "$build" >"$work/output" 2>&1 || fail "$line"
+            "$work/.local/bin/mortarmq" --version >"$work/output" 2>&1 || fail "$line: installs no mortarmq" ;;
         tools/quickstart)
             MORTAR_BIN=$bin tools/quickstart >"$work/output" 2>&1 || fail "$line" ;;
         "build/bin/mortarmqd --dev")

@@ -1,5 +1,5 @@
 #!/bin/bash
-# token_rotation: a client token is replaced on three nodes as docs/configuration.md says, while clients publish: none of them fails.
+# token_rotation: a client token is replaced on three nodes by rolling restarts, while clients publish: none of them fails.
 set -uo pipefail
 . "$(dirname "$0")/../lib/common.sh"
 

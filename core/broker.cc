@@ -184,13 +184,20 @@ Result<void> Broker::listen() {
 
 Result<void> Broker::recover(Fiber& fiber) {
     MORTAR_TRY(parts_->storage.open_metadata(fiber));
-    if (parts_->folder->identity().format >= 2) MORTAR_TRY(parts_->storage.open_journal(fiber));
+    if (parts_->folder->features().journal) MORTAR_TRY(parts_->storage.open_journal(fiber));
     if (knows_format_2()) build_maintenance();
     build_replica();
     parts_->auth.metadata = parts_->storage.metadata();
     if (is_cluster() && options_.peer_version_max >= peer::PEER_VERSION_OF_STAMPS)
         MORTAR_TRY(build_peer_checks(fiber));
     return parts_->storage.open_partitions(fiber, *parts_->replica);
+}
+
+std::uint16_t Broker::format_max() const {
+    std::uint16_t format = options_.format_max;
+    while (peer::version_of_format(format) > options_.peer_version_max)
+        --format;
+    return format;
 }
 
 void Broker::build_maintenance() {
@@ -214,7 +221,7 @@ void Broker::build_maintenance() {
 void Broker::start_maintenance() {
     BrokerParts& parts = *parts_;
     parts.maintaining.spawn("broker.format",
-                            [&parts](Fiber& fiber) { parts.converter->run(fiber); });
+                            [this](Fiber& fiber) { parts_->converter->run(fiber, format_max()); });
     parts.maintaining.spawn("broker.trim", [&parts](Fiber& fiber) { parts.trimmer->run(fiber); });
     parts.maintaining.spawn("broker.disk", [&parts](Fiber& fiber) { parts.monitor->run(fiber); });
 }
@@ -237,7 +244,8 @@ void Broker::build_replica() {
         office.delivery.retention_interval = options_.retention_interval;
         office.convert_directory =
             std::bind_front(&FormatConverter::convert, parts.converter.get());
-        office.starts_in_newest_format = options_.initial_format == STORAGE_FORMAT_MAX;
+        office.format_max = format_max();
+        office.initial_format = std::min(options_.initial_format, office.format_max);
     }
     parts.office =
         std::make_unique<LeaderOffice>(env_, *parts.storage.metadata(), *parts.storage.partitions(),

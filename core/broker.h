@@ -37,7 +37,7 @@ struct BrokerOptions {
     Config config;
     bool is_dev = false;
     std::size_t connection_count_max = CONNECTION_COUNT_MAX;  // TCP and WebSocket together
-    // The storage format of a new cluster. With 1, it can be rolled back to release 0.1.0 until the format is raised.
+    // The storage format of a new cluster. With 1 or 2, it can be rolled back to release 0.1.0 or 0.2.0 until that is raised.
     std::uint16_t initial_format = STORAGE_FORMAT_MAX;
     // Not configuration; the simulator makes them small to reach what is rare.
     std::uint64_t checkpoint_every_bytes = LogOptions{}.checkpoint_every_bytes;
@@ -63,6 +63,8 @@ struct BrokerOptions {
     };
     Nets nets{};
     std::function<std::uint64_t()> tls_expires_unix_s = nullptr;
+    // Lower: an upgrade raises the storage format only this far.
+    std::uint16_t format_max = STORAGE_FORMAT_MAX;
 };
 
 struct BrokerParts;
@@ -111,6 +113,7 @@ class Broker : public AdminState {
     bool knows_format_2() const {
         return options_.peer_version_max >= peer::PEER_VERSION_OF_FORMAT_2;
     }
+    std::uint16_t format_max() const;
     void build_maintenance();
     void start_maintenance();
     Result<void> serve(Fiber& fiber);

@@ -103,7 +103,7 @@ class Restore {
 
     Result<void> finish(Fiber& fiber, const BackupManifest& manifest) {
         MORTAR_TRY(write_metadata(fiber, manifest.catalog));
-        if (manifest.catalog.format() >= 2) {
+        if (manifest.catalog.features().journal) {
             Journal journal(env_, {});
             const Result<void> created = journal.create(fiber);
             MORTAR_TRY(journal.close(fiber));

@@ -99,7 +99,7 @@ Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backu
     }
     if (options_.check_lease) MORTAR_TRY(options_.check_lease());
     // Format 1 stored no start, and without one retention would not wait for this backup.
-    const bool lacks_start = metadata_.catalog().format() >= 2 &&
+    const bool lacks_start = metadata_.catalog().features().retention &&
                              !metadata_.catalog().running_backups().contains(backup_id);
     MORTAR_SOMETIMES(lacks_start, "backup: the format is raised while it starts");
     if (lacks_start)

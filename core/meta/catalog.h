@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "core/base/bytes.h"
+#include "core/base/features.h"
 #include "core/base/ids.h"
 #include "core/base/result.h"
 #include "core/meta/group_id_pool.h"
@@ -38,8 +39,6 @@ inline constexpr std::size_t FORMAT_1_MEMBER_COUNT_MAX = 10;
 inline constexpr std::size_t MUTATION_PAYLOAD_BYTES_MAX = 64 * 1024;
 inline constexpr std::string_view DLQ_SUFFIX = ".dlq";
 inline constexpr std::size_t RUNNING_BACKUP_COUNT_MAX = 8;
-// Format 2 adds the journal, retention, record extensions, large groups, named tokens and the reuse of group ids.
-inline constexpr std::uint16_t STORAGE_FORMAT_MAX = 2;
 
 // Contract T1; dlq_allowed for look-ups and group names.
 Result<void> check_topic_name(std::string_view name, bool dlq_allowed);
@@ -221,9 +220,10 @@ class Catalog {
     const TokenTable& tokens() const { return tokens_; }
     const std::set<std::uint64_t>& running_backups() const { return running_backups_; }
     std::uint16_t format() const { return format_; }
+    Features features() const { return Features(format_); }
     // The format's limit. A node's setting only limits what it proposes, so that all replicas apply the same joins.
     std::size_t group_members_max() const {
-        return format_ < 2 ? FORMAT_1_MEMBER_COUNT_MAX : GROUP_MEMBER_COUNT_MAX;
+        return features().large_groups ? GROUP_MEMBER_COUNT_MAX : FORMAT_1_MEMBER_COUNT_MAX;
     }
     // The ids of many deleted groups wait for the ledger's old logs to end.
     bool wants_ledger_compaction() const;

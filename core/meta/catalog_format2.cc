@@ -14,13 +14,16 @@ constexpr TopicId END_OF_TOPICS{0};
 }  // namespace
 
 Result<void> Catalog::check(const FormatRaised& body) const {
-    if (body.format == format_ + 1 && body.format <= STORAGE_FORMAT_MAX) return {};
+    // A new cluster starts in any format at once, so that no crash leaves it half way.
+    const bool is_next =
+        body.format == format_ + 1 || (last_mutation() == MutationId(0) && body.format > format_);
+    if (is_next && body.format <= STORAGE_FORMAT_MAX) return {};
     return make_error(ErrorCode::INVALID_ARGUMENT,
                       "the cluster is at storage format " + std::to_string(format_));
 }
 
 Result<void> Catalog::check_retention(TopicId topic_id, const std::vector<Sequence>& list) const {
-    if (format_ < 2) {
+    if (!features().retention) {
         return make_error(ErrorCode::UPGRADE_REQUIRED,
                           "retention needs storage format 2, and this cluster is at format 1");
     }
@@ -44,7 +47,7 @@ Result<void> Catalog::check(const TopicTrimmed& body) const {
 }
 
 Result<void> Catalog::check(const GroupMoved& body) const {
-    if (format_ < 2) {
+    if (!features().group_moves) {
         return make_error(ErrorCode::UPGRADE_REQUIRED,
                           "moving a group needs storage format 2: run mortarmq cluster upgrade");
     }
@@ -67,7 +70,7 @@ Result<void> Catalog::check_member_count(std::size_t count) const {
 }
 
 Result<void> Catalog::check(const MembersJoined& body) const {
-    if (format_ < 2)
+    if (!features().large_groups)
         return make_error(ErrorCode::UPGRADE_REQUIRED, "joining together needs storage format 2");
     const ConsumerGroup* group = find_group(body.group_id);
     if (group == nullptr) return make_error(ErrorCode::UNKNOWN_GROUP, "no group has that id");
@@ -76,13 +79,13 @@ Result<void> Catalog::check(const MembersJoined& body) const {
 }
 
 Result<void> Catalog::check(const TokenCreated& body) const {
-    if (format_ >= 2) return tokens_.check(body);
+    if (features().named_tokens) return tokens_.check(body);
     return make_error(ErrorCode::UPGRADE_REQUIRED,
                       "named tokens need storage format 2, and this cluster is at format 1");
 }
 
 Result<void> Catalog::check(const BackupStarted& body) const {
-    if (format_ < 2 || running_backups_.contains(body.backup_id))
+    if (!features().backup_holds || running_backups_.contains(body.backup_id))
         return make_error(ErrorCode::INVALID_ARGUMENT, "that backup needs no start");
     if (running_backups_.size() < RUNNING_BACKUP_COUNT_MAX) return {};
     return make_error(ErrorCode::QUOTA_EXCEEDED,
@@ -115,7 +118,9 @@ void Catalog::take(const Mutation& mutation, const GroupMoved& body) {
 }
 
 void Catalog::take(const Mutation&, const FormatRaised& body) {
+    const bool reused_ids = features().group_id_reuse;
     format_ = body.format;
+    if (reused_ids) return;
     for (std::uint32_t id = 1; id < next_group_; ++id) {
         const GroupId group_id(static_cast<std::uint16_t>(id));
         if (!groups_.contains(group_id)) release_group_id(group_id);
@@ -136,12 +141,12 @@ void Catalog::take(const Mutation&, const TopicTrimmed& body) {
 
 std::optional<GroupId> Catalog::next_group_id() const {
     if (next_group_ <= GROUP_COUNT_MAX) return GroupId(static_cast<std::uint16_t>(next_group_));
-    if (format_ < 2) return std::nullopt;
+    if (!features().group_id_reuse) return std::nullopt;
     return group_ids_.next_free([this](GroupId id) { return groups_.contains(id); });
 }
 
 void Catalog::release_group_id(GroupId group_id) {
-    if (format_ >= 2) group_ids_.release(group_id, ledger_.last);
+    if (features().group_id_reuse) group_ids_.release(group_id, ledger_.last);
 }
 
 bool Catalog::wants_ledger_compaction() const {
@@ -168,7 +173,8 @@ void Catalog::encode_format2(ByteWriter& writer) const {
 
 Result<void> Catalog::decode_format2(ByteReader& reader) {
     format_ = reader.u16();
-    if (format_ != 2) return make_error(ErrorCode::DAMAGED, "the state has an unknown format");
+    if (format_ < 2 || format_ > STORAGE_FORMAT_MAX)
+        return make_error(ErrorCode::DAMAGED, "the state has an unknown format");
     group_ids_.decode(reader);
     while (reader.remaining() > 0) {
         const auto topic_id = reader.id<TopicId>();

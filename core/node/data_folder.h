@@ -18,6 +18,7 @@
 #include <string>
 #include <vector>
 
+#include "core/base/features.h"
 #include "core/base/hash.h"
 #include "core/env/env.h"
 #include "core/node/config.h"
@@ -32,7 +33,7 @@ struct NodeIdentity {
     NodeId node_id;
     std::array<std::byte, 16> cluster_id{};  // drawn at random
     bool is_dev = false;
-    std::uint16_t format = 1;  // of the directory; 2 has a journal
+    std::uint16_t format = 1;  // of the directory
     bool operator==(const NodeIdentity&) const = default;
 };
 
@@ -44,6 +45,7 @@ class DataFolder {
     static Result<std::unique_ptr<DataFolder>> open(Fiber& fiber, Env& env, const Config& config,
                                                     bool is_dev);
     const NodeIdentity& identity() const { return identity_; }
+    Features features() const { return Features(identity_.format); }
     // Durably. After an error the file may say either format.
     Result<void> raise_format(Fiber& fiber, Disk& disk, std::uint16_t format);
     // Who uses the folder, into LOCK: once nothing can refuse the start any more.

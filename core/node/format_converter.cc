@@ -10,10 +10,11 @@ constexpr Duration CONVERT_RETRY = seconds(1);
 
 }  // namespace
 
-void FormatConverter::run(Fiber& fiber) {
-    while (!journal_.is_enabled()) {
+void FormatConverter::run(Fiber& fiber, std::uint16_t format_max) {
+    while (folder_.identity().format < format_max) {
+        const std::uint16_t format = metadata_.format_with_tail();
         const Result<void> converted =
-            metadata_.format_with_tail() >= 2 ? convert(fiber) : Result<void>();
+            format > folder_.identity().format ? convert(fiber, format) : Result<void>();
         if (converted.is(ErrorCode::CANCELLED)) return;
         if (!converted.ok())
             env_.log.warn("directory_not_converted", {{"reason", converted.error().to_string()}});
@@ -22,16 +23,17 @@ void FormatConverter::run(Fiber& fiber) {
     }
 }
 
-Result<void> FormatConverter::convert(Fiber& fiber) {
+Result<void> FormatConverter::convert(Fiber& fiber, std::uint16_t format) {
     const Mutex::Guard guard = MORTAR_TRY(converting_.lock(fiber));
-    if (journal_.is_enabled()) return {};
-    if (!has_journal_) MORTAR_TRY(journal_.create(fiber));
+    if (folder_.identity().format >= format) return {};
+    MORTAR_ASSERT(Features(format).journal);
+    if (!has_journal_ && !journal_.is_enabled()) MORTAR_TRY(journal_.create(fiber));
     has_journal_ = true;
-    MORTAR_TRY(folder_.raise_format(fiber, env_.disk, 2));
-    journal_.enable();
+    MORTAR_TRY(folder_.raise_format(fiber, env_.disk, format));
+    if (!journal_.is_enabled()) journal_.enable();
     MORTAR_SOMETIMES(!metadata_.catalog().topics().empty(),
                      "format: a directory with topics is converted");
-    env_.log.info("directory_converted", {{"format", "2"}});
+    env_.log.info("directory_converted", {{"format", std::to_string(format)}});
     return {};
 }
 

@@ -32,11 +32,19 @@ namespace mortar::peer {
 
 inline constexpr std::uint32_t PEER_FRAME_LEN_MAX = 20u << 20;
 inline constexpr std::uint16_t PEER_VERSION_MIN = 1;
-inline constexpr std::uint16_t PEER_VERSION_MAX = 4;
+inline constexpr std::uint16_t PEER_VERSION_MAX = 5;
 // A node that speaks this or a later version can store format 2.
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_2 = 3;
 // From this version on, STAMPS and SETTINGS are sent.
 inline constexpr std::uint16_t PEER_VERSION_OF_STAMPS = 4;
+// A node that speaks this or a later version can store format 3.
+inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_3 = 5;
+
+// The version that every node must speak before a cluster is raised to a storage format.
+constexpr std::uint16_t version_of_format(std::uint16_t format) {
+    if (format >= 3) return PEER_VERSION_OF_FORMAT_3;
+    return format == 2 ? PEER_VERSION_OF_FORMAT_2 : PEER_VERSION_MIN;
+}
 
 using Nonce = std::array<std::byte, 32>;
 using Mac = std::array<std::byte, 32>;

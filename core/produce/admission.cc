@@ -89,7 +89,7 @@ Result<Partition*> Admission::find(const wire::Pub& pub, PartitionIndex index) {
 }
 
 Result<ByteVector> Admission::extensions_for(const wire::Properties& properties) const {
-    if (metadata_.catalog().format() >= 2) return encode_extensions(properties);
+    if (metadata_.catalog().features().record_extensions) return encode_extensions(properties);
     if (properties.headers.empty()) return ByteVector();
     return make_error(ErrorCode::UPGRADE_REQUIRED,
                       "headers need storage format 2: run mortarmq cluster upgrade");

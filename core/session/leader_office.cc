@@ -49,8 +49,9 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     declare_ = std::make_unique<DeclareHandler>(metadata_, partitions_, keeper_,
                                                 options_.partition_default_count);
     if (options_.convert_directory) {
-        manage_ = std::make_unique<ManageHandler>(
-            metadata_, *delivery_, std::bind_front(&LeaderOffice::prepare_format, this));
+        manage_ =
+            std::make_unique<ManageHandler>(metadata_, *delivery_, options_.format_max,
+                                            std::bind_front(&LeaderOffice::prepare_format, this));
         declare_->set_manager(manage_.get());
     }
     queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *delivery_,
@@ -70,19 +71,19 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     return {};
 }
 
-Result<void> LeaderOffice::prepare_format(Fiber& fiber) {
-    MORTAR_TRY(replica_->check_peers_speak(peer::PEER_VERSION_OF_FORMAT_2));
-    const Result<void> converted = options_.convert_directory(fiber);
+Result<void> LeaderOffice::prepare_format(Fiber& fiber, std::uint16_t format) {
+    MORTAR_TRY(replica_->check_peers_speak(peer::version_of_format(format)));
+    const Result<void> converted = options_.convert_directory(fiber, format);
     if (converted.ok()) return {};
     return make_error(ErrorCode::METADATA_READ_ONLY,
                       "the data directory cannot be converted now: " + converted.error().detail);
 }
 
-// A cluster without any metadata has nothing to roll back to. If this fails it serves in format 1.
+// A cluster without any metadata has nothing to roll back to. If this fails it serves in an older format.
 Result<void> LeaderOffice::raise_format_if_new(Fiber& fiber) {
-    if (!options_.starts_in_newest_format || metadata_.end().last > Sequence(0)) return {};
-    Result<void> raised =
-        raise_format(fiber, metadata_, std::bind_front(&LeaderOffice::prepare_format, this));
+    if (metadata_.end().last > Sequence(0)) return {};
+    Result<void> raised = set_initial_format(fiber, metadata_, options_.initial_format,
+                                             std::bind_front(&LeaderOffice::prepare_format, this));
     if (raised.ok() || raised.is(ErrorCode::CANCELLED)) return raised;
     env_.log.warn("format_not_raised", {{"reason", raised.error().to_string()}});
     return {};

@@ -22,9 +22,10 @@ class LeaderOffice final : public Office, public Gate {
     struct Options {
         DeliveryOptions delivery;  // take_office adds what is of the term
         std::uint16_t partition_default_count = 0;
-        // Converts this node's data directory to format 2. Null: the node stands for an older release.
-        std::function<Result<void>(Fiber&)> convert_directory = nullptr;
-        bool starts_in_newest_format = false;  // a new cluster
+        // Converts this node's data directory to a format. Null: the node stands for an older release.
+        std::function<Result<void>(Fiber&, std::uint16_t format)> convert_directory = nullptr;
+        std::uint16_t initial_format = 1;  // of a new cluster
+        std::uint16_t format_max = 1;      // to which an upgrade raises it
     };
     LeaderOffice(Env& env, MetadataLog& metadata, PartitionTable& partitions, TopicKeeper& keeper,
                  Options options);
@@ -47,7 +48,7 @@ class LeaderOffice final : public Office, public Gate {
 
   private:
     void pace_producers(Fiber& fiber);
-    Result<void> prepare_format(Fiber& fiber);
+    Result<void> prepare_format(Fiber& fiber, std::uint16_t format);
     Result<void> raise_format_if_new(Fiber& fiber);
 
     Env& env_;

@@ -2,23 +2,13 @@
 
 namespace mortar {
 
-Result<void> raise_format(Fiber& fiber, MetadataLog& metadata,
-                          const ManageHandler::PrepareFormat& prepare) {
-    if (metadata.catalog().format() == STORAGE_FORMAT_MAX) return {};
-    MORTAR_TRY(prepare(fiber));
-    const Result<MutationId> committed = metadata.propose(fiber, FormatRaised{STORAGE_FORMAT_MAX});
-    // Another request may have been faster.
-    if (committed.ok() || committed.is(ErrorCode::INVALID_ARGUMENT)) return {};
-    return committed.error();
-}
-
 Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::string& name,
                                                   TopicId meant, const wire::Manage& request) {
     wire::DeclareResult result{{}, 0, wire::DeclareOutcome::IDEMPOTENT_OK};
     wire::ManageResult& managed = result.managed.emplace();
     if (request.action == wire::ManageAction::RAISE_FORMAT) {
-        MORTAR_TRY(raise_format(fiber, metadata_, prepare_format_));
-        managed.format = STORAGE_FORMAT_MAX;
+        MORTAR_TRY(raise_format(fiber, metadata_, format_max_, prepare_format_));
+        managed.format = metadata_.catalog().format();
         return result;
     }
     MORTAR_TRY(check_topic_name(name, true));

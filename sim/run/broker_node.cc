@@ -3,6 +3,7 @@
 #include "core/base/assert.h"
 #include "core/base/hash.h"
 #include "core/log/whole_file.h"
+#include "sim/run/format_plan.h"
 
 namespace mortar::sim {
 namespace {
@@ -49,7 +50,7 @@ std::vector<std::string> client_addresses(std::size_t broker_count) {
 }
 
 bool has_large_group(const Params& params) {
-    return params["large_group"] != 0 && params["format"] == FORMAT_STARTS_AT_2;
+    return params["large_group"] != 0 && format_plan(params).has_format_2_throughout();
 }
 
 std::uint32_t group_member_limit(const Params& params) {
@@ -74,7 +75,8 @@ BrokerOptions BrokerNode::options() const {
     options.checkpoint_every_bytes = params_["checkpoint_every_bytes"];
     options.ledger_bytes_min = params_["ledger_max_bytes"];
     options.peer_version_max = peer_version;
-    options.initial_format = params_["format"] == FORMAT_STARTS_AT_2 ? 2 : 1;
+    options.initial_format = format_plan(params_).first;
+    options.format_max = std::max<std::uint16_t>(format_plan(params_).last, 2);
     options.journal = journal_options(params_);
     options.retention_interval = RETENTION_EVERY;
     options.reserve_bytes = SMALL_RESERVE_BYTES;
@@ -164,7 +166,9 @@ bool BrokerNode::has_deleted(PartitionKey key) const {
 std::uint16_t BrokerNode::newest_peer_version() const {
     const bool knows_format_2 =
         params_[SCENARIO_VERSION_PARAMETER] >= 4 || params_["format"] != FORMAT_STAYS_1;
-    if (params_[SCENARIO_VERSION_PARAMETER] >= 6) return peer::PEER_VERSION_MAX;
+    if (params_[SCENARIO_VERSION_PARAMETER] >= 7 || format_plan(params_).last >= 3)
+        return peer::PEER_VERSION_MAX;
+    if (params_[SCENARIO_VERSION_PARAMETER] == 6) return peer::PEER_VERSION_OF_STAMPS;
     return knows_format_2 ? peer::PEER_VERSION_OF_FORMAT_2 : peer::PEER_VERSION_OF_FORMAT_2 - 1;
 }
 

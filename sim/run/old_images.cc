@@ -4,6 +4,7 @@
 
 #include "core/replica/promise.h"
 #include "core/replica/stamp_file.h"
+#include "sim/run/format_plan.h"
 
 namespace mortar::sim {
 namespace {
@@ -16,7 +17,7 @@ Result<StampFile> durable_stamps(BrokerNode& broker) {
 
 bool OldImages::copy_or_roll_back(BrokerNode& broker) {
     // In the other runs a node may go back to a release without stamps.
-    if (state_.params["format"] != FORMAT_STARTS_AT_2 || rotted_.contains(broker.index()))
+    if (!format_plan(state_.params).has_format_2_throughout() || rotted_.contains(broker.index()))
         return false;
     if (!copy_ || copy_->broker != broker.index()) {
         take_copy(broker);

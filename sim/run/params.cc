@@ -231,8 +231,10 @@ std::vector<Row> broker_rows() {
          earlier_always(1048576, one_of({1048576, 1048576, 1048576, 6, 40}))},
         {BROKER, "scrub_pause_ms", "ms", "between two scrubs", 1, 3600000,
          one_of({500, 3000, 10000})},
-        {BROKER, "format", "", "storage format: 1, 2, or 3 = raised from 1 to 2 during the run", 1,
-         3, earlier_always(1, one_of({1, 2, 2, 2, 2, 2, 3, 3}), 4)},
+        {BROKER, "format", "",
+         "storage format: 1, 2, 4 = format 3; raised during the run: 3 = 1 to 2, 5 = 1 to 3, 6 = 2 "
+         "to 3",
+         1, 6, earlier_always(1, one_of({1, 2, 3, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 5, 6, 6}), 4)},
         {BROKER, "journal_file_bytes", "bytes", "size at which the journal is cleaned", 4096,
          1073741824, one_of({16384, 131072, 4194304})},
         {BROKER, "journal_clean_ms", "ms", "longest time between two cleanings", 10, 10000,
@@ -271,6 +273,7 @@ const std::vector<Row>& rows() {
 
 Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& pins) {
     static const Draw CHURN_OF_VERSION_1 = one_of({0, 0, 1});
+    static const Draw FORMAT_OF_VERSION_6 = earlier_always(1, one_of({1, 2, 2, 2, 2, 2, 3, 3}), 4);
     const auto wide = pins.find(WIDE);
     const bool is_wide = wide != pins.end() && wide->second != 0;
     const auto pinned_version = pins.find(SCENARIO_VERSION_PARAMETER);
@@ -280,7 +283,10 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
         const auto pin = pins.find(row.name);
         const bool differs = is_wide && !row.wide.values.empty();
         const bool is_old_churn = version < 2 && row.name == std::string_view("churn");
-        const Draw& usual = is_old_churn ? CHURN_OF_VERSION_1 : row.draw;
+        const bool is_old_format = version < 7 && row.name == std::string_view("format");
+        const Draw& usual = is_old_churn    ? CHURN_OF_VERSION_1
+                            : is_old_format ? FORMAT_OF_VERSION_6
+                                            : row.draw;
         const Draw& draw = differs ? row.wide : usual;
         Rng rng(stream_seed(seed, "params", row.name));
         std::uint64_t drawn = draw(rng);

@@ -16,10 +16,13 @@
 namespace mortar::sim {
 
 inline constexpr const char* SCENARIO_VERSION_PARAMETER = "scenario_version";
-// The values of the parameter `format`.
+// The values of the parameter `format`. Ask format_plan.h what they mean.
 inline constexpr std::uint64_t FORMAT_STAYS_1 = 1;
 inline constexpr std::uint64_t FORMAT_STARTS_AT_2 = 2;
-inline constexpr std::uint64_t FORMAT_RAISED_LATER = 3;
+inline constexpr std::uint64_t FORMAT_RAISED_LATER = 3;  // from 1 to 2
+inline constexpr std::uint64_t FORMAT_STARTS_AT_3 = 4;
+inline constexpr std::uint64_t FORMAT_RAISED_FROM_1_TO_3 = 5;
+inline constexpr std::uint64_t FORMAT_RAISED_FROM_2_TO_3 = 6;
 
 class Params {
   public:

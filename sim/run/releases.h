@@ -12,10 +12,17 @@ class Releases {
 
     // asked: 1 for an older release, 2 for the newest. It takes effect at the broker's next start.
     void install(BrokerNode& broker, std::uint64_t asked);
-    // Restarts those that run an older release. There is no way back afterwards.
+    // Restarts those that run an older release. Afterwards only those return that can store the run's last format.
     void upgrade_all();
 
   private:
+    struct Versions {
+        unsigned oldest;
+        unsigned count;
+    };
+    // The peer protocols of the older releases that can read what the cluster may have stored by now.
+    Versions older_versions(std::uint16_t newest) const;
+
     RunState& state_;
     Supervisor& supervisor_;
     bool is_final_ = false;

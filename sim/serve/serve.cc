@@ -57,7 +57,7 @@ class ServeScenario : public Scenario {
                 {"max_attempts", defaults.delivery_max_attempts},
                 {"default_credit", defaults.credit_initial_count},
                 {"unsettled_max", 1'048'576},
-                {"format", FORMAT_STARTS_AT_2},
+                {"format", FORMAT_STARTS_AT_3},
                 {"disk", 1},
                 {"segment_max_bytes", 1'048'576},
                 {"checkpoint_every_bytes", 262'144},

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "sim/run/format_plan.h"
 #include "sim/workload/episode.h"
 
 namespace mortar::sim {
@@ -13,7 +14,7 @@ Episodes::Episodes(RunState& state) {
     if (params["failing_handlers"] != 0) episodes_.push_back(make_poison_episode(state));
     if (params["closes"] != 0) episodes_.push_back(make_close_episode(state));
     if (has_large_group(params)) episodes_.push_back(make_standby_episode(state));
-    if (params["tokens"] != 0 && params["format"] == FORMAT_STARTS_AT_2)
+    if (params["tokens"] != 0 && format_plan(params).has_format_2_throughout())
         episodes_.push_back(make_token_episode(state));
     if (params["backups"] != 0) episodes_.push_back(make_backup_episode(state));
 }

@@ -1,6 +1,7 @@
 #include "sim/workload/header_source.h"
 
 #include "sim/run/broker_node.h"
+#include "sim/run/format_plan.h"
 
 namespace mortar::sim {
 
@@ -16,7 +17,7 @@ HeaderSource::HeaderSource(const Params& params, Rng rng)
       wire_version_(draw_wire_version(params, rng_)),
       per_mille_(wire_version_ == wire::WIRE_VERSION ? 0 : params["headers_per_mille"]) {
     // Storage format 1 refuses them, and most messages should be stored.
-    if (params["format"] != FORMAT_STARTS_AT_2) per_mille_ /= 16;
+    if (format_plan(params).first < 2) per_mille_ /= 16;
 }
 
 std::vector<wire::Header> HeaderSource::next() {

@@ -2,6 +2,7 @@
 
 #include "core/fiber/deadline.h"
 #include "sim/run/broker_node.h"
+#include "sim/run/format_plan.h"
 #include "sim/workload/workload.h"
 
 namespace mortar::sim {
@@ -39,7 +40,7 @@ OperatorWorkload::~OperatorWorkload() {
 
 // CANCELLED is the only error.
 Result<void> OperatorWorkload::run(Fiber& fiber) {
-    if (params_["format"] == FORMAT_RAISED_LATER)
+    if (format_plan(params_).is_raised_later())
         MORTAR_TRY(pause(fiber, (faults_end_ - node_.world().now()) / 2));
     MORTAR_TRY(raise_format(fiber));
     while (faults_on() && params_["retention"] != 0) {

@@ -88,13 +88,13 @@ void add_cluster_renew(cmdline::App& cluster, Invocation& invocation) {
 
 void add_cluster_upgrade(cmdline::App& cluster, Invocation& invocation) {
     cmdline::App& command = *cluster.add_subcommand(
-        "upgrade", "raise the storage format; this ends rollback to release 0.1.0");
+        "upgrade", "raise the storage format; this ends rollback to older releases");
     set_examples(command,
                  "  mortarmq cluster upgrade\n"
                  "\nRetention, purge, headers and moving a group need storage format 2. Every node "
                  "must be up and run this\n"
-                 "release. The upgrade cannot be undone: release 0.1.0 cannot read the data "
-                 "afterwards. Running it again\nchanges nothing.\n"
+                 "release. The upgrade cannot be undone: releases 0.1.0 and 0.2.0 cannot read the "
+                 "data afterwards.\nRunning it again changes nothing.\n"
                  "\nColumns: result (upgraded), format.\n");
     on_parsed(command, invocation, Access::DESTRUCTIVE, cluster_upgrade);
 }

@@ -18,8 +18,8 @@ int cluster_upgrade(Fiber& fiber, Session& session) {
         if (!raised.ok()) return report(raised.error());
         fmt::print(stderr,
                    "the cluster is at storage format {}; it can no longer be rolled back to "
-                   "release 0.1.0\n",
-                   raised->format);
+                   "release 0.1.0{}\n",
+                   raised->format, raised->format >= 3 ? " or 0.2.0" : "");
         const nlohmann::ordered_json row = {{"result", "upgraded"}, {"format", raised->format}};
         print_table(session.options, {"result", "format"}, row);
         return EXIT_DONE;

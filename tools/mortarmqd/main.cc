@@ -233,7 +233,8 @@ int main(int argc, char** argv) {
         ->type_name("PORT")
         ->needs(dev);
     app.add_option("--initial-format", arguments.initial_format,
-                   "storage format of a new cluster (default: 2); 1 allows a rollback to 0.1.0")
+                   "storage format of a new cluster (default: 3); 2 allows a rollback to 0.2.0, "
+                   "and 1 to 0.1.0")
         ->range(1, int{mortar::STORAGE_FORMAT_MAX});
     app.add_flag("--check-config", arguments.check_config,
                  "validate the configuration, print the effective values and exit");

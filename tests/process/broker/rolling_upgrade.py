@@ -170,7 +170,7 @@ def upgrade(cluster, traffic, old, new):
     restart(cluster, rolled_back, new)
     traffic.flow()
 
-    assert ask_leader(cluster, RAISE_FORMAT).format == 2
+    assert ask_leader(cluster, RAISE_FORMAT).format == 3
     wait_until(lambda: formats(cluster) == [2, 2, 2], "all directories are converted")
     assert ask_leader(cluster, ALTER, TOPIC, max_bytes=1 << 30).max_bytes == 1 << 30
     traffic.flow()

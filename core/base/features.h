@@ -1,0 +1,29 @@
+// Features says what a storage format allows. The cluster's format (Catalog::features) decides what may be replicated, and a
+// data directory's format (DataFolder::features) what a node may write to its own files. Both only ever rise.
+#pragma once
+
+#include <cstdint>
+
+namespace mortar {
+
+inline constexpr std::uint16_t STORAGE_FORMAT_MAX = 3;
+
+struct Features {
+    constexpr explicit Features(std::uint16_t storage_format = 1) : format(storage_format) {}
+
+    std::uint16_t format;
+
+    bool journal = format >= 2;
+    bool retention = format >= 2;
+    bool record_extensions = format >= 2;
+    bool group_moves = format >= 2;
+    bool large_groups = format >= 2;
+    bool group_id_reuse = format >= 2;
+    bool named_tokens = format >= 2;
+    bool backup_holds = format >= 2;
+
+    // Logs are written in whole 4 KiB blocks, and zeros are never their end (core/log/layout.h).
+    bool block_layout = format >= 3;
+};
+
+}  // namespace mortar

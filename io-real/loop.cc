@@ -134,7 +134,7 @@ void RealScheduler::unwatch(int fd) {
 void RealScheduler::turn() {
     run_ready(RUN_BATCH);
     const MonoTime now = clock_.now();
-    if (!runnable_.empty() || !inbox_->is_empty()) {
+    if (has_runnable() || !inbox_->is_empty()) {
         poll(Duration{});
     } else if (!spin_for_thread(now)) {
         const MonoTime wake_at = std::min(next_deadline(), now + NAP_MAX);
@@ -147,20 +147,27 @@ void RealScheduler::turn() {
 }
 
 void RealScheduler::run_ready(std::size_t limit) {
-    for (std::size_t count = 0; count < limit; ++count) {
-        if (runnable_.empty() && inbox_->run_all() == 0) return;
-        if (runnable_.empty()) continue;
-        const FiberId id = runnable_.front();
-        runnable_.pop_front();
+    turns_.begin(clock_.now());
+    for (std::size_t count = 0; count < limit && turns_.elapsed() < TIME_SLICE; ++count) {
+        if (!has_runnable() && inbox_->run_all() == 0) break;
+        if (!has_runnable()) continue;
+        std::deque<FiberId>& queue = urgent_.empty() ? runnable_ : urgent_;
+        const FiberId id = queue.front();
+        queue.pop_front();
         calls_since_resume_ = 0;
         FiberScheduler::run(id);
     }
+    turns_.end();
+}
+
+void RealScheduler::yield_if_due(Fiber& fiber) {
+    if (clock_.now() - turns_.began_at() >= TIME_SLICE) yield(fiber);
 }
 
 void RealScheduler::catch_up() {
     for (int round = 0; round < CATCH_UP_ROUNDS_MAX; ++round) {
         run_ready(RUN_BATCH);
-        if (poll(Duration{}) == 0 && inbox_->run_all() == 0 && runnable_.empty()) return;
+        if (poll(Duration{}) == 0 && inbox_->run_all() == 0 && !has_runnable()) return;
     }
 }
 

@@ -1,7 +1,6 @@
 // loop: the scheduler of a real node: one thread that runs fibers and sleeps in epoll.
-// Shape:     a turn runs what is runnable (first come, first served, at most RUN_BATCH), polls the
-// sockets, takes what
-//            other threads handed in, then fires the timers that are due.
+// Shape:     a turn runs what is runnable (urgent fibers, then first come, first served; at most RUN_BATCH, and no further one
+//            after TIME_SLICE), polls the sockets, takes what other threads handed in, then fires the timers that are due.
 // Owns:      the epoll descriptor; watchers are borrowed until unwatch.
 // Invariant: only post, stop and the inbox may be used from other threads.
 // Stall:     when the last turn lies over STALL back (the machine slept, the process was stopped),
@@ -25,6 +24,7 @@
 #include "core/env/fiber.h"
 #include "io-real/inbox.h"
 #include "io-real/spin.h"
+#include "io-real/turn_meter.h"
 
 namespace mortar {
 
@@ -41,6 +41,7 @@ class RealScheduler final : public FiberScheduler {
     static constexpr Duration NAP_MAX = milliseconds(500);
     static constexpr Duration SPIN_BEFORE_SLEEP = microseconds(200);
     static constexpr std::size_t RUN_BATCH = 256;
+    static constexpr Duration TIME_SLICE = milliseconds(2);
     static constexpr int POLL_BATCH = 256;
     static constexpr int CATCH_UP_ROUNDS_MAX = 256;
     // Socket and file calls that a fiber may make without a wait before the others get their turn.
@@ -51,6 +52,9 @@ class RealScheduler final : public FiberScheduler {
     static Result<std::unique_ptr<RealScheduler>> create(Clock& clock, StackPool& stacks,
                                                          Duration spin = SPIN_BEFORE_SLEEP);
     ~RealScheduler() override;
+
+    void yield_if_due(Fiber& fiber) override;
+    LongestTurn longest_turn() const override { return turns_.longest(); }
 
     // Until stop. May be called again.
     void run();
@@ -82,12 +86,15 @@ class RealScheduler final : public FiberScheduler {
 
   protected:
     void make_runnable(FiberId id) override { runnable_.push_back(id); }
+    void make_runnable_first(FiberId id) override { urgent_.push_back(id); }
+    void on_ran(const Fiber& fiber) override { turns_.on_ran(fiber.name(), clock_.now()); }
 
   private:
     class SignalWatcher;
 
     RealScheduler(Clock& clock, StackPool& stacks, Duration spin, int epoll_fd,
                   std::shared_ptr<Inbox> inbox);
+    bool has_runnable() const { return !runnable_.empty() || !urgent_.empty(); }
     void turn();
     void run_ready(std::size_t limit);
     void catch_up();
@@ -101,6 +108,8 @@ class RealScheduler final : public FiberScheduler {
     bool has_epoll_pwait2_ = true;
     std::shared_ptr<Inbox> inbox_;
     std::deque<FiberId> runnable_;
+    std::deque<FiberId> urgent_;
+    TurnMeter turns_;
     std::atomic<bool> stop_requested_ = false;
     MonoTime last_turn_;
     int thread_work_ = 0;

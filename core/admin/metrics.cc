@@ -53,6 +53,10 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
      "1 if this node leads and cannot serve at least one partition or group, else 0."},
     {"mortarmq_group_stalled", "gauge",
      "1 if the group has messages and credit, but nothing was delivered for 10 s, else 0."},
+    {"mortarmq_loop_longest_turn_seconds", "gauge",
+     "Longest time that the event loop ran without checking sockets and timers, since the start."},
+    {"mortarmq_loop_longest_turn_cpu_seconds", "gauge",
+     "Most CPU time that one turn of the event loop used, since the start."},
 }};
 
 namespace {
@@ -110,6 +114,10 @@ class Samples {
 
 void add_node(Samples& samples, const NodeStatus& node) {
     samples.add(Metric::UPTIME, "", thousandths(node.uptime_ms));
+    samples.add(Metric::LONGEST_TURN, "",
+                thousandths(static_cast<std::uint64_t>(node.longest_turn.elapsed.to_ms())));
+    samples.add(Metric::LONGEST_TURN_CPU, "",
+                thousandths(static_cast<std::uint64_t>(node.longest_turn.cpu.to_ms())));
     samples.add(Metric::CONNECTIONS, "", node.connection_count);
     samples.add(Metric::LEADER_EPOCH, "", node.leader_epoch.value);
     samples.add(Metric::QUORUM_STATE, "", node.quorum_state);

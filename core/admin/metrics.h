@@ -50,8 +50,10 @@ enum class Metric : std::uint8_t {
     PUBLISHING_STOPPED,
     CONSUMING_STOPPED,
     STALLED,
+    LONGEST_TURN,
+    LONGEST_TURN_CPU,
 };
-inline constexpr std::size_t METRIC_COUNT = 26;
+inline constexpr std::size_t METRIC_COUNT = 28;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

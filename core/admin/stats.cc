@@ -353,6 +353,14 @@ void write_unclean_end(JsonWriter& writer, const NodeStatus& node) {
     writer.end_object();
 }
 
+void write_longest_turn(JsonWriter& writer, const LongestTurn& turn) {
+    if (turn.elapsed == Duration{}) return;
+    writer.key("longest_turn").begin_object();
+    writer.key("elapsed_us").number(static_cast<std::uint64_t>(turn.elapsed.to_us()));
+    writer.key("cpu_us").number(static_cast<std::uint64_t>(turn.cpu.to_us()));
+    writer.key("fiber").string(turn.fiber).end_object();
+}
+
 HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
     if (query.value != "self" && query.value != std::to_string(node.node_id.value)) {
         return http_refusal(HTTP_NOT_FOUND, "this is node " + std::to_string(node.node_id.value) +
@@ -410,6 +418,7 @@ HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
     writer.key("disk_full").boolean(node.is_disk_full);
     write_storage(writer, node);
     write_unclean_end(writer, node);
+    write_longest_turn(writer, node.longest_turn);
     writer.key("producers_held_to_bytes_per_second");
     if (node.producers_held_to > 0) {
         writer.number(node.producers_held_to);

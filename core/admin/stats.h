@@ -18,6 +18,7 @@
 #include "core/base/result.h"
 #include "core/base/retention_policy.h"
 #include "core/deliver/conservation.h"
+#include "core/env/scheduler.h"
 #include "core/http/http_server.h"
 #include "core/node/run_marker.h"
 
@@ -95,6 +96,7 @@ struct NodeStatus {
     // Of a leader: for at least one partition or group.
     bool is_publishing_stopped = false;
     bool is_consuming_stopped = false;
+    LongestTurn longest_turn;
 };
 
 struct PartitionStatus {

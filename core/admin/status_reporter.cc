@@ -134,8 +134,7 @@ std::vector<Delivery::PartitionState> group_states(const StatusSources& sources,
 
 SlowestFloors slowest_floors(const StatusSources& sources, const Topic& topic) {
     SlowestFloors floors;
-    for (const auto& [group_id, group] : sources.metadata->catalog().groups()) {
-        if (group.topic_id != topic.topic_id) continue;
+    for (const GroupId group_id : sources.metadata->catalog().groups_of(topic.topic_id)) {
         for (const Delivery::PartitionState& state : group_states(sources, group_id))
             floors.add(state.partition, state.ack_floor);
     }

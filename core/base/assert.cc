@@ -2,9 +2,11 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <utility>
 
 #include "core/base/alarm.h"
 #include "core/base/assert_hook.h"
+#include "core/base/work.h"
 
 namespace mortar {
 namespace {
@@ -12,6 +14,7 @@ AssertContext g_context = nullptr;
 AssertHook g_assert_hook = nullptr;
 SometimesHook g_sometimes = nullptr;
 AlarmHook g_alarm = nullptr;
+WorkCounts* g_work = nullptr;
 }  // namespace
 
 void set_assert_context(AssertContext context) {
@@ -44,6 +47,14 @@ void set_alarm_hook(AlarmHook hook) {
 
 void alarm_seen(const void* source, Alarm alarm, std::string_view detail) {
     if (g_alarm != nullptr) g_alarm(source, alarm, detail);
+}
+
+WorkCounts* set_work_counter(WorkCounts* counter) {
+    return std::exchange(g_work, counter);
+}
+
+void count_work(std::uint64_t WorkCounts::*kind, std::uint64_t count) {
+    if (g_work != nullptr) g_work->*kind += count;
 }
 
 }  // namespace mortar

@@ -155,9 +155,11 @@ void FiberScheduler::yield(Fiber& fiber) {
 
 void FiberScheduler::enqueue(Fiber& fiber) {
     disarm_timer(fiber);
+    const bool goes_first = fiber.urgent_ && fiber.state_ == Fiber::State::PARKED;
     fiber.state_ = Fiber::State::RUNNABLE;
     MORTAR_ASSERT(!fiber.queued_);
     fiber.queued_ = true;
+    if (goes_first) return make_runnable_first(fiber.id_);
     make_runnable(fiber.id_);
 }
 
@@ -168,6 +170,7 @@ void FiberScheduler::run(FiberId id) {
     MORTAR_ASSERT(fiber.state_ == Fiber::State::RUNNABLE);
     fiber.queued_ = false;
     resume(fiber);
+    on_ran(fiber);
     if (fiber.state_ == Fiber::State::DONE) fibers_.erase(id);
 }
 

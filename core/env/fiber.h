@@ -45,6 +45,8 @@ class Fiber {
     FiberId id() const { return id_; }
     const std::string& name() const { return name_; }
     bool is_cancelled() const { return cancelled_; }
+    // Once woken, it runs before the other runnable fibers. For short work that a lease depends on.
+    void set_urgent() { urgent_ = true; }
 
   private:
     friend class FiberScheduler;
@@ -63,6 +65,7 @@ class Fiber {
     bool cancelled_ = false;
     bool cancel_deferred_ = false;
     bool queued_ = false;
+    bool urgent_ = false;
     MonoTime deadline_ = NEVER;
     std::uint64_t timer_order_ = 0;
     std::size_t timer_index_ = NO_TIMER;
@@ -97,6 +100,10 @@ class FiberScheduler : public Scheduler {
   protected:
     // The child queues it; each fiber is queued at most once until it is run.
     virtual void make_runnable(FiberId id) = 0;
+    // The same for an urgent fiber, unless it yields.
+    virtual void make_runnable_first(FiberId id) { make_runnable(id); }
+    // After each run of a fiber, also its last.
+    virtual void on_ran(const Fiber& /*fiber*/) {}
     // Switches to the fiber until it parks or ends. Unknown ids (ended fibers) are ignored.
     void run(FiberId id);
     MonoTime next_deadline() const;  // NEVER without timers

@@ -24,6 +24,13 @@ enum class WakeReason : std::uint8_t { WOKEN, DEADLINE, CANCELLED };
 // DEFERRED: a cancel does not end this wait (a disk thread still uses the caller's bytes).
 enum class CancelMode : std::uint8_t { ALLOWED, DEFERRED };
 
+// A turn is what a scheduler runs between two checks of its sockets and timers.
+struct LongestTurn {
+    Duration elapsed;
+    Duration cpu;       // of the turn that used the most, which may be another one
+    std::string fiber;  // that ran longest in that turn
+};
+
 class Scheduler {
   public:
     virtual ~Scheduler() = default;
@@ -39,6 +46,10 @@ class Scheduler {
     virtual void cancel(FiberId id) = 0;
     // Lets every other runnable fiber go first.
     virtual void yield(Fiber& fiber) = 0;
+    // Yields if this turn has used its time slice. For each round of a loop that may never have to wait.
+    virtual void yield_if_due(Fiber& /*fiber*/) {}
+    // Since the scheduler was created. Zero if it does not measure turns.
+    virtual LongestTurn longest_turn() const { return {}; }
 
     // OK when the time has come, else CANCELLED.
     Result<void> sleep_until(Fiber& fiber, MonoTime deadline);

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "core/base/utf8.h"
+#include "core/base/work.h"
 #include "core/meta/stored_name.h"
 
 namespace mortar {
@@ -247,6 +248,7 @@ void Catalog::apply(const Mutation& mutation) {
     MORTAR_ASSERT(mutation.mutation_id == last_mutation_.next());
     MORTAR_ASSERT(mutation.leader_epoch >= last_leader_epoch_);
     MORTAR_ASSERT(validate(mutation.body).ok());
+    count_work(&WorkCounts::mutations, 1);
     std::visit([&](const auto& each) { take(mutation, each); }, mutation.body);
     last_mutation_ = mutation.mutation_id;
     last_leader_epoch_ = mutation.leader_epoch;
@@ -260,16 +262,12 @@ void Catalog::take(const Mutation& mutation, const TopicCreated& body) {
 
 void Catalog::take(const Mutation&, const TopicDeleted& body) {
     const TopicId twin = body.topic_id.next();
-    std::erase_if(group_by_name_, [&](const auto& entry) {
-        const TopicId topic_id = groups_.at(entry.second).topic_id;
-        return topic_id == body.topic_id || topic_id == twin;
-    });
-    std::erase_if(groups_, [&](const auto& entry) {
-        const bool is_gone =
-            entry.second.topic_id == body.topic_id || entry.second.topic_id == twin;
-        if (is_gone) release_group_id(entry.first);
-        return is_gone;
-    });
+    for (const TopicId topic_id : {body.topic_id, twin}) {
+        for (const GroupId group_id : groups_of(topic_id)) {
+            remove_group(group_id);
+            release_group_id(group_id);
+        }
+    }
     remove_topic(body.topic_id);
     remove_topic(twin);
 }
@@ -348,6 +346,7 @@ void Catalog::insert_pair(Topic source) {
 
 void Catalog::insert_group(ConsumerGroup group) {
     group_by_name_.emplace(group.name, group.group_id);
+    groups_by_topic_.emplace(group.topic_id, group.group_id);
     groups_.emplace(group.group_id, std::move(group));
     MORTAR_ASSERT(groups_.size() == group_by_name_.size());
 }
@@ -363,6 +362,7 @@ void Catalog::remove_group(GroupId group_id) {
     const auto at = groups_.find(group_id);
     MORTAR_ASSERT(at != groups_.end());
     group_by_name_.erase(at->second.name);
+    groups_by_topic_.erase({at->second.topic_id, group_id});
     groups_.erase(at);
 }
 
@@ -385,6 +385,28 @@ const ConsumerGroup* Catalog::find_group(GroupId group_id) const {
     return at == groups_.end() ? nullptr : &at->second;
 }
 
+const std::map<TopicId, Topic>& Catalog::topics() const {
+    count_work(&WorkCounts::entries, topics_.size());
+    return topics_;
+}
+const std::map<GroupId, ConsumerGroup>& Catalog::groups() const {
+    count_work(&WorkCounts::entries, groups_.size());
+    return groups_;
+}
+
+std::vector<GroupId> Catalog::groups_of(TopicId topic_id) const {
+    std::vector<GroupId> groups;
+    for (auto at = groups_by_topic_.lower_bound({topic_id, GroupId(0)});
+         at != groups_by_topic_.end() && at->first == topic_id; ++at)
+        groups.push_back(at->second);
+    return groups;
+}
+
+std::optional<TopicId> Catalog::next_topic_id() const {
+    if (next_pair_ >= TOPIC_PAIR_COUNT_MAX) return std::nullopt;
+    return source_of_pair(next_pair_);
+}
+
 bool Catalog::was_given_out(TopicId topic_id) const {
     return topic_id.value > 0 && topic_id.value <= 2 * next_pair_;
 }
@@ -401,6 +423,7 @@ bool Catalog::was_given_out(GroupId group_id) const {
 //   u8 member count (or 255 and u16), ascending, x (u64 member_id, u32 joined_at). A name is u16 length and bytes.
 
 void Catalog::encode(ByteVector& into) const {
+    count_work(&WorkCounts::entries, topics_.size() + groups_.size());
     ByteWriter writer(into);
     writer.id(last_mutation_);
     writer.id(last_leader_epoch_);
@@ -475,6 +498,7 @@ Result<Catalog> Catalog::decode(ByteSpan state) {
         if (group.members.size() > catalog.group_members_max())
             return damaged("the state holds an impossible group " + std::to_string(group_id.value));
     }
+    count_work(&WorkCounts::entries, catalog.topics_.size() + catalog.groups_.size());
     return catalog;
 }
 

@@ -15,6 +15,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -214,8 +215,13 @@ class Catalog {
     const Topic* find_topic(TopicId topic_id) const;
     const ConsumerGroup* find_group(std::string_view name) const;
     const ConsumerGroup* find_group(GroupId group_id) const;
-    const std::map<TopicId, Topic>& topics() const { return topics_; }  // twins included
-    const std::map<GroupId, ConsumerGroup>& groups() const { return groups_; }
+    // For a walk over all of them, which the simulator charges for. Twins are included.
+    const std::map<TopicId, Topic>& topics() const;
+    const std::map<GroupId, ConsumerGroup>& groups() const;
+    // Ascending.
+    std::vector<GroupId> groups_of(TopicId topic_id) const;
+    // Ids are assigned in order: this is the id of the next topic that is created, if one is left.
+    std::optional<TopicId> next_topic_id() const;
     const LedgerGenerations& ledger() const { return ledger_; }
     const TokenTable& tokens() const { return tokens_; }
     const std::set<std::uint64_t>& running_backups() const { return running_backups_; }
@@ -296,6 +302,7 @@ class Catalog {
     std::map<std::string, TopicId, std::less<>> topic_by_name_;
     std::map<GroupId, ConsumerGroup> groups_;
     std::map<std::string, GroupId, std::less<>> group_by_name_;
+    std::set<std::pair<TopicId, GroupId>> groups_by_topic_;
     std::uint16_t next_pair_ = 0;  // topic pairs ever made
     std::uint32_t next_group_ = 1;
     GroupIdPool group_ids_;

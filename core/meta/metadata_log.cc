@@ -80,6 +80,9 @@ class DiskMetadataLog : public MetadataLog {
 
     const Catalog& catalog() const override { return state_.catalog(); }
     std::vector<Topic> topics_in_tail() const override { return state_.topics_in_tail(); }
+    std::optional<Topic> next_topic_in_tail(TopicId after) const override {
+        return state_.next_topic_in_tail(after);
+    }
     LedgerGenerations ledger_with_tail() const override { return state_.ledger_with_tail(); }
     std::vector<std::uint64_t> unsynced_ledgers() const override {
         return state_.unsynced_ledgers();

@@ -67,6 +67,8 @@ class MetadataLog : public ReplicatedLog {
     virtual const Catalog& catalog() const = 0;
     // Topics that exist once the tail, or a part of it, is committed. They may have been committed, and have records.
     virtual std::vector<Topic> topics_in_tail() const = 0;
+    // The first of them whose id is above `after`, in constant time.
+    virtual std::optional<Topic> next_topic_in_tail(TopicId /*after*/) const { return {}; }
     // Of the delivery ledger: those of the catalog, and all that the tail starts.
     virtual LedgerGenerations ledger_with_tail() const = 0;
     // The ledger generations whose start is not synced on this node yet, committed or not.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "core/base/work.h"
 #include "core/meta/metadata_format.h"
 
 namespace mortar {
@@ -53,19 +54,30 @@ MetadataRecords MetadataState::tail_through(Sequence through) const {
 
 std::vector<Topic> MetadataState::topics_in_tail() const {
     std::vector<Topic> topics;
-    if (records_.empty()) return topics;
-    Catalog ahead = catalog_;
-    for (const MetadataRecord& record : records_) {
-        if (record.sequence() <= committed()) continue;
-        if (!ahead.validate(record.mutation.body).ok()) break;  // commit_next will say so
-        ahead.apply(record.mutation);
-        const auto* created = std::get_if<TopicCreated>(&record.mutation.body);
-        if (created == nullptr) continue;
-        const Topic& source = *ahead.find_topic(created->name);
-        topics.push_back(source);
-        topics.push_back(*ahead.find_topic(source.topic_id.next()));
+    count_work(&WorkCounts::entries, 2 * creations_.size());
+    for (TopicId at; std::optional<Topic> topic = next_topic_in_tail(at);) {
+        at = topic->topic_id;
+        topics.push_back(std::move(*topic));
     }
     return topics;
+}
+
+// Each creation takes the next two ids, so its position among them gives its ids without a replay of the tail.
+std::optional<Topic> MetadataState::next_topic_in_tail(TopicId after) const {
+    const std::optional<TopicId> first = catalog_.next_topic_id();
+    if (!first) return std::nullopt;
+    const std::size_t id = std::max<std::size_t>(std::size_t{after.value} + 1, first->value);
+    const std::size_t index = (id - first->value) / 2;
+    if (index >= creations_.size() || id > 2 * TOPIC_PAIR_COUNT_MAX) return std::nullopt;
+    const Mutation& mutation = find(creations_[index])->mutation;
+    const auto& created = std::get<TopicCreated>(mutation.body);
+    // commit_next will refuse it.
+    if (created.partition_count == 0 || created.partition_count > PARTITION_COUNT_MAX)
+        return std::nullopt;
+    Topic topic{TopicId(static_cast<std::uint16_t>(id)), created.name, created.partition_count,
+                mutation.mutation_id, mutation.leader_epoch};
+    if (topic.is_twin()) topic.name.append(DLQ_SUFFIX);
+    return topic;
 }
 
 LedgerGenerations MetadataState::ledger_with_tail() const {
@@ -124,6 +136,7 @@ void MetadataState::push(MetadataRecord record) {
     const LeaderEpoch before = epochs_.empty() ? base_epoch_ : epochs_.back().second;
     end_ = {record.sequence(), record.mutation.leader_epoch};
     if (before != end_.leader_epoch) epochs_.emplace_back(end_.last, end_.leader_epoch);
+    if (std::holds_alternative<TopicCreated>(record.mutation.body)) creations_.push_back(end_.last);
     records_.push_back(std::move(record));
 }
 
@@ -132,6 +145,7 @@ Result<void> MetadataState::commit_next() {
     MORTAR_ASSERT(next != nullptr);
     MORTAR_TRY(catalog_.validate(next->mutation.body));
     catalog_.apply(next->mutation);
+    if (!creations_.empty() && creations_.front() == committed()) creations_.pop_front();
     return {};
 }
 
@@ -149,6 +163,8 @@ void MetadataState::trim() {
 void MetadataState::drop_behind(Sequence keep_through) {
     while (!records_.empty() && records_.back().sequence() > keep_through)
         records_.pop_back();
+    while (!creations_.empty() && creations_.back() > keep_through)
+        creations_.pop_back();
     while (!epochs_.empty() && epochs_.back().first > keep_through)
         epochs_.pop_back();
     end_ = {keep_through, epoch_at(keep_through)};
@@ -158,6 +174,7 @@ void MetadataState::drop_behind(Sequence keep_through) {
 void MetadataState::replace(Catalog catalog) {
     catalog_ = std::move(catalog);
     records_.clear();
+    creations_.clear();
     epochs_.clear();
     base_epoch_ = catalog_.last_leader_epoch();
     end_ = {committed(), base_epoch_};

@@ -9,6 +9,7 @@
 
 #include <deque>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -53,6 +54,7 @@ class MetadataState {
     MetadataRecords tail_through(Sequence through) const;
     // As of MetadataLog.
     std::vector<Topic> topics_in_tail() const;
+    std::optional<Topic> next_topic_in_tail(TopicId after) const;
     LedgerGenerations ledger_with_tail() const;
     std::uint16_t format_with_tail() const;
     // The generations that only mutations after flushed() start.
@@ -75,6 +77,7 @@ class MetadataState {
   private:
     Catalog catalog_;
     std::deque<MetadataRecord> records_;  // up to end_, without gaps
+    std::deque<Sequence> creations_;      // the records after committed() that create a topic
     LogEnd end_;
     Sequence flushed_;
     LeaderEpoch base_epoch_;  // of what the first known epoch comes behind

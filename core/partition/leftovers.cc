@@ -33,7 +33,7 @@ std::optional<Id> id_of(const DirEntry& entry) {
 Standing standing_of(const DirEntry& entry, const Catalog& catalog) {
     const std::optional<TopicId> id = id_of<TopicId>(entry);
     if (!id || !catalog.was_given_out(*id)) return Standing::UNKNOWN;
-    return catalog.topics().contains(*id) ? Standing::IN_USE : Standing::DELETED;
+    return catalog.find_topic(*id) != nullptr ? Standing::IN_USE : Standing::DELETED;
 }
 
 // One folder a partition, and the folder around them.
@@ -143,7 +143,7 @@ Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env, const Me
     std::set<PartitionKey> orphans;
     const auto was_created = [&](TopicId topic_id) {
         return metadata.catalog().was_given_out(topic_id) ||
-               std::ranges::count(tail, topic_id, &Topic::topic_id) > 0;
+               std::ranges::binary_search(tail, topic_id, {}, &Topic::topic_id);
     };
     const auto look_at = [&](PartitionKey key) {
         if (key.topic_id != LEDGER_TOPIC || !was_started(key.partition, ledger))
@@ -164,7 +164,7 @@ Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env, const Me
 bool is_deleted_log(PartitionKey key, const Catalog& catalog) {
     return key.topic_id == LEDGER_TOPIC
                ? is_ended(key.partition, catalog.ledger())
-               : catalog.was_given_out(key.topic_id) && !catalog.topics().contains(key.topic_id);
+               : catalog.was_given_out(key.topic_id) && catalog.find_topic(key.topic_id) == nullptr;
 }
 
 Result<std::string> find_file_of_deleted_log(Fiber& fiber, Env& env, const MetadataLog& metadata) {

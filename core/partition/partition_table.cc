@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "core/base/work.h"
 #include "core/env/raise_alarm.h"
 #include "core/fiber/concurrently.h"
 #include "core/fiber/deadline.h"
@@ -250,6 +251,7 @@ std::vector<PartitionKey> PartitionTable::keys() const {
         for (const std::unique_ptr<Partition>& partition : set.partitions)
             keys.push_back(partition->key_);
     }
+    count_work(&WorkCounts::entries, keys.size());
     return keys;
 }
 
@@ -315,6 +317,7 @@ std::size_t PartitionTable::closed_count() const {
 }
 
 std::size_t PartitionTable::count_of(bool (*is_meant)(const Partition&)) const {
+    count_work(&WorkCounts::entries, opened_count_);
     std::size_t count = 0;
     for (const auto& [first, set] : sets_) {
         for (const std::unique_ptr<Partition>& partition : set.partitions) {

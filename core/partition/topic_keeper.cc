@@ -30,10 +30,9 @@ bool is_still_to_do(const Result<void>& removed) {
 // Committed, or perhaps committed elsewhere.
 std::optional<Topic> find_possible(const MetadataLog& metadata, TopicId topic_id) {
     if (const Topic* topic = metadata.catalog().find_topic(topic_id)) return *topic;
-    for (const Topic& topic : metadata.topics_in_tail()) {
-        if (topic.topic_id == topic_id) return topic;
-    }
-    return std::nullopt;
+    const TopicId before(static_cast<std::uint16_t>(topic_id.value - 1));
+    std::optional<Topic> topic = metadata.next_topic_in_tail(before);
+    return topic && topic->topic_id == topic_id ? topic : std::nullopt;
 }
 
 // While this waits for its turn the topic may be deleted, or cut away with the tail, and another one may have its number.
@@ -82,7 +81,7 @@ Result<void> TopicKeeper::open_all(Fiber& fiber) {
     at_start_ = metadata_.catalog();
     done_through_ = metadata_.catalog().last_mutation();
     for (const auto& [group_id, group] : metadata_.catalog().groups())
-        topic_of_group_[group_id] = group.topic_id;
+        add_group(group);
     metadata_.set_on_applied([this](const Mutation& mutation) { on_applied(mutation); });
     metadata_.set_on_replaced([this] { on_replaced(); });
     metadata_.set_on_flushed([this] {
@@ -108,21 +107,20 @@ void TopicKeeper::on_applied(const Mutation& mutation) {
         sources_[change.created] = topic->partition_count;
     } else if (const auto* deleted = std::get_if<TopicDeleted>(&mutation.body)) {
         change.deleted = deleted->topic_id;
-        for (const auto& [group_id, topic_id] : topic_of_group_) {
-            if (topic_id == change.deleted || topic_id == twin_of(change.deleted)) {
-                change.deleted_groups.push_back(group_id);
-            }
-        }
+        for (auto at = groups_by_topic_.lower_bound({change.deleted, GroupId(0)});
+             at != groups_by_topic_.end() && at->first <= twin_of(change.deleted); ++at)
+            change.deleted_groups.push_back(at->second);
+        std::ranges::sort(change.deleted_groups);
     } else if (const auto* group_created = std::get_if<GroupCreated>(&mutation.body)) {
-        topic_of_group_[metadata_.catalog().find_group(group_created->name)->group_id] =
-            group_created->topic_id;
+        add_group(*metadata_.catalog().find_group(group_created->name));
     } else if (const auto* group_deleted = std::get_if<GroupDeleted>(&mutation.body)) {
         change.deleted_groups.push_back(group_deleted->group_id);
     } else if (const auto* moved = std::get_if<GroupMoved>(&mutation.body)) {
         change.deleted_groups.push_back(moved->group_id);
-        for (const auto& [group_id, group] : metadata_.catalog().groups()) {
-            if (group.created_by == mutation.mutation_id)
-                topic_of_group_[group_id] = group.topic_id;
+        const Catalog& catalog = metadata_.catalog();
+        for (const GroupId group_id : catalog.groups_of(topic_of_group_.at(moved->group_id))) {
+            const ConsumerGroup& group = *catalog.find_group(group_id);
+            if (group.created_by == mutation.mutation_id) add_group(group);
         }
     } else if (const auto* started = std::get_if<LedgerStarted>(&mutation.body)) {
         change.ledger_started = ledger_log(started->generation);
@@ -137,11 +135,23 @@ void TopicKeeper::on_applied(const Mutation& mutation) {
     changed_.notify_all();
 }
 
+void TopicKeeper::add_group(const ConsumerGroup& group) {
+    forget_group(group.group_id);  // after a snapshot, its id may have belonged to another group
+    topic_of_group_.emplace(group.group_id, group.topic_id);
+    groups_by_topic_.emplace(group.topic_id, group.group_id);
+}
+
+void TopicKeeper::forget_group(GroupId group_id) {
+    if (const auto entry = topic_of_group_.extract(group_id))
+        groups_by_topic_.erase({entry.mapped(), group_id});
+    MORTAR_ASSERT(topic_of_group_.size() == groups_by_topic_.size());
+}
+
 // Before anyone is told that the deletion is done: nothing of the topic may be acknowledged
 // after that.
 void TopicKeeper::end_service(const Change& change) {
     for (const GroupId group_id : change.deleted_groups) {
-        topic_of_group_.erase(group_id);
+        forget_group(group_id);
         if (delivery_) delivery_->end_group(group_id);
     }
     if (change.deleted != TopicId(0)) {
@@ -192,7 +202,7 @@ void TopicKeeper::on_replaced() {
         if (ledgers_.insert(key).second) changes.push_back({.ledger_started = key});
     }
     for (const auto& [group_id, group] : catalog.groups())
-        topic_of_group_[group_id] = group.topic_id;
+        add_group(group);
     changes.push_back({});  // so that somebody may wait for it, whatever there is to do
     for (Change& change : changes) {
         change.mutation_id = catalog.last_mutation();
@@ -216,7 +226,7 @@ bool TopicKeeper::waits_for_sync(const Change& change) const {
 void TopicKeeper::run(Fiber& fiber) {
     Duration backoff = TOPIC_RETRY_BACKOFF_MIN;
     MonoTime retry_at = NEVER;
-    while (!stopping_) {
+    for (; !stopping_; env_.scheduler.yield_if_due(fiber)) {
         if (at_start_ && changes_.empty() &&
             (metadata_.is_all_applied() || metadata_.is_quarantined())) {
             const std::uint64_t first_ledger = metadata_.catalog().ledger().first;
@@ -265,21 +275,16 @@ Result<void> TopicKeeper::open_tail(Fiber& fiber) {
         if (std::ranges::count(metadata_.unsynced_ledgers(), key, ledger_log) > 0) continue;
         if (MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, key))) ledgers_.insert(key);
     }
-    std::set<TopicId> opened;
-    while (true) {
-        // Each time anew: the tail moves on while one is opened.
-        const std::vector<Topic> tail = metadata_.topics_in_tail();
-        const auto next = std::find_if(tail.begin(), tail.end(), [&](const Topic& topic) {
-            return !opened.contains(topic.topic_id) && is_synced(topic.created_by);
-        });
-        if (next == tail.end()) return {};
-        const TopicId topic_id = next->topic_id;
-        const bool is_twin = next->is_twin();
-        opened.insert(topic_id);
-        MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, topic_id));
-        const std::optional<Topic> topic = find_possible(metadata_, topic_id);
-        if (!is_twin && topic) sources_[topic_id] = topic->partition_count;
+    // Looked up each time: the tail moves on while one is opened.
+    for (TopicId at; const std::optional<Topic> next = metadata_.next_topic_in_tail(at);) {
+        if (!is_synced(next->created_by)) break;
+        at = next->topic_id;
+        MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, at));
+        const std::optional<Topic> topic = find_possible(metadata_, at);
+        if (!next->is_twin() && topic) sources_[at] = topic->partition_count;
+        env_.scheduler.yield_if_due(fiber);
     }
+    return {};
 }
 
 Result<void> TopicKeeper::wait_done(Fiber& fiber, MutationId through) {

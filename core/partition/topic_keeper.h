@@ -20,6 +20,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "core/env/env.h"
@@ -75,6 +76,8 @@ class TopicKeeper {
     };
     void on_applied(const Mutation& mutation);
     void on_replaced();
+    void add_group(const ConsumerGroup& group);
+    void forget_group(GroupId group_id);
     void end_service(const Change& change);
     bool is_synced(MutationId mutation_id) const;
     bool waits_for_sync(const Change& change) const;
@@ -89,8 +92,9 @@ class TopicKeeper {
     std::function<void()> on_revoked_;
     bool is_in_delivery_ = false;                // run is at work in it
     std::map<GroupId, TopicId> topic_of_group_;  // the catalog forgets groups before we hear of it
-    std::map<TopicId, std::uint16_t> sources_;   // partition_count; opened or to be opened
-    std::set<PartitionKey> ledgers_;             // the same for the logs of the delivery ledger
+    std::set<std::pair<TopicId, GroupId>> groups_by_topic_;  // the same groups
+    std::map<TopicId, std::uint16_t> sources_;  // partition_count; opened or to be opened
+    std::set<PartitionKey> ledgers_;            // the same for the logs of the delivery ledger
     std::deque<Change> changes_;
     MutationId done_through_;
     std::optional<Catalog> at_start_;  // until the leftovers of earlier lives are gone

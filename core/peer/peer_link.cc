@@ -312,6 +312,7 @@ void PeerLinks::learn(Peer& peer, const Channel& channel, const Identity& identi
 }
 
 Result<void> PeerLinks::read_frames(Fiber& fiber, Channel& channel) {
+    if (channel.lane() == Lane::CONTROL) fiber.set_urgent();
     const ReadLimits limits{PEER_FRAME_LEN_MAX, NEVER, silence_max(channel.lane())};
     while (!channel.is_closed()) {
         const FrameView frame = MORTAR_TRY(channel.reader().read(fiber, limits));
@@ -330,6 +331,7 @@ Result<void> PeerLinks::read_frames(Fiber& fiber, Channel& channel) {
 }
 
 void PeerLinks::write_frames(Fiber& fiber, Channel& channel) {
+    if (channel.lane() == Lane::CONTROL) fiber.set_urgent();
     MonoTime last_sent = env_.clock.now();
     std::vector<ByteSpan> parts;
     while (!channel.is_closed()) {

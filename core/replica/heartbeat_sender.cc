@@ -25,6 +25,7 @@ void HeartbeatSender::start() {
 }
 
 void HeartbeatSender::run(Fiber& fiber) {
+    fiber.set_urgent();
     while (!lease_.is_released()) {
         const MonoTime now = env_.clock.now();
         send();

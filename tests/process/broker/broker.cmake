@@ -15,6 +15,8 @@ add_test(NAME process.descriptor_limit COMMAND ${OWN_NETWORK} python3 -B ${PROCE
 set_tests_properties(process.descriptor_limit PROPERTIES TIMEOUT 300)
 add_test(NAME process.topics_volume COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/topics_volume_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.topics_volume PROPERTIES TIMEOUT 300)
+add_test(NAME process.many_topics COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/many_topics_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.many_topics PROPERTIES TIMEOUT 600)
 add_test(NAME process.broker_arguments COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/broker_arguments_test.sh ${CMAKE_BINARY_DIR}/bin)
 foreach(name settings reload)
   add_test(NAME process.${name} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/${name}_test.py ${CMAKE_BINARY_DIR}/bin)

@@ -182,16 +182,25 @@ mortarmq_consuming_stopped 0
 mortarmq_group_stalled{topic="orders",group="billing"} 0
 mortarmq_group_stalled{topic="orders",group="audit"} 0
 mortarmq_group_stalled{topic="a\"b\\c",group="q\"\\"} 0
+# HELP mortarmq_loop_longest_turn_seconds Longest time that the event loop ran without checking sockets and timers, since the start.
+# TYPE mortarmq_loop_longest_turn_seconds gauge
+mortarmq_loop_longest_turn_seconds 0.000
+# HELP mortarmq_loop_longest_turn_cpu_seconds Most CPU time that one turn of the event loop used, since the start.
+# TYPE mortarmq_loop_longest_turn_cpu_seconds gauge
+mortarmq_loop_longest_turn_cpu_seconds 0.000
 )");
 }
 
 TEST_F(Metrics, of_a_node_that_does_not_lead_name_all_and_tell_its_own) {
     state.set_topics({topic_of(1, "orders", 2)});
     state.leads = false;
+    state.node.longest_turn = {milliseconds(1250), milliseconds(31), "broker.main"};
     EXPECT_EQ(samples(),
               "mortarmq_broker_uptime_seconds 61.999\nmortarmq_connections 2\n"
               "mortarmq_leader_epoch 3\nmortarmq_quorum_state 0\n"
-              "mortarmq_publishing_stopped 0\nmortarmq_consuming_stopped 0\n");
+              "mortarmq_publishing_stopped 0\nmortarmq_consuming_stopped 0\n"
+              "mortarmq_loop_longest_turn_seconds 1.250\n"
+              "mortarmq_loop_longest_turn_cpu_seconds 0.031\n");
     const std::string text = page();
     for (const MetricInfo& metric : METRICS) {
         EXPECT_NE(text.find("# TYPE " + std::string(metric.name) + " "), std::string::npos);
@@ -241,7 +250,7 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     });
     const std::string text = page();
     is_done = true;
-    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 52 + 6 + 100 * 7 + 100 * 100 * 2);
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 56 + 8 + 100 * 7 + 100 * 100 * 2);
     EXPECT_LE(at_once_max, 30u);
 }
 

@@ -43,6 +43,29 @@ TEST(MetadataState, names_topics_that_may_have_been_committed) {
     EXPECT_EQ(names, (std::vector<std::string>{"b", "c"}));
 }
 
+TEST(MetadataState, gives_a_topic_in_the_tail_the_id_that_its_commit_will_give_it) {
+    MetadataState state = three_topics();
+    state.push(
+        MetadataRecord(Mutation{MutationId(4), LeaderEpoch(2), 0, TopicDeleted{TopicId(1)}}));
+    state.push(topic(5, 2, "a"));
+    const std::vector<Topic> expected = state.topics_in_tail();
+    ASSERT_EQ(expected.size(), 6u);
+    while (state.committed() < state.end().last)
+        ASSERT_TRUE(state.commit_next().ok());
+    for (const Topic& each : expected)
+        EXPECT_EQ(*state.catalog().find_topic(each.topic_id), each);
+    EXPECT_FALSE(state.next_topic_in_tail(TopicId(0)));
+}
+
+TEST(MetadataState, gives_the_id_of_a_truncated_creation_to_the_next_one) {
+    MetadataState state = three_topics();
+    state.drop_behind(Sequence(2));
+    EXPECT_FALSE(state.next_topic_in_tail(TopicId(4)));
+    state.push(topic(3, 3, "d"));
+    EXPECT_EQ(state.next_topic_in_tail(TopicId(4))->name, "d");
+    EXPECT_EQ(state.next_topic_in_tail(TopicId(5))->name, "d.dlq");
+}
+
 TEST(MetadataState, ends_in_the_older_epoch_once_the_newer_one_is_cut) {
     MetadataState state = three_topics();
     state.drop_behind(Sequence(2));

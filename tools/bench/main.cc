@@ -16,6 +16,7 @@
 #include "tools/bench/drive.h"
 #include "tools/bench/echo_server.h"
 #include "tools/bench/load.h"
+#include "tools/bench/many_topics.h"
 #include "tools/bench/mqtt_codec.h"
 #include "tools/bench/recovery.h"
 #include "tools/bench/schedule.h"
@@ -58,6 +59,7 @@ constexpr const char* EXAMPLES =
     "settled\n"
     "  mortarmq-bench scrape --check                /metrics of 10,000 partitions: what PUBs "
     "feel\n"
+    "  mortarmq-bench many-topics --check           10,000 topics: restart, elections, long turns\n"
     "  mortarmq-bench mqtt-codec --check            CPU time for an MQTT PUBLISH\n"
     "  mortarmq-bench compare --check               the bars on one node: what it adds to the "
     "disk\n"
@@ -84,6 +86,8 @@ struct Arguments {
     StoppedConsumerOptions stopped_consumer;
     UnsettledOptions unsettled;
     ScrapeOptions scrape;
+    ManyTopicsOptions many_topics;
+    std::string phase = "10m";
 };
 
 // Empty when it is none.
@@ -278,6 +282,26 @@ void add_consumers_option(cmdline::App* command, Arguments& arguments, const cha
         ->capture_default_str();
 }
 
+cmdline::App* add_many_topics_command(cmdline::App& app, Arguments& arguments) {
+    cmdline::App* command =
+        add_command(app, arguments, "many-topics",
+                    "thousands of topics and groups: restart, elections, long turns; the bars");
+    add_broker_option(command, arguments);
+    add_check_option(command, arguments);
+    command
+        ->add_option("--topics", arguments.many_topics.topics,
+                     "each with a group and a retention policy")
+        ->range(10, 32'767)
+        ->capture_default_str();
+    command->add_option("--duration", arguments.phase, "of the idle and of the loaded phase")
+        ->check(is_duration(milliseconds(1)), "DURATION")
+        ->capture_default_str();
+    command->add_option("--rate", arguments.many_topics.per_second, "PUBs a second under load")
+        ->range(std::uint64_t{1}, RATE_MAX)
+        ->capture_default_str();
+    return command;
+}
+
 void apply_shape(Arguments& arguments) {
     for (const Shape& shape : SHAPES) {
         if (arguments.shape != shape.name) continue;
@@ -320,6 +344,8 @@ std::string apply(Arguments& arguments) {
     arguments.stopped_consumer.broker_program = arguments.broker_program;
     arguments.unsettled.broker_program = arguments.broker_program;
     arguments.scrape.broker_program = arguments.broker_program;
+    arguments.many_topics.broker_program = arguments.broker_program;
+    arguments.many_topics.phase = *parse_duration(arguments.phase);
     arguments.cluster_speed.value_bytes = arguments.drive.value_bytes;
     return {};
 }
@@ -456,6 +482,7 @@ int run(int argc, char** argv) {
     scrape_command->add_option("--rounds", arguments.scrape.rounds, "with and without scrapes")
         ->range(1, 1000)
         ->capture_default_str();
+    const cmdline::App* many_topics_command = add_many_topics_command(app, arguments);
     cmdline::App* mqtt_codec_command =
         app.add_subcommand("mqtt-codec", "CPU time to encode and to decode an MQTT PUBLISH");
     add_json_option(mqtt_codec_command, arguments);
@@ -495,6 +522,8 @@ int run(int argc, char** argv) {
     if (*stopped) return print(stopped_consumer(workspace, arguments.stopped_consumer), arguments);
     if (*unsettled_command) return print(unsettled(workspace, arguments.unsettled), arguments);
     if (*scrape_command) return print(scrape(workspace, arguments.scrape), arguments);
+    if (*many_topics_command)
+        return print(many_topics(workspace, arguments.many_topics), arguments);
     return print(compare_recovery(workspace, arguments.recovery), arguments);
 }
 

@@ -94,8 +94,8 @@ open "http://broker.example:$(port $own)/"
 says "Open http://127.0.0.1:$(port "$leader")/ instead"
 open "http://127.0.0.1:$(port $own)/"
 says "All is well"
-says "Node $leader leads"
-becomes "$(cell nodes "'Node $leader'" Role) === 'leads'" "the table of nodes has no leader"
+says "Node $leader is the leader"
+becomes "$(cell nodes "'Node $leader'" Role) === 'leader'" "the table of nodes has no leader"
 becomes "$(cell topics "'orders'" Messages) === '12'" "orders has not 12 messages"
 becomes "$(cell groups "'$evil'" Lag) === '6'" "the group has no lag of 6"
 becomes "document.getElementById('letters').innerText.includes('mortarmq dlq replay orders')" "no word of the dead letter"
@@ -109,9 +109,53 @@ is "document.querySelector('#groups .name button').focus() ?? document.activeEle
 for type in keyDown keyUp; do call Input.dispatchKeyEvent "{\"type\":\"$type\",\"key\":\"Enter\",\"code\":\"Enter\",\"text\":\"\\r\",\"windowsVirtualKeyCode\":13}"; done
 becomes "document.querySelector('#groups .detail')?.innerText.includes('5 acknowledged, 1 dead letter')" "Enter does not open a group"
 
+# A suggested command works as it is shown, even if the name looks like an option.
+mortarmq topics create --partitions 1 -- --help >/dev/null && echo poison | mortarmq produce -- --help 2>/dev/null &&
+    mortarmq consume --group dashes --count 1 --reject -- --help >/dev/null || exit 1
+becomes "document.getElementById('letters').innerText.includes('--help')" "no word of the dead letter of --help"
+call Runtime.evaluate "{\"expression\":\"[...document.querySelectorAll('#letters code')].findLast((code) => code.innerText.includes('--help')).innerText\"}"
+eval "$(field value)" >/dev/null 2>&1 || fail "the suggested command fails: $answer"
+mortarmq dlq replay orders >/dev/null 2>&1
+becomes "document.getElementById('letters').innerText.includes('None waiting')" "the suggested command does not replay"
+
+# Names that differ only in an invisible character can be told apart.
+mortarmq topics create $'orders\xe2\x80\x8b' --partitions 1 >/dev/null || exit 1
+becomes "$(cell topics "'orders<U+200B>'" Messages) === '0'" "an invisible character is not marked"
+
+# The lag of a group is that of all its partitions, and the largest comes first, whatever its name.
+long=$(printf 'x%.0s' {1..251})
+mortarmq topics create "$long" --partitions 4 >/dev/null || exit 1
+for index in {10..22}; do mortarmq groups seek "idle$index" --topic orders --to latest --yes >/dev/null 2>&1 || exit 1; done
+mortarmq groups seek slow --topic "$long" --to earliest --yes >/dev/null 2>&1 || exit 1
+seq -f '%.0f:value' 200 | mortarmq produce "$long" --key-sep : 2>/dev/null || exit 1
+becomes "$(cell groups "'slow'" Lag) === '200'" "the lag is not the total of the partitions"
+is "document.querySelector('#groups tbody th').innerText === 'slow'" || fail "the largest backlog is not first"
+is "document.activeElement.ariaExpanded === 'true'" || fail "a row that moved lost the focus"
+for width in 380 1000 1400; do
+    call Emulation.setDeviceMetricsOverride "{\"width\":$width,\"height\":800,\"deviceScaleFactor\":1,\"mobile\":false}"
+    is "[document.documentElement, ...document.querySelectorAll('.word, .name')].every((one) => one.scrollWidth <= one.clientWidth)" ||
+        fail "a long name overflows at $width px"
+done
+
+# growth EXPRESSION ACKNOWLEDGED: of a group with that lag in round i, which acknowledges so many messages a round
+growth() { echo "growthOf(Array.from({length: TREND_POINTS}, (_, i) => ({lag: $1, acknowledged: i * $2})))"; }
+is "$(growth 'i * 100' 100) > 0 && $(growth 'i * 2' 0) > 0 && $(growth 'i * 50 + i % 2 * 500' 100) > 0" || fail "a growing backlog is not noticed"
+for lag in 5000 '5000 - i * 100' 'i < 3 ? 0 : 5000' 'i < 8 ? 0 : 5000' 'i % 4 * 1000' '200 + i * 5'; do
+    is "$(growth "$lag" 1000) === 0" || fail "a lag of $lag passes for growing"
+done
+# The warning comes while publishing outruns the group, and goes when the group has caught up. The rounds are not waited for.
+for _ in {1..40}; do
+    seq 20 | mortarmq produce "$long" 2>/dev/null
+    call Runtime.evaluate '{"expression":"round()","awaitPromise":true}'
+    ! is "document.title.includes('falling behind')" || break
+done
+says "Group slow is falling behind"
+mortarmq consume "$long" --group slow --timeout 2 >/dev/null
+says "All is well"
+
 # It goes on without the node that it came from.
 cluster kill "$own" >/dev/null
-says "Node $own is away; writes go on"
+says "Node $own is down; writes continue"
 says "Start node $own again"
 cluster kill "$third" >/dev/null
 says "No quorum: nothing is accepted"
@@ -128,8 +172,8 @@ while kill -0 "$broker_pid" 2>/dev/null; do sleep 0.01; done
 log=$work/data/topics/1/0
 { mv "$log" "$work/log" && ln -s "$work/broker.json" "$log" && start_broker; } || exit 1
 open "http://$admin/"
-says "1 partition is closed for the moment"
-is "!document.body.innerText.includes('damaged')" || fail "what is only closed passes for damaged"
+says "1 partition is temporarily closed"
+is "!document.body.innerText.includes('corrupt')" || fail "what is only closed passes for corrupt"
 ln -s "$work/log" "$work/link" && mv -T "$work/link" "$log" # at once: without a folder it would pass for empty
 says "All is well"
 exit $status

@@ -2082,8 +2082,8 @@ class CallbackThread:
 class Failure:
     """Logs its error if it is collected before the application has looked at it."""
 
-    def __init__(self, error: MortarError, is_observed: bool = False) -> None:
-        self.error, self.is_observed = error, is_observed
+    def __init__(self, error: MortarError) -> None:
+        self.error, self.is_observed = error, False
 
     def __del__(self) -> None:
         if not self.is_observed:
@@ -3754,10 +3754,10 @@ class Mailbox:
 
     def __init__(self, event_loop: asyncio.AbstractEventLoop) -> None:
         self.event_loop = event_loop
-        self._results: deque[tuple[asyncio.Future[Any], Any, Failure | None]] = deque()
+        self._results: deque[tuple[asyncio.Future[Any], Any, BaseException | Failure | None]] = deque()
         self._is_scheduled = False
 
-    def put(self, future: asyncio.Future[Any], result: Any, failure: Failure | None) -> None:
+    def put(self, future: asyncio.Future[Any], result: Any, failure: BaseException | Failure | None) -> None:
         if self.event_loop.is_closed():
             return
         self._results.append((future, result, failure))
@@ -3774,9 +3774,11 @@ class Mailbox:
                 continue
             if failure is None:
                 future.set_result(result)
-            else:
+            elif isinstance(failure, Failure):
                 failure.is_observed = True  # asyncio logs an exception that is never retrieved
                 future.set_exception(failure.error)
+            else:
+                future.set_exception(failure)
 
 
 class AsyncPromise:
@@ -3791,8 +3793,7 @@ class AsyncPromise:
         self._mailbox.put(self.future, result, None)
 
     def set_exception(self, error: BaseException) -> None:
-        assert isinstance(error, MortarError)
-        self._mailbox.put(self.future, None, Failure(error, is_observed=not self._is_publish))
+        self._mailbox.put(self.future, None, Failure(error) if self._is_publish and isinstance(error, MortarError) else error)
 
 
 # ---- _reader.py

@@ -84,8 +84,8 @@ class CallbackThread:
 class Failure:
     """Logs its error if it is collected before the application has looked at it."""
 
-    def __init__(self, error: MortarError, is_observed: bool = False) -> None:
-        self.error, self.is_observed = error, is_observed
+    def __init__(self, error: MortarError) -> None:
+        self.error, self.is_observed = error, False
 
     def __del__(self) -> None:
         if not self.is_observed:

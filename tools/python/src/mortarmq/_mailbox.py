@@ -16,10 +16,10 @@ class Mailbox:
 
     def __init__(self, event_loop: asyncio.AbstractEventLoop) -> None:
         self.event_loop = event_loop
-        self._results: deque[tuple[asyncio.Future[Any], Any, Failure | None]] = deque()
+        self._results: deque[tuple[asyncio.Future[Any], Any, BaseException | Failure | None]] = deque()
         self._is_scheduled = False
 
-    def put(self, future: asyncio.Future[Any], result: Any, failure: Failure | None) -> None:
+    def put(self, future: asyncio.Future[Any], result: Any, failure: BaseException | Failure | None) -> None:
         if self.event_loop.is_closed():
             return
         self._results.append((future, result, failure))
@@ -36,9 +36,11 @@ class Mailbox:
                 continue
             if failure is None:
                 future.set_result(result)
-            else:
+            elif isinstance(failure, Failure):
                 failure.is_observed = True  # asyncio logs an exception that is never retrieved
                 future.set_exception(failure.error)
+            else:
+                future.set_exception(failure)
 
 
 class AsyncPromise:
@@ -53,5 +55,4 @@ class AsyncPromise:
         self._mailbox.put(self.future, result, None)
 
     def set_exception(self, error: BaseException) -> None:
-        assert isinstance(error, MortarError)
-        self._mailbox.put(self.future, None, Failure(error, is_observed=not self._is_publish))
+        self._mailbox.put(self.future, None, Failure(error) if self._is_publish and isinstance(error, MortarError) else error)

@@ -15,11 +15,6 @@ namespace {
 constexpr int BACKDATE_DAYS = 1;
 constexpr int SERIAL_BITS = 127;
 
-template <auto release>
-struct Releaser {
-    void operator()(auto* object) const { release(object); }
-};
-using OwnedBio = std::unique_ptr<BIO, Releaser<BIO_free>>;
 using OwnedKey = std::unique_ptr<EVP_PKEY, Releaser<EVP_PKEY_free>>;
 using OwnedX509 = std::unique_ptr<X509, Releaser<X509_free>>;
 
@@ -49,12 +44,6 @@ OwnedBio pem_reader(const std::string& pem) {
 
 OwnedX509 parse_certificate(const std::string& pem) {
     return OwnedX509(PEM_read_bio_X509(pem_reader(pem).get(), nullptr, no_passphrase, nullptr));
-}
-
-std::string written_text(BIO* bio) {
-    BUF_MEM* buffer = nullptr;
-    BIO_get_mem_ptr(bio, &buffer);
-    return {buffer->data, buffer->length};
 }
 
 Result<Certificate> encode_certificate(const X509* certificate) {

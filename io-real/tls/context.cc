@@ -1,9 +1,13 @@
 #include "io-real/tls/context.h"
 
 #include <algorithm>
-#include <ctime>
+#include <cstdlib>
+#include <filesystem>
+#include <sstream>
 
 #include "io-real/tls/openssl.h"
+#include "io-real/tls/own_chain.h"
+#include "io-real/tls/pem_file.h"
 
 namespace mortar::tls {
 namespace {
@@ -17,10 +21,27 @@ Error bad_file(const std::string& path, const std::string& why) {
     return make_error(ErrorCode::INVALID_ARGUMENT, path + ": " + why);
 }
 
-std::uint64_t expiry_of(const X509* certificate) {
-    std::tm time{};
-    if (ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &time) != 1) return 0;
-    return static_cast<std::uint64_t>(std::max<std::time_t>(::timegm(&time), 0));
+// Where SSL_CTX_set_default_verify_paths looks. It succeeds even if both places are empty.
+bool has_system_authorities() {
+    const char* file = std::getenv(X509_get_default_cert_file_env());
+    const char* directories = std::getenv(X509_get_default_cert_dir_env());
+    const auto has_content = [](const std::string& path) {
+        std::error_code failed;
+        return !std::filesystem::is_empty(path, failed) && !failed;
+    };
+    std::istringstream list(directories != nullptr ? directories : X509_get_default_cert_dir());
+    for (std::string directory; std::getline(list, directory, ':');) {
+        if (has_content(directory)) return true;
+    }
+    return has_content(file != nullptr ? file : X509_get_default_cert_file());
+}
+
+std::uint64_t first_expiry(const ChainReport& chain) {
+    std::uint64_t first = UINT64_MAX;
+    for (const CertificateInfo& certificate : chain.path) {
+        if (certificate.position > 0) first = std::min(first, certificate.expires_unix_s);
+    }
+    return first;
 }
 
 // Otherwise OpenSSL would prompt on the terminal.
@@ -48,27 +69,33 @@ Result<std::shared_ptr<const Context>> Context::load(const ContextOptions& optio
     SSL_CTX_set_num_tickets(ssl, 0);
     SSL_CTX_set_ciphersuites(ssl, CIPHER_SUITES);
     if (!options.cert_file.empty()) MORTAR_TRY(context->load_identity(options));
-    const bool has_authorities = options.ca_file.empty()
-                                     ? SSL_CTX_set_default_verify_paths(ssl) == 1
-                                     : SSL_CTX_load_verify_file(ssl, options.ca_file.c_str()) == 1;
-    if (!has_authorities)
-        return bad_file("cannot read certificates (PEM) from " + options.ca_file, take_reason());
+    if (options.ca_file.empty()) {
+        if (SSL_CTX_set_default_verify_paths(ssl) != 1) return bad_file("OpenSSL", take_reason());
+        context->lacks_authorities_ = !has_system_authorities();
+    } else if (SSL_CTX_load_verify_file(ssl, options.ca_file.c_str()) != 1) {
+        return bad_file("cannot read certificates (PEM) from " + options.ca_file,
+                        explain_pem_file(options.ca_file, PemContent::CERTIFICATES, take_reason()));
+    }
+    if (!options.cert_file.empty())
+        context->expires_unix_s_ = first_expiry(verify_own_chain(*context, Usage::SERVER));
     return std::shared_ptr<const Context>(context);
 }
 
-Result<void> Context::load_identity(const ContextOptions& options) {
+Result<void> Context::load_identity(const ContextOptions& options) const {
     SSL_CTX* const ssl = get();
     SSL_CTX_set_cipher_list(ssl, TLS_1_2_CIPHERS);
-    if (SSL_CTX_use_certificate_chain_file(ssl, options.cert_file.c_str()) != 1)
-        return bad_file(options.cert_file, "cannot read a certificate (PEM): " + take_reason());
-    const X509* const certificate = SSL_CTX_get0_certificate(ssl);
-    expires_unix_s_ = expiry_of(certificate);
-    STACK_OF(X509)* chain = nullptr;
-    SSL_CTX_get0_chain_certs(ssl, &chain);
-    for (int i = 0; i < sk_X509_num(chain); ++i)
-        expires_unix_s_ = std::min(expires_unix_s_, expiry_of(sk_X509_value(chain, i)));
-    if (expires_unix_s_ <= static_cast<std::uint64_t>(std::time(nullptr)))
-        return bad_file(options.cert_file, "the certificate has expired");
+    if (SSL_CTX_use_certificate_chain_file(ssl, options.cert_file.c_str()) != 1) {
+        // OpenSSL read the file, and finds a key or a signature too weak.
+        if (ERR_GET_LIB(ERR_peek_error()) == ERR_LIB_SSL) {
+            return bad_file(options.cert_file,
+                            "a certificate is too weak (" + take_reason() +
+                                "); use RSA with 2048 bits or ECDSA P-256, and SHA-256");
+        }
+        return bad_file(
+            options.cert_file,
+            "cannot read a certificate (PEM): " +
+                explain_pem_file(options.cert_file, PemContent::CERTIFICATES, take_reason()));
+    }
 
     bool is_encrypted = false;
     SSL_CTX_set_default_passwd_cb(ssl, refuse_passphrase);
@@ -82,13 +109,11 @@ Result<void> Context::load_identity(const ContextOptions& options) {
     if (is_encrypted)
         return bad_file(options.key_file, "the key is encrypted; store it without a passphrase");
     if (is_foreign)
-        return bad_file(options.key_file, "the key does not belong to " + options.cert_file);
-    return bad_file(options.key_file, "cannot read a private key (PEM): " + reason);
-}
-
-bool Context::names(const std::string& host) const {
-    X509* const certificate = SSL_CTX_get0_certificate(get());
-    return certificate != nullptr && is_valid_for(certificate, host);
+        return bad_file(options.key_file, "the key does not belong to " + options.cert_file +
+                                              ", whose first certificate must be the node's own");
+    return bad_file(options.key_file,
+                    "cannot read a private key (PEM): " +
+                        explain_pem_file(options.key_file, PemContent::PRIVATE_KEY, reason));
 }
 
 }  // namespace mortar::tls

@@ -1,5 +1,6 @@
 // A TLS context: certificates, a key and trusted authorities, loaded once and then immutable.
 // Errors: INVALID_ARGUMENT, which names the file and the cause. Loading blocks on the file system, and may run on any thread.
+// It does not verify the certificate; own_chain.h does.
 #pragma once
 
 #include <cstdint>
@@ -25,16 +26,17 @@ class Context {
 
     ssl_ctx_st* get() const { return ssl_.get(); }
     bool verifies_servers() const { return verifies_servers_; }
-    // Of the certificate of the chain that expires first. 0 without a certificate.
+    // It relies on the system's authorities, and there are none.
+    bool lacks_authorities() const { return lacks_authorities_; }
+    // The first expiry among the certificates of cert_file that its chain needs. 0 without a certificate.
     std::uint64_t expires_unix_s() const { return expires_unix_s_; }
-    // Whether the certificate is valid for this host name or IP address.
-    bool names(const std::string& host) const;
 
   private:
-    Result<void> load_identity(const ContextOptions& options);
+    Result<void> load_identity(const ContextOptions& options) const;
 
     std::shared_ptr<ssl_ctx_st> ssl_;
     bool verifies_servers_ = true;
+    bool lacks_authorities_ = false;
     std::uint64_t expires_unix_s_ = 0;
 };
 

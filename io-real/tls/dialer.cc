@@ -35,6 +35,13 @@ Result<std::unique_ptr<Conn>> Dialer::connect(Fiber& fiber, const std::string& a
     if (done.is(ErrorCode::TIMED_OUT))
         return make_error(ErrorCode::TIMED_OUT,
                           "TLS: no handshake in time; does the server use TLS on this port?");
+    if (!done.ok() && context_->lacks_authorities() && context_->verifies_servers() &&
+        SSL_get_verify_result(stream->ssl()) != X509_V_OK) {
+        return make_error(done.error().code,
+                          done.error().detail +
+                              "; this system has no certificate authorities: install "
+                              "ca-certificates, or give a CA file");
+    }
     MORTAR_TRY(done);
     return std::unique_ptr<Conn>(std::move(stream));
 }

@@ -16,6 +16,19 @@ struct SslDeleter {
 };
 using SslPointer = std::unique_ptr<SSL, SslDeleter>;
 
+template <auto release>
+struct Releaser {
+    void operator()(auto* object) const { release(object); }
+};
+using OwnedBio = std::unique_ptr<BIO, Releaser<BIO_free>>;
+
+// Of a memory BIO.
+inline std::string written_text(BIO* bio) {
+    BUF_MEM* buffer = nullptr;
+    BIO_get_mem_ptr(bio, &buffer);
+    return {buffer->data, buffer->length};
+}
+
 // The oldest error of this thread is the cause. The queue is empty afterwards.
 inline std::string take_reason() {
     const unsigned long code = ERR_get_error();

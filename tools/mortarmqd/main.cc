@@ -108,7 +108,10 @@ mortar::RealEnvOptions env_options(const Config& config) {
 
 // The same that the broker looks at when it starts.
 int check_config(const Config& config) {
-    if (const auto tls = mortar::load_tls_context(config); !tls.ok()) return fail(tls.error());
+    const Result<mortar::LoadedTls> tls = mortar::load_tls(config, mortar::TlsLoad::CHECK);
+    if (!tls.ok()) return fail(tls.error());
+    for (const std::string& warning : tls->warnings)
+        std::fprintf(stderr, "mortarmqd: warning: %s\n", warning.c_str());
     Result<std::unique_ptr<mortar::RealEnv>> created = mortar::RealEnv::create(env_options(config));
     if (!created.ok()) return fail(created.error());
     mortar::RealEnv& env = **created;
@@ -146,9 +149,10 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
     mortar::RealEnv& env = **created;
     const Result<std::size_t> connections_max = mortar::budget_descriptors(env, config);
     if (!connections_max.ok()) return fail(connections_max.error());
-    const auto tls_context = mortar::load_tls_context(config);
-    if (!tls_context.ok()) return fail(tls_context.error());
-    mortar::TlsPorts tls(env.env(), *tls_context);
+    const Result<mortar::LoadedTls> certificates = mortar::load_tls(config, mortar::TlsLoad::START);
+    if (!certificates.ok()) return fail(certificates.error());
+    certificates->log_warnings(env.log());
+    mortar::TlsPorts tls(env.env(), certificates->context);
     std::optional<Result<void>> ended;
     {
         mortar::ThreadPool file_thread(env.scheduler(), 1);

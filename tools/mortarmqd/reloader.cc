@@ -45,9 +45,12 @@ Result<void> Reloader::reload_tokens(Fiber& fiber, Broker& broker) {
 }
 
 Result<void> Reloader::reload_certificates(Fiber& fiber) {
-    Result<std::shared_ptr<const tls::Context>> loaded = std::shared_ptr<const tls::Context>();
-    thread_.run(fiber, [&] { loaded = load_tls_context(running_); });
-    tls_.set_context(MORTAR_TRY(std::move(loaded)));
+    const std::shared_ptr<const tls::Context> present = tls_.context();
+    Result<LoadedTls> loaded = LoadedTls{};
+    thread_.run(fiber, [&] { loaded = load_tls(running_, TlsLoad::RELOAD, present.get()); });
+    if (!loaded.ok()) return loaded.error();
+    loaded->log_warnings(env_.log());
+    tls_.set_context(loaded->context);
     return {};
 }
 

@@ -1,8 +1,10 @@
 #include "tools/mortarmqd/tls_ports.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/wire/codec.h"
+#include "tools/mortarmqd/certificate_check.h"
 
 namespace mortar {
 namespace {
@@ -26,29 +28,41 @@ ByteVector http_refusal() {
     return {bytes.begin(), bytes.end()};
 }
 
-std::vector<std::string> peer_hosts(const Config& config, bool own) {
+std::vector<std::string> other_nodes_hosts(const Config& config) {
     std::vector<std::string> hosts;
     for (const PeerConfig& peer : config.peers) {
-        if ((peer.node_id == config.node_id) == own)
-            hosts.push_back(parse_address(peer.addr).value().host);
+        if (peer.node_id != config.node_id) hosts.push_back(parse_address(peer.addr).value().host);
     }
     return hosts;
 }
 
 }  // namespace
 
-Result<std::shared_ptr<const tls::Context>> load_tls_context(const Config& config) {
-    if (config.tls_cert_file.empty()) return std::shared_ptr<const tls::Context>();
-    Result<std::shared_ptr<const tls::Context>> context =
+void LoadedTls::log_warnings(Log& log) const {
+    for (const std::string& warning : warnings)
+        log.warn("tls_certificate_problem", {{"reason", warning}});
+}
+
+Result<LoadedTls> load_tls(const Config& config, TlsLoad load, const tls::Context* running) {
+    using Severity = CertificateProblem::Severity;
+    if (config.tls_cert_file.empty()) return LoadedTls{};
+    MORTAR_ASSERT((load == TlsLoad::RELOAD) == (running != nullptr));
+    const Result<std::shared_ptr<const tls::Context>> context =
         tls::Context::load({config.tls_ca_file, config.tls_cert_file, config.tls_key_file});
     if (!context.ok()) return make_error(ErrorCode::INVALID_CONFIG, context.error().detail);
-    const std::string host = peer_hosts(config, true).at(0);
-    if (config.peers.size() > 1 && config.tls_peer != "off" && !(*context)->names(host)) {
-        return make_error(ErrorCode::INVALID_CONFIG, config.tls_cert_file +
-                                                         ": the certificate does not name " + host +
-                                                         ", which is this node's host in peers");
+    std::vector<CertificateProblem> present;
+    if (running != nullptr) present = check_certificate(config, *running);
+    LoadedTls loaded{*context, {}};
+    for (const CertificateProblem& problem : check_certificate(config, **context, running)) {
+        const bool is_tolerated =
+            load == TlsLoad::START ||
+            std::ranges::count(present, problem.kind, &CertificateProblem::kind) > 0;
+        if (problem.severity == Severity::CERTAIN ||
+            (problem.severity == Severity::LIKELY && !is_tolerated))
+            return make_error(ErrorCode::INVALID_CONFIG, problem.text);
+        loaded.warnings.push_back(problem.text);
     }
-    return context;
+    return loaded;
 }
 
 void TlsPorts::install(BrokerOptions& options) {
@@ -59,7 +73,7 @@ void TlsPorts::install(BrokerOptions& options) {
     options.nets.websocket = add(config.tls_ws, {.name = "ws", .plain_refusal = http_refusal()});
     options.nets.admin = add(config.tls_admin, {.name = "admin", .plain_refusal = http_refusal()});
     options.nets.peer =
-        add(config.tls_peer, {.name = "peer", .client_hosts = peer_hosts(config, false)});
+        add(config.tls_peer, {.name = "peer", .client_hosts = other_nodes_hosts(config)});
     options.tls_expires_unix_s = [this] { return context_->expires_unix_s(); };
 }
 

@@ -10,8 +10,23 @@
 
 namespace mortar {
 
-// Null if TLS is not configured. It reads files, and may run on any thread.
-Result<std::shared_ptr<const tls::Context>> load_tls_context(const Config& config);
+// Decides which problems of a certificate (certificate_check.h) are errors. The others are warnings.
+enum class TlsLoad : std::uint8_t {
+    CHECK,   // those that are likely or certain
+    START,   // only the certain ones: a node that may work must come back after a restart
+    RELOAD,  // the certain ones, and likely ones that the running certificate does not have
+};
+
+struct LoadedTls {
+    std::shared_ptr<const tls::Context> context;  // null if TLS is not configured
+    std::vector<std::string> warnings;
+
+    void log_warnings(Log& log) const;
+};
+
+// It reads files, and may run on any thread. `running` is for RELOAD.
+Result<LoadedTls> load_tls(const Config& config, TlsLoad load,
+                           const tls::Context* running = nullptr);
 
 class TlsPorts {
   public:
@@ -22,6 +37,7 @@ class TlsPorts {
 
     // Once. This object must outlive the broker.
     void install(BrokerOptions& options);
+    const std::shared_ptr<const tls::Context>& context() const { return context_; }
     // For later connections; open ones stay.
     void set_context(std::shared_ptr<const tls::Context> context) { context_ = std::move(context); }
 

@@ -73,6 +73,11 @@ foreach(suite OneNode Cluster)
   set_tests_properties(process.tls_${suite} PROPERTIES TIMEOUT 300 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1 LABELS asan)
 endforeach()
 
+foreach(suite Refusals Unusual)
+  add_test(NAME process.certificate_${suite} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/certificate_test.py ${CMAKE_BINARY_DIR}/bin ${suite})
+  set_tests_properties(process.certificate_${suite} PROPERTIES TIMEOUT 300 LABELS asan)
+endforeach()
+
 mortar_process_suites(ContractCodes HostileClients QuorumLevels Refusals Shutdown)
 if(NOT MORTAR_ASAN)
   # Sanitizers would exceed its memory limit.

@@ -190,6 +190,7 @@ def main() -> int:
         services = documented_services(build, work)
         run("cpack", "--config", build / "CPackConfig.cmake", "-B", work / "package", cwd=work)
         image = build_image(work / "image", work / "package")
+        assert (image.root / "etc/ssl/certs/ca-certificates.crt").stat().st_size > 0, "--tls needs the system's authorities"
         # Building needed the machine's network, and the services must not touch it.
         assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0
         run_services(image, services)

@@ -27,6 +27,9 @@ constexpr mode_t PUBLIC_MODE = 0644;
 constexpr const char* AUTHORITY_KEY_PATH = "ca/ca.key";
 constexpr const char* AUTHORITY_CERTIFICATE_PATH = "ca/ca.pem";
 
+// Apple's systems refuse more than 825 days, and a certificate is backdated by one.
+constexpr std::uint32_t APPLE_CERTIFICATE_DAYS_MAX = 824;
+
 using ClusterHosts = std::vector<ClusterHost>;
 
 Result<std::string> random_secret() {
@@ -187,6 +190,14 @@ void print_next_steps(const std::filesystem::path& root, const ClusterHosts& hos
                shell_path(root), shell_path(root));
 }
 
+void warn_of_long_validity(const ClusterFiles& arguments) {
+    if (arguments.certificate_days <= APPLE_CERTIFICATE_DAYS_MAX) return;
+    complain(fmt::format(
+        "warning: macOS and iOS refuse certificates that are valid for this long, so Safari cannot "
+        "open the dashboard or wss://; `mortarmq cluster renew --dir {} --days {}` shortens them",
+        shell_path(arguments.directory), APPLE_CERTIFICATE_DAYS_MAX));
+}
+
 }  // namespace
 
 int cluster_init(const GlobalOptions& options, const ClusterFiles& arguments) {
@@ -195,6 +206,7 @@ int cluster_init(const GlobalOptions& options, const ClusterFiles& arguments) {
     const Result<nlohmann::ordered_json> rows = write_cluster(arguments, *hosts);
     if (!rows.ok()) return refuse(rows.error().detail);
     print_table(options, {"node_id", "directory", "expires", "address"}, *rows);
+    warn_of_long_validity(arguments);
     print_next_steps(arguments.directory, *hosts);
     return EXIT_DONE;
 }
@@ -203,6 +215,7 @@ int cluster_renew(const GlobalOptions& options, const ClusterFiles& arguments) {
     const Result<nlohmann::ordered_json> rows = renew_cluster(arguments);
     if (!rows.ok()) return refuse(rows.error().detail);
     print_table(options, {"node_id", "certificate", "expires"}, *rows);
+    warn_of_long_validity(arguments);
     fmt::print(stderr,
                "\nCopy each node.pem to its node, into /etc/mortarmq with the Debian package. Then "
                "send the node SIGHUP:\n  systemctl reload mortarmqd\n");

@@ -124,7 +124,7 @@ def refusals() -> None:
 
 def renewal() -> None:
     init("a,b,c", "--days", "1")
-    init("a,b,c", "--dir", "other")
+    init("a,b,c", "--dir", "other", "--days", "825", says="macOS and iOS refuse")
     certificate, ca_pem, ca_key = NODES[0] / "node.pem", ROOT / "ca/ca.pem", ROOT / "ca/ca.key"
     identity = x509(certificate, "-pubkey", "-subject", "-ext", "subjectAltName,extendedKeyUsage")
     copy = ["openssl", "x509", "-copy_extensions", "copy"]
@@ -144,6 +144,8 @@ def renewal() -> None:
         path.write_text(good)
     assert snapshot() == before
 
+    renew("--days", "825", says="macOS and iOS refuse")
+    assert "macOS" not in renew("--days", "824").stderr
     renew("--days", "90")
     assert {path for path, text in snapshot().items() if text != before[path]} == {node / "node.pem" for node in NODES}
     assert x509(certificate, "-pubkey", "-subject", "-ext", "subjectAltName,extendedKeyUsage") == identity

@@ -89,6 +89,7 @@ include(core/core.cmake)
 
 find_package(OpenSSL 3 REQUIRED)
 mortar_library(mortar_io_real io-real)
+mortar_compile_alone(io-real/name_server.cc)
 target_link_libraries(mortar_io_real PUBLIC mortar_client Threads::Threads PRIVATE spdlog::spdlog OpenSSL::SSL)
 
 mortar_library(mortar_io_sim io-sim)

@@ -7,6 +7,7 @@
 #include <charconv>
 #include <cstring>
 
+#include "io-real/name_server.h"
 #include "io-real/os_error.h"
 
 namespace mortar {
@@ -86,11 +87,16 @@ std::vector<SocketAddress> numeric_address(const HostPort& where) {
 }
 
 NameAnswer ask_resolver(const HostPort& where) {
-    return look_up(where, 0);
+    NameAnswer answer = look_up(where, 0);
+    // The last source in nsswitch.conf decides the error. With myhostname or files after dns, an
+    // outage of the name server looks like a name that does not exist.
+    if (!answer.addresses.ok() && !answer.is_temporary_failure)
+        answer.is_temporary_failure = !name_server_denies(where.host);
+    return answer;
 }
 
 Result<std::vector<SocketAddress>> resolve_name(const HostPort& where) {
-    return ask_resolver(where).addresses;
+    return look_up(where, 0).addresses;
 }
 
 }  // namespace mortar

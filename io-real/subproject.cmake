@@ -20,7 +20,8 @@ foreach(directory core/base core/env core/fiber core/wire core/client io-real)
   string(MAKE_C_IDENTIFIER ${directory} group)
   set_source_files_properties(${sources} PROPERTIES UNITY_GROUP ${group})
 endforeach()
-set_source_files_properties(core/base/assert.cc core/base/hash.cc core/env/fiber.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(core/base/assert.cc core/base/hash.cc core/env/fiber.cc io-real/name_server.cc
+  PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 set_target_properties(mortarmq_client PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP POSITION_INDEPENDENT_CODE ON
   CXX_STANDARD 20 CXX_STANDARD_REQUIRED ON)
 

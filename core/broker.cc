@@ -440,6 +440,7 @@ NodeStatus Broker::node_status() const {
     status.unclean_end = unclean_end_;
     status.longest_turn = env_.scheduler.longest_turn();
     if (options_.tls_expires_unix_s) status.tls_expires_unix_s = options_.tls_expires_unix_s();
+    if (options_.disk_error_count) status.disk_error_count = options_.disk_error_count();
     return status;
 }
 

@@ -65,6 +65,7 @@ struct BrokerOptions {
     std::function<std::uint64_t()> tls_expires_unix_s = nullptr;
     // Lower: an upgrade raises the storage format only this far.
     std::uint16_t format_max = STORAGE_FORMAT_MAX;
+    std::function<std::uint64_t()> disk_error_count = nullptr;
 };
 
 struct BrokerParts;

@@ -39,6 +39,8 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_disk_size_bytes", "gauge", "Size of this node's data volume."},
     {"mortarmq_disk_failing", "gauge",
      "1 if a write or sync has just failed on this node, else 0."},
+    {"mortarmq_disk_errors_total", "counter",
+     "Disk operations that failed with an I/O error on this node."},
     {"mortarmq_storage_format", "gauge", "Storage format of the cluster."},
     {"mortarmq_topic_size_bytes", "gauge", "Size of the topic's segments on the leader."},
     {"mortarmq_topic_messages_removed_total", "counter",
@@ -125,6 +127,7 @@ void add_node(Samples& samples, const NodeStatus& node) {
                 std::uint64_t{node.is_publishing_stopped ? 1u : 0u});
     samples.add(Metric::CONSUMING_STOPPED, "", std::uint64_t{node.is_consuming_stopped ? 1u : 0u});
     if (node.tls_expires_unix_s) samples.add(Metric::TLS_EXPIRY, "", *node.tls_expires_unix_s);
+    if (node.disk_error_count) samples.add(Metric::DISK_ERRORS, "", *node.disk_error_count);
     if (!node.storage) return;
     samples.add(Metric::DISK_FREE, "", node.storage->free_bytes);
     samples.add(Metric::DISK_SIZE, "", node.storage->total_bytes);

@@ -42,6 +42,7 @@ enum class Metric : std::uint8_t {
     DISK_FREE,
     DISK_SIZE,
     DISK_FAILING,
+    DISK_ERRORS,
     STORAGE_FORMAT,
     TOPIC_SIZE,
     REMOVED,
@@ -53,7 +54,7 @@ enum class Metric : std::uint8_t {
     LONGEST_TURN,
     LONGEST_TURN_CPU,
 };
-inline constexpr std::size_t METRIC_COUNT = 28;
+inline constexpr std::size_t METRIC_COUNT = 29;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

@@ -93,6 +93,7 @@ struct NodeStatus {
     std::vector<UnavailableGroup> unavailable_groups;  // their cursors cannot be decoded
     std::optional<UncleanEnd> unclean_end;             // of the previous run
     std::optional<std::uint64_t> tls_expires_unix_s;
+    std::optional<std::uint64_t> disk_error_count;
     // Of a leader: for at least one partition or group.
     bool is_publishing_stopped = false;
     bool is_consuming_stopped = false;

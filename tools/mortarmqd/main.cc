@@ -14,6 +14,7 @@
 #include "core/node/data_folder.h"
 #include "core/node/format_check.h"
 #include "core/replica/promise.h"
+#include "io-real/disk_error.h"
 #include "io-real/real_env.h"
 #include "tools/common/command_line.h"
 #include "tools/common/program.h"
@@ -166,6 +167,7 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
         options.connection_count_max = *connections_max;
         options.read_secret_file = mortar::secret_reader_on(file_thread);
         options.run_marker = &running_file;
+        options.disk_error_count = mortar::device_error_count;
         tls.install(options);
         options.on_ready = [&] {
             // To whom started us, when it asked for that; else nothing happens.

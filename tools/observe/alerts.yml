@@ -97,13 +97,16 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is below the watermark: as leader it accepts no messages. Purge or delete topics, or add space."
 
-      # The gauge falls back to 0 a few seconds after a failure.
+      # The second line is for an error before the first scrape, the third for releases without the counter.
       - alert: MortarmqDiskFailing
-        expr: max_over_time(mortarmq_disk_failing[10m]) == 1
+        expr: >
+          increase(mortarmq_disk_errors_total[10m]) > 0
+          or (mortarmq_disk_errors_total > 0 unless last_over_time(mortarmq_disk_errors_total[1d] offset 10m))
+          or max_over_time(mortarmq_disk_failing[10m]) == 1
         labels:
           severity: critical
         annotations:
-          summary: "A write or sync failed on {{ $labels.instance }}. Check its disk and its log."
+          summary: "A disk operation failed on {{ $labels.instance }}. Check its disk and its log."
 
       - alert: MortarmqMessagesExpiring
         expr: >

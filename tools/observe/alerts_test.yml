@@ -203,8 +203,35 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: mortarmq, instance: n1}
             exp_annotations:
-              summary: "A write or sync failed on n1. Check its disk and its log."
+              summary: "A disk operation failed on n1. Check its disk and its log."
       - {eval_time: 20m, alertname: MortarmqDiskFailing, exp_alerts: []}
+
+  - name: a disk fails between two scrapes, and another before the first
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_disk_failing{job="mortarmq", instance="n1"}'
+        values: '0x60'
+      - series: 'mortarmq_disk_errors_total{job="mortarmq", instance="n1"}'
+        values: '0x19 1x40'
+      - series: 'mortarmq_disk_errors_total{job="mortarmq", instance="n2"}'
+        values: '2x60'
+      - series: 'mortarmq_disk_errors_total{job="mortarmq", instance="n3"}'
+        values: '0x60'
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: MortarmqDiskFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, job: mortarmq, instance: n2}
+            exp_annotations:
+              summary: "A disk operation failed on n2. Check its disk and its log."
+      - {eval_time: 15m, alertname: MortarmqDiskFailing, exp_alerts: []}
+      - eval_time: 21m
+        alertname: MortarmqDiskFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, job: mortarmq, instance: n1}
+            exp_annotations:
+              summary: "A disk operation failed on n1. Check its disk and its log."
+      - {eval_time: 35m, alertname: MortarmqDiskFailing, exp_alerts: []}
 
   - name: messages expire for one group, and did so long ago for another
     interval: 30s

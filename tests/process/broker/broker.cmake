@@ -59,6 +59,11 @@ if(NOT MORTAR_ASAN)
   set_tests_properties(process.crash PROPERTIES TIMEOUT 300)
 
   # Sanitizers do not work behind another preloaded library.
+  add_library(fail_once MODULE tests/process/broker/fail_once.cc)
+  target_link_libraries(fail_once PRIVATE mortar_flags ${CMAKE_DL_LIBS})
+  add_test(NAME process.disk_errors COMMAND ${OWN_NETWORK}
+    python3 -B ${PROCESS_DIR}/broker/disk_errors_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:fail_once>)
+  set_tests_properties(process.disk_errors PROPERTIES TIMEOUT 300)
   add_library(hold_writes MODULE tests/process/broker/hold_writes.cc)
   target_link_libraries(hold_writes PRIVATE mortar_flags ${CMAKE_DL_LIBS})
   foreach(scenario held_writes held_writes_in_format_1 corrupt_creation frozen frozen_and_corrupt)

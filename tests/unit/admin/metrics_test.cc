@@ -154,6 +154,8 @@ mortarmq_e2e_latency_ms{quantile="p99"} 99.090
 # TYPE mortarmq_disk_size_bytes gauge
 # HELP mortarmq_disk_failing 1 if a write or sync has just failed on this node, else 0.
 # TYPE mortarmq_disk_failing gauge
+# HELP mortarmq_disk_errors_total Disk operations that failed with an I/O error on this node.
+# TYPE mortarmq_disk_errors_total counter
 # HELP mortarmq_storage_format Storage format of the cluster.
 # TYPE mortarmq_storage_format gauge
 # HELP mortarmq_topic_size_bytes Size of the topic's segments on the leader.

@@ -4,11 +4,11 @@ function(mortar_program name)
   target_link_libraries(${name} PRIVATE mortar_broker mortar_flags)
 endfunction()
 
-# What several programs share. The three files of tools/cli are here so that their users do not link the whole command line.
-set(CLI_SHARED tools/cli/http_get.cc tools/cli/line_reader.cc tools/cli/output.cc)
+# What several programs share. The files of tools/cli are here so that their users do not link the whole command line.
+set(CLI_SHARED tools/cli/csv.cc tools/cli/http_get.cc tools/cli/line_reader.cc tools/cli/output.cc tools/cli/text.cc)
 mortar_library(mortar_tools_common tools/common EXCEPT command_line.cc)
 target_sources(mortar_tools_common PRIVATE ${CLI_SHARED})
-target_link_libraries(mortar_tools_common PUBLIC mortar_io_real)
+target_link_libraries(mortar_tools_common PUBLIC mortar_io_real nlohmann_json::nlohmann_json)
 
 # The only target that compiles CLI11.
 add_library(mortar_command_line STATIC tools/common/command_line.cc)

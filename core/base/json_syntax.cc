@@ -72,6 +72,13 @@ bool has_curly_quote(std::string_view text) {
 
 constexpr std::string_view CURLY_QUOTES = "curly quotes; use straight double quotes (\")";
 
+constexpr std::string_view MARKDOWN_FENCE =
+    "a Markdown code fence; remove the fence lines around the JSON";
+
+bool is_markdown_fence(std::string_view text) {
+    return text.starts_with("```") || text.starts_with("~~~");
+}
+
 // Empty if the string that begins `rest` is well formed.
 std::string_view json_string_mistake(std::string_view rest) {
     const std::string_view whole = rest;
@@ -106,6 +113,7 @@ JsonMistake find_json_mistake(std::string_view text, std::size_t offset) {
     const bool is_closing = first == '}' || first == ']';
     if (rest.starts_with("//") || rest.starts_with("/*") || first == '#')
         return here("JSON has no comments");
+    if (is_markdown_fence(rest)) return here(MARKDOWN_FENCE);
     if (first == '\'') return here("single quotes; use double quotes (\")");
     if (has_curly_quote(rest.substr(0, 3))) return here(CURLY_QUOTES);
     if (trim_blanks(rest).data() != rest.data())
@@ -142,6 +150,17 @@ std::string describe_json_error(std::string_view text, std::size_t offset) {
                           std::to_string(before.size() - line_start + 1);
     if (!mistake.cause.empty()) message.append(": ").append(mistake.cause);
     return message;
+}
+
+std::string_view describe_json_lines_mistake(std::string_view line) {
+    line = trim_blanks(line);
+    if (is_markdown_fence(line)) return MARKDOWN_FENCE;
+    if (line.find('\r') != line.npos) return "lines end in CR alone; save them with LF or CRLF";
+    if (line.starts_with('['))
+        return "a JSON array; write one object on each line, as `jq -c '.[]'` does";
+    if (line == "{")
+        return "an object spans several lines; write each on one line, as `jq -c .` does";
+    return {};
 }
 
 }  // namespace mortar

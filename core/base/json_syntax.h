@@ -11,4 +11,8 @@ namespace mortar {
 // The cause is left out if it is not recognized.
 std::string describe_json_error(std::string_view text, std::size_t offset);
 
+// For a line that should be one JSON object and is not: the kind of file that it seems to come from
+// instead. Empty if that is not recognized.
+std::string_view describe_json_lines_mistake(std::string_view line);
+
 }  // namespace mortar

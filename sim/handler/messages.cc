@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 
+#include "core/base/json_syntax.h"
 #include "core/base/text_input.h"
 #include "sim/handler/printable.h"
 
@@ -69,6 +70,10 @@ Result<std::vector<wire::Header>> headers_from_json(const JsonValue& list) {
 
 Result<HandlerMessage> message_from_json(std::string_view line) {
     const Result<JsonValue> object = parse_json(line);
+    if (!object.ok() || !object->is(JsonValue::Kind::OBJECT)) {
+        const std::string_view mistake = describe_json_lines_mistake(line);
+        if (!mistake.empty()) return invalid_message(fmt::format("not a JSON object: {}", mistake));
+    }
     if (!object.ok())
         return invalid_message(fmt::format("{}; {}", object.error().detail, MESSAGE_FORM));
     if (!object->is(JsonValue::Kind::OBJECT) || object->find("value") == nullptr)

@@ -26,14 +26,26 @@ void add_produce(cmdline::App& app, Invocation& invocation) {
                                       .add_flag("--whole-file", arguments.is_whole_file,
                                                 "publish each file as one message, byte for byte")
                                       ->excludes(separator);
+    cmdline::Option* csv =
+        command
+            .add_flag("--csv", arguments.is_csv,
+                      "read rows of key and value with quoted cells, as spreadsheets save them; "
+                      "--key-sep sets a separator other than the comma")
+            ->excludes(whole_file)
+            ->excludes("--key");
+    command.add_flag("--skip-header", arguments.skips_header, "leave out each file's first row")
+        ->needs(csv);
     command
         .add_flag("--from-json", arguments.is_json,
                   "read key, value and headers from each line, as `consume --json` writes them")
         ->excludes(separator)
-        ->excludes(whole_file);
-    command.add_flag("--raw", arguments.is_raw,
-                     "keep byte order marks and the CR of CRLF, accept any bytes, and take "
-                     "--key-sep literally");
+        ->excludes(whole_file)
+        ->excludes(csv);
+    command
+        .add_flag("--raw", arguments.is_raw,
+                  "keep byte order marks and the CR of CRLF, accept any bytes, and take "
+                  "--key-sep literally")
+        ->excludes(csv);
     command.add_flag("--skip-empty", arguments.skips_empty, "do not publish empty lines");
     command
         .add_option("--ack-log", arguments.ack_log,
@@ -51,6 +63,7 @@ void add_produce(cmdline::App& app, Invocation& invocation) {
         command,
         "  mortarmq produce orders < lines.txt\n"
         "  mortarmq produce users --key-sep : users.txt   split each line at the first ':'\n"
+        "  mortarmq produce users --csv --skip-header users.csv\n"
         "  mortarmq produce scans --whole-file -H type=image/png page.png\n"
         "  mortarmq consume orders --json | mortarmq produce copy --from-json\n"
         "  tail -F app.log | mortarmq produce logs --ack-log acked\n"
@@ -90,6 +103,7 @@ void add_consume(cmdline::App& app, Invocation& invocation) {
         ->excludes(no_ack);
     command.add_option("--format", arguments.format, std::string(FORMAT_HELP))
         ->capture_default_str();
+    command.add_flag("--raw", arguments.is_raw, "do not escape control characters on a terminal");
     set_examples(
         command,
         "  mortarmq consume orders --last 10 --follow\n"

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <csignal>
@@ -41,23 +42,37 @@ Result<std::unique_ptr<tls::Dialer>> make_dialer(Net& net, const GlobalOptions& 
     return tls::Dialer::create(net, {ca_file});
 }
 
-const char* next_step(ErrorCode code) {
-    switch (code) {
+// Empty if the error's own text says what to do.
+std::string_view next_step(const Error& error) {
+    const auto says = [&error](std::string_view words) {
+        return error.detail.find(words) != std::string::npos;
+    };
+    if (says("requires TLS")) return "give --ca-file FILE or --tls";
+    if (says(": run mortarmq ")) return "";
+    switch (error.code) {
         case ErrorCode::UNKNOWN_TOPIC:
             return "`mortarmq topics create NAME` makes a topic, `topics list` shows them";
+        case ErrorCode::UNKNOWN_GROUP:
+            return "`mortarmq groups list` shows the groups";
         case ErrorCode::AUTH_FAILED:
             return "--token-file or MORTARMQ_TOKEN must give a token from the broker's "
                    "client.sha256 or from `mortarmq tokens create`";
         case ErrorCode::TOPIC_EXISTS_MISMATCH:
+            // What a script reads of this error is frozen (tests/golden/cli.md).
+            if (says("another name") && isatty(STDERR_FILENO) == 1) return "";
             return "use the partition count it has, or another name";
         case ErrorCode::GROUP_EXISTS_MISMATCH:
-            return "this group reads another topic: use another --group";
+            return "use another --group";
         case ErrorCode::GROUP_MEMBER_LIMIT:
             return "wait until a member of this group ends, or use another --group";
         case ErrorCode::UNSUPPORTED_VERSION:
             return "use a mortarmq of the broker's version";
+        // The general advice for these is meant for programmers.
+        case ErrorCode::INVALID_ARGUMENT:
+        case ErrorCode::UNKNOWN_PARTITION:
+            return "";
         default:
-            return nullptr;
+            return error_info(error.code).client_does;
     }
 }
 
@@ -136,14 +151,15 @@ std::string error_text(const Error& error) {
                "nodes are up, or the leader's address is unreachable from here\n" +
                error.to_string();
     }
-    // The broker's default text tells authors of clients which request to send.
-    if (error.code == ErrorCode::UNKNOWN_TOPIC &&
-        error.detail == error_info(error.code).client_does)
-        return fmt::format("UNKNOWN_TOPIC: it does not exist ({})", next_step(error.code));
-    const bool needs_tls = error.detail.find("requires TLS") != std::string::npos;
-    const char* step = needs_tls ? "give --ca-file FILE or --tls" : next_step(error.code);
-    return fmt::format("{} ({})", error.to_string(),
-                       step != nullptr ? step : error_info(error.code).client_does);
+    const std::string_view step = next_step(error);
+    if (step.empty()) return error.to_string();
+    // Without a text of its own, the broker sends the general advice.
+    if (error.detail != error_info(error.code).client_does)
+        return fmt::format("{} ({})", error.to_string(), step);
+    const bool is_missing =
+        error.code == ErrorCode::UNKNOWN_TOPIC || error.code == ErrorCode::UNKNOWN_GROUP;
+    return fmt::format("{}{} ({})", error_name(error.code), is_missing ? ": it does not exist" : "",
+                       step);
 }
 
 int exit_code_for(const Error& error) {
@@ -155,6 +171,10 @@ int report(const Error& error, const std::string& subject) {
     if (error.code == ErrorCode::CANCELLED) return EXIT_INTERRUPTED;
     complain(subject + error_text(error));
     return exit_code_for(error);
+}
+
+std::string about_topic(const std::string& topic) {
+    return fmt::format("topic {}: ", topic);
 }
 
 std::string unreachable_text(const Session& session, const Error& error) {

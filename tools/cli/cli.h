@@ -82,6 +82,8 @@ std::string error_text(const Error& error);
 int exit_code_for(const Error& error);
 // Says on stderr what happened, to what, and what to do next; returns the exit code that fits.
 int report(const Error& error, const std::string& subject = {});
+// As the subject of report.
+std::string about_topic(const std::string& topic);
 // For a broker that never answered.
 std::string unreachable_text(const Session& session, const Error& error);
 int report_unreachable(const Session& session, const Error& error);
@@ -189,6 +191,8 @@ struct Produce {
     std::vector<std::string> headers;  // NAME=VALUE
     bool is_whole_file = false;
     bool is_json = false;
+    bool is_csv = false;
+    bool skips_header = false;
     bool is_raw = false;
     bool skips_empty = false;
     std::string ack_log;
@@ -208,6 +212,7 @@ struct Consume {
     Duration rebalance_timeout = seconds(60);
     bool no_ack = false;
     bool reject = false;
+    bool is_raw = false;  // no escaping on a terminal
 };
 int consume(Fiber& fiber, Session& session, const Consume& arguments);
 class Format;

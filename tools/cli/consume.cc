@@ -15,6 +15,7 @@
 #include "tools/cli/format.h"
 #include "tools/cli/message_json.h"
 #include "tools/cli/output.h"
+#include "tools/cli/text.h"
 
 namespace mortar::cli {
 
@@ -61,7 +62,7 @@ class Consumption {
         notes_.stop(fiber);
         consumer_.close(fiber);
         if (is_up && isatty(STDERR_FILENO) == 1) {
-            fmt::print(stderr, "{} messages, {} {}\n", printed_count_,
+            fmt::print(stderr, "{}, {} {}\n", counted(printed_count_, "message"),
                        arguments_.reject ? consumer_.stats().nacked : consumer_.stats().acked,
                        arguments_.reject ? "rejected" : "acknowledged");
         }
@@ -161,7 +162,7 @@ class Consumption {
             }
             if (!message.ok()) {
                 const bool printed = print_batch(fiber);
-                const int exit_code = report(message.error());
+                const int exit_code = report_refusal(fiber, message.error());
                 return printed ? exit_code : EXIT_ARGUMENTS;
             }
             collect(std::move(*message));
@@ -173,12 +174,23 @@ class Consumption {
         return print_batch(fiber) ? EXIT_DONE : EXIT_ARGUMENTS;
     }
 
+    int report_refusal(Fiber& fiber, Error error) {
+        if (error.code == ErrorCode::GROUP_EXISTS_MISMATCH) {
+            const Result<wire::GroupDescription> group =
+                client::describe_group(fiber, session_.query(consumer_.link()), group_);
+            if (group.ok() && group->topic != arguments_.topic)
+                error.detail = fmt::format("the group {} reads the topic {}", group_, group->topic);
+        }
+        return report(error, about_topic(arguments_.topic));
+    }
+
     int report_full_window() const {
         fmt::print(stderr,
-                   "mortarmq: stopped after {} messages, there may be more: a member gets at most "
+                   "mortarmq: stopped after {}, there may be more: a member gets at most "
                    "{} messages or {} MiB that it does not acknowledge; to look at a topic, "
                    "leave out --group and --no-ack\n",
-                   printed_count_, NO_ACK_CREDIT_COUNT, client::WINDOW_BYTES_MAX >> 20);
+                   counted(printed_count_, "message"), NO_ACK_CREDIT_COUNT,
+                   client::WINDOW_BYTES_MAX >> 20);
         return EXIT_REFUSED;
     }
 
@@ -204,10 +216,12 @@ class Consumption {
         if (batch_.empty()) return true;
         const Result<void> taken = output_.write(fiber, std::exchange(text_, {}));
         if (!taken.ok()) {
+            const bool is_one = batch_.size() == 1;
             fmt::print(stderr,
-                       "mortarmq: cannot write to the standard output: {}; the last {} messages "
-                       "are not acknowledged and come again\n",
-                       taken.error().detail, batch_.size());
+                       "mortarmq: cannot write to the standard output: {}; the last {} {} not "
+                       "acknowledged and {} again\n",
+                       taken.error().detail, counted(batch_.size(), "message"),
+                       is_one ? "is" : "are", is_one ? "will come" : "come");
             return false;
         }
         printed_count_ += batch_.size();
@@ -247,7 +261,8 @@ class Consumption {
 }  // namespace
 
 int consume(Fiber& fiber, Session& session, const Consume& arguments) {
-    Result<Format> format = Format::parse(arguments.format);
+    Result<Format> format =
+        Format::parse(arguments.format, !arguments.is_raw && isatty(STDOUT_FILENO) == 1);
     if (!format.ok()) {
         fmt::print(stderr, "mortarmq: {}\n", format.error().detail);
         return EXIT_ARGUMENTS;

@@ -1,5 +1,6 @@
 // `dlq list` and `dlq show`. They print after the scan, so a slow reader of the output holds up nobody.
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <cstdio>
 #include <map>
@@ -155,7 +156,7 @@ int dlq_list(Fiber& fiber, Session& session, const DeadLetters& arguments) {
     const int exit_code = scan_open_letters(fiber, session, arguments, scan);
     if (exit_code != EXIT_DONE) return exit_code;
     print_rows(session, scan, rows);
-    fmt::print(stderr, "{} dead letters{}\n", rows.size(),
+    fmt::print(stderr, "{}{}\n", counted(rows.size(), "dead letter"),
                scan.may_be_more ? "; there may be more: these are the first ones" : "");
     return EXIT_DONE;
 }
@@ -182,7 +183,8 @@ int dlq_show(Fiber& fiber, Session& session, const DeadLetters& arguments) {
         return EXIT_REFUSED;
     }
     if (arguments.value_only) {
-        const std::string_view value = found->original();
+        const std::string value = isatty(STDOUT_FILENO) == 1 ? displayable_lines(found->original())
+                                                             : std::string(found->original());
         std::fwrite(value.data(), 1, value.size(), stdout);
     } else {
         print_letter(session, scan, *found);

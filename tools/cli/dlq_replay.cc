@@ -10,6 +10,7 @@
 #include "tools/cli/dlq_member.h"
 #include "tools/cli/metadata.h"
 #include "tools/cli/table.h"
+#include "tools/cli/text.h"
 
 namespace mortar::cli {
 namespace {
@@ -132,8 +133,8 @@ class Replay {
             }
         }
         if (!table.empty()) print_table(session_.options, columns, table);
-        fmt::print(stderr, "{} dead letters published to {} again, {} failed\n", published_count,
-                   names_.source_topic, failed_count_);
+        fmt::print(stderr, "{} published to {} again, {} failed\n",
+                   counted(published_count, "dead letter"), names_.source_topic, failed_count_);
         if (died_again_count_ > 0) {
             fmt::print(stderr, "{} of them died again meanwhile and are dead letters again\n",
                        died_again_count_);

@@ -13,7 +13,8 @@ namespace {
 constexpr std::string_view FIELDS = "tpsakvhTU";
 
 // On one line, and reversibly.
-void append_headers(std::string& out, const std::vector<wire::Header>& headers) {
+std::string headers_text(const std::vector<wire::Header>& headers) {
+    std::string out;
     const auto append = [&out](const std::string& bytes, std::string_view separators) {
         for (const char c : escaped(bytes)) {
             const bool is_separator = separators.find(c) != std::string_view::npos;
@@ -26,6 +27,7 @@ void append_headers(std::string& out, const std::vector<wire::Header>& headers) 
         out += '=';
         append(header.value, ",");
     }
+    return out;
 }
 }  // namespace
 
@@ -34,10 +36,11 @@ void Format::add_text(char c) {
     pieces_.back().text.push_back(c);
 }
 
-Result<Format> Format::parse(std::string_view text) {
+Result<Format> Format::parse(std::string_view text, bool is_for_terminal) {
     constexpr std::string_view ESCAPES = "nt0\\";
     constexpr std::string_view ESCAPED("\n\t\0\\", ESCAPES.size());
     Format format;
+    format.is_for_terminal_ = is_for_terminal;
     for (std::size_t i = 0; i < text.size(); ++i) {
         const char c = text[i];
         if (c != '%' && c != '\\') {
@@ -70,6 +73,14 @@ Result<Format> Format::parse(std::string_view text) {
     return format;
 }
 
+void Format::append_field(std::string& out, std::string_view bytes) const {
+    if (is_for_terminal_) {
+        out.append(displayable(bytes));
+    } else {
+        out.append(bytes);
+    }
+}
+
 void Format::append(std::string& out, const std::string& topic,
                     const client::Message& message) const {
     const std::uint64_t time = message.timestamp_unix_ms;
@@ -79,7 +90,7 @@ void Format::append(std::string& out, const std::string& topic,
                 out.append(piece.text);
                 break;
             case 't':
-                out.append(topic);
+                append_field(out, topic);
                 break;
             case 'p':
                 out.append(std::to_string(message.partition.value));
@@ -91,19 +102,23 @@ void Format::append(std::string& out, const std::string& topic,
                 out.append(message.attempt == 0 ? "-" : std::to_string(message.attempt));
                 break;
             case 'k':
-                out.append(message.key);
+                append_field(out, message.key);
                 break;
             case 'v':
-                out.append(message.value);
+                if (is_for_terminal_) {
+                    out.append(displayable_lines(message.value));
+                } else {
+                    out.append(message.value);
+                }
                 break;
             case 'h':
-                append_headers(out, message.headers);
+                append_field(out, headers_text(message.headers));
                 break;
             case '{': {
                 const auto header =
                     std::ranges::find(message.headers.rbegin(), message.headers.rend(), piece.text,
                                       &wire::Header::name);
-                if (header != message.headers.rend()) out.append(header->value);
+                if (header != message.headers.rend()) append_field(out, header->value);
                 break;
             }
             case 'T':

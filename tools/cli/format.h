@@ -17,7 +17,8 @@ inline constexpr std::string_view FORMAT_HELP =
 
 class Format {
   public:
-    static Result<Format> parse(std::string_view text);
+    // For a terminal, control characters in the fields of a message are escaped.
+    static Result<Format> parse(std::string_view text, bool is_for_terminal);
     void append(std::string& out, const std::string& topic, const client::Message& message) const;
 
   private:
@@ -26,7 +27,9 @@ class Format {
         std::string text;
     };
     void add_text(char c);
+    void append_field(std::string& out, std::string_view bytes) const;
     std::vector<Piece> pieces_;
+    bool is_for_terminal_ = false;
 };
 
 }  // namespace mortar::cli

@@ -45,7 +45,7 @@ int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek
     }
     if (arguments.is_dry_run) {
         const auto located = client::locate(fiber, session.query(link), before.topic, start);
-        if (!located.ok()) return report_position(located.error(), start);
+        if (!located.ok()) return report_position(located.error(), before.topic, start);
         print_moves(session, before, *located);
         if (before.member_count > 0)
             complain("the group has members, so this move would be refused");
@@ -64,7 +64,7 @@ int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek
         complain(sought.error().to_string());  // the usual advice is for `consume`
         return EXIT_REFUSED;
     }
-    if (!sought.ok()) return report_position(sought.error(), start);
+    if (!sought.ok()) return report_position(sought.error(), before.topic, start);
     print_moves(session, before, sought->locations);
     return EXIT_DONE;
 }

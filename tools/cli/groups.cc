@@ -79,12 +79,13 @@ void print_members(const Session& session, const ordered_json& group) {
     const auto member_count = summary.at("members").get<std::size_t>();
     if (member_count == 0) {
         const ordered_json& lag = summary.at("total_lag");
-        fmt::print(stderr,
-                   "{} has no members now, and is {} messages behind; --partitions shows where\n",
-                   name, lag.is_null() ? "an unknown number of" : lag.dump());
+        fmt::print(stderr, "{} has no members now, and is {} behind; --partitions shows where\n",
+                   name,
+                   lag.is_null() ? "an unknown number of messages"
+                                 : counted(lag.get<std::uint64_t>(), "message"));
     } else if (member_count > rows.size()) {
-        fmt::print(stderr, "{} more members own no partition; --admin lists them too\n",
-                   member_count - rows.size());
+        fmt::print(stderr, "{} without a partition; --admin lists all members\n",
+                   counted(member_count - rows.size(), "more member"));
     }
     print_table(session.options, {"member", "assignment_epoch", "ownership_epoch", "lag"}, rows);
 }
@@ -120,8 +121,9 @@ int groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& argume
     const ordered_json& group = std::get<ordered_json>(page);
     const ordered_json expired = field_or_null(group, "expired");
     if (expired.is_number() && expired != 0) {
-        fmt::print(stderr, "{} messages expired before {} settled them\n", expired.dump(),
-                   displayable(arguments.name));
+        fmt::print(stderr, "{} expired before {} settled {}\n",
+                   counted(expired.get<std::uint64_t>(), "message"), displayable(arguments.name),
+                   expired == 1 ? "it" : "them");
     }
     if (is_terminal) {
         print_table(session.options, {"group", "topic", "total_lag", "state", "members"},

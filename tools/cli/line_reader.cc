@@ -20,8 +20,11 @@ namespace {
 // Cuts one file into lines as its bytes arrive.
 class Splitter {
   public:
-    Splitter(LineReader::Mode mode, std::size_t line_bytes_max)
-        : mode_(mode), line_bytes_max_(line_bytes_max), needs_decoding_(is_text()) {}
+    Splitter(LineReader::Mode mode, std::size_t line_bytes_max, const CsvOptions& csv)
+        : mode_(mode),
+          line_bytes_max_(line_bytes_max),
+          needs_decoding_(is_text() || mode == LineReader::Mode::CSV),
+          csv_(csv) {}
 
     // Empty bytes are the end of the file.
     Result<void> add(std::string_view bytes, std::vector<std::string>& lines) {
@@ -34,12 +37,14 @@ class Splitter {
             const Result<std::string_view> text = decode_text(rest_);
             if (!text.ok()) {
                 return make_error(text.error().code,
-                                  text.error().detail + ", or give --raw if it is binary data");
+                                  text.error().detail +
+                                      (is_text() ? ", or give --raw if it is binary data" : ""));
             }
             rest_.erase(0, rest_.size() - text->size());
             needs_decoding_ = false;
             searched = 0;
         }
+        if (mode_ == LineReader::Mode::CSV) return add_rows(is_end, lines);
         std::size_t begin = 0;
         for (std::size_t end = is_whole ? std::string::npos : rest_.find('\n', searched);
              end != std::string::npos; end = rest_.find('\n', begin)) {
@@ -58,11 +63,20 @@ class Splitter {
     }
 
   private:
+    Result<void> add_rows(bool is_end, std::vector<std::string>& rows) {
+        MORTAR_TRY(csv_.split(rest_, is_end, rows));
+        if (rest_.size() <= line_bytes_max_) return {};
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          fmt::format("a row is longer than {} bytes, or lacks a closing quote",
+                                      line_bytes_max_));
+    }
+
     bool is_text() const { return mode_ == LineReader::Mode::TEXT; }
 
     LineReader::Mode mode_;
     std::size_t line_bytes_max_;
     bool needs_decoding_;
+    CsvSplitter csv_;
     std::string rest_;
 };
 
@@ -71,6 +85,7 @@ class Splitter {
 struct LineReader::Shared {
     Mode mode = Mode::BYTES;
     std::size_t line_bytes_max = 0;
+    CsvOptions csv;
     std::shared_ptr<Inbox> inbox;
     std::mutex mutex;
     std::condition_variable room;
@@ -109,7 +124,7 @@ struct LineReader::Shared {
         if (fd < 0)
             return make_error(ErrorCode::IO_ERROR,
                               fmt::format("{}: {}", path, std::strerror(errno)));
-        Splitter splitter(shared->mode, shared->line_bytes_max);
+        Splitter splitter(shared->mode, shared->line_bytes_max, shared->csv);
         std::vector<std::string> lines;
         std::vector<char> buffer(64 * 1024);
         std::optional<Error> failed;
@@ -147,10 +162,11 @@ struct LineReader::Shared {
 };
 
 LineReader::LineReader(RealScheduler& loop, std::vector<std::string> paths, Mode mode,
-                       std::size_t line_bytes_max)
+                       std::size_t line_bytes_max, CsvOptions csv)
     : shared_(std::make_shared<Shared>()) {
     shared_->mode = mode;
     shared_->line_bytes_max = line_bytes_max;
+    shared_->csv = std::move(csv);
     shared_->inbox = loop.inbox();
     start_thread("lines", [shared = shared_, paths = std::move(paths)] {
         Shared::read_all(shared, paths);

@@ -12,6 +12,7 @@
 
 #include "core/fiber/event.h"
 #include "io-real/loop.h"
+#include "tools/cli/csv.h"
 
 namespace mortar::cli {
 
@@ -24,11 +25,12 @@ class LineReader {
         BYTES,       // lines end at LF, and nothing else is interpreted
         TEXT,        // also drops a byte order mark and the CR of CRLF, and refuses UTF-16
         WHOLE_FILE,  // each file is one line, even an empty one
+        CSV,         // as TEXT, but each row of CsvSplitter is one line
     };
 
     // "-" is the standard input.
     LineReader(RealScheduler& loop, std::vector<std::string> paths, Mode mode = Mode::BYTES,
-               std::size_t line_bytes_max = LINE_BYTES_MAX);
+               std::size_t line_bytes_max = LINE_BYTES_MAX, CsvOptions csv = {});
     ~LineReader();
     // Without its line end; nothing at the end of the last file.
     Result<std::optional<std::string>> next(Fiber& fiber);

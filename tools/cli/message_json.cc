@@ -6,6 +6,9 @@
 #include <array>
 
 #include "core/base/hash.h"
+#include "core/base/json.h"
+#include "core/base/json_syntax.h"
+#include "core/base/text_input.h"
 #include "tools/cli/text.h"
 
 namespace mortar::cli {
@@ -28,7 +31,8 @@ Result<std::string> bytes_member(const ordered_json& object, const std::string& 
     const std::string& used = is_hex ? hex_name : name;
     const auto member = object.find(used);
     if (member == object.end() || member->is_null()) return std::string();
-    if (!member->is_string()) return bad_message(fmt::format("\"{}\" is not a string", used));
+    if (!member->is_string())
+        return bad_message(fmt::format("\"{}\" is not a string; put it in double quotes", used));
     const auto& text = member->get_ref<const std::string&>();
     if (!is_hex) return text;
     std::string bytes(text.size() / 2, '\0');
@@ -57,6 +61,59 @@ Result<std::vector<wire::Header>> headers_member(const ordered_json& message) {
         }
     }
     return headers;
+}
+
+// Just after the string that begins at `quote`.
+std::size_t json_string_end(std::string_view text, std::size_t quote) {
+    std::size_t at = quote + 1;
+    while (at < text.size() && text[at] != '"')
+        at += text[at] == '\\' ? 2u : 1u;
+    return std::min(at + 1, text.size());
+}
+
+// The text of the last member "value" of an object. The line need not be valid.
+std::string_view written_value(std::string_view line) {
+    std::string_view value;
+    std::string_view last_string;
+    std::size_t begin = line.npos;
+    int depth = 0;
+    for (std::size_t at = 0; at < line.size(); ++at) {
+        const char c = line[at];
+        if (c == '"') {
+            last_string = line.substr(at, json_string_end(line, at) - at);
+            at += last_string.size() - 1;
+        } else if (depth == 1 && c == ':' && last_string == R"("value")") {
+            begin = at + 1;
+        } else if (depth == 1 && (c == ',' || c == '}') && begin != line.npos) {
+            value = trim_blanks(line.substr(begin, at - begin));
+            begin = line.npos;
+        }
+        if (c == '{' || c == '[') ++depth;
+        if (c == '}' || c == ']') --depth;
+    }
+    return value;
+}
+
+// Drops the white space between tokens. Parsing and printing again would change numbers.
+std::string compact_json(std::string_view text) {
+    std::string compact;
+    for (std::size_t at = 0; at < text.size();) {
+        const std::size_t end = text[at] == '"' ? json_string_end(text, at) : at + 1;
+        if (static_cast<unsigned char>(text[at]) > ' ') compact += text.substr(at, end - at);
+        at = end;
+    }
+    return compact;
+}
+
+Error not_an_object(std::string_view line) {
+    std::string cause(describe_json_lines_mistake(line));
+    if (const Result<JsonValue> parsed = parse_json(line); cause.empty() && !parsed.ok()) {
+        constexpr std::string_view FIRST_LINE = "not JSON at line 1, ";
+        cause = parsed.error().detail;
+        if (cause.starts_with(FIRST_LINE)) cause.erase(0, FIRST_LINE.size());
+    }
+    if (cause.empty()) cause = "--from-json reads one object on each line";
+    return bad_message("not a JSON object: " + cause);
 }
 
 }  // namespace
@@ -95,9 +152,18 @@ Result<client::Outgoing> message_from_json(std::string_view line) {
     const auto is_shallow = [](int depth, ordered_json::parse_event_t, ordered_json&) {
         return depth <= DEPTH_MAX;
     };
-    const ordered_json json = ordered_json::parse(line, is_shallow, false);
-    if (!json.is_object())
-        return bad_message("not a JSON object; --from-json reads one object on each line");
+    // A value that is not a string is published as JSON text, so it needs no tree.
+    const std::string_view value = written_value(line);
+    const bool is_json_value = !value.empty() && !value.starts_with('"') && value != "null";
+    std::string without_value;
+    if (is_json_value) {
+        if (!ordered_json::accept(line)) return not_an_object(line);
+        const auto at = static_cast<std::size_t>(value.data() - line.data());
+        without_value = fmt::format("{}null{}", line.substr(0, at), line.substr(at + value.size()));
+    }
+    const ordered_json json =
+        ordered_json::parse(is_json_value ? without_value : line, is_shallow, false);
+    if (!json.is_object()) return not_an_object(line);
     for (auto member = json.begin(); member != json.end(); ++member) {
         if (std::ranges::find(MESSAGE_MEMBERS, member.key()) != MESSAGE_MEMBERS.end()) continue;
         return bad_message(
@@ -110,6 +176,8 @@ Result<client::Outgoing> message_from_json(std::string_view line) {
     client::Outgoing message;
     message.key = MORTAR_TRY(bytes_member(json, "key"));
     message.value = MORTAR_TRY(bytes_member(json, "value"));
+    if (is_json_value && (!json.contains("value_hex") || json.at("value_hex").is_null()))
+        message.value = compact_json(value);
     message.headers = MORTAR_TRY(headers_member(json));
     return message;
 }

@@ -19,6 +19,9 @@ class MessageMaker {
 
     LineReader::Mode reader_mode() const;
     std::size_t line_bytes_max() const;
+    CsvOptions csv_options() const { return {separator_, arguments_->skips_header}; }
+    // What the reader returns: a line, a row or a file.
+    const char* unit() const;
 
     // Nothing for a line that is skipped.
     Result<std::optional<client::Outgoing>> make(std::string line, std::uint64_t number);
@@ -38,6 +41,9 @@ class MessageMaker {
 
     explicit MessageMaker(const Produce& arguments) : arguments_(&arguments) {}
     client::Outgoing split(std::string line, std::uint64_t number);
+    client::Outgoing split_row(std::string_view row, std::uint64_t number);
+    void print_note(const Tally& tally, std::string_view one, std::string_view many,
+                    std::string_view rest) const;
 
     const Produce* arguments_;
     std::string separator_;
@@ -45,6 +51,10 @@ class MessageMaker {
     Tally keyless_;
     Tally empty_;
     Tally with_return_;
+    Tally quoted_;
+    Tally wide_;
+    Tally late_quote_;
+    Tally not_utf8_;
 };
 
 }  // namespace mortar::cli

@@ -44,9 +44,9 @@ Result<client::StartPoint> resolve_position(const PositionOptions& options,
     return at(wire::Origin::TIME, *time);
 }
 
-int report_position(const Error& error, const client::StartPoint& start) {
+int report_position(const Error& error, const std::string& topic, const client::StartPoint& start) {
     constexpr std::uint64_t LOOKS_LIKE_A_TIME_FROM = 1'000'000'000;
-    const int exit_code = report(error);
+    const int exit_code = report(error, about_topic(topic));
     if (error.code != ErrorCode::OUT_OF_RANGE || start.origin != wire::Origin::SEQUENCE)
         return exit_code;
     if (start.value >= LOOKS_LIKE_A_TIME_FROM) {

@@ -21,6 +21,6 @@ Result<client::StartPoint> resolve_position(const PositionOptions& options,
                                             std::uint64_t now_unix_ms);
 
 // Like report, with advice for the errors that a position can cause.
-int report_position(const Error& error, const client::StartPoint& start);
+int report_position(const Error& error, const std::string& topic, const client::StartPoint& start);
 
 }  // namespace mortar::cli

@@ -13,6 +13,7 @@
 #include "tools/cli/connection_notes.h"
 #include "tools/cli/line_reader.h"
 #include "tools/cli/message_maker.h"
+#include "tools/cli/text.h"
 
 namespace mortar::cli {
 
@@ -31,7 +32,7 @@ class Production {
           notes_(session, producer_.link()),
           reader_(session.loop,
                   arguments.files.empty() ? std::vector<std::string>{"-"} : arguments.files,
-                  maker_.reader_mode(), maker_.line_bytes_max()) {}
+                  maker_.reader_mode(), maker_.line_bytes_max(), maker_.csv_options()) {}
 
     ~Production() {
         if (ack_log_ != nullptr) std::fclose(ack_log_);
@@ -84,7 +85,8 @@ class Production {
         (void)producer_.flush(fiber);
         if (exit_code == EXIT_DONE || line_number_ > 0) summarize();
         if (exit_code == EXIT_INTERRUPTED)
-            fmt::print(stderr, "interrupted: line {} was the last that was read\n", line_number_);
+            fmt::print(stderr, "interrupted: {} {} was the last that was read\n", maker_.unit(),
+                       line_number_);
         if (exit_code != EXIT_DONE || failed_count_ == 0) return exit_code;
         return refused_ ? EXIT_REFUSED : EXIT_UNREACHABLE;
     }
@@ -102,7 +104,8 @@ class Production {
             if (!accepted.ok()) {
                 ++failed_count_;
                 return report(accepted.error(),
-                              fmt::format("{} {}, the last that was read: ", unit(), line_number_));
+                              fmt::format("{} {}, the last that was read: {}", maker_.unit(),
+                                          line_number_, subject_of(accepted.error())));
             }
             show_progress();
         }
@@ -120,14 +123,17 @@ class Production {
                                     });
     }
 
-    const char* unit() const { return arguments_.is_whole_file ? "file" : "line"; }
+    std::string subject_of(const Error& error) const {
+        return is_local(error.code) ? "" : about_topic(arguments_.topic);
+    }
 
     void on_published(MonoTime began, std::uint64_t number, Result<client::Published> result) {
         if (!result.ok()) {
             ++failed_count_;
             refused_ = refused_ || !is_local(result.error().code);
             if (failed_count_ <= ERRORS_TOLD_MAX)
-                (void)report(result.error(), fmt::format("{} {}: ", unit(), number));
+                (void)report(result.error(), fmt::format("{} {}: {}", maker_.unit(), number,
+                                                         subject_of(result.error())));
             return;
         }
         latencies_.add(static_cast<std::uint64_t>((session_.env.clock.now() - began).ns));
@@ -156,12 +162,20 @@ class Production {
     void summarize() {
         const std::int64_t took_ms = (session_.env.clock.now() - began_).to_ms();
         const client::ProducerStats& stats = producer_.stats();
-        if (shown_) fmt::print(stderr, "\r");
-        fmt::print(stderr,
-                   "published {} of {} {}s in {} ms, {} failed, {} sent again, {} of them were "
-                   "stored already; PUB p50 {} us, p99 {} us\n",
-                   latencies_.count(), line_number_, unit(), took_ms, failed_count_, stats.resent,
-                   stats.deduplicated, percentile_us(500), percentile_us(990));
+        if (shown_) fmt::print(stderr, "\r\033[K");
+        std::string summary = "published ";
+        if (failed_count_ == 0 && (latencies_.count() == line_number_ || arguments_.is_csv)) {
+            summary += counted(latencies_.count(), "message");
+        } else {
+            summary +=
+                fmt::format("{} of {}", latencies_.count(), counted(line_number_, maker_.unit()));
+        }
+        if (failed_count_ > 0) summary += fmt::format(", {} failed", failed_count_);
+        if (stats.resent > 0) {
+            summary += fmt::format(", {} sent again, {} of them stored already", stats.resent,
+                                   stats.deduplicated);
+        }
+        fmt::print(stderr, "{}\n", summary);
         maker_.print_notes();
         if (!session_.options.json) return;
         fmt::print("{}\n", nlohmann::ordered_json({{"published", latencies_.count()},

@@ -12,6 +12,7 @@
 #include "tools/cli/message_json.h"
 #include "tools/cli/metadata.h"
 #include "tools/cli/output.h"
+#include "tools/cli/text.h"
 
 namespace mortar::cli {
 namespace {
@@ -33,7 +34,7 @@ class Reading {
             [this](Fiber& own, client::Link& link) { return print_all(own, link); });
         if (exit_code == EXIT_INTERRUPTED && follows_) return EXIT_DONE;
         if (exit_code == EXIT_DONE && isatty(STDERR_FILENO) == 1)
-            fmt::print(stderr, "{} messages\n", printed_count_);
+            fmt::print(stderr, "{}\n", counted(printed_count_, "message"));
         return exit_code;
     }
 
@@ -41,7 +42,7 @@ class Reading {
     int print_all(Fiber& fiber, client::Link& link) {
         Result<client::Reader> reader =
             client::Reader::open(fiber, session_.query(link), arguments_.topic, start_, follows_);
-        if (!reader.ok()) return report_position(reader.error(), start_);
+        if (!reader.ok()) return report_position(reader.error(), arguments_.topic, start_);
         const Clock& clock = session_.env.clock;
         MonoTime give_up = idle_deadline();
         while (!reader->is_at_end() && remaining_count() > 0 && clock.now() < give_up) {
@@ -52,7 +53,7 @@ class Reading {
                 std::min<std::uint64_t>(remaining_count(), wire::READ_COUNT_DEFAULT));
             Result<std::vector<client::Message>> messages =
                 reader->read(fiber, context, wait, count_max);
-            if (!messages.ok()) return report(messages.error());
+            if (!messages.ok()) return report(messages.error(), about_topic(arguments_.topic));
             if (messages->empty()) continue;
             const Result<void> written = output_.write(fiber, text_of(*messages));
             if (!written.ok()) return report_output(written.error());

@@ -56,6 +56,12 @@ std::string displayable(std::string_view bytes) {
     return escape_where(bytes, [](std::uint32_t c) { return is_control(c) || changes_layout(c); });
 }
 
+std::string displayable_lines(std::string_view bytes) {
+    return escape_where(bytes, [](std::uint32_t c) {
+        return (is_control(c) && c != '\n' && c != '\t') || changes_layout(c);
+    });
+}
+
 std::size_t display_width(std::string_view text) {
     // Without this locale, wcwidth knows only ASCII, and every other character counts as one cell.
     static const locale_t utf8 = ::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
@@ -67,6 +73,10 @@ std::size_t display_width(std::string_view text) {
     }
     ::uselocale(before);
     return width;
+}
+
+std::string counted(std::uint64_t count, std::string_view noun) {
+    return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
 }
 
 std::string json_line(const nlohmann::ordered_json& json) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <string_view>
@@ -14,8 +15,13 @@ bool is_utf8(std::string_view bytes);
 std::string escaped(std::string_view bytes);
 // For a terminal: keeps backslashes, and also escapes the characters that reorder text.
 std::string displayable(std::string_view bytes);
+// The same for a value that may take several lines: keeps LF and tab.
+std::string displayable_lines(std::string_view bytes);
 // In terminal cells, of what displayable returned.
 std::size_t display_width(std::string_view text);
+
+// "1 message", "2 messages".
+std::string counted(std::uint64_t count, std::string_view noun);
 
 // One line with its line end. Invalid UTF-8 is replaced.
 std::string json_line(const nlohmann::ordered_json& json);

@@ -2,6 +2,7 @@
 // Invariant: a QoS 1 message is acknowledged after the standard output took it: with --keep-session what was not printed comes again.
 // Source: contract 9.
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <csignal>
 #include <cstdio>
@@ -10,6 +11,7 @@
 
 #include "core/fiber/deadline.h"
 #include "tools/cli/output.h"
+#include "tools/cli/text.h"
 #include "tools/common/program.h"
 #include "tools/mqtt/program.h"
 
@@ -72,8 +74,13 @@ class Subscribing {
             return;
         }
         ++taken_count_;
-        if (arguments_.verbose) text_.append(message.topic).append(" ");
-        text_.append(message.payload).append("\n");
+        if (escapes_) {
+            if (arguments_.verbose) text_.append(cli::displayable(message.topic)).append(" ");
+            text_.append(cli::displayable_lines(message.payload)).append("\n");
+        } else {
+            if (arguments_.verbose) text_.append(message.topic).append(" ");
+            text_.append(message.payload).append("\n");
+        }
         if (message.ack_id != 0) ack_ids_.push_back(message.ack_id);
         arrived_.notify_all();
     }
@@ -140,6 +147,7 @@ class Subscribing {
 
     Loop& loop_;
     const Arguments& arguments_;
+    const bool escapes_ = isatty(STDOUT_FILENO) == 1;
     cli::Output output_;
     std::string text_;
     std::vector<std::uint64_t> ack_ids_;

@@ -23,7 +23,7 @@ foreach(scenario arguments when_settled size_limit age_limit held purge in_fligh
     ${PROCESS_DIR}/cli/retention_test.py ${CMAKE_BINARY_DIR}/bin ${scenario})
   set_tests_properties(process.retention_${scenario} PROPERTIES TIMEOUT 300 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
-foreach(scenario addresses typed_words tokens saved_files round_trip reading times seek_and_lag terminal dead_letters)
+foreach(scenario addresses typed_words tokens saved_files spreadsheets json_lines wording escapes round_trip reading times seek_and_lag terminal dead_letters)
   add_test(NAME process.cli_${scenario} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/usage_test.py ${CMAKE_BINARY_DIR}/bin ${scenario})
   set_tests_properties(process.cli_${scenario} PROPERTIES TIMEOUT 300)
 endforeach()

@@ -122,7 +122,7 @@ grep -q CANCELLED "$work/err" && fail "lines before a bad one are cancelled"
 printf 'a:1\nplain\n' >"$work/keys"
 attempt produce keys --key-sep : "$work/keys"
 [ $code -eq 0 ] || fail "produce of a line without a separator ends with $code"
-grep -q "1 lines have no separator.*line 2" "$work/err" || fail "a line without a separator is not told"
+grep -q "^line 2 has no separator" "$work/err" || fail "a line without a separator is not told"
 refused "acknowledged lines are missing" produce keys "$work/three" --ack-log /dev/full
 
 # Dead letters: there are none, and that is no error; what is asked for and not there is one.

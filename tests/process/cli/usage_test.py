@@ -4,11 +4,14 @@
 import argparse
 import concurrent.futures
 import contextlib
+import csv
 import hashlib
+import io
 import json
 import os
 import pathlib
 import pty
+import random
 import signal
 import subprocess
 import sys
@@ -56,17 +59,17 @@ class Cli:
         path.write_bytes(content)
         return path
 
-    def on_terminal(self, command: str) -> list[str]:
+    def on_terminal(self, command: str, code: int = 0) -> list[str]:
         ours, theirs = pty.openpty()
         words = [self.program, *command.split()]
-        with subprocess.Popen(words, env=self.env, stdout=theirs, stderr=subprocess.DEVNULL) as process:
+        with subprocess.Popen(words, env=self.env, stdout=theirs, stderr=theirs if code else subprocess.DEVNULL) as process:
             os.close(theirs)
             shown = b""
             with contextlib.suppress(OSError):  # EIO marks the end
                 while chunk := os.read(ours, 65536):
                     shown += chunk
         os.close(ours)
-        expect(process.returncode, 0)
+        expect(process.returncode, code)
         return shown.decode().split("\r\n")[:-1]
 
     @contextlib.contextmanager
@@ -184,7 +187,7 @@ def saved_files(mq: Cli) -> None:
     blank_line = b'{"id":1}\n{"id":2}\n\n'
     cases = [
         (BOM + b"anna:one\nanna:two\n", "--key-sep :", b"anna=one|anna=two|", ""),
-        (crlf, "--key-sep :", b"anna=one|=|bob=two|", "1 lines are empty, the first is line 2"),
+        (crlf, "--key-sep :", b"anna=one|=|bob=two|", "line 2 is empty"),
         (crlf, "--key-sep : --skip-empty", b"anna=one|bob=two|", "skipped"),
         (BOM + crlf, "--key-sep : --raw", BOM + b"anna=one\r|=\r|bob=two\r|", ""),
         (b"anna\tone\nbob\ttwo\n", r"--key-sep \t", b"anna=one|bob=two|", ""),
@@ -193,7 +196,7 @@ def saved_files(mq: Cli) -> None:
         (blank_line, "", b'={"id":1}|={"id":2}|=|', "--skip-empty leaves them out"),
         (blank_line, "--skip-empty", b'={"id":1}|={"id":2}|', "published 2 of 3 lines"),
         (b"a\rb\r", "", b"=a\rb\r|", "carriage return"),
-        (pretty, "--whole-file --key k", b"k=" + pretty + b"|", "published 1 of 1 files"),
+        (pretty, "--whole-file --key k", b"k=" + pretty + b"|", "published 1 message\n"),
         (b"\xff\xfe\x00\r\n", "--whole-file", b"=\xff\xfe\x00\r\n|", ""),
     ]
     mq("topics create t -p 1")
@@ -207,6 +210,122 @@ def saved_files(mq: Cli) -> None:
         mq("produce t --key-sep :", mq.file(content), code=2, says="UTF-16; save it as UTF-8")
     mq("produce t --whole-file /dev/zero", code=2, says=f"the file is longer than {VALUE_BYTES_MAX} bytes")
     expect(mq("consume t --from", first), b"")
+
+
+def published(mq: Cli, options: str, *contents: bytes, **expected: Any) -> list[tuple[str, str]]:
+    """Keys and values in a new topic. mq.stderr is that of `produce`."""
+    topic = os.urandom(8).hex()
+    mq(f"topics create {topic} -p 1")
+    mq(f"produce {topic} {options}", *map(mq.file, contents), **expected)
+    said = mq.stderr
+    messages = [(each["key"], each["value"]) for each in mq.objects(f"consume {topic}")]
+    mq.stderr = said
+    return messages
+
+
+def spreadsheets(mq: Cli) -> None:
+    mq.broker.start()
+    quoted = b'"anna"\t"first line\nsecond line"\n"bob"\t"said ""hi"""\n'
+    cells = [("anna", "first line\nsecond line"), ("bob", 'said "hi"')]
+    as_lines = [('"anna"', '"first line'), ("", 'second line"'), ('"bob"', '"said ""hi"""')]
+    expect(published(mq, r"--key-sep \t", quoted, says="2 lines have a quoted cell, the first is line 1"), as_lines)
+    assert "--csv" in mq.stderr
+    expect(published(mq, r"--csv --key-sep \t", quoted), cells)
+    expect(mq.stderr, "published 2 messages\n")
+    plain = [("a", "1"), ("b", "2")]
+    for options, content in [
+        ("", b"a,1\nb,2"),
+        ("", BOM + b'a,"1"\r\n\r\n  \r\n,\r\n"",""\r\n"b",2\r\n'),
+        ("", b"a,1\rb,2\r"),
+        ("--key-sep ; --skip-header", b"sep=;\r\nkey;value\r\na;1\r\nb;2\r\n"),
+        ("--key-sep ::", b'"a"::1\nb::"2"'),
+    ]:
+        expect(published(mq, f"--csv {options}", content), plain)
+    expect(published(mq, "--csv --skip-header", b"k,v\na,1", b"k,v\nb,2"), plain)
+    expect(published(mq, "--csv", b'a,5" disk,"x,y"\n', says="row 1 has more than two cells"), [("a", '5" disk,"x,y"')])
+    expect(published(mq, "--csv", b'"one, cell"\n', says="row 1 has no separator"), [("", "one, cell")])
+    expect(published(mq, "--csv", b'a, "1"\n', says="row 1 has a space before a quoted cell"), [("a", ' "1"')])
+    published(mq, "--csv", "a,grüße\n".encode("cp1252"), says="row 1 is not UTF-8")
+    for content, stored, says in [
+        (b"a;1,5\n", [], "row 1: the separator may be a semicolon"),
+        (b"a\t1\n", [], "row 1: the separator may be a tab"),
+        (quoted, [], "row 1: a quoted cell is not followed by the separator"),
+        (b'a,1\nb,"open\nc,3\n', plain[:1], "row 2: a quoted cell has no closing quote"),
+        ("a,1\n".encode("utf-16"), [], "UTF-16"),
+    ]:
+        expect(published(mq, "--csv", content, code=2, says=says), stored)
+
+    # Rows, quotes and line ends fall on the boundaries between reads.
+    rng = random.Random(1)
+    rows = [(f"k{n}", "".join(rng.choices('",\r\n;ü', k=rng.choice([0, 1, 5, 40])))) for n in range(30_000)]
+    rows.append(("long", '"\r\n' * 100_000))
+    saved = io.StringIO()
+    csv.writer(saved).writerows(rows)
+    expect(published(mq, "--csv", saved.getvalue().encode()), rows)
+
+
+def json_lines(mq: Cli) -> None:
+    mq.broker.start()
+    deep = "[" * 100_000 + "]" * 100_000
+    for written, stored in [
+        ('{"a": 1, "value": [true, "x }, \\" y"]}', '{"a":1,"value":[true,"x }, \\" y"]}'),
+        ("1.10", "1.10"),
+        ("123456789012345678901234567890", "123456789012345678901234567890"),
+        ("false", "false"),
+        ("null", ""),
+        (deep, deep),
+    ]:
+        lines = f'{{"key": "value", "value" : {written} }}\n{{"value":{written},"headers":{{"value":"h"}}}}\n'
+        expect(published(mq, "--from-json", lines.encode()), [("value", stored), ("", stored)])
+    for content, says in [
+        (b'```json\n{"value":"a"}\n```\n', "a Markdown code fence"),
+        (b'{"value":"a"}\r{"value":"b"}\r', "lines end in CR alone"),
+        (b'[{"value":"a"}]\n', "a JSON array"),
+        (b'[\n  {"value":"a"}\n]\n', "a JSON array"),
+        (b'{\n  "value": "a"\n}\n', "an object spans several lines"),
+        (b'{"value":{"a":1,}}\n', "column 16: trailing comma"),
+        (b'{"value":apple}\n', "must be in double quotes"),
+        (b'{"key":1,"value":"a"}\n', '"key" is not a string; put it in double quotes\n'),
+    ]:
+        expect(published(mq, "--from-json", content, code=2, says=says), [])
+    fenced = mq.file(b"```json\n{}\n```\n")
+    checked = subprocess.run([mq.broker.programs / "mortarmqd", "--config", fenced, "--check-config"], capture_output=True, check=False)
+    assert checked.returncode == 2 and b"a Markdown code fence" in checked.stderr, checked
+
+
+def wording(mq: Cli) -> None:
+    mq.broker.start()
+    mq("topics create orders -p 1")
+    mq("topics create jobs -p 1")
+    for count, summary in (3, "published 3 messages\n"), (1, "published 1 message\n"):
+        mq("produce orders", stdin=numbers(1, count))
+        expect(mq.stderr, summary)
+    for command in ["produce nosuch", "consume nosuch", "consume nosuch -g new", "groups seek new --topic nosuch --to 1 -y"]:
+        mq(command, stdin=b"a\n", code=4, says="topic nosuch: UNKNOWN_TOPIC: it does not exist")
+    mq("consume orders -g g -n 1 --reject")
+    mq("consume jobs -g g", code=4)
+    expect(mq.stderr, "mortarmq: topic jobs: GROUP_EXISTS_MISMATCH: the group g reads the topic orders (use another --group)\n")
+    expect("".join(mq.on_terminal("topics create orders -p 2", code=4)).count("another name"), 1)
+    wait_for_letters(mq, "g", 1)
+    mq("dlq list orders --timeout 1ms", says="1 dead letter\n")
+    mq("dlq replay orders --limit 1", says="1 dead letter published")
+
+
+def escapes(mq: Cli) -> None:
+    mq.broker.start()
+    mq("topics create t -p 1")
+    value = b"\x1b]0;title\x07\tgr\xc3\xbc\\\r\xc2\x9b\xff\nsecond"
+    shown = [r"\x1b]0;title\x07" + "\tgrü\\" + r"\x0d\xc2\x9b\xff", "second"]
+    mq("produce t --whole-file -H", "h=\x1b\u202e", "--key", "\x1b[2J\n", stdin=value)
+    expect(mq.on_terminal("consume t"), shown)
+    expect(mq.on_terminal(r"consume t --format %k|%{h}|%h\n"), [r"\x1b[2J\x0a|\x1b\xe2\x80\xae|h=\x1b\xe2\x80\xae"])
+    expect(mq.on_terminal("consume t --format \x1b[1m%p\\n"), ["\x1b[1m0"])
+    expect(mq.on_terminal("consume t --raw --format %k"), ["\x1b[2J"])
+    expect(mq("consume t --format %k%v"), b"\x1b[2J\n" + value)
+    expect(mq.on_terminal("consume t -g g -n 1 --reject"), shown)
+    wait_for_letters(mq, "g", 1)
+    expect(mq.on_terminal("dlq show t 0 1 --value"), shown[:1])
+    expect(mq("dlq show t 0 1 --value"), value)
 
 
 def round_trip(mq: Cli) -> None:
@@ -225,7 +344,7 @@ def round_trip(mq: Cli) -> None:
     mq("topics create repeats -p 1")
     mq("produce repeats -H n=first -H other=x -H n=last", stdin=b"repeated\n")
     expect(mq("consume repeats --format %{n}|%h"), b"last|n=first,other=x,n=last")
-    mq("consume missing", code=4, says="UNKNOWN_TOPIC: it does not exist (`mortarmq topics create")
+    mq("consume missing", code=4, says="topic missing: UNKNOWN_TOPIC: it does not exist (`mortarmq topics create")
     for alone, in_group in zip(mq.objects("consume a"), mq.objects("consume a -g g -n 3"), strict=True):
         expect(alone | {"attempt": 1}, in_group)
     mq("produce b --from-json", stdin=BOM + b'{"value":"v","key":null,"headers":{"h":"1"}}\r\n\r\n')
@@ -234,7 +353,7 @@ def round_trip(mq: Cli) -> None:
         (b"{", "not a JSON object"),
         (b'{"id":1}', 'unknown member "id"'),
         (b'{"key":"k"}', '"value" is missing'),
-        (b'{"value":' + b"[" * 100_000 + b"]" * 100_000 + b',"key":"k"}', '"value" is not a string'),
+        (b'{"key":' + b"[" * 100_000 + b"]" * 100_000 + b',"value":"v"}', '"key" is not a string'),
         (b'{"value_hex":"abc"}', "hex digits"),
         (b'{"value":"","headers":[1]}', '"headers" must be'),
     ]:
@@ -416,7 +535,7 @@ def released_broker(mq: Cli) -> None:
 
 def main() -> None:
     scenarios = [addresses, typed_words, tokens, saved_files, round_trip, reading, times, seek_and_lag, terminal]
-    by_name = {scenario.__name__: scenario for scenario in [*scenarios, dead_letters, released_broker]}
+    by_name = {scenario.__name__: scenario for scenario in [*scenarios, spreadsheets, json_lines, wording, escapes, dead_letters, released_broker]}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("programs", help="directory with mortarmq and mortarmqd")
     parser.add_argument("scenario", choices=by_name)

@@ -129,6 +129,8 @@ refuses_messages() {
 }
 refuses_messages "there is no message" '\n'
 refuses_messages "line 2: not JSON" '{"value":1}\nplain\n'
+refuses_messages "line 1: not a JSON object: a JSON array" '[\n{"value":1}\n]\n'
+refuses_messages "line 1: not a JSON object: a Markdown code fence" '~~~json\n{"value":1}\n~~~\n'
 refuses_messages 'line 1: unknown field "kye"' '{"value":1,"kye":"a"}'
 refuses_messages 'line 1: header "n" is not a string' '{"value":1,"headers":{"n":1}}'
 refuses_messages "line 1: keys, values and headers must be UTF-8" '{"value":"?","value_hex":"ff"}'

@@ -17,8 +17,11 @@ constexpr Duration WATCH_INTERVAL = milliseconds(500);
 Bridge::Bridge(const client::ClientEnv& env, Net& mqtt_net, BridgeConfig config, std::string token,
                std::optional<std::string> password)
     : context_(env, mqtt_net, std::move(config), std::move(token), std::move(password),
-               [this](const Received& message) { inbound_.on_message(message); }),
+               [this](const Received& message) {
+                   if (!losses_.take(message)) inbound_.on_message(message);
+               }),
       inbound_(context_),
+      losses_(context_),
       group_(env.scheduler) {
     for (std::size_t i = 0; i < context_.config.in.size(); ++i)
         watches_.push_back({{fmt::format("in[{}]", i), ""}});
@@ -36,6 +39,16 @@ void Bridge::start() {
     for (Outlet& outlet : outlets_)
         group_.spawn("bridge.publish", [&outlet](Fiber& fiber) { outlet.run(fiber); });
     group_.spawn("bridge.watch", [this](Fiber& fiber) { watch_rules(fiber); });
+}
+
+void Bridge::watch_losses() {
+    if (context_.config.in.empty()) return;
+    group_.spawn("bridge.losses", [this](Fiber& fiber) {
+        while (inbound_.missing_filter() != nullptr) {
+            if (!context_.pause(fiber)) return;
+        }
+        losses_.start();
+    });
 }
 
 void Bridge::watch_rules(Fiber& fiber) {
@@ -75,6 +88,7 @@ BridgeStatus Bridge::status() {
     status.is_mqtt_connected = context_.session.is_connected();
     status.is_cluster_connected = context_.producer.link().is_up();
     status.in_repeated = context_.session.stats().joined;
+    status.sessions_lost = context_.session.stats().sessions_lost;
     status.trouble = find_trouble();
     status.fatal = context_.producer.link().fatal_error();
     for (const Watch& watch : watches_)
@@ -99,6 +113,7 @@ void Bridge::close(Fiber& fiber, MonoTime deadline) {
     context_.is_closing = true;
     group_.cancel_and_join(fiber);
     (void)context_.producer.flush(fiber, deadline);
+    losses_.stop();
     context_.session.close(fiber, deadline);
     for (Outlet& outlet : outlets_)
         outlet.close(fiber);

@@ -13,6 +13,7 @@
 
 #include "core/mqtt/bridge_in.h"
 #include "core/mqtt/bridge_out.h"
+#include "core/mqtt/loss_watch.h"
 
 namespace mortar::mqtt {
 
@@ -25,6 +26,8 @@ class Bridge {
     Bridge& operator=(const Bridge&) = delete;
 
     void start();
+    // After start: also reports what the MQTT broker loses (loss_watch.h).
+    void watch_losses();
     BridgeStatus status();
     // Stops taking, waits until deadline for what is under way. What is not done comes again after the next start.
     void close(Fiber& fiber, MonoTime deadline);
@@ -42,6 +45,7 @@ class Bridge {
 
     BridgeContext context_;
     Inbound inbound_;
+    LossWatch losses_;
     std::deque<Outlet> outlets_;
     std::vector<Watch> watches_;  // the inbound rules, the outbound ones, then the fallback topic
     Group group_;

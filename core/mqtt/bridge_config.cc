@@ -308,7 +308,8 @@ Result<BridgeConfig> parse_bridge_config(std::string_view config_text) {
              number("keepalive_s", config.keepalive_s, 0, KEEPALIVE_S_MAX), flag("tls", config.tls),
              text("ca_file", config.ca_file),
              number("packet_bytes_max", config.packet_bytes_max, 1, UINT32_MAX),
-             number("response_timeout_s", config.response_timeout_s, 1, TIMEOUT_S_MAX)});
+             number("response_timeout_s", config.response_timeout_s, 1, TIMEOUT_S_MAX),
+             flag("watch_drops", config.watch_drops)});
     };
     const auto take_mortarmq = [&config](const std::string& where, const JsonValue& value) {
         return take_object(

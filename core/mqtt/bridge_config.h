@@ -52,6 +52,7 @@ struct BridgeConfig {
     std::string cluster_ca_file;
     std::string fallback_topic = "mqtt-bridge.fallback";  // for what no inbound rule can store
     std::vector<std::string> unsubscribe;                 // filters of removed rules
+    bool watch_drops = true;  // read the MQTT broker's count of dropped messages
 };
 
 Result<BridgeConfig> parse_bridge_config(std::string_view text);

@@ -42,6 +42,10 @@ struct BridgeStatus {
     std::optional<Error> fatal;      // the cluster refuses token or version: it is not asked again
     std::vector<RuleStatus> rules;
     std::uint64_t in_fallback_stored = 0;  // with all their parts; not counted in in_stored
+    bool began_without_session = false;
+    std::uint64_t sessions_lost = 0;
+    std::optional<std::uint64_t>
+        broker_dropped;  // the MQTT broker's own count, for all its clients
 };
 
 // A rule is stalled while it keeps waiting and its progress does not change.

@@ -63,6 +63,18 @@ HttpAnswer answer_metrics(const BridgeStatus& status) {
         status.out_looping);
     add("mqtt_bridge_refusals_total", "counter",
         "Tries refused for a reason that stays; the log names each.", status.refusals);
+    add("mqtt_bridge_sessions_lost_total", "counter",
+        "Reconnections at which the MQTT broker had forgotten the session and its queue.",
+        status.sessions_lost);
+    add("mqtt_bridge_began_without_session", "gauge",
+        "1 if the MQTT broker had no session when the bridge started; a loss unless it was the "
+        "first start.",
+        status.began_without_session ? 1 : 0);
+    if (status.broker_dropped) {
+        add("mqtt_bridge_broker_dropped_total", "counter",
+            "Messages that the MQTT broker reports as dropped, for any of its clients.",
+            *status.broker_dropped);
+    }
     answer.body +=
         "# HELP mqtt_bridge_rule_stalled 1 while the rule has work or cannot run, and makes no "
         "progress.\n# TYPE mqtt_bridge_rule_stalled gauge\n";

@@ -228,7 +228,7 @@ Result<void> Session::check_responses() const {
     if (connection_.client()->state == MQTT_CONNECTING)
         return check(waits_.connack_since, "CONNACK");
     for (const auto& [text, filter] : filters_) {
-        if (filter.state == Filter::State::ASKED)
+        if (filter.state == Filter::State::ASKED && !filter.is_optional)
             MORTAR_TRY(check(filter.asked_at, "SUBACK", text));
     }
     if (waits_.probe_since && !connection_.client()->was_ping_answered)
@@ -305,11 +305,32 @@ void Session::on_connack(bool session_present) {
     last_error_.reset();
     refusal_.reset();
     env_.log.info("mqtt_connected", {{"session", session_present ? "kept" : "new"}});
-    if (!session_present) inbox_.forget_session();
+    if (!session_present) note_missing_session();
+    std::erase_if(filters_, [](const auto& each) {
+        const Filter& filter = each.second;
+        return filter.is_optional &&
+               (filter.state == Filter::State::REFUSED ||
+                (filter.state == Filter::State::ASKED && !filter.was_granted));
+    });
     // A session may be present without its subscriptions: an unanswered CONNECT created it, or it comes from an older save.
     for (auto& [text, filter] : filters_)
         filter.state = Filter::State::WANTED;
     changed_.notify_all();
+}
+
+void Session::note_missing_session() {
+    inbox_.forget_session();
+    if (options_.clean_session) return;
+    if (stats_.connections == 1) stats_.began_without_session = true;
+    const auto had_queue = [](const auto& each) {
+        return each.second.was_granted && each.second.qos > 0;
+    };
+    if (std::ranges::none_of(filters_, had_queue)) return;
+    ++stats_.sessions_lost;
+    env_.log.warn(
+        "mqtt_session_lost",
+        {{"reason", "the broker forgot this session and the messages queued for it"},
+         {"advice", "in Mosquitto, set persistence true and no persistent_client_expiration"}});
 }
 
 void Session::send_waiting() {
@@ -400,7 +421,7 @@ void Session::on_suback(const MqttPacket& packet) {
         if (filter.state != Filter::State::ASKED || filter.packet_id != packet.packet_id) continue;
         const auto granted = static_cast<std::uint8_t>(as_view(packet.return_codes).front());
         filter.state = granted > 2 ? Filter::State::REFUSED : Filter::State::GRANTED;
-        if (granted > 2) {
+        if (granted > 2 && !filter.is_optional) {
             env_.log.warn("mqtt_subscription_refused", {{"filter", text}});
             // Nobody waits for this answer. To go on would be to miss messages and look healthy: try again, with pauses.
             if (filter.was_granted) {
@@ -439,6 +460,12 @@ Result<void> Session::subscribe(Fiber& fiber, std::string filter, std::uint8_t q
         }
         MORTAR_TRY(changed_.wait(fiber, deadline));
     }
+}
+
+void Session::subscribe_if_allowed(std::string filter) {
+    MORTAR_ASSERT(mqtt_is_filter(as_mqtt(filter)));
+    filters_.try_emplace(std::move(filter), Filter{.is_optional = true});
+    send_waiting();
 }
 
 bool Session::is_subscribed(const std::string& filter) const {

@@ -92,6 +92,9 @@ struct SessionStats {
     std::uint64_t resent = 0;
     std::uint64_t received = 0;
     std::uint64_t joined = 0;  // recognized as a repetition, and not handed out
+    // Of a persistent session: the broker had none at the first connection, and how often it has forgotten it since.
+    bool began_without_session = false;
+    std::uint64_t sessions_lost = 0;
 };
 
 class Session {
@@ -128,6 +131,9 @@ class Session {
     // Once the broker has answered. PERMISSION_DENIED when it refuses the filter; then it is forgotten.
     Result<void> subscribe(Fiber& fiber, std::string filter, std::uint8_t qos,
                            MonoTime deadline = NEVER);
+    // Subscribes with QoS 0 to something that the caller can do without. It does not wait, and the filter is dropped for good if
+    // the broker refuses it, or if a connection ends before the first response, which is how some brokers refuse.
+    void subscribe_if_allowed(std::string filter);
     // On the current connection.
     bool is_subscribed(const std::string& filter) const;
     // Does not wait for the response. False if the request cannot be sent now.
@@ -157,6 +163,7 @@ class Session {
         std::uint16_t packet_id = 0;  // ASKED: of the SUBSCRIBE
         bool was_granted = false;     // on any connection
         MonoTime asked_at = {};       // by response_clock
+        bool is_optional = false;
     };
     // Of the current connection.
     struct Waits {
@@ -183,6 +190,7 @@ class Session {
 
     void on_packet(const MqttPacket& packet);
     void on_connack(bool session_present);
+    void note_missing_session();
     void on_message(const MqttPublish& message);
     void on_suback(const MqttPacket& packet);
     void send_pubacks();

@@ -23,6 +23,11 @@ constexpr std::size_t CONFIG_BYTES_MAX = 1024 * 1024;
 constexpr Duration GOODBYE_MAX = seconds(10);
 constexpr std::uint64_t COUNTERS_EVERY_S = 60;
 
+constexpr const char* BROKER_SETTINGS =
+    "the MQTT broker must keep the bridge's queue; Mosquitto loses messages unless it has "
+    "`max_queued_messages 0`, `persistence true`, and neither `persistent_client_expiration` nor "
+    "`message_size_limit`";
+
 constexpr const char* EXAMPLE = R"({
   "mqtt": {"addresses": ["127.0.0.1:1883"], "client_id": "mortarmq-bridge"},
   "mortarmq": {"addresses": ["127.0.0.1:7188"]},
@@ -42,6 +47,7 @@ void log_counters(Log& log, const BridgeStatus& status) {
                                  {"out_received", std::to_string(status.out_received)},
                                  {"out_published", std::to_string(status.out_published)},
                                  {"out_rejected", std::to_string(status.out_rejected)},
+                                 {"sessions_lost", std::to_string(status.sessions_lost)},
                                  {"refusals", std::to_string(status.refusals)}});
 }
 
@@ -71,6 +77,7 @@ int carry(Fiber& fiber, Loop& loop, Bridge& bridge, const std::string& listen_ad
     });
     if (!caught.ok()) return report(PROGRAM, caught.error());
     bridge.start();
+    bridge.watch_losses();
     for (std::uint64_t second = 1; !is_stopped && !fatal; ++second) {
         (void)stopped.wait(fiber, deadline_after(env.clock, seconds(1)));
         fatal = bridge.status().fatal;
@@ -144,6 +151,7 @@ int run(const std::string& path, bool only_checks) {
         password = read_secret(PROGRAM, config->password_file);
         if (!password) return EXIT_ARGUMENTS;
     }
+    if (!config->in.empty()) fmt::print(stderr, "{}: note: {}\n", PROGRAM, BROKER_SETTINGS);
     if (!only_checks) return serve(*config, *tokens, password);
     fmt::print("{}: good; {} rules in, {} out\n", path, config->in.size(), config->out.size());
     return EXIT_DONE;

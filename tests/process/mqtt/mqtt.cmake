@@ -19,9 +19,9 @@ set_tests_properties(process.mqtt_bridge PROPERTIES TIMEOUT 300)
 add_test(NAME process.mqtt_rules COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/mqtt/mqtt_rules_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.mqtt_rules PROPERTIES TIMEOUT 300)
 
-add_test(NAME process.mqtt_files COMMAND ${PROCESS_DIR}/mqtt/mqtt_brokers_test.py ${CMAKE_BINARY_DIR}/bin Files)
+add_test(NAME process.mqtt_files COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/mqtt/mqtt_brokers_test.py ${CMAKE_BINARY_DIR}/bin Files ForbiddenCount)
 add_test(NAME process.mqtt_mosquitto COMMAND
-  ${OWN_NETWORK} ${PROCESS_DIR}/mqtt/mqtt_brokers_test.py ${CMAKE_BINARY_DIR}/bin Mosquitto)
+  ${OWN_NETWORK} ${PROCESS_DIR}/mqtt/mqtt_brokers_test.py ${CMAKE_BINARY_DIR}/bin Mosquitto MosquittoLosses)
 add_test(NAME process.mqtt_nats COMMAND
   ${OWN_NETWORK} ${PROCESS_DIR}/mqtt/mqtt_brokers_test.py ${CMAKE_BINARY_DIR}/bin Nats NatsBacklog)
 set_tests_properties(process.mqtt_mosquitto process.mqtt_nats PROPERTIES TIMEOUT 600 LABELS full)

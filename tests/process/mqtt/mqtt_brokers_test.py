@@ -7,6 +7,7 @@ usage: mqtt_brokers_test.py BIN_DIRECTORY [TEST...]
 import hashlib
 import json
 import os
+import pty
 import shutil
 import signal
 import socket
@@ -305,6 +306,118 @@ class Mosquitto(Scenario):
         self.assertEqual([record["value"] for record in records if record["reason"] == "no_rule"], ["left over"])
         parts = [record for record in records if record["sha256"] == hashlib.sha256(payload).hexdigest()]
         self.assertTrue(b"".join(bytes.fromhex(part["value_hex"]) for part in parts) == payload)
+
+
+class MosquittoLosses(Scenario):
+    def publish_during_an_outage(self, count: int, *settings: str) -> None:
+        self.start_mosquitto("sys_interval 1", *settings)
+        cluster = self.start_cluster()
+        self.start_bridge()
+        self.wait_for("the broker's count", lambda: "broker_dropped_total 0" in self.get("/metrics"))
+        cluster.send_signal(signal.SIGSTOP)
+        self.publish("in/a", numbered("", count))
+        cluster.send_signal(signal.SIGCONT)
+
+    def test_messages_beyond_the_default_queue_are_reported(self) -> None:
+        self.publish_during_an_outage(3000)
+        self.wait_for("the count", lambda: self.metric("in_stored_total") + self.metric("broker_dropped_total") >= 3000)
+        self.assertLess(self.metric("in_stored_total"), 3000)
+        self.assertIn("mqtt_broker_dropped", self.log("bridge"))
+        self.assertEqual(self.metric("in_unmatched_total"), 0)
+
+    def test_the_stated_setting_loses_nothing(self) -> None:
+        self.publish_during_an_outage(3000, "max_queued_messages 0")
+        self.assert_stored(numbered("", 3000))
+        self.assertIn("`max_queued_messages 0`", self.log("bridge"))
+        self.assertNotIn("mqtt_broker_dropped", self.log("bridge"))
+
+    def test_a_forgotten_session_is_reported(self) -> None:
+        persistence = ["persistence true", f"persistence_location {self.work}/"]
+        mosquitto = self.start_mosquitto(*persistence)
+        self.start_cluster()
+        self.kill(self.start_bridge())
+        bridge = self.start_bridge()
+        for number, (settings, lost) in enumerate([(persistence, 0), ([], 1)], 3):
+            mosquitto.terminate()
+            mosquitto.wait()
+            mosquitto = self.start_mosquitto(*settings)
+            self.wait_for("the bridge", lambda n=number: self.log("bridge").count("mqtt_connected") >= n and self.is_healthy())
+            self.assertEqual(self.metric("sessions_lost_total"), lost)
+            self.assertEqual(self.log("bridge").count("mqtt_session_lost"), lost)
+        self.assertEqual(self.metric("began_without_session"), 0)
+        self.kill(bridge)
+        self.kill(mosquitto)
+        self.start_mosquitto()
+        self.start_bridge()
+        self.wait_for("the missing session", lambda: self.metric("began_without_session") == 1)
+        self.assertIn("mqtt_session_new", self.log("bridge"))
+
+    def test_only_max_packet_size_tells_the_publisher(self) -> None:
+        for setting, exit_code in ("message_size_limit 100", 0), ("max_packet_size 100", 4):
+            mosquitto = self.start_mosquitto(setting)
+            result = self.run_program("mqtt_pub", "-p", str(self.mqtt_port), "-t", "a", "-m", "x" * 200)
+            self.assertEqual(result.returncode, exit_code, result.stderr)
+            self.kill(mosquitto)
+
+    def test_a_rule_can_store_the_count_too(self) -> None:
+        self.start_mosquitto("sys_interval 1")
+        self.start_cluster()
+        self.start_bridge([{"filter": "$SYS/broker/publish/messages/dropped", "topic": "in"}])
+        self.wait_for("the count", lambda: self.metric("in_stored_total") > 0 and "broker_dropped_total 0" in self.get("/metrics"))
+
+    def test_mqtt_sub_escapes_on_a_terminal(self) -> None:
+        self.start_mosquitto()
+        self.publish("a", ["\x1b[2J"], "--retain")
+        arguments = ["-p", str(self.mqtt_port), "-t", "a", "--count", "1"]
+        self.assertEqual(self.run_program("mqtt_sub", *arguments).stdout, "\x1b[2J\n")
+        ours, theirs = pty.openpty()
+        self.addCleanup(os.close, ours)
+        self.addCleanup(os.close, theirs)
+        subprocess.run([BIN / "mqtt_sub", *arguments], stdout=theirs, timeout=PATIENCE_S, check=True)
+        self.assertEqual(os.read(ours, 7), rb"\x1b[2J")
+
+
+class ForbiddenCount(Scenario):
+    """A stand-in for MQTT brokers that do not let the bridge read $SYS."""
+
+    def serve(self, listener: socket.socket, refusal: str) -> None:
+        session_present = 0
+        while True:
+            with listener.accept()[0] as client:
+                while len(head := client.recv(2, socket.MSG_WAITALL)) == 2:
+                    body = client.recv(head[1], socket.MSG_WAITALL) if head[1] else b""
+                    is_forbidden = head[0] == 0x82 and b"$SYS" in body
+                    self.requests.append("count" if is_forbidden else {0x10: "connect", 0x82: "rule"}.get(head[0], ""))
+                    if head[0] == 0x10:
+                        client.sendall(packet(0x20, bytes([session_present, 0])))
+                        session_present = 1
+                    elif is_forbidden:
+                        client.sendall(packet(0x90, body[:2] + b"\x80") if refusal == "suback" else b"")
+                        break
+                    elif head[0] == 0x82:
+                        client.sendall(packet(0x90, body[:2] + b"\x01") + packet(0x30, text(b"in/a") + b"x"))
+
+    def check(self, refusal: str, expected: list[str], **mqtt: object) -> None:
+        self.requests: list[str] = []
+        listener = socket.create_server(("127.0.0.1", self.mqtt_port))
+        threading.Thread(target=self.serve, args=(listener, refusal), daemon=True).start()
+        self.start_cluster()
+        bridge = self.start_bridge(**mqtt)
+        self.wait_for("the messages", lambda: self.metric("in_stored_total") == expected.count("rule"))
+        self.wait_for("the watch", lambda: self.metric("began_without_session") == 1 and self.is_healthy())
+        self.assertNotIn("broker_dropped_total", self.get("/metrics"))
+        bridge.terminate()
+        bridge.wait()
+        self.assertEqual([request for request in self.requests if request], expected)
+
+    def test_a_refused_subscription_is_not_repeated(self) -> None:
+        self.check("suback", ["connect", "rule", "count", "connect", "rule"])
+
+    def test_a_disconnect_is_not_provoked_again(self) -> None:
+        self.check("disconnect", ["connect", "rule", "count", "connect", "rule"])
+
+    def test_it_can_be_turned_off(self) -> None:
+        self.check("disconnect", ["connect", "rule"], watch_drops=False)
 
 
 class Nats(Scenario):

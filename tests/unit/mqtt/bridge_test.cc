@@ -181,7 +181,7 @@ TEST(MqttBridgeConfig, is_strict_and_says_where) {
     EXPECT_EQ(with("client_id", "clientid"), "mqtt.client_id is missing");
     EXPECT_EQ(with("\"keepalive_s\"", "\"keepalive\""),
               "unknown key: mqtt.keepalive; there are addresses, client_id, user, password_file, "
-              "keepalive_s, tls, ca_file, packet_bytes_max, response_timeout_s");
+              "keepalive_s, tls, ca_file, packet_bytes_max, response_timeout_s, watch_drops");
     EXPECT_EQ(
         with(R"(sensors/+/temp", "topic": "temperatures)", R"(devices/#", "topic": "commands)"),
         "the rules out[0] -> in[0] -> out[0] bring messages back to commands for ever; publish to "

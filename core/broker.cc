@@ -136,6 +136,7 @@ Result<void> Broker::run(Fiber& fiber) {
 
 void Broker::stop() {
     stopping_ = true;
+    if (parts_->server != nullptr) parts_->server->dismiss_connections();
     stop_asked_.notify_all();
 }
 
@@ -205,7 +206,7 @@ void Broker::build_maintenance() {
     parts_->converter = std::make_unique<FormatConverter>(env_, *parts_->folder,
                                                           *storage.metadata(), storage.journal());
     parts_->trimmer = std::make_unique<LogTrimmer>(env_, *storage.metadata(), *storage.partitions(),
-                                                   options_.retention_interval);
+                                                   storage.journal(), options_.retention_interval);
     DiskMonitor::Options monitor;
     monitor.has_peers = is_cluster();
     monitor.reserve_bytes = options_.reserve_bytes;
@@ -222,6 +223,8 @@ void Broker::start_maintenance() {
     BrokerParts& parts = *parts_;
     parts.maintaining.spawn("broker.format",
                             [this](Fiber& fiber) { parts_->converter->run(fiber, format_max()); });
+    parts.storage.keeper()->set_on_mutation(
+        std::bind_front(&LogTrimmer::on_applied, parts.trimmer.get()));
     parts.maintaining.spawn("broker.trim", [&parts](Fiber& fiber) { parts.trimmer->run(fiber); });
     parts.maintaining.spawn("broker.disk", [&parts](Fiber& fiber) { parts.monitor->run(fiber); });
 }

@@ -185,6 +185,7 @@ void write_topic(JsonWriter& writer, const TopicStatus& topic) {
     } else {
         writer.value(JsonValue{});
     }
+    if (!topic.hold_reason.empty()) writer.key("hold_reason").string(topic.hold_reason);
     writer.end_object();
 }
 

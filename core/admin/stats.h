@@ -137,6 +137,7 @@ struct TopicStatus {
     std::uint64_t removed = 0;  // messages, by retention and purges
     // A group that keeps messages beyond the topic's limits; only the leader knows.
     std::optional<std::string> held_by = {};
+    std::string_view hold_reason = {};  // RetentionHold::reason
 };
 
 enum class GroupState : std::uint8_t { EMPTY, REBALANCING, STABLE };

@@ -160,10 +160,10 @@ TopicStatus topic_summary(const StatusSources& sources, const Topic& topic) {
     }
     status.retention = topic.retention.policy;
     const Delivery* delivery = sources.office->delivery();
-    if (const auto holder =
-            delivery == nullptr ? std::nullopt : delivery->retention_holder(topic.topic_id)) {
-        if (const ConsumerGroup* group = sources.metadata->catalog().find_group(*holder))
-            status.held_by = group->name;
+    if (delivery != nullptr) {
+        const RetentionHold hold = delivery->retention_hold(topic.topic_id);
+        if (!hold.group.empty()) status.held_by = hold.group;
+        status.hold_reason = hold.reason();
     }
     return status;
 }

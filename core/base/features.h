@@ -24,6 +24,10 @@ struct Features {
 
     // Logs are written in whole 4 KiB blocks, and zeros are never their end (core/log/layout.h).
     bool block_layout = format >= 3;
+    // One mutation advances the retention of many topics, and records what deleted or moved groups had settled.
+    bool retention_batches = format >= 3;
+    // A record whose timestamp is below an earlier one of its leader says so (core/log/extensions.h).
+    bool clock_steps = format >= 3;
 };
 
 }  // namespace mortar

@@ -163,6 +163,8 @@ Result<Sequence> DeadLetterWriter::append(PartitionKey twin_key, const Letter& l
     record.key = letter.key;
     record.value = letter.value;
     record.extensions = letter.extensions;
+    ByteVector marked;
+    admission_.mark_clock_step(*twin, record, marked);
     const Result<Sequence> sequence = twin->append(record);
     if (!sequence.ok()) return unavailable("the partition's log failed");
     MORTAR_SOMETIMES(true, "dead letter: appended");

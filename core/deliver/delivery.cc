@@ -57,13 +57,23 @@ class DeliveryService final : public Delivery {
     Result<Purged> purge(Fiber& fiber, TopicId topic_id, bool drops_unsettled) override {
         return retention_.purge(fiber, topic_id, drops_unsettled);
     }
-    std::optional<GroupId> retention_holder(TopicId topic_id) const override {
-        return retention_.holder_of(topic_id);
+    RetentionHold retention_hold(TopicId topic_id) const override {
+        return retention_.hold_of(topic_id);
+    }
+    void on_policy_changed(TopicId topic_id) override { retention_.on_policy_changed(topic_id); }
+    void on_reader(TopicId topic_id, std::span<const wire::Position> positions) override {
+        retention_.on_reader(topic_id, positions);
+    }
+    Result<void> before_group_deleted(Fiber& fiber, const std::string& name) override {
+        // A group can be deleted although the ledger cannot be read. What it has settled then stays.
+        if (store_.is_ledger_unavailable()) return {};
+        return retention_.before_group_ends(fiber, name);
     }
     Result<wire::GroupDescription> describe_group(Fiber& fiber, const std::string& name) override {
         return admin_.describe(fiber, name);
     }
     Result<wire::SeekResult> seek(Fiber& fiber, const wire::Seek& request) override {
+        MORTAR_TRY(retention_.before_group_ends(fiber, request.group));
         return admin_.seek(fiber, request);
     }
     Result<ByteVector> serve_backup(Fiber& fiber, const wire::BackupRequest& request) override {
@@ -97,6 +107,7 @@ class DeliveryService final : public Delivery {
   private:
     template <class Request>
     void observe(Session& session, const Request& request, const Reply& reply) const {
+        session.outbox.reset_redirected();
         if (options_.observer == nullptr) return;
         session.outbox.set_observer(options_.observer);
         options_.observer->on_request(session.outbox, reply.slot(), request);
@@ -208,10 +219,15 @@ void DeliveryService::handle_nack(Session& session, const wire::Nack& nack, Repl
 }
 
 void DeliveryService::on_session_closed(Session& session) {
-    if (options_.observer != nullptr) options_.observer->on_session_closed(session.outbox);
+    const bool is_brokers_doing = session.is_dismissed || session.outbox.has_redirected();
+    if (options_.observer != nullptr)
+        options_.observer->on_session_closed(session.outbox, is_brokers_doing);
     const std::shared_ptr<SessionSubscriptions> subscriptions = std::move(session.subscriptions);
     if (subscriptions == nullptr) return;
-    coordinator_.close_session(*subscriptions);
+    MORTAR_SOMETIMES(is_brokers_doing && !subscriptions->members().empty(),
+                     "delivery: the broker has caused a member's disconnection");
+    coordinator_.close_session(*subscriptions,
+                               is_brokers_doing ? EndReason::DISMISSED : EndReason::CLOSED);
     // Dispatchers that wait for the outbox must not find it gone.
     session.outbox.drained().notify_all();
 }

@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -81,6 +82,8 @@ struct Session {
     Outbox& outbox;
     std::shared_ptr<SessionSubscriptions>
         subscriptions;  // delivery's own; null until the first SUB
+    // The broker ends the connection for a reason of its own, so none of its messages is to blame.
+    bool is_dismissed = false;
 };
 
 class Delivery {
@@ -126,12 +129,16 @@ class Delivery {
     struct Purged {
         std::uint64_t removed_count = 0;
         std::uint64_t kept_count = 0;  // because a group needs them, or an earlier message
+        RetentionHold hold = {};
     };
     // See RetentionService.
     virtual Result<Purged> purge(Fiber&, TopicId, bool /*drops_unsettled*/) {
         return make_error(ErrorCode::UPGRADE_REQUIRED);
     }
-    virtual std::optional<GroupId> retention_holder(TopicId) const { return std::nullopt; }
+    virtual RetentionHold retention_hold(TopicId) const { return {}; }
+    virtual void on_policy_changed(TopicId) {}
+    virtual void on_reader(TopicId, std::span<const wire::Position>) {}
+    virtual Result<void> before_group_deleted(Fiber&, const std::string& /*name*/) { return {}; }
 
     // See GroupAdmin.
     virtual Result<wire::GroupDescription> describe_group(Fiber&, const std::string&) {

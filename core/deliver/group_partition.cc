@@ -42,6 +42,7 @@ GroupPartition::GroupPartition(const Parts& parts, LedgerKey key, const Cursor& 
       on_dying_(parts.on_dying),
       on_acknowledged_(parts.on_acknowledged),
       observer_(parts.observer),
+      on_progress_(parts.on_progress),
       key_(key),
       book_(DeliveryBook::restore(parts.options, cursor, parts.env.clock.now(), parts.jitter)),
       timer_(parts.timers, [this] { on_timer(); }),
@@ -268,6 +269,7 @@ void GroupPartition::on_committed() {
     arm_timer();
     tell_dying();
     if (book_.has_ready() || was_full) tell_ready();
+    if (on_progress_) on_progress_();
 }
 
 void GroupPartition::on_timer() {

@@ -58,6 +58,8 @@ class GroupPartition final : public Ledger::Writer {
         // An ACK came in time.
         std::function<void(LedgerKey, Sequence)> on_acknowledged = {};
         DeliveryObserver* observer = nullptr;
+        // Some of its events were committed.
+        std::function<void()> on_progress = {};
     };
     GroupPartition(const Parts& parts, LedgerKey key, const Cursor& cursor);
     ~GroupPartition() override;
@@ -125,6 +127,7 @@ class GroupPartition final : public Ledger::Writer {
     std::function<void(LedgerKey)> on_dying_;
     std::function<void(LedgerKey, Sequence)> on_acknowledged_;
     DeliveryObserver* observer_;
+    std::function<void()> on_progress_;
     LedgerKey key_;
     DeliveryBook book_;
     std::map<Sequence, FailureTimes> failure_times_;  // at most FAILURE_TIMES_COUNT_MAX

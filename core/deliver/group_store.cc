@@ -169,7 +169,8 @@ const GroupProgress& GroupStore::add_group(const ConsumerGroup& group, Ledger::C
         [this, topic_id = group.topic_id](LedgerKey key, Sequence sequence) {
             note_latency({topic_id, key.partition}, sequence);
         },
-        options_.observer};
+        options_.observer,
+        [this, topic_id = group.topic_id] { changed_topics_.insert(topic_id); }};
     if (options_.observer != nullptr) options_.observer->on_group_opened(group);
     const auto [it, is_new] =
         groups_.emplace(group.group_id, std::make_shared<GroupProgress>(group, parts, cursors));
@@ -215,6 +216,7 @@ void GroupStore::end_group(GroupId group_id) {
     const std::shared_ptr<GroupProgress> group = find(group_id);
     if (group == nullptr || group->is_deleted()) return;
     unavailable_groups_.erase(group_id);
+    changed_topics_.insert(group->topic_id());
     const bool is_topic_deleted = metadata_.catalog().find_topic(group->topic_id()) == nullptr;
     if (options_.observer != nullptr)
         options_.observer->on_group_deleted(group_id, is_topic_deleted);

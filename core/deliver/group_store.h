@@ -9,6 +9,8 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
+#include <utility>
 #include <vector>
 
 #include "core/deliver/delivery.h"
@@ -73,6 +75,8 @@ class GroupStore final : public GroupCoordinator::Storage {
         return ledger_.wait_committed(fiber, mark);
     }
 
+    // The topics in which a group has committed events, or has ended, since the last call.
+    std::set<TopicId> take_changed_topics() { return std::exchange(changed_topics_, {}); }
     void compact_if_due() { ledger_.move_when_large(); }
 
     // These are described in delivery.h.
@@ -105,6 +109,7 @@ class GroupStore final : public GroupCoordinator::Storage {
     Ledger ledger_;
     std::map<GroupId, std::shared_ptr<GroupProgress>> groups_;
     std::map<GroupId, Error> unavailable_groups_;
+    std::set<TopicId> changed_topics_;
     bool is_loaded_ = false;
     bool has_load_failed_ = false;
     bool stopping_ = false;

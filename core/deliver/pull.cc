@@ -150,6 +150,7 @@ std::optional<Result<void>> Dispatcher::verdict(const PullRun& run) const {
                 return make_error(ErrorCode::UNKNOWN_MEMBER, "the member has ended: SUB again");
             case EndReason::LEFT:
             case EndReason::CLOSED:
+            case EndReason::DISMISSED:
             case EndReason::STOPPING:
                 return Result<void>();
         }

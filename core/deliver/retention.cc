@@ -3,24 +3,17 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/deliver/size_limit.h"
 #include "core/fiber/deadline.h"
 
 namespace mortar {
 namespace {
 
-constexpr std::uint64_t MARKS_PER_MAX_AGE = 16;
-// A failover loses at most this much of the age.
-constexpr std::uint64_t AGE_STEP_MS_MAX = 60'000;
-constexpr Sequence NO_LIMIT{UINT64_MAX};
-
-PartitionIndex partition_at(std::size_t index) {
-    return PartitionIndex(static_cast<std::uint16_t>(index));
-}
-
-Error nothing_to_do() {
-    return make_error(ErrorCode::ALREADY_EXISTS);
-}
+// A following reader sends a READ at least once a second, and finds a new leader within a few.
+constexpr std::int64_t READER_HOLD_INTERVALS = 5;
+constexpr std::size_t LEADER_PATROL_COUNT = 64;
+constexpr std::size_t TOPICS_PER_PASS = 256;
+// The step that exceeds it still fits in the mutation.
+constexpr std::size_t BATCH_BYTES = MUTATION_PAYLOAD_BYTES_MAX / 2;
 
 std::uint64_t trimmed_count(const Topic& topic) {
     std::uint64_t count = 0;
@@ -29,54 +22,122 @@ std::uint64_t trimmed_count(const Topic& topic) {
     return count;
 }
 
+Error leads_no_more() {
+    return make_error(ErrorCode::METADATA_READ_ONLY, "this node leads no more");
+}
+
 }  // namespace
 
+RetentionService::RetentionService(Env& env, MetadataLog& metadata, PartitionTable& partitions,
+                                   GroupStore& store, BackupSource& backups, Duration interval)
+    : env_(env),
+      metadata_(metadata),
+      partitions_(partitions),
+      store_(store),
+      backups_(backups),
+      interval_(interval),
+      limits_(env.clock, partitions),
+      holds_(env.clock, metadata, store, backups, interval * READER_HOLD_INTERVALS),
+      agenda_(LEADER_PATROL_COUNT) {}
+
 void RetentionService::run(Fiber& fiber) {
+    holds_.start();
+    for (const auto& [topic_id, topic] : metadata_.catalog().topics()) {
+        if (!topic.retention.policy.keeps_everything()) agenda_.add(topic_id);
+    }
     std::string logged;
     while (env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, interval_)).ok()) {
         if (is_stopped_) return;
         store_.compact_if_due();
         backups_.end_idle(fiber);
-        std::vector<TopicId> topics;
-        for (const auto& [topic_id, topic] : metadata_.catalog().topics()) {
-            if (!topic.retention.policy.keeps_everything()) topics.push_back(topic_id);
-        }
-        const auto is_gone = [&topics](const auto& each) {
-            return !std::ranges::binary_search(topics, each.first);
-        };
-        std::erase_if(aged_at_, is_gone);
-        std::erase_if(holders_, is_gone);
-        for (const TopicId topic_id : topics) {
-            const Result<void> done = enforce(fiber, topic_id);
-            if (is_stopped_ || done.is(ErrorCode::CANCELLED)) return;
-            if (done.ok() || done.is(ErrorCode::UNKNOWN_TOPIC)) continue;
-            const std::string reason = done.error().to_string();
-            if (std::exchange(logged, reason) != reason)
-                env_.log.warn("retention_delayed", {{"reason", reason}});
-        }
+        const Result<void> done = run_round(fiber);
+        if (is_stopped_ || done.is(ErrorCode::CANCELLED)) return;
+        if (done.ok()) continue;
+        const std::string reason = done.error().to_string();
+        if (std::exchange(logged, reason) != reason)
+            env_.log.warn("retention_delayed", {{"reason", reason}});
     }
 }
 
-std::optional<GroupId> RetentionService::holder_of(TopicId topic_id) const {
-    const auto found = holders_.find(topic_id);
-    return found == holders_.end() ? std::nullopt : std::optional(found->second);
-}
-
-Result<void> RetentionService::enforce(Fiber& fiber, TopicId topic_id) {
-    MORTAR_TRY(count_age(fiber, topic_id));
-    const Topic* topic = metadata_.catalog().find_topic(topic_id);
-    if (topic == nullptr || is_stopped_) return {};
-    const RetentionPolicy& policy = topic->retention.policy;
-    const Goal goal{beyond_limits(*topic), policy.drops_unsettled, policy.when_settled};
-    MORTAR_TRY(trim(fiber, topic_id, goal));
-    holders_.erase(topic_id);
-    topic = metadata_.catalog().find_topic(topic_id);
-    if (topic == nullptr || is_stopped_) return {};
-    if (const std::optional<GroupId> holder = decide(*topic, goal).holder) {
-        MORTAR_SOMETIMES(true, "retention: a group holds messages beyond a limit");
-        holders_[topic_id] = *holder;
+Result<void> RetentionService::run_round(Fiber& fiber) {
+    for (const TopicId topic_id : partitions_.take_grown_topics())
+        agenda_.add(topic_id);
+    for (const TopicId topic_id : store_.take_changed_topics()) {
+        agenda_.add(topic_id);
+        // Its groups hold dead letters.
+        if (topic_id.value % 2 == 1) agenda_.add(topic_id.next());
+    }
+    const std::vector<TopicId> due = agenda_.take_due(metadata_.catalog(), env_.clock.now());
+    for (std::span<const TopicId> rest = due; !rest.empty();) {
+        const std::size_t count = std::min(rest.size(), TOPICS_PER_PASS);
+        Result<void> done = enforce(fiber, rest.first(count));
+        if (!done.ok()) {
+            for (const TopicId topic_id : rest)
+                agenda_.add(topic_id);
+            return done;
+        }
+        rest = rest.subspan(count);
     }
     return {};
+}
+
+Result<void> RetentionService::enforce(Fiber& fiber, std::span<const TopicId> topics) {
+    std::vector<Plan> plans;
+    for (const TopicId topic_id : topics) {
+        if (is_stopped_) return leads_no_more();
+        const Topic* found = metadata_.catalog().find_topic(topic_id);
+        if (found == nullptr || found->retention.policy.keeps_everything()) {
+            forget(topic_id);
+            continue;
+        }
+        const Topic topic = *found;
+        const RetentionPolicy& policy = topic.retention.policy;
+        Positions through = MORTAR_TRY(limits_.beyond_limits(fiber, topic));
+        plans.push_back(
+            {topic_id, {std::move(through), policy.drops_unsettled, policy.when_settled}, policy});
+        env_.scheduler.yield_if_due(fiber);
+    }
+    MORTAR_TRY(carry_out(fiber, plans));
+    for (const Plan& plan : plans) {
+        after_visit(plan);
+        env_.scheduler.yield_if_due(fiber);
+    }
+    return {};
+}
+
+void RetentionService::after_visit(const Plan& plan) {
+    using Kind = RetentionHold::Kind;
+    const Topic* topic = topic_of(plan);
+    if (topic == nullptr || is_stopped_) return agenda_.add(plan.topic_id);
+    if (const MonoTime due = limits_.next_due(*topic); due != NEVER)
+        agenda_.add(plan.topic_id, due);
+    const RetentionHold hold = holds_.decide(*topic, plan.goal).hold;
+    held_.erase(plan.topic_id);
+    if (hold.kind == Kind::NONE) return;
+    MORTAR_SOMETIMES(hold.kind == Kind::UNSETTLED,
+                     "retention: a group holds messages beyond a limit");
+    MORTAR_SOMETIMES(hold.kind == Kind::SKIPPED, "retention: no group has settled a message");
+    held_.emplace(plan.topic_id, hold);
+    // These end without a ledger event, and so does a delivery that keeps a message from expiring.
+    if (hold.kind == Kind::BACKUP || hold.kind == Kind::READER || plan.goal.drops_unsettled ||
+        hold.group == topic->name)
+        agenda_.add(plan.topic_id);
+}
+
+void RetentionService::forget(TopicId topic_id) {
+    held_.erase(topic_id);
+    limits_.forget(topic_id);
+    holds_.forget(topic_id);
+}
+
+RetentionHold RetentionService::hold_of(TopicId topic_id) const {
+    const auto found = held_.find(topic_id);
+    return found == held_.end() ? RetentionHold{} : found->second;
+}
+
+void RetentionService::on_reader(TopicId topic_id, std::span<const wire::Position> positions) {
+    if (const Topic* topic = metadata_.catalog().find_topic(topic_id))
+        holds_.on_reader(*topic, positions);
 }
 
 Result<Delivery::Purged> RetentionService::purge(Fiber& fiber, TopicId topic_id,
@@ -84,183 +145,144 @@ Result<Delivery::Purged> RetentionService::purge(Fiber& fiber, TopicId topic_id,
     MORTAR_TRY(store_.wait_loaded(fiber, deadline_after(env_.clock, QUORUM_TIMEOUT)));
     MORTAR_TRY(metadata_.catalog().validate(RetentionSet{topic_id, {}}));
     const Topic* topic = metadata_.catalog().find_topic(topic_id);
-    const Goal goal{committed_ends(*topic), drops_unsettled, false};
+    const Plan plan{topic_id, {limits_.committed_ends(*topic), drops_unsettled, false}};
     const std::uint64_t trimmed_before = trimmed_count(*topic);
-    MORTAR_TRY(trim(fiber, topic_id, goal));
-    topic = metadata_.catalog().find_topic(topic_id);
+    MORTAR_TRY(carry_out(fiber, std::span(&plan, 1)));
+    topic = topic_of(plan);
     if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
-    Delivery::Purged purged{trimmed_count(*topic) - trimmed_before, 0};
-    for (std::size_t i = 0; i < goal.through.size(); ++i) {
-        const Sequence trimmed = std::min(topic->retention.trimmed_through(i), goal.through[i]);
-        purged.kept_count += sequence_distance(trimmed, goal.through[i]);
+    agenda_.add(topic_id);
+    Delivery::Purged purged{trimmed_count(*topic) - trimmed_before, 0,
+                            holds_.decide(*topic, plan.goal).hold};
+    for (std::size_t i = 0; i < plan.goal.through.size(); ++i) {
+        const Sequence end = plan.goal.through[i];
+        purged.kept_count +=
+            sequence_distance(std::min(topic->retention.trimmed_through(i), end), end);
     }
     return purged;
 }
 
-// --- what should go
-
-Result<void> RetentionService::count_age(Fiber& fiber, TopicId topic_id) {
-    const Topic* topic = metadata_.catalog().find_topic(topic_id);
-    if (topic == nullptr || topic->retention.policy.max_age_ms == 0) {
-        aged_at_.erase(topic_id);
+Result<void> RetentionService::before_group_ends(Fiber& fiber, const std::string& name) {
+    const ConsumerGroup* group = metadata_.catalog().find_group(name);
+    if (group == nullptr || interval_ == Duration{}) return {};
+    const TopicId topic_id = group->topic_id;
+    const bool can_record = metadata_.catalog().features().retention_batches;
+    if (!can_record && !metadata_.catalog().find_topic(topic_id)->retention.policy.when_settled)
         return {};
+    MORTAR_TRY(store_.wait_loaded(fiber, deadline_after(env_.clock, QUORUM_TIMEOUT)));
+    if (!can_record) return enforce(fiber, std::span(&topic_id, 1));
+    return commit(fiber, [&] { return next_settled(topic_id); });
+}
+
+std::optional<MutationBody> RetentionService::next_settled(TopicId topic_id) const {
+    const Topic* topic = metadata_.catalog().find_topic(topic_id);
+    if (topic == nullptr) return std::nullopt;
+    Positions through = holds_.settled_by_any(*topic);
+    for (std::size_t i = 0; i < through.size(); ++i) {
+        if (through[i] > topic->retention.settled_through(i))
+            return RetentionAdvanced{.settled = {{topic_id, std::move(through)}}};
     }
-    if (!next_age(*topic)) return {};
+    return std::nullopt;
+}
+
+const Topic* RetentionService::topic_of(const Plan& plan) const {
+    const Topic* topic = metadata_.catalog().find_topic(plan.topic_id);
+    return topic != nullptr && (!plan.policy || *plan.policy == topic->retention.policy) ? topic
+                                                                                         : nullptr;
+}
+
+Result<void> RetentionService::carry_out(Fiber& fiber, std::span<const Plan> plans) {
+    std::uint64_t mark = 0;
+    for (const Plan& plan : plans) {
+        mark = std::max(mark, expire(plan));
+        env_.scheduler.yield_if_due(fiber);
+    }
+    if (mark != 0) {
+        const Result<void> committed = store_.wait_committed(fiber, mark);
+        if (committed.is(ErrorCode::LOG_CLOSED))
+            return make_error(ErrorCode::MUTATION_FENCED,
+                              "outcome unknown: this node leads no more");
+        MORTAR_TRY(committed);
+    }
+    std::deque<Step> steps;
+    for (const Plan& plan : plans) {
+        if (is_stopped_) return leads_no_more();
+        if (next_trim(plan)) steps.push_back({&plan, Step::Kind::TRIM});
+        if (next_age(plan)) steps.push_back({&plan, Step::Kind::AGE});
+        env_.scheduler.yield_if_due(fiber);
+    }
+    while (!steps.empty()) {
+        const bool trims = steps.front().kind == Step::Kind::TRIM;
+        MORTAR_TRY(commit(fiber, [&] { return take_steps(steps); }));
+        MORTAR_SOMETIMES(trims, "retention: a trim is committed");
+    }
+    return {};
+}
+
+// As many as one mutation holds, each decided anew.
+std::optional<MutationBody> RetentionService::take_steps(std::deque<Step>& steps) {
+    const bool may_batch = metadata_.catalog().features().retention_batches;
+    RetentionAdvanced batch;
+    std::size_t bytes = 0;
+    for (; !steps.empty() && (bytes == 0 || (may_batch && bytes < BATCH_BYTES));
+         steps.pop_front()) {
+        const Plan& plan = *steps.front().plan;
+        if (steps.front().kind == Step::Kind::TRIM) {
+            if (std::optional<TopicTrimmed> trim = next_trim(plan))
+                bytes += encoded_bytes(batch.trimmed.emplace_back(std::move(*trim)));
+        } else if (std::optional<TopicAged> aged = next_age(plan)) {
+            limits_.on_aged(plan.topic_id);
+            bytes += encoded_bytes(batch.aged.emplace_back(std::move(*aged)));
+        }
+    }
+    if (bytes == 0) return std::nullopt;
+    if (may_batch) return batch;
+    return batch.aged.empty() ? MutationBody(batch.trimmed.front()) : batch.aged.front();
+}
+
+// Returns the mark of the last ledger event; 0 if nothing expired.
+std::uint64_t RetentionService::expire(const Plan& plan) {
+    const Topic* topic = topic_of(plan);
+    if (topic == nullptr || is_stopped_) return 0;
+    std::uint64_t mark = 0;
+    for (const GroupId group_id : metadata_.catalog().groups_of(plan.topic_id)) {
+        const ConsumerGroup& group = *metadata_.catalog().find_group(group_id);
+        if (!plan.goal.expires_for(group, *topic) || !store_.open_group(group).ok()) continue;
+        const std::shared_ptr<GroupProgress> progress = store_.find(group_id);
+        for (std::uint16_t i = 0; i < topic->partition_count; ++i) {
+            mark = std::max(
+                mark, progress->partition(PartitionIndex(i)).expire_through(plan.goal.through[i]));
+        }
+    }
+    return mark;
+}
+
+std::optional<TopicTrimmed> RetentionService::next_trim(const Plan& plan) const {
+    const Topic* topic = topic_of(plan);
+    if (topic == nullptr) return std::nullopt;
+    Positions through = holds_.decide(*topic, plan.goal).through;
+    for (std::size_t i = 0; i < through.size(); ++i) {
+        if (through[i] > topic->retention.trimmed_through(i))
+            return TopicTrimmed{plan.topic_id, std::move(through)};
+    }
+    return std::nullopt;
+}
+
+std::optional<TopicAged> RetentionService::next_age(const Plan& plan) {
+    const Topic* topic = topic_of(plan);
+    return topic == nullptr || !plan.policy ? std::nullopt : limits_.next_age(*topic);
+}
+
+Result<void> RetentionService::commit(Fiber& fiber,
+                                      const std::function<std::optional<MutationBody>()>& make) {
     const Result<MutationId> committed =
-        metadata_.propose(fiber, [&](const Catalog& catalog) -> Result<MutationBody> {
-            const Topic* now = catalog.find_topic(topic_id);
-            std::optional<TopicAged> aged = now == nullptr ? std::nullopt : next_age(*now);
-            if (!aged) return nothing_to_do();
-            // Also if the outcome will be unknown: time may be lost, but never counted twice.
-            aged_at_[topic_id] = env_.clock.now();
-            return MutationBody(std::move(*aged));
+        metadata_.propose(fiber, [&](const Catalog&) -> Result<MutationBody> {
+            if (is_stopped_) return leads_no_more();
+            std::optional<MutationBody> body = make();
+            if (!body) return make_error(ErrorCode::ALREADY_EXISTS);
+            return std::move(*body);
         });
     if (committed.ok() || committed.is(ErrorCode::ALREADY_EXISTS)) return {};
     return committed.error();
-}
-
-std::optional<TopicAged> RetentionService::next_age(const Topic& topic) {
-    const TopicRetention& retention = topic.retention;
-    const std::uint64_t max_age_ms = retention.policy.max_age_ms;
-    const MonoTime now = env_.clock.now();
-    const MonoTime since = aged_at_.try_emplace(topic.topic_id, now).first->second;
-    TopicAged aged{topic.topic_id, static_cast<std::uint64_t>((now - since).to_ms()), {}};
-    const std::uint64_t mark_every_ms = max_age_ms / MARKS_PER_MAX_AGE;
-    if (max_age_ms == 0 || aged.elapsed_ms < std::min(mark_every_ms, AGE_STEP_MS_MAX))
-        return std::nullopt;
-    const AgeMark* newest = retention.marks.empty() ? nullptr : &retention.marks.back();
-    if (newest == nullptr || newest->age_ms + aged.elapsed_ms >= mark_every_ms) {
-        Positions ends = committed_ends(topic);
-        bool has_more = false;
-        for (std::size_t i = 0; i < ends.size(); ++i) {
-            const Sequence marked = std::max(retention.trimmed_through(i),
-                                             newest == nullptr ? Sequence(0) : newest->ends[i]);
-            has_more = has_more || ends[i] > marked;
-            ends[i] = std::max(ends[i], marked);
-        }
-        if (has_more) aged.ends = std::move(ends);
-    }
-    const bool is_aging = newest != nullptr && newest->age_ms < max_age_ms;
-    return is_aging || !aged.ends.empty() ? std::optional(aged) : std::nullopt;
-}
-
-RetentionService::Positions RetentionService::committed_ends(const Topic& topic) const {
-    Positions ends(topic.partition_count);
-    for (std::size_t i = 0; i < ends.size(); ++i) {
-        const Partition* partition = partitions_.find({topic.topic_id, partition_at(i)});
-        if (partition != nullptr) ends[i] = partition->commit_seq();
-    }
-    return ends;
-}
-
-RetentionService::Positions RetentionService::beyond_limits(const Topic& topic) const {
-    const TopicRetention& retention = topic.retention;
-    Positions through(topic.partition_count);
-    if (retention.policy.max_bytes > 0) {
-        std::vector<std::vector<SegmentExtent>> segments(through.size());
-        for (std::size_t i = 0; i < through.size(); ++i) {
-            const Partition* partition = partitions_.find({topic.topic_id, partition_at(i)});
-            if (partition != nullptr) segments[i] = partition->log().extents();
-            std::erase_if(segments[i], [&](const SegmentExtent& segment) {
-                return segment.last <= retention.trimmed_through(i);
-            });
-        }
-        through = plan_size_limit(segments, retention.policy.max_bytes);
-    }
-    const Positions committed = committed_ends(topic);
-    for (std::size_t i = 0; i < through.size(); ++i)
-        through[i] = std::min(std::max(through[i], retention.too_old_through(i)), committed[i]);
-    return through;
-}
-
-// --- what may go
-
-Result<void> RetentionService::trim(Fiber& fiber, TopicId topic_id, const Goal& goal) {
-    if (goal.drops_unsettled) MORTAR_TRY(expire(fiber, topic_id, goal.through));
-    const auto make = [&](const Catalog& catalog) -> Result<MutationBody> {
-        const Topic* topic = catalog.find_topic(topic_id);
-        if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
-        if (is_stopped_)
-            return make_error(ErrorCode::METADATA_READ_ONLY, "this node leads no more");
-        Positions through = decide(*topic, goal).through;
-        for (std::size_t i = 0; i < through.size(); ++i) {
-            if (through[i] > topic->retention.trimmed_through(i))
-                return MutationBody(TopicTrimmed{topic_id, std::move(through)});
-        }
-        return nothing_to_do();
-    };
-    const Result<MutationBody> wanted = make(metadata_.catalog());
-    const Result<MutationId> committed =
-        wanted.ok() ? metadata_.propose(fiber, make) : Result<MutationId>(wanted.error());
-    MORTAR_SOMETIMES(committed.ok(), "retention: a trim is committed");
-    if (committed.ok() || committed.is(ErrorCode::ALREADY_EXISTS)) return {};
-    return committed.error();
-}
-
-Result<void> RetentionService::expire(Fiber& fiber, TopicId topic_id, const Positions& through) {
-    std::uint64_t mark = 0;
-    for (const auto& [group_id, group] : metadata_.catalog().groups()) {
-        if (is_stopped_ || group.topic_id != topic_id || !store_.open_group(group).ok()) continue;
-        const std::shared_ptr<GroupProgress> progress = store_.find(group_id);
-        for (std::size_t i = 0; i < through.size(); ++i)
-            mark = std::max(mark, progress->partition(partition_at(i)).expire_through(through[i]));
-    }
-    Result<void> committed = store_.wait_committed(fiber, mark);
-    if (!committed.is(ErrorCode::LOG_CLOSED)) return committed;
-    return make_error(ErrorCode::MUTATION_FENCED, "outcome unknown: this node leads no more");
-}
-
-RetentionService::Decision RetentionService::decide(const Topic& topic, const Goal& goal) const {
-    Decision decision{Positions(goal.through.size(), NO_LIMIT), {}};
-    bool has_group = false;
-    for (const auto& [group_id, group] : metadata_.catalog().groups()) {
-        const bool is_own = group.topic_id == topic.topic_id;
-        // A dead letter that may have been written is looked for before it is written again.
-        const bool writes_letters = topic.is_twin() && group.topic_id.next() == topic.topic_id;
-        has_group = has_group || is_own;
-        for (std::size_t i = 0; i < goal.through.size() && (is_own || writes_letters); ++i) {
-            const Sequence parked_after =
-                std::max(topic.retention.trimmed_through(i),
-                         goal.drops_unsettled ? goal.through[i] : Sequence(0));
-            const Sequence released =
-                is_own ? released_by(group, i, parked_after) : letters_released_by(group, i);
-            decision.through[i] = std::min(decision.through[i], released);
-            if (released < goal.through[i] && !decision.holder) decision.holder = group_id;
-        }
-    }
-    for (std::size_t i = 0; i < goal.through.size(); ++i) {
-        const Sequence copied = backups_.released_through({topic.topic_id, partition_at(i)});
-        MORTAR_SOMETIMES(copied < std::min(decision.through[i], goal.through[i]),
-                         "retention: it waits for a backup");
-        decision.through[i] = std::min(decision.through[i], copied);
-    }
-    if (goal.when_settled && has_group) return decision;
-    for (std::size_t i = 0; i < goal.through.size(); ++i)
-        decision.through[i] = std::min(decision.through[i], goal.through[i]);
-    return decision;
-}
-
-// The ack floor passes parked messages, which must stay.
-Sequence RetentionService::released_by(const ConsumerGroup& group, std::size_t partition,
-                                       Sequence parked_after) const {
-    const std::shared_ptr<GroupProgress> progress = store_.find(group.group_id);
-    if (progress == nullptr) return group.start_after[partition];
-    const GroupPartition& state = progress->partition(partition_at(partition));
-    const std::vector<Sequence> parked = state.book().parked_above(parked_after, 1);
-    if (parked.empty() || parked.front() > state.committed_floor()) return state.committed_floor();
-    MORTAR_SOMETIMES(true, "retention: a parked message holds its partition");
-    return Sequence(parked.front().value - 1);
-}
-
-Sequence RetentionService::letters_released_by(const ConsumerGroup& group,
-                                               std::size_t partition) const {
-    if (store_.unavailable_groups().contains(group.group_id)) return Sequence(0);
-    const std::shared_ptr<GroupProgress> progress = store_.find(group.group_id);
-    if (progress == nullptr) return NO_LIMIT;
-    const std::optional<Sequence> letter =
-        progress->partition(partition_at(partition)).book().lowest_open_letter();
-    MORTAR_SOMETIMES(letter.has_value(), "retention: an open dead letter holds its topic");
-    return letter ? Sequence(letter->value - 1) : NO_LIMIT;
 }
 
 }  // namespace mortar

@@ -1,63 +1,68 @@
-// RetentionService decides, for one term of a leader, which messages are removed, and commits that as a TopicTrimmed mutation.
-// A topic's policy says what should go. Its groups say what may go: only what each has settled in a committed ledger event, and
-// has not parked. A topic that drops unsettled messages first settles them as expired. What a running backup has yet to copy stays.
-// The decision is made at the mutation's turn, so a group that is created at the same time either holds its messages or starts
-// after them.
-// Errors:   purge: UNKNOWN_TOPIC, UPGRADE_REQUIRED, those of GroupStore::wait_loaded and of MetadataLog::propose.
-// Suspends: run, purge.
+// RetentionService removes messages for one term of a leader, by committing their positions to the catalog.
+// RetentionLimits says what should go, and RetentionHolds what may go. A topic that drops unsettled messages first settles them
+// as expired. The decision is made at the mutation's turn, so a group that is created at the same time either holds its messages
+// or starts after them. A round visits the topics in which something has happened, and yields as it goes.
+// Errors:   UNKNOWN_TOPIC, UPGRADE_REQUIRED, those of GroupStore::wait_loaded and of MetadataLog::propose.
+// Suspends: what takes Fiber&.
 #pragma once
 
+#include <deque>
 #include <map>
 #include <optional>
+#include <span>
 #include <vector>
 
-#include "core/deliver/backup_source.h"
-#include "core/deliver/group_store.h"
+#include "core/deliver/retention_holds.h"
+#include "core/deliver/retention_limits.h"
+#include "core/meta/topic_agenda.h"
 
 namespace mortar {
 
 class RetentionService {
   public:
     RetentionService(Env& env, MetadataLog& metadata, PartitionTable& partitions, GroupStore& store,
-                     BackupSource& backups, Duration interval)
-        : env_(env),
-          metadata_(metadata),
-          partitions_(partitions),
-          store_(store),
-          backups_(backups),
-          interval_(interval) {}
+                     BackupSource& backups, Duration interval);
 
     // Once the ledger is loaded; until it is stopped or cancelled.
     void run(Fiber& fiber);
     void stop() { is_stopped_ = true; }
     // Removes all that is committed now and may go.
     Result<Delivery::Purged> purge(Fiber& fiber, TopicId topic_id, bool drops_unsettled);
-    // A group that keeps messages of the topic beyond its age or size limit.
-    std::optional<GroupId> holder_of(TopicId topic_id) const;
+    // Before a group is deleted or moved, which forgets what it has settled.
+    Result<void> before_group_ends(Fiber& fiber, const std::string& name);
+
+    void on_policy_changed(TopicId topic_id) { agenda_.add(topic_id); }
+    void on_reader(TopicId topic_id, std::span<const wire::Position> positions);
+    // What keeps messages that the topic's policy would remove, as of its last visit.
+    RetentionHold hold_of(TopicId topic_id) const;
 
   private:
-    using Positions = std::vector<Sequence>;  // one for each partition
-    struct Goal {
-        Positions through;
-        bool drops_unsettled = false;
-        bool when_settled = false;
-    };
-    struct Decision {
-        Positions through;
-        std::optional<GroupId> holder;
+    struct Plan {
+        TopicId topic_id;
+        RetentionGoal goal;
+        // That the goal follows from. A purge has none.
+        std::optional<RetentionPolicy> policy = {};
     };
 
-    Result<void> enforce(Fiber& fiber, TopicId topic_id);
-    Result<void> count_age(Fiber& fiber, TopicId topic_id);
-    std::optional<TopicAged> next_age(const Topic& topic);
-    Positions committed_ends(const Topic& topic) const;
-    Positions beyond_limits(const Topic& topic) const;
-    Result<void> trim(Fiber& fiber, TopicId topic_id, const Goal& goal);
-    Result<void> expire(Fiber& fiber, TopicId topic_id, const Positions& through);
-    Decision decide(const Topic& topic, const Goal& goal) const;
-    Sequence released_by(const ConsumerGroup& group, std::size_t partition,
-                         Sequence parked_after) const;
-    Sequence letters_released_by(const ConsumerGroup& group, std::size_t partition) const;
+    struct Step {
+        enum class Kind : std::uint8_t { TRIM, AGE };
+        const Plan* plan;
+        Kind kind;
+    };
+
+    Result<void> run_round(Fiber& fiber);
+    Result<void> enforce(Fiber& fiber, std::span<const TopicId> topics);
+    void after_visit(const Plan& plan);
+    void forget(TopicId topic_id);
+    // Null if the topic is gone, or has another policy.
+    const Topic* topic_of(const Plan& plan) const;
+    Result<void> carry_out(Fiber& fiber, std::span<const Plan> plans);
+    std::optional<MutationBody> take_steps(std::deque<Step>& steps);
+    std::optional<MutationBody> next_settled(TopicId topic_id) const;
+    std::uint64_t expire(const Plan& plan);
+    std::optional<TopicTrimmed> next_trim(const Plan& plan) const;
+    std::optional<TopicAged> next_age(const Plan& plan);
+    Result<void> commit(Fiber& fiber, const std::function<std::optional<MutationBody>()>& make);
 
     Env& env_;
     MetadataLog& metadata_;
@@ -65,9 +70,11 @@ class RetentionService {
     GroupStore& store_;
     BackupSource& backups_;
     Duration interval_;
+    RetentionLimits limits_;
+    RetentionHolds holds_;
+    TopicAgenda agenda_;
     bool is_stopped_ = false;
-    std::map<TopicId, MonoTime> aged_at_;  // time up to here is counted, or given up
-    std::map<TopicId, GroupId> holders_;
+    std::map<TopicId, RetentionHold> held_;
 };
 
 }  // namespace mortar

@@ -23,7 +23,7 @@ std::vector<Sequence> plan_size_limit(const std::vector<std::vector<SegmentExten
         largest.pop();
         if (removed[partition] + 1 >= segments[partition].size()) continue;
         const SegmentExtent& oldest = segments[partition][removed[partition]++];
-        // A segment from before the limit was set can be far larger than the limit.
+        // One large message can be far larger than the limit.
         if (total - oldest.size_bytes < max_bytes - max_bytes / 4) continue;
         through[partition] = oldest.last;
         total -= oldest.size_bytes;

@@ -63,23 +63,51 @@ Result<Sequence> TopicReader::resolve(Fiber& fiber, PartitionKey key, const wire
     MORTAR_UNREACHABLE();
 }
 
-// A binary search, so it reads about 30 records of a billion.
+// Times rise only within a leader epoch, so it is one binary search for each epoch, the oldest first. Each finds the first
+// record that is late enough or belongs to a later epoch, and narrows its range by what the searches before it have read.
 Result<Sequence> TopicReader::first_at_or_after(Fiber& fiber, PartitionKey key,
                                                 std::uint64_t unix_ms) {
-    Sequence low;
-    Sequence high = MORTAR_TRY(view_.range_of(key)).last.next();
+    struct Probe {
+        Sequence sequence;
+        LeaderEpoch leader_epoch;
+        bool is_late_enough = false;
+    };
+    const Sequence end = MORTAR_TRY(view_.range_of(key)).last.next();
+    std::vector<Probe> ahead;  // descending
+    std::optional<LeaderEpoch> searched;
+    Sequence low;  // all before it is too early
     while (true) {
         // Retention may advance during a read.
         low = std::max(low, MORTAR_TRY(view_.range_of(key)).first);
-        if (low >= high) return low;
-        const Sequence middle = low.plus(sequence_distance(low, high) / 2);
+        if (!ahead.empty() && ahead.back().sequence <= low) {
+            const Probe reached = ahead.back();
+            ahead.pop_back();
+            if (reached.sequence < low) continue;
+            if (reached.is_late_enough) return low;
+            searched = reached.leader_epoch;
+            low = low.next();
+            for (; !ahead.empty() && ahead.back().leader_epoch == searched &&
+                   !ahead.back().is_late_enough;
+                 ahead.pop_back())
+                low = ahead.back().sequence.next();
+            continue;
+        }
+        if (low >= end) return low;
+        const Sequence high = ahead.empty() ? end : ahead.back().sequence;
+        const Sequence middle = searched ? low.plus(sequence_distance(low, high) / 2) : low;
         const Result<RecordBatch> batch =
             read_records(fiber, key.topic_id, {key.partition, middle}, 1, 1);
-        if (!batch.ok() && !batch.is(ErrorCode::OUT_OF_RANGE)) return batch.error();
-        if (batch.ok() && batch->records.front().timestamp_unix_ms >= unix_ms) {
-            high = middle;
-        } else {
+        if (batch.is(ErrorCode::OUT_OF_RANGE)) {
             low = middle.next();
+            continue;
+        }
+        if (!batch.ok()) return batch.error();
+        const Record& record = batch->records.front();
+        const Probe probe{middle, record.leader_epoch, latest_time_of(record) >= unix_ms};
+        if (probe.leader_epoch == searched && !probe.is_late_enough) {
+            low = middle.next();
+        } else {
+            ahead.push_back(probe);
         }
     }
 }

@@ -259,7 +259,7 @@ Result<void> GroupCoordinator::wait_until_left(Fiber& fiber, LiveGroup& group, M
     return {};
 }
 
-void GroupCoordinator::close_session(SessionSubscriptions& session) {
+void GroupCoordinator::close_session(SessionSubscriptions& session, EndReason reason) {
     const std::vector<std::shared_ptr<GroupMember>> members = session.members();
     for (const std::shared_ptr<GroupMember>& member : members)
         listener_.on_disconnecting(*member);
@@ -267,7 +267,7 @@ void GroupCoordinator::close_session(SessionSubscriptions& session) {
     for (const SubscriptionId id : session.tombstones())
         subscription_ids_.erase(id);
     for (const std::shared_ptr<GroupMember>& member : members)
-        end_member(*member, EndReason::CLOSED);
+        end_member(*member, reason);
 }
 
 void GroupCoordinator::end_group(GroupId group_id) {
@@ -311,7 +311,7 @@ void GroupCoordinator::end_member(GroupMember& member, EndReason reason) {
     }
     listener_.on_ended(member);
     const bool is_in_catalog =
-        reason == EndReason::LEFT || reason == EndReason::CLOSED || reason == EndReason::EXPELLED;
+        reason == EndReason::LEFT || reason == EndReason::DISMISSED || !is_clean;
     if (is_in_catalog) queue_change(group);
 }
 

@@ -94,7 +94,7 @@ class GroupCoordinator {
     void stop();
 
     std::shared_ptr<SessionSubscriptions> open_session(Outbox& outbox);
-    void close_session(SessionSubscriptions& session);
+    void close_session(SessionSubscriptions& session, EndReason reason);
 
     // session is taken by value because the connection may close during any suspension.
     void handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscriptions> session,

@@ -26,6 +26,7 @@ namespace mortar {
 enum class EndReason : std::uint8_t {
     LEFT,
     CLOSED,
+    DISMISSED,  // its connection was closed because of the broker
     EXPELLED,
     GROUP_DELETED,
     TOPIC_DELETED,

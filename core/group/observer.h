@@ -41,7 +41,7 @@ class DeliveryObserver : public OutboxObserver {
     // The response follows as on_response with the same slot.
     virtual void on_request(const Outbox& outbox, std::uint64_t slot, const Request& request) = 0;
     virtual void on_other_frame(const Outbox& outbox) = 0;
-    virtual void on_session_closed(const Outbox& outbox) = 0;
+    virtual void on_session_closed(const Outbox& outbox, bool is_brokers_doing) = 0;
 
     // For the member's PULL. batch is null if the read failed.
     virtual void on_read_started(MemberId member_id) = 0;

@@ -77,6 +77,10 @@ Result<void> Journal::fence_failed_round(Fiber& fiber) {
     return has_failed_round_ ? roll(fiber) : Result<void>();
 }
 
+void Journal::request_cleaning() {
+    if (is_enabled_) cleaner_->request();
+}
+
 std::uint64_t Journal::draw_cut_id() {
     return std::max<std::uint64_t>(cut_ids_->next(), 1);
 }

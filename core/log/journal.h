@@ -67,6 +67,8 @@ class Journal {
     // Must precede the opening of a log: a failed round may hold records that the log would not know of.
     Result<void> fence_failed_round(Fiber& fiber);
     std::uint64_t draw_cut_id();
+    // Frees its files now, and not when they are full or their interval ends.
+    void request_cleaning();
 
     // --- for JournalLink
     bool is_hot(const JournalLink& link) const { return hot_ == &link; }

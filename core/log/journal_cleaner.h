@@ -18,6 +18,7 @@ class JournalCleaner {
     // Until it is cancelled.
     void run(Fiber& fiber);
     void on_round();
+    void request() { wanted_.notify_all(); }
     // When all logs are closed: leaves an empty journal if their segments hold everything.
     Result<void> finish(Fiber& fiber);
 

@@ -47,6 +47,7 @@ Result<void> remove_trimmed_segments(Fiber& fiber, Disk& disk, const std::string
     for (const DirEntry& entry : MORTAR_TRY(disk.list(fiber, folder))) {
         std::optional<Sequence> base = parse_log_file_name(entry.name, ".seg");
         if (!base) base = parse_log_file_name(entry.name, ".idx");
+        if (!base) base = parse_log_file_name(entry.name, ".seg.tmp");  // of an interrupted split
         if (base && *base <= trimmed) MORTAR_TRY(disk.remove(fiber, join_path(folder, entry.name)));
     }
     return {};

@@ -14,6 +14,7 @@ namespace mortar {
 
 inline constexpr FileKind START_FILE{"MMQB"};
 inline constexpr const char* START_FILE_NAME = "start.mqs";
+inline constexpr const char* NEXT_START_FILE_NAME = "start.mqs.tmp";
 
 struct LogStart {
     LogEnd trimmed;

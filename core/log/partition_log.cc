@@ -10,6 +10,7 @@
 #include "core/log/checkpoint.h"
 #include "core/log/journal.h"
 #include "core/log/recovery.h"
+#include "core/log/segment_split.h"
 #include "core/log/tail_cache.h"
 #include "core/log/whole_file.h"
 #include "core/log/writer.h"
@@ -237,6 +238,23 @@ class LogOnDisk final : public PartitionLog {
         return Sequence((*(segment_behind(through.next()) - 1))->base_sequence().value - 1);
     }
 
+    Sequence plan_split(Sequence through) override {
+        const Sequence boundary = plan_trim(through);
+        if (faulty_from_ || boundary >= through) return boundary;
+        if (through >= segments_.back()->base_sequence()) must_roll_ = true;
+        return through;
+    }
+
+    Result<std::uint64_t> bytes_through(Fiber& fiber, Sequence through) override {
+        if (through <= trimmed_.last || through > flushed_sequence()) return 0;
+        if (flushed_.sequence < through) MORTAR_TRY(writer_.flush(fiber));
+        if (!check_takes_records().ok() || segments_.empty() || through > flushed_.sequence ||
+            through < segments_.front()->base_sequence() || through > last_of(segments_.begin()))
+            return 0;
+        const auto found = MORTAR_TRY(locate_quietly(fiber, segments_.front(), through));
+        return found ? found->end_offset : 0;
+    }
+
     Result<void> trim(Fiber& fiber, Sequence through, ByteVector state) override {
         MORTAR_TRY(take_turn(fiber, CancelMode::ALLOWED));
         Result<void> done = trim_in_turn(fiber, through, std::move(state));
@@ -254,6 +272,29 @@ class LogOnDisk final : public PartitionLog {
         return extents;
     }
 
+    Result<std::vector<SegmentExtent>> pieces(Fiber& fiber, std::uint64_t piece_bytes) override {
+        const std::vector<std::shared_ptr<Segment>> segments = segments_;
+        const std::vector<SegmentExtent> whole = extents();
+        std::vector<SegmentExtent> pieces;
+        for (std::size_t i = 0; i < segments.size(); ++i) {
+            Segment& segment = *segments[i];
+            std::uint64_t leading_bytes = 0;
+            if (whole[i].size_bytes > 2 * piece_bytes) {
+                // After a start the index has yet to be loaded. Without one the segment stays whole.
+                const Sequence last = std::min(whole[i].last, flushed_.sequence);
+                if (!segment.is_index_loaded() && last >= segment.base_sequence() &&
+                    check_takes_records().ok() &&
+                    locate_quietly(fiber, segments[i], last).is(ErrorCode::CANCELLED))
+                    return make_error(ErrorCode::CANCELLED);
+                leading_bytes = add_leading_pieces(segment, whole[i].last, piece_bytes, pieces);
+            }
+            pieces.push_back(
+                {whole[i].last, std::max(whole[i].size_bytes, leading_bytes) - leading_bytes});
+        }
+        return pieces;
+    }
+
+    std::uint64_t segment_max_bytes() const override { return options_.segment_max_bytes; }
     void limit_segments(std::uint64_t bytes) override {
         segment_bytes_ = std::min(bytes, options_.segment_max_bytes);
     }
@@ -405,6 +446,10 @@ class LogOnDisk final : public PartitionLog {
             // What was read may be of neither the log before the cut nor of the one after it.
             if (cut_count_ != cut_count || (!batch.ok() && is_being_cut(*segment)))
                 return cut_away(from);
+            // A split has moved the record to another file.
+            if (!batch.ok() && !batch.is(ErrorCode::CANCELLED) &&
+                segment->base_sequence() <= trimmed_.last)
+                continue;
             if (batch.is(ErrorCode::NOT_FOUND)) return on_file_missing(*segment, batch.error());
             if (batch.is(ErrorCode::CHECKSUM_MISMATCH))
                 become_faulty(segment->mismatched(), batch.error());
@@ -477,11 +522,27 @@ class LogOnDisk final : public PartitionLog {
 
     // --- trim
 
+    Sequence last_of(std::vector<std::shared_ptr<Segment>>::const_iterator segment) const {
+        return ++segment == segments_.end() ? last_sequence_
+                                            : Sequence((*segment)->base_sequence().value - 1);
+    }
+
+    // Leaves the file as open or closed as it was.
+    static Result<std::optional<Segment::Located>> locate_quietly(Fiber& fiber,
+                                                                  std::shared_ptr<Segment> segment,
+                                                                  Sequence sequence) {
+        const bool was_open = segment->is_open();
+        Result<std::optional<Segment::Located>> found = segment->locate(fiber, sequence);
+        if (!was_open) segment->close_file();
+        return found;
+    }
+
     Result<void> trim_in_turn(Fiber& fiber, Sequence through, ByteVector state) {
         MORTAR_TRY(check_takes_records());
         if (through <= trimmed_.last) return {};
-        if (through > flushed_sequence() || plan_trim(through) != through)
+        if (through > flushed_sequence())
             return make_error(ErrorCode::LOG_CLOSED, name_ + " changed meanwhile");
+        if (plan_trim(through) != through) return split_in_turn(fiber, through, std::move(state));
         const bool is_awaited = segment_to_open_ && *segment_to_open_ <= through;
         MORTAR_SOMETIMES(is_awaited && flushed_.sequence >= through,
                          "log: a trim waits for the writer to open a segment");
@@ -491,6 +552,42 @@ class LogOnDisk final : public PartitionLog {
         // Damage that was found meanwhile is repaired with these segments in place.
         MORTAR_TRY(check_takes_records());
         forget_through(last);
+        return remove_trimmed_segments(fiber, env_.disk, folder_, through);
+    }
+
+    Result<void> split_in_turn(Fiber& fiber, Sequence through, ByteVector state) {
+        const auto at = segment_behind(through) - 1;
+        const std::shared_ptr<Segment> old = *at;
+        const Sequence last = last_of(at);
+        if (old == segments_.back() && !must_roll_)
+            return make_error(ErrorCode::LOG_CLOSED, name_ + " changed meanwhile");
+        MORTAR_TRY(writer_.flush(fiber));
+        const LogEnd start{through, MORTAR_TRY(epoch_at(fiber, through))};
+        SegmentSplit split(env_, folder_, {start, std::move(state)}, last);
+        MORTAR_TRY(split.prepare(fiber, *this, [this] { return check_takes_records(); }));
+        const Result<std::shared_ptr<Segment>> copy = split.commit(fiber);
+        if (!copy.ok()) {
+            // Which files hold the records now, the next open finds out.
+            writer_.fail(copy.error());
+            return copy.error();
+        }
+        MORTAR_TRY(check_takes_records());
+        const auto move_to_copy = [&](Place& place) {
+            if (place.segment != old.get()) return;
+            MORTAR_ASSERT(place.sequence == last);
+            place.segment = copy->get();
+            place.end_offset = (*copy)->size_bytes();
+        };
+        move_to_copy(flushed_);
+        std::ranges::for_each(rolled_, move_to_copy);
+        segments_.insert(segment_behind(through), *copy);
+        forget_through(start);
+        if (checkpointed_sequence_ <= last) {
+            // The checkpoint names an offset in the old file.
+            checkpointed_sequence_ = through;
+            unchecked_bytes_ += options_.checkpoint_every_bytes;
+            start_checkpointer();
+        }
         return remove_trimmed_segments(fiber, env_.disk, folder_, through);
     }
 
@@ -504,7 +601,9 @@ class LogOnDisk final : public PartitionLog {
         checkpointed_sequence_ = std::max(checkpointed_sequence_, last.last);
         if (flushed_.sequence == last.last) flushed_.segment = nullptr;
         MORTAR_SOMETIMES(segments_.empty(), "log: all of it is trimmed");
-        if (segments_.empty()) writer_.drop_idle_file();
+        // A removed file takes its space for as long as the writer has it open.
+        if (must_roll_) writer_.drop_idle_file();
+        if (segments_.size() <= 2) writer_.write_now();
     }
 
     // --- cut

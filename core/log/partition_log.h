@@ -5,7 +5,8 @@
 //           empty one, which takes the names of those before it, one after the other, until it has the one of the first
 //           sequence that is gone. So at any moment an empty segment ends the log, and what stands behind the end of the one
 //           before, which may be what an earlier cut took away, never comes back.
-//           trim moves the start of the log to a segment boundary (log_start.h). With an enabled journal, records are durable
+//           trim moves the start of the log (log_start.h) to a segment boundary, which it may first make (segment_split.h).
+//           With an enabled journal, records are durable
 //           there first and reach their segment later (journal.h).
 // Owns:     its folder topics/<topic_id>/<partition>/, its files and its fibers (writer, grower, checkpointer).
 //           Bytes given to append are copied once; bytes handed out live as long as the batch that holds them.
@@ -153,12 +154,21 @@ class PartitionLog {
     // The last record at or before `through` after which the log can start. If that keeps the last segment although most of
     // it could go, the next append starts a new one.
     virtual Sequence plan_trim(Sequence /*through*/) { return {}; }
-    // through: committed, and from plan_trim. LOG_CLOSED, DAMAGED, those of Disk.
+    // As plan_trim, but the log may start inside a segment, whose rest trim then copies. No further record is added to that one.
+    virtual Sequence plan_split(Sequence /*through*/) { return {}; }
+    // How much of the first segment's file precedes the end of this record; 0 if the record is not there.
+    virtual Result<std::uint64_t> bytes_through(Fiber&, Sequence /*through*/) { return 0; }
+    // through: committed, and from plan_trim or plan_split. LOG_CLOSED, DAMAGED, those of Disk.
     virtual Result<void> trim(Fiber&, Sequence /*through*/, ByteVector /*state*/) {
         return make_error(ErrorCode::LOG_CLOSED);
     }
     // Oldest first.
     virtual std::vector<SegmentExtent> extents() const { return {}; }
+    // The same, with segments of more than twice piece_bytes divided into pieces of about that size. CANCELLED.
+    virtual Result<std::vector<SegmentExtent>> pieces(Fiber&, std::uint64_t /*piece_bytes*/) {
+        return extents();
+    }
+    virtual std::uint64_t segment_max_bytes() const { return LogOptions{}.segment_max_bytes; }
     // Has no effect above segment_max_bytes.
     virtual void limit_segments(std::uint64_t /*bytes*/) {}
     virtual std::uint64_t cut_id() const { return 0; }

@@ -74,6 +74,7 @@ class Recovery {
         if (entries.is(ErrorCode::NOT_FOUND)) return {};
         if (!entries.ok()) return entries.error();
         has_directory_ = true;
+        has_next_start_ = std::ranges::count(*entries, NEXT_START_FILE_NAME, &DirEntry::name) > 0;
         has_checkpoint_file_ =
             std::ranges::count(*entries, CHECKPOINT_FILE_NAME, &DirEntry::name) > 0;
         if (std::ranges::count(*entries, START_FILE_NAME, &DirEntry::name) > 0)
@@ -130,6 +131,7 @@ class Recovery {
     // appended to the file. A checkpoint behind the last name says that the name was durable before it, and so does the journal.
     bool has_unsynced_name() const {
         if (!has_directory_) return false;
+        if (has_next_start_) return true;  // see segment_split.h
         const Sequence stored = replay_.stored().last;
         if (replay_.is_cut_id_new() || has_trimmed_files_ || stored < log_.trimmed.last)
             return true;
@@ -429,6 +431,7 @@ class Recovery {
     bool has_directory_ = false;
     bool has_checkpoint_file_ = false;
     bool has_trimmed_files_ = false;
+    bool has_next_start_ = false;
     bool is_start_corrupt_ = false;
     RecoveredLog log_;
     std::vector<Listed> listed_;  // as log_.segments

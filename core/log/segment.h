@@ -132,6 +132,9 @@ class Segment {
     };
     // Where the record ends; nothing when it cannot be found.
     Result<std::optional<Located>> locate(Fiber& fiber, Sequence sequence);
+    // As far as reads and appends have built it.
+    const SparseIndex& index() const { return index_; }
+    bool is_index_loaded() const { return index_loaded_; }
     // The log was cut: the segment ends with this record.
     void forget_behind(Sequence last);
     // Writes the index to a new file and swaps it in, if it holds what the file does not.

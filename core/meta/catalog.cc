@@ -368,6 +368,11 @@ void Catalog::remove_group(GroupId group_id) {
 
 // --- look-ups
 
+const Topic* Catalog::topic_after(TopicId topic_id) const {
+    const auto at = topics_.upper_bound(topic_id);
+    return at == topics_.end() ? nullptr : &at->second;
+}
+
 const Topic* Catalog::find_topic(std::string_view name) const {
     const auto at = topic_by_name_.find(name);
     return at == topic_by_name_.end() ? nullptr : find_topic(at->second);

@@ -175,7 +175,7 @@ using MutationBody =
     std::variant<TopicCreated, TopicDeleted, GroupCreated, GroupDeleted, MemberJoined, MembersLeft,
                  PartitionsReleased, TargetsChanged, LedgerStarted, LedgerEnded, FormatRaised,
                  RetentionSet, TopicAged, TopicTrimmed, GroupMoved, MembersJoined, TokenCreated,
-                 TokenRevoked, BackupStarted, BackupEnded>;
+                 TokenRevoked, BackupStarted, BackupEnded, RetentionAdvanced>;
 
 // A member's id is that of its mutation, with its index in that mutation above these bits. Ids stay below 2^53, which JSON
 // readers represent exactly.
@@ -213,6 +213,7 @@ class Catalog {
 
     const Topic* find_topic(std::string_view name) const;  // twins by their own name too
     const Topic* find_topic(TopicId topic_id) const;
+    const Topic* topic_after(TopicId topic_id) const;  // null after the last one
     const ConsumerGroup* find_group(std::string_view name) const;
     const ConsumerGroup* find_group(GroupId group_id) const;
     // For a walk over all of them, which the simulator charges for. Twins are included.
@@ -256,6 +257,7 @@ class Catalog {
     Result<void> check(const RetentionSet& body) const;
     Result<void> check(const TopicAged& body) const;
     Result<void> check(const TopicTrimmed& body) const;
+    Result<void> check(const RetentionAdvanced& body) const;
     Result<void> check(const GroupMoved& body) const;
     Result<void> check(const MembersJoined& body) const;
     Result<void> check(const TokenCreated& body) const;
@@ -278,6 +280,7 @@ class Catalog {
     void take(const Mutation& mutation, const RetentionSet& body);
     void take(const Mutation& mutation, const TopicAged& body);
     void take(const Mutation& mutation, const TopicTrimmed& body);
+    void take(const Mutation& mutation, const RetentionAdvanced& body);
     void take(const Mutation& mutation, const GroupMoved& body);
     void take(const Mutation& mutation, const MembersJoined& body);
     void take(const Mutation& mutation, const TokenCreated& body);

@@ -46,6 +46,18 @@ Result<void> Catalog::check(const TopicTrimmed& body) const {
     return check_retention(body.topic_id, body.through);
 }
 
+Result<void> Catalog::check(const RetentionAdvanced& body) const {
+    if (!features().retention_batches)
+        return make_error(ErrorCode::UPGRADE_REQUIRED, "retention batches need storage format 3");
+    for (const TopicSettled& step : body.settled)
+        MORTAR_TRY(check(TopicTrimmed{step.topic_id, step.through}));
+    for (const TopicTrimmed& step : body.trimmed)
+        MORTAR_TRY(check(step));
+    for (const TopicAged& step : body.aged)
+        MORTAR_TRY(check(step));
+    return {};
+}
+
 Result<void> Catalog::check(const GroupMoved& body) const {
     if (!features().group_moves) {
         return make_error(ErrorCode::UPGRADE_REQUIRED,
@@ -137,6 +149,15 @@ void Catalog::take(const Mutation&, const TopicAged& body) {
 
 void Catalog::take(const Mutation&, const TopicTrimmed& body) {
     topics_.at(body.topic_id).retention.apply(body);
+}
+
+void Catalog::take(const Mutation& mutation, const RetentionAdvanced& body) {
+    for (const TopicSettled& step : body.settled)
+        topics_.at(step.topic_id).retention.apply(step);
+    for (const TopicTrimmed& step : body.trimmed)
+        take(mutation, step);
+    for (const TopicAged& step : body.aged)
+        take(mutation, step);
 }
 
 std::optional<GroupId> Catalog::next_group_id() const {

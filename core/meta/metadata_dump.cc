@@ -109,6 +109,16 @@ struct Describe {
         return "topic_id=" + std::to_string(body.topic_id.value) +
                " through=" + list_of(body.through);
     }
+    std::string operator()(const RetentionAdvanced& body) const {
+        std::string text;
+        for (const TopicSettled& step : body.settled)
+            text += " settled " + (*this)(TopicTrimmed{step.topic_id, step.through});
+        for (const TopicTrimmed& step : body.trimmed)
+            text += " trimmed " + (*this)(step);
+        for (const TopicAged& step : body.aged)
+            text += " aged " + (*this)(step);
+        return text.erase(0, 1);
+    }
 };
 
 bool is_zero(ByteSpan bytes) {

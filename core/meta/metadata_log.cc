@@ -32,6 +32,7 @@ bool makes_room(const MutationBody& body) {
            std::holds_alternative<FormatRaised>(body) ||
            std::holds_alternative<RetentionSet>(body) || std::holds_alternative<TopicAged>(body) ||
            std::holds_alternative<TopicTrimmed>(body) ||
+           std::holds_alternative<RetentionAdvanced>(body) ||
            std::holds_alternative<TokenRevoked>(body) ||
            std::holds_alternative<BackupStarted>(body) || std::holds_alternative<BackupEnded>(body);
 }

@@ -79,6 +79,20 @@ void put(ByteWriter& writer, const TopicTrimmed& body) {
     writer.id(body.topic_id);
     put_ids(writer, body.through);
 }
+void put(ByteWriter& writer, const TopicSettled& step) {
+    writer.id(step.topic_id);
+    put_ids(writer, step.through);
+}
+void put(ByteWriter& writer, const RetentionAdvanced& body) {
+    const auto put_steps = [&writer](const auto& steps) {
+        writer.u16(static_cast<std::uint16_t>(steps.size()));
+        for (const auto& step : steps)
+            put(writer, step);
+    };
+    put_steps(body.settled);
+    put_steps(body.trimmed);
+    put_steps(body.aged);
+}
 void put(ByteWriter& writer, const GroupMoved& body) {
     writer.id(body.group_id);
     put_ids(writer, body.start_after);
@@ -154,6 +168,19 @@ void take_body(ByteReader& reader, TopicTrimmed& body) {
     body.topic_id = reader.id<TopicId>();
     body.through = take_ids<Sequence>(reader);
 }
+void take_body(ByteReader& reader, TopicSettled& step) {
+    step.topic_id = reader.id<TopicId>();
+    step.through = take_ids<Sequence>(reader);
+}
+void take_body(ByteReader& reader, RetentionAdvanced& body) {
+    const auto take_steps = [&reader](auto& steps) {
+        for (std::size_t left = reader.u16(); left > 0 && !reader.failed(); --left)
+            take_body(reader, steps.emplace_back());
+    };
+    take_steps(body.settled);
+    take_steps(body.trimmed);
+    take_steps(body.aged);
+}
 void take_body(ByteReader& reader, GroupMoved& body) {
     body.group_id = reader.id<GroupId>();
     body.start_after = take_ids<Sequence>(reader);
@@ -205,8 +232,20 @@ struct PayloadSize {
     std::size_t operator()(const LedgerEnded&) const { return 8; }
     std::size_t operator()(const FormatRaised&) const { return 2; }
     std::size_t operator()(const RetentionSet&) const { return 2 + RETENTION_POLICY_BYTES; }
-    std::size_t operator()(const TopicAged& body) const { return 12 + 8 * body.ends.size(); }
-    std::size_t operator()(const TopicTrimmed& body) const { return 4 + 8 * body.through.size(); }
+    std::size_t operator()(const TopicAged& body) const { return encoded_bytes(body); }
+    std::size_t operator()(const TopicTrimmed& body) const { return encoded_bytes(body); }
+    std::size_t operator()(const RetentionAdvanced& body) const {
+        std::size_t bytes = 0;
+        const auto add = [&bytes](const auto& steps) {
+            bytes += 2;
+            for (const auto& step : steps)
+                bytes += encoded_bytes(step);
+        };
+        add(body.settled);
+        add(body.trimmed);
+        add(body.aged);
+        return bytes;
+    }
     std::size_t operator()(const GroupMoved& body) const { return 4 + 8 * body.start_after.size(); }
     std::size_t operator()(const MembersJoined&) const { return 4; }
     std::size_t operator()(const TokenCreated& body) const {
@@ -266,6 +305,8 @@ Result<MutationBody> decode_mutation(std::uint16_t type, ByteSpan payload) {
             return decode_as<BackupStarted>(payload);
         case 20:
             return decode_as<BackupEnded>(payload);
+        case 21:
+            return decode_as<RetentionAdvanced>(payload);
         default:
             return make_error(ErrorCode::DAMAGED,
                               "unknown type of mutation: " + std::to_string(type));
@@ -278,11 +319,12 @@ std::uint16_t mutation_type(const MutationBody& body) {
 
 std::string_view mutation_name(const MutationBody& body) {
     static constexpr std::string_view NAMES[] = {
-        "topic_created",  "topic_deleted", "group_created",       "group_deleted",
-        "member_joined",  "members_left",  "partitions_released", "targets_changed",
-        "ledger_started", "ledger_ended",  "format_raised",       "retention_set",
-        "topic_aged",     "topic_trimmed", "group_moved",         "members_joined",
-        "token_created",  "token_revoked", "backup_started",      "backup_ended"};
+        "topic_created",     "topic_deleted", "group_created",       "group_deleted",
+        "member_joined",     "members_left",  "partitions_released", "targets_changed",
+        "ledger_started",    "ledger_ended",  "format_raised",       "retention_set",
+        "topic_aged",        "topic_trimmed", "group_moved",         "members_joined",
+        "token_created",     "token_revoked", "backup_started",      "backup_ended",
+        "retention_advanced"};
     static_assert(std::size(NAMES) == std::variant_size_v<MutationBody>);
     return NAMES[body.index()];
 }

@@ -7,6 +7,7 @@ namespace {
 
 constexpr std::uint8_t WHEN_SETTLED_BIT = 1;
 constexpr std::uint8_t DROPS_UNSETTLED_BIT = 2;
+constexpr std::uint8_t HAS_SETTLED_BIT = 128;  // in the count of marks
 
 void write_sequences(ByteWriter& writer, const std::vector<Sequence>& sequences) {
     for (const Sequence sequence : sequences)
@@ -70,17 +71,25 @@ void TopicRetention::apply(const TopicTrimmed& mutation) {
     std::erase_if(marks, [this](const AgeMark& mark) {
         return std::ranges::equal(mark.ends, trimmed, std::less_equal<>());
     });
+    if (std::ranges::equal(settled, trimmed, std::less_equal<>())) settled.clear();
+}
+
+void TopicRetention::apply(const TopicSettled& step) {
+    settled.resize(step.through.size());
+    for (std::size_t i = 0; i < settled.size(); ++i)
+        settled[i] = std::max(settled[i], step.through[i]);
 }
 
 void TopicRetention::encode(ByteWriter& writer) const {
     encode_policy(writer, policy);
     writer.u16(static_cast<std::uint16_t>(trimmed.size()));
     write_sequences(writer, trimmed);
-    writer.u8(static_cast<std::uint8_t>(marks.size()));
+    writer.u8(static_cast<std::uint8_t>(marks.size() | (settled.empty() ? 0u : HAS_SETTLED_BIT)));
     for (const AgeMark& mark : marks) {
         writer.u64(mark.age_ms);
         write_sequences(writer, mark.ends);
     }
+    write_sequences(writer, settled);
 }
 
 bool TopicRetention::decode(ByteReader& reader, std::size_t partition_count) {
@@ -88,11 +97,13 @@ bool TopicRetention::decode(ByteReader& reader, std::size_t partition_count) {
     const std::size_t trimmed_count = reader.u16();
     if (trimmed_count != 0 && trimmed_count != partition_count) return false;
     trimmed = read_sequences(reader, trimmed_count);
-    marks.resize(reader.u8());
+    const std::uint8_t mark_count = reader.u8();
+    marks.resize(mark_count % HAS_SETTLED_BIT);
     for (AgeMark& mark : marks) {
         mark.age_ms = reader.u64();
         mark.ends = read_sequences(reader, partition_count);
     }
+    if (mark_count >= HAS_SETTLED_BIT) settled = read_sequences(reader, partition_count);
     return !reader.failed();
 }
 

@@ -2,6 +2,7 @@
 // Age is counted by the leaders' monotonic clocks and never read from a wall clock, so no clock jump removes anything early.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <vector>
 
@@ -30,6 +31,30 @@ struct TopicTrimmed {
     bool operator==(const TopicTrimmed&) const = default;
 };
 
+// Some group has settled each of these messages. It is recorded before a group is deleted or moved.
+struct TopicSettled {
+    TopicId topic_id;
+    std::vector<Sequence> through;  // for each partition
+    bool operator==(const TopicSettled&) const = default;
+};
+// Steps for any number of topics, applied in this order. It needs storage format 3.
+struct RetentionAdvanced {
+    std::vector<TopicSettled> settled = {};
+    std::vector<TopicTrimmed> trimmed = {};
+    std::vector<TopicAged> aged = {};
+    bool operator==(const RetentionAdvanced&) const = default;
+};
+// Their sizes in a mutation.
+inline std::size_t encoded_bytes(const TopicSettled& step) {
+    return 4 + 8 * step.through.size();
+}
+inline std::size_t encoded_bytes(const TopicTrimmed& step) {
+    return 4 + 8 * step.through.size();
+}
+inline std::size_t encoded_bytes(const TopicAged& step) {
+    return 12 + 8 * step.ends.size();
+}
+
 // The messages up to these ends are at least so old.
 struct AgeMark {
     std::uint64_t age_ms = 0;
@@ -42,9 +67,15 @@ struct TopicRetention {
     std::vector<Sequence>
         trimmed;  // the last removed message of each partition; empty before the first trim
     std::vector<AgeMark> marks;  // oldest first
+    std::vector<Sequence> settled =
+        {};  // as of TopicSettled; empty unless that is ahead of trimmed
 
     Sequence trimmed_through(std::size_t partition) const {
         return trimmed.empty() ? Sequence(0) : trimmed[partition];
+    }
+    Sequence settled_through(std::size_t partition) const {
+        return std::max(trimmed_through(partition),
+                        settled.empty() ? Sequence(0) : settled[partition]);
     }
     // The last message that is older than max_age_ms.
     Sequence too_old_through(std::size_t partition) const;
@@ -52,6 +83,7 @@ struct TopicRetention {
     void apply(const RetentionSet& mutation);
     void apply(const TopicAged& mutation);
     void apply(const TopicTrimmed& mutation);
+    void apply(const TopicSettled& step);
 
     void encode(ByteWriter& writer) const;
     // False if the bytes do not fit a topic with so many partitions.

@@ -16,6 +16,27 @@ void Arrivals::add(Sequence sequence, std::uint64_t message_bytes, MonoTime now)
     spans_.push_back({sequence, now, now});
 }
 
+void Arrivals::on_opened(Sequence last, MonoTime now) {
+    opened_with_ = last;
+    opened_at_ = now;
+}
+
+void Arrivals::on_truncated(Sequence last) {
+    opened_with_ = std::min(opened_with_, last);
+    std::erase_if(spans_, [last](const Span& span) { return span.first > last; });
+    last_ = std::min(last_, last);
+}
+
+Sequence Arrivals::present_at(MonoTime time) const {
+    if (time < opened_at_) return {};
+    Sequence present = opened_with_;
+    for (std::size_t i = 0; i < spans_.size() && spans_[i].ended <= time; ++i) {
+        present = std::max(
+            present, i + 1 == spans_.size() ? last_ : Sequence(spans_[i + 1].first.value - 1));
+    }
+    return present;
+}
+
 void Arrivals::join_two(MonoTime now) {
     std::size_t best = 0;
     std::int64_t best_worth = -1;

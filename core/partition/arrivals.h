@@ -26,6 +26,11 @@ class Arrivals {
     void add(Sequence sequence, std::uint64_t message_bytes, MonoTime now);
     // Nothing for a record that was there before, or is not there yet.
     std::optional<MonoTime> time_of(Sequence sequence) const;
+    // The log was opened, with these records in it.
+    void on_opened(Sequence last, MonoTime now);
+    void on_truncated(Sequence last);
+    // All records up to the result were in the log at that time, as far as they are in it now. It errs only downwards.
+    Sequence present_at(MonoTime time) const;
     std::uint64_t message_bytes() const { return message_bytes_; }
 
   private:
@@ -38,6 +43,8 @@ class Arrivals {
 
     std::vector<Span> spans_;
     Sequence last_;
+    Sequence opened_with_;
+    MonoTime opened_at_;
     std::uint64_t message_bytes_ = 0;
 };
 

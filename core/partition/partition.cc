@@ -25,7 +25,9 @@ Partition::Hurry::~Hurry() {
 
 Partition::Partition(PartitionTable& table, PartitionKey key, std::shared_ptr<PartitionLog> log,
                      ProducerWindows windows)
-    : table_(table), key_(key), log_(std::move(log)), windows_(std::move(windows)) {}
+    : table_(table), key_(key), log_(std::move(log)), windows_(std::move(windows)) {
+    arrivals_.on_opened(log_->last_sequence(), table_.env_.clock.now());
+}
 
 Sequence Partition::commit_seq() const {
     if (lost_committed_ || !is_end_known_) return commit_seq_;
@@ -66,6 +68,8 @@ Result<Sequence> Partition::append(const Record& record) {
     MORTAR_ASSERT(sequence > commit_seq());
     windows_.on_record(record.producer_id, record.producer_seq, sequence);
     note_arrival(record, sequence, table_.env_.clock.now());
+    latest_unix_ms_ = std::max(latest_time_in(record.leader_epoch), record.timestamp_unix_ms);
+    latest_time_epoch_ = record.leader_epoch;
     table_.count_unflushed(*this);
     if (table_.replication_ != nullptr) table_.replication_->on_appended(*this);
     return sequence;
@@ -118,6 +122,7 @@ Result<void> Partition::cut(Fiber& fiber, Sequence keep_through) {
     MORTAR_TRY(log->cut(fiber, keep_through));
     if (log != log_) return make_error(ErrorCode::LOG_CLOSED, log_name(key_));
     windows_ = std::move(kept.windows);
+    arrivals_.on_truncated(keep_through);
     quarantine_reported_ = is_quarantined();
     table_.count_unflushed(*this);
     if (was_quarantined) table_.on_state_changed(*this);

@@ -29,6 +29,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "core/env/env.h"
@@ -71,10 +72,16 @@ class Partition final : public ReplicatedLog {
     // Another object after each suspension: see read.
     PartitionLog& log() { return *log_; }
     const PartitionLog& log() const { return *log_; }
+    // For a call that suspends.
+    std::shared_ptr<PartitionLog> shared_log() const { return log_; }
     const ProducerWindows& windows() const { return windows_; }
     const Arrivals& arrivals() const { return arrivals_; }
     // Messages without a producer_id that came in this life.
     std::uint64_t non_idempotent_count() const { return non_idempotent_count_; }
+    // The highest timestamp that this node gave a record while it led in that epoch.
+    std::uint64_t latest_time_in(LeaderEpoch leader_epoch) const {
+        return leader_epoch == latest_time_epoch_ ? latest_unix_ms_ : 0;
+    }
     LogEnd end() const override { return log_->end(); }
     Sequence flushed() const override { return log_->flushed_sequence(); }
     // Highest sequence that a majority has synced, as far as this log reaches.
@@ -144,6 +151,8 @@ class Partition final : public ReplicatedLog {
     ProducerWindows windows_;
     Arrivals arrivals_;
     std::uint64_t non_idempotent_count_ = 0;
+    LeaderEpoch latest_time_epoch_;
+    std::uint64_t latest_unix_ms_ = 0;
     std::deque<PendingPub> pending_;
     Sequence commit_seq_;     // as told; the log may end before it since it was opened again
     Sequence readable_seen_;  // the highest readable_seq there ever was
@@ -215,8 +224,12 @@ class PartitionTable {
     // As of ReplicatedLog. While records are fetched the partition stays as it is: damaged, and served by nobody.
     Result<void> repair(Fiber& fiber, PartitionKey key, Sequence through,
                         const FetchRecords& fetch);
-    // Removes the segments that hold nothing after `through`, and nothing that is not known to be committed. Returns their size.
-    Result<std::uint64_t> trim(Fiber& fiber, PartitionKey key, Sequence through);
+    // Removes the segments that hold nothing after `through`, and nothing that is not known to be committed. With splits, also
+    // the part of a segment up to `through`, by copying the rest. Returns the size of the removed segments.
+    Result<std::uint64_t> trim(Fiber& fiber, PartitionKey key, Sequence through,
+                               bool splits = false);
+    // Those in which a record was committed since the last call.
+    std::set<TopicId> take_grown_topics() { return std::exchange(grown_topics_, {}); }
     // As of ReplicatedLog.
     Result<void> adopt_start(Fiber& fiber, PartitionKey key, const LogStart& start);
     // For keyless PUBs: 0, 1, .. n-1, 0, ..
@@ -303,6 +316,7 @@ class PartitionTable {
     std::optional<PartitionKey> opening_;  // until its partitions stand in sets_
     bool opening_is_retired_ = false;      // it was deleted meanwhile
     std::set<PartitionKey> repairing_;     // a fiber writes a segment of it anew
+    std::set<TopicId> grown_topics_;
     std::uint64_t unflushed_bytes_ = 0;
     std::size_t opened_count_ = 0;
     Mutex topology_;  // one opens, removes or reopens at a time

@@ -27,14 +27,16 @@ Result<void> Partition::adopt_start(Fiber& fiber, const LogStart& start) {
     return table_.adopt_start(fiber, key_, start);
 }
 
-Result<std::uint64_t> PartitionTable::trim(Fiber& fiber, PartitionKey key, Sequence through) {
+Result<std::uint64_t> PartitionTable::trim(Fiber& fiber, PartitionKey key, Sequence through,
+                                           bool splits) {
     const Partition* partition = find(key);
     if (!is_journaled() || partition == nullptr || partition->is_closed() ||
         partition->is_quarantined())
         return 0;
     const std::shared_ptr<PartitionLog> log = partition->log_;
     // What is not known to be committed here may be of a deposed leader.
-    const Sequence last = log->plan_trim(std::min(through, partition->readable_seq()));
+    through = std::min(through, partition->readable_seq());
+    const Sequence last = splits ? log->plan_split(through) : log->plan_trim(through);
     if (last <= log->trimmed().last) return 0;
     // The windows have forgotten producers in favor of later records, so those must not be truncated afterwards.
     const LogEnd end = log->end();
@@ -44,7 +46,7 @@ Result<std::uint64_t> PartitionTable::trim(Fiber& fiber, PartitionKey key, Seque
         return changed_meanwhile(key);
     std::uint64_t bytes = 0;
     for (const SegmentExtent& extent : log->extents()) {
-        if (extent.last <= last) bytes += extent.size_bytes;
+        bytes += extent.last <= last || (splits && bytes == 0) ? extent.size_bytes : 0;
     }
     MORTAR_TRY(log->trim(fiber, last, std::move(windows)));
     return bytes;

@@ -392,6 +392,7 @@ void PartitionTable::on_flushed(Partition& partition) {
 }
 
 void PartitionTable::on_committed(Partition& partition) {
+    grown_topics_.insert(partition.key_.topic_id);
     if (observer_ != nullptr) observer_->on_committed(partition);
     partition.committed_.notify_all();
 }
@@ -461,6 +462,7 @@ Result<void> PartitionTable::try_reopen(Fiber& fiber, PartitionKey key) {
 
 void PartitionTable::take_opened(Partition& partition, Opened opened) {
     partition.log_ = std::move(opened.log);
+    partition.arrivals_.on_opened(partition.log_->last_sequence(), env_.clock.now());
     partition.lost_committed_ = false;
     partition.is_end_known_ = true;
     partition.raise_commit_floor(opened.known_committed);

@@ -99,6 +99,7 @@ void TopicKeeper::release_delivery(Fiber& fiber) {
 }
 
 void TopicKeeper::on_applied(const Mutation& mutation) {
+    if (on_mutation_) on_mutation_(mutation);
     Change change;
     change.mutation_id = mutation.mutation_id;
     if (const auto* created = std::get_if<TopicCreated>(&mutation.body)) {

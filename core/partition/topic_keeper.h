@@ -50,6 +50,10 @@ class TopicKeeper {
     }
     // Called as soon as a revocation is applied, or the catalog is replaced. It must not suspend.
     void set_on_revoked(std::function<void()> on_revoked) { on_revoked_ = std::move(on_revoked); }
+    // Called after each applied mutation, but not when a snapshot replaces the catalog.
+    void set_on_mutation(std::function<void(const Mutation&)> on_mutation) {
+        on_mutation_ = std::move(on_mutation);
+    }
     // No delivery any more, once run does not use it. Not ended by a cancel.
     void release_delivery(Fiber& fiber);
     void run(Fiber& fiber);
@@ -90,6 +94,7 @@ class TopicKeeper {
     PartitionTable& partitions_;
     std::optional<GroupHooks> delivery_;
     std::function<void()> on_revoked_;
+    std::function<void(const Mutation&)> on_mutation_;
     bool is_in_delivery_ = false;                // run is at work in it
     std::map<GroupId, TopicId> topic_of_group_;  // the catalog forgets groups before we hear of it
     std::set<std::pair<TopicId, GroupId>> groups_by_topic_;  // the same groups

@@ -95,6 +95,15 @@ Result<ByteVector> Admission::extensions_for(const wire::Properties& properties)
                       "headers need storage format 2: run mortarmq cluster upgrade");
 }
 
+void Admission::mark_clock_step(const Partition& partition, Record& record,
+                                ByteVector& storage) const {
+    const std::uint64_t latest = partition.latest_time_in(record.leader_epoch);
+    if (record.timestamp_unix_ms >= latest || !metadata_.catalog().features().clock_steps) return;
+    storage.assign(record.extensions.begin(), record.extensions.end());
+    append_latest_time(storage, latest);
+    record.extensions = storage;
+}
+
 Result<void> Admission::check_room(const Partition& partition, std::size_t record_bytes) const {
     if (partition.is_closed()) {
         return make_error(ErrorCode::QUORUM_LOST,

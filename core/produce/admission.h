@@ -37,6 +37,8 @@ class Admission {
     Result<Partition*> route(const wire::Pub& pub);
     // Storage format 1 has no room for them: it drops the timestamp, and refuses headers with UPGRADE_REQUIRED.
     Result<ByteVector> extensions_for(const wire::Properties& properties) const;
+    // Extends a record whose timestamp shows that the clock has stepped back. The record then borrows from storage.
+    void mark_clock_step(const Partition& partition, Record& record, ByteVector& storage) const;
     Result<void> check_room(const Partition& partition, std::size_t record_bytes) const;
     bool has_memory_for(std::size_t record_bytes) const {
         return partitions_.has_room_for(record_bytes);

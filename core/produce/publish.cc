@@ -76,6 +76,8 @@ void Publisher::handle_pub(const wire::Pub& pub, Reply reply) {
     record.key = pub.key;
     record.value = pub.value;
     record.extensions = *extensions;
+    ByteVector marked;
+    admission_.mark_clock_step(partition, record, marked);
     const Result<Sequence> sequence = partition.append(record);
     if (!sequence.ok())
         return reply.error(make_error(ErrorCode::QUORUM_LOST, "the partition's log failed: retry"));

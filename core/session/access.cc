@@ -36,16 +36,16 @@ Result<const Topic*> Access::find_topic(TopicId topic_id) const {
 }
 
 Result<void> Access::check_new_publish(TopicId topic_id) {
-    const std::string& topic = MORTAR_TRY(find_topic(topic_id))->name;
-    MORTAR_TRY(require(permissions()->may_publish(topic), "publish to", topic));
+    const Topic& topic = *MORTAR_TRY(find_topic(topic_id));
+    MORTAR_TRY(require(permissions()->may_publish(topic.name), "publish to", topic));
     last_published_ = topic_id;
     return {};
 }
 
 Result<void> Access::check_subscribe(std::string_view group, TopicId topic_id) {
     if (permissions() == nullptr) return {};
-    const std::string& topic = MORTAR_TRY(find_topic(topic_id))->name;
-    MORTAR_TRY(require(permissions()->may_consume(topic), "consume", topic));
+    const Topic& topic = *MORTAR_TRY(find_topic(topic_id));
+    MORTAR_TRY(require(permissions()->may_consume(topic.name), "consume", topic));
     return require(permissions()->covers_group(group), "use group", group);
 }
 
@@ -93,12 +93,13 @@ Result<void> Access::check(const QueryRequest& query) {
         return require(permissions()->may_use_group(seek->group, topic), "move group", seek->group);
     }
     if (const auto* locate = std::get_if<wire::Locate>(&query)) {
-        const std::string& topic = MORTAR_TRY(find_topic(locate->topic_id))->name;
-        return require(permissions()->may_consume(topic) || permissions()->may_administer(topic),
-                       "consume", topic);
+        const Topic& topic = *MORTAR_TRY(find_topic(locate->topic_id));
+        return require(
+            permissions()->may_consume(topic.name) || permissions()->may_administer(topic.name),
+            "consume", topic);
     }
-    const std::string& topic = MORTAR_TRY(find_topic(std::get<wire::Read>(query).topic_id))->name;
-    return require(permissions()->may_consume(topic), "consume", topic);
+    const Topic& topic = *MORTAR_TRY(find_topic(std::get<wire::Read>(query).topic_id));
+    return require(permissions()->may_consume(topic.name), "consume", topic);
 }
 
 Result<void> Access::check_describe(const wire::Describe& request) {
@@ -121,9 +122,21 @@ Result<void> Access::check_administrator(std::string_view action) {
 
 Result<void> Access::require(bool is_allowed, std::string_view action, std::string_view name) {
     if (is_allowed) return {};
-    MORTAR_SOMETIMES(true, "access: a request is denied");
     // A name that no topic or group can have is not echoed.
     const std::string shown(check_group_name(name).ok() ? name : std::string_view());
+    return deny(action, shown, shown);
+}
+
+Result<void> Access::require(bool is_allowed, std::string_view action, const Topic& topic) {
+    if (is_allowed) return {};
+    return deny(action, topic.name,
+                permissions()->may_see(topic.name)
+                    ? topic.name
+                    : "the topic with id " + std::to_string(topic.topic_id.value));
+}
+
+Error Access::deny(std::string_view action, const std::string& logged, const std::string& shown) {
+    MORTAR_SOMETIMES(true, "access: a request is denied");
     const MonoTime now = env_.clock.now();
     if (now < quiet_until_) {
         ++unlogged_count_;
@@ -133,7 +146,7 @@ Result<void> Access::require(bool is_allowed, std::string_view action, std::stri
                       {{"token", principal_.name},
                        {"peer", peer_},
                        {"action", std::string(action)},
-                       {"name", shown},
+                       {"name", logged},
                        {"not_logged", std::to_string(std::exchange(unlogged_count_, 0))}});
     }
     return make_error(ErrorCode::NOT_AUTHORIZED, "token " + principal_.name + " may not " +

@@ -42,7 +42,11 @@ class Access {
     Result<void> check_topic(DeclareRequest& request);
     Result<void> check_group(DeclareRequest& request);
     Result<void> check_describe(const wire::Describe& request);
+    // name: from the request, so the client knows it.
     Result<void> require(bool is_allowed, std::string_view action, std::string_view name = {});
+    // The client has sent only the topic's id.
+    Result<void> require(bool is_allowed, std::string_view action, const Topic& topic);
+    Error deny(std::string_view action, const std::string& logged, const std::string& shown);
 
     Env& env_;
     const ClientAuth& auth_;

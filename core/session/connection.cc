@@ -171,14 +171,19 @@ Result<Principal> Connection::identify(Fiber& fiber, ByteSpan payload) {
 
 void Connection::end_if_revoked() {
     const Access* access = dispatch_.access();
-    if (access == nullptr || aborted_ || is_ending_ || replies_->is_closing() ||
+    if (access == nullptr || aborted_ || is_ending_ || is_revoked_ ||
         is_still_accepted(context_.auth, access->principal()))
         return;
     MORTAR_SOMETIMES(true, "access: a revocation closes a connection");
     context_.env.log.warn("connection_revoked",
                           {{"token", access->principal().name}, {"peer", peer_}});
     context_.env.scheduler.cancel(reader_);
-    refuse(make_error(ErrorCode::AUTH_FAILED, "the token was revoked"));
+    is_revoked_ = true;
+    dismiss();
+    const Error revoked = make_error(ErrorCode::AUTH_FAILED, "the token was revoked");
+    dispatch_.revoke(revoked);
+    if (replies_->is_closing()) return begin_close();
+    refuse(revoked);
 }
 
 void Connection::on_read_failed(const wire::FrameReader& reader, const Error& error) {
@@ -188,6 +193,7 @@ void Connection::on_read_failed(const wire::FrameReader& reader, const Error& er
         case ErrorCode::BAD_LENGTH:
             return refuse(error);
         case ErrorCode::LIMIT_REACHED:
+            dismiss();
             return refuse(make_error(
                 ErrorCode::QUOTA_EXCEEDED,
                 "the node holds too many unfinished frames: send smaller ones, retry later"));

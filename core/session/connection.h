@@ -29,11 +29,13 @@ class Connection {
     Connection& operator=(const Connection&) = delete;
 
     void run(Fiber& fiber);
+    // However it ends from now on, that counts as no failure of the messages that it holds.
+    void dismiss() { session_.is_dismissed = true; }
     // Reads no further; what was read is answered, then it closes.
     void stop();
     // Closes now.
     void abort();
-    // If its token is no longer accepted, it starts no further request and closes with AUTH_FAILED.
+    // If its token is no longer accepted, it starts no further request, is sent no further message, and closes with AUTH_FAILED.
     void end_if_revoked();
 
   private:
@@ -70,6 +72,7 @@ class Connection {
     bool has_published_ = false;  // by its latest frame
     bool closing_ = false;        // all that is unanswered is answered, then it ends
     bool aborted_ = false;
+    bool is_revoked_ = false;
     bool is_ending_ = false;  // nothing more is written
     bool is_writing_ = false;
     bool has_progress_ = false;  // bytes went out since close_timer_ was armed

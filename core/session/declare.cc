@@ -125,6 +125,7 @@ Result<DeclareResult> DeclareHandler::look_up_group(const DeclareRequest& reques
 
 Result<DeclareResult> DeclareHandler::delete_group(Fiber& fiber, const DeclareRequest& request) {
     MORTAR_TRY(check_group_name(request.name));
+    if (manager_ != nullptr) MORTAR_TRY(manager_->before_group_deleted(fiber, request.name));
     DeclareResult result{{}, 0, DeclareOutcome::IDEMPOTENT_OK};
     const Result<MutationId> committed = metadata_.propose(
         fiber, [&request, &result](const Catalog& catalog) -> Result<MutationBody> {

@@ -202,6 +202,15 @@ void Dispatch::leave() {
     entered_.reset();
 }
 
+void Dispatch::revoke(const Error& error) {
+    end_waiting_pulls();
+    leave();
+    for (const Deadline& request : deadlines_) {
+        if (request.op == Op::READ || request.op == Op::BACKUP)
+            replies_->expire(request.slot, request.op, error);
+    }
+}
+
 void Dispatch::end_waiting_pulls() {
     if (const std::shared_ptr<Serving> entered = entered_.lock())
         entered->delivery.on_other_frame(session_);
@@ -232,7 +241,9 @@ void Dispatch::start_declare(const wire::Declare& declare, Reply reply) {
           [this, request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) mutable {
               const Result<void> may = access_->check(request);
               if (!may.ok()) return r.error(may.error());
-              const Result<wire::DeclareResult> result = serving.declare.handle(fiber, request);
+              Result<wire::DeclareResult> result = serving.declare.handle(fiber, request);
+              if (result.ok() && result->managed)
+                  conceal_group(result->managed->hold, request.name, access_->permissions());
               access_->audit(request, refusal_of(result));
               respond(r, result);
           });

@@ -19,11 +19,13 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
     result.partition_count = topic->partition_count;
     if (request.action == wire::ManageAction::ALTER) {
         MORTAR_TRY(alter(fiber, result.topic_id, request));
+        delivery_.on_policy_changed(result.topic_id);
     } else if (request.action == wire::ManageAction::PURGE) {
         const Delivery::Purged purged =
             MORTAR_TRY(delivery_.purge(fiber, result.topic_id, request.policy.drops_unsettled));
         managed.removed_count = purged.removed_count;
         managed.kept_count = purged.kept_count;
+        managed.hold = purged.hold;
     }
     topic = metadata_.catalog().find_topic(result.topic_id);
     if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");

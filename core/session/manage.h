@@ -25,6 +25,10 @@ class ManageHandler {
     Result<wire::DeclareResult> handle(Fiber& fiber, const std::string& name, TopicId meant,
                                        const wire::Manage& request);
 
+    Result<void> before_group_deleted(Fiber& fiber, const std::string& name) {
+        return delivery_.before_group_deleted(fiber, name);
+    }
+
   private:
     Result<void> alter(Fiber& fiber, TopicId topic_id, const wire::Manage& request);
 

@@ -35,6 +35,12 @@ Result<QueryRequest> decode_query(wire::Op op, ByteSpan payload) {
     return QueryRequest(MORTAR_TRY(wire::decode_seek(payload)));
 }
 
+void conceal_group(RetentionHold& hold, std::string_view topic, const Permissions* viewer) {
+    // A group that writes dead letters belongs to the source topic.
+    if (hold.kind == RetentionHold::Kind::DEAD_LETTER) topic.remove_suffix(DLQ_SUFFIX.size());
+    if (viewer != nullptr && !viewer->may_see_group(hold.group, topic)) hold.group.clear();
+}
+
 QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
                            Delivery& delivery, bool has_peers,
                            std::function<Result<void>()> check_lease)
@@ -47,6 +53,7 @@ QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable
 Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at,
                                   Reply reply, const Permissions* viewer) {
     if (const auto* read = std::get_if<wire::Read>(&query)) {
+        delivery_.on_reader(read->topic_id, read->positions);
         const Result<wire::ReadResultWriter> result = reader_.read(fiber, *read, arrived_at);
         if (!result.ok()) return refuse_query(reply, result.error());
         reply.ok(result->bytes());
@@ -63,14 +70,21 @@ Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query,
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     if (const auto* request = std::get_if<wire::List>(&query))
         return wire::encode_result(list(*request, viewer));
-    if (const auto* request = std::get_if<wire::Locate>(&query))
-        return wire::encode_result(MORTAR_TRY(reader_.locate(fiber, *request)));
+    if (const auto* request = std::get_if<wire::Locate>(&query)) {
+        const std::vector<wire::Location> locations = MORTAR_TRY(reader_.locate(fiber, *request));
+        for (const wire::Location& location : locations)
+            delivery_.on_reader(request->topic_id, std::span(&location.position, 1));
+        return wire::encode_result(locations);
+    }
     if (const auto* request = std::get_if<wire::Seek>(&query))
         return wire::encode_result(MORTAR_TRY(delivery_.seek(fiber, *request)));
     const auto& request = std::get<wire::Describe>(query);
     if (request.subject == wire::Subject::GROUP)
         return wire::encode_result(MORTAR_TRY(delivery_.describe_group(fiber, request.name)));
-    return wire::encode_result(MORTAR_TRY(describe_topic(fiber, request.name)));
+    wire::TopicDescription topic = MORTAR_TRY(describe_topic(fiber, request.name));
+    topic.hold = delivery_.retention_hold(topic.topic_id);
+    conceal_group(topic.hold, request.name, viewer);
+    return wire::encode_result(topic);
 }
 
 wire::ListResult QueryHandler::list(const wire::List& request, const Permissions* viewer) const {

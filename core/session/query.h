@@ -14,6 +14,9 @@ using QueryRequest = std::variant<wire::List, wire::Describe, wire::Locate, wire
 // op: one of those five.
 Result<QueryRequest> decode_query(wire::Op op, ByteSpan payload);
 
+// Removes the name of the holding group unless the viewer, which may be null, may see it.
+void conceal_group(RetentionHold& hold, std::string_view topic, const Permissions* viewer);
+
 class QueryHandler {
   public:
     QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,

@@ -38,7 +38,14 @@ void SessionServer::serve(Fiber& fiber, Listener& listener) {
     }
 }
 
+void SessionServer::dismiss_connections() {
+    is_dismissing_ = true;
+    for (const auto& [id, connection] : connections_)
+        connection->dismiss();
+}
+
 void SessionServer::drain(Fiber& fiber) {
+    dismiss_connections();
     for (const auto& [id, connection] : connections_)
         connection->stop();
     // Each has its own CLOSE_TIMEOUT; a peer that takes nothing must not keep the node from
@@ -62,6 +69,7 @@ void SessionServer::end_revoked_connections() {
 void SessionServer::start(std::unique_ptr<Conn> conn) {
     const std::uint64_t id = next_connection_++;
     connections_.emplace(id, std::make_unique<Connection>(context_, shared_, std::move(conn)));
+    if (is_dismissing_) connections_.at(id)->dismiss();
     running_.spawn("session.connection", [this, id](Fiber& fiber) {
         connections_.at(id)->run(fiber);
         connections_.erase(id);

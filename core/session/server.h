@@ -28,6 +28,8 @@ class SessionServer {
     // One more door to the same rooms; whoever owns it closes it.
     void serve(Fiber& fiber, Listener& listener);
     void stop_accepting() { listener_->close(); }
+    // The node is about to stop: see Connection::dismiss.
+    void dismiss_connections();
     // Reads nothing more, answers what was read, closes.
     void drain(Fiber& fiber);
     // Does not suspend.
@@ -45,6 +47,7 @@ class SessionServer {
     std::size_t connection_count_max_;
     std::map<std::uint64_t, std::unique_ptr<Connection>> connections_;  // in order of arrival
     std::uint64_t next_connection_ = 0;
+    bool is_dismissing_ = false;
     Event ended_;  // a connection less
     Group running_;
     Group refusing_;

@@ -325,6 +325,7 @@ Result<ManageResult> decode_manage_result(ByteSpan result) {
     managed.policy = read_policy(in);
     managed.removed_count = in.u64("removed_count");
     managed.kept_count = in.u64("kept_count");
+    managed.hold = read_hold(in);
     return in.finish_with_tail(managed);
 }
 
@@ -484,13 +485,19 @@ void encode_err(ByteVector& out, ErrorCode code, std::uint8_t request_op,
 }
 
 void encode_ok(ByteVector& out, const DeclareResult& result) {
-    FrameWriter to = start_ok(out, Op::DECLARE,
-                              DECLARE_RESULT_BYTES + (result.managed ? MANAGE_RESULT_BYTES : 0));
+    const RetentionHold hold = result.managed ? result.managed->hold : RetentionHold{};
+    const std::size_t hold_bytes =
+        hold.kind == RetentionHold::Kind::NONE ? 0 : 3 + hold.group.size();
+    FrameWriter to =
+        start_ok(out, Op::DECLARE,
+                 DECLARE_RESULT_BYTES + (result.managed ? MANAGE_RESULT_BYTES : 0) + hold_bytes);
     to.id(result.topic_id).u16(result.partition_count).code(result.created);
     if (result.managed) {
         write_policy(to.u16(result.managed->format), result.managed->policy);
         to.u64(result.managed->removed_count).u64(result.managed->kept_count);
     }
+    if (hold_bytes > 0)
+        to.code(hold.kind).u16(length16(hold.group.size(), UINT16_MAX)).text(hold.group);
     to.finish();
 }
 

@@ -195,6 +195,13 @@ inline RetentionPolicy read_policy(FieldReader& in) {
     return policy;
 }
 
+// The tail of a result, if something holds messages. Any other tail is ignored.
+inline RetentionHold read_hold(FieldReader in) {
+    RetentionHold hold{static_cast<RetentionHold::Kind>(in.u8("hold"))};
+    hold.group = in.text("group", in.u16("group_len"));
+    return in.has_failed() ? RetentionHold{} : hold;
+}
+
 inline Properties read_properties(FieldReader& in) {
     Properties properties;
     properties.timestamp_unix_ms = in.u64("timestamp_unix_ms");

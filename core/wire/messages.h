@@ -183,6 +183,7 @@ struct ManageResult {
     RetentionPolicy policy = {};
     std::uint64_t removed_count = 0;  // by PURGE
     std::uint64_t kept_count = 0;
+    RetentionHold hold = {};  // of the kept ones
 };
 
 // Name length and characters are judged by the handler (INVALID_TOPIC), not by the decoder.

@@ -159,6 +159,10 @@ void Reply::error(const Error& error) {
     if (local && queue_->on_internal_error_) queue_->on_internal_error_(op_, error);
     const ErrorInfo& info = error_info(local ? ErrorCode::INTERNAL : error.code);
     const std::string_view text = local || error.detail.empty() ? info.client_does : error.detail;
+    if (is_awaited() &&
+        (info.code == ErrorCode::STALE_LEADER_EPOCH || info.code == ErrorCode::LEASE_EXPIRED ||
+         info.code == ErrorCode::PRODUCER_EPOCH_STALE))
+        queue_->outbox_->has_redirected_ = true;
     queue_->scratch_.clear();
     wire::encode_err(queue_->scratch_, info.code, static_cast<std::uint8_t>(op_), text);
     std::exchange(queue_, nullptr)->answer(slot_, info.closes);

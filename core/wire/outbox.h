@@ -117,6 +117,10 @@ class Outbox {
     Event& ready() { return ready_; }
     Event& drained() { return drained_; }
 
+    // Since the last reset, a response has told the client that this node does not lead. Clients then close the connection.
+    bool has_redirected() const { return has_redirected_; }
+    void reset_redirected() { has_redirected_ = false; }
+
     // The observer must outlive the outbox.
     void set_observer(OutboxObserver* observer) { observer_ = observer; }
 
@@ -135,6 +139,7 @@ class Outbox {
     std::size_t size_bytes_ = 0;
     std::uint64_t written_bytes_ = 0;
     bool finished_ = false;
+    bool has_redirected_ = false;
     Event ready_;
     Event drained_;
 };

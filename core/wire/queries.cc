@@ -141,6 +141,9 @@ ByteVector encode_result(const TopicDescription& result) {
             to.u64(partition.size_bytes);
             to.u8(partition.is_available ? 1 : 0);
         });
+        if (result.hold.kind == RetentionHold::Kind::NONE) return;
+        to.u8(static_cast<std::uint8_t>(result.hold.kind));
+        put_text(to, result.hold.group);
     });
 }
 
@@ -153,6 +156,7 @@ Result<TopicDescription> decode_topic_description(ByteSpan result) {
         return PartitionDescription{in.id<Sequence>("first_seq"), in.id<Sequence>("last_seq"),
                                     in.u64("size_bytes"), take_bool(in, "is_available")};
     });
+    topic.hold = read_hold(in);
     return in.finish_with_tail(topic);
 }
 

@@ -50,6 +50,7 @@ struct TopicDescription {
     TopicId topic_id;
     RetentionPolicy policy = {};
     std::vector<PartitionDescription> partitions;
+    RetentionHold hold = {};
 };
 struct CursorDescription {
     Sequence next_seq;  // the first unsettled message

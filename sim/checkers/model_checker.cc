@@ -39,7 +39,7 @@ class DeliveryModel : public Checker {
                   },
                   world.trimmed_through} {
         for (const auto& broker : brokers)
-            broker->delivery_observer = &taps_.emplace_back(broker->node(), shared_);
+            broker->delivery_observer = &taps_.emplace_back(*broker, shared_);
     }
 
     void on_disk_replaced(std::size_t broker) override { shared_.ledger.on_disk_replaced(broker); }

@@ -32,6 +32,11 @@ class Host {
                                           std::uint64_t /*partition*/) const {
         return 0;
     }
+    virtual bool is_told_to_stop() const { return false; }
+    // Also for a reason of its own.
+    virtual bool is_stopping() const { return false; }
+    // The broker has applied the revocation of a token since the last request of any consumer.
+    virtual bool has_just_revoked() const { return false; }
     // Bytes that the connection's socket has taken, and bytes that wait for it.
     virtual std::uint64_t written_bytes(Connection connection) const = 0;
     virtual std::uint64_t queued_bytes(Connection connection) const = 0;

@@ -170,7 +170,7 @@ void MemberModel::check_timers() const {
 
 void MemberModel::end(End reason) {
     ended_ = reason;
-    if (reason == End::DISCONNECTED)
+    if (reason == End::DISCONNECTED || reason == End::DISMISSED)
         account_->written_at_close = context_.host().written_bytes(connection());
     for (const auto& [index, holding] : holdings_)
         holding.partition->release(reason != End::DISCONNECTED && reason != End::EXPELLED);

@@ -7,7 +7,14 @@ namespace mortar::sim::model {
 
 class MemberModel {
   public:
-    enum class End : std::uint8_t { LEFT, DISCONNECTED, EXPELLED, GROUP_DELETED, TOPIC_DELETED };
+    enum class End : std::uint8_t {
+        LEFT,
+        DISCONNECTED,
+        DISMISSED,
+        EXPELLED,
+        GROUP_DELETED,
+        TOPIC_DELETED
+    };
     struct Holding {
         PartitionModel* partition = nullptr;
         std::uint64_t ownership_epoch = 0;

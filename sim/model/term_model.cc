@@ -103,11 +103,24 @@ void TermModel::on_expelled(std::uint64_t member) {
     forget(found->second);
 }
 
-void TermModel::on_closed(Connection connection) {
+void TermModel::on_closed(Connection connection, bool is_excused) {
     Session& session = sessions_[connection];
+    const Host& host = context_.host();
+    if (!session.members.empty()) {
+        const Place where = session.members.begin()->second->state.place();
+        context_.expect(is_excused || !(session.is_sent_away || host.is_told_to_stop()),
+                        "D3: a disconnection that the broker causes is no failure", where,
+                        "it counts one although {}",
+                        session.is_sent_away ? "it sent the client away" : "it is stopping");
+        context_.expect(
+            !is_excused || session.is_sent_away || host.is_stopping() || host.has_just_revoked(),
+            "D3: a member that disconnects without LEAVE fails its lowest message", where,
+            "the broker takes it for its own doing");
+    }
     while (!session.members.empty()) {
         const std::shared_ptr<Member> member = session.members.begin()->second;
-        member->state.end(MemberModel::End::DISCONNECTED);
+        member->state.end(is_excused ? MemberModel::End::DISMISSED
+                                     : MemberModel::End::DISCONNECTED);
         forget(member);
     }
     for (const auto& [slot, pending] : session.pending) {

@@ -32,7 +32,8 @@ class TermModel {
     void on_notice(Connection connection, const Notice& notice);
     // No further response is sent.
     void on_closing(Connection connection) { sessions_[connection].is_closing = true; }
-    void on_closed(Connection connection);
+    // is_excused: the broker says that it has caused this itself.
+    void on_closed(Connection connection, bool is_excused);
 
     void on_read_started(std::uint64_t member);
     void on_paced(std::uint64_t member, Time pause);
@@ -63,6 +64,8 @@ class TermModel {
         std::map<std::uint64_t, std::shared_ptr<Member>> members;  // by subscription
         std::set<std::uint64_t> of_deleted_topics;                 // subscriptions
         bool is_closing = false;
+        // Since its last request as a consumer, a response has told it to go elsewhere or that its token is revoked.
+        bool is_sent_away = false;
     };
 
     // term_requests.cc

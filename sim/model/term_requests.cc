@@ -9,6 +9,11 @@ namespace {
 constexpr std::ptrdiff_t WAITING_PULLS_MAX = 64;
 constexpr Time RESPONSE_WITHIN = 2 * SECOND;
 
+bool sends_away(Code code) {
+    return code == "STALE_LEADER_EPOCH" || code == "LEASE_EXPIRED" ||
+           code == "PRODUCER_EPOCH_STALE" || code == "AUTH_FAILED";
+}
+
 const char* rule_for(const Request& request) {
     constexpr const char* RULES[] = {
         "G1: a SUB gets the response that the guarantees name",
@@ -25,6 +30,7 @@ const char* rule_for(const Request& request) {
 void TermModel::on_request(Connection connection, std::uint64_t slot, const Request& request) {
     Session& session = sessions_[connection];
     Pending& pending = session.pending[slot];
+    session.is_sent_away = false;
     pending.request = request;
     pending.started_at = context_.now();
     last_request_ = {connection, slot};
@@ -106,6 +112,7 @@ void TermModel::end_pulls(Session& session, std::uint64_t before_slot) {
 
 void TermModel::on_response(Connection connection, std::uint64_t slot, const Response& response) {
     Session& session = sessions_[connection];
+    session.is_sent_away = session.is_sent_away || sends_away(response.code);
     const auto entry = session.pending.extract(slot);
     if (entry.empty()) return;  // not a request of a consumer, or refused before it was started
     const Pending& pending = entry.mapped();

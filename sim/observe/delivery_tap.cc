@@ -102,6 +102,7 @@ void DeliveryTap::on_request(const Outbox& outbox, std::uint64_t slot, const Req
         connection = ++last_connection_;
         outboxes_[*connection] = &outbox;
     }
+    revocation_count_ = broker_.broker()->catalog().tokens().revocation_count();
     term_->on_request(*connection, slot, to_model(request));
 }
 
@@ -109,10 +110,10 @@ void DeliveryTap::on_other_frame(const Outbox& outbox) {
     if (const auto connection = connection_of(outbox)) term_->on_other_frame(*connection);
 }
 
-void DeliveryTap::on_session_closed(const Outbox& outbox) {
+void DeliveryTap::on_session_closed(const Outbox& outbox, bool is_brokers_doing) {
     const auto connection = connection_of(outbox);
     if (!connection) return;
-    term_->on_closed(*connection);
+    term_->on_closed(*connection, is_brokers_doing);
     outboxes_.erase(*connection);
 }
 
@@ -225,6 +226,10 @@ std::optional<std::uint64_t> DeliveryTap::log_end(std::uint64_t topic,
 
 std::uint64_t DeliveryTap::trimmed_through(std::uint64_t topic, std::uint64_t partition) const {
     return shared_.trimmed_through(partition_key_of(topic, partition)).value;
+}
+
+bool DeliveryTap::has_just_revoked() const {
+    return broker_.broker()->catalog().tokens().revocation_count() > revocation_count_;
 }
 
 std::uint64_t DeliveryTap::written_bytes(model::Connection connection) const {

@@ -9,6 +9,7 @@
 #include "io-sim/node.h"
 #include "sim/model/term_model.h"
 #include "sim/observe/durable_ledger.h"
+#include "sim/run/broker_node.h"
 
 namespace mortar::sim {
 
@@ -22,7 +23,8 @@ class DeliveryTap final : public DeliveryObserver, private model::Host {
         std::function<void(const char* rule, Seen seen)> on_violation;
         std::function<Sequence(PartitionKey)> trimmed_through;
     };
-    DeliveryTap(SimNode& node, Shared& shared) : node_(node), shared_(shared) {}
+    DeliveryTap(BrokerNode& broker, Shared& shared)
+        : broker_(broker), node_(broker.node()), shared_(shared) {}
     virtual ~DeliveryTap() = default;
     DeliveryTap(const DeliveryTap&) = delete;
     DeliveryTap& operator=(const DeliveryTap&) = delete;
@@ -43,7 +45,7 @@ class DeliveryTap final : public DeliveryObserver, private model::Host {
     void on_expelled(MemberId member_id) override;
     void on_request(const Outbox& outbox, std::uint64_t slot, const Request& request) override;
     void on_other_frame(const Outbox& outbox) override;
-    void on_session_closed(const Outbox& outbox) override;
+    void on_session_closed(const Outbox& outbox, bool is_brokers_doing) override;
     void on_read_started(MemberId member_id) override;
     void on_paced(MemberId member_id, Duration pause) override;
     void on_read_ended(MemberId member_id, PartitionIndex partition,
@@ -65,6 +67,9 @@ class DeliveryTap final : public DeliveryObserver, private model::Host {
     std::optional<std::uint64_t> log_end(std::uint64_t topic,
                                          std::uint64_t partition) const override;
     std::uint64_t trimmed_through(std::uint64_t topic, std::uint64_t partition) const override;
+    bool is_told_to_stop() const override { return broker_.stopping; }
+    bool is_stopping() const override { return broker_.stopping || !broker_.is_ready(); }
+    bool has_just_revoked() const override;
     std::uint64_t written_bytes(model::Connection connection) const override;
     std::uint64_t queued_bytes(model::Connection connection) const override;
     bool is_durable(const model::LedgerEntry& entry) override;
@@ -76,6 +81,7 @@ class DeliveryTap final : public DeliveryObserver, private model::Host {
     model::PartitionModel* partition_model(LedgerKey key);
     const Partition* intact_log(std::uint64_t topic, std::uint64_t partition) const;
 
+    BrokerNode& broker_;
     SimNode& node_;
     Shared& shared_;
     std::unique_ptr<model::TermModel> term_;
@@ -84,6 +90,7 @@ class DeliveryTap final : public DeliveryObserver, private model::Host {
     std::map<model::Connection, const Outbox*> outboxes_;
     model::Connection last_connection_ = 0;
     std::uint64_t earlier_check_count_ = 0;
+    std::uint64_t revocation_count_ = 0;  // as of the last request of a consumer
 };
 
 }  // namespace mortar::sim

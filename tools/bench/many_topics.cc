@@ -88,7 +88,8 @@ class ManyTopicsRun {
         for (const std::int64_t until_ns = now_ns() + HEALTH_PATIENCE.ns; now_ns() < until_ns;
              ::usleep(POLL_US)) {
             const Result<LeaderView> view = ask_leader(cluster_);
-            if (view.ok() && std::ranges::all_of(view->followers, &LeaderView::Follower::is_in_sync))
+            if (view.ok() &&
+                std::ranges::all_of(view->followers, &LeaderView::Follower::is_in_sync))
                 return {};
         }
         return make_error(ErrorCode::TIMED_OUT, "the three brokers are not in sync");
@@ -125,11 +126,11 @@ class ManyTopicsRun {
         report_.bars.push_back(
             {"first PUB after a restart of all nodes", full.first_pub_ms <= FIRST_PUB_MS_MAX,
              fmt::format("{} ms (at most {})", full.first_pub_ms, FIRST_PUB_MS_MAX)});
-        report_.bars.push_back({"start-up CPU time", percent <= START_CPU_PERCENT_MAX,
-                                fmt::format("{} ms, {} times that of a tenth of the topics (at "
-                                            "most {})",
-                                            full.cpu_ms, ratio_text(percent),
-                                            ratio_text(START_CPU_PERCENT_MAX))});
+        report_.bars.push_back(
+            {"start-up CPU time", percent <= START_CPU_PERCENT_MAX,
+             fmt::format("{} ms, {} times that of a tenth of the topics (at "
+                         "most {})",
+                         full.cpu_ms, ratio_text(percent), ratio_text(START_CPU_PERCENT_MAX))});
     }
 
     Result<void> run_phase(const std::string& name, const std::function<Result<void>()>& phase) {
@@ -144,9 +145,9 @@ class ManyTopicsRun {
             {name + "_cpu_ms", cpu_ms,
              fmt::format("{}: {} ms of CPU time on all nodes, at most {} MiB resident", name,
                          cpu_ms, after.resident_mib)});
-        report_.bars.push_back({"elections while " + name, elections == 0,
-                                fmt::format("{} in {} s (none allowed)", elections,
-                                            options_.phase.to_ms() / 1000)});
+        report_.bars.push_back(
+            {"elections while " + name, elections == 0,
+             fmt::format("{} in {} s (none allowed)", elections, options_.phase.to_ms() / 1000)});
         return {};
     }
 
@@ -179,8 +180,8 @@ class ManyTopicsRun {
     // What operators and their monitoring ask.
     Result<void> inspect() const {
         for (const std::string& address : cluster_.admin_addresses) {
-            for (const char* target : {"/metrics", "/healthz", "/stats?topic=*&limit=1000",
-                                       "/stats?group=*&limit=1000"})
+            for (const char* target :
+                 {"/metrics", "/healthz", "/stats?topic=*&limit=1000", "/stats?group=*&limit=1000"})
                 MORTAR_TRY(http_get(address, target));
         }
         return list_topics(cluster_, options_.topics);

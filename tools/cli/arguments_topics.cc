@@ -104,13 +104,14 @@ void add_topics_list(cmdline::App& topics, Invocation& invocation) {
     TopicsList& list = bind_command(command, invocation, Access::QUERY, topics_list);
     command.add_flag("--all", list.all, "include the dead-letter topics (NAME.dlq)");
     command.add_flag("--wide", list.wide, "add the columns size, removed, retention and held_by");
-    set_examples(command,
-                 "  mortarmq topics list\n"
-                 "  mortarmq --addr a,b,c topics list --all --json\n"
-                 "\nColumns: name, partitions, state, created_epoch. held_by is a group that keeps "
-                 "messages beyond\n"
-                 "the topic's age or size limit. created_epoch and held_by need --admin if --addr "
-                 "is given.\n");
+    set_examples(
+        command,
+        "  mortarmq topics list\n"
+        "  mortarmq --addr a,b,c topics list --all --json\n"
+        "\nColumns: name, partitions, state, created_epoch. held_by is a group that keeps "
+        "messages beyond\n"
+        "the topic's policy, or (backup), (reader) or (skipped); `topics describe` explains it.\n"
+        "created_epoch needs --admin if --addr is given.\n");
 }
 
 void add_topics_describe(cmdline::App& topics, Invocation& invocation) {

@@ -1,6 +1,7 @@
 // `groups seek`: moves a group to another position, or creates it there.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdio>
 
 #include "tools/cli/metadata.h"
@@ -24,6 +25,24 @@ void print_moves(const Session& session, const wire::GroupDescription& before,
                         {"lag", last_seq.value + 1 - position.sequence.value}});
     }
     print_table(session.options, {"partition", "old_next", "next", "lag"}, rows);
+}
+
+void warn_if_skipped_stay(Fiber& fiber, Session& session, client::Link& link,
+                          const wire::GroupDescription& before,
+                          const std::vector<wire::Location>& locations) {
+    const auto skips = [&before](const wire::Location& location) {
+        const std::size_t index = location.position.partition.value;
+        return index < before.partitions.size() &&
+               location.position.sequence > before.partitions[index].next_seq;
+    };
+    if (std::ranges::none_of(locations, skips)) return;
+    const auto topic = client::describe_topic(fiber, session.query(link), before.topic);
+    if (!topic.ok() || !topic->policy.when_settled) return;
+    complain(
+        fmt::format("the skipped messages are not settled, so {0} keeps them, and all later ones, "
+                    "until another group "
+                    "settles them; `mortarmq topics purge {0}` removes them",
+                    before.topic));
 }
 
 int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek& arguments,
@@ -66,6 +85,7 @@ int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek
     }
     if (!sought.ok()) return report_position(sought.error(), before.topic, start);
     print_moves(session, before, sought->locations);
+    warn_if_skipped_stay(fiber, session, link, before, sought->locations);
     return EXIT_DONE;
 }
 

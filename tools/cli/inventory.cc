@@ -32,7 +32,9 @@ ordered_json topic_json(const std::string& name, const wire::TopicDescription& t
                               {"state", partition.is_available ? "active" : "unavailable"}});
     }
     ordered_json retention = retention_json(topic.policy);
-    retention["held_by"] = nullptr;
+    retention["held_by"] =
+        topic.hold.group.empty() ? ordered_json() : ordered_json(topic.hold.group);
+    if (!topic.hold.reason().empty()) retention["hold_reason"] = topic.hold.reason();
     return {{"topic", name},
             {"topic_id", topic.topic_id.value},
             {"partitions", topic.partitions.size()},

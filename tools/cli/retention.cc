@@ -45,6 +45,12 @@ void explain_purge(Fiber& fiber, const Session& session, const TopicsPurge& argu
                    const wire::ManageResult& purged) {
     fmt::print(stderr, "removed {} messages, kept {}\n", purged.removed_count, purged.kept_count);
     if (purged.kept_count == 0) return;
+    using Kind = RetentionHold::Kind;
+    if (purged.hold.kind == Kind::BACKUP || purged.hold.kind == Kind::DEAD_LETTER) {
+        fmt::print(stderr, "{}; purge again when it has ended\n",
+                   hold_text(purged.hold.reason(), purged.hold.group));
+        return;
+    }
     if (arguments.drops_unsettled) {
         fmt::print(stderr,
                    "a partition is kept from the first message that is in flight or is becoming a "
@@ -89,6 +95,10 @@ int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
             manage({wire::ManageAction::ALTER, given.fields(), wanted});
         if (!after.ok()) return report(after.error());
         print_altered(session, after->policy);
+        if (!given.max_bytes) return EXIT_DONE;
+        const Result<client::TopicInfo> topic = client::lookup_topic(
+            fiber, session.env, link, arguments.name, session.connect_deadline());
+        if (topic.ok()) warn_of_small_limit(after->policy, topic->partition_count);
         return EXIT_DONE;
     });
 }

@@ -3,12 +3,19 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <cstdio>
 #include <vector>
 
 #include "core/base/quantity.h"
 #include "core/wire/messages.h"
 
 namespace mortar::cli {
+namespace {
+
+// A size limit makes segments no smaller than this, and leaves each partition its newest one.
+constexpr std::uint64_t SMALL_SEGMENT_BYTES = 64u << 10;
+
+}  // namespace
 
 std::uint8_t RetentionOptions::fields() const {
     std::uint8_t given = 0;
@@ -38,6 +45,33 @@ std::string policy_text(const RetentionPolicy& policy) {
     if (policy.when_settled) parts.emplace_back("when-settled");
     if (policy.drops_unsettled) parts.emplace_back("drop-unsettled");
     return parts.empty() ? "none" : fmt::format("{}", fmt::join(parts, ","));
+}
+
+void warn_of_small_limit(const RetentionPolicy& policy, std::uint16_t partition_count) {
+    const std::uint64_t least = std::uint64_t{partition_count} * SMALL_SEGMENT_BYTES;
+    if (policy.max_bytes == 0 || policy.max_bytes >= least) return;
+    fmt::print(stderr,
+               "mortarmq: warning: a limit of {} cannot be kept: each partition keeps up to {}, so "
+               "this topic can take {}\n",
+               size_limit_text(policy.max_bytes), size_limit_text(SMALL_SEGMENT_BYTES),
+               size_limit_text(least));
+}
+
+std::string hold_text(std::string_view reason, const std::string& group) {
+    const std::string who = group.empty() ? "a group" : "group " + group;
+    if (reason == "unsettled")
+        return who + " has not settled them; let it catch up, delete it, or use --drop-unsettled";
+    if (reason == "parked")
+        return who +
+               " has parked a message; seek or delete the group, or purge with --drop-unsettled";
+    if (reason == "dead_letter") return who + " of the source topic is writing a dead letter";
+    if (reason == "backup") return "a running backup has yet to copy them";
+    if (reason == "reader")
+        return "a client without a group is reading them, or was a few seconds ago";
+    if (reason == "skipped")
+        return "every group started after them, so none has settled them; consume them in a new "
+               "group, or purge the topic";
+    return "this program does not know the broker's reason";
 }
 
 }  // namespace mortar::cli

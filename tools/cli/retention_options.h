@@ -27,4 +27,10 @@ bool drops_without_limit(const RetentionPolicy& policy);
 // Such as max-age=7d,when-settled; none for a policy that keeps everything.
 std::string policy_text(const RetentionPolicy& policy);
 
+// Warns on standard error if the size limit is too small for so many partitions.
+void warn_of_small_limit(const RetentionPolicy& policy, std::uint16_t partition_count);
+
+// What holds messages and how that ends, as a sentence. reason: see RetentionHold. group: empty if it is not known.
+std::string hold_text(std::string_view reason, const std::string& group);
+
 }  // namespace mortar::cli

@@ -23,9 +23,25 @@ RetentionPolicy policy_of(const ordered_json& retention) {
             field_or_null(retention, "drop_unsettled") == true};
 }
 
-bool has_limit(const ordered_json& topic) {
+bool has_policy(const ordered_json& topic) {
     const RetentionPolicy policy = policy_of(field_or_null(topic, "retention"));
-    return policy.max_age_ms > 0 || policy.max_bytes > 0;
+    return !policy.keeps_everything();
+}
+
+// A group by its name, and anything else in parentheses.
+ordered_json holder_column(const ordered_json& retention) {
+    ordered_json group = field_or_null(retention, "held_by");
+    const ordered_json reason = field_or_null(retention, "hold_reason");
+    if (!group.is_null() || !reason.is_string()) return group;
+    return "(" + reason.get<std::string>() + ")";
+}
+
+void explain_hold(const ordered_json& retention) {
+    const ordered_json reason = field_or_null(retention, "hold_reason");
+    if (!reason.is_string()) return;
+    const ordered_json group = field_or_null(retention, "held_by");
+    fmt::print(stderr, "messages are kept beyond the retention policy: {}\n",
+               hold_text(reason.get<std::string>(), group.is_null() ? "" : as_column(group)));
 }
 
 // Only the leader knows held_by. A follower's list is still worth printing when the leader does not answer.
@@ -60,7 +76,7 @@ ordered_json topic_row(const ordered_json& topic, bool is_json) {
     if (is_json) return row;
     row["size"] = size_column(size);
     if (retention.is_object()) row["retention"] = policy_text(policy_of(retention));
-    row["held_by"] = field_or_null(retention, "held_by");
+    row["held_by"] = holder_column(retention);
     return row;
 }
 
@@ -113,6 +129,7 @@ int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& argume
         session.options,
         {"partition", "first", "last", "messages", is_terminal ? "size" : "size_bytes", "state"},
         rows);
+    explain_hold(field_or_null(topic, "retention"));
     return EXIT_DONE;
 }
 
@@ -122,7 +139,7 @@ int topics_list(Fiber& fiber, Session& session, const TopicsList& arguments) {
     ordered_json& topics = std::get<ordered_json>(page);
     const bool shows_holders =
         (arguments.wide || session.options.json) && session.answered_by.is_admin;
-    if (shows_holders && std::any_of(topics.begin(), topics.end(), has_limit))
+    if (shows_holders && std::any_of(topics.begin(), topics.end(), has_policy))
         prefer_leaders_list(fiber, session, topics);
     ordered_json rows = ordered_json::array();
     for (const ordered_json& topic : topics) {

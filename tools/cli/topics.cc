@@ -20,15 +20,18 @@ void print_result(const Session& session, const std::string& result, std::uint16
 
 // The policy is a second request, which can fail after the topic was created.
 int set_first_policy(Fiber& fiber, Session& session, client::Link& link,
-                     const TopicsCreate& arguments, TopicId topic_id) {
-    print_result(session, "created", topic_id.value);
+                     const TopicsCreate& arguments, const client::TopicInfo& topic) {
+    print_result(session, "created", topic.topic_id.value);
     const RetentionPolicy policy = arguments.retention.applied_to({});
     if (policy.keeps_everything()) return EXIT_DONE;
     const Result<wire::ManageResult> altered =
         client::manage(fiber, session.env, link, arguments.name,
                        {wire::ManageAction::ALTER, arguments.retention.fields(), policy},
                        session.connect_deadline());
-    if (altered.ok()) return EXIT_DONE;
+    if (altered.ok()) {
+        warn_of_small_limit(policy, topic.partition_count);
+        return EXIT_DONE;
+    }
     const int exit_code = report(altered.error());
     fmt::print(stderr,
                "mortarmq: {0} was created, but {1}; set it with `mortarmq topics alter {0}`\n",
@@ -74,7 +77,7 @@ int topics_create(Fiber& fiber, Session& session, const TopicsCreate& arguments)
         if (created.ok()) {
             return created->existed
                        ? compare_policy(fiber, session, link, arguments, created->topic_id)
-                       : set_first_policy(fiber, session, link, arguments, created->topic_id);
+                       : set_first_policy(fiber, session, link, arguments, *created);
         }
         if (created.is(ErrorCode::TOPIC_EXISTS_MISMATCH)) {
             Result<client::TopicInfo> found =

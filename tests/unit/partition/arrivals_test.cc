@@ -14,6 +14,24 @@ MonoTime at_us(std::int64_t us) {
     return MonoTime{} + microseconds(us);
 }
 
+TEST(Arrivals, never_take_a_record_for_older_than_it_is) {
+    Arrivals arrivals;
+    arrivals.on_opened(Sequence(5), at_us(10'000));
+    for (std::int64_t i = 6; i <= 1000; ++i)
+        arrivals.add(Sequence(static_cast<std::uint64_t>(i)), 1, at_us(i * 10'000));
+    EXPECT_EQ(arrivals.present_at(at_us(9'999)), Sequence(0));
+    EXPECT_EQ(arrivals.present_at(at_us(10'000)), Sequence(5));
+    for (std::int64_t i = 6; i <= 1000; ++i) {
+        const auto present =
+            static_cast<std::int64_t>(arrivals.present_at(at_us(i * 10'000)).value);
+        EXPECT_LE(present, i);
+        EXPECT_LE(1000 - present, 2 * (1000 - i));
+    }
+    arrivals.on_truncated(Sequence(3));
+    arrivals.add(Sequence(4), 1, at_us(20'000'000));
+    EXPECT_EQ(arrivals.present_at(at_us(19'000'000)), Sequence(3));
+}
+
 TEST(Arrivals, know_when_each_of_the_latest_records_came) {
     Arrivals arrivals;
     EXPECT_FALSE(arrivals.time_of(Sequence(1)));

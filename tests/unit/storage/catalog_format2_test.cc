@@ -5,6 +5,7 @@
 
 #include "core/deliver/size_limit.h"
 #include "core/meta/catalog.h"
+#include "core/meta/topic_agenda.h"
 
 namespace mortar::catalog_format2_test {
 namespace {
@@ -67,6 +68,50 @@ TEST_F(CatalogFormat2, a_new_group_starts_after_what_is_trimmed) {
     reload();
     commit(GroupCreated{"late", ORDERS, {Sequence(0)}});
     EXPECT_EQ(catalog.find_group("late")->start_after, std::vector{Sequence(7)});
+}
+
+TEST_F(CatalogFormat2, a_batch_needs_format_3_and_its_steps_outlast_a_snapshot) {
+    const RetentionAdvanced batch{
+        {{ORDERS, {Sequence(9)}}}, {{ORDERS, {Sequence(4)}}}, {{ORDERS, 7, {Sequence(12)}}}};
+    commit(FormatRaised{2});
+    commit(RetentionSet{ORDERS, {.max_age_ms = 1000}});
+    EXPECT_TRUE(catalog.validate(batch).is(ErrorCode::UPGRADE_REQUIRED));
+    commit(FormatRaised{3});
+    ByteVector payload;
+    encode_mutation(payload, batch);
+    EXPECT_EQ(to_hex(payload),
+              "0001"
+              "0001"
+              "0001"
+              "0000000000000009"
+              "0001"
+              "0001"
+              "0001"
+              "0000000000000004"
+              "0001"
+              "0001"
+              "0000000000000007"
+              "0001"
+              "000000000000000c");
+    commit(decode_mutation(21, payload).value());
+    reload();
+    EXPECT_EQ(retention(),
+              (TopicRetention{
+                  {.max_age_ms = 1000}, {Sequence(4)}, {{0, {Sequence(12)}}}, {Sequence(9)}}));
+    commit(TopicTrimmed{ORDERS, {Sequence(9)}});
+    EXPECT_TRUE(retention().settled.empty());
+}
+
+TEST_F(CatalogFormat2, an_agenda_has_what_is_due_and_patrols_the_rest) {
+    commit(TopicCreated{"other", 1});
+    const MonoTime later = MonoTime{} + seconds(5);
+    TopicAgenda agenda(1);
+    agenda.add(TopicId(4), later);
+    agenda.add(TopicId(3), later);
+    agenda.add(TopicId(3));
+    EXPECT_EQ(agenda.take_due(catalog, {}), (std::vector{TopicId(1), TopicId(3)}));
+    EXPECT_EQ(agenda.take_due(catalog, later), (std::vector{TopicId(2), TopicId(4)}));
+    EXPECT_EQ(agenda.take_due(catalog, later), std::vector{TopicId(3)});
 }
 
 TEST_F(CatalogFormat2, an_id_returns_only_when_no_ledger_log_can_name_it) {

@@ -229,6 +229,47 @@ TEST_F(JournaledLogs, keep_their_sequences_across_a_trimmed_start) {
     EXPECT_EQ(values_of(0), Values{"next"});
 }
 
+class SplitLog : public JournaledLogs, public ::testing::WithParamInterface<int> {};
+
+// The parameter is the number of scheduler steps after which the power fails.
+TEST_P(SplitLog, keeps_its_records_wherever_the_power_fails) {
+    for (const char* value : {"a", "b", "c", "d"})
+        append_and_commit(0, value);
+    bool has_ended = false;
+    node.scheduler().spawn("split", [&](Fiber& fiber) {
+        ASSERT_EQ(logs[0]->plan_split(Sequence(2)), Sequence(2));
+        ASSERT_TRUE(logs[0]->trim(fiber, Sequence(2), {}).ok());
+        has_ended = true;
+    });
+    for (int step = 0; step < GetParam() && !has_ended; ++step)
+        ASSERT_TRUE(world.step(NEVER));
+    crash_and_recover();
+    const bool is_trimmed = logs[0]->trimmed().last == Sequence(2);
+    EXPECT_TRUE(is_trimmed || !has_ended);
+    append_and_commit(0, "e");
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (is_trimmed ? Values{"c", "d", "e"} : Values{"a", "b", "c", "d", "e"}));
+}
+INSTANTIATE_TEST_SUITE_P(Steps, SplitLog, ::testing::Range(0, 160, 2));
+
+TEST_F(JournaledLogs, take_records_while_a_segment_is_split) {
+    for (const char* value : {"a", "b", "c"})
+        append_and_commit(0, value);
+    run([&](Fiber& fiber) {
+        ASSERT_EQ(logs[0]->plan_split(Sequence(1)), Sequence(1));
+        node.scheduler().spawn("append", [this](Fiber&) { append(0, "d"); });
+        ASSERT_TRUE(logs[0]->trim(fiber, Sequence(1), {}).ok());
+    });
+    append_and_commit(0, "e");
+    clean();
+    EXPECT_EQ(values_of(0), (Values{"b", "c", "d", "e"}));
+    EXPECT_EQ(
+        std::ranges::count(node.disk().cached_names("topics/1/0"), segment_file_name(Sequence(1))),
+        0);
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"b", "c", "d", "e"}));
+}
+
 TEST_F(JournaledLogs, keep_a_corrupt_start_file_only_until_they_are_repaired) {
     const std::string directory = "topics/1/0";
     const std::string start = directory + "/start.mqs";

@@ -22,6 +22,19 @@ void AccessChecker::on_response(Right right, std::string_view request, const Err
     }
 }
 
+void AccessChecker::on_disclosure(std::string_view request, std::string_view name, bool is_named,
+                                  bool may_see) {
+    judge(is_named == may_see, "a token is shown exactly the names that it may see", [&] {
+        return Seen{
+            fmt::format("the response to {} {} {}", request, is_named ? "names" : "omits", name)};
+    });
+}
+
+void AccessChecker::on_late_message(std::string_view request, bool has_received) {
+    judge(!has_received, "a token receives nothing after its revocation",
+          [&] { return Seen{fmt::format("its waiting {} gets a later message", request)}; });
+}
+
 void AccessChecker::on_forbidden_message(const std::string& value) {
     forbidden_.insert(payload_digest(nullptr, 0, as_byte_span(value).data(), value.size()));
 }

@@ -17,6 +17,11 @@ class AccessChecker final : public Checker {
 
     // refusal: null for an OK.
     void on_response(Right right, std::string_view request, const Error* refusal);
+    // A response names, or leaves out, a topic or a group.
+    void on_disclosure(std::string_view request, std::string_view name, bool is_named,
+                       bool may_see);
+    // Whether a revoked token has received a message that was published after the revocation's OK.
+    void on_late_message(std::string_view request, bool has_received);
     void on_forbidden_message(const std::string& value);
     void on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
                      const std::vector<SeenRecord>& as_found) override;

@@ -21,7 +21,9 @@
 #include "core/deliver/delivery.h"
 #include "core/env/clock.h"
 #include "core/peer/peer_codec.h"
+#include "core/session/declare.h"
 #include "core/session/query.h"
+#include "core/wire/admin_ops.h"
 #include "core/wire/messages.h"
 #include "sim/observe/durable_logs.h"
 #include "sim/observe/image_reader.h"
@@ -119,6 +121,18 @@ struct Query {
     QueryRequest request;
 };
 
+// A DECLARE, TOKEN or BACKUP.
+struct AdminRequest {
+    std::uint64_t id = 0;  // rises in the order of sending
+    std::variant<DeclareRequest, wire::TokenRequest, wire::BackupRequest> request;
+
+    // Null unless it alters or purges a topic, or describes its policy or raises the format.
+    const DeclareRequest* managing() const {
+        const auto* declare = std::get_if<DeclareRequest>(&request);
+        return declare != nullptr && declare->manage ? declare : nullptr;
+    }
+};
+
 // A request of a consumer, as it leaves the client.
 struct ConsumerRequest {
     enum class Kind : std::uint8_t { OTHER, ACK, PROGRESS, NACK, HEARTBEAT, LEAVE, CONFIRM_REVOKE };
@@ -141,7 +155,8 @@ struct GroupView {
     GroupTotals totals;
     std::optional<MonoTime> lease_ended_at;  // of who says it, in true time; nothing while it holds
     std::string topic = {};
-    std::vector<Sequence> trimmed = {};  // by partition
+    std::vector<Sequence> trimmed = {};                // by partition
+    std::vector<Delivery::ParkedMessage> parked = {};  // that are not trimmed
 };
 
 // What one broker says of its part in the cluster, at a moment between two steps.
@@ -205,6 +220,9 @@ class Checker {
     // The result is known to decode.
     virtual void on_query_ok(const Query&, ByteSpan /*result*/) {}
     virtual void on_query_error(const Query&, ErrorCode) {}
+    virtual void on_admin(const AdminRequest&) {}
+    virtual void on_admin_ok(const AdminRequest&, ByteSpan /*result*/) {}
+    virtual void on_admin_error(const AdminRequest&, ErrorCode) {}
     virtual void on_notice(ConnId, const wire::Notice&) {}
     virtual void on_credit(ConnId, const GroupPartition&, std::uint32_t /*count*/,
                            std::uint64_t /*bytes*/) {}
@@ -282,6 +300,8 @@ struct WorldView {
     std::set<std::pair<std::size_t, PartitionKey>> rotten = {};
     // No clock runs so wrong that leases do not allow for it.
     bool clocks_keep_margin = true;
+    // The storage format has always recorded when a leader's wall clock steps back.
+    bool knows_clock_steps = false;
     std::map<ConnId, std::size_t> broker_of = {};  // that answers there
     // The broker knows that the log's deletion is committed.
     std::function<bool(std::size_t broker, PartitionKey)> has_deleted = nullptr;

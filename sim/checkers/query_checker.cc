@@ -29,7 +29,16 @@ class QueriesTrue : public Checker {
 
     // A deposed leader that still believes in its lease shows an older state.
     void on_query(const Query& query) override {
-        before_[query.id] = world_.clocks_keep_margin ? known_ : Known{};
+        Known& before = before_[query.id] = world_.clocks_keep_margin ? known_ : Known{};
+        const auto note_start = [&](PartitionKey log) {
+            if (world_.clocks_keep_margin) before.trimmed[log] = world_.trimmed_through(log).value;
+        };
+        if (const auto* read = std::get_if<wire::Read>(&query.request);
+            read && !read->positions.empty())
+            note_start({read->topic_id, read->positions.front().partition});
+        if (const auto* locate = std::get_if<wire::Locate>(&query.request))
+            note_start({locate->topic_id, locate->partition == ANY_PARTITION ? PartitionIndex(0)
+                                                                             : locate->partition});
     }
 
     void on_query_ok(const Query& query, ByteSpan result) override {
@@ -55,6 +64,10 @@ class QueriesTrue : public Checker {
             judge_out_of_range(read->topic_id, read->positions, before);
         if (const auto* seek = std::get_if<wire::Seek>(&query.request))
             judge_out_of_range(seek->topic_id, seek->positions, before);
+        if (const auto* locate = std::get_if<wire::Locate>(&query.request);
+            locate && locate->partition != ANY_PARTITION)
+            judge_out_of_range(locate->topic_id, {{locate->partition, Sequence(locate->value)}},
+                               before);
     }
 
     void on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
@@ -64,6 +77,16 @@ class QueriesTrue : public Checker {
             expect(stored != log.end() && entry.second == content_of(stored->second), AS_STORED,
                    key, entry.first, "was read, and the log has another message or none");
         }
+        // Each is judged once, by the first view that has its last message.
+        std::erase_if(passed_over_[key], [&](const PassedOver& range) {
+            if (!log.contains(range.last)) return false;
+            for (auto at = log.lower_bound(range.first); at != log.end() && at->first <= range.last;
+                 ++at)
+                expect(at->second.timestamp_unix_ms < range.unix_ms,
+                       "a search by time misses nothing, whatever the leaders' clocks did", key,
+                       at->first, "was passed over");
+            return true;
+        });
         for (const TimeBound& bound : time_bounds_[key]) {
             const auto stored = log.find(bound.sequence);
             if (stored == log.end()) continue;
@@ -78,6 +101,8 @@ class QueriesTrue : public Checker {
     struct Known {
         std::map<PartitionKey, std::uint64_t> ends;
         std::set<TopicId> deleted;
+        std::map<PartitionKey, std::uint64_t>
+            trimmed;  // of the first partition that the query names
 
         std::uint64_t end_of(PartitionKey log) const {
             const auto found = ends.find(log);
@@ -95,6 +120,11 @@ class QueriesTrue : public Checker {
         std::uint64_t sequence = 0;
         std::uint64_t unix_ms = 0;
         bool is_earlier = false;
+    };
+    struct PassedOver {
+        std::uint64_t first = 0;
+        std::uint64_t last = 0;
+        std::uint64_t unix_ms = 0;
     };
     static constexpr const char* AS_STORED = "a READ returns messages as they are stored";
     static constexpr const char* UP_TO_DATE =
@@ -145,6 +175,14 @@ class QueriesTrue : public Checker {
         note_committed(log, sequence);
     }
 
+    void judge_in_range(PartitionKey log, std::uint64_t sequence, const Known& before) {
+        const auto trimmed = before.trimmed.find(log);
+        expect(sequence > (trimmed == before.trimmed.end() ? 0 : trimmed->second) &&
+                   may_be_committed(log, sequence - 1),
+               "a position that is neither stored nor the next one gets OUT_OF_RANGE", log,
+               sequence, "is accepted");
+    }
+
     void judge_read(const wire::Read& read, const std::vector<wire::StoredMessage>& messages,
                     const Known& before) {
         const std::size_t count_max = read.max_msgs == 0 ? wire::READ_COUNT_DEFAULT : read.max_msgs;
@@ -157,6 +195,7 @@ class QueriesTrue : public Checker {
         for (const wire::Position& position : read.positions) {
             const PartitionKey log{read.topic_id, position.partition};
             std::uint64_t next = position.sequence.value;
+            if (&position == &read.positions.front()) judge_in_range(log, next, before);
             for (; count < messages.size() && messages[count].partition == position.partition;
                  ++count, ++next) {
                 expect(messages[count].sequence.value == next,
@@ -219,6 +258,7 @@ class QueriesTrue : public Checker {
         const std::uint64_t last = location.last_seq.value;
         const std::uint64_t end = before.end_of(log);
         judge_end(log, location.last_seq, before);
+        judge_in_range(log, found, before);
         bool is_right = found >= 1 && found <= last + 1;
         const bool may_be_first = may_be_trimmed(log, found - 1);
         switch (locate.origin) {
@@ -240,6 +280,9 @@ class QueriesTrue : public Checker {
             case wire::Origin::TIME:
                 // It holds for any order of the timestamps that the neighbors lie on either side.
                 if (may_be_first) break;
+                if (world_.knows_clock_steps)
+                    passed_over_[log].push_back(
+                        {world_.trimmed_through(log).value + 1, found - 1, locate.value});
                 time_bounds_[log].push_back({found - 1, locate.value, true});
                 if (found <= end) time_bounds_[log].push_back({found, locate.value, false});
                 break;
@@ -307,6 +350,7 @@ class QueriesTrue : public Checker {
     std::map<PartitionKey, std::unordered_map<std::uint64_t, PubRequest>> acked_;
     std::map<PartitionKey, std::map<std::uint64_t, Content>> read_;
     std::map<PartitionKey, std::vector<TimeBound>> time_bounds_;
+    std::map<PartitionKey, std::vector<PassedOver>> passed_over_;
 };
 
 }  // namespace

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "sim/checkers/subjects.h"
 
 namespace mortar::sim {
@@ -12,16 +14,54 @@ constexpr std::int64_t FASTEST_CLOCK_PERCENT = 105;
 
 }  // namespace
 
-void RetentionChecker::on_alter(const std::string& topic, const RetentionPolicy& policy) {
-    Asked& asked = asked_[topic];
-    asked.max_age_ms = policy.max_age_ms;
-    asked.has_other_reason = asked.has_other_reason || policy.max_bytes > 0 || policy.when_settled;
-    asked.drops_unsettled = asked.drops_unsettled || policy.drops_unsettled;
+void RetentionChecker::on_admin(const AdminRequest& admin) {
+    const DeclareRequest* request = admin.managing();
+    if (request == nullptr) return;
+    catch_up();
+    Asked& asked = asked_[request->name];
+    const RetentionPolicy& policy = request->manage->policy;
+    asked.ever_drops = asked.ever_drops || policy.drops_unsettled;
+    if (request->manage->action == wire::ManageAction::PURGE) {
+        ++asked.open_purges;
+        asked.ever_limits = true;
+    } else if (request->manage->action == wire::ManageAction::ALTER) {
+        ++asked.open_alters;
+        asked.last_alter = admin.id;
+        RetentionPolicy& widest = asked.widest;
+        if (policy.max_age_ms > 0 &&
+            (widest.max_age_ms == 0 || policy.max_age_ms < widest.max_age_ms))
+            widest.max_age_ms = policy.max_age_ms;
+        widest.max_bytes = std::max(widest.max_bytes, policy.max_bytes);
+        widest.when_settled = widest.when_settled || policy.when_settled;
+        asked.ever_limits = asked.ever_limits || policy.max_age_ms > 0 || policy.max_bytes > 0;
+    }
 }
 
-void RetentionChecker::on_purge(const std::string& topic, bool drops_unsettled) {
-    asked_[topic].has_other_reason = true;
-    asked_[topic].drops_unsettled = asked_[topic].drops_unsettled || drops_unsettled;
+void RetentionChecker::on_admin_ok(const AdminRequest& admin, ByteSpan) {
+    const DeclareRequest* request = admin.managing();
+    if (request == nullptr) return;
+    catch_up();
+    Asked& asked = asked_[request->name];
+    if (request->manage->action == wire::ManageAction::PURGE) {
+        --asked.open_purges;
+        asked.purged_at = clock_.now();
+    } else if (request->manage->action == wire::ManageAction::ALTER) {
+        const bool is_final = --asked.open_alters == 0 && asked.last_alter == admin.id;
+        if (is_final && request->manage->fields == UINT8_MAX)
+            asked.widest = request->manage->policy;
+    }
+}
+
+void RetentionChecker::on_admin_error(const AdminRequest& admin, ErrorCode code) {
+    const DeclareRequest* request = admin.managing();
+    // UNKNOWN_TOPIC can follow the effect.
+    if (request == nullptr || error_info(code).outcome == ErrorOutcome::UNKNOWN ||
+        code == ErrorCode::UNKNOWN_TOPIC)
+        return;
+    catch_up();
+    Asked& asked = asked_[request->name];
+    if (request->manage->action == wire::ManageAction::PURGE) --asked.open_purges;
+    if (request->manage->action == wire::ManageAction::ALTER) --asked.open_alters;
 }
 
 void RetentionChecker::on_pub(const PubRequest& request) {
@@ -29,27 +69,53 @@ void RetentionChecker::on_pub(const PubRequest& request) {
 }
 
 void RetentionChecker::on_pub_ok(const PubRequest& request, const wire::PubResult& result) {
-    published_.try_emplace({request.asked, result.sequence}, first_sent_.at(request.digest));
+    logs_[request.asked].published_at.try_emplace(result.sequence, first_sent_.at(request.digest));
 }
 
-void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey log,
+void RetentionChecker::on_msg_to_nobody(const GroupPartition& where, Sequence sequence) {
+    std::vector<bool>& was_sent = logs_[where.key].was_sent;
+    if (was_sent.size() <= sequence.value) was_sent.resize(2 * sequence.value);
+    was_sent[sequence.value] = true;
+}
+
+// Or by a purge. Checker 50 judges how much a size limit removes.
+bool RetentionChecker::is_named_by_limit(const Asked& asked, const Log& log,
+                                         Sequence sequence) const {
+    if (asked.widest.max_bytes > 0 || asked.open_purges > 0) return true;
+    // An earlier message that a client has published is at least as old.
+    const auto next = log.published_at.upper_bound(sequence);
+    const MonoTime published_at =
+        next == log.published_at.begin() ? MonoTime{} : std::prev(next)->second;
+    if (asked.purged_at && published_at <= *asked.purged_at) return true;
+    if (asked.widest.max_age_ms == 0) return false;
+    const std::int64_t age_ms = (clock_.now() - published_at).to_ms();
+    return !world_.clocks_keep_margin || age_ms * FASTEST_CLOCK_PERCENT / 100 >=
+                                             static_cast<std::int64_t>(asked.widest.max_age_ms);
+}
+
+void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey key,
                                          Sequence through) {
     const Asked& asked = asked_[topic];
-    judge(asked.max_age_ms > 0 || asked.has_other_reason,
-          "a topic without a policy keeps everything", [&] {
-              return Seen{fmt::format("{} is trimmed through {}", name_of(log), through.value),
-                          about(log, through.value)};
-          });
-    const auto published = published_.find({log, through});
-    if (asked.has_other_reason || !world_.clocks_keep_margin || published == published_.end())
-        return;
-    const std::int64_t age_ms = (clock_.now() - published->second).to_ms();
-    judge(age_ms * FASTEST_CLOCK_PERCENT / 100 >= static_cast<std::int64_t>(asked.max_age_ms),
-          "no message is removed before its age limit", [&] {
-              return Seen{
-                  fmt::format("{} sequence {} is {} ms old", name_of(log), through.value, age_ms),
-                  about(log, through.value)};
-          });
+    Log& log = logs_[key];
+    const Sequence before = std::exchange(log.trimmed, through);
+    // The last message that only a limit or a purge can have removed.
+    Sequence unsettled = through;
+    while (asked.widest.when_settled && unsettled > before &&
+           unsettled.value < log.was_sent.size() && log.was_sent[unsettled.value])
+        --unsettled.value;
+    // Expiry settles a message too.
+    if (unsettled == before || (asked.widest.when_settled && asked.ever_limits &&
+                                (asked.ever_drops || topic.ends_with(DLQ_SUFFIX))))
+        return add_checks(1);
+    const char* promise = asked.widest.max_age_ms > 0 ? "no message is removed before its age limit"
+                          : asked.widest.when_settled ? "a message that no group has settled stays"
+                          : asked.purged_at ? "a purge removes nothing that is published after it"
+                                            : "a topic without a policy keeps everything";
+    judge(is_named_by_limit(asked, log, unsettled), promise, [&] {
+        return Seen{fmt::format("{} is trimmed through {}, including {}", name_of(key),
+                                through.value, unsettled.value),
+                    about(key, unsettled.value)};
+    });
 }
 
 void RetentionChecker::on_log_trimmed(std::size_t broker, PartitionKey log, Sequence through) {
@@ -72,7 +138,16 @@ void RetentionChecker::on_group_view(const GroupView& view) {
                                           state.ack_floor.value, trimmed.value),
                               about(where, trimmed.value)};
               });
-        judge(state.expired == 0 || asked_[view.topic].drops_unsettled,
+        const Asked& asked = asked_[view.topic];
+        const bool is_replay_group = view.group == view.topic && view.topic.ends_with(DLQ_SUFFIX);
+        const bool may_drop = asked.ever_limits && (asked.ever_drops || is_replay_group);
+        const auto kept = static_cast<std::uint64_t>(
+            std::ranges::count(view.parked, state.partition, &Delivery::ParkedMessage::partition));
+        judge(kept == state.parked || may_drop, "a parked message is not removed", [&] {
+            return Seen{fmt::format("{}: {} of {} are left", name_of(where), kept, state.parked),
+                        about(where)};
+        });
+        judge(state.expired == 0 || may_drop,
               "unsettled messages expire only where the operator allows it", [&] {
                   return Seen{fmt::format("{}: {} expired", name_of(where), state.expired),
                               about(where)};

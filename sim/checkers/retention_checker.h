@@ -14,29 +14,44 @@ class RetentionChecker final : public Checker {
     RetentionChecker(const WorldView& world, const SimWorld& clock, Violations& violations)
         : Checker(30, violations), world_(world), clock_(clock) {}
 
-    // The operator is about to send these.
-    void on_alter(const std::string& topic, const RetentionPolicy& policy);
-    void on_purge(const std::string& topic, bool drops_unsettled);
-
+    void on_admin(const AdminRequest& admin) override;
+    void on_admin_ok(const AdminRequest& admin, ByteSpan result) override;
+    void on_admin_error(const AdminRequest& admin, ErrorCode code) override;
     void on_pub(const PubRequest& request) override;
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override;
+    void on_msg(const MsgSent& msg) override { on_msg_to_nobody(msg.where, msg.sequence); }
+    void on_msg_to_nobody(const GroupPartition& where, Sequence sequence) override;
     void on_trim_committed(const std::string& topic, PartitionKey log, Sequence through) override;
     void on_log_trimmed(std::size_t broker, PartitionKey log, Sequence through) override;
     void on_group_view(const GroupView& view) override;
 
   private:
-    // All that was ever asked for a topic.
+    // Whatever may be in force for a topic.
     struct Asked {
-        std::uint64_t max_age_ms = 0;
-        bool has_other_reason = false;
-        bool drops_unsettled = false;
+        RetentionPolicy widest;
+        bool ever_drops = false;
+        bool ever_limits = false;  // or purges
+        // Requests that may yet take effect.
+        std::size_t open_alters = 0;
+        std::size_t open_purges = 0;
+        std::uint64_t last_alter = 0;       // its id
+        std::optional<MonoTime> purged_at;  // of the last response to a purge
     };
+    struct Log {
+        Sequence trimmed;
+        std::vector<bool> was_sent;  // to any group, by sequence
+        std::map<Sequence, MonoTime> published_at;
+    };
+
+    // Judges the trims that the brokers have applied by now, before the rules change.
+    void catch_up() const { (void)world_.trimmed_through({}); }
+    bool is_named_by_limit(const Asked& asked, const Log& log, Sequence sequence) const;
 
     const WorldView& world_;
     const SimWorld& clock_;
     std::map<std::string, Asked> asked_;
     std::unordered_map<std::uint64_t, MonoTime> first_sent_;  // by digest
-    std::map<std::pair<PartitionKey, Sequence>, MonoTime> published_;
+    std::map<PartitionKey, Log> logs_;
 };
 
 }  // namespace mortar::sim

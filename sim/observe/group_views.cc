@@ -23,6 +23,7 @@ std::vector<GroupView> group_views(Broker& broker, const ReplicaView& office) {
             view.trimmed.push_back(topic.retention.trimmed_through(i));
         view.partitions = broker.delivery()->group_state(group_id);
         view.totals = broker.delivery()->group_totals(group_id);
+        view.parked = broker.delivery()->parked_messages(group_id, SIZE_MAX);
         if (view.partitions.size() == view.start_after.size()) views.push_back(std::move(view));
     }
     return views;

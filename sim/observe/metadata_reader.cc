@@ -51,7 +51,9 @@ class MetadataReader {
         }
     }
 
-    const CreatedLogs& created() const { return created_; }
+    CreatedLogs created() const {
+        return {created_.last_topic_id, created_.last_ledger, MutationId(last_)};
+    }
 
   private:
     void read_mutation(ByteSpan record) {

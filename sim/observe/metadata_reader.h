@@ -13,6 +13,7 @@ namespace mortar::sim {
 struct CreatedLogs {
     std::uint64_t last_topic_id = 0;  // dead-letter topics included
     std::uint64_t last_ledger = 1;    // the first one needs no mutation
+    MutationId last_mutation = {};
 
     // Also when it was deleted again.
     bool contains(PartitionKey key) const;

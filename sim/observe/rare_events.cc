@@ -319,6 +319,10 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "retention: a group holds messages beyond a limit",
          "unsettled messages outlive the policy", 4},
         {NONE, "retention: a parked message holds its partition", "the ack floor has passed it", 4},
+        {BOTH, "delivery: the broker has caused a member's disconnection",
+         "no message fails for it", 7},
+        {BOTH, "log: a segment is split", "the copy is in place, and the new start is not", 7},
+        {BOTH, "retention: no group has settled a message", "they all started after it", 7},
         {BOTH, "retention: a trim is committed", "a moment for an ambush", 4},
         {NONE, "retention: an open dead letter holds its topic",
          "the next leader may have to look for it", 4},
@@ -343,6 +347,15 @@ const std::vector<RareEvent>& rare_events() {
          5},
         {NONE, "closing: publishes are unconfirmed", "each must get one true result", 5},
         {NONE, "standby: a group has more than ten members", "most of them own no partition", 5},
+
+        // Moments for an ambush, while the response is on its way.
+        {BOTH, "admin: a creation gets its OK", "the topic must outlast any fault", 7},
+        {BOTH, "admin: a deletion gets its OK", "the topic must not return", 7},
+        {BOTH, "admin: a policy gets its OK", "it must outlast any fault", 7},
+        {BOTH, "admin: a purge gets its OK", "the messages must not return", 7},
+        {BOTH, "admin: a seek gets its OK", "the positions must outlast any fault", 7},
+        {BOTH, "admin: a new token gets its OK", "it must outlast any fault", 7},
+        {BOTH, "admin: a revocation gets its OK", "the token must not return", 7},
 
         // Wire version 2.
         {BOTH, "seek: a group is moved", "committed, and not answered yet: a moment for an ambush",

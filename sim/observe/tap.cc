@@ -65,6 +65,8 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
     if (!std::exchange(connection.has_sent_frame, true) && wire::Op{op} == wire::Op::CONNECT) {
         const auto connect = wire::decode_connect_up_to(payload, wire::WIRE_VERSION_MAX);
         if (connect.ok()) connection.version = connect->protocol_version;
+        connection.has_named_token =
+            connect.ok() && as_string_view(connect->token).starts_with(NAMED_TOKEN_PREFIX);
     }
     if (!wire::op_known(op, connection.version) || !wire::is_request(wire::Op{op})) return;
     Request request;
@@ -98,6 +100,9 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             const Result<wire::Sub> sub = wire::decode_sub(payload);
             if (!sub.ok()) break;
             request.group = std::string(sub->group);
+            // The group of `dlq replay` holds nothing.
+            if (request.group.ends_with(DLQ_SUFFIX))
+                tell([&](Checker& checker) { checker.on_expiry_allowed(); });
             request.topic_id = sub->topic_id;
             // The broker's default may be anything.
             request.credit_count = sub->credit_count != 0 ? sub->credit_count : UINT16_MAX;
@@ -159,7 +164,9 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
         case wire::Op::READ:
         case wire::Op::SEEK: {
             const Result<QueryRequest> decoded = decode_query(request.op, payload);
-            if (!decoded.ok()) break;
+            // Such a token is shown only some names, which checker 34 judges.
+            if (!decoded.ok() || (request.op == wire::Op::LIST && connection.has_named_token))
+                break;
             const Query& query = request.query.emplace(Query{++last_query_id_, *decoded});
             tell([&](Checker& checker) { checker.on_query(query); });
             break;
@@ -167,6 +174,7 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
         default:
             break;
     }
+    client_admin(payload, request);
     if (request.op != wire::Op::PUB)
         tell([&](Checker& checker) { checker.on_consumer_request(id, told); });
     connection.waiting.push_back(std::move(request));
@@ -185,6 +193,23 @@ void Tap::client_declare(const wire::Declare& declare, Request& request) {
     request.topic_id = request.deletes_topic ? TopicId(declare.partition_count) : topic_ids_[name];
     if (request.topic_id != TopicId(0))
         tell([&](Checker& checker) { checker.on_topic_delete_sent(request.topic_id); });
+}
+
+void Tap::client_admin(ByteSpan payload, Request& request) {
+    const auto take = [&](auto decoded) {
+        const AdminRequest& admin =
+            request.admin.emplace(AdminRequest{++last_query_id_, std::move(decoded)});
+        tell([&](Checker& checker) { checker.on_admin(admin); });
+    };
+    if (request.op == wire::Op::DECLARE) {
+        if (const auto sent = wire::decode_declare(payload); sent.ok())
+            take(DeclareRequest{std::string(sent->topic), sent->partition_count, sent->flags,
+                                sent->manage});
+    } else if (request.op == wire::Op::TOKEN) {
+        if (const auto sent = wire::decode_token_request(payload); sent.ok()) take(*sent);
+    } else if (request.op == wire::Op::BACKUP) {
+        if (const auto sent = wire::decode_backup_request(payload); sent.ok()) take(*sent);
+    }
 }
 
 GroupPartition Tap::where(const Connection& connection, SubscriptionId subscription_id,
@@ -298,6 +323,8 @@ void Tap::answer_ok(ConnId id, Connection& connection, const wire::Ok& ok) {
     }
     const Request request = std::move(connection.waiting.front());
     connection.waiting.pop_front();
+    if (request.admin)
+        tell([&](Checker& checker) { checker.on_admin_ok(*request.admin, ok.result); });
     if (request.query) return answer_query(id, *request.query, ok.result);
     switch (request.op) {
         case wire::Op::PUB: {
@@ -394,6 +421,8 @@ void Tap::answer_error(ConnId id, Connection& connection, const wire::Err& err) 
     if (request.op == wire::Op::PUB) {
         tell([&](Checker& checker) { checker.on_pub_error(request.pub, err.code); });
     }
+    if (request.admin)
+        tell([&](Checker& checker) { checker.on_admin_error(*request.admin, info->code); });
     if (request.query)
         tell([&](Checker& checker) { checker.on_query_error(*request.query, info->code); });
 }

@@ -42,6 +42,7 @@ class Tap {
         bool progress = false;
         bool wants_properties = false;  // SUB
         std::optional<Query> query;
+        std::optional<AdminRequest> admin;
     };
     struct Subscription {
         std::string group;
@@ -52,6 +53,7 @@ class Tap {
     struct Connection {
         std::uint8_t version = wire::WIRE_VERSION;
         bool has_sent_frame = false;
+        bool has_named_token = false;
         ByteVector from_client;
         ByteVector from_broker;
         bool client_garbage = false;  // the client broke the framing: nothing after it is a request
@@ -62,6 +64,7 @@ class Tap {
 
     void client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload);
     void client_declare(const wire::Declare& declare, Request& request);
+    void client_admin(ByteSpan payload, Request& request);
     void on_bytes_to_nobody(Connection& connection, ByteSpan bytes);
     void broker_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload);
     void answer_ok(ConnId id, Connection& connection, const wire::Ok& ok);

@@ -13,6 +13,7 @@ namespace mortar::sim {
 
 void Ending::run() {
     heal_and_drain();
+    if (state_.params[SCENARIO_VERSION_PARAMETER] >= 7) judge_removals();
     if (state_.is_cluster() && !state_.violations.any()) judge_replicas();
     if (!state_.violations.any()) stop_gracefully();
     if (!state_.violations.any()) look_for_the_last_time();
@@ -67,6 +68,13 @@ void Ending::heal_and_drain() {
     state_.run_while(is_compacting, state_.world.now() + HEALED_SERVICE_WITHIN);
     if (state_.violations.any()) return;
     judge_liveness(!is_compacting(), "a large ledger is compacted", "its old log stays");
+}
+
+void Ending::judge_removals() {
+    const MonoTime limit = state_.world.now() + REMOVED_WITHIN;
+    while (!state_.violations.any() && state_.world.now() < limit && state_.removals->find_left())
+        state_.run_while([] { return true; }, std::min(limit, state_.world.now() + VIEW_EVERY * 2));
+    if (!state_.violations.any()) state_.removals->judge_removed();
 }
 
 bool Ending::drained() {

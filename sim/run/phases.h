@@ -17,6 +17,8 @@ inline constexpr Duration HEALED_SERVICE_WITHIN = seconds(30);  // PUB works aga
 inline constexpr Duration DRAIN_WITHIN = seconds(150);
 inline constexpr Duration LEAVE_WITHIN = seconds(30);
 inline constexpr Duration CATCH_UP_WITHIN = seconds(60);
+// An abandoned backup holds messages for 60 s.
+inline constexpr Duration REMOVED_WITHIN = seconds(90);
 inline constexpr Duration STOP_WITHIN = seconds(30);
 
 }  // namespace mortar::sim

@@ -77,10 +77,6 @@ class Run {
         set_assert_context(assert_context);
         state_.checkers.push_back(
             make_model_checker(state_.brokers, state_.params, state_.view, state_.violations));
-        auto retention =
-            std::make_unique<RetentionChecker>(state_.view, state_.world, state_.violations);
-        retention_checker_ = retention.get();
-        state_.checkers.push_back(std::move(retention));
         if (!state_.is_cluster()) return;
         state_.view.has_deleted = [this](std::size_t broker, PartitionKey key) {
             return state_.brokers[broker]->has_deleted(key);
@@ -115,7 +111,7 @@ class Run {
             supervisor_.start(*broker);
         clients_->start(run_control());
         if (state_.options.scenario == nullptr && state_.params["format"] != FORMAT_STAYS_1) {
-            operator_.emplace(state_.world, state_.params, state_.faults_end, *retention_checker_,
+            operator_.emplace(state_.world, state_.params, state_.faults_end,
                               [this] { releases_.upgrade_all(); });
         }
         plan_the_faults();
@@ -430,7 +426,6 @@ class Run {
     Supervisor supervisor_{state_, faults_, [this](SimNode& node) { on_down(node); }};
     Releases releases_{state_, supervisor_};
     OldImages old_images_{state_};
-    RetentionChecker* retention_checker_ = nullptr;
     std::optional<OperatorWorkload> operator_;
     bool had_respite_ = false;
 };

@@ -2,7 +2,10 @@
 
 #include <fmt/format.h>
 
+#include "sim/checkers/admin_checker.h"
+#include "sim/checkers/retention_checker.h"
 #include "sim/run/fault_plan.h"
+#include "sim/run/format_plan.h"
 #include "sim/run/phases.h"
 
 namespace mortar::sim {
@@ -30,7 +33,13 @@ RunState::RunState(const RunOptions& run_options, StackPool& stacks, const OnEnd
         view.durable.push_back(brokers.back()->durable_image());
     }
     view.trimmed_through = [this](PartitionKey log) { return trims.committed(log); };
+    view.knows_clock_steps = Features(format_plan(params).first).clock_steps;
     checkers = make_checkers(view, violations);
+    checkers.push_back(std::make_unique<RetentionChecker>(view, world, violations));
+    checkers.push_back(make_admin_checker(brokers, view, violations));
+    auto removal = std::make_unique<RemovalChecker>(brokers, params, violations);
+    removals = removal.get();
+    checkers.push_back(std::move(removal));
 }
 
 BrokerNode* RunState::broker_of(const SimNode& node) const {

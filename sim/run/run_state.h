@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 
+#include "sim/checkers/removal_checker.h"
 #include "sim/observe/rare_watch.h"
 #include "sim/observe/trim_watch.h"
 #include "sim/run/broker_node.h"
@@ -55,6 +56,7 @@ struct RunState {
     RareWatch rare_watch;
     std::vector<std::unique_ptr<Checker>> checkers;
     TrimWatch trims{brokers, checkers};
+    RemovalChecker* removals = nullptr;  // among the checkers
     std::deque<std::string> story;
     std::string harness_fault;
 };

@@ -5,7 +5,6 @@
 #include <map>
 #include <string>
 
-#include "sim/checkers/retention_checker.h"
 #include "sim/run/run_state.h"
 
 namespace mortar::sim {
@@ -34,12 +33,6 @@ class CheckerAllowances : public Checker {
         }
     }
 
-    // The retention checker learns policies from the built-in operator, which is absent here.
-    void on_trim_committed(const std::string& topic, PartitionKey, Sequence) override {
-        allow_any_policy(topic);
-    }
-    void on_group_view(const GroupView& view) override { allow_any_policy(view.topic); }
-
   private:
     static constexpr int DURABLE_ACK_CHECKER = 1;
     static constexpr int RETENTION_CHECKER = 30;
@@ -52,13 +45,6 @@ class CheckerAllowances : public Checker {
             if (topic != nullptr) return topic->partition_count > PARTITIONS_SEARCHED;
         }
         return true;  // the only broker that knows it is shutting down
-    }
-
-    void allow_any_policy(const std::string& topic) {
-        for (const auto& checker : state_.checkers) {
-            if (auto* retention = dynamic_cast<RetentionChecker*>(checker.get()))
-                retention->on_purge(topic, true);
-        }
     }
 
     RunState& state_;

@@ -15,7 +15,10 @@ Episodes::Episodes(RunState& state) {
     if (params["closes"] != 0) episodes_.push_back(make_close_episode(state));
     if (has_large_group(params)) episodes_.push_back(make_standby_episode(state));
     if (params["tokens"] != 0 && format_plan(params).has_format_2_throughout())
-        episodes_.push_back(make_token_episode(state));
+        episodes_.push_back(params[SCENARIO_VERSION_PARAMETER] >= 7 ? make_rights_episode(state)
+                                                                    : make_token_episode(state));
+    if (params["retention_rounds"] != 0 && format_plan(params).has_format_2_throughout())
+        episodes_.push_back(make_retention_episode(state));
     if (params["backups"] != 0) episodes_.push_back(make_backup_episode(state));
 }
 

@@ -16,6 +16,8 @@ std::unique_ptr<Episode> make_poison_episode(RunState& state);
 std::unique_ptr<Episode> make_close_episode(RunState& state);
 std::unique_ptr<Episode> make_standby_episode(RunState& state);
 std::unique_ptr<Episode> make_token_episode(RunState& state);
+std::unique_ptr<Episode> make_rights_episode(RunState& state);
+std::unique_ptr<Episode> make_retention_episode(RunState& state);
 std::unique_ptr<Episode> make_backup_episode(RunState& state);
 
 class Episodes {

@@ -15,11 +15,10 @@ enum class RetentionKind : std::uint8_t { NONE, WHEN_SETTLED, AGE, SIZE, PURGE }
 }  // namespace
 
 OperatorWorkload::OperatorWorkload(SimWorld& world, const Params& params, MonoTime faults_end,
-                                   RetentionChecker& checker, std::function<void()> upgrade_brokers)
+                                   std::function<void()> upgrade_brokers)
     : params_(params),
       node_(world.add_node("operator")),
       faults_end_(faults_end),
-      checker_(checker),
       upgrade_brokers_(std::move(upgrade_brokers)),
       rng_(world.stream("run", "operator")) {
     node_.scheduler().spawn("app.operator", [this](Fiber& fiber) {
@@ -69,14 +68,22 @@ Result<void> OperatorWorkload::manage_topic(Fiber& fiber, const std::string& top
     request.policy.when_settled = kind == RetentionKind::WHEN_SETTLED;
     if (kind == RetentionKind::AGE) request.policy.max_age_ms = params_["retention_age_ms"];
     if (kind == RetentionKind::SIZE) request.policy.max_bytes = params_["segment_max_bytes"];
-    if (kind == RetentionKind::PURGE) {
-        request.action = wire::ManageAction::PURGE;
-        checker_.on_purge(topic, request.policy.drops_unsettled);
-    } else {
-        checker_.on_alter(topic, request.policy);
-    }
+    if (kind == RetentionKind::PURGE) request.action = wire::ManageAction::PURGE;
+    if (params_["retention_mix"] != 0) request = draw_mixed_request();
     const Result<wire::ManageResult> result = send(fiber, topic, request);
     return result.is(ErrorCode::CANCELLED) ? Result<void>(result.error()) : Result<void>();
+}
+
+wire::Manage OperatorWorkload::draw_mixed_request() {
+    wire::Manage request{wire::ManageAction::PURGE};
+    request.policy.drops_unsettled = params_["retention_drops"] != 0 && rng_.one_in(2);
+    if (rng_.one_in(5)) return request;
+    request.action = wire::ManageAction::ALTER;
+    request.fields = rng_.one_in(2) ? UINT8_MAX : static_cast<std::uint8_t>(rng_.below(16));
+    request.policy.when_settled = rng_.one_in(3);
+    if (rng_.one_in(3)) request.policy.max_age_ms = params_["retention_age_ms"] >> rng_.below(2);
+    if (rng_.one_in(4)) request.policy.max_bytes = params_["segment_max_bytes"];
+    return request;
 }
 
 Result<wire::ManageResult> OperatorWorkload::send(Fiber& fiber, const std::string& topic,

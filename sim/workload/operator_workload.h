@@ -3,16 +3,15 @@
 
 #include "core/client/admin.h"
 #include "io-sim/node.h"
-#include "sim/checkers/retention_checker.h"
 #include "sim/run/params.h"
 
 namespace mortar::sim {
 
 class OperatorWorkload {
   public:
-    // The checker outlives it. upgrade_brokers installs the newest release on all of them.
+    // upgrade_brokers installs the newest release on all of them.
     OperatorWorkload(SimWorld& world, const Params& params, MonoTime faults_end,
-                     RetentionChecker& checker, std::function<void()> upgrade_brokers);
+                     std::function<void()> upgrade_brokers);
     ~OperatorWorkload();
     OperatorWorkload(const OperatorWorkload&) = delete;
     OperatorWorkload& operator=(const OperatorWorkload&) = delete;
@@ -21,6 +20,7 @@ class OperatorWorkload {
     Result<void> run(Fiber& fiber);
     Result<void> raise_format(Fiber& fiber);
     Result<void> manage_topic(Fiber& fiber, const std::string& topic);
+    wire::Manage draw_mixed_request();
     Result<wire::ManageResult> send(Fiber& fiber, const std::string& topic,
                                     const wire::Manage& request);
     Result<void> pause(Fiber& fiber, Duration at_most);
@@ -29,7 +29,6 @@ class OperatorWorkload {
     const Params& params_;
     SimNode& node_;
     MonoTime faults_end_;
-    RetentionChecker& checker_;
     std::function<void()> upgrade_brokers_;
     Rng rng_;
     std::unique_ptr<client::Link> link_;

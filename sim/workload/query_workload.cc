@@ -102,6 +102,8 @@ Result<void> QueryWorkload::read_some(Fiber& fiber, App& app) {
         MORTAR_TRY(client::describe_group(fiber, context(app), entry.name));
         return {};
     }
+    if (params_[SCENARIO_VERSION_PARAMETER] >= 7 && app.rng.one_in(3))
+        return probe_edges(fiber, app, entry);
     return app.rng.one_in(2) ? follow(fiber, app, entry) : read_anywhere(fiber, app, entry);
 }
 
@@ -127,6 +129,43 @@ Result<void> QueryWorkload::read_anywhere(Fiber& fiber, App& app, const wire::Li
                           static_cast<std::uint32_t>(app.rng.one_in(2) ? 0 : app.rng.below(8'000)),
                           0, draw_positions(app.rng, described)};
     MORTAR_TRY(send_query(fiber, context(app), wire::Op::READ, read));
+    return {};
+}
+
+// Each argument is exactly at a boundary of what the partition holds, or one beside it.
+Result<void> QueryWorkload::probe_edges(Fiber& fiber, App& app, const wire::ListEntry& topic) {
+    Rng& rng = app.rng;
+    const wire::TopicDescription described =
+        MORTAR_TRY(client::describe_topic(fiber, context(app), topic.name));
+    const PartitionIndex partition(
+        static_cast<std::uint16_t>(rng.below(described.partitions.size())));
+    const std::uint64_t first = described.partitions[partition.value].first_seq.value;
+    const std::uint64_t end = described.partitions[partition.value].last_seq.value + 1;
+    const auto near = [&rng](std::uint64_t value) {
+        return std::max<std::uint64_t>(value + rng.below(3), 1) - 1;
+    };
+    const auto near_edge = [&] { return near(rng.one_in(2) ? first : end); };
+    const auto locate = [&](wire::Origin origin, std::uint64_t value) {
+        (void)send_query(fiber, context(app), wire::Op::LOCATE,
+                         wire::Locate{described.topic_id, partition, origin, value});
+    };
+    const auto read = [&](std::uint64_t from, std::uint64_t count_max, std::uint64_t bytes_max) {
+        return send_query(fiber, context(app), wire::Op::READ,
+                          wire::Read{described.topic_id,
+                                     static_cast<std::uint16_t>(count_max),
+                                     static_cast<std::uint32_t>(bytes_max),
+                                     0,
+                                     {{partition, Sequence(from)}}});
+    };
+    locate(wire::Origin::SEQUENCE, near_edge());
+    locate(wire::Origin::LAST, near(rng.one_in(2) ? 1 : end - first));
+    (void)read(near_edge(), 1, 0);
+    const std::uint64_t from = first + rng.below(end - first + 1);
+    const ByteVector result = MORTAR_TRY(read(from, 1 + rng.below(3), 0));
+    const std::vector<wire::StoredMessage> messages = MORTAR_TRY(wire::decode_read_result(result));
+    if (messages.empty()) return {};
+    locate(wire::Origin::TIME, near(messages.back().properties.timestamp_unix_ms));
+    MORTAR_TRY(read(from, 0, near(result.size())));
     return {};
 }
 

@@ -36,6 +36,7 @@ class QueryWorkload {
     Result<void> read_some(Fiber& fiber, App& app);
     Result<void> follow(Fiber& fiber, App& app, const wire::ListEntry& topic);
     Result<void> read_anywhere(Fiber& fiber, App& app, const wire::ListEntry& topic);
+    Result<void> probe_edges(Fiber& fiber, App& app, const wire::ListEntry& topic);
     Result<void> replay_letters(Fiber& fiber, App& app);
     Result<void> seek_some(Fiber& fiber, App& app);
     Result<void> seek(Fiber& fiber, App& app, const std::string& group, const std::string& topic);

@@ -1,0 +1,13 @@
+// 51: an administrative request gets OK only when its effect is in the catalog and durable on a majority. Every broker, in every
+// life, has the same catalog after the same mutation, so that no snapshot loses such an effect.
+#pragma once
+
+#include "sim/checkers/checker.h"
+#include "sim/run/broker_node.h"
+
+namespace mortar::sim {
+
+std::unique_ptr<Checker> make_admin_checker(const std::vector<std::unique_ptr<BrokerNode>>& brokers,
+                                            const WorldView& world, Violations& violations);
+
+}  // namespace mortar::sim

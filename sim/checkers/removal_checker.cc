@@ -1,0 +1,200 @@
+#include "sim/checkers/removal_checker.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sim/checkers/subjects.h"
+#include "sim/observe/group_views.h"
+
+namespace mortar::sim {
+namespace {
+
+// As docs/retention.md gives them.
+constexpr std::uint64_t UNSPLIT_BYTES = 64u << 10;
+// A segment ends with a whole batch.
+constexpr std::uint64_t OVERSHOOT_BYTES = 16u << 10;
+
+std::uint64_t entry_or_zero(const std::vector<Sequence>& list, std::size_t index) {
+    return list.empty() ? 0 : list[index].value;
+}
+
+}  // namespace
+
+void RemovalChecker::on_pub_ok(const PubRequest& request, const wire::PubResult& result) {
+    payload_bytes_[request.asked][result.sequence] = request.payload_bytes;
+}
+
+void RemovalChecker::on_admin(const AdminRequest& admin) {
+    const DeclareRequest* request = admin.managing();
+    if (request == nullptr) return;
+    const wire::Manage& manage = *request->manage;
+    if (manage.action == wire::ManageAction::PURGE || manage.policy.max_age_ms > 0 ||
+        manage.policy.when_settled)
+        not_by_size_.insert(request->name);
+}
+
+BrokerNode* RemovalChecker::leader() const {
+    BrokerNode* newest = nullptr;
+    LeaderEpoch newest_epoch;
+    for (const auto& broker : brokers_) {
+        const ReplicaView view = broker->replica_view();
+        if (!view.is_leader || view.leader_epoch < newest_epoch) continue;
+        newest = broker.get();
+        newest_epoch = view.leader_epoch;
+    }
+    const Delivery* delivery = newest == nullptr ? nullptr : newest->broker()->delivery();
+    return delivery != nullptr && delivery->is_loaded() ? newest : nullptr;
+}
+
+// The size of a topic still includes a trim that was just committed, or else did so at the previous look.
+void RemovalChecker::on_idle() {
+    BrokerNode* leading = leader();
+    if (leading == nullptr) return samples_.clear();
+    const LeaderEpoch leader_epoch = leading->replica_view().leader_epoch;
+    if (std::exchange(sampled_epoch_, leader_epoch) != leader_epoch) samples_.clear();
+    for (const auto& entry : leading->broker()->catalog().topics()) {
+        const Topic& topic = entry.second;
+        const RetentionPolicy& policy = topic.retention.policy;
+        if (policy.max_bytes == 0 || not_by_size_.contains(topic.name)) continue;
+        const TopicStatus status = leading->broker()->topic(topic.name).value();
+        const Sample now{policy, status.removed, status.size_bytes};
+        const Sample before = std::exchange(samples_[topic.topic_id], now);
+        if (before.policy != policy || before.removed == now.removed) continue;
+        judge(std::max(before.size_bytes, now.size_bytes) > policy.max_bytes / 2,
+              "a size limit removes no more than it must", [&] {
+                  return Seen{fmt::format("{} loses messages at {} bytes, with a limit of {}",
+                                          topic.name, before.size_bytes, policy.max_bytes)};
+              });
+    }
+}
+
+void RemovalChecker::judge_removed(const Expectation* expected) {
+    const std::optional<Seen> left = find_left(expected);
+    judge(!left, "retention and purges remove what they name, from every disk",
+          [&] { return *left; });
+}
+
+std::optional<Seen> RemovalChecker::find_left(const Expectation* expected) const {
+    BrokerNode* leading = leader();
+    if (leading == nullptr) return Seen{"nobody leads"};
+    Broker& broker = *leading->broker();
+    const std::vector<GroupView> groups = group_views(broker, leading->replica_view());
+    for (const auto& [topic_id, topic] : broker.catalog().topics()) {
+        if (expected != nullptr ? expected->topic != topic.name
+                                : topic.retention == TopicRetention{})
+            continue;
+        if (auto left =
+                find_in_catalog(broker, topic, groups, expected ? *expected : Expectation{}))
+            return left;
+        const TopicStatus status = broker.topic(topic.name).value();
+        for (const PartitionStatus& partition : status.partitions) {
+            const Sequence trimmed = topic.retention.trimmed_through(partition.partition.value);
+            for (const auto& holder : brokers_) {
+                if (trimmed == Sequence(0) || !holder->is_ready()) continue;
+                if (auto left = find_on_disk(*holder, {topic_id, partition.partition}, trimmed,
+                                             partition.last_seq.value_or(Sequence(UINT64_MAX))))
+                    return left;
+            }
+        }
+    }
+    return std::nullopt;
+}
+
+RemovalChecker::Released RemovalChecker::released(const Topic& topic, std::size_t partition,
+                                                  const std::vector<GroupView>& groups,
+                                                  const Expectation& expected) {
+    const std::uint64_t known_settled = std::max(topic.retention.trimmed_through(partition).value,
+                                                 entry_or_zero(expected.settled, partition));
+    Released result;
+    std::optional<std::uint64_t> by_all;
+    bool has_no_gap = false;
+    for (const GroupView& group : groups) {
+        if (group.topic_id != topic.topic_id) continue;
+        const Delivery::PartitionState& state = group.partitions[partition];
+        std::uint64_t through = state.ack_floor.value;
+        for (const Delivery::ParkedMessage& parked : group.parked) {
+            if (parked.partition == state.partition)
+                through = std::min(through, parked.sequence.value - 1);
+        }
+        by_all = std::min(by_all.value_or(through), through);
+        has_no_gap = has_no_gap || group.start_after[partition].value <= known_settled;
+        const bool is_idle = state.unsettled == state.ready + state.waiting_retry;
+        const std::uint64_t after_expiry = is_idle ? UINT64_MAX : state.ack_floor.value;
+        const bool is_replay_group = topic.is_twin() && group.group == topic.name;
+        const auto lower = [&](std::uint64_t& bound, bool drops) {
+            bound = std::min(bound, drops || is_replay_group ? after_expiry : through);
+        };
+        lower(result.to_limit, topic.retention.policy.drops_unsettled);
+        lower(result.to_purge, expected.purge_drops);
+    }
+    if (by_all) result.settled = has_no_gap ? *by_all : std::min(*by_all, known_settled);
+    return result;
+}
+
+std::optional<Seen> RemovalChecker::find_in_catalog(Broker& leading, const Topic& topic,
+                                                    const std::vector<GroupView>& groups,
+                                                    const Expectation& expected) const {
+    // A group that was created without an OK is not open before its first request, and holds all from its start.
+    const auto is_viewed = [&groups](GroupId group_id) {
+        return std::ranges::count(groups, group_id, &GroupView::group_id) > 0;
+    };
+    if (!std::ranges::all_of(leading.catalog().groups_of(topic.topic_id), is_viewed))
+        return std::nullopt;
+    const RetentionPolicy& policy = topic.retention.policy;
+    const TopicStatus status = leading.topic(topic.name).value();
+    bool is_held = false;
+    for (const PartitionStatus& partition : status.partitions) {
+        const std::size_t index = partition.partition.value;
+        const PartitionKey log{topic.topic_id, partition.partition};
+        const std::uint64_t end = partition.commit_seq.value_or(Sequence()).value;
+        const Released may_go = released(topic, index, groups, expected);
+        is_held = is_held || may_go.to_limit < end;
+        const std::uint64_t due =
+            std::max({policy.when_settled ? may_go.settled : 0,
+                      policy.max_age_ms > 0 ? std::min(may_go.to_limit, end) : 0,
+                      std::min(may_go.to_purge, entry_or_zero(expected.purged, index))});
+        const std::uint64_t trimmed = topic.retention.trimmed_through(index).value;
+        if (trimmed < due) {
+            return Seen{fmt::format("{} ({}) is trimmed through {}, and not {}", topic.name,
+                                    name_of(log), trimmed, due),
+                        about(log, trimmed + 1)};
+        }
+    }
+    const std::uint64_t slack = 2 * std::min(segment_max_bytes_, UNSPLIT_BYTES) + OVERSHOOT_BYTES;
+    if (policy.max_bytes == 0 || is_held ||
+        status.size_bytes <= policy.max_bytes + topic.partition_count * slack)
+        return std::nullopt;
+    return Seen{fmt::format("{} has {} bytes, with a limit of {}", topic.name, status.size_bytes,
+                            policy.max_bytes)};
+}
+
+std::optional<Seen> RemovalChecker::find_on_disk(BrokerNode& broker, PartitionKey log,
+                                                 Sequence trimmed, Sequence end) const {
+    const Image image = broker.cached_image();
+    const std::string directory = partition_folder(log.topic_id.value, log.partition.value) + "/";
+    std::map<std::uint64_t, std::string> segments;  // by first sequence
+    for (const std::string& name : image.names(directory.substr(0, directory.size() - 1))) {
+        if (const auto base = base_of_segment(directory + name); base && name.ends_with(".seg"))
+            segments[*base] = directory + name;
+    }
+    if (segments.empty() || segments.begin()->first > trimmed.value) return std::nullopt;
+    const auto& [first, path] = *segments.begin();
+    const std::uint64_t last =
+        segments.size() > 1 ? std::next(segments.begin())->first - 1 : end.value;
+    std::uint64_t removed_bytes = 0;
+    if (const auto sizes = payload_bytes_.find(log); sizes != payload_bytes_.end()) {
+        for (auto at = sizes->second.lower_bound(Sequence(first));
+             at != sizes->second.end() && at->first <= trimmed; ++at)
+            removed_bytes += at->second;
+    }
+    const bool is_mostly_removed =
+        removed_bytes > std::min(UNSPLIT_BYTES, segment_max_bytes_ / 4) &&
+        image.read(path, 4 * removed_bytes, 1).empty();
+    if (last > trimmed.value && !is_mostly_removed) return std::nullopt;
+    return Seen{
+        fmt::format("{} still has {}, trimmed through {}", broker.name(), path, trimmed.value),
+        about(log, trimmed.value)};
+}
+
+}  // namespace mortar::sim

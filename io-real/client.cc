@@ -3,6 +3,7 @@
 
 #include "io-real/address.h"
 #include "io-real/client/client_impl.h"
+#include "io-real/client/token.h"
 #include "io-real/threads.h"
 
 namespace mortarmq {
@@ -24,7 +25,7 @@ mortar::Result<void> check_options(const ClientOptions& options) {
         if (!parsed.ok())
             return mortar::make_error(ErrorCode::INVALID_ARGUMENT, parsed.error().detail);
     }
-    if (options.token.size() > mortar::wire::MAX_TOKEN_LEN)
+    if (detail::token_forms(options.token).forms.empty())
         return mortar::make_error(ErrorCode::INVALID_ARGUMENT,
                                   "the token is longer than 4096 bytes");
     return {};
@@ -68,8 +69,12 @@ void Client::Impl::close(bool has_failed) {
         std::unique_lock lock(mutex_);
         if (std::exchange(is_closing_, true)) {
             // The other call may be waiting for this very handler.
-            if (detail::handling_for != runtime.get())
+            if (detail::handling_for == runtime.get()) {
+                lock.unlock();
+                publisher.flush(runtime->close_deadlines().work);
+            } else {
                 closed_.wait(lock, [this] { return is_closed_; });
+            }
             return;
         }
     }
@@ -133,6 +138,8 @@ Result<Client> Client::connect(ClientOptions options) {
     });
     if (up.ok()) return client;
     Error error = up.error();
+    if (error.is("AUTH_FAILED"))
+        error.text += detail::token_forms(impl.runtime->options().token).advice;
     if (error.outcome == Outcome::UNKNOWN) error.outcome = Outcome::NOT_EXECUTED;
     return error;
 }

@@ -227,6 +227,7 @@ void Link::close(Fiber& fiber) {
 }
 
 void Link::run(Fiber& fiber) {
+    int refused_rounds = 0;
     while (!fatal_ && !closed_) {
         const Route::Attempt attempt = route_.next();
         if (!wait_before(fiber, attempt.pause).ok()) return;
@@ -242,6 +243,8 @@ void Link::run(Fiber& fiber) {
             wire_version_ = wire::WIRE_VERSION;
             why = serve_session(fiber, attempt);
         }
+        if (why.code == ErrorCode::AUTH_FAILED && !came_up_)
+            why = try_other_tokens(fiber, attempt, std::move(why));
         if (fiber.is_cancelled()) return;
         env_.log.debug("client_disconnected",
                        {{"broker", attempt.address}, {"reason", why.to_string()}});
@@ -254,10 +257,25 @@ void Link::run(Fiber& fiber) {
         if (ends_for_good(why.code)) hopeless_ = last_error_;
         is_accepted_ = is_accepted_ || came_up_;
         // One node of several may not know a new token yet.
-        if (hopeless_ && !is_accepted_ && route_.is_round_over()) fatal_ = hopeless_;
+        if (is_accepted_) refused_rounds = 0;
+        if (hopeless_ && !is_accepted_ && route_.is_round_over() &&
+            ++refused_rounds >= options_.refused_rounds_max)
+            fatal_ = hopeless_;
         if (fatal_) up_changed_.notify_all();
         if (fatal_ && handler_ != nullptr) handler_->on_rejected(*fatal_);
     }
+}
+
+// A form that the node accepts stays in use.
+Error Link::try_other_tokens(Fiber& fiber, const Route::Attempt& attempt, Error refusal) {
+    for (std::string& other : options_.other_tokens) {
+        std::swap(options_.token, other);
+        Error why = serve_session(fiber, attempt);
+        if (came_up_) return why;
+        std::swap(options_.token, other);
+        if (why.code != ErrorCode::AUTH_FAILED) return why;
+    }
+    return refusal;
 }
 
 Result<void> Link::wait_before(Fiber& fiber, Duration pause) {

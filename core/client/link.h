@@ -63,6 +63,10 @@ struct LinkOptions {
     // A broker that refuses it is asked for version 1 at once.
     std::uint8_t wire_version = wire::WIRE_VERSION_MAX;
     Timing timing = Timing::CURRENT;
+    // Other forms of the token, which a node that refuses it is asked for in turn.
+    std::vector<std::string> other_tokens = {};
+    // A refusal is final after so many rounds in a row in which no node accepted the token.
+    int refused_rounds_max = 1;
 };
 
 // A session that had a request answered with OK, or lasted so long without a refusal for lack of a quorum, was a good one: the
@@ -174,6 +178,7 @@ class Link {
 
     void run(Fiber& fiber);
     Result<void> wait_before(Fiber& fiber, Duration pause);
+    Error try_other_tokens(Fiber& fiber, const Route::Attempt& attempt, Error refusal);
     Error serve_session(Fiber& fiber, const Route::Attempt& attempt);
     Error read_frames(Fiber& fiber);
     void write_frames(Fiber& fiber);

@@ -5,6 +5,7 @@
 #include <cstdio>
 
 #include "core/fiber/deadline.h"
+#include "io-real/client/token.h"
 #include "io-real/threads.h"
 
 namespace mortarmq::detail {
@@ -13,6 +14,8 @@ namespace {
 // The end of the close timeout is kept for acknowledgements and the LEAVE. Without that, the broker would count failures.
 constexpr mortar::Duration LEAVE_RESERVE_MAX = mortar::seconds(2);
 constexpr std::int64_t LEAVE_RESERVE_PARTS = 4;
+// It may be a load balancer, behind which only one node lacks a new token.
+constexpr int ATTEMPTS_AT_ONE_ADDRESS = 3;
 
 // The client whose loop waits for the code that runs on this thread.
 thread_local const Runtime* calling_back = nullptr;
@@ -43,7 +46,11 @@ Runtime::Runtime(ClientOptions options, std::unique_ptr<mortar::RealEnv> real,
 mortar::client::LinkOptions Runtime::link_options(const std::string& role) {
     mortar::client::LinkOptions link;
     link.addresses = options_.addresses;
-    link.token = options_.token;
+    const std::vector<std::string> forms = token_forms(options_.token).forms;
+    MORTAR_ASSERT(!forms.empty());
+    link.token = forms.front();
+    link.other_tokens.assign(forms.begin() + 1, forms.end());
+    if (link.addresses.size() == 1) link.refused_rounds_max = ATTEMPTS_AT_ONE_ADDRESS;
     link.rng_name = "app." + role + std::to_string(++link_count_);
     return link;
 }

@@ -3,6 +3,7 @@
 #include <mortarmq/client.h>
 
 #include <csignal>
+#include <fstream>
 #include <iostream>
 #include <mutex>
 #include <nlohmann/json.hpp>
@@ -232,6 +233,10 @@ class Driver {
             milliseconds(command.value("connect_timeout_ms", options_.connect_timeout.count()));
         if (const Json file = command.value("ca_file", Json()); file.is_string())
             options_.ca_file = file.get<std::string>();
+        if (command.contains("token_file")) {
+            std::ifstream file(command["token_file"].get<std::string>(), std::ios::binary);
+            options_.token.assign(std::istreambuf_iterator<char>(file), {});
+        }
         client_ = std::make_unique<Client>(check(Client::connect(options_)));
     }
 

@@ -445,6 +445,24 @@ function callAt(deadline, action) {
   return () => clearTimeout(timer);
 }
 
+// Like setInterval, but returns a function that stops it. In a page that has long been hidden, Chrome runs setInterval, and timers
+// that are set by timers, once a minute. It runs a timer that is set by a message within a second.
+function repeat(periodMs, action) {
+  let isStopped = false;
+  const tick = () => {
+    const dueAt = now() + periodMs;
+    yieldToEventLoop().then(() => {
+      if (!isStopped) cancel = callAt(dueAt, tick);
+    });
+    action();
+  };
+  let cancel = callAt(now() + periodMs, tick);
+  return () => {
+    isStopped = true;
+    cancel();
+  };
+}
+
 // Resolves with false if the deadline passes before the promise resolves.
 function resolvesBy(promise, deadline) {
   return new Promise((resolve, reject) => {
@@ -552,10 +570,64 @@ class StallDetector {
   }
 }
 
+// ---- token.js
+// The client's token, which may be given as the contents of a token file. The rules are those of core/base/token_file.cc.
+
+const OUTER_BLANKS = /^[ \t\v\f\u00a0\u200b\u202f\ufeff]+|[ \t\v\f\u00a0\u200b\u202f\ufeff]+$/g;
+const DIGEST_LINE = /^digest[ \t]+[0-9a-fA-F]{64}$/;
+
+// For text that was decoded as UTF-8.
+const isWideText = (text) => /^(\ufffd\ufffd)?((.\0){2}|(\0.){2})/s.test(text);
+
+function parseTokenFile(text) {
+  if (isWideText(text)) throw new Error("the text is UTF-16; save it as UTF-8");
+  const all = text.split(/[\r\n]/).map((line) => line.replace(OUTER_BLANKS, "")).filter(Boolean);
+  if (all.length === 0) throw new Error("the file is empty");
+  const lines = all.length > 1 ? all.filter((line) => !line.startsWith("#")) : all; // a token may itself begin with #
+  const tokens = lines.filter((line) => !DIGEST_LINE.test(line));
+  if (tokens.length > 1) throw new Error("the file must hold one token, but has more lines");
+  if (tokens.length === 0) throw new Error(lines.length > 0 ? "the file holds a digest, which is for the broker" : "the file holds only comments");
+  return tokens[0].replace(lines.length > 1 ? /^token[ \t]/ : /^token {2}/, "").replace(OUTER_BLANKS, "");
+}
+
+// `forms` are tried in turn. A token may really contain what looks like the layout of a file, so the last is the one given.
+class Token {
+  advice = "";
+
+  constructor(given) {
+    const texts = [given];
+    try {
+      if (given) texts.unshift(parseTokenFile(given), given.replace(/[\r\n]+$/, ""));
+    } catch (error) {
+      this.advice = ` (if it comes from a file: ${messageOf(error)})`;
+    }
+    this.forms = [...new Set(texts)].map(encodeText).filter(({ length }) => length <= TOKEN_BYTES_MAX);
+    if (this.forms.length === 0) throw invalidArgument(`the token has ${encodeText(given).length} bytes; the limit is ${TOKEN_BYTES_MAX}`);
+  }
+
+  // A node has accepted this form.
+  prefer(form) { this.forms = [form, ...this.forms.filter((each) => each !== form)]; }
+}
+
 // ---- tls.js
 // TLS in Node: the option `tls`, starting it on a socket, and the causes of its failures.
 
 const NOT_TLS = /wrong version number|packet length too long|record layer failure/;
+
+// Node ignores what is not a certificate, and with an empty string trusts its default authorities.
+function checkPem(contents) {
+  const text = typeof contents === "string" ? contents : new TextDecoder().decode(contents);
+  if (isWideText(text)) throw new Error("ca is UTF-16; save the PEM file as UTF-8");
+  if (text.startsWith("0\ufffd")) throw new Error("ca is binary (DER or PKCS #12), not PEM; convert a DER certificate with `openssl x509 -inform der`");
+  if (!text.includes("CERTIFICATE-----")) throw new Error("ca must be the contents of a PEM file of certificates, not its path");
+  if (text.includes("\r") && !text.trim().includes("\n")) throw new Error("the lines of ca end in CR alone; save it with LF or CRLF line ends");
+}
+
+// Some releases of Node 22, 24 and 26 match no IPv6 address of a certificate, so OpenSSL gets the last word on those.
+const identityCheck = ({ net, tls, X509Certificate }) => (host, certificate) => {
+  const error = tls?.checkServerIdentity(host, certificate);
+  return error && net?.isIP(host) === 6 && X509Certificate && new X509Certificate(certificate.raw).checkIP(host.split("%")[0]) ? undefined : error;
+};
 
 // The options for tls.connect, or null if the application gave none. Parsing certificates is slow, so it happens once.
 function tlsOptionsOf(option, tls) {
@@ -565,19 +637,17 @@ function tlsOptionsOf(option, tls) {
   if (Object.keys(option).length === 0) return null;
   if (!tls) throw invalidArgument("options for TLS need Node; a browser uses its own certificate authorities");
   const { ca, secureContext } = (option);
-  // Node ignores what is not a certificate, and with an empty string trusts its default authorities.
-  const isPem = (each) => (typeof each === "string" ? each : new TextDecoder().decode(each)).includes("CERTIFICATE-----");
   try {
-    if (![ca ?? []].flat().every(isPem)) throw new Error("ca must be the contents of a PEM file of certificates, not its path");
+    [ca ?? []].flat().forEach(checkPem);
     return { ...option, secureContext: secureContext ?? tls.createSecureContext(option) };
   } catch (error) {
     throw invalidArgument(`the option tls is invalid: ${messageOf(error)}`);
   }
 }
 
-function startTls({ net, tls, tlsOptions }, socket, host) {
+function startTls({ net, tls, tlsOptions, checkServerIdentity }, socket, host) {
   if (!tls) throw new Error("this Node has no TLS");
-  return tls.connect({ servername: net?.isIP(host) ? undefined : host, ...tlsOptions, host, socket });
+  return tls.connect({ servername: net?.isIP(host) ? undefined : host, checkServerIdentity, ...tlsOptions, host, socket });
 }
 
 // Why a handshake failed, or null if only the connection did.
@@ -752,9 +822,9 @@ class WebSocketTransport {
   #writtenBytes = 0;
   hidesUpload = true; // bufferedAmount may fall only when a whole message has left
 
-  constructor({ WebSocket: WebSocketClass, diagnostics, tlsOptions }, url, events) {
+  constructor({ WebSocket: WebSocketClass, diagnostics, tlsOptions, checkServerIdentity }, url, events) {
     const Class = (WebSocketClass);
-    const webSocket = tlsOptions ? new Class(url, [], tlsOptions) : new Class(url);
+    const webSocket = tlsOptions ? new Class(url, [], { checkServerIdentity, ...tlsOptions }) : new Class(url);
     let cause;
     this.#webSocket = webSocket;
     webSocket.binaryType = "arraybuffer";
@@ -817,7 +887,7 @@ const meansUnavailable = (error) => [
 class Connection {
   #transport;
   #events;
-  #ticker;
+  #stopTicking;
   #ended = new Condition();
   #stallDetector = null;
   #pending = [];
@@ -828,11 +898,12 @@ class Connection {
   #unavailableSince = Infinity;
   sentAt = now();
   hasResponded = false;
+  isTokenAccepted = false;
   isEnded = false;
 
   // Throws if the platform refuses the address, as a page served over https does with ws://.
-  constructor(settings, url, version, events) {
-    const { net, token } = settings;
+  constructor(settings, url, version, token, events) {
+    const { net } = settings;
     this.url = url;
     this.version = version;
     this.#events = events;
@@ -843,7 +914,7 @@ class Connection {
       onRejected: (reason) => this.end(new MortarError("CONNECTION_REFUSED", reason, "not_executed")),
     };
     this.#transport = net && isTcpUrl(url) ? new TcpTransport(net, settings, url, transportEvents) : new WebSocketTransport(settings, url, transportEvents);
-    this.#ticker = setInterval(() => this.#tick(), CONNECTION_TICK_MS);
+    this.#stopTicking = repeat(CONNECTION_TICK_MS, () => this.#tick());
   }
 
   // Hands a ready connection to its user.
@@ -886,7 +957,7 @@ class Connection {
   end(reason) {
     if (this.isEnded) return;
     this.isEnded = true;
-    clearInterval(this.#ticker);
+    this.#stopTicking();
     const pending = this.#pending.splice(0);
     this.#transport.close(pending.some((request) => request.op === Op.PUB));
     const size = pending[0]?.size ?? 0;
@@ -901,6 +972,7 @@ class Connection {
   #shakeHands(token) {
     this.send(connectFrame(this.version, token), (error) => {
       if (error) return this.end(error);
+      this.isTokenAccepted = true;
       // Every node accepts CONNECT, but only the leader looks up a topic.
       this.send(leaderProbe(), (refusal) => {
         if (refusal && !provesLeader(refusal)) this.end(refusal);
@@ -991,7 +1063,8 @@ const NEXT_ADDRESS_AFTER_MS = 500;
 const OVERLAP_AFTER_MS = 3000; // an attempt without a result is joined by another after 50 to 100 % of this
 const ELECTION_BACKOFF_MS = 250;
 const HINT_INTERVAL_MS = 100;
-const MIXED_REJECTION_MS = 5000; // while tokens are rotated, one node may reject what the others accept
+const SILENT_NODE_MS = 3000; // how long a rejection waits for an address that gives no response
+const REJECTIONS_MIN = 3; // behind a load balancer, only one node may lack a new token
 const TLS_FAILURES_MAX = 3; // behind a load balancer, only one node may have a bad certificate
 
 const rejectsClient = (error) => error.name === "AUTH_FAILED" || error.name === "UNSUPPORTED_VERSION";
@@ -1004,6 +1077,7 @@ class LeaderSearch {
   #attempts = new Set();
   #cancelTimer = () => {};
   #rejectedSince = Infinity;
+  #rejections = 0; // since a node last accepted the token
   #isStopped = false;
   #versionRetries;
 
@@ -1043,23 +1117,31 @@ class LeaderSearch {
     });
   }
 
-  #attempt(candidate, version = PROTOCOL_VERSION) {
+  #attempt(candidate, version = PROTOCOL_VERSION, forms = this.#settings.token.forms, firstRefusal = undefined) {
+    const { token } = this.#settings;
     candidate.attempts += 1;
     candidate.startedAt = now();
     candidate.dueAt = now() + backoffMs(1, OVERLAP_AFTER_MS, OVERLAP_AFTER_MS);
     try {
-      const connection = new Connection(this.#settings, candidate.url, version, {
+      const connection = new Connection(this.#settings, candidate.url, version, forms[0], {
         onReady: () => {
           this.#attempts.delete(connection);
           this.stop();
+          token.prefer(forms[0]);
           this.#settings.addressBook.confirm(candidate.url);
           this.#onFound(connection);
         },
         onEnd: (error) => {
           this.#attempts.delete(connection);
           if (this.#isStopped) return;
-          if (error.name !== "UNSUPPORTED_VERSION" || version === 1) {
-            this.#onFailed(candidate, error, connection.hasResponded);
+          const isRefused = error.name === "AUTH_FAILED" && !connection.isTokenAccepted;
+          if (isRefused && forms.length > 1) {
+            this.#attempt(candidate, version, forms.slice(1), firstRefusal ?? error);
+            this.#schedule();
+          } else if (isRefused) {
+            this.#onFailed(candidate, new MortarError(error.name, `${(firstRefusal ?? error).message}${token.advice}`, error.outcome), true);
+          } else if (error.name !== "UNSUPPORTED_VERSION" || version === 1) {
+            this.#onFailed(candidate, error, connection.hasResponded, connection.isTokenAccepted);
           } else if (this.#versionRetries > 0) {
             this.#versionRetries -= 1;
             this.#onFailed(candidate, new MortarError("UPGRADE_REQUIRED", error.message, "not_executed", true), true);
@@ -1075,9 +1157,11 @@ class LeaderSearch {
     }
   }
 
-  #onFailed(candidate, error, hasResponded) {
+  #onFailed(candidate, error, hasResponded, acceptsToken = false) {
     const { addressBook } = this.#settings;
     candidate.error = error;
+    candidate.acceptsToken = acceptsToken;
+    this.#rejections = acceptsToken ? 0 : this.#rejections + Number(rejectsClient(error));
     // A node that responds will soon know a leader, so the backoff does not grow. A follower behind a load balancer is one.
     const isFollower = meansNotLeader(error) || error.isRetryable;
     candidate.failures = isFollower ? 0 : candidate.failures + 1;
@@ -1113,8 +1197,9 @@ class LeaderSearch {
       ({ url, error }) => error && rejectsClient(error) && (this.#settings.addressBook.isConfigured(url) || isNamed(url)));
     this.#rejectedSince = rejected ? Math.min(this.#rejectedSince, now()) : Infinity;
     if (!rejected?.error) return;
-    const mayBeAccepted = this.#candidates.some(({ error }) => !error || error.isRetryable);
-    if (mayBeAccepted && now() - this.#rejectedSince < MIXED_REJECTION_MS) return;
+    // While tokens are rotated, one node may reject what the others accept.
+    const awaitsSilentNodes = now() - this.#rejectedSince < SILENT_NODE_MS;
+    if (this.#rejections < REJECTIONS_MIN || this.#candidates.some(({ error, acceptsToken }) => (error ? acceptsToken : awaitsSilentNodes))) return;
     this.stop();
     this.#onRejected(new MortarError(rejected.error.name, `${rejected.url}: ${rejected.error.message}`, rejected.error.outcome));
   }
@@ -1504,7 +1589,7 @@ class Subscription {
   #credit;
   #assignment;
   #onFatal;
-  #ticker;
+  #stopTicking;
   #owned = new Set();
   #revoking = new Map();
   #isPulling = false;
@@ -1529,7 +1614,7 @@ class Subscription {
       this.finishRevokes();
       this.pull();
     });
-    this.#ticker = setInterval(() => this.#tick(), Math.min(SUBSCRIPTION_TICK_MS, this.#terms.leaseMs / RENEWALS_PER_LEASE));
+    this.#stopTicking = repeat(Math.min(SUBSCRIPTION_TICK_MS, this.#terms.leaseMs / RENEWALS_PER_LEASE), () => this.#tick());
   }
 
   // Takes no more messages, and keeps the leases of those that it has.
@@ -1537,7 +1622,7 @@ class Subscription {
 
   stop() {
     this.drain();
-    clearInterval(this.#ticker);
+    this.#stopTicking();
   }
 
   // After a LEAVE the broker counts no failure for the unsettled messages.
@@ -1860,7 +1945,7 @@ function retentionFields(changes) {
   return names.map((name, index) => (changes[name] === undefined ? undefined : Number((index < 2 ? wholeNumber : strictFlag)(name, changes[name]))));
 }
 
-function clientSettings(options, { net, tls, diagnostics, crypto }) {
+function clientSettings(options, { net, tls, X509Certificate, diagnostics, crypto }) {
   const { addresses, token = "", timeoutMs = 120000, connectTimeoutMs = 10000, closeTimeoutMs, WebSocket = globalThis.WebSocket } = options;
   const warn = warner(options.onWarning);
   warnOfUnknownOptions(warn, "connect", options, [
@@ -1869,16 +1954,15 @@ function clientSettings(options, { net, tls, diagnostics, crypto }) {
   ]);
   const { bufferBytes = 64 * 1024 * 1024 } = options;
   if (!(bufferBytes >= 0)) throw invalidArgument(`bufferBytes must be 0 or more, not ${bufferBytes}`);
-  const tokenBytes = encodeText(token);
-  if (tokenBytes.length > TOKEN_BYTES_MAX) throw invalidArgument(`the token has ${tokenBytes.length} bytes; the limit is ${TOKEN_BYTES_MAX}`);
   const tlsOptions = tlsOptionsOf(options.tls, tls);
   const transports = {
     hasTcp: Boolean(net), hasWebSocket: Boolean(WebSocket), prefersWebSocket: Boolean(options.WebSocket), requiresTls: Boolean(options.tls),
     ignoresTlsOptions: tlsOptions !== null && !options.WebSocket,
   };
   return {
+    checkServerIdentity: identityCheck({ net, tls, X509Certificate }),
     net, tls, tlsOptions, diagnostics, crypto, WebSocket, warn, bufferBytes,
-    token: tokenBytes,
+    token: new Token(String(token)),
     addressBook: new AddressBook(addresses, transports),
     timeoutMs: duration("timeoutMs", timeoutMs),
     connectTimeoutMs: duration("connectTimeoutMs", connectTimeoutMs),
@@ -2083,6 +2167,7 @@ async function loadPlatform() {
   return {
     net: await nodeModule("net"),
     tls: await nodeModule("tls"),
+    X509Certificate: (await nodeModule("crypto"))?.X509Certificate,
     diagnostics: await nodeModule("diagnostics_channel"),
     crypto: globalThis.crypto ?? (await nodeModule("crypto")).webcrypto, // Node 18 has no global crypto
   };

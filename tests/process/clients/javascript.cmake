@@ -20,6 +20,7 @@ mortar_javascript_test(scenarios_websocket full ${js_scenarios} --tier default -
 mortar_javascript_test(scenarios_tls full ${js_scenarios} --tier default --tier full --tls -- ${js_driver})
 mortar_javascript_test(scenarios_wss full ${js_scenarios} --tls --websocket -- ${js_driver} ws)
 mortar_javascript_test(websockets full ${js_tests} WebSockets)
+mortar_javascript_test(hidden_tab full python3 -B ${PROCESS_DIR}/clients/hidden_tab_test.py ${CMAKE_BINARY_DIR}/bin)
 mortar_javascript_test(package full ${PROCESS_DIR}/clients/javascript_package_test.sh ${CMAKE_BINARY_DIR}/bin)
 
 include(${PROCESS_DIR}/clients/python.cmake)

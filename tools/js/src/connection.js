@@ -5,7 +5,7 @@ import { MortarError, connectionClosed, isConnectionLoss, messageOf } from "./er
 import { Declare, FRAME_TIME_LIMIT_MS, Op, connectFrame, declareFrame, pingFrame, readError, readMessage, readNotice } from "./protocol.js";
 import { LARGE_FRAME_BYTES } from "./stall_detector.js";
 import { TcpTransport } from "./tcp_transport.js";
-import { Condition, now } from "./time.js";
+import { Condition, now, repeat } from "./time.js";
 import { WebSocketTransport } from "./websocket_transport.js";
 
 const CONNECTION_TICK_MS = 500;
@@ -42,7 +42,7 @@ export class Connection {
   /** @type {TcpTransport | WebSocketTransport} */
   #transport;
   #events;
-  #ticker;
+  #stopTicking;
   #ended = new Condition();
   /** @type {import("./stall_detector.js").StallDetector | null} */
   #stallDetector = null;
@@ -55,6 +55,7 @@ export class Connection {
   #unavailableSince = Infinity;
   sentAt = now();
   hasResponded = false;
+  isTokenAccepted = false;
   isEnded = false;
 
   /**
@@ -62,10 +63,11 @@ export class Connection {
    * @param {import("./options.js").ClientSettings} settings
    * @param {string} url
    * @param {number} version of the wire protocol
+   * @param {Uint8Array} token
    * @param {ConnectionEvents} events
    */
-  constructor(settings, url, version, events) {
-    const { net, token } = settings;
+  constructor(settings, url, version, token, events) {
+    const { net } = settings;
     this.url = url;
     this.version = version;
     this.#events = events;
@@ -77,7 +79,7 @@ export class Connection {
       onRejected: (reason) => this.end(new MortarError("CONNECTION_REFUSED", reason, "not_executed")),
     };
     this.#transport = net && isTcpUrl(url) ? new TcpTransport(net, settings, url, transportEvents) : new WebSocketTransport(settings, url, transportEvents);
-    this.#ticker = setInterval(() => this.#tick(), CONNECTION_TICK_MS);
+    this.#stopTicking = repeat(CONNECTION_TICK_MS, () => this.#tick());
   }
 
   /**
@@ -133,7 +135,7 @@ export class Connection {
   end(reason) {
     if (this.isEnded) return;
     this.isEnded = true;
-    clearInterval(this.#ticker);
+    this.#stopTicking();
     const pending = this.#pending.splice(0);
     this.#transport.close(pending.some((request) => request.op === Op.PUB));
     const size = pending[0]?.size ?? 0;
@@ -149,6 +151,7 @@ export class Connection {
   #shakeHands(token) {
     this.send(connectFrame(this.version, token), (error) => {
       if (error) return this.end(error);
+      this.isTokenAccepted = true;
       // Every node accepts CONNECT, but only the leader looks up a topic.
       this.send(leaderProbe(), (refusal) => {
         if (refusal && !provesLeader(refusal)) this.end(refusal);

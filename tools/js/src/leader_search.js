@@ -10,14 +10,15 @@ const NEXT_ADDRESS_AFTER_MS = 500;
 const OVERLAP_AFTER_MS = 3000; // an attempt without a result is joined by another after 50 to 100 % of this
 const ELECTION_BACKOFF_MS = 250;
 const HINT_INTERVAL_MS = 100;
-const MIXED_REJECTION_MS = 5000; // while tokens are rotated, one node may reject what the others accept
+const SILENT_NODE_MS = 3000; // how long a rejection waits for an address that gives no response
+const REJECTIONS_MIN = 3; // behind a load balancer, only one node may lack a new token
 const TLS_FAILURES_MAX = 3; // behind a load balancer, only one node may have a bad certificate
 
 /** @param {MortarError} error */
 const rejectsClient = (error) => error.name === "AUTH_FAILED" || error.name === "UNSUPPORTED_VERSION";
 
 /** @typedef {{ url: string, dueAt: number, startedAt: number, attempts: number, failures: number, error: MortarError | null,
- *   hinted?: string }} Candidate */
+ *   hinted?: string, acceptsToken?: boolean }} Candidate */
 
 export class LeaderSearch {
   #settings;
@@ -29,6 +30,7 @@ export class LeaderSearch {
   #attempts = new Set();
   #cancelTimer = () => {};
   #rejectedSince = Infinity;
+  #rejections = 0; // since a node last accepted the token
   #isStopped = false;
   #versionRetries;
 
@@ -76,25 +78,33 @@ export class LeaderSearch {
     });
   }
 
-  /** @param {Candidate} candidate */
-  #attempt(candidate, version = PROTOCOL_VERSION) {
+  /** @type {(candidate: Candidate, version?: number, forms?: Uint8Array[], firstRefusal?: MortarError) => void} */
+  #attempt(candidate, version = PROTOCOL_VERSION, forms = this.#settings.token.forms, firstRefusal = undefined) {
+    const { token } = this.#settings;
     candidate.attempts += 1;
     candidate.startedAt = now();
     candidate.dueAt = now() + backoffMs(1, OVERLAP_AFTER_MS, OVERLAP_AFTER_MS);
     try {
       /** @type {Connection} */
-      const connection = new Connection(this.#settings, candidate.url, version, {
+      const connection = new Connection(this.#settings, candidate.url, version, forms[0], {
         onReady: () => {
           this.#attempts.delete(connection);
           this.stop();
+          token.prefer(forms[0]);
           this.#settings.addressBook.confirm(candidate.url);
           this.#onFound(connection);
         },
         onEnd: (error) => {
           this.#attempts.delete(connection);
           if (this.#isStopped) return;
-          if (error.name !== "UNSUPPORTED_VERSION" || version === 1) {
-            this.#onFailed(candidate, error, connection.hasResponded);
+          const isRefused = error.name === "AUTH_FAILED" && !connection.isTokenAccepted;
+          if (isRefused && forms.length > 1) {
+            this.#attempt(candidate, version, forms.slice(1), firstRefusal ?? error);
+            this.#schedule();
+          } else if (isRefused) {
+            this.#onFailed(candidate, new MortarError(error.name, `${(firstRefusal ?? error).message}${token.advice}`, error.outcome), true);
+          } else if (error.name !== "UNSUPPORTED_VERSION" || version === 1) {
+            this.#onFailed(candidate, error, connection.hasResponded, connection.isTokenAccepted);
           } else if (this.#versionRetries > 0) {
             this.#versionRetries -= 1;
             this.#onFailed(candidate, new MortarError("UPGRADE_REQUIRED", error.message, "not_executed", true), true);
@@ -110,10 +120,12 @@ export class LeaderSearch {
     }
   }
 
-  /** @type {(candidate: Candidate, error: MortarError, hasResponded: boolean) => void} */
-  #onFailed(candidate, error, hasResponded) {
+  /** @type {(candidate: Candidate, error: MortarError, hasResponded: boolean, acceptsToken?: boolean) => void} */
+  #onFailed(candidate, error, hasResponded, acceptsToken = false) {
     const { addressBook } = this.#settings;
     candidate.error = error;
+    candidate.acceptsToken = acceptsToken;
+    this.#rejections = acceptsToken ? 0 : this.#rejections + Number(rejectsClient(error));
     // A node that responds will soon know a leader, so the backoff does not grow. A follower behind a load balancer is one.
     const isFollower = meansNotLeader(error) || error.isRetryable;
     candidate.failures = isFollower ? 0 : candidate.failures + 1;
@@ -149,8 +161,9 @@ export class LeaderSearch {
       ({ url, error }) => error && rejectsClient(error) && (this.#settings.addressBook.isConfigured(url) || isNamed(url)));
     this.#rejectedSince = rejected ? Math.min(this.#rejectedSince, now()) : Infinity;
     if (!rejected?.error) return;
-    const mayBeAccepted = this.#candidates.some(({ error }) => !error || error.isRetryable);
-    if (mayBeAccepted && now() - this.#rejectedSince < MIXED_REJECTION_MS) return;
+    // While tokens are rotated, one node may reject what the others accept.
+    const awaitsSilentNodes = now() - this.#rejectedSince < SILENT_NODE_MS;
+    if (this.#rejections < REJECTIONS_MIN || this.#candidates.some(({ error, acceptsToken }) => (error ? acceptsToken : awaitsSilentNodes))) return;
     this.stop();
     this.#onRejected(new MortarError(rejected.error.name, `${rejected.url}: ${rejected.error.message}`, rejected.error.outcome));
   }

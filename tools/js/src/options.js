@@ -1,9 +1,8 @@
 // Checks the application's options, fills in defaults, and wraps its callbacks.
 import { AddressBook } from "./addresses.js";
-import { encodeText } from "./bytes.js";
 import { invalidArgument } from "./errors.js";
-import { TOKEN_BYTES_MAX } from "./protocol.js";
-import { tlsOptionsOf } from "./tls.js";
+import { identityCheck, tlsOptionsOf } from "./tls.js";
+import { Token } from "./token.js";
 
 const CLOSE_TIMEOUT_MS = 30000;
 // close cannot tell whether the body of a loop is busy or is itself waiting for close, so by default it gives up sooner there.
@@ -93,7 +92,7 @@ export function retentionFields(changes) {
  * @param {import("../mortarmq.js").ConnectOptions} options
  * @param {import("./platform.js").Platform} platform
  */
-export function clientSettings(options, { net, tls, diagnostics, crypto }) {
+export function clientSettings(options, { net, tls, X509Certificate, diagnostics, crypto }) {
   const { addresses, token = "", timeoutMs = 120000, connectTimeoutMs = 10000, closeTimeoutMs, WebSocket = globalThis.WebSocket } = options;
   const warn = warner(options.onWarning);
   warnOfUnknownOptions(warn, "connect", options, [
@@ -102,16 +101,15 @@ export function clientSettings(options, { net, tls, diagnostics, crypto }) {
   ]);
   const { bufferBytes = 64 * 1024 * 1024 } = options;
   if (!(bufferBytes >= 0)) throw invalidArgument(`bufferBytes must be 0 or more, not ${bufferBytes}`);
-  const tokenBytes = encodeText(token);
-  if (tokenBytes.length > TOKEN_BYTES_MAX) throw invalidArgument(`the token has ${tokenBytes.length} bytes; the limit is ${TOKEN_BYTES_MAX}`);
   const tlsOptions = tlsOptionsOf(options.tls, tls);
   const transports = {
     hasTcp: Boolean(net), hasWebSocket: Boolean(WebSocket), prefersWebSocket: Boolean(options.WebSocket), requiresTls: Boolean(options.tls),
     ignoresTlsOptions: tlsOptions !== null && !options.WebSocket,
   };
   return {
+    checkServerIdentity: identityCheck({ net, tls, X509Certificate }),
     net, tls, tlsOptions, diagnostics, crypto, WebSocket, warn, bufferBytes,
-    token: tokenBytes,
+    token: new Token(String(token)),
     addressBook: new AddressBook(addresses, transports),
     timeoutMs: duration("timeoutMs", timeoutMs),
     connectTimeoutMs: duration("connectTimeoutMs", connectTimeoutMs),

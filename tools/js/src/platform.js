@@ -14,10 +14,13 @@
  * @property {string} localAddress
  */
 /** @typedef {Record<"subscribe" | "unsubscribe", (channel: string, listener: (message: any) => void) => void>} Diagnostics */
+/** @typedef {(host: string, certificate: { raw: Uint8Array }) => Error | undefined} IdentityCheck */
 /**
  * @typedef {object} Platform
  * @property {{ connect(options: object): NodeSocket, isIP(host: string): number } | null} net
- * @property {{ connect(options: object): NodeSocket, createSecureContext(options: object): unknown } | null} tls
+ * @property {{ connect(options: object): NodeSocket, createSecureContext(options: object): unknown,
+ *   checkServerIdentity: IdentityCheck } | null} tls
+ * @property {(new (der: Uint8Array) => { checkIP(address: string): string | undefined }) | undefined} X509Certificate
  * @property {Diagnostics | null} diagnostics
  * @property {Crypto} crypto
  */
@@ -36,6 +39,7 @@ export async function loadPlatform() {
   return {
     net: await nodeModule("net"),
     tls: await nodeModule("tls"),
+    X509Certificate: (await nodeModule("crypto"))?.X509Certificate,
     diagnostics: await nodeModule("diagnostics_channel"),
     crypto: globalThis.crypto ?? (await nodeModule("crypto")).webcrypto, // Node 18 has no global crypto
   };

@@ -2,7 +2,7 @@
 import { shouldRetry } from "./connection.js";
 import { Deliveries } from "./deliveries.js";
 import { MemberState, NoticeResult, controlAckFrame, heartbeatFrame, pullFrame } from "./protocol.js";
-import { backoffMs, now } from "./time.js";
+import { backoffMs, now, repeat } from "./time.js";
 
 const SUBSCRIPTION_TICK_MS = 500;
 const HEARTBEAT_AFTER_MS = 3000;
@@ -23,7 +23,7 @@ export class Subscription {
   #credit;
   #assignment;
   #onFatal;
-  #ticker;
+  #stopTicking;
   /** @type {Set<number>} */
   #owned = new Set();
   /** @type {Map<number, { notice: import("./protocol.js").Notice, deadline: number }>} */
@@ -57,7 +57,7 @@ export class Subscription {
       this.finishRevokes();
       this.pull();
     });
-    this.#ticker = setInterval(() => this.#tick(), Math.min(SUBSCRIPTION_TICK_MS, this.#terms.leaseMs / RENEWALS_PER_LEASE));
+    this.#stopTicking = repeat(Math.min(SUBSCRIPTION_TICK_MS, this.#terms.leaseMs / RENEWALS_PER_LEASE), () => this.#tick());
   }
 
   // Takes no more messages, and keeps the leases of those that it has.
@@ -65,7 +65,7 @@ export class Subscription {
 
   stop() {
     this.drain();
-    clearInterval(this.#ticker);
+    this.#stopTicking();
   }
 
   // After a LEAVE the broker counts no failure for the unsettled messages.

@@ -16,6 +16,25 @@ export function callAt(deadline, action) {
   return () => clearTimeout(timer);
 }
 
+// Like setInterval, but returns a function that stops it. In a page that has long been hidden, Chrome runs setInterval, and timers
+// that are set by timers, once a minute. It runs a timer that is set by a message within a second.
+/** @type {(periodMs: number, action: () => void) => () => void} */
+export function repeat(periodMs, action) {
+  let isStopped = false;
+  const tick = () => {
+    const dueAt = now() + periodMs;
+    yieldToEventLoop().then(() => {
+      if (!isStopped) cancel = callAt(dueAt, tick);
+    });
+    action();
+  };
+  let cancel = callAt(now() + periodMs, tick);
+  return () => {
+    isStopped = true;
+    cancel();
+  };
+}
+
 // Resolves with false if the deadline passes before the promise resolves.
 /** @type {(promise: Promise<unknown>, deadline: number) => Promise<boolean>} */
 export function resolvesBy(promise, deadline) {

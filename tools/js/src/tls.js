@@ -1,7 +1,25 @@
 // TLS in Node: the option `tls`, starting it on a socket, and the causes of its failures.
 import { invalidArgument, messageOf } from "./errors.js";
+import { isWideText } from "./token.js";
 
 const NOT_TLS = /wrong version number|packet length too long|record layer failure/;
+
+// Node ignores what is not a certificate, and with an empty string trusts its default authorities.
+/** @param {any} contents */
+function checkPem(contents) {
+  const text = typeof contents === "string" ? contents : new TextDecoder().decode(contents);
+  if (isWideText(text)) throw new Error("ca is UTF-16; save the PEM file as UTF-8");
+  if (text.startsWith("0\ufffd")) throw new Error("ca is binary (DER or PKCS #12), not PEM; convert a DER certificate with `openssl x509 -inform der`");
+  if (!text.includes("CERTIFICATE-----")) throw new Error("ca must be the contents of a PEM file of certificates, not its path");
+  if (text.includes("\r") && !text.trim().includes("\n")) throw new Error("the lines of ca end in CR alone; save it with LF or CRLF line ends");
+}
+
+// Some releases of Node 22, 24 and 26 match no IPv6 address of a certificate, so OpenSSL gets the last word on those.
+/** @type {(platform: Pick<import("./platform.js").Platform, "net" | "tls" | "X509Certificate">) => import("./platform.js").IdentityCheck} */
+export const identityCheck = ({ net, tls, X509Certificate }) => (host, certificate) => {
+  const error = tls?.checkServerIdentity(host, certificate);
+  return error && net?.isIP(host) === 6 && X509Certificate && new X509Certificate(certificate.raw).checkIP(host.split("%")[0]) ? undefined : error;
+};
 
 // The options for tls.connect, or null if the application gave none. Parsing certificates is slow, so it happens once.
 /** @type {(option: unknown, tls: import("./platform.js").Platform["tls"]) => object | null} */
@@ -12,10 +30,8 @@ export function tlsOptionsOf(option, tls) {
   if (Object.keys(option).length === 0) return null;
   if (!tls) throw invalidArgument("options for TLS need Node; a browser uses its own certificate authorities");
   const { ca, secureContext } = /** @type {{ ca?: unknown, secureContext?: unknown }} */ (option);
-  // Node ignores what is not a certificate, and with an empty string trusts its default authorities.
-  const isPem = (/** @type {any} */ each) => (typeof each === "string" ? each : new TextDecoder().decode(each)).includes("CERTIFICATE-----");
   try {
-    if (![ca ?? []].flat().every(isPem)) throw new Error("ca must be the contents of a PEM file of certificates, not its path");
+    [ca ?? []].flat().forEach(checkPem);
     return { ...option, secureContext: secureContext ?? tls.createSecureContext(option) };
   } catch (error) {
     throw invalidArgument(`the option tls is invalid: ${messageOf(error)}`);
@@ -23,9 +39,9 @@ export function tlsOptionsOf(option, tls) {
 }
 
 /** @type {(settings: import("./options.js").ClientSettings, socket: import("./platform.js").NodeSocket, host: string) => import("./platform.js").NodeSocket} */
-export function startTls({ net, tls, tlsOptions }, socket, host) {
+export function startTls({ net, tls, tlsOptions, checkServerIdentity }, socket, host) {
   if (!tls) throw new Error("this Node has no TLS");
-  return tls.connect({ servername: net?.isIP(host) ? undefined : host, ...tlsOptions, host, socket });
+  return tls.connect({ servername: net?.isIP(host) ? undefined : host, checkServerIdentity, ...tlsOptions, host, socket });
 }
 
 // Why a handshake failed, or null if only the connection did.

@@ -55,9 +55,9 @@ export class WebSocketTransport {
    * @param {string} url
    * @param {import("./tcp_transport.js").TransportEvents} events
    */
-  constructor({ WebSocket: WebSocketClass, diagnostics, tlsOptions }, url, events) {
+  constructor({ WebSocket: WebSocketClass, diagnostics, tlsOptions, checkServerIdentity }, url, events) {
     const Class = /** @type {new (url: string, protocols?: string[], options?: object) => WebSocket} */ (WebSocketClass);
-    const webSocket = tlsOptions ? new Class(url, [], tlsOptions) : new Class(url);
+    const webSocket = tlsOptions ? new Class(url, [], { checkServerIdentity, ...tlsOptions }) : new Class(url);
     /** @type {Error | undefined} */
     let cause;
     this.#webSocket = webSocket;

@@ -831,9 +831,11 @@ Callers take no lock that this thread needs, so a KeyboardInterrupt or a signal 
 """
 
 
+import _socket
 import contextlib
 import logging
 import math
+import os
 import random
 import selectors
 import socket
@@ -846,6 +848,7 @@ from typing import Any, Callable, Protocol
 logger = logging.getLogger("mortarmq")
 system_random = random.SystemRandom()  # the application may seed the module's generator, and a fork copies it
 _SELECT_SECONDS_MAX = 3600.0
+_parked: list[threading.Event] = []
 
 
 class Promise(Protocol):
@@ -873,8 +876,16 @@ def start_thread(name: str, target: Callable[..., None], *arguments: Any) -> thr
     return thread
 
 
+def park_if_forked(pid: int) -> None:
+    """The threads of gevent and eventlet survive a fork. The child's copy of one must not repeat its parent's work."""
+    if pid != os.getpid():
+        _parked.append(never := threading.Event())
+        never.wait()  # the module threading has forgotten this thread, and would fail at its end
+
+
 class Loop:
     def __init__(self) -> None:
+        self._pid = os.getpid()
         self.now = time.monotonic()
         self.is_stopping = self.has_stopped = False
         # Not epoll, whose state a forked child would share.
@@ -884,9 +895,10 @@ class Loop:
         self._wake_at = math.inf
         self._is_woken = False
         self._bell, self._button = socket.socketpair()
+        self._bell.setblocking(False)
         self._button.setblocking(False)
         self._sockets = {self._bell, self._button}
-        self.watch(self._bell, selectors.EVENT_READ, lambda _: self._bell.recv(4096))
+        self.watch(self._bell, selectors.EVENT_READ, self._on_bell)
 
     def post(self, command: Callable[..., None], *arguments: Any) -> None:
         """Runs a command on the I/O thread, in order. After that has stopped, runs it here, where it finds everything closed."""
@@ -922,10 +934,15 @@ class Loop:
         self._sockets.remove(connection)
         connection.close()
 
-    def close_sockets(self) -> None:
-        """Sends nothing, so a forked child can call it without disturbing its parent."""
-        for connection in list(self._sockets):
-            connection.close()
+    def release_after_fork(self) -> None:
+        """Sends nothing, so the parent is not disturbed."""
+        if isinstance(self._bell, _socket.socket):
+            self._close_sockets()
+            return
+        # The event loop of gevent still watches these descriptors, and aborts the process if one of them is closed.
+        with contextlib.closing(_socket.socket()) as unconnected:
+            for connection in self._sockets:
+                os.dup2(unconnected.fileno(), connection.fileno(), inheritable=False)
 
     def run(self, tick: Callable[[], None]) -> None:
         while True:
@@ -939,6 +956,7 @@ class Loop:
             if self.is_stopping:
                 return
             ready = self._selector.select(min(max(self._wake_at - time.monotonic(), 0.0), _SELECT_SECONDS_MAX))
+            park_if_forked(self._pid)
             # After a stall, what has arrived is read before any timeout is checked.
             self.now = time.monotonic()
             for key, events in ready:
@@ -948,14 +966,104 @@ class Loop:
     def finish(self) -> None:
         self.has_stopped = True
         self._selector.close()
-        self.close_sockets()
+        self._close_sockets()
         self._run_late_commands()
+
+    def _on_bell(self, _events: int) -> None:
+        with contextlib.suppress(BlockingIOError):  # after a fork, eventlet also reports the descriptors of the other process
+            self._bell.recv(4096)
+
+    def _close_sockets(self) -> None:
+        for connection in list(self._sockets):
+            connection.close()
 
     def _run_late_commands(self) -> None:
         with self._late_commands:
             while self._commands:
                 command, arguments = self._commands.popleft()
                 command(*arguments)
+
+
+# ---- _token.py
+"""The client's token, which may be given as the contents of a token file. The rules are those of core/base/token_file.cc."""
+
+
+import re
+
+
+TOKEN_FILE_BYTES_MAX = 65536
+_BLANKS = rb"(?:[ \t\v\f]|\xc2\xa0|\xe2\x80[\x8b\xaf]|\xef\xbb\xbf)+"
+_OUTER_BLANKS = re.compile(b"^" + _BLANKS + b"|" + _BLANKS + b"$")
+_DIGEST_LINE = re.compile(rb"digest[ \t]+[0-9a-fA-F]{64}")
+_WIDE_TEXT = re.compile(rb"\xff\xfe|\xfe\xff|\0\0\xfe\xff|(?:[ -~]\0){2}|(?:\0[ -~]){2}")
+
+
+def is_wide_text(data: bytes) -> bool:
+    return _WIDE_TEXT.match(data) is not None
+
+
+def _parse_token_file(data: bytes) -> bytes:
+    if is_wide_text(data):
+        raise ValueError("the text is UTF-16; save it as UTF-8")
+    lines = [line for line in (_OUTER_BLANKS.sub(b"", each) for each in data.splitlines()) if line]
+    if not lines:
+        raise ValueError("the file is empty")
+    if len(lines) > 1:  # a token may itself begin with #
+        lines = [line for line in lines if not line.startswith(b"#")]
+    tokens = [line for line in lines if not _DIGEST_LINE.fullmatch(line)]
+    if len(tokens) > 1:
+        raise ValueError("the file must hold one token, but has more lines")
+    if not tokens:
+        raise ValueError("the file holds a digest, which is for the broker" if lines else "the file holds only comments")
+    is_labelled = tokens[0].startswith((b"token ", b"token\t") if len(lines) > 1 else b"token  ")
+    return _OUTER_BLANKS.sub(b"", tokens[0][len(b"token"):]) if is_labelled else tokens[0]
+
+
+class Token:
+    """`forms` are tried in turn. A token may really contain what looks like the layout of a file, so the last is the one given."""
+
+    def __init__(self, given: bytes) -> None:
+        self.given, self.advice = given, ""
+        forms = [given]
+        try:
+            forms[:0] = [_parse_token_file(given), given.rstrip(b"\r\n")] if given else []
+        except ValueError as error:
+            self.advice = f" (if it comes from a file: {error})"
+        self.forms = [form for form in dict.fromkeys(forms) if len(form) <= TOKEN_BYTES_MAX]
+        if not self.forms:
+            raise refusal("MALFORMED_PAYLOAD", f"the token has {len(given)} bytes, and the limit is {TOKEN_BYTES_MAX}")
+
+    def prefer(self, form: bytes) -> None:
+        """A node has accepted this form."""
+        self.forms = sorted(self.forms, key=lambda each: each != form)
+
+
+# ---- _ca_file.py
+"""Names what is wrong with a file of certificate authorities, for which OpenSSL has only "no certificate or crl found"."""
+
+
+import contextlib
+import pathlib
+
+
+_DIAGNOSED_BYTES = 1 << 20
+
+
+def ca_file_fault(path: str) -> str:
+    data = b""
+    with contextlib.suppress(OSError), pathlib.Path(path).open("rb") as file:
+        data = file.read(_DIAGNOSED_BYTES)
+    if not data.strip():
+        return "the file is empty"
+    if is_wide_text(data):
+        return "the text is UTF-16; save it as UTF-8"
+    if data.startswith((b"\x30\x81", b"\x30\x82")):
+        return "the file is binary (DER or PKCS #12); convert a DER certificate with `openssl x509 -inform der`"
+    if b"CERTIFICATE-----" not in data:
+        return "the file holds a private key and no certificate" if b"PRIVATE KEY-----" in data else "it has no BEGIN CERTIFICATE line"
+    if b"\r" in data and b"\n" not in data.rstrip():
+        return "its lines end in CR alone; save it with LF or CRLF line ends"
+    return "a certificate is incomplete or altered; its BEGIN and END lines must stand alone, without indentation"
 
 
 # ---- _stream.py
@@ -967,6 +1075,7 @@ import os
 import socket
 import sys
 from typing import Any
+
 
 with contextlib.suppress(ImportError):  # a Python without OpenSSL can still use plain text
     import ssl
@@ -1086,7 +1195,8 @@ class TlsSettings:
         try:
             self.context = ssl.create_default_context(cafile=path)
         except OSError as error:
-            raise ValueError(f"cannot read PEM certificates from the ca_file {path!r}: {error.strerror}") from error
+            cause = ca_file_fault(path) if path and isinstance(error, ssl.SSLError) else error.strerror
+            raise ValueError(f"cannot read PEM certificates from the ca_file {path!r}: {cause}") from error
         self.context.minimum_version = ssl.TLSVersion.TLSv1_2
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -1135,7 +1245,7 @@ def parse_addresses(addresses: str | Iterable[str]) -> list[str]:
 class Cluster:
     """What all connections of a client know. The application's threads may replace the token."""
 
-    def __init__(self, addresses: list[str], token: bytes, tls: TlsSettings | None = None) -> None:
+    def __init__(self, addresses: list[str], token: Token, tls: TlsSettings | None = None) -> None:
         self.addresses, self.token, self.tls = addresses, token, tls
         self.has_connected = False  # a node has accepted CONNECT
         self.leader = addresses[0]  # the address that last served a request
@@ -1187,6 +1297,61 @@ class Route:
         return hint[1]
 
 
+# ---- _admission.py
+"""Presents the token on a link's connections, and decides when its refusal is final. One node may not know a new token yet."""
+
+
+
+_ATTEMPTS_AT_ONE_ADDRESS = 3  # it may be a load balancer
+
+
+class Admission:
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._token, self._forms = cluster.token, [b""]
+        self._first_refusal: MortarError | None = None  # of the forms that one node is being asked for
+        # From the first refusal until a node accepts the token:
+        self._refusals = 0
+        self._tried: set[str] = set()
+        self._refusal: Refused | None = None
+
+    def next_form(self) -> bytes:
+        if not self._first_refusal:
+            self._token = self._cluster.token
+            self._forms = list(self._token.forms)
+        return self._forms[0]
+
+    def on_accepted(self) -> None:
+        self._token.prefer(self._forms[0])
+        self._reset()
+
+    def on_refused(self, address: str, error: MortarError) -> Refused | None:
+        """None if the same node is to be asked with another form of the token."""
+        first = self._first_refusal = self._first_refusal or error
+        del self._forms[0]
+        if self._forms:
+            return None
+        self._refusals += 1
+        self._refusal = Refused(first.code, f"{address}: {first.text}{self._token.advice}")
+        return self._refusal
+
+    def on_failed(self, address: str) -> Refused | None:
+        """An attempt has ended before CONNECT succeeded. Returns the refusal once every address was tried and none accepts the token."""
+        self._first_refusal = None
+        if not (refused := self._refusal):
+            return None
+        self._tried.add(address)
+        addresses = set(self._cluster.addresses)
+        if not addresses <= self._tried or self._refusals < (_ATTEMPTS_AT_ONE_ADDRESS if len(addresses) == 1 else 1):
+            return None
+        self._reset()
+        return refused
+
+    def _reset(self) -> None:
+        self._first_refusal, self._refusals, self._refusal = None, 0, None
+        self._tried.clear()
+
+
 # ---- _dialer.py
 """Opens a TCP or TLS connection without blocking the I/O thread, trying each address of a host name in turn."""
 
@@ -1220,7 +1385,7 @@ class Dialer:
         host, port = split_address(address)
         self._host = host
         try:
-            self._candidates = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+            self._candidates = socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST)  # eventlet has other keywords
         except (OSError, UnicodeError):
             if not start_thread("resolver", self._resolve, host, port):
                 self._resolve(host, port)
@@ -1239,7 +1404,7 @@ class Dialer:
 
     def _resolve(self, host: str, port: int) -> None:
         try:
-            self._loop.post(self._on_resolved, socket.getaddrinfo(host, port, type=socket.SOCK_STREAM), "no address")
+            self._loop.post(self._on_resolved, socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM), "no address")
         except (OSError, UnicodeError) as error:
             self._loop.post(self._on_resolved, [], f"cannot resolve the name ({error})")
 
@@ -1349,6 +1514,7 @@ def ignore_response(_context: Any, _response: Response) -> None:
 class Link:
     def __init__(self, loop: Loop, cluster: Cluster, owner: LinkOwner) -> None:
         self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
+        self._admission = Admission(cluster)
         self.is_up = False
         self.version = WIRE_VERSION  # of the current connection or attempt
         self.version_retries = 0  # so many refusals of the newest version lead to another attempt, not to version 1
@@ -1365,7 +1531,7 @@ class Link:
         self._no_quorum_since = self._down_since = math.inf
         self._is_outage_reported = False
         self._silences = 0  # large requests that timed out since one got its response
-        self._rejections: dict[str, TlsError] = {}  # the addresses whose latest TLS handshake failed
+        self._rejections: dict[str, MortarError] = {}  # the addresses whose latest TLS handshake failed, or that refuse the token
         self._rejections_in_a_row = 0
 
     @property
@@ -1430,7 +1596,7 @@ class Link:
         self._dialer, self._stream = None, stream
         self._rejections.pop(self._route.address, None)
         self._loop.watch(stream.socket, selectors.EVENT_READ, self._on_ready)
-        self.send(encode_connect(self.version, self._cluster.token), self._on_greeted)
+        self.send(encode_connect(self.version, self._admission.next_form()), self._on_greeted)
 
     def _on_rejected(self, reason: str) -> None:
         error = TlsError(CODES["CONNECTION_REFUSED"], f"{self._route.address}: {reason}")
@@ -1444,8 +1610,19 @@ class Link:
         if isinstance(response, bytes):
             self.is_up = self._cluster.has_connected = True
             self.session += 1
+            self._admission.on_accepted()
+        elif response.name == "AUTH_FAILED":
+            self._on_token_refused(response)
         elif isinstance(response, Refused):
             self._drop(response, response.text, is_fatal=response.outcome == "refused" and response.name != "AUTH_TIMEOUT")
+
+    def _on_token_refused(self, error: MortarError) -> None:
+        if refused := self._admission.on_refused(self._route.address, error):
+            self._rejections[self._route.address] = refused
+            self._drop(refused, error.text)
+        else:
+            self._disconnect(describe(error))
+            self._loop.tick_again()
 
     def _write(self, stream: Stream) -> None:
         try:
@@ -1567,10 +1744,13 @@ class Link:
             self._loop.tick_again()
             return
         now, self.version = self._loop.now, WIRE_VERSION  # the next node may be newer
+        if not self.is_up and (refused := self._admission.on_failed(self._route.address)):
+            error, is_fatal = refused, True
         if not isinstance(error, TlsError):
             self._rejections_in_a_row = 0
-            if self._rejections and not is_fatal:  # a follower's redirect must not hide what is wrong with the leader
-                causes = [describe(error), *(each.text for each in self._rejections.values())]
+            others = [each for each in self._rejections.values() if each is not error]
+            if others and not is_fatal and error.name != "AUTH_FAILED":  # a follower's redirect must not hide what is wrong with the leader
+                causes = [describe(each) for each in (error, *others)]
                 error = ConnectionLost(CODES["CONNECTION_CLOSED"], "; ".join(causes))
         self.failure, self._down_since = error, min(self._down_since, now)
         if not self._is_outage_reported and now - self._down_since >= _REPORT_OUTAGE_SECONDS:
@@ -1699,20 +1879,31 @@ class Admin:
 """The messages that a producer holds, and the limit on them.
 
 A message over the limit is queued like any other, so order is kept, but its caller waits until it fits or has its result. The memory
-of such a message is the caller's own.
+of such a message is the caller's own, so it is withdrawn if the caller stops waiting.
 """
 
 
 import threading
-from collections import deque
+from collections import OrderedDict
 
+
+
+class Ignored:
+    """A promise that nobody waits for."""
+
+    def set_result(self, _result: object) -> None:
+        pass
+
+    def set_exception(self, _error: BaseException) -> None:
+        pass
 
 
 class Entry:
     """One published message. A deadline of None allows one attempt, however long it takes."""
 
     __slots__ = (
-        "cause", "deadline", "extras", "is_in_doubt", "is_in_flight", "key", "number", "promise", "room", "seq", "size", "topic", "value",
+        "cause", "deadline", "extras", "is_in_doubt", "is_in_flight", "key", "number", "partition", "promise", "room", "seq", "size",
+        "topic", "value",
     )
 
     def __init__(self, topic: str, key: bytes, value: bytes, extras: Extras | None, deadline: float | None, promise: Promise) -> None:
@@ -1721,6 +1912,7 @@ class Entry:
         self.promise: Promise | None = promise  # None once the application has its result
         self.room: Promise | None = None  # set while the caller waits for room
         self.number = 0  # orders the calls
+        self.partition = 0  # once its topic is looked up
         self.seq = 0  # its producer_seq, from the first attempt on
         self.is_in_flight = False
         self.is_in_doubt = False  # an attempt may have stored it
@@ -1736,8 +1928,8 @@ class Buffer:
         self._posted_count = self._posted_bytes = 0
         self._released_count = self._released_bytes = 0
         self._added_count = self._added_bytes = 0
-        self._waiting: deque[Entry] = deque()
-        self._waiting_count = self._waiting_bytes = 0
+        self._waiting: OrderedDict[Entry, None] = OrderedDict()
+        self._waiting_bytes = 0
 
     def reserve(self, size: int) -> bool:
         """Called by the application's threads before they post an entry. False if it may not fit."""
@@ -1752,8 +1944,7 @@ class Buffer:
         self._added_bytes += entry.size
         self.unreported[entry] = None
         if entry.room:
-            self._waiting.append(entry)
-            self._waiting_count += 1
+            self._waiting[entry] = None
             self._waiting_bytes += entry.size
 
     def report(self, entry: Entry, result: Receipt | MortarError) -> None:
@@ -1767,7 +1958,7 @@ class Buffer:
         else:
             promise.set_result(result)
         if entry.room:
-            self._admit(entry)
+            self.admit(entry)
 
     def release(self, entry: Entry, result: Receipt | MortarError) -> None:
         """The entry will not be sent again."""
@@ -1778,19 +1969,17 @@ class Buffer:
 
     def admit_waiting(self) -> None:
         while self._waiting:
-            entry = self._waiting[0]
-            if entry.room:
-                count = self._added_count - self._released_count - self._waiting_count
-                size = self._added_bytes - self._released_bytes - self._waiting_bytes
-                if count and (count >= self.count_max or size + entry.size > self.bytes_max):
-                    return
-                self._admit(entry)
-            self._waiting.popleft()
+            entry = next(iter(self._waiting))
+            count = self._added_count - self._released_count - len(self._waiting)
+            size = self._added_bytes - self._released_bytes - self._waiting_bytes
+            if count and (count >= self.count_max or size + entry.size > self.bytes_max):
+                return
+            self.admit(entry)
 
-    def _admit(self, entry: Entry) -> None:
+    def admit(self, entry: Entry) -> None:
         room, entry.room = entry.room, None
         assert room
-        self._waiting_count -= 1
+        del self._waiting[entry]
         self._waiting_bytes -= entry.size
         room.set_result(None)
 
@@ -2006,6 +2195,7 @@ def read_steps(topic_id: int, positions: dict[int, int]) -> Steps[list[StoredMes
 
 import functools
 import math
+import os
 import queue
 import threading
 import time
@@ -2048,8 +2238,9 @@ class CallbackThread:
     """Runs the application's callbacks in order, so that a slow one cannot stop heartbeats. It starts with the first of them."""
 
     def __init__(self) -> None:
-        self._queue: queue.SimpleQueue[Callable[[], object] | None] = queue.SimpleQueue()
+        self._queue: queue.Queue[Callable[[], object] | None] = queue.Queue()  # a SimpleQueue would block eventlet
         self._thread: threading.Thread | None = None
+        self._pid = os.getpid()
 
     def submit(self, callback: Callable[[], object]) -> None:
         """Only the I/O thread calls this."""
@@ -2063,11 +2254,12 @@ class CallbackThread:
         self._queue.put(None)
 
     def join(self, deadline: float) -> None:
-        if self._thread and self._thread is not threading.current_thread():
+        if self._thread and self._thread.ident != threading.get_ident():
             self._thread.join(min(max(deadline - time.monotonic(), 0.0), threading.TIMEOUT_MAX))
 
     def _run(self) -> None:
         while callback := self._queue.get():
+            park_if_forked(self._pid)
             self._call(callback)
             del callback  # it may refer to the client, which must be collectable
 
@@ -2158,25 +2350,83 @@ class PublishFuture:
         return True
 
 
+# ---- _takers.py
+"""Identifies the thread, greenlet or asyncio task that handles a message, so that closing can wait for it."""
+
+
+import asyncio
+import contextlib
+import functools
+import sys
+import threading
+from typing import Any, Iterator
+
+Taker = Any  # a thread, a greenlet, a task or None
+
+_AWAIT_DEPTH_MAX = 4
+_WRAPPED_CALLS = ("AsyncConsumer.receive", "_AsyncMessageIterator.__anext__", "AsyncConsumer.close", "AsyncClient.close", "wait_for")
+
+
+def is_alive(taker: Taker) -> bool:
+    if isinstance(taker, threading.Thread):
+        return taker.is_alive()
+    return taker is not None and not (taker.dead if hasattr(taker, "dead") else taker.done())
+
+
+def thread_taker() -> Taker:
+    """Under gevent and eventlet it is the greenlet, because the Thread that they make up for one does not end with it."""
+    greenlet = sys.modules.get("greenlet")
+    return greenlet.getcurrent() if greenlet and id(greenlet.getcurrent()) == threading.get_ident() else threading.current_thread()
+
+
+def task_taker() -> Taker:
+    """The current task, or the one that awaits it if it is a mere wrapper.
+
+    gather, wait and shield wrap a call of the client in a task of its own. Before Python 3.12, wait_for wraps any coroutine.
+    """
+    task: Any = asyncio.current_task()
+    for _ in range(_AWAIT_DEPTH_MAX):
+        if task is None or not _is_wrapper(task) or not (outer := _awaiting_task(task, _AWAIT_DEPTH_MAX)):
+            break
+        task = outer
+    return task
+
+
+def _callbacks(future: Any) -> list[Any]:
+    """asyncio has no public way to tell who awaits a future. Without this attribute, a wrapper counts as the taker."""
+    return [callback for callback, _ in getattr(future, "_callbacks", None) or ()]
+
+
+def _is_wrapper(task: Any) -> bool:
+    return getattr(task.get_coro(), "__qualname__", "") in _WRAPPED_CALLS or any(
+        isinstance(each, functools.partial) and getattr(each.func, "__name__", "") == "_release_waiter" for each in _callbacks(task))
+
+
+def _futures_of(callback: Any) -> Iterator[Any]:
+    parts = [getattr(callback, "__self__", None), *getattr(callback, "args", ())]
+    for cell in getattr(callback, "__closure__", None) or ():
+        with contextlib.suppress(ValueError):  # an empty cell
+            parts.append(cell.cell_contents)
+    return filter(asyncio.isfuture, parts)
+
+
+def _awaiting_task(future: Any, depth: int) -> Any:
+    for callback in _callbacks(future):
+        for other in _futures_of(callback):
+            if isinstance(other, asyncio.Task):
+                if other is getattr(callback, "__self__", None):
+                    return other
+            elif depth and other is not future and (task := _awaiting_task(other, depth - 1)):
+                return task
+    return None
+
+
 # ---- _holdings.py
 """The unsettled messages of a group member, and who is handling them."""
 
 
-import threading
 from collections import deque
-from typing import Protocol, Union
 
-
-
-class TaskLike(Protocol):
-    def done(self) -> bool: ...
-
-
-Taker = Union[threading.Thread, TaskLike, None]  # the thread or asyncio task that received a message
-
-
-def _is_alive(taker: Taker) -> bool:
-    return taker.is_alive() if isinstance(taker, threading.Thread) else taker is not None and not taker.done()
 
 
 class Delivery:
@@ -2236,7 +2486,7 @@ class Holdings:
         return [delivery for delivery in self.held.values() if delivery.is_in_hand]
 
     def running(self, excluded: list[Taker]) -> list[Delivery]:
-        return [delivery for taker, delivery in self._running.items() if taker not in excluded and _is_alive(taker)]
+        return [delivery for taker, delivery in self._running.items() if taker not in excluded and is_alive(taker)]
 
     def drop(self, partition: int, in_hand_too: bool) -> None:
         self.held = {place: each for place, each in self.held.items() if place[0] != partition or (each.is_in_hand and not in_hand_too)}
@@ -2245,7 +2495,7 @@ class Holdings:
 
     def clear(self) -> None:
         self.held, self.queue, self.queued_bytes = {}, deque(), 0
-        self._running = {taker: delivery for taker, delivery in self._running.items() if _is_alive(taker)}
+        self._running = {taker: delivery for taker, delivery in self._running.items() if is_alive(taker)}
 
     def _find(self, message: Message) -> Delivery | None:
         delivery = self.held.get((message.partition, message.sequence))
@@ -2945,6 +3195,19 @@ class Producer:
         topic = self._topics.get(entry.topic) or self._topics.setdefault(entry.topic, Topic(entry.topic))
         self._route(topic, entry)
 
+    def withdraw(self, entry: Entry) -> None:
+        """Its caller has stopped waiting. A message that is within the buffer's limit, or was sent, is still published."""
+        self._buffer.admit_waiting()
+        if not entry.room or not entry.promise:
+            return
+        if entry.seq:
+            self._buffer.admit(entry)
+            return
+        topic = self._topics[entry.topic]
+        (topic.lanes[entry.partition].unsent if topic.info else topic.unrouted).remove(entry)
+        entry.promise = Ignored()
+        self._buffer.release(entry, closed_error("withdrawn"))
+
     def tick(self) -> None:
         if self._loop.is_due(self._expiry):
             self._expire()
@@ -2976,7 +3239,7 @@ class Producer:
             self._unresolved[topic] = None
             return
         topic.turn += 1
-        partition = (hash_key(entry.key) if entry.key else topic.turn) % topic.info.partition_count
+        partition = entry.partition = (hash_key(entry.key) if entry.key else topic.turn) % topic.info.partition_count
         lane = topic.lanes.get(partition)
         if lane is None:
             lane = topic.lanes[partition] = Lane(self._context, topic.info.topic_id, partition,
@@ -3235,6 +3498,9 @@ class Engine:
         if self._end:
             self._producer.fail_all(self._end)
 
+    def withdraw(self, entry: Entry) -> None:
+        self._producer.withdraw(entry)
+
     def call(self, call: Call) -> None:
         self._admin.calls.append(call)
         if self._end:
@@ -3269,10 +3535,11 @@ class Engine:
         elif promise:
             self._close_promises.append(promise)
 
-    def abandon(self, promise: Promise | None = None) -> None:
+    def abandon(self, promise: Promise | None = None, seconds_max: float = math.inf) -> None:
         """From any thread: the client was garbage collected, or the process is exiting."""
         if self.pid == os.getpid():
-            request = CloseRequest(time.monotonic() + self.close_timeout, None, has_failed=True, waits_for_handlers=False)
+            deadline = time.monotonic() + min(self.close_timeout, seconds_max)
+            request = CloseRequest(deadline, None, has_failed=True, waits_for_handlers=False)
             self.loop.post(self.close, request, promise)
 
     def on_event(self, op: int, payload: bytes) -> None:
@@ -3383,16 +3650,46 @@ def enclosing_handlers() -> tuple[Member, ...]:
 
 
 # ---- _process.py
-"""What happens to the clients of a process when it exits or forks."""
+"""What happens to the clients of a process when it exits, forks or is interrupted."""
 
 
+import asyncio
 import atexit
+import contextlib
+import math
 import os
 import sys
 import time
+from typing import Iterator
 
+
+_HURRIED_CLOSE_SECONDS = 1.0
+_HURRY_SECONDS_MAX = 60.0
+_INTERRUPTS = (KeyboardInterrupt, SystemExit, asyncio.CancelledError)
 
 _watched_workers: set[int] = set()
+_cleanups: set[CloseRequest] = set()  # the closes after an interrupt that are being waited for
+_given_up: dict[int, float] = {}  # by process id, the deadline of the latest close that was itself interrupted
+
+
+def _is_hurried() -> bool:
+    return time.monotonic() < _given_up.get(os.getpid(), 0.0)
+
+
+@contextlib.contextmanager
+def waiting_for_close(request: CloseRequest) -> Iterator[float]:
+    """Yields the longest wait. After a second Ctrl-C, neither the enclosing `with` blocks nor the exit wait for long."""
+    is_cleanup = isinstance(sys.exc_info()[1], _INTERRUPTS)
+    if is_cleanup:
+        _cleanups.add(request)
+    try:
+        yield _HURRIED_CLOSE_SECONDS if is_cleanup and _is_hurried() else math.inf
+    except BaseException as error:
+        if is_cleanup or isinstance(error, KeyboardInterrupt):
+            _given_up[os.getpid()] = min(request.deadline, time.monotonic() + _HURRY_SECONDS_MAX)
+        raise
+    finally:
+        _cleanups.discard(request)
 
 
 def watch_worker_exit() -> None:
@@ -3419,19 +3716,28 @@ def _flush_at_worker_exit() -> None:
 
 
 def _close_at_exit() -> None:
+    try:
+        # Before Python 3.11, a second Ctrl-C ends asyncio.run without resuming the task that is closing.
+        _close_all(_HURRIED_CLOSE_SECONDS if _is_hurried() or _cleanups else math.inf)
+    except KeyboardInterrupt:
+        _close_all(0.0)  # the remaining publishes get their errors
+
+
+def _close_all(seconds_max: float) -> None:
     closing = [(engine, Waiter()) for engine in _own_engines()]
     for engine, waiter in closing:
-        engine.abandon(waiter)
+        engine.abandon(waiter, seconds_max)
     for engine, waiter in closing:
-        deadline = time.monotonic() + engine.close_timeout
+        deadline = time.monotonic() + min(engine.close_timeout, max(seconds_max, _HURRIED_CLOSE_SECONDS))
         waiter.wait()
         engine.callbacks.join(deadline)
 
 
 def _forget_after_fork() -> None:
     """The child must not keep its parent's connections open."""
+    _cleanups.clear()
     while running_engines:
-        running_engines.pop().loop.close_sockets()
+        running_engines.pop().loop.release_after_fork()
 
 
 atexit.register(_close_at_exit)
@@ -3443,13 +3749,14 @@ if hasattr(os, "register_at_fork"):
 """What the blocking and the asyncio interface share: settings, the engine's lifetime, and starting each operation."""
 
 
+import contextlib
 import os
 import sys
 import threading
 import time
 import weakref
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Callable, Iterable, List, Literal
+from typing import TYPE_CHECKING, Any, Callable, Iterable, Iterator, List, Literal
 
 
 if TYPE_CHECKING:
@@ -3468,6 +3775,7 @@ class BaseClient:
         """Connects at the first call.
 
         addresses: "host:port" of every node or of a load balancer, in a list or separated by commas.
+        token: the token, or the contents of its file.
         patience: seconds after which a call fails. 0 allows one attempt, and None waits for ever.
         close_timeout: the most seconds that closing takes.
         buffer_bytes, buffer_count: publish_async waits while more than this is unconfirmed.
@@ -3475,8 +3783,8 @@ class BaseClient:
         ca_file: a PEM file of authorities to trust instead of the system's. It turns TLS on.
         """
         is_plain = (tls is None or tls is False) and ca_file is None
-        self._cluster = Cluster(parse_addresses(addresses), b"", None if is_plain else TlsSettings(tls, ca_file))
-        self.token = to_bytes("token", token, TOKEN_BYTES_MAX)
+        self._cluster = Cluster(parse_addresses(addresses), Token(b""), None if is_plain else TlsSettings(tls, ca_file))
+        self.token = to_bytes("token", token, TOKEN_FILE_BYTES_MAX)
         self.patience = patience
         self._close_timeout = check_seconds("close_timeout", close_timeout)
         self._buffer_limits = check_count("buffer_count", buffer_count, 1), check_count("buffer_bytes", buffer_bytes, 1)
@@ -3490,11 +3798,11 @@ class BaseClient:
     @property
     def token(self) -> bytes:
         """A new token applies from the next connection on."""
-        return self._cluster.token
+        return self._cluster.token.given
 
     @token.setter
     def token(self, token: bytes) -> None:
-        self._cluster.token = to_bytes("token", token, TOKEN_BYTES_MAX)
+        self._cluster.token = Token(to_bytes("token", token, TOKEN_FILE_BYTES_MAX))
 
     @property
     def patience(self) -> float | None:
@@ -3506,7 +3814,7 @@ class BaseClient:
 
     def __getstate__(self) -> dict[str, Any]:
         state = {name: value for name, value in vars(self).items() if name not in ("_engines", "_locks")}
-        return {**state, "_cluster": Cluster(self._cluster.addresses, self.token, self._cluster.tls)}
+        return {**state, "_cluster": Cluster(self._cluster.addresses, self._cluster.token, self._cluster.tls)}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
@@ -3544,20 +3852,15 @@ class BaseClient:
     def _deadline(self) -> float | None:
         return time.monotonic() + self._call_seconds if self._call_seconds else None
 
-    def _start_publish(self, engine: Engine, topic: str, value: Data, key: Data | None, headers: HeadersLike | None, promise: Promise,
-                       make_room: Callable[[], Promise] | None = None) -> Any:
-        """Returns make_room() if the caller must wait for room in the buffer."""
+    def _entry(self, topic: str, value: Data, key: Data | None, headers: HeadersLike | None, promise: Promise) -> Entry:
         key, value, extras = b"" if key is None else to_bytes("key", key, KEY_BYTES_MAX), to_bytes("value", value, VALUE_BYTES_MAX), None
         if headers is not None and (encoded := encode_headers(headers)):
             if (size := len(encoded) + len(value)) > VALUE_BYTES_MAX:
                 raise refusal("INVALID_HEADERS", f"the value and headers take {size} bytes, and the limit is {VALUE_BYTES_MAX}")
             extras = Extras(encoded)
-        entry = Entry(check_name("topic", topic), key, value, extras, self._deadline(), promise)
-        room = entry.room = make_room() if not engine.buffer.reserve(entry.size) and make_room else None
-        engine.submit(engine.publish, entry)
-        return room
+        return Entry(check_name("topic", topic), key, value, extras, self._deadline(), promise)
 
-    def _start_replay(self, topic: str, letter: Message | StoredMessage, promise: Promise) -> None:
+    def _replay_entry(self, topic: str, letter: Message | StoredMessage, promise: Promise) -> Entry:
         if not isinstance(letter, (Message, StoredMessage)):
             raise TypeError(f"expected a message of a dead-letter topic, not {type(letter).__name__}")
         letter.dead_letter()
@@ -3566,10 +3869,7 @@ class BaseClient:
             raise refusal("MALFORMED_PAYLOAD", f"the dead letter has {size} bytes with its envelope and headers, and the limit is "
                                                f"{VALUE_BYTES_MAX}: publish its original value as a new message")
         key = to_bytes("key", letter.key, KEY_BYTES_MAX)
-        entry = Entry(check_name("topic", topic), key, letter.value, extras, self._deadline(), promise)
-        engine = self._engine()
-        engine.buffer.reserve(entry.size)
-        engine.submit(engine.publish, entry)
+        return Entry(check_name("topic", topic), key, letter.value, extras, self._deadline(), promise)
 
     def _start_flush(self, timeout: float | None, promise: Promise) -> None:
         deadline = deadline_after("timeout", timeout)
@@ -3635,6 +3935,23 @@ class BaseClient:
             engine.loop.post(engine.close, request, promise)
         else:
             promise.set_result(None)
+
+
+def start_publish(engine: Engine, entry: Entry, make_room: Callable[[], Promise] = Ignored) -> Any:
+    """Returns make_room() if the entry may have to wait for room in the buffer."""
+    room = entry.room = None if engine.buffer.reserve(entry.size) else make_room()
+    engine.submit(engine.publish, entry)
+    return room
+
+
+@contextlib.contextmanager
+def withdrawn_if_interrupted(engine: Engine, entry: Entry) -> Iterator[None]:
+    try:
+        yield
+    except BaseException:
+        if entry.room and engine.pid == os.getpid():
+            engine.loop.post(engine.withdraw, entry)
+        raise
 
 
 def group_options(topic: str, group: str, start: str, prefetch: int, rebalance_timeout: float | None) -> GroupOptions:
@@ -3939,6 +4256,7 @@ class AsyncReader(BaseReader):
 
 import asyncio
 import inspect
+import math
 import sys
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, cast
@@ -3949,25 +4267,29 @@ if TYPE_CHECKING:
 
 
 class AsyncClient(BaseClient):
-    """The calls of Client for asyncio. Cancelling a publish does not withdraw it."""
+    """The calls of Client for asyncio. Cancelling a publish withdraws it only while it waits for room in the buffer."""
 
     _mailbox: Mailbox | None = None
 
     async def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
         """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
-        return cast(Receipt, await self._wait_for(self._start_publish, self._engine(), topic, value, key, headers))
+        promise = self._promise(is_publish=True)
+        return await self._publish(self._entry(topic, value, key, headers, promise), promise)
 
     async def publish_async(self, topic: str, value: Data, key: Data | None = b"", *,
                             headers: HeadersLike | None = None) -> asyncio.Future[Receipt]:
         """Starts a publish and returns its future. Waits only while the buffer is full, and at most until the deadline."""
-        promise = self._promise(is_publish=True)
-        if room := self._start_publish(self._engine(), topic, value, key, headers, promise, self._promise):
-            await room.future
+        engine, promise = self._engine(), self._promise(is_publish=True)
+        entry = self._entry(topic, value, key, headers, promise)
+        if room := start_publish(engine, entry, self._promise):
+            with withdrawn_if_interrupted(engine, entry):
+                await room.future
         return promise.future
 
     async def replay(self, topic: str, letter: Message | StoredMessage) -> Receipt:
         """Publishes a dead letter of this topic again, with its key, headers and timestamp. Acknowledge the letter afterwards."""
-        return cast(Receipt, await self._wait_for(self._start_replay, topic, letter))
+        promise = self._promise(is_publish=True)
+        return await self._publish(self._replay_entry(topic, letter, promise), promise)
 
     async def flush(self, timeout: float | None = None) -> None:
         """Waits until every earlier publish and acknowledgement has its result. A failed publish raises only from its future."""
@@ -4036,7 +4358,7 @@ class AsyncClient(BaseClient):
 
     async def close(self, timeout: float | None = None) -> None:
         """Waits for running handlers, flushes and disconnects, within `timeout` or else close_timeout. A later call connects again."""
-        await self._wait_for(self._start_close, self._task_close_request(timeout))
+        await self._close(self._start_close, timeout)
 
     async def __aenter__(self) -> Self:
         return self
@@ -4058,8 +4380,16 @@ class AsyncClient(BaseClient):
         start(*arguments, promise)
         return promise.future
 
-    def _task_close_request(self, timeout: float | None) -> CloseRequest:
-        return self._close_request(timeout, asyncio.current_task(), has_failed=sys.exc_info()[1] is not None)
+    async def _publish(self, entry: Entry, promise: AsyncPromise) -> Receipt:
+        start_publish(engine := self._engine(), entry)
+        with withdrawn_if_interrupted(engine, entry):
+            return cast(Receipt, await promise.future)
+
+    async def _close(self, start: Callable[[CloseRequest, AsyncPromise], None], timeout: float | None) -> None:
+        request = self._close_request(timeout, task_taker(), has_failed=sys.exc_info()[1] is not None)
+        with waiting_for_close(request) as seconds:
+            closed = self._wait_for(start, request)
+            await (closed if seconds == math.inf else asyncio.wait([closed], timeout=seconds))
 
 
 class AsyncConsumer(BaseConsumer):
@@ -4072,7 +4402,7 @@ class AsyncConsumer(BaseConsumer):
         deadline = deadline_after("timeout", timeout)
         while True:
             promise = self._client._promise()
-            receiver = Receiver(asyncio.current_task(), deadline, promise)
+            receiver = Receiver(task_taker(), deadline, promise)
             try:
                 self._handle.receive(receiver)
                 result = await promise.future
@@ -4119,7 +4449,7 @@ class AsyncConsumer(BaseConsumer):
 
     async def close(self, timeout: float | None = None) -> None:
         """Waits for the handlers of other tasks, sends their acknowledgements and leaves the group."""
-        await self._client._wait_for(self._handle.close, self._client._task_close_request(timeout))
+        await self._client._close(self._handle.close, timeout)
 
     async def __aenter__(self) -> Self:
         return self
@@ -4157,7 +4487,6 @@ class _AsyncMessageIterator(LoopGuard):
 
 
 import sys
-import threading
 import time
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Callable, Iterator, cast
@@ -4171,6 +4500,12 @@ def _wait_for(start: Callable[..., object], *arguments: Any) -> Any:
     waiter = Waiter()
     start(*arguments, waiter)
     return waiter.wait()
+
+
+def _close(start: Callable[[CloseRequest, Waiter], None], request: CloseRequest) -> None:
+    with waiting_for_close(request) as seconds:
+        start(request, waiter := Waiter())
+        waiter.wait(seconds)
 
 
 def _receive(handle: MemberHandle, receiver: Receiver, waiter: Waiter) -> Any:
@@ -4200,19 +4535,21 @@ class Client(BaseClient):
 
     def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
         """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
-        return cast(Receipt, _wait_for(self._start_publish, self._engine(), topic, value, key, headers))
+        return self._publish(self._entry(topic, value, key, headers, waiter := Waiter()), waiter)
 
     def publish_async(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> PublishFuture:
         """Starts a publish and returns its future. Blocks only while the buffer is full, and at most until the deadline."""
         engine = self._engine()
         future = PublishFuture(engine.callbacks)
-        if room := self._start_publish(engine, topic, value, key, headers, future, Waiter):
-            room.wait()
+        entry = self._entry(topic, value, key, headers, future)
+        if room := start_publish(engine, entry, Waiter):
+            with withdrawn_if_interrupted(engine, entry):
+                room.wait()
         return future
 
     def replay(self, topic: str, letter: Message | StoredMessage) -> Receipt:
         """Publishes a dead letter of this topic again, with its key, headers and timestamp. Acknowledge the letter afterwards."""
-        return cast(Receipt, _wait_for(self._start_replay, topic, letter))
+        return self._publish(self._replay_entry(topic, letter, waiter := Waiter()), waiter)
 
     def flush(self, timeout: float | None = None) -> None:
         """Waits until every earlier publish and acknowledgement has its result. A failed publish raises only from its future."""
@@ -4285,7 +4622,7 @@ class Client(BaseClient):
         with self._process_lock():
             handle, self._subscription, self._subscriber = self._subscriber, options, None
         if handle:
-            _wait_for(handle.close, self._close_request(None, threading.current_thread(), _is_unwinding()))
+            _wait_for(handle.close, self._close_request(None, thread_taker(), _is_unwinding()))
 
     def receive(self, seconds: float | None = 5) -> Message | None:
         """The subscription's next message, or None if the leader had none for so long. An outage does not count towards that time.
@@ -4300,7 +4637,7 @@ class Client(BaseClient):
             if not handle or handle.is_inherited or handle.member.end:
                 handle = self._subscriber = MemberHandle(self._engine(), self._cluster, self._subscription)
         waiter = Waiter()
-        receiver = Receiver(threading.current_thread(), time.monotonic() + seconds, waiter)
+        receiver = Receiver(thread_taker(), time.monotonic() + seconds, waiter)
         if seconds:
             receiver.quiet_seconds, receiver.leader_deadline = seconds, self._deadline()
         try:
@@ -4319,8 +4656,8 @@ class Client(BaseClient):
     def close(self, timeout: float | None = None) -> None:
         """Waits for running handlers, flushes and disconnects, within `timeout` or else close_timeout. A later call connects again."""
         engine = self._running_engine()
-        request = self._close_request(timeout, threading.current_thread(), _is_unwinding())
-        _wait_for(self._start_close, request)
+        request = self._close_request(timeout, thread_taker(), _is_unwinding())
+        _close(self._start_close, request)
         if engine and engine.loop.has_stopped:
             engine.callbacks.join(request.deadline)
 
@@ -4332,6 +4669,11 @@ class Client(BaseClient):
 
     def __getstate__(self) -> dict[str, Any]:
         return {**super().__getstate__(), "_subscriber": None}
+
+    def _publish(self, entry: Entry, waiter: Waiter) -> Receipt:
+        start_publish(engine := self._engine(), entry)
+        with withdrawn_if_interrupted(engine, entry):
+            return cast(Receipt, waiter.wait())
 
     def _settle(self, message: Message, verdict: str) -> bool:
         handle = self._subscriber
@@ -4349,7 +4691,7 @@ class Consumer(BaseConsumer):
         deadline = deadline_after("timeout", timeout)
         while True:
             waiter = Waiter()
-            result = _receive(self._handle, Receiver(threading.current_thread(), deadline, waiter), waiter)
+            result = _receive(self._handle, Receiver(thread_taker(), deadline, waiter), waiter)
             if not isinstance(result, Change):
                 return cast("Message | None", result)
             try:
@@ -4391,7 +4733,7 @@ class Consumer(BaseConsumer):
 
     def close(self, timeout: float | None = None) -> None:
         """Waits for the handlers of other threads, sends their acknowledgements and leaves the group."""
-        _wait_for(self._handle.close, self._client._close_request(timeout, threading.current_thread(), _is_unwinding()))
+        _close(self._handle.close, self._client._close_request(timeout, thread_taker(), _is_unwinding()))
 
     def __enter__(self) -> Self:
         return self

@@ -212,7 +212,7 @@ class Reconnecting(unittest.TestCase):
     def test_the_pause_grows_only_after_attempts_that_fail_at_once(self):
         routing = importlib.import_module("mortarmq._route")
         for was_silent, least, most in ((False, 0.5, 2), (True, 0, 0.2)):
-            route = routing.Route(routing.Cluster(["node:1"], b""))
+            route = routing.Route(routing.Cluster(["node:1"], routing.Token(b"")))
             pauses = [route.on_failed(0, None, was_silent) for _ in range(100)][10:]
             self.assertTrue(least <= min(pauses) < max(pauses) <= most, pauses)
 

@@ -6,12 +6,13 @@ usage: python_closing_test.py BIN_DIRECTORY [TEST...]
 
 import asyncio
 import concurrent.futures
+import signal
 import subprocess
 import sys
 import threading
 import unittest
 
-from python_api_test import BrokerTest, mortarmq
+from python_api_test import BrokerTest, mortarmq, wait_until
 
 WAIT_SECONDS = 90  # only a failing test waits this long
 
@@ -113,6 +114,186 @@ class Handlers(BrokerTest):
             asyncio.run(client.publish_async("t", "a"))
         """, stderr=subprocess.PIPE)
         self.assertIn("a publish failed", process.communicate(timeout=WAIT_SECONDS)[1])
+
+
+class WrappedCalls(BrokerTest):
+    """asyncio runs a call in a task of its own, which ends while the caller handles the message."""
+
+    WRAPPERS = ("asyncio.wait_for(call, 90)", "asyncio.wait_for(helper(call), 90)", "asyncio.shield(call)", "asyncio.create_task(call)",
+                "gathered(call)", "selected(call)")
+    PRELUDE = f"""if True:
+        import asyncio, sys, mortarmq
+        async def helper(call):
+            return await call
+        async def gathered(call):
+            return (await asyncio.gather(call))[0]
+        async def selected(call):
+            return (await asyncio.wait([asyncio.create_task(call)]))[0].pop().result()
+        client = mortarmq.AsyncClient(sys.argv[1], close_timeout=None)
+        wrappers = [{", ".join(f"lambda call: {wrapper}" for wrapper in WRAPPERS)}]
+    """
+
+    def check(self, script):
+        process = self.python(self.PRELUDE + script)
+        self.assertEqual(process.communicate(timeout=WAIT_SECONDS)[0].split(), ["True"] * len(self.WRAPPERS))
+
+    def test_close_waits_for_the_caller_of_receive(self):
+        self.fill(*"abcdef")
+        self.check("""
+        async def main(wrap):
+            consumer = client.consume("t", "g")
+            message = await wrap(consumer.receive())
+            closing = asyncio.create_task(consumer.close())
+            await asyncio.sleep(0.1)  # the handler's work; a close that does not wait ends meanwhile
+            print(await consumer.ack(message))
+            await closing
+        for wrap in wrappers:
+            asyncio.run(main(wrap))
+        """)
+
+    def test_close_does_not_wait_for_its_own_caller(self):
+        self.fill("a")
+        self.check("""
+        async def main(wrap):
+            consumer = client.consume("t", "g")
+            message = await wrap(consumer.receive())
+            await wrap(client.close())
+            print(message.text == "a")
+        for wrap in wrappers:
+            asyncio.run(main(wrap))
+        """)
+
+
+class Cancelling(BrokerTest):
+    def cancel_in_an_outage(self, method):
+        proxy = self.world.proxy()
+
+        async def main():
+            async with mortarmq.AsyncClient(proxy.address, buffer_bytes=4000) as client:
+                proxy.outage()
+                for number in range(100):
+                    task = asyncio.create_task(getattr(client, method)("t", str(number).ljust(1000, ".")))
+                    await asyncio.sleep(0)
+                    task.cancel()
+                last = asyncio.create_task(client.publish("t", "last"))
+                await asyncio.sleep(0)
+                with self.assertRaises(mortarmq.TimedOut):
+                    await client.flush(0)  # by its end, the client has seen every cancellation
+                proxy.heal()
+                await last
+
+        asyncio.run(main())
+        self.assertEqual(list(self.world.stored().values()), [*"0123", "last"])
+
+    def test_publish_keeps_only_what_fits_in_the_buffer(self):
+        self.cancel_in_an_outage("publish")
+
+    def test_publish_async_keeps_only_what_fits_in_the_buffer(self):
+        self.cancel_in_an_outage("publish_async")
+
+    def test_a_timeout_by_signal_keeps_only_what_fits_in_the_buffer(self):
+        proxy = self.world.proxy()
+        process = self.python(f"""if True:
+            import signal, sys, mortarmq
+            def interrupt(_, frame):
+                if frame.f_code.co_name == "wait":
+                    signal.setitimer(signal.ITIMER_REAL, 0)
+                    raise TimeoutError
+            signal.signal(signal.SIGALRM, interrupt)
+            client = mortarmq.Client("{proxy.address}", buffer_count=2)
+            client.publish("t", "before")
+            input("connected\\n")
+            client.patience, patience = 0, client.patience
+            while not isinstance(client.publish_async("missing", "").exception(), mortarmq.Unreachable):
+                pass
+            client.patience = patience
+            for number in range(10):
+                signal.setitimer(signal.ITIMER_REAL, 0.01, 0.01)
+                try:
+                    client.publish("t", str(number))
+                except TimeoutError:
+                    pass
+            try:
+                client.flush(0)
+            except mortarmq.TimedOut:
+                print("interrupted", flush=True)
+        """, stdin=subprocess.PIPE)
+        self.assertEqual(process.stdout.readline(), "connected\n")
+        proxy.outage()
+        print(file=process.stdin, flush=True)
+        self.assertEqual(process.stdout.readline(), "interrupted\n")
+        proxy.heal()
+        self.assertEqual(process.wait(WAIT_SECONDS), 0)
+        self.assertEqual(list(self.world.stored().values()), ["before", "0", "1"])
+
+
+class Interrupting(BrokerTest):
+    """Without a close timeout, only the second Ctrl-C can end these programs during an outage."""
+
+    PRELUDE = """if True:
+        import asyncio, signal, sys, threading, time, mortarmq
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        def announce():
+            for state, is_reached in (("publishing", lambda engine: engine.buffer.unreported), ("closing", lambda engine: engine._close)):
+                while not any(map(is_reached, list(mortarmq._engine.running_engines))):
+                    time.sleep(0.01)
+                print(state, flush=True)
+        threading.Thread(target=announce, daemon=True).start()
+        def connect(kind=mortarmq.Client):
+            return kind("%s", close_timeout=None, patience=None)
+    """
+
+    def interrupt(self, script):
+        self.proxy = self.world.proxy()
+        self.proxy.outage()
+        process = self.python(self.PRELUDE % self.proxy.address + script, stderr=subprocess.PIPE)
+        self.assertEqual(process.stdout.readline(), "publishing\n")
+        wait_until(lambda: self.proxy.accepted >= 4, "the program is waiting")
+        process.send_signal(signal.SIGINT)
+        self.assertEqual(process.stdout.readline(), "closing\n")
+        accepted = self.proxy.accepted
+        wait_until(lambda: self.proxy.accepted > accepted, "the close is waiting")
+        return process
+
+    def check_second_interrupt(self, script):
+        process = self.interrupt(script)
+        process.send_signal(signal.SIGINT)
+        self.assertIn("a publish failed", process.communicate(timeout=WAIT_SECONDS)[1])
+
+    def test_in_with_blocks(self):
+        self.check_second_interrupt("""
+        with connect() as outer, connect() as inner:
+            outer.publish_async("t", "a")
+            inner.publish("t", "b")
+        """)
+
+    def test_at_exit(self):
+        self.check_second_interrupt("""
+        client = connect()
+        client.publish_async("t", "a")
+        client.publish("t", "b")
+        """)
+
+    def test_in_asyncio(self):
+        self.check_second_interrupt("""
+        async def main():
+            async with connect(mortarmq.AsyncClient) as outer, connect(mortarmq.AsyncClient) as inner:
+                await outer.publish_async("t", "a")
+                await inner.publish("t", "b")
+        try:
+            asyncio.run(main())
+        except KeyboardInterrupt:
+            pass
+        """)
+
+    def test_the_first_interrupt_still_flushes(self):
+        process = self.interrupt("""
+        with connect() as client:
+            client.publish("t", "a")
+        """)
+        self.proxy.heal()
+        process.communicate(timeout=WAIT_SECONDS)
+        self.assertEqual(self.world.committed(), 1)
 
 
 if __name__ == "__main__":

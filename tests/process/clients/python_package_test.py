@@ -54,6 +54,9 @@ class Package(unittest.TestCase):
         self.pip("install", "--target", self.site, *self.work.glob("mortarmq-*-py3-none-any.whl"))
         self.assertEqual(sorted(path.name.partition("-")[0] for path in self.site.iterdir()), ["mortarmq", "mortarmq"])
         self.assertTrue((self.site / "mortarmq/py.typed").exists())
+        metadata, = self.site.glob("*.dist-info")
+        self.assertIn("License: Apache-2.0", (metadata / "METADATA").read_text())
+        self.assertEqual([path.read_text() for path in metadata.rglob("LICENSE")], [(HERE.parents[2] / "LICENSE").read_text()])
         self.check_example()
 
     def test_git_url(self):

@@ -47,6 +47,16 @@ class Python(TlsTest):
                               ({"tls": False, "ca_file": self.ca_file}, "combined")):
             self.assertRaisesRegex((TypeError, ValueError), text, mortarmq.Client, self.address, **options)
 
+    def test_a_ca_file_in_another_form_names_its_cause(self):
+        pem, path = pathlib.Path(self.ca_file).read_text(), self.world.authority.directory / "saved.pem"
+        for contents, cause in ((b"", "empty"), (pem.encode("utf-16"), "UTF-16"), (pem.replace("\n", "\r").encode(), "CR alone"),
+                                (ssl.PEM_cert_to_DER_cert(pem), "DER"), (pathlib.Path(self.world.authority.key).read_bytes(), "private key"),
+                                (pem[:200].encode(), "incomplete")):
+            path.write_bytes(contents)
+            self.assertRaisesRegex(ValueError, f"saved.pem.*{cause}", mortarmq.Client, self.address, ca_file=path)
+        path.write_bytes(pem.replace("\n", "\r\n").encode("utf-8-sig"))
+        self.assertEqual(self.connect(ca_file=path).lookup_topic("t").partition_count, 1)
+
     def test_copies_keep_tls(self):
         own_context = self.connect(tls=ssl.create_default_context(cafile=self.ca_file))
         for client in (pickle.loads(pickle.dumps(self.connect(ca_file=self.ca_file))), copy.deepcopy(own_context)):
@@ -86,6 +96,8 @@ class Python(TlsTest):
 class JavaScript(TlsTest):
     def test_options(self):
         environment = {**os.environ, "TCP": self.address, "WS": self.world.nodes[0].websocket, "CA_FILE": self.ca_file}
+        for name, address in (("RIGHT", "::1"), ("WRONG", "::2")):
+            environment[f"{name}_CERTIFICATE"], environment[f"{name}_KEY"] = self.world.authority.issue(name, f"IP:{address}")
         subprocess.run(["node", HERE / "javascript_tls.mjs"], env=environment, check=True, timeout=500)
 
 

@@ -1,4 +1,7 @@
-"""The scenario driver for the Python client; with --asyncio, for AsyncClient. README.md describes the interface."""
+"""The scenario driver for the Python client; with --asyncio, for AsyncClient. README.md describes the interface.
+
+green_driver.py runs it under gevent or eventlet.
+"""
 
 import asyncio
 import concurrent.futures
@@ -108,6 +111,8 @@ def announce(message):
 
 def client_options(addresses, timeout_ms=60_000, close_timeout_ms=30_000, **options):
     options.pop("connect_timeout_ms", None)
+    if token_file := options.pop("token_file", None):
+        options["token"] = pathlib.Path(token_file).read_bytes()
     return {"addresses": addresses, "patience": timeout_ms / 1000, "close_timeout": close_timeout_ms / 1000, **options}
 
 
@@ -300,7 +305,7 @@ class AsyncDriver(Administration):
         return asyncio.run_coroutine_threadsafe(getattr(self, command.pop("op"))(**command), self.loop).result()
 
 
-def main():
+def main(lines):
     driver = AsyncDriver() if "--asyncio" in sys.argv else BlockingDriver()
 
     def execute(command):
@@ -312,11 +317,12 @@ def main():
         else:
             emit(id=number, result=plain(result))
 
-    for command in map(json.loads, sys.stdin):
+    for command in map(json.loads, lines):
         if command["op"] == "close":
             threading.Thread(target=execute, args=(command,)).start()
         else:
             execute(command)
 
 
-main()
+if __name__ == "__main__":
+    main(sys.stdin)

@@ -16,7 +16,7 @@ from world import SCENARIOS, World
 
 FAILURE_CHARACTERS_MAX = 400
 
-for module in ("publishing", "consuming", "connections", "properties", "reading", "administration", "old_brokers", "tls"):
+for module in ("publishing", "consuming", "connections", "properties", "reading", "administration", "old_brokers", "tls", "tokens"):
     importlib.import_module(module)
 
 

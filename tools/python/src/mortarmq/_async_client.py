@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import math
 import sys
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, cast
@@ -20,15 +21,20 @@ from ._base import (
     Start,
     group_options,
     nack_verdict,
+    start_publish,
+    withdrawn_if_interrupted,
 )
+from ._buffer import Entry
 from ._errors import Closed
 from ._handlers import HandlerScope
 from ._headers import Data, HeadersLike
 from ._mailbox import AsyncPromise, Mailbox
 from ._member import CloseRequest, Receiver
 from ._messages import Message, StoredMessage
+from ._process import waiting_for_close
 from ._reader import AsyncReader
 from ._start import Moment, Sequences, start_point
+from ._takers import task_taker
 from ._types import GroupDescription, GroupSummary, PurgeResult, Receipt, Retention, TopicDescription, TopicInfo, TopicSummary
 
 if TYPE_CHECKING:
@@ -36,25 +42,29 @@ if TYPE_CHECKING:
 
 
 class AsyncClient(BaseClient):
-    """The calls of Client for asyncio. Cancelling a publish does not withdraw it."""
+    """The calls of Client for asyncio. Cancelling a publish withdraws it only while it waits for room in the buffer."""
 
     _mailbox: Mailbox | None = None
 
     async def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
         """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
-        return cast(Receipt, await self._wait_for(self._start_publish, self._engine(), topic, value, key, headers))
+        promise = self._promise(is_publish=True)
+        return await self._publish(self._entry(topic, value, key, headers, promise), promise)
 
     async def publish_async(self, topic: str, value: Data, key: Data | None = b"", *,
                             headers: HeadersLike | None = None) -> asyncio.Future[Receipt]:
         """Starts a publish and returns its future. Waits only while the buffer is full, and at most until the deadline."""
-        promise = self._promise(is_publish=True)
-        if room := self._start_publish(self._engine(), topic, value, key, headers, promise, self._promise):
-            await room.future
+        engine, promise = self._engine(), self._promise(is_publish=True)
+        entry = self._entry(topic, value, key, headers, promise)
+        if room := start_publish(engine, entry, self._promise):
+            with withdrawn_if_interrupted(engine, entry):
+                await room.future
         return promise.future
 
     async def replay(self, topic: str, letter: Message | StoredMessage) -> Receipt:
         """Publishes a dead letter of this topic again, with its key, headers and timestamp. Acknowledge the letter afterwards."""
-        return cast(Receipt, await self._wait_for(self._start_replay, topic, letter))
+        promise = self._promise(is_publish=True)
+        return await self._publish(self._replay_entry(topic, letter, promise), promise)
 
     async def flush(self, timeout: float | None = None) -> None:
         """Waits until every earlier publish and acknowledgement has its result. A failed publish raises only from its future."""
@@ -123,7 +133,7 @@ class AsyncClient(BaseClient):
 
     async def close(self, timeout: float | None = None) -> None:
         """Waits for running handlers, flushes and disconnects, within `timeout` or else close_timeout. A later call connects again."""
-        await self._wait_for(self._start_close, self._task_close_request(timeout))
+        await self._close(self._start_close, timeout)
 
     async def __aenter__(self) -> Self:
         return self
@@ -145,8 +155,16 @@ class AsyncClient(BaseClient):
         start(*arguments, promise)
         return promise.future
 
-    def _task_close_request(self, timeout: float | None) -> CloseRequest:
-        return self._close_request(timeout, asyncio.current_task(), has_failed=sys.exc_info()[1] is not None)
+    async def _publish(self, entry: Entry, promise: AsyncPromise) -> Receipt:
+        start_publish(engine := self._engine(), entry)
+        with withdrawn_if_interrupted(engine, entry):
+            return cast(Receipt, await promise.future)
+
+    async def _close(self, start: Callable[[CloseRequest, AsyncPromise], None], timeout: float | None) -> None:
+        request = self._close_request(timeout, task_taker(), has_failed=sys.exc_info()[1] is not None)
+        with waiting_for_close(request) as seconds:
+            closed = self._wait_for(start, request)
+            await (closed if seconds == math.inf else asyncio.wait([closed], timeout=seconds))
 
 
 class AsyncConsumer(BaseConsumer):
@@ -159,7 +177,7 @@ class AsyncConsumer(BaseConsumer):
         deadline = deadline_after("timeout", timeout)
         while True:
             promise = self._client._promise()
-            receiver = Receiver(asyncio.current_task(), deadline, promise)
+            receiver = Receiver(task_taker(), deadline, promise)
             try:
                 self._handle.receive(receiver)
                 result = await promise.future
@@ -206,7 +224,7 @@ class AsyncConsumer(BaseConsumer):
 
     async def close(self, timeout: float | None = None) -> None:
         """Waits for the handlers of other tasks, sends their acknowledgements and leaves the group."""
-        await self._client._wait_for(self._handle.close, self._client._task_close_request(timeout))
+        await self._client._close(self._handle.close, timeout)
 
     async def __aenter__(self) -> Self:
         return self

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 import threading
 import time
 import weakref
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Callable, Iterable, List, Literal
+from typing import TYPE_CHECKING, Any, Callable, Iterable, Iterator, List, Literal
 
 from ._admin import Call, Steps
 from ._arguments import (
@@ -24,7 +25,7 @@ from ._arguments import (
     to_bytes,
 )
 from ._assignment import Change
-from ._buffer import Buffer, Entry
+from ._buffer import Buffer, Entry, Ignored
 from ._calls import (
     alter_steps,
     create_steps,
@@ -42,7 +43,6 @@ from ._engine import Engine
 from ._errors import refusal
 from ._handlers import enclosing_handlers
 from ._headers import Data, HeadersLike, encode_headers
-from ._holdings import Taker
 from ._loop import Promise, logger
 from ._member import CloseRequest, Member, Receiver
 from ._membership import GroupOptions
@@ -52,7 +52,9 @@ from ._route import Cluster, parse_addresses
 from ._settler import Settlement
 from ._start import StartPoint
 from ._stream import TlsSettings
-from ._wire import DECLARE_GROUP, KEY_BYTES_MAX, NACK_REASONS, PARTITIONS_MAX, START_POLICIES, TOKEN_BYTES_MAX, VALUE_BYTES_MAX, Extras
+from ._takers import Taker
+from ._token import TOKEN_FILE_BYTES_MAX, Token
+from ._wire import DECLARE_GROUP, KEY_BYTES_MAX, NACK_REASONS, PARTITIONS_MAX, START_POLICIES, VALUE_BYTES_MAX, Extras
 
 if TYPE_CHECKING:
     import ssl
@@ -70,6 +72,7 @@ class BaseClient:
         """Connects at the first call.
 
         addresses: "host:port" of every node or of a load balancer, in a list or separated by commas.
+        token: the token, or the contents of its file.
         patience: seconds after which a call fails. 0 allows one attempt, and None waits for ever.
         close_timeout: the most seconds that closing takes.
         buffer_bytes, buffer_count: publish_async waits while more than this is unconfirmed.
@@ -77,8 +80,8 @@ class BaseClient:
         ca_file: a PEM file of authorities to trust instead of the system's. It turns TLS on.
         """
         is_plain = (tls is None or tls is False) and ca_file is None
-        self._cluster = Cluster(parse_addresses(addresses), b"", None if is_plain else TlsSettings(tls, ca_file))
-        self.token = to_bytes("token", token, TOKEN_BYTES_MAX)
+        self._cluster = Cluster(parse_addresses(addresses), Token(b""), None if is_plain else TlsSettings(tls, ca_file))
+        self.token = to_bytes("token", token, TOKEN_FILE_BYTES_MAX)
         self.patience = patience
         self._close_timeout = check_seconds("close_timeout", close_timeout)
         self._buffer_limits = check_count("buffer_count", buffer_count, 1), check_count("buffer_bytes", buffer_bytes, 1)
@@ -92,11 +95,11 @@ class BaseClient:
     @property
     def token(self) -> bytes:
         """A new token applies from the next connection on."""
-        return self._cluster.token
+        return self._cluster.token.given
 
     @token.setter
     def token(self, token: bytes) -> None:
-        self._cluster.token = to_bytes("token", token, TOKEN_BYTES_MAX)
+        self._cluster.token = Token(to_bytes("token", token, TOKEN_FILE_BYTES_MAX))
 
     @property
     def patience(self) -> float | None:
@@ -108,7 +111,7 @@ class BaseClient:
 
     def __getstate__(self) -> dict[str, Any]:
         state = {name: value for name, value in vars(self).items() if name not in ("_engines", "_locks")}
-        return {**state, "_cluster": Cluster(self._cluster.addresses, self.token, self._cluster.tls)}
+        return {**state, "_cluster": Cluster(self._cluster.addresses, self._cluster.token, self._cluster.tls)}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
@@ -146,20 +149,15 @@ class BaseClient:
     def _deadline(self) -> float | None:
         return time.monotonic() + self._call_seconds if self._call_seconds else None
 
-    def _start_publish(self, engine: Engine, topic: str, value: Data, key: Data | None, headers: HeadersLike | None, promise: Promise,
-                       make_room: Callable[[], Promise] | None = None) -> Any:
-        """Returns make_room() if the caller must wait for room in the buffer."""
+    def _entry(self, topic: str, value: Data, key: Data | None, headers: HeadersLike | None, promise: Promise) -> Entry:
         key, value, extras = b"" if key is None else to_bytes("key", key, KEY_BYTES_MAX), to_bytes("value", value, VALUE_BYTES_MAX), None
         if headers is not None and (encoded := encode_headers(headers)):
             if (size := len(encoded) + len(value)) > VALUE_BYTES_MAX:
                 raise refusal("INVALID_HEADERS", f"the value and headers take {size} bytes, and the limit is {VALUE_BYTES_MAX}")
             extras = Extras(encoded)
-        entry = Entry(check_name("topic", topic), key, value, extras, self._deadline(), promise)
-        room = entry.room = make_room() if not engine.buffer.reserve(entry.size) and make_room else None
-        engine.submit(engine.publish, entry)
-        return room
+        return Entry(check_name("topic", topic), key, value, extras, self._deadline(), promise)
 
-    def _start_replay(self, topic: str, letter: Message | StoredMessage, promise: Promise) -> None:
+    def _replay_entry(self, topic: str, letter: Message | StoredMessage, promise: Promise) -> Entry:
         if not isinstance(letter, (Message, StoredMessage)):
             raise TypeError(f"expected a message of a dead-letter topic, not {type(letter).__name__}")
         letter.dead_letter()
@@ -168,10 +166,7 @@ class BaseClient:
             raise refusal("MALFORMED_PAYLOAD", f"the dead letter has {size} bytes with its envelope and headers, and the limit is "
                                                f"{VALUE_BYTES_MAX}: publish its original value as a new message")
         key = to_bytes("key", letter.key, KEY_BYTES_MAX)
-        entry = Entry(check_name("topic", topic), key, letter.value, extras, self._deadline(), promise)
-        engine = self._engine()
-        engine.buffer.reserve(entry.size)
-        engine.submit(engine.publish, entry)
+        return Entry(check_name("topic", topic), key, letter.value, extras, self._deadline(), promise)
 
     def _start_flush(self, timeout: float | None, promise: Promise) -> None:
         deadline = deadline_after("timeout", timeout)
@@ -237,6 +232,23 @@ class BaseClient:
             engine.loop.post(engine.close, request, promise)
         else:
             promise.set_result(None)
+
+
+def start_publish(engine: Engine, entry: Entry, make_room: Callable[[], Promise] = Ignored) -> Any:
+    """Returns make_room() if the entry may have to wait for room in the buffer."""
+    room = entry.room = None if engine.buffer.reserve(entry.size) else make_room()
+    engine.submit(engine.publish, entry)
+    return room
+
+
+@contextlib.contextmanager
+def withdrawn_if_interrupted(engine: Engine, entry: Entry) -> Iterator[None]:
+    try:
+        yield
+    except BaseException:
+        if entry.room and engine.pid == os.getpid():
+            engine.loop.post(engine.withdraw, entry)
+        raise
 
 
 def group_options(topic: str, group: str, start: str, prefetch: int, rebalance_timeout: float | None) -> GroupOptions:

@@ -1,13 +1,13 @@
 """The messages that a producer holds, and the limit on them.
 
 A message over the limit is queued like any other, so order is kept, but its caller waits until it fits or has its result. The memory
-of such a message is the caller's own.
+of such a message is the caller's own, so it is withdrawn if the caller stops waiting.
 """
 
 from __future__ import annotations
 
 import threading
-from collections import deque
+from collections import OrderedDict
 
 from ._errors import MortarError
 from ._loop import Promise
@@ -15,11 +15,22 @@ from ._types import Receipt
 from ._wire import Extras
 
 
+class Ignored:
+    """A promise that nobody waits for."""
+
+    def set_result(self, _result: object) -> None:
+        pass
+
+    def set_exception(self, _error: BaseException) -> None:
+        pass
+
+
 class Entry:
     """One published message. A deadline of None allows one attempt, however long it takes."""
 
     __slots__ = (
-        "cause", "deadline", "extras", "is_in_doubt", "is_in_flight", "key", "number", "promise", "room", "seq", "size", "topic", "value",
+        "cause", "deadline", "extras", "is_in_doubt", "is_in_flight", "key", "number", "partition", "promise", "room", "seq", "size",
+        "topic", "value",
     )
 
     def __init__(self, topic: str, key: bytes, value: bytes, extras: Extras | None, deadline: float | None, promise: Promise) -> None:
@@ -28,6 +39,7 @@ class Entry:
         self.promise: Promise | None = promise  # None once the application has its result
         self.room: Promise | None = None  # set while the caller waits for room
         self.number = 0  # orders the calls
+        self.partition = 0  # once its topic is looked up
         self.seq = 0  # its producer_seq, from the first attempt on
         self.is_in_flight = False
         self.is_in_doubt = False  # an attempt may have stored it
@@ -43,8 +55,8 @@ class Buffer:
         self._posted_count = self._posted_bytes = 0
         self._released_count = self._released_bytes = 0
         self._added_count = self._added_bytes = 0
-        self._waiting: deque[Entry] = deque()
-        self._waiting_count = self._waiting_bytes = 0
+        self._waiting: OrderedDict[Entry, None] = OrderedDict()
+        self._waiting_bytes = 0
 
     def reserve(self, size: int) -> bool:
         """Called by the application's threads before they post an entry. False if it may not fit."""
@@ -59,8 +71,7 @@ class Buffer:
         self._added_bytes += entry.size
         self.unreported[entry] = None
         if entry.room:
-            self._waiting.append(entry)
-            self._waiting_count += 1
+            self._waiting[entry] = None
             self._waiting_bytes += entry.size
 
     def report(self, entry: Entry, result: Receipt | MortarError) -> None:
@@ -74,7 +85,7 @@ class Buffer:
         else:
             promise.set_result(result)
         if entry.room:
-            self._admit(entry)
+            self.admit(entry)
 
     def release(self, entry: Entry, result: Receipt | MortarError) -> None:
         """The entry will not be sent again."""
@@ -85,18 +96,16 @@ class Buffer:
 
     def admit_waiting(self) -> None:
         while self._waiting:
-            entry = self._waiting[0]
-            if entry.room:
-                count = self._added_count - self._released_count - self._waiting_count
-                size = self._added_bytes - self._released_bytes - self._waiting_bytes
-                if count and (count >= self.count_max or size + entry.size > self.bytes_max):
-                    return
-                self._admit(entry)
-            self._waiting.popleft()
+            entry = next(iter(self._waiting))
+            count = self._added_count - self._released_count - len(self._waiting)
+            size = self._added_bytes - self._released_bytes - self._waiting_bytes
+            if count and (count >= self.count_max or size + entry.size > self.bytes_max):
+                return
+            self.admit(entry)
 
-    def _admit(self, entry: Entry) -> None:
+    def admit(self, entry: Entry) -> None:
         room, entry.room = entry.room, None
         assert room
-        self._waiting_count -= 1
+        del self._waiting[entry]
         self._waiting_bytes -= entry.size
         room.set_result(None)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import threading
 import time
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Callable, Iterator, cast
@@ -21,16 +20,21 @@ from ._base import (
     Start,
     group_options,
     nack_verdict,
+    start_publish,
+    withdrawn_if_interrupted,
 )
+from ._buffer import Entry
 from ._errors import Closed
 from ._futures import PublishFuture, Waiter
 from ._handlers import HandlerScope
 from ._headers import Data, HeadersLike
-from ._member import Receiver
+from ._member import CloseRequest, Receiver
 from ._membership import GroupOptions
 from ._messages import Message, StoredMessage
+from ._process import waiting_for_close
 from ._reader import Reader
 from ._start import Moment, Sequences, start_point
+from ._takers import thread_taker
 from ._types import GroupDescription, GroupSummary, PurgeResult, Receipt, Retention, TopicDescription, TopicInfo, TopicSummary
 
 if TYPE_CHECKING:
@@ -41,6 +45,12 @@ def _wait_for(start: Callable[..., object], *arguments: Any) -> Any:
     waiter = Waiter()
     start(*arguments, waiter)
     return waiter.wait()
+
+
+def _close(start: Callable[[CloseRequest, Waiter], None], request: CloseRequest) -> None:
+    with waiting_for_close(request) as seconds:
+        start(request, waiter := Waiter())
+        waiter.wait(seconds)
 
 
 def _receive(handle: MemberHandle, receiver: Receiver, waiter: Waiter) -> Any:
@@ -70,19 +80,21 @@ class Client(BaseClient):
 
     def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
         """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
-        return cast(Receipt, _wait_for(self._start_publish, self._engine(), topic, value, key, headers))
+        return self._publish(self._entry(topic, value, key, headers, waiter := Waiter()), waiter)
 
     def publish_async(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> PublishFuture:
         """Starts a publish and returns its future. Blocks only while the buffer is full, and at most until the deadline."""
         engine = self._engine()
         future = PublishFuture(engine.callbacks)
-        if room := self._start_publish(engine, topic, value, key, headers, future, Waiter):
-            room.wait()
+        entry = self._entry(topic, value, key, headers, future)
+        if room := start_publish(engine, entry, Waiter):
+            with withdrawn_if_interrupted(engine, entry):
+                room.wait()
         return future
 
     def replay(self, topic: str, letter: Message | StoredMessage) -> Receipt:
         """Publishes a dead letter of this topic again, with its key, headers and timestamp. Acknowledge the letter afterwards."""
-        return cast(Receipt, _wait_for(self._start_replay, topic, letter))
+        return self._publish(self._replay_entry(topic, letter, waiter := Waiter()), waiter)
 
     def flush(self, timeout: float | None = None) -> None:
         """Waits until every earlier publish and acknowledgement has its result. A failed publish raises only from its future."""
@@ -155,7 +167,7 @@ class Client(BaseClient):
         with self._process_lock():
             handle, self._subscription, self._subscriber = self._subscriber, options, None
         if handle:
-            _wait_for(handle.close, self._close_request(None, threading.current_thread(), _is_unwinding()))
+            _wait_for(handle.close, self._close_request(None, thread_taker(), _is_unwinding()))
 
     def receive(self, seconds: float | None = 5) -> Message | None:
         """The subscription's next message, or None if the leader had none for so long. An outage does not count towards that time.
@@ -170,7 +182,7 @@ class Client(BaseClient):
             if not handle or handle.is_inherited or handle.member.end:
                 handle = self._subscriber = MemberHandle(self._engine(), self._cluster, self._subscription)
         waiter = Waiter()
-        receiver = Receiver(threading.current_thread(), time.monotonic() + seconds, waiter)
+        receiver = Receiver(thread_taker(), time.monotonic() + seconds, waiter)
         if seconds:
             receiver.quiet_seconds, receiver.leader_deadline = seconds, self._deadline()
         try:
@@ -189,8 +201,8 @@ class Client(BaseClient):
     def close(self, timeout: float | None = None) -> None:
         """Waits for running handlers, flushes and disconnects, within `timeout` or else close_timeout. A later call connects again."""
         engine = self._running_engine()
-        request = self._close_request(timeout, threading.current_thread(), _is_unwinding())
-        _wait_for(self._start_close, request)
+        request = self._close_request(timeout, thread_taker(), _is_unwinding())
+        _close(self._start_close, request)
         if engine and engine.loop.has_stopped:
             engine.callbacks.join(request.deadline)
 
@@ -202,6 +214,11 @@ class Client(BaseClient):
 
     def __getstate__(self) -> dict[str, Any]:
         return {**super().__getstate__(), "_subscriber": None}
+
+    def _publish(self, entry: Entry, waiter: Waiter) -> Receipt:
+        start_publish(engine := self._engine(), entry)
+        with withdrawn_if_interrupted(engine, entry):
+            return cast(Receipt, waiter.wait())
 
     def _settle(self, message: Message, verdict: str) -> bool:
         handle = self._subscriber
@@ -219,7 +236,7 @@ class Consumer(BaseConsumer):
         deadline = deadline_after("timeout", timeout)
         while True:
             waiter = Waiter()
-            result = _receive(self._handle, Receiver(threading.current_thread(), deadline, waiter), waiter)
+            result = _receive(self._handle, Receiver(thread_taker(), deadline, waiter), waiter)
             if not isinstance(result, Change):
                 return cast("Message | None", result)
             try:
@@ -261,7 +278,7 @@ class Consumer(BaseConsumer):
 
     def close(self, timeout: float | None = None) -> None:
         """Waits for the handlers of other threads, sends their acknowledgements and leaves the group."""
-        _wait_for(self._handle.close, self._client._close_request(timeout, threading.current_thread(), _is_unwinding()))
+        _close(self._handle.close, self._client._close_request(timeout, thread_taker(), _is_unwinding()))
 
     def __enter__(self) -> Self:
         return self

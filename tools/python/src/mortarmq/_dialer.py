@@ -34,7 +34,7 @@ class Dialer:
         host, port = split_address(address)
         self._host = host
         try:
-            self._candidates = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
+            self._candidates = socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST)  # eventlet has other keywords
         except (OSError, UnicodeError):
             if not start_thread("resolver", self._resolve, host, port):
                 self._resolve(host, port)
@@ -53,7 +53,7 @@ class Dialer:
 
     def _resolve(self, host: str, port: int) -> None:
         try:
-            self._loop.post(self._on_resolved, socket.getaddrinfo(host, port, type=socket.SOCK_STREAM), "no address")
+            self._loop.post(self._on_resolved, socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM), "no address")
         except (OSError, UnicodeError) as error:
             self._loop.post(self._on_resolved, [], f"cannot resolve the name ({error})")
 

@@ -57,6 +57,9 @@ class Engine:
         if self._end:
             self._producer.fail_all(self._end)
 
+    def withdraw(self, entry: Entry) -> None:
+        self._producer.withdraw(entry)
+
     def call(self, call: Call) -> None:
         self._admin.calls.append(call)
         if self._end:
@@ -91,10 +94,11 @@ class Engine:
         elif promise:
             self._close_promises.append(promise)
 
-    def abandon(self, promise: Promise | None = None) -> None:
+    def abandon(self, promise: Promise | None = None, seconds_max: float = math.inf) -> None:
         """From any thread: the client was garbage collected, or the process is exiting."""
         if self.pid == os.getpid():
-            request = CloseRequest(time.monotonic() + self.close_timeout, None, has_failed=True, waits_for_handlers=False)
+            deadline = time.monotonic() + min(self.close_timeout, seconds_max)
+            request = CloseRequest(deadline, None, has_failed=True, waits_for_handlers=False)
             self.loop.post(self.close, request, promise)
 
     def on_event(self, op: int, payload: bytes) -> None:

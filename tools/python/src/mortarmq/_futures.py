@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import math
+import os
 import queue
 import threading
 import time
@@ -11,7 +12,7 @@ from typing import Any, Callable
 
 from ._arguments import check_seconds
 from ._errors import CODES, MortarError, TimedOut
-from ._loop import logger, start_thread
+from ._loop import logger, park_if_forked, start_thread
 from ._types import Receipt
 
 
@@ -50,8 +51,9 @@ class CallbackThread:
     """Runs the application's callbacks in order, so that a slow one cannot stop heartbeats. It starts with the first of them."""
 
     def __init__(self) -> None:
-        self._queue: queue.SimpleQueue[Callable[[], object] | None] = queue.SimpleQueue()
+        self._queue: queue.Queue[Callable[[], object] | None] = queue.Queue()  # a SimpleQueue would block eventlet
         self._thread: threading.Thread | None = None
+        self._pid = os.getpid()
 
     def submit(self, callback: Callable[[], object]) -> None:
         """Only the I/O thread calls this."""
@@ -65,11 +67,12 @@ class CallbackThread:
         self._queue.put(None)
 
     def join(self, deadline: float) -> None:
-        if self._thread and self._thread is not threading.current_thread():
+        if self._thread and self._thread.ident != threading.get_ident():
             self._thread.join(min(max(deadline - time.monotonic(), 0.0), threading.TIMEOUT_MAX))
 
     def _run(self) -> None:
         while callback := self._queue.get():
+            park_if_forked(self._pid)
             self._call(callback)
             del callback  # it may refer to the client, which must be collectable
 

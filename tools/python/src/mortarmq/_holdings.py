@@ -2,22 +2,10 @@
 
 from __future__ import annotations
 
-import threading
 from collections import deque
-from typing import Protocol, Union
 
 from ._messages import Message
-
-
-class TaskLike(Protocol):
-    def done(self) -> bool: ...
-
-
-Taker = Union[threading.Thread, TaskLike, None]  # the thread or asyncio task that received a message
-
-
-def _is_alive(taker: Taker) -> bool:
-    return taker.is_alive() if isinstance(taker, threading.Thread) else taker is not None and not taker.done()
+from ._takers import Taker, is_alive
 
 
 class Delivery:
@@ -77,7 +65,7 @@ class Holdings:
         return [delivery for delivery in self.held.values() if delivery.is_in_hand]
 
     def running(self, excluded: list[Taker]) -> list[Delivery]:
-        return [delivery for taker, delivery in self._running.items() if taker not in excluded and _is_alive(taker)]
+        return [delivery for taker, delivery in self._running.items() if taker not in excluded and is_alive(taker)]
 
     def drop(self, partition: int, in_hand_too: bool) -> None:
         self.held = {place: each for place, each in self.held.items() if place[0] != partition or (each.is_in_hand and not in_hand_too)}
@@ -86,7 +74,7 @@ class Holdings:
 
     def clear(self) -> None:
         self.held, self.queue, self.queued_bytes = {}, deque(), 0
-        self._running = {taker: delivery for taker, delivery in self._running.items() if _is_alive(taker)}
+        self._running = {taker: delivery for taker, delivery in self._running.items() if is_alive(taker)}
 
     def _find(self, message: Message) -> Delivery | None:
         delivery = self.held.get((message.partition, message.sequence))

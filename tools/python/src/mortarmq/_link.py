@@ -9,6 +9,7 @@ import time
 from collections import deque
 from typing import Any, Callable, Protocol, Union
 
+from ._admission import Admission
 from ._dialer import CONNECT_SECONDS, Dialer
 from ._errors import CODES, ConnectionLost, MortarError, Refused, TlsError, describe, refusal
 from ._loop import Loop, logger
@@ -62,6 +63,7 @@ def ignore_response(_context: Any, _response: Response) -> None:
 class Link:
     def __init__(self, loop: Loop, cluster: Cluster, owner: LinkOwner) -> None:
         self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
+        self._admission = Admission(cluster)
         self.is_up = False
         self.version = WIRE_VERSION  # of the current connection or attempt
         self.version_retries = 0  # so many refusals of the newest version lead to another attempt, not to version 1
@@ -78,7 +80,7 @@ class Link:
         self._no_quorum_since = self._down_since = math.inf
         self._is_outage_reported = False
         self._silences = 0  # large requests that timed out since one got its response
-        self._rejections: dict[str, TlsError] = {}  # the addresses whose latest TLS handshake failed
+        self._rejections: dict[str, MortarError] = {}  # the addresses whose latest TLS handshake failed, or that refuse the token
         self._rejections_in_a_row = 0
 
     @property
@@ -143,7 +145,7 @@ class Link:
         self._dialer, self._stream = None, stream
         self._rejections.pop(self._route.address, None)
         self._loop.watch(stream.socket, selectors.EVENT_READ, self._on_ready)
-        self.send(encode_connect(self.version, self._cluster.token), self._on_greeted)
+        self.send(encode_connect(self.version, self._admission.next_form()), self._on_greeted)
 
     def _on_rejected(self, reason: str) -> None:
         error = TlsError(CODES["CONNECTION_REFUSED"], f"{self._route.address}: {reason}")
@@ -157,8 +159,19 @@ class Link:
         if isinstance(response, bytes):
             self.is_up = self._cluster.has_connected = True
             self.session += 1
+            self._admission.on_accepted()
+        elif response.name == "AUTH_FAILED":
+            self._on_token_refused(response)
         elif isinstance(response, Refused):
             self._drop(response, response.text, is_fatal=response.outcome == "refused" and response.name != "AUTH_TIMEOUT")
+
+    def _on_token_refused(self, error: MortarError) -> None:
+        if refused := self._admission.on_refused(self._route.address, error):
+            self._rejections[self._route.address] = refused
+            self._drop(refused, error.text)
+        else:
+            self._disconnect(describe(error))
+            self._loop.tick_again()
 
     def _write(self, stream: Stream) -> None:
         try:
@@ -280,10 +293,13 @@ class Link:
             self._loop.tick_again()
             return
         now, self.version = self._loop.now, WIRE_VERSION  # the next node may be newer
+        if not self.is_up and (refused := self._admission.on_failed(self._route.address)):
+            error, is_fatal = refused, True
         if not isinstance(error, TlsError):
             self._rejections_in_a_row = 0
-            if self._rejections and not is_fatal:  # a follower's redirect must not hide what is wrong with the leader
-                causes = [describe(error), *(each.text for each in self._rejections.values())]
+            others = [each for each in self._rejections.values() if each is not error]
+            if others and not is_fatal and error.name != "AUTH_FAILED":  # a follower's redirect must not hide what is wrong with the leader
+                causes = [describe(each) for each in (error, *others)]
                 error = ConnectionLost(CODES["CONNECTION_CLOSED"], "; ".join(causes))
         self.failure, self._down_since = error, min(self._down_since, now)
         if not self._is_outage_reported and now - self._down_since >= _REPORT_OUTAGE_SECONDS:

@@ -5,9 +5,11 @@ Callers take no lock that this thread needs, so a KeyboardInterrupt or a signal 
 
 from __future__ import annotations
 
+import _socket
 import contextlib
 import logging
 import math
+import os
 import random
 import selectors
 import socket
@@ -20,6 +22,7 @@ from typing import Any, Callable, Protocol
 logger = logging.getLogger("mortarmq")
 system_random = random.SystemRandom()  # the application may seed the module's generator, and a fork copies it
 _SELECT_SECONDS_MAX = 3600.0
+_parked: list[threading.Event] = []
 
 
 class Promise(Protocol):
@@ -47,8 +50,16 @@ def start_thread(name: str, target: Callable[..., None], *arguments: Any) -> thr
     return thread
 
 
+def park_if_forked(pid: int) -> None:
+    """The threads of gevent and eventlet survive a fork. The child's copy of one must not repeat its parent's work."""
+    if pid != os.getpid():
+        _parked.append(never := threading.Event())
+        never.wait()  # the module threading has forgotten this thread, and would fail at its end
+
+
 class Loop:
     def __init__(self) -> None:
+        self._pid = os.getpid()
         self.now = time.monotonic()
         self.is_stopping = self.has_stopped = False
         # Not epoll, whose state a forked child would share.
@@ -58,9 +69,10 @@ class Loop:
         self._wake_at = math.inf
         self._is_woken = False
         self._bell, self._button = socket.socketpair()
+        self._bell.setblocking(False)
         self._button.setblocking(False)
         self._sockets = {self._bell, self._button}
-        self.watch(self._bell, selectors.EVENT_READ, lambda _: self._bell.recv(4096))
+        self.watch(self._bell, selectors.EVENT_READ, self._on_bell)
 
     def post(self, command: Callable[..., None], *arguments: Any) -> None:
         """Runs a command on the I/O thread, in order. After that has stopped, runs it here, where it finds everything closed."""
@@ -96,10 +108,15 @@ class Loop:
         self._sockets.remove(connection)
         connection.close()
 
-    def close_sockets(self) -> None:
-        """Sends nothing, so a forked child can call it without disturbing its parent."""
-        for connection in list(self._sockets):
-            connection.close()
+    def release_after_fork(self) -> None:
+        """Sends nothing, so the parent is not disturbed."""
+        if isinstance(self._bell, _socket.socket):
+            self._close_sockets()
+            return
+        # The event loop of gevent still watches these descriptors, and aborts the process if one of them is closed.
+        with contextlib.closing(_socket.socket()) as unconnected:
+            for connection in self._sockets:
+                os.dup2(unconnected.fileno(), connection.fileno(), inheritable=False)
 
     def run(self, tick: Callable[[], None]) -> None:
         while True:
@@ -113,6 +130,7 @@ class Loop:
             if self.is_stopping:
                 return
             ready = self._selector.select(min(max(self._wake_at - time.monotonic(), 0.0), _SELECT_SECONDS_MAX))
+            park_if_forked(self._pid)
             # After a stall, what has arrived is read before any timeout is checked.
             self.now = time.monotonic()
             for key, events in ready:
@@ -122,8 +140,16 @@ class Loop:
     def finish(self) -> None:
         self.has_stopped = True
         self._selector.close()
-        self.close_sockets()
+        self._close_sockets()
         self._run_late_commands()
+
+    def _on_bell(self, _events: int) -> None:
+        with contextlib.suppress(BlockingIOError):  # after a fork, eventlet also reports the descriptors of the other process
+            self._bell.recv(4096)
+
+    def _close_sockets(self) -> None:
+        for connection in list(self._sockets):
+            connection.close()
 
     def _run_late_commands(self) -> None:
         with self._late_commands:

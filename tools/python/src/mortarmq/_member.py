@@ -7,12 +7,13 @@ from collections import deque
 
 from ._assignment import Change
 from ._errors import MortarError, closed_error, deadline_error, final_error
-from ._holdings import Delivery, Taker
+from ._holdings import Delivery
 from ._loop import Loop, Promise
 from ._membership import PULL_WAIT_SECONDS, GroupOptions, Membership
 from ._messages import Message
 from ._route import Cluster
 from ._settler import Settlement
+from ._takers import Taker
 
 _HANDLER_POLL_SECONDS = 0.05  # nothing reports that a thread has ended
 

@@ -1,18 +1,49 @@
-"""What happens to the clients of a process when it exits or forks."""
+"""What happens to the clients of a process when it exits, forks or is interrupted."""
 
 from __future__ import annotations
 
+import asyncio
 import atexit
+import contextlib
+import math
 import os
 import sys
 import time
+from typing import Iterator
 
 from ._engine import Engine, running_engines
 from ._errors import TimedOut
 from ._futures import Waiter
 from ._loop import logger
+from ._member import CloseRequest
+
+_HURRIED_CLOSE_SECONDS = 1.0
+_HURRY_SECONDS_MAX = 60.0
+_INTERRUPTS = (KeyboardInterrupt, SystemExit, asyncio.CancelledError)
 
 _watched_workers: set[int] = set()
+_cleanups: set[CloseRequest] = set()  # the closes after an interrupt that are being waited for
+_given_up: dict[int, float] = {}  # by process id, the deadline of the latest close that was itself interrupted
+
+
+def _is_hurried() -> bool:
+    return time.monotonic() < _given_up.get(os.getpid(), 0.0)
+
+
+@contextlib.contextmanager
+def waiting_for_close(request: CloseRequest) -> Iterator[float]:
+    """Yields the longest wait. After a second Ctrl-C, neither the enclosing `with` blocks nor the exit wait for long."""
+    is_cleanup = isinstance(sys.exc_info()[1], _INTERRUPTS)
+    if is_cleanup:
+        _cleanups.add(request)
+    try:
+        yield _HURRIED_CLOSE_SECONDS if is_cleanup and _is_hurried() else math.inf
+    except BaseException as error:
+        if is_cleanup or isinstance(error, KeyboardInterrupt):
+            _given_up[os.getpid()] = min(request.deadline, time.monotonic() + _HURRY_SECONDS_MAX)
+        raise
+    finally:
+        _cleanups.discard(request)
 
 
 def watch_worker_exit() -> None:
@@ -39,19 +70,28 @@ def _flush_at_worker_exit() -> None:
 
 
 def _close_at_exit() -> None:
+    try:
+        # Before Python 3.11, a second Ctrl-C ends asyncio.run without resuming the task that is closing.
+        _close_all(_HURRIED_CLOSE_SECONDS if _is_hurried() or _cleanups else math.inf)
+    except KeyboardInterrupt:
+        _close_all(0.0)  # the remaining publishes get their errors
+
+
+def _close_all(seconds_max: float) -> None:
     closing = [(engine, Waiter()) for engine in _own_engines()]
     for engine, waiter in closing:
-        engine.abandon(waiter)
+        engine.abandon(waiter, seconds_max)
     for engine, waiter in closing:
-        deadline = time.monotonic() + engine.close_timeout
+        deadline = time.monotonic() + min(engine.close_timeout, max(seconds_max, _HURRIED_CLOSE_SECONDS))
         waiter.wait()
         engine.callbacks.join(deadline)
 
 
 def _forget_after_fork() -> None:
     """The child must not keep its parent's connections open."""
+    _cleanups.clear()
     while running_engines:
-        running_engines.pop().loop.close_sockets()
+        running_engines.pop().loop.release_after_fork()
 
 
 atexit.register(_close_at_exit)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections import deque
 
-from ._buffer import Buffer, Entry
+from ._buffer import Buffer, Entry, Ignored
 from ._errors import SEND_AGAIN, MortarError, Refused, closed_error, deadline_error, final_error, refusal
 from ._lane import Lane, LaneContext, publishing
 from ._link import Link, Response
@@ -46,6 +46,19 @@ class Producer:
         topic = self._topics.get(entry.topic) or self._topics.setdefault(entry.topic, Topic(entry.topic))
         self._route(topic, entry)
 
+    def withdraw(self, entry: Entry) -> None:
+        """Its caller has stopped waiting. A message that is within the buffer's limit, or was sent, is still published."""
+        self._buffer.admit_waiting()
+        if not entry.room or not entry.promise:
+            return
+        if entry.seq:
+            self._buffer.admit(entry)
+            return
+        topic = self._topics[entry.topic]
+        (topic.lanes[entry.partition].unsent if topic.info else topic.unrouted).remove(entry)
+        entry.promise = Ignored()
+        self._buffer.release(entry, closed_error("withdrawn"))
+
     def tick(self) -> None:
         if self._loop.is_due(self._expiry):
             self._expire()
@@ -77,7 +90,7 @@ class Producer:
             self._unresolved[topic] = None
             return
         topic.turn += 1
-        partition = (hash_key(entry.key) if entry.key else topic.turn) % topic.info.partition_count
+        partition = entry.partition = (hash_key(entry.key) if entry.key else topic.turn) % topic.info.partition_count
         lane = topic.lanes.get(partition)
         if lane is None:
             lane = topic.lanes[partition] = Lane(self._context, topic.info.topic_id, partition,

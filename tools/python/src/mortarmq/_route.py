@@ -7,6 +7,7 @@ from typing import Iterable
 
 from ._loop import system_random
 from ._stream import TlsSettings
+from ._token import Token
 
 DEFAULT_PORT = 7188
 _ADDRESS = re.compile(r"(?:\[(?P<ipv6>[^\[\]\s]+)\]|(?P<host>[^\[\]\s/]+?))(?::(?P<port>[0-9]+))?")
@@ -39,7 +40,7 @@ def parse_addresses(addresses: str | Iterable[str]) -> list[str]:
 class Cluster:
     """What all connections of a client know. The application's threads may replace the token."""
 
-    def __init__(self, addresses: list[str], token: bytes, tls: TlsSettings | None = None) -> None:
+    def __init__(self, addresses: list[str], token: Token, tls: TlsSettings | None = None) -> None:
         self.addresses, self.token, self.tls = addresses, token, tls
         self.has_connected = False  # a node has accepted CONNECT
         self.leader = addresses[0]  # the address that last served a request

@@ -8,6 +8,8 @@ import socket
 import sys
 from typing import Any
 
+from ._ca_file import ca_file_fault
+
 with contextlib.suppress(ImportError):  # a Python without OpenSSL can still use plain text
     import ssl
 
@@ -126,7 +128,8 @@ class TlsSettings:
         try:
             self.context = ssl.create_default_context(cafile=path)
         except OSError as error:
-            raise ValueError(f"cannot read PEM certificates from the ca_file {path!r}: {error.strerror}") from error
+            cause = ca_file_fault(path) if path and isinstance(error, ssl.SSLError) else error.strerror
+            raise ValueError(f"cannot read PEM certificates from the ca_file {path!r}: {cause}") from error
         self.context.minimum_version = ssl.TLSVersion.TLSv1_2
 
     def __reduce__(self) -> tuple[Any, ...]:

@@ -34,6 +34,7 @@ Result<std::unique_ptr<HttpServer>> start_admin_server(Env& env, const AdminStat
             const Mutex::Guard guard = MORTAR_TRY(one_page->lock(fiber));
             made.body = MORTAR_TRY(make_metrics(fiber, env, state));
         }
+        if (request.origin.empty()) return made;
         const NodeStatus node = state.node_status();
         if (is_dashboard(request.origin, node.admins, node.tls_expires_unix_s.has_value()))
             made.allowed_origin = request.origin;

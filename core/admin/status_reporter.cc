@@ -63,7 +63,7 @@ NodeStatus StatusReporter::node_status() const {
                           sources_.journal->stats().round_count};
     }
     status.connection_count = sources_.server != nullptr ? sources_.server->connection_count() : 0;
-    if (sources_.metadata != nullptr) {
+    if (sources_.metadata != nullptr && !sources_.is_ready) {
         for (const auto& [topic_id, topic] : sources_.metadata->catalog().topics()) {
             status.recovering_count += topic.partition_count;
         }
@@ -79,7 +79,8 @@ NodeStatus StatusReporter::node_status() const {
     if (sources_.partitions != nullptr) {
         status.recovered_count = sources_.partitions->opened_count();
         status.unserved_partition_count = sources_.partitions->unserved_count();
-        status.closed_partition_count = sources_.partitions->closed_count();
+        if (status.unserved_partition_count > 0)
+            status.closed_partition_count = sources_.partitions->closed_count();
     }
     status.is_ledger_read = delivery() == nullptr || delivery()->is_loaded();
     status.knows_groups = delivery() != nullptr && delivery()->is_loaded();

@@ -9,6 +9,13 @@
 
 namespace mortar {
 
+// For items that wait for the disk: a few run one after the other, many in as many fibers as the disk has threads.
+inline std::size_t disk_fibers_for(std::size_t item_count) {
+    constexpr std::size_t ITEMS_PER_FIBER = 16;
+    constexpr std::size_t FIBERS_MAX = 16;
+    return std::clamp<std::size_t>(item_count / ITEMS_PER_FIBER, 1, FIBERS_MAX);
+}
+
 // Starts no further job after an error, and returns the first one when all have ended. With fiber_count 1 the caller runs them.
 inline Result<void> run_concurrently(
     Fiber& fiber, Scheduler& scheduler, const std::string& name, std::size_t item_count,
@@ -19,6 +26,7 @@ inline Result<void> run_concurrently(
         while (result.ok() && next < item_count) {
             Result<void> done = job(worker, next++);
             if (result.ok()) result = std::move(done);
+            scheduler.yield_if_due(worker);
         }
     };
     if (fiber_count == 1 || item_count == 1) {

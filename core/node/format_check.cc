@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/fiber/concurrently.h"
 #include "core/log/checkpoint.h"
 #include "core/log/segment.h"
 #include "core/log/whole_file.h"
@@ -86,12 +87,17 @@ class NewerFiles {
     std::map<std::string_view, Files> matters_;
 };
 
-}  // namespace
-
-Result<void> refuse_newer_formats(Fiber& fiber, Disk& disk) {
-    NewerFiles newer;
-    std::vector<std::string> folders = {"topics", "metadata"};
+// Depth first. With may_spread, many subdirectories are checked concurrently.
+Result<void> check_directories(Fiber& fiber, Disk& disk, std::vector<std::string> folders,
+                               bool may_spread, NewerFiles& newer) {
     while (!folders.empty()) {
+        if (const std::size_t count = disk_fibers_for(folders.size()); may_spread && count > 1) {
+            return run_concurrently(fiber, fiber.scheduler(), "broker.formats", folders.size(),
+                                    count, [&](Fiber& own, std::size_t i) {
+                                        return check_directories(own, disk, {folders[i]}, false,
+                                                                 newer);
+                                    });
+        }
         const std::string folder = std::move(folders.back());
         folders.pop_back();
         if (folder == LEFT_ALONE) continue;
@@ -113,6 +119,14 @@ Result<void> refuse_newer_formats(Fiber& fiber, Disk& disk) {
             }
         }
     }
+    return {};
+}
+
+}  // namespace
+
+Result<void> refuse_newer_formats(Fiber& fiber, Disk& disk) {
+    NewerFiles newer;
+    MORTAR_TRY(check_directories(fiber, disk, {"topics", "metadata"}, true, newer));
     return newer.refuse_any();
 }
 

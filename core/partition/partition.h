@@ -204,6 +204,8 @@ class PartitionTable {
     // The same when the node starts: a partition that the disk does not let open stays closed for
     // the time being, so that it does not take the others along.
     Result<void> recover_topic(Fiber& fiber, const Topic& topic);
+    // For all topics at the start, several at a time. None of them is open yet, and none is retired meanwhile.
+    Result<void> recover_topics(Fiber& fiber, const std::vector<Topic>& topics);
     // The same for one log of the delivery ledger (ledger_log).
     Result<void> open_ledger(Fiber& fiber, PartitionKey key);
     Result<void> recover_ledger(Fiber& fiber, PartitionKey key);
@@ -275,7 +277,8 @@ class PartitionTable {
     Result<void> remove(Fiber& fiber, PartitionKey first);
     Result<Opened> open_log_and_windows(Fiber& fiber, PartitionKey key, const KnownSynced& known);
     Result<PartitionSet> open_partitions(Fiber& fiber, PartitionKey first, std::uint16_t count,
-                                         OnDiskError on_disk_error);
+                                         OnDiskError on_disk_error, std::size_t fiber_count);
+    void insert(PartitionKey first, PartitionSet opened);
     std::unique_ptr<Partition> make_closed(PartitionKey key, const Error& error);
     void report_unopened(PartitionKey key, const Error& error);
     void leave_closed(Partition& partition, const Error& error);

@@ -94,6 +94,26 @@ Result<void> PartitionTable::recover_topic(Fiber& fiber, const Topic& topic) {
     return open(fiber, {topic.topic_id, {}}, topic.partition_count, OnDiskError::LEAVE_CLOSED);
 }
 
+Result<void> PartitionTable::recover_topics(Fiber& fiber, const std::vector<Topic>& topics) {
+    const std::size_t fiber_count = disk_fibers_for(topics.size());
+    if (fiber_count == 1) {
+        for (const Topic& topic : topics)
+            MORTAR_TRY(recover_topic(fiber, topic));
+        return {};
+    }
+    MORTAR_SOMETIMES(true, "partition: many topics are recovered at once");
+    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    const auto recover = [&](Fiber& own, std::size_t i) -> Result<void> {
+        const PartitionKey first{topics[i].topic_id, {}};
+        insert(first, MORTAR_TRY(open_partitions(
+                          own, first, topics[i].partition_count, OnDiskError::LEAVE_CLOSED,
+                          std::max<std::size_t>(OPENING_FIBERS / fiber_count, 1))));
+        return {};
+    };
+    return run_concurrently(fiber, env_.scheduler, "partition.recover", topics.size(), fiber_count,
+                            recover);
+}
+
 Result<void> PartitionTable::open_ledger(Fiber& fiber, PartitionKey key) {
     return open(fiber, key, 1, OnDiskError::FAIL);
 }
@@ -114,24 +134,31 @@ Result<void> PartitionTable::open(Fiber& fiber, PartitionKey first, std::uint16_
     if (sets_.contains(first)) return {};
     opening_ = first;
     opening_is_retired_ = false;
-    Result<PartitionSet> opened = open_partitions(fiber, first, count, on_disk_error);
+    Result<PartitionSet> opened =
+        open_partitions(fiber, first, count, on_disk_error, OPENING_FIBERS);
     opening_.reset();
     if (!opened.ok()) return std::move(opened).error();
     MORTAR_SOMETIMES(opening_is_retired_, "partition: topic deleted while it was opened");
-    const auto at = sets_.emplace(first, std::move(opened).value()).first;
+    insert(first, std::move(opened).value());
+    if (opening_is_retired_) retire(first);
+    return {};
+}
+
+void PartitionTable::insert(PartitionKey first, PartitionSet opened) {
+    const auto [at, is_new] = sets_.emplace(first, std::move(opened));
+    MORTAR_ASSERT(is_new);
     for (const std::unique_ptr<Partition>& partition : at->second.partitions) {
         if (replication_ != nullptr) replication_->on_opened(*partition);
         // A failure before attach was reported to nobody.
         if (partition->is_closed() && !partition->reopening_) on_flushed(*partition);
     }
-    if (opening_is_retired_) retire(first);
-    return {};
 }
 
 Result<PartitionTable::PartitionSet> PartitionTable::open_partitions(Fiber& fiber,
                                                                      PartitionKey first,
                                                                      std::uint16_t count,
-                                                                     OnDiskError on_disk_error) {
+                                                                     OnDiskError on_disk_error,
+                                                                     std::size_t fiber_count) {
     PartitionSet opened;
     opened.partitions.resize(count);
     const auto open_one = [&](Fiber& own, std::size_t i) -> Result<void> {
@@ -152,7 +179,7 @@ Result<PartitionTable::PartitionSet> PartitionTable::open_partitions(Fiber& fibe
         return {};
     };
     const Result<void> all = run_concurrently(fiber, env_.scheduler, "partition.open", count,
-                                              is_journaled() ? OPENING_FIBERS : 1, open_one);
+                                              is_journaled() ? fiber_count : 1, open_one);
     if (all.ok()) return opened;
     // All or none: what was opened has fibers that must end first.
     std::erase(opened.partitions, nullptr);

@@ -1,6 +1,7 @@
 #include "core/partition/topic_keeper.h"
 
 #include <algorithm>
+#include <iterator>
 #include <optional>
 #include <string>
 #include <utility>
@@ -70,14 +71,15 @@ Result<void> TopicKeeper::open_all(Fiber& fiber) {
         ledgers_.insert(key);
     }
     // Nothing changes the catalog yet: the broker serves nobody before this returns.
-    for (const auto& [topic_id, topic] : metadata_.catalog().topics()) {
-        MORTAR_TRY(partitions_.recover_topic(fiber, topic));
-        if (!topic.is_twin()) sources_[topic_id] = topic.partition_count;
-    }
-    for (const Topic& topic : metadata_.topics_in_tail()) {
-        MORTAR_TRY(partitions_.recover_topic(fiber, topic));
+    std::vector<Topic> topics;
+    for (const auto& [topic_id, topic] : metadata_.catalog().topics())
+        topics.push_back(topic);
+    std::ranges::move(metadata_.topics_in_tail(), std::back_inserter(topics));
+    MORTAR_TRY(partitions_.recover_topics(fiber, topics));
+    for (const Topic& topic : topics) {
         if (!topic.is_twin()) sources_[topic.topic_id] = topic.partition_count;
     }
+    env_.scheduler.yield_if_due(fiber);
     at_start_ = metadata_.catalog();
     done_through_ = metadata_.catalog().last_mutation();
     for (const auto& [group_id, group] : metadata_.catalog().groups())

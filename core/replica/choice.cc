@@ -212,12 +212,13 @@ class Chooser {
         for (const NodePromise* promise : heard_)
             for (const CopyReport& report : promise->given.copies)
                 logs[report.log];
-        for (auto& [log, copies] : logs) {
-            for (const NodePromise* promise : heard_) {
+        for (const NodePromise* promise : heard_) {
+            // Without its metadata a node does not know its logs.
+            const bool knows_its_logs = !has_bad_metadata(*promise);
+            for (auto& [log, copies] : logs) {
                 CopyReport unnamed;  // empty and intact
                 unnamed.log = log;
-                // Without its metadata a node does not know its logs.
-                if (log != METADATA_LOG && has_bad_metadata(*promise)) {
+                if (log != METADATA_LOG && !knows_its_logs) {
                     unnamed.state = CopyState::FAULTY_UNCERTAIN;
                     unnamed.faulty_from = Sequence(1);
                 }

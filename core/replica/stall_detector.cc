@@ -1,16 +1,20 @@
 #include "core/replica/stall_detector.h"
 
 #include <algorithm>
+#include <bit>
 
 namespace mortar {
 
 void StallDetector::on_commit_timeout(const ReplicatedLog& log) {
     // A retry that waits for the same record is no news.
     if (is_stalled(log)) return;
-    std::erase_if(stalled_at_, [this](const auto& each) {
-        const ReplicatedLog* other = logs_.find(each.first);
-        return other == nullptr || !is_stalled(*other);
-    });
+    // Not each time: thousands of logs time out in one turn when the followers are gone.
+    if (std::has_single_bit(stalled_at_.size())) {
+        std::erase_if(stalled_at_, [this](const auto& each) {
+            const ReplicatedLog* other = logs_.find(each.first);
+            return other == nullptr || !is_stalled(*other);
+        });
+    }
     stalled_at_[log.key()] = log.commit_seq();
     last_stall_at_ = clock_.now();
 }

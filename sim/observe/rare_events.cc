@@ -160,6 +160,7 @@ const std::vector<RareEvent>& rare_events() {
          "its own disk forgot what the cluster had committed"},
         {NONE, "partition: a leader brought lost records back",
          "and they came back from the leader"},
+        {THREE, "partition: many topics are recovered at once", "a start with many topics", 7},
         {THREE, "partition: topic deleted while it was opened",
          "the folder goes away under recovery"},
         {THREE, "topic_keeper: a topic went while it was opened", "the same, seen by who opens it"},

@@ -42,7 +42,7 @@ class ManyTopicsRun {
     static constexpr std::size_t NODE_COUNT = 3;
     static constexpr Duration HEALTH_PATIENCE = seconds(300);
     static constexpr Duration INSPECT_EVERY = seconds(15);
-    static constexpr useconds_t POLL_US = 20'000;
+    static constexpr useconds_t POLL_US = 100'000;
 
     struct Restart {
         std::uint64_t first_pub_ms = 0;

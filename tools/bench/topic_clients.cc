@@ -13,6 +13,7 @@ namespace {
 
 constexpr Duration REQUEST_PATIENCE = seconds(120);
 constexpr std::size_t CREATING_FIBERS = 16;
+constexpr std::size_t WARMING_FIBERS = 64;
 constexpr std::size_t CONSUMED_TOPICS = 16;
 constexpr std::size_t MESSAGE_BYTES = 256;
 constexpr RetentionPolicy TOPIC_POLICY{.max_age_ms = 3'600'000, .max_bytes = 1u << 30};
@@ -135,8 +136,13 @@ Result<void> publish_one(const Cluster& cluster) {
 Result<Round> load_topics(const Cluster& cluster, std::size_t count, std::uint64_t per_second,
                           Duration how_long, Histogram& latency) {
     const std::size_t consumers = std::min(count, CONSUMED_TOPICS);
-    const std::int64_t began_ns = now_ns();
-    MORTAR_TRY(TopicClient::run(cluster, [&](Fiber& fiber, TopicClient& client) {
+    std::int64_t began_ns = 0;
+    MORTAR_TRY(TopicClient::run(cluster, [&](Fiber& fiber, TopicClient& client) -> Result<void> {
+        // The producer's first message to a topic waits for a look-up.
+        MORTAR_TRY(run_concurrently(
+            fiber, fiber.scheduler(), "bench.warm_up", count, WARMING_FIBERS,
+            [&client](Fiber& own, std::size_t i) { return client.publish(own, topic_name(i)); }));
+        began_ns = now_ns();
         const MonoTime until = client.now() + how_long;
         const auto job = [&](Fiber& own, std::size_t i) {
             if (i < consumers) return client.consume(own, topic_name(i), until);

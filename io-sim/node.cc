@@ -1,6 +1,7 @@
 #include "io-sim/node.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 namespace mortar::sim {
@@ -70,6 +71,14 @@ void SimScheduler::make_runnable(FiberId id) {
     node_.enqueue(id);
 }
 
+void SimScheduler::yield_if_due(Fiber& fiber) {
+    if (node_.cpu().cost() >= SimCpu::TIME_SLICE) yield(fiber);
+}
+
+void SimScheduler::on_ran(const Fiber& fiber) {
+    node_.cpu().charge(fiber.name(), node_.world().now());
+}
+
 Rng SimRngSource::stream(std::string_view name) {
     auto found = times_asked_.find(name);
     if (found == times_asked_.end()) found = times_asked_.emplace(name, 0).first;
@@ -122,7 +131,8 @@ void SimNode::end_life(Death death) {
     MORTAR_ASSERT(alive_ && scheduler_.current() == nullptr);
     timer_known_ = false;
     stop_ = nullptr;
-    paused_ = false;
+    paused_ = busy_ = false;
+    cpu_.reset();
     held_.clear();
     world_.network().on_node_down(*this, death);
     scheduler_.kill_all();
@@ -150,10 +160,9 @@ void SimNode::pause(Duration duration) {
     MORTAR_ASSERT(alive_);
     world_.trace(hash_text("pause"));
     if (!paused_) {
-        timer_known_ = false;
         paused_ = true;
         paused_until_ = world_.now();
-        held_ = world_.take_runnable(*this);
+        hold_fibers();
     }
     paused_until_ = std::max(paused_until_, world_.now() + duration);
     world_.at(paused_until_, [this] { resume_if_due(); });
@@ -161,10 +170,33 @@ void SimNode::pause(Duration duration) {
 
 void SimNode::resume_if_due() {
     if (!paused_ || world_.now() < paused_until_) return;
-    timer_known_ = false;
     paused_ = false;
+    release_fibers();
+}
+
+void SimNode::end_work_if_due() {
+    if (!busy_ || world_.now() < cpu_.busy_until()) return;
+    busy_ = false;
+    was_busy_until_ = world_.now();
+    release_fibers();
+    // As a real loop does after each slice, however many fibers are runnable.
+    if (!paused_) fire_timers();
+}
+
+void SimNode::hold_fibers() {
+    timer_known_ = false;
+    std::ranges::copy(world_.take_runnable(*this), std::back_inserter(held_));
+}
+
+void SimNode::release_fibers() {
+    if (is_held()) return;
+    timer_known_ = false;
     for (const FiberId id : std::exchange(held_, {}))
         world_.push_runnable(*this, id);
+}
+
+Duration SimNode::awake_for() const {
+    return is_held() ? Duration{} : world_.now() - std::max(paused_until_, was_busy_until_);
 }
 
 void SimNode::stop_after_step(std::function<void()> stop) {
@@ -183,7 +215,7 @@ void SimNode::hold_if_stopping(Fiber& fiber) const {
 void SimNode::enqueue(FiberId id) {
     MORTAR_ASSERT(alive_);
     timer_known_ = false;
-    if (paused_) {
+    if (is_held()) {
         held_.push_back(id);
     } else {
         world_.push_runnable(*this, id);
@@ -191,8 +223,16 @@ void SimNode::enqueue(FiberId id) {
 }
 
 void SimNode::run_fiber(FiberId id) {
-    scheduler_.run(id);
+    {
+        const WorkScope metered(cpu_.counter());
+        scheduler_.run(id);
+    }
     timer_known_ = false;
+    if (cpu_.busy_until() - world_.now() >= SimCpu::TIME_SLICE) {
+        busy_ = true;
+        hold_fibers();
+        world_.at(cpu_.busy_until(), [this] { end_work_if_due(); });
+    }
     if (stop_ != nullptr) {
         const std::function<void()> stop = std::exchange(stop_, nullptr);
         stop();
@@ -201,7 +241,7 @@ void SimNode::run_fiber(FiberId id) {
 }
 
 MonoTime SimNode::find_next_timer() const {
-    timer_ = paused_ ? NEVER : clock_.to_true(scheduler_.next_deadline());
+    timer_ = is_held() ? NEVER : clock_.to_true(scheduler_.next_deadline());
     timer_clock_ = clock_.change_count();
     timer_known_ = true;
     return timer_;

@@ -7,6 +7,7 @@
 // Power:  kill, and the disk loses what was not synced; the machine is silent until restart().
 // Pause:  fibers do not run and timers do not fire until it ends; time, network buffers and disk go
 //         on.
+// Busy:   the same, until the processor has done the work that fibers were charged for (sim_cpu.h).
 // Use:    kill and power_loss are called outside the node's own fibers; from inside use
 //         stop_after_step().
 // Source: design 6 (world, clocks).
@@ -14,6 +15,7 @@
 
 #include <map>
 
+#include "io-sim/sim_cpu.h"
 #include "io-sim/sim_disk.h"
 #include "io-sim/sim_net.h"
 #include "io-sim/world.h"
@@ -56,6 +58,7 @@ class SimScheduler : public FiberScheduler {
   public:
     SimScheduler(SimNode& node, StackPool& stacks) : FiberScheduler(stacks), node_(node) {}
     FiberId spawn(std::string name, FiberBody body) override;
+    void yield_if_due(Fiber& fiber) override;
 
     using FiberScheduler::fire_timers;
     using FiberScheduler::next_deadline;
@@ -63,6 +66,7 @@ class SimScheduler : public FiberScheduler {
 
   protected:
     void make_runnable(FiberId id) override;
+    void on_ran(const Fiber& fiber) override;
 
   private:
     SimNode& node_;
@@ -105,6 +109,7 @@ class SimNode {
     std::uint32_t index() const { return index_; }
     SimClock& clock() { return clock_; }
     SimScheduler& scheduler() { return scheduler_; }
+    SimCpu& cpu() { return cpu_; }
     SimNet& net() { return net_; }
     SimDisk& disk() { return disk_; }
 
@@ -114,6 +119,8 @@ class SimNode {
     bool paused() const { return paused_; }
     // In true time, of the latest pause.
     MonoTime paused_until() const { return paused_until_; }
+    // Since it was last paused or busy; 0 while it is.
+    Duration awake_for() const;
     // Counts from 1; restart() begins the next.
     std::uint64_t life() const { return life_; }
 
@@ -146,7 +153,11 @@ class SimNode {
     MonoTime find_next_timer() const;
     void fire_timers();
     void end_life(Death death);
+    bool is_held() const { return paused_ || busy_; }
+    void hold_fibers();
+    void release_fibers();
     void resume_if_due();
+    void end_work_if_due();
 
     SimWorld& world_;
     std::string name_;
@@ -154,6 +165,7 @@ class SimNode {
     Rng clock_rng_;
     SimClock clock_;
     SimScheduler scheduler_;
+    SimCpu cpu_;
     SimNet net_;
     SimDisk disk_;
     SimRngSource rng_;
@@ -162,7 +174,9 @@ class SimNode {
     bool powered_ = true;
     bool paused_ = false;
     MonoTime paused_until_;
-    std::vector<FiberId> held_;  // runnable, but the node is paused
+    bool busy_ = false;
+    MonoTime was_busy_until_;
+    std::vector<FiberId> held_;  // runnable, but the node is paused or busy
     std::uint64_t life_ = 1;
     std::function<void()> stop_;
     // What next_timer() found; forgotten whenever a fiber runs, is woken or dies, or the node is paused.

@@ -249,12 +249,18 @@ void SimDisk::before(Fiber& fiber, const DiskOperation& operation) {
     const FileFault& slow = faults_.slow_files;
     if (slow.affects(operation))
         wait_until(fiber, std::max(slow.stalled_until, node_.world().now() + slow.delay));
-    if (hook_) hook_(OperationPoint::BEFORE, operation);
+    if (hook_) {
+        const WorkScope unmetered(nullptr);
+        hook_(OperationPoint::BEFORE, operation);
+    }
     node_.hold_if_stopping(fiber);
 }
 
 void SimDisk::after(Fiber& fiber, const DiskOperation& operation) {
-    if (hook_) hook_(OperationPoint::AFTER, operation);
+    if (hook_) {
+        const WorkScope unmetered(nullptr);
+        hook_(OperationPoint::AFTER, operation);
+    }
     node_.hold_if_stopping(fiber);
 }
 

@@ -490,6 +490,8 @@ class SimConn final : public Conn {
             peer.window_told = true;
             link->signal(SimLink::Signal::WINDOW, 1 - end_, link->draw_latency(1 - end_));
         }
+        count_work(&WorkCounts::bytes, count);
+        const WorkScope unmetered(nullptr);
         if (link->network()->receive_hook_)
             link->network()->receive_hook_({link->id(), own.node, own.address, peer.address},
                                            count);
@@ -572,6 +574,8 @@ class SimConn final : public Conn {
     }
     void tell(SimLink& link, ByteSpan bytes) const {
         SimNetwork& network = *link.network();
+        count_work(&WorkCounts::bytes, bytes.size());
+        const WorkScope unmetered(nullptr);
         network.world_.trace(link.id() << 32 | crc32c(bytes));
         if (!network.send_hook_) return;
         const SimLink::End& own = link.ends[end_];

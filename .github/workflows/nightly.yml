@@ -102,7 +102,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [mutants, frozen, mechanical, determinism, fuzz, crashpoints, syncs, killround, killcluster, mqttbridge, realsim]
+        step: [sweeplarge, mutants, frozen, mechanical, determinism, fuzz, crashpoints, syncs, killround, killcluster, mqttbridge, realsim]
     runs-on: ubuntu-latest
     container:
       image: buildpack-deps:bookworm

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "core/base/work.h"
 #include "core/partition/window_file.h"
 
 namespace mortar {
@@ -64,6 +65,7 @@ void Partition::advance_commit(Sequence committed) {
 }
 
 Result<Sequence> Partition::append(const Record& record) {
+    count_work(&WorkCounts::records, 1);
     const Sequence sequence = MORTAR_TRY(log_->append(record));
     MORTAR_ASSERT(sequence > commit_seq());
     windows_.on_record(record.producer_id, record.producer_seq, sequence);
@@ -83,6 +85,7 @@ void Partition::note_arrival(const Record& record, Sequence sequence, MonoTime n
 Result<void> Partition::append_bytes(ByteSpan records) {
     const MonoTime now = table_.env_.clock.now();
     Result<void> appended = log_->append_bytes(records, [this, now](const Record& record) {
+        count_work(&WorkCounts::records, 1);
         windows_.on_record(record.producer_id, record.producer_seq, record.sequence);
         note_arrival(record, record.sequence, now);
     });

@@ -204,7 +204,7 @@ void DeliveryTap::on_push(const Outbox& outbox, ByteSpan frame, ByteSpan value) 
 // --- what the model asks
 
 model::Time DeliveryTap::awake_for() const {
-    return node_.paused() ? 0 : (node_.world().now() - node_.paused_until()).ns;
+    return node_.awake_for().ns;
 }
 
 const Partition* DeliveryTap::intact_log(std::uint64_t topic, std::uint64_t partition) const {

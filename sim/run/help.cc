@@ -124,6 +124,7 @@ const std::vector<CheckerInfo>& checker_list() {
          "nothing that a token may not do, or does after its revocation, takes effect"},
         {35, "complete-backups",
          "a backup is consistent, and holds all that was acknowledged before it began"},
+        {45, "short-turns", "no fiber of a broker computes for more than 100 ms without a break"},
         {50, "retention-acts", "what a policy or a purge names is removed, from every disk"},
         {51, "durable-admin", "an administrative OK follows its effect, durable on a majority"},
         {HANDLER_PROTOCOL_CHECKER, "handler-protocol",

@@ -20,6 +20,7 @@
 #include "sim/run/phases.h"
 #include "sim/run/releases.h"
 #include "sim/run/traffic_watch.h"
+#include "sim/run/work_costs.h"
 #include "sim/run/workload_clients.h"
 #include "sim/workload/operator_workload.h"
 
@@ -223,6 +224,7 @@ class Run {
     }
 
     void prepare() {
+        charge_for_work(state_);
         Rng rng = state_.world.stream("run", "personality");
         for (const auto& broker : state_.brokers) {
             broker->node().disk().set_speed(disk_speed(state_.params, rng));

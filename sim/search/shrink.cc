@@ -62,6 +62,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"health_probe", {0}},
         {"failing_handlers", {0}},
         {"closes", {0}},
+        {"idle_topics", {0}},
         {"large_group", {0}},
         {"seeks", {0}},
         {"queries", {0}},

@@ -19,6 +19,7 @@ std::unique_ptr<Episode> make_token_episode(RunState& state);
 std::unique_ptr<Episode> make_rights_episode(RunState& state);
 std::unique_ptr<Episode> make_retention_episode(RunState& state);
 std::unique_ptr<Episode> make_backup_episode(RunState& state);
+std::unique_ptr<Episode> make_idle_topics_episode(RunState& state);
 
 class Episodes {
   public:

@@ -278,6 +278,15 @@ TEST_F(BenchProgram, scrapes_while_it_publishes) {
     EXPECT_EQ(report.at("bars").size(), 2u);
 }
 
+TEST_F(BenchProgram, restarts_and_loads_a_cluster_with_many_topics) {
+    const json report = run_json("many-topics --topics 40 --duration 1s --rate 100");
+    EXPECT_EQ(report.at("topics"), "40");
+    ASSERT_EQ(report.at("measured").size(), 1u);
+    expect_sound(report.at("measured").at(0));
+    EXPECT_GT(report.at("longest_turn_cpu_us").get<std::uint64_t>(), 0u);
+    EXPECT_EQ(report.at("bars").size(), 5u);
+}
+
 TEST_F(BenchProgram, times_an_mqtt_publish) {
     const json report = run_json("mqtt-codec");
     EXPECT_EQ(report.at("publish_bytes"), "64");

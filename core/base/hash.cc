@@ -8,7 +8,6 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
-#include "core/base/work.h"
 
 namespace mortar {
 namespace {
@@ -32,7 +31,6 @@ std::uint32_t fnv1a32(ByteSpan bytes) {
 std::uint32_t crc32c(ByteSpan bytes, std::uint32_t crc) {
     // The library takes an int length and a non-const pointer, and does not invert by itself.
     constexpr std::size_t PART_BYTES_MAX = std::size_t{1} << 30;
-    count_work(&WorkCounts::bytes, bytes.size());
     while (!bytes.empty()) {
         const std::size_t count = std::min(bytes.size(), PART_BYTES_MAX);
         auto* at = const_cast<unsigned char*>(reinterpret_cast<const unsigned char*>(bytes.data()));

@@ -8,6 +8,15 @@
 #include "core/partition/window_file.h"
 
 namespace mortar {
+namespace {
+
+// Its bytes are copied and checksummed. crc32c reports no work itself, because the simulator's checkers call it too.
+void count_appended(const Record& record) {
+    count_work(&WorkCounts::records, 1);
+    count_work(&WorkCounts::bytes, 2 * record.value.size());
+}
+
+}  // namespace
 
 std::string partition_folder(PartitionKey key) {
     return "topics/" + std::to_string(key.topic_id.value) + "/" +
@@ -65,7 +74,7 @@ void Partition::advance_commit(Sequence committed) {
 }
 
 Result<Sequence> Partition::append(const Record& record) {
-    count_work(&WorkCounts::records, 1);
+    count_appended(record);
     const Sequence sequence = MORTAR_TRY(log_->append(record));
     MORTAR_ASSERT(sequence > commit_seq());
     windows_.on_record(record.producer_id, record.producer_seq, sequence);
@@ -85,7 +94,7 @@ void Partition::note_arrival(const Record& record, Sequence sequence, MonoTime n
 Result<void> Partition::append_bytes(ByteSpan records) {
     const MonoTime now = table_.env_.clock.now();
     Result<void> appended = log_->append_bytes(records, [this, now](const Record& record) {
-        count_work(&WorkCounts::records, 1);
+        count_appended(record);
         windows_.on_record(record.producer_id, record.producer_seq, record.sequence);
         note_arrival(record, record.sequence, now);
     });

@@ -16,6 +16,7 @@
 #include "core/node/peer_settings.h"
 #include "core/partition/log_trimmer.h"
 #include "core/partition/node_storage.h"
+#include "core/peer/cluster_id.h"
 #include "core/peer/peer_link.h"
 #include "core/replica/image_guard.h"
 #include "core/replica/node.h"
@@ -215,7 +216,12 @@ void Broker::build_maintenance() {
         return storage.partitions()->closed_count() > 0 || storage.metadata()->is_closed() ||
                storage.journal().is_broken();
     };
-    monitor.on_out_of_space = [this](bool is_out) { parts_->replica->set_out_of_space(is_out); };
+    monitor.unwritten_bytes = [&storage] {
+        return storage.journal().stats().live_bytes + 2 * storage.partitions()->unflushed_bytes();
+    };
+    monitor.on_space_sampled = [this](const SpaceSample& sample) {
+        parts_->replica->on_space_sampled(sample);
+    };
     parts_->monitor = std::make_unique<DiskMonitor>(env_, std::move(monitor));
 }
 
@@ -259,17 +265,26 @@ void Broker::build_replica() {
     replica.incarnation = env_.rng.stream("broker.incarnation").next();
     replica.priority = config.leader_priority;
     replica.care = options_.care;
+    replica.flow = options_.flow;
+    replica.is_restored = is_restored();
     replica.shares_priority = [&parts](NodeId node) {
         return parts.settings == nullptr || parts.settings->has_same_priority(node);
     };
-    if (knows_format_2()) replica.disk = std::bind_front(&DiskMonitor::report, parts.monitor.get());
+    if (parts.monitor != nullptr) {
+        replica.disk = std::bind_front(&DiskMonitor::report, parts.monitor.get());
+        replica.sample_space = std::bind_front(&DiskMonitor::sample_soon, parts.monitor.get());
+    }
     peer::PeerLinksOptions links;
     links.key = parts.peer_key;
     links.identity.node_id = config.node_id;
     links.identity.incarnation = replica.incarnation;
     links.identity.version_max = options_.peer_version_max;
-    if (holds_metadata(*parts.storage.logs()))
+    if (holds_metadata(*parts.storage.logs()) || is_restored())
         links.identity.cluster_id = parts.storage.promises()->cluster_id();
+    links.is_unwritten = [&parts] { return parts.replica->lineage().is_unwritten(); };
+    links.on_identity = [&parts](const peer::Identity& identity) {
+        parts.replica->lineage().on_identity(identity);
+    };
     links.identity.listen_client = advertised_address(config, client_address_);
     links.identity.listen_admin = admin_address_;
     for (const PeerConfig& peer : config.peers) {
@@ -283,11 +298,17 @@ void Broker::build_replica() {
         replica.on_joined = [&joined = *parts.links](const peer::ClusterId& cluster_id) {
             joined.set_cluster_id(cluster_id);
         };
+        replica.disconnect = std::bind_front(&peer::PeerLinks::disconnect, parts.links.get());
     }
     parts.replica =
         std::make_unique<ReplicaNode>(env_, std::move(replica), *parts.storage.promises(),
                                       *parts.storage.logs(), parts.links.get(), *parts.office);
     parts.office->set_replica(parts.replica.get());
+}
+
+// The identity file keeps the id that the directory was made with.
+bool Broker::is_restored() const {
+    return is_cluster() && peer::is_provisional(parts_->folder->identity().cluster_id);
 }
 
 Result<void> Broker::build_peer_checks(Fiber& fiber) {
@@ -301,6 +322,7 @@ Result<void> Broker::build_peer_checks(Fiber& fiber) {
         return parts.replica->status().quorum_state != QuorumState::READ_ONLY;
     };
     guard.on_outdated = [this] { stop(); };
+    guard.is_restored = is_restored();
     parts.guard = std::make_unique<ImageGuard>(env_, *parts.storage.promises(), *parts.links,
                                                *parts.settings, std::move(guard));
     return parts.guard->load(fiber);

@@ -44,6 +44,7 @@ struct BrokerOptions {
     std::uint64_t ledger_bytes_min = LEDGER_BYTES_MIN;
     std::size_t unsettled_count_max = UNSETTLED_COUNT_MAX;
     CareOptions care{};
+    FlowLimits flow{};
     JournalOptions journal{};
     Duration retention_interval = seconds(1);
     std::uint64_t reserve_bytes = RESERVE_BYTES_DEFAULT;
@@ -110,6 +111,7 @@ class Broker : public AdminState {
     Result<void> listen();
     Result<void> recover(Fiber& fiber);
     void build_replica();
+    bool is_restored() const;
     Result<void> build_peer_checks(Fiber& fiber);
     bool knows_format_2() const {
         return options_.peer_version_max >= peer::PEER_VERSION_OF_FORMAT_2;

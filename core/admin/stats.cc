@@ -400,9 +400,11 @@ HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
         writer.key("is_connected").boolean(follower.is_connected);
         writer.key("is_installed").boolean(follower.is_installed);
         writer.key("is_in_sync").boolean(follower.is_in_sync);
+        writer.key("needs_repair").boolean(follower.needs_repair);
         writer.key("lag_records").number(follower.lag_records).end_object();
     }
     writer.end_array();
+    writer.key("needs_repair").boolean(node.needs_repair);
     writer.key("admins").begin_array();
     for (const NodeStatus::Admin& admin : node.admins) {
         writer.begin_object().key("node_id").number(admin.node_id.value).key("addr");

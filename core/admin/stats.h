@@ -52,7 +52,9 @@ struct NodeStatus {
         bool is_installed = false;
         bool is_in_sync = false;
         std::uint64_t lag_records = 0;
+        bool needs_repair = false;
     };
+    bool needs_repair = false;        // its vote would report a replica that is not intact
     std::vector<Follower> followers;  // of a leader
     struct Admin {
         NodeId node_id;

@@ -33,9 +33,11 @@ NodeStatus StatusReporter::node_status() const {
     status.quorum_state = static_cast<std::uint8_t>(replica.quorum_state);
     status.role = role_name(replica.role);
     status.trouble = replica.trouble;
+    status.needs_repair = replica.needs_repair;
     for (const FollowerStatus& follower : replica.followers) {
         status.followers.push_back({follower.node_id, follower.is_connected, follower.is_installed,
-                                    follower.is_in_sync, follower.lag_records});
+                                    follower.is_in_sync, follower.lag_records,
+                                    follower.needs_repair});
     }
     for (const PeerConfig& peer : sources_.config.peers) {
         std::string bound = peer.node_id == sources_.config.node_id ? sources_.admin_address : "";

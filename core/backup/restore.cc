@@ -1,13 +1,12 @@
 #include "core/backup/restore.h"
 
-#include <algorithm>
-
 #include "core/backup/log_restorer.h"
 #include "core/log/journal.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
 #include "core/meta/metadata_log.h"
 #include "core/node/data_folder.h"
+#include "core/peer/cluster_id.h"
 #include "core/replica/promise.h"
 
 namespace mortar::backup {
@@ -109,10 +108,10 @@ class Restore {
             MORTAR_TRY(journal.close(fiber));
             MORTAR_TRY(created);
         }
-        NodeIdentity identity{config_.node_id, {}, false, manifest.catalog.format()};
-        const Sha256Digest digest =
-            sha256(as_byte_span("restored from backup " + std::to_string(manifest.backup_id)));
-        std::copy_n(digest.begin(), identity.cluster_id.size(), identity.cluster_id.begin());
+        const NodeIdentity identity{
+            config_.node_id,
+            peer::provisional_cluster_id(manifest.backup_id, manifest.leader_epoch), false,
+            manifest.catalog.format()};
         // All nodes hold the same logs, as if the backup's leader had installed them.
         MORTAR_TRY(save_promise(fiber, disk_,
                                 {config_.node_id,

@@ -1,7 +1,7 @@
 // Makes the data directory of one node of a new cluster from an archive. Every node of that cluster gets the same archive.
 // Shape:    The identity file says first that a restore is under way, which keeps brokers out, and is replaced last.
 //           A failed restore removes what it wrote. After a crash, the next restore does that.
-//           The cluster id follows from the backup's id, so the nodes agree on it and refuse those of the old cluster.
+//           The cluster id is provisional: the nodes refuse those of the old cluster, and their first leader draws the rest.
 // Errors:   INVALID_CONFIG if the directory holds data; LOCKED; those of read_archive and of Disk.
 // Suspends: restore.
 // Durable:  the whole directory, once it returned OK.

@@ -15,24 +15,34 @@ constexpr const char* PROBE_PATH = "replica/probe";
 constexpr Duration FAILURE_MEMORY = seconds(5);
 // One probe that takes this long counts by itself.
 constexpr Duration PROBE_HANGS_AFTER = seconds(3);
+// This part of the reserve is released only by a start.
+constexpr std::uint64_t START_RESERVE_DIVISOR = 2;
 
 }  // namespace
 
 void DiskMonitor::run(Fiber& fiber) {
-    do {
-        const Result<DiskSpace> space = env_.disk.space(fiber);
-        if (space.ok()) {
-            space_ = *space;
-            options_.on_out_of_space(space->free_bytes < METADATA_SPACE_RESERVE_BYTES);
-            if (options_.has_journal()) keep_reserve(fiber);
-        }
+    Result<void> waited;
+    while (!waited.is(ErrorCode::CANCELLED)) {
+        sample(fiber);
+        if (space_ && options_.has_journal()) keep_reserve(fiber);
         const Result<void> probed = options_.has_peers ? probe(fiber) : Result<void>();
         // A blank node has no directory for the probe yet.
         if ((!probed.ok() && !probed.is(ErrorCode::NOT_FOUND)) || options_.has_failed_log())
             failing_until_ = deadline_after(env_.clock, FAILURE_MEMORY);
-    } while (
-        env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, SPACE_SAMPLE_INTERVAL)).ok());
+        const MonoTime next = deadline_after(env_.clock, SPACE_SAMPLE_INTERVAL);
+        while ((waited = sample_wanted_.wait(fiber, next)).ok())
+            sample(fiber);
+    }
     probe_file_.reset();
+}
+
+void DiskMonitor::sample(Fiber& fiber) {
+    const Result<DiskSpace> space = env_.disk.space(fiber);
+    if (!space.ok()) return;
+    space_ = *space;
+    const std::uint64_t spoken_for = METADATA_SPACE_RESERVE_BYTES + options_.unwritten_bytes();
+    options_.on_space_sampled(
+        {space->free_bytes - std::min(space->free_bytes, spoken_for), space->free_bytes});
 }
 
 peer::DiskReport DiskMonitor::report() const {
@@ -47,9 +57,9 @@ peer::DiskReport DiskMonitor::report() const {
 
 void DiskMonitor::keep_reserve(Fiber& fiber) {
     if (space_->free_bytes < options_.reserve_bytes && has_reserve_.value_or(true)) {
-        const Result<void> removed = env_.disk.remove(fiber, RESERVE_PATH);
-        if (removed.ok()) env_.log.warn("disk_reserve_released");
-        if (removed.ok() || removed.is(ErrorCode::NOT_FOUND)) has_reserve_ = false;
+        const Result<void> released = release_reserve(fiber);
+        if (released.ok()) env_.log.warn("disk_reserve_released");
+        if (released.ok() || released.is(ErrorCode::NOT_FOUND)) has_reserve_ = false;
     }
     if (has_reserve_.value_or(false) || space_->free_bytes < METADATA_SPACE_RESERVE_BYTES) return;
     const Result<std::unique_ptr<File>> found = env_.disk.open(fiber, RESERVE_PATH, OpenMode::READ);
@@ -66,6 +76,13 @@ void DiskMonitor::keep_reserve(Fiber& fiber) {
             return;
     }
     has_reserve_ = true;
+}
+
+Result<void> DiskMonitor::release_reserve(Fiber& fiber) {
+    const std::unique_ptr<File> file =
+        MORTAR_TRY(env_.disk.open(fiber, RESERVE_PATH, OpenMode::READ_WRITE));
+    const std::uint64_t size = MORTAR_TRY(file->size(fiber));
+    return file->truncate(fiber, std::min(size, options_.reserve_bytes / START_RESERVE_DIVISOR));
 }
 
 Result<void> DiskMonitor::probe(Fiber& fiber) {

@@ -1,5 +1,6 @@
 // DiskMonitor watches this node's disk, whatever its role: free space, failures, and how long a sync takes.
-// It also keeps a reserve file, and removes it when the disk is completely full, so that a trim can still be written.
+// It also keeps a reserve file, and releases most of it when the disk is completely full, so that a deletion can still be written.
+// The rest lets the node start once more.
 #pragma once
 
 #include <array>
@@ -8,7 +9,9 @@
 #include <optional>
 
 #include "core/env/env.h"
+#include "core/fiber/event.h"
 #include "core/peer/peer_messages.h"
+#include "core/replica/space_budget.h"
 
 namespace mortar {
 
@@ -24,19 +27,23 @@ class DiskMonitor {
         std::function<bool()> has_journal;
         // True while one of this node's logs is closed after an error.
         std::function<bool()> has_failed_log;
-        // Too little is left even for the records of other nodes.
-        std::function<void(bool)> on_out_of_space;
+        // An upper bound of what the node has accepted and will still write.
+        std::function<std::uint64_t()> unwritten_bytes;
+        std::function<void(const SpaceSample&)> on_space_sampled;
     };
     DiskMonitor(Env& env, Options options) : env_(env), options_(std::move(options)) {}
 
     // Until it is cancelled.
     void run(Fiber& fiber);
+    void sample_soon() { sample_wanted_.notify_all(); }
     peer::DiskReport report() const;
     // Nothing before the first sample.
     const std::optional<DiskSpace>& space() const { return space_; }
 
   private:
+    void sample(Fiber& fiber);
     void keep_reserve(Fiber& fiber);
+    Result<void> release_reserve(Fiber& fiber);
     Result<void> probe(Fiber& fiber);
 
     Env& env_;
@@ -48,6 +55,7 @@ class DiskMonitor {
     std::size_t probe_count_ = 0;
     MonoTime probing_since_ = NEVER;
     MonoTime failing_until_{};
+    Event sample_wanted_;
 };
 
 }  // namespace mortar

@@ -244,6 +244,7 @@ void fields(V& v, Of<V, Identity>& m) {
     v.check("version_max", m.version_max >= 1, "must not be 0");
     v.address("listen_client", m.listen_client);
     v.address("listen_admin", m.listen_admin);
+    v.tail(m.is_unwritten, [&v](Of<V, bool>& flag) { v.value("is_unwritten", flag); });
 }
 template <class V>
 void fields(V& v, Of<V, Welcome>& m) {
@@ -269,6 +270,7 @@ void fields(V& v, Of<V, HeartbeatOk>& m) {
         v.value("disk.is_failing", disk.is_failing);
         v.value("disk.sync_ms", disk.sync_ms);
     });
+    if (m.disk) v.tail(m.needs_repair, [&v](Of<V, bool>& flag) { v.value("needs_repair", flag); });
 }
 template <class V>
 void fields(V& v, Of<V, Release>& m) {
@@ -420,6 +422,7 @@ void fields(V& v, Of<V, EpochEndReply>& m) {
     v.value("request_id", m.request_id);
     v.one_of("outcome", m.outcome, FetchOutcome::FAILED);
     part(v, "end", m.end);
+    v.tail(m.commit_seq, [&v](Of<V, Sequence>& commit) { v.value("commit_seq", commit); });
 }
 template <class V>
 void fields(V& v, Of<V, Snapshot>& m) {

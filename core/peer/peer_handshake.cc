@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "core/peer/cluster_id.h"
+
 namespace mortar::peer {
 namespace {
 
@@ -87,13 +89,27 @@ Error no_common_version(const HandshakeSelf& self, std::string_view others) {
 }
 
 Result<void> check_cluster(const HandshakeSelf& self, const Identity& other) {
-    const ClusterId blank{};
+    if (self.on_identity) self.on_identity(other);
+    if (may_connect(self.identity, other)) return {};
     const ClusterId& own = self.identity.cluster_id;
-    if (own == blank || other.cluster_id == blank || own == other.cluster_id) return {};
+    if (is_same_archive(own, other.cluster_id)) {
+        return make_error(
+            ErrorCode::INVALID_CONFIG,
+            fmt::format(
+                "it comes from another restore of the same backup (cluster {}, this node {}); "
+                "start the node that does not belong with an empty data_dir",
+                to_hex(other.cluster_id), to_hex(own)));
+    }
     return make_error(ErrorCode::INVALID_CONFIG,
                       fmt::format("it belongs to cluster {}, this node to {}; check peers, or the "
                                   "data_dir of that node",
                                   to_hex(other.cluster_id), to_hex(own)));
+}
+
+// Without the fields that the other side would not understand.
+Identity identity_in(std::uint16_t version, Identity identity) {
+    if (version < PEER_VERSION_OF_REPAIR_STATE) identity.is_unwritten.reset();
+    return identity;
 }
 
 }  // namespace
@@ -142,7 +158,7 @@ Result<HandshakeResult> handshake_dialing(Fiber& fiber, Conn& conn, PeerFrameRea
                                       welcome.identity.node_id.value, dialed.value));
     }
     MORTAR_TRY(check_cluster(self, welcome.identity));
-    MORTAR_TRY(talk.say(self.identity));
+    MORTAR_TRY(talk.say(identity_in(version, self.identity)));
     return HandshakeResult{lane, version, std::move(welcome.identity)};
 }
 
@@ -181,7 +197,8 @@ Result<HandshakeResult> handshake_accepting(Fiber& fiber, Conn& conn, PeerFrameR
     }
     agreed.accepting = own;
     // Whoever dialed another node by this address reads here who answers.
-    MORTAR_TRY(talk.say(Welcome{accepting_mac(self.key, agreed, self.identity), self.identity}));
+    const Identity told = identity_in(agreed.challenge.version, self.identity);
+    MORTAR_TRY(talk.say(Welcome{accepting_mac(self.key, agreed, told), told}));
     if (proof.dialed_node_id != own) {
         return make_error(ErrorCode::INVALID_CONFIG,
                           fmt::format("node {} dialed node {}, this is node {}; check peers there",

@@ -137,7 +137,21 @@ const Identity* PeerLinks::identity_of(NodeId peer) const {
 }
 
 void PeerLinks::set_cluster_id(const ClusterId& cluster_id) {
-    options_.identity.cluster_id = cluster_id;
+    if (std::exchange(options_.identity.cluster_id, cluster_id) == cluster_id) return;
+    for (const auto& [node_id, peer] : peers_) {
+        if (peer.identity == nullptr) continue;
+        const ClusterId& named = peer.identity->cluster_id;
+        if (named != ClusterId{} && named != cluster_id) disconnect(node_id);
+    }
+}
+
+void PeerLinks::disconnect(NodeId node_id) {
+    for (auto& lane : peers_.at(node_id).slots) {
+        for (const Slot& slot : lane) {
+            if (slot.channel != nullptr)
+                slot.channel->close_because("the two nodes name different clusters");
+        }
+    }
 }
 
 // --- accepting
@@ -184,7 +198,7 @@ void PeerLinks::evict_oldest() {
 void PeerLinks::serve_accepted(Fiber& fiber, const std::shared_ptr<Conn>& conn,
                                std::uint64_t number) {
     Channel channel(conn, env_.clock);
-    const HandshakeSelf self{options_.key, options_.identity, options_.version_min, draw_nonce()};
+    const HandshakeSelf self = handshake_self();
     const auto is_peer = [this](NodeId node_id) { return peers_.contains(node_id); };
     const Result<HandshakeResult> agreed =
         handshake_accepting(fiber, *conn, channel.reader(), self, is_peer,
@@ -241,7 +255,7 @@ Result<void> PeerLinks::dial_once(Fiber& fiber, NodeId node_id, Lane lane, MonoT
     const std::shared_ptr<Conn> conn =
         MORTAR_TRY(env_.net.connect(fiber, peer.addr, deadline_after(env_.clock, CONNECT_TIMEOUT)));
     Channel channel(conn, env_.clock);
-    const HandshakeSelf self{options_.key, options_.identity, options_.version_min, draw_nonce()};
+    const HandshakeSelf self = handshake_self();
     const HandshakeResult agreed =
         MORTAR_TRY(handshake_dialing(fiber, *conn, channel.reader(), self, node_id, lane,
                                      deadline_after(env_.clock, HANDSHAKE_TIMEOUT)));
@@ -356,6 +370,13 @@ void PeerLinks::write_frames(Fiber& fiber, Channel& channel) {
         last_sent = env_.clock.now();
         channel.done_writing(size_bytes);
     }
+}
+
+HandshakeSelf PeerLinks::handshake_self() {
+    HandshakeSelf self{options_.key, options_.identity, options_.version_min, draw_nonce(),
+                       options_.on_identity};
+    if (options_.is_unwritten && options_.is_unwritten()) self.identity.is_unwritten = true;
+    return self;
 }
 
 Nonce PeerLinks::draw_nonce() {

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <array>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -20,6 +21,7 @@
 #include "core/env/env.h"
 #include "core/fiber/group.h"
 #include "core/peer/peer_channel.h"
+#include "core/peer/peer_handshake.h"
 
 namespace mortar::peer {
 
@@ -43,6 +45,9 @@ struct PeerLinksOptions {
     Identity identity;               // what this node tells of itself; version_max: that it speaks
     std::vector<PeerAddress> peers;  // this node may be among them
     std::uint16_t version_min = PEER_VERSION_MIN;
+    // For each handshake; both may be null.
+    std::function<bool()> is_unwritten = nullptr;
+    std::function<void(const Identity&)> on_identity = nullptr;
 };
 
 class Channel;
@@ -61,8 +66,10 @@ class PeerLinks : public PeerRoster {
 
     PeerChannel* channel(NodeId peer, Lane lane) const override;
     const Identity* identity_of(NodeId peer) const override;
-    // A node that was blank has joined a cluster. For handshakes from now on.
+    // The node has joined a cluster, or become blank. Peers that named another cluster must shake hands again.
     void set_cluster_id(const ClusterId& cluster_id);
+    // Closes all channels of a peer. They are dialed again.
+    void disconnect(NodeId node_id);
 
   private:
     enum class Direction : std::uint8_t { DIALED, ACCEPTED };
@@ -92,6 +99,7 @@ class PeerLinks : public PeerRoster {
     Result<void> read_frames(Fiber& fiber, Channel& channel);
     void write_frames(Fiber& fiber, Channel& channel);
     void learn(Peer& peer, const Channel& channel, const Identity& identity);
+    HandshakeSelf handshake_self();
     Nonce draw_nonce();
 
     Env env_;

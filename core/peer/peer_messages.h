@@ -37,6 +37,8 @@ inline constexpr std::uint16_t PEER_VERSION_MAX = 5;
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_2 = 3;
 // From this version on, STAMPS and SETTINGS are sent.
 inline constexpr std::uint16_t PEER_VERSION_OF_STAMPS = 4;
+// From this version on, nodes report pending repairs, commit positions, and whether a restored node is unwritten.
+inline constexpr std::uint16_t PEER_VERSION_OF_REPAIR_STATE = 5;
 // A node that speaks this or a later version can store format 3.
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_3 = 5;
 
@@ -107,6 +109,8 @@ struct Identity {
     std::uint16_t version_max = PEER_VERSION_MAX;
     std::string listen_client;
     std::string listen_admin;
+    // v5: it was restored from an archive, and holds no later record (cluster_id.h).
+    std::optional<bool> is_unwritten = {};
 };
 struct Welcome {
     Mac mac{};  // the accepting side's proof; of identity too
@@ -155,6 +159,8 @@ struct HeartbeatOk {
     MonoTime sent_at;
     LeaderEpoch installed_epoch;
     std::optional<DiskReport> disk = {};  // v3
+    // v5, only after disk: its vote would report a replica that is not intact.
+    std::optional<bool> needs_repair = {};
 };
 // The leader hands over: promises not to vote are void for its epoch; successor may stand at once.
 struct Release {
@@ -287,6 +293,7 @@ struct EpochEndReply {
     std::uint32_t request_id = 0;
     FetchOutcome outcome = FetchOutcome::OK;
     LogEnd end;
+    std::optional<Sequence> commit_seq = {};  // v5
 };
 // The newest metadata snapshot, in pieces.
 struct Snapshot {

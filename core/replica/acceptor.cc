@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "core/replica/timing.h"
 
@@ -10,7 +11,8 @@ namespace mortar {
 Acceptor::Acceptor(Clock& clock, const ReplicaOptions& options, PromiseStore& store,
                    ReplicatedLogs& logs, CatchUp& catch_up, Election& election,
                    FollowerSide& follower, EpochTracker& epochs, LeaderTracker& tracker,
-                   ElectionScheduler& elections, NodeSignal& signal, Leadership& leadership)
+                   ElectionScheduler& elections, NodeSignal& signal, Leadership& leadership,
+                   const Lineage& lineage, std::function<bool()> needs_repair)
     : clock_(clock),
       options_(options),
       store_(store),
@@ -22,7 +24,9 @@ Acceptor::Acceptor(Clock& clock, const ReplicaOptions& options, PromiseStore& st
       tracker_(tracker),
       elections_(elections),
       signal_(signal),
-      leadership_(leadership) {}
+      leadership_(leadership),
+      lineage_(lineage),
+      needs_repair_(std::move(needs_repair)) {}
 
 bool Acceptor::may_vote() const {
     if (leadership_.holds_lease()) return false;
@@ -112,7 +116,13 @@ Result<bool> Acceptor::adopt(Fiber& fiber, NodeId leader, LeaderEpoch leader_epo
     };
     const Result<void> promised = store_.promise(fiber, leader_epoch, leader, leave_old_epoch);
     election_.wake();
-    if (promised.is(ErrorCode::STALE_LEADER_EPOCH)) return false;
+    if (promised.is(ErrorCode::STALE_LEADER_EPOCH)) {
+        // The same leader's other channel may have been first, while both waited for a save.
+        const bool is_adopted =
+            store_.promised_epoch() == leader_epoch && store_.promised_to() == leader;
+        MORTAR_SOMETIMES(is_adopted, "node: a heartbeat and an INSTALL wait for the same promise");
+        return is_adopted;
+    }
     catch_up_.on_promised();
     if (!promised.ok()) return promised.error();
     return store_.promised_epoch() == leader_epoch;
@@ -151,6 +161,8 @@ Result<void> Acceptor::on_heartbeat(Fiber& fiber, peer::PeerChannel& channel,
     response.installed_epoch = store_.installed_epoch();
     if (options_.disk && channel.version() >= peer::PEER_VERSION_OF_FORMAT_2)
         response.disk = options_.disk();
+    if (channel.version() >= peer::PEER_VERSION_OF_REPAIR_STATE)
+        response.needs_repair = needs_repair_();
     channel.send_message(response);
     if (follower_.follows(heartbeat.leader_epoch))
         logs_.find(METADATA_LOG)->advance_commit(heartbeat.metadata_commit_seq);
@@ -180,8 +192,13 @@ void Acceptor::on_release(const peer::PeerChannel& channel, const peer::Release&
 Result<bool> Acceptor::accept_install(Fiber& fiber, peer::PeerChannel& channel,
                                       const peer::Install& install) {
     const NodeId leader = channel.peer();
+    if (!lineage_.accepts(install)) {
+        if (options_.disconnect) options_.disconnect(leader);
+        return make_error(ErrorCode::INVALID_CONFIG, "it leads another cluster");
+    }
     if (!epochs_.observe_from(leader, peer::Op::INSTALL, install.leader_epoch)) return false;
-    if (store_.is_blank()) {
+    // Like a blank node, a restored one may have forgotten a promise that it made in that cluster.
+    if (store_.is_blank() || (options_.is_restored && install.cluster_id != store_.cluster_id())) {
         const bool began_later = std::ranges::count(install.heard, options_.incarnation) > 0;
         if (!began_later || install.leader_epoch < store_.promised_epoch()) {
             refuse(channel, peer::Op::INSTALL);

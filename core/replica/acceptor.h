@@ -7,6 +7,7 @@
 //            stops following; afterwards it refuses everything from older epochs.
 #pragma once
 
+#include <functional>
 #include <optional>
 
 #include "core/peer/peer_channel.h"
@@ -26,7 +27,7 @@ class Acceptor {
     Acceptor(Clock& clock, const ReplicaOptions& options, PromiseStore& store, ReplicatedLogs& logs,
              CatchUp& catch_up, Election& election, FollowerSide& follower, EpochTracker& epochs,
              LeaderTracker& tracker, ElectionScheduler& elections, NodeSignal& signal,
-             Leadership& leadership);
+             Leadership& leadership, const Lineage& lineage, std::function<bool()> needs_repair);
 
     // No lease is in force: neither one that this node granted nor its own.
     bool may_vote() const;
@@ -67,6 +68,8 @@ class Acceptor {
     ElectionScheduler& elections_;
     NodeSignal& signal_;
     Leadership& leadership_;
+    const Lineage& lineage_;
+    std::function<bool()> needs_repair_;
     std::optional<RefusedPreVote> refused_pre_vote_;  // the latest, while its channel is up
 };
 

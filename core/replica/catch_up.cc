@@ -193,6 +193,22 @@ Result<void> CatchUp::fetch_rest(Fiber& fiber, PartitionKey key, const CopySourc
                       log_name(key) + ": the copy does not end as it was said to");
 }
 
+Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, PartitionKey key, const CopySource& source,
+                                      Sequence from, Sequence through) {
+    if (env_.clock.now() >= source.give_up_at)
+        return make_error(ErrorCode::TIMED_OUT, log_name(key) + " takes long to fetch");
+    if (space_ != nullptr && !space_->may_fetch(key)) {
+        MORTAR_SOMETIMES(true, "catch_up: out of space, it fetches no messages");
+        return make_error(
+            ErrorCode::STORAGE_HIGH_WATERMARK,
+            "the disk is too full to fetch messages: delete or purge topics, or free some space");
+    }
+    Result<FetchedRecords> fetched =
+        requests_->fetch(fiber, source.node, source.leader_epoch, key, from, through);
+    if (fetched.ok() && space_ != nullptr) space_->on_accepted(fetched->bytes.size());
+    return fetched;
+}
+
 Result<void> CatchUp::fetch_through(Fiber& fiber, PartitionKey key, const CopySource& source) {
     std::uint64_t unflushed_bytes = 0;  // at most
     while (true) {
@@ -204,8 +220,8 @@ Result<void> CatchUp::fetch_through(Fiber& fiber, PartitionKey key, const CopySo
             MORTAR_TRY(still(source.leader_epoch));
             return log->cut(fiber, Sequence(0));
         }
-        const FetchedRecords fetched = MORTAR_TRY(requests_->fetch(
-            fiber, source.node, source.leader_epoch, key, end.last.next(), source.end.last));
+        const FetchedRecords fetched =
+            MORTAR_TRY(fetch(fiber, key, source, end.last.next(), source.end.last));
         if (fetched.is_below_snapshot) {
             const MetadataSnapshot snapshot =
                 MORTAR_TRY(requests_->snapshot(fiber, source.node, source.leader_epoch));
@@ -258,7 +274,7 @@ Result<void> CatchUp::settle(Fiber& fiber) {
 Result<void> CatchUp::keep_to_rate(Fiber& fiber, std::size_t bytes) {
     const MonoTime now = env_.clock.now();
     const auto cost =
-        Duration{static_cast<std::int64_t>(bytes * 1'000'000'000 / CATCH_UP_BYTES_PER_SECOND)};
+        Duration{static_cast<std::int64_t>(bytes * 1'000'000'000 / bytes_per_second_)};
     const MonoTime earliest = now - RATE_BURST;
     may_fetch_at_ = std::max(may_fetch_at_, earliest) + cost;
     if (may_fetch_at_ <= now) return {};

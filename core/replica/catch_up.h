@@ -10,21 +10,27 @@
 // Units:    at most CATCH_UP_BYTES_PER_SECOND.
 // Errors:   STALE_LEADER_EPOCH (this node, or the peer, has promised a higher one), DIVERGENT_COMMITTED (it would have to cut
 //           what it knows committed: nothing was cut), NOT_FOUND (the log is gone), MALFORMED_PAYLOAD (the copy is not as it
-//           was said to be), those of PeerRequests and of the log, CANCELLED. After an error the log is its old one, or a
+//           was said to be), STORAGE_HIGH_WATERMARK (the SpaceBudget refuses a fetch; an intact log is then a prefix of the
+//           peer's), TIMED_OUT (also at the source's give_up_at), those of PeerRequests and of the log, CANCELLED. After an error the log is its old one, or a
 //           prefix of the peer's copy.
 // Suspends: what takes Fiber&.
 // Source:   design 4 (election, catch-up).
 #pragma once
+
+#include <utility>
+#include <vector>
 
 #include "core/env/env.h"
 #include "core/fiber/event.h"
 #include "core/replica/peer_requests.h"
 #include "core/replica/promise.h"
 #include "core/replica/replicated_log.h"
+#include "core/replica/space_budget.h"
 
 namespace mortar {
 
-inline constexpr std::uint64_t CATCH_UP_BYTES_PER_SECOND = 128u << 20;
+// Logs that are reconciled at one time.
+inline constexpr std::size_t CATCH_UP_FIBERS = 16;
 inline constexpr std::uint64_t CATCH_UP_UNFLUSHED_RECORDS_MAX = 1u << 20;
 inline constexpr std::uint64_t CATCH_UP_UNFLUSHED_BYTES_MAX = 32u << 20;
 
@@ -40,16 +46,28 @@ struct CopySource {
     NodeId node;
     LeaderEpoch leader_epoch;  // that this node has promised: an older asker is refused
     LogEnd end;  // the copy counts up to here, and with what a leader appended in leader_epoch
+    MonoTime give_up_at = NEVER;  // no fetch begins after it
 };
 
 class CatchUp {
   public:
     // requests: nothing in a cluster of one, which has nobody to catch up with.
-    CatchUp(Env& env, const PromiseStore& store, ReplicatedLogs& logs, PeerRequests* requests)
-        : env_(env), store_(store), logs_(logs), requests_(requests) {}
+    CatchUp(Env& env, const PromiseStore& store, ReplicatedLogs& logs, PeerRequests* requests,
+            SpaceBudget* space = nullptr,
+            std::uint64_t bytes_per_second = CATCH_UP_BYTES_PER_SECOND)
+        : env_(env),
+          store_(store),
+          logs_(logs),
+          requests_(requests),
+          space_(space),
+          bytes_per_second_(bytes_per_second) {}
 
     // The log's end is source.end then, or what it holds behind that is of source.leader_epoch; everything is flushed.
     Result<void> reconcile(Fiber& fiber, PartitionKey key, const CopySource& source);
+    // Reconciles the intact ones of these logs concurrently, so that their round trips and syncs overlap. It stops at the first
+    // error and reports only CANCELLED: the caller still goes through all logs, and finds most of them done.
+    Result<void> reconcile_many(Fiber& fiber,
+                                std::vector<std::pair<PartitionKey, CopySource>> logs);
     // In the source's own term: the log holds a beginning of the source's, or nothing. It holds all up to source.end.last
     // then, flushed. Nothing is ever cut.
     Result<void> fill(Fiber& fiber, PartitionKey key, const CopySource& source);
@@ -92,6 +110,8 @@ class CatchUp {
     Result<void> repair_part(Fiber& fiber, PartitionKey key, Sequence through,
                              const CopySource& source);
     Result<LogEnd> common_by_snapshot(Fiber& fiber, const CopySource& source);
+    Result<FetchedRecords> fetch(Fiber& fiber, PartitionKey key, const CopySource& source,
+                                 Sequence from, Sequence through);
     Result<void> fetch_through(Fiber& fiber, PartitionKey key, const CopySource& source);
     Result<void> fetch_rest(Fiber& fiber, PartitionKey key, const CopySource& source);
     Result<void> wait_until_flushed(Fiber& fiber, PartitionKey key);
@@ -101,6 +121,8 @@ class CatchUp {
     const PromiseStore& store_;
     ReplicatedLogs& logs_;
     PeerRequests* requests_;
+    SpaceBudget* space_;  // null: no limit
+    std::uint64_t bytes_per_second_;
     MonoTime may_fetch_at_{};
     Event flushed_;
 };

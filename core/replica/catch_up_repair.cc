@@ -54,8 +54,7 @@ Result<void> CatchUp::repair_part(Fiber& fiber, PartitionKey key, Sequence throu
     return log->repair(
         fiber, through,
         [this, key, source](Fiber& own, Sequence from, Sequence last) -> Result<ByteVector> {
-            FetchedRecords fetched = MORTAR_TRY(
-                requests_->fetch(own, source.node, source.leader_epoch, key, from, last));
+            FetchedRecords fetched = MORTAR_TRY(fetch(own, key, source, from, last));
             MORTAR_TRY(keep_to_rate(own, fetched.bytes.size()));
             return std::move(fetched.bytes);
         });

@@ -1,10 +1,31 @@
 // The part of CatchUp for a source that has trimmed what this replica lacks.
+#include "core/fiber/concurrently.h"
 #include "core/replica/catch_up.h"
+#include "core/replica/fiber_names.h"
 
 namespace mortar {
 
 Result<void> CatchUp::reconcile(Fiber& fiber, PartitionKey key, const CopySource& source) {
     return across_trims(fiber, key, source, &CatchUp::try_reconcile);
+}
+
+Result<void> CatchUp::reconcile_many(Fiber& fiber,
+                                     std::vector<std::pair<PartitionKey, CopySource>> logs) {
+    const auto is_left_out = [this](const std::pair<PartitionKey, CopySource>& each) {
+        const ReplicatedLog* log = logs_.find(each.first);
+        return log == nullptr || log->faulty_from() || log->end() == each.second.end ||
+               store_.mark_of(each.first).faulty_from > Sequence(0);
+    };
+    std::erase_if(logs, is_left_out);
+    if (logs.size() < 2) return {};
+    const auto reconcile_one = [&](Fiber& own, std::size_t i) -> Result<void> {
+        MORTAR_TRY(still(logs[i].second.leader_epoch));
+        return is_left_out(logs[i]) ? Result<void>()
+                                    : reconcile(own, logs[i].first, logs[i].second);
+    };
+    const Result<void> done = run_concurrently(fiber, env_.scheduler, RECONCILING_FIBER,
+                                               logs.size(), CATCH_UP_FIBERS, reconcile_one);
+    return done.is(ErrorCode::CANCELLED) ? done : Result<void>();
 }
 
 Result<void> CatchUp::repair(Fiber& fiber, PartitionKey key, const CopySource& source) {
@@ -19,6 +40,9 @@ Result<void> CatchUp::across_trims(Fiber& fiber, PartitionKey key, const CopySou
                                    Attempt attempt) {
     while (true) {
         Result<void> done = (this->*attempt)(fiber, key, source);
+        // A later start frees space, and only a fetch would have told of it.
+        if (done.is(ErrorCode::STORAGE_HIGH_WATERMARK) && adopt_start(fiber, key, source).ok())
+            continue;
         if (!done.is(ErrorCode::TRIMMED)) return done;
         MORTAR_TRY(adopt_start(fiber, key, source));
     }

@@ -9,10 +9,14 @@
 
 #include "core/fiber/deadline.h"
 #include "core/fiber/group.h"
+#include "core/replica/nearer_voter.h"
 
 namespace mortar {
 
 namespace {
+
+// If the voter that it gave way to cannot lead either, a node fetches after all.
+constexpr Duration GIVE_WAY_SPACING = seconds(5);
 
 std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseStore& store) {
     std::vector<peer::CopyReport> reports;
@@ -102,7 +106,7 @@ Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs) {
     Work work{logs.keys(), 0, {}, {}};
     Group helpers(env.scheduler);
     for (std::size_t i = 0; i < std::min(DURABLE_FIBERS_MAX, work.keys.size()); ++i) {
-        helpers.spawn("replica.durable", [&work, &logs](Fiber& helper) {
+        helpers.spawn("replica.durable", [&env, &work, &logs](Fiber& helper) {
             while (work.result.ok() && work.next < work.keys.size()) {
                 ReplicatedLog* log = logs.find(work.keys[work.next++]);
                 if (log == nullptr || log->faulty_from()) continue;
@@ -112,6 +116,7 @@ Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs) {
                 }
                 Result<void> made = log->make_durable(helper);
                 if (!made.ok() && work.result.ok()) work.result = std::move(made);
+                env.scheduler.yield_if_due(helper);
             }
         });
     }
@@ -130,7 +135,7 @@ Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs) {
 
 Election::Election(Env& env, const ReplicaOptions& options, PromiseStore& store,
                    ReplicatedLogs& logs, peer::PeerRoster* peers, CatchUp& catch_up,
-                   Caretaker& caretaker, Mutex& moving)
+                   Caretaker& caretaker, const Lineage& lineage, Mutex& moving)
     : env_(env),
       options_(options),
       store_(store),
@@ -138,6 +143,7 @@ Election::Election(Env& env, const ReplicaOptions& options, PromiseStore& store,
       peers_(peers),
       catch_up_(catch_up),
       caretaker_(caretaker),
+      lineage_(lineage),
       moving_(moving) {}
 
 template <class Message>
@@ -211,6 +217,7 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     asked_epoch_ = leader_epoch;
     promises_.clear();
     is_refused_ = false;
+    successor_.reset();
     MORTAR_TRY(store_.promise(fiber, leader_epoch, options_.self, may_vote));
     // What followed an older leader stops, and must have stopped: a cut that it had begun would take away what is chosen now.
     catch_up_.on_promised();
@@ -238,12 +245,12 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
         env_.log.warn("first_start", {{"nodes", std::to_string(options_.nodes.size())},
                                       {"reason", "no node holds anything: a new cluster begins"}});
     }
-    MORTAR_TRY(take_copies(fiber, choice, won));
+    MORTAR_TRY(take_copies_or_give_way(fiber, choice, won));
     const Result<void> durable = make_all_durable(fiber, env_, logs_);
     // Alone it serves the other logs meanwhile.
     if (options_.nodes.size() > 1 || !durable.is(ErrorCode::LOG_CLOSED)) MORTAR_TRY(durable);
     MORTAR_TRY(still(leader_epoch));
-    MORTAR_TRY(store_.install(fiber, leader_epoch, won.cluster_id));
+    MORTAR_TRY(store_.install(fiber, leader_epoch, won.cluster_id, options_.is_restored));
     if (options_.on_joined) options_.on_joined(won.cluster_id);
     for (const PartitionKey key : logs_.keys()) {
         const ReplicatedLog* log = logs_.find(key);
@@ -279,6 +286,13 @@ Choice Election::choose() const {
     for (const auto& [node, given] : promises_) {
         promises.push_back({node, given});
         is_all_empty = is_all_empty && given.copies.empty();
+    }
+    if (!lineage_.review_votes(promises, options_.self,
+                               options_.incarnation + 2 * asked_epoch_.value)) {
+        Choice refused;
+        refused.outcome = ChoiceOutcome::UNCLEAN;
+        refused.reason = "a voter has records from another restore of the same backup";
+        return refused;
     }
     Choice choice = choose_copies(promises, options_.nodes, options_.self);
     if (choice.outcome == ChoiceOutcome::CHOSEN || !is_all_empty) return choice;
@@ -351,6 +365,24 @@ Result<bool> Election::resolve_by_metadata(Fiber& fiber, LeaderEpoch leader_epoc
     return are_deleted;
 }
 
+Result<void> Election::take_copies_or_give_way(Fiber& fiber, const Choice& choice,
+                                               ElectionWon& won) {
+    const MonoTime now = env_.clock.now();
+    const std::optional<NodeId> nearer =
+        now < may_give_way_at_ ? std::nullopt : nearer_voter(choice, promises_, options_.self);
+    give_up_at_ = nearer ? now + FETCH_PATIENCE : NEVER;
+    const Result<void> taken = take_copies(fiber, choice, won);
+    give_up_at_ = NEVER;
+    const bool is_too_much =
+        taken.is(ErrorCode::TIMED_OUT) || taken.is(ErrorCode::STORAGE_HIGH_WATERMARK);
+    if (!nearer || !is_too_much) return taken;
+    MORTAR_SOMETIMES(true, "election: a candidate gives way to a voter that lacks less");
+    successor_ = nearer;
+    may_give_way_at_ = env_.clock.now() + GIVE_WAY_SPACING;
+    return make_error(ErrorCode::ELECTION_TIMEOUT,
+                      fmt::format("this node is behind, and gives way to node {}", nearer->value));
+}
+
 Result<void> Election::take_metadata(Fiber& fiber, const Choice& choice, ElectionWon& won) {
     if (!holds_metadata(logs_)) MORTAR_TRY(store_.join(fiber, won.cluster_id));
     MORTAR_TRY(take_copy(fiber, won.leader_epoch, METADATA_LOG, choice));
@@ -373,7 +405,15 @@ Result<void> Election::take_copies(Fiber& fiber, const Choice& choice, ElectionW
             keys.insert(copy.log);
     }
     keys.erase(METADATA_LOG);
+    std::vector<std::pair<PartitionKey, CopySource>> sources;
+    for (const LogChoice& chosen : choice.logs) {
+        if (chosen.log == METADATA_LOG || chosen.node_id == options_.self) continue;
+        sources.emplace_back(chosen.log,
+                             CopySource{chosen.node_id, won.leader_epoch, chosen.end, give_up_at_});
+    }
+    MORTAR_TRY(catch_up_.reconcile_many(fiber, std::move(sources)));
     for (const PartitionKey key : keys) {
+        env_.scheduler.yield_if_due(fiber);
         MORTAR_TRY(still(won.leader_epoch));
         if (logs_.find(key) == nullptr) continue;  // of a topic that was deleted
         MORTAR_TRY(take_copy(fiber, won.leader_epoch, key, choice));
@@ -386,7 +426,8 @@ Result<void> Election::take_copy(Fiber& fiber, LeaderEpoch leader_epoch, Partiti
     const auto chosen = std::ranges::lower_bound(choice.logs, key, {}, &LogChoice::log);
     if (chosen == choice.logs.end() || chosen->log != key) return {};
     if (chosen->node_id == options_.self) return keep_own_copy(*chosen);
-    const CopySource source{chosen->node_id, leader_epoch, chosen->end};
+    const CopySource source{chosen->node_id, leader_epoch, chosen->end,
+                            key == METADATA_LOG ? NEVER : give_up_at_};
     // Whoever leads has every log whole: the followers go by its copies.
     const Result<void> made = key == METADATA_LOG ? catch_up_.reconcile(fiber, key, source)
                                                   : caretaker_.make_level(fiber, key, source);

@@ -15,6 +15,7 @@
 #include <algorithm>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,12 +26,16 @@
 #include "core/replica/caretaker.h"
 #include "core/replica/catch_up.h"
 #include "core/replica/choice.h"
+#include "core/replica/flow_limits.h"
+#include "core/replica/lineage.h"
 #include "core/replica/promise.h"
 
 namespace mortar {
 
 inline constexpr Duration PRE_VOTE_TIMEOUT = milliseconds(300);
 inline constexpr Duration ELECTION_TIMEOUT = milliseconds(1000);
+// A candidate that is still fetching after this long gives way to a voter that lacks much less.
+inline constexpr Duration FETCH_PATIENCE = milliseconds(100);
 inline constexpr std::size_t DURABLE_FIBERS_MAX = 8;  // logs that are made durable at one time
 
 struct ReplicaOptions {
@@ -46,6 +51,13 @@ struct ReplicaOptions {
     std::function<peer::DiskReport()> disk = nullptr;
     // Whether that node has the same priority list. Null: all do.
     std::function<bool(NodeId)> shares_priority = nullptr;
+    FlowLimits flow = {};
+    // Asks for on_space_sampled sooner than usual. May be null.
+    std::function<void()> sample_space = nullptr;
+    // The data directory was made from an archive.
+    bool is_restored = false;
+    // Closes the channels to a node of another cluster. May be null.
+    std::function<void(NodeId)> disconnect = nullptr;
 
     bool is_single() const { return nodes.size() == 1; }
     // The position in priority; lower is preferred.
@@ -77,13 +89,16 @@ class Election {
   public:
     // peers: none in a cluster of one. moving: held by who makes logs equal to a copy.
     Election(Env& env, const ReplicaOptions& options, PromiseStore& store, ReplicatedLogs& logs,
-             peer::PeerRoster* peers, CatchUp& catch_up, Caretaker& caretaker, Mutex& moving);
+             peer::PeerRoster* peers, CatchUp& catch_up, Caretaker& caretaker,
+             const Lineage& lineage, Mutex& moving);
 
     // LOG_CLOSED: this node cannot lead now, and does not stand.
     Result<void> check_open() const;
     Result<bool> pre_vote(Fiber& fiber, LeaderEpoch candidate_epoch);
     // After one that had too few votes, for the operator: whose are missing, and why.
     std::string missing_votes() const;
+    // After a run that failed: the voter that should stand at once, because it need not fetch what this node lacks.
+    std::optional<NodeId> successor() const { return successor_; }
     // may_vote: this node for itself. on_majority: promises came in; from here on the followers must hear this node as a
     // leader.
     Result<ElectionWon> run(Fiber& fiber, LeaderEpoch leader_epoch,
@@ -104,6 +119,7 @@ class Election {
     Result<void> still(LeaderEpoch leader_epoch) const;
     void log_votes(LeaderEpoch leader_epoch, const Choice& choice) const;
     Result<bool> resolve_by_metadata(Fiber& fiber, LeaderEpoch leader_epoch, const Choice& choice);
+    Result<void> take_copies_or_give_way(Fiber& fiber, const Choice& choice, ElectionWon& won);
     Result<void> take_metadata(Fiber& fiber, const Choice& choice, ElectionWon& won);
     Result<void> take_copies(Fiber& fiber, const Choice& choice, ElectionWon& won);
     Result<void> take_copy(Fiber& fiber, LeaderEpoch leader_epoch, PartitionKey key,
@@ -117,11 +133,15 @@ class Election {
     peer::PeerRoster* peers_;
     CatchUp& catch_up_;
     Caretaker& caretaker_;
+    const Lineage& lineage_;
     Mutex& moving_;
     LeaderEpoch asked_epoch_;
     std::map<NodeId, peer::PreVoteReply> votes_;
     std::map<NodeId, peer::PromiseGiven> promises_;
     bool is_refused_ = false;
+    MonoTime give_up_at_ = NEVER;  // fetching
+    std::optional<NodeId> successor_;
+    MonoTime may_give_way_at_{};
     Event changed_;
 };
 

@@ -5,7 +5,8 @@
 
 namespace mortar {
 
-FollowerSide::FollowerSide(Env& env, ReplicatedLogs& logs) : logs_(logs), fibers_(env.scheduler) {}
+FollowerSide::FollowerSide(Env& env, ReplicatedLogs& logs, SpaceBudget& space)
+    : clock_(env.clock), logs_(logs), space_(space), fibers_(env.scheduler) {}
 
 void FollowerSide::start() {
     fibers_.spawn("replica.confirm", [this](Fiber& fiber) { run_reporter(fiber); });
@@ -18,10 +19,10 @@ void FollowerSide::close(Fiber& fiber) {
 
 void FollowerSide::begin(LeaderEpoch leader_epoch, peer::PeerChannel& channel,
                          std::set<PartitionKey> aside) {
+    end();
     aside_ = std::move(aside);
     leader_epoch_ = leader_epoch;
     channel_ = &channel;
-    gap_told_.clear();
     for (const PartitionKey key : logs_.keys())
         to_confirm_.insert(key);
     work_.notify_all();
@@ -32,6 +33,9 @@ void FollowerSide::end() {
     channel_ = nullptr;
     to_confirm_.clear();
     gap_told_.clear();
+    without_space_.clear();
+    missing_.clear();
+    refuse_missing_at_ = NEVER;
 }
 
 void FollowerSide::leave_aside(PartitionKey key) {
@@ -45,9 +49,10 @@ void FollowerSide::take_again(PartitionKey key) {
     if (ReplicatedLog* log = logs_.find(key)) on_available(*log);
 }
 
-void FollowerSide::set_out_of_space(bool is_out) {
-    if (std::exchange(is_out_of_space_, is_out) == is_out || is_out) return;
-    for (const PartitionKey key : logs_.keys()) {
+void FollowerSide::on_space_sampled() {
+    if (without_space_.empty() || !space_.may_append(*without_space_.begin())) return;
+    MORTAR_SOMETIMES(true, "follower: it has space again");
+    for (const PartitionKey key : std::exchange(without_space_, {})) {
         if (ReplicatedLog* log = logs_.find(key)) on_available(*log);
     }
 }
@@ -74,9 +79,13 @@ Result<void> FollowerSide::on_append(const peer::PeerChannel& channel, const pee
 
 Result<void> FollowerSide::take(const peer::AppendSection& section) {
     ReplicatedLog* log = logs_.find(section.log);
-    if (log == nullptr || log->is_closed()) {
+    if (log == nullptr) {
         // on_available asks for what was missed. A topic that is deleted here never asks.
-        gap_told_.erase(section.log);
+        if (!section.records.empty() && missing_.insert(section.log).second &&
+            missing_.size() == 1) {
+            refuse_missing_at_ = clock_.now() + MISSING_LOG_PATIENCE;
+            work_.notify_all();
+        }
         return {};
     }
     if (!takes(*log)) {
@@ -84,9 +93,10 @@ Result<void> FollowerSide::take(const peer::AppendSection& section) {
         return {};
     }
     if (section.previous.leader_epoch == peer::TRIMMED_EPOCH) return {};  // for LogRepair
-    if (is_out_of_space_ && !section.records.empty() && section.log != METADATA_LOG &&
-        section.log.topic_id != LEDGER_TOPIC) {
+    const bool is_behind = !section.records.empty() || log->end().last < section.previous.last;
+    if (is_behind && !space_.may_append(section.log)) {
         MORTAR_SOMETIMES(true, "follower: out of space, it takes no messages");
+        without_space_.insert(section.log);
         tell_gap(section.log, peer::TAKES_NOTHING);
     } else if (!section.records.empty()) {
         if (log->end() != section.previous) {
@@ -94,8 +104,9 @@ Result<void> FollowerSide::take(const peer::AppendSection& section) {
             return {};
         }
         MORTAR_TRY(log->append_bytes(section.records));
+        space_.on_accepted(section.records.size());
         gap_told_.erase(section.log);
-    } else if (log->end() != section.previous && log->end().last < section.previous.last) {
+    } else if (is_behind) {
         tell_gap(section.log, log->end());
     }
     log->advance_commit(section.commit_seq);
@@ -103,7 +114,8 @@ Result<void> FollowerSide::take(const peer::AppendSection& section) {
 }
 
 void FollowerSide::tell_gap(PartitionKey key, LogEnd end) {
-    if (!gap_told_.insert(key).second) return;
+    const auto [told, is_first] = gap_told_.try_emplace(key, end);
+    if (!is_first && std::exchange(told->second, end) == end) return;
     MORTAR_SOMETIMES(true, "follower: an APPEND did not continue the log");
     peer::LogGap gap;
     gap.leader_epoch = *leader_epoch_;
@@ -118,16 +130,27 @@ void FollowerSide::on_flushed(ReplicatedLog& log) {
 }
 
 void FollowerSide::on_available(ReplicatedLog& log) {
-    if (channel_ == nullptr || !takes(log)) return;
+    if (channel_ == nullptr) return;
+    missing_.erase(log.key());
+    if (!takes(log)) return tell_gap(log.key(), peer::TAKES_NOTHING);
     gap_told_.erase(log.key());
     tell_gap(log.key(), log.end());
     on_flushed(log);
 }
 
+void FollowerSide::refuse_missing_logs() {
+    refuse_missing_at_ = NEVER;
+    for (const PartitionKey key : std::exchange(missing_, {})) {
+        MORTAR_SOMETIMES(true, "follower: it refuses a log that stays missing");
+        tell_gap(key, peer::TAKES_NOTHING);
+    }
+}
+
 void FollowerSide::run_reporter(Fiber& fiber) {
     while (true) {
+        if (clock_.now() >= refuse_missing_at_) refuse_missing_logs();
         if (channel_ == nullptr || to_confirm_.empty()) {
-            if (!work_.wait(fiber).ok()) return;
+            if (work_.wait(fiber, refuse_missing_at_).is(ErrorCode::CANCELLED)) return;
             continue;
         }
         report();

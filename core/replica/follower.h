@@ -1,7 +1,8 @@
 // follower: takes the records of the leader that this node has promised and in whose epoch it is installed, and says what it
 // has synced.
 // Shape:    an APPEND is taken section by section, never partly checked: what does not continue a log is answered with
-//           LOG_GAP, once until it fits again; with TAKES_NOTHING when the log is damaged. What logs flush is gathered into one
+//           LOG_GAP, once for each end; with TAKES_NOTHING when the log is damaged, closed, long in opening or without space.
+//           So every record leaves the leader's window, confirmed or refused, and no log holds up another. What logs flush is gathered into one
 //           FLUSHED a turn.
 // Owns:     its reporting fiber, ended by close.
 // Errors:   on_append: those of append_bytes (CHECKSUM_MISMATCH: the leader's bytes are not the next records); the connection
@@ -21,12 +22,16 @@
 #include "core/fiber/group.h"
 #include "core/peer/peer_channel.h"
 #include "core/replica/replicated_log.h"
+#include "core/replica/space_budget.h"
 
 namespace mortar {
 
+// Records of a new log usually arrive before its creation is synced here. They are refused only if it stays missing for so long.
+inline constexpr Duration MISSING_LOG_PATIENCE = milliseconds(500);
+
 class FollowerSide {
   public:
-    FollowerSide(Env& env, ReplicatedLogs& logs);
+    FollowerSide(Env& env, ReplicatedLogs& logs, SpaceBudget& space);
     void start();
     void close(Fiber& fiber);
 
@@ -38,8 +43,8 @@ class FollowerSide {
     void leave_aside(PartitionKey key);
     // It is equal now.
     void take_again(PartitionKey key);
-    // What is left of the disk is kept for the metadata, the ledger and trimming.
-    void set_out_of_space(bool is_out);
+    // Asks again for the logs that were refused, if there is space now.
+    void on_space_sampled();
     // Nothing more is taken or confirmed.
     void end();
     bool follows(LeaderEpoch leader_epoch) const { return leader_epoch_ == leader_epoch; }
@@ -47,23 +52,28 @@ class FollowerSide {
 
     Result<void> on_append(const peer::PeerChannel& channel, const peer::Append& append);
     void on_flushed(ReplicatedLog& log);
-    // A log that was missing or closed when records came for it is there.
+    // Tells the leader where the log ends, or that it takes nothing. After it was opened, closed or repaired.
     void on_available(ReplicatedLog& log);
 
   private:
     Result<void> take(const peer::AppendSection& section);
     bool takes(const ReplicatedLog& log) const;
     void tell_gap(PartitionKey key, LogEnd end);
+    void refuse_missing_logs();
     void run_reporter(Fiber& fiber);
     void report();
 
+    Clock& clock_;
     ReplicatedLogs& logs_;
+    SpaceBudget& space_;
     std::optional<LeaderEpoch> leader_epoch_;
     peer::PeerChannel* channel_ = nullptr;
-    bool is_out_of_space_ = false;
     std::set<PartitionKey> aside_;
     std::set<PartitionKey> to_confirm_;
-    std::set<PartitionKey> gap_told_;
+    std::map<PartitionKey, LogEnd> gap_told_;  // since the log last took records
+    std::set<PartitionKey> without_space_;
+    std::set<PartitionKey> missing_;  // whose records were dropped
+    MonoTime refuse_missing_at_ = NEVER;
     Event work_;
     Group fibers_;
 };

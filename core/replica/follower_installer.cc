@@ -11,6 +11,7 @@ namespace mortar {
 namespace {
 
 constexpr Duration RECONCILE_RETRY = milliseconds(200);
+constexpr Duration FULL_DISK_RETRY = seconds(1);
 
 std::map<PartitionKey, LogEnd> base_of(const peer::Install& install) {
     std::map<PartitionKey, LogEnd> base;
@@ -93,17 +94,22 @@ void FollowerInstaller::run(Fiber& fiber, NodeId leader, const peer::Install& in
     if (!guard.ok()) return;
     const auto is_current = [&] { return store_.promised_epoch() == leader_epoch; };
     bool is_done = false;
+    std::string logged;
     while (is_current()) {
         const Result<void> result = is_installed_in(leader_epoch)
                                         ? fill_metadata(fiber, leader, install)
                                         : reconcile_all(fiber, leader, install);
         is_done = result.ok();
         if (result.ok() || result.is(ErrorCode::CANCELLED)) break;
-        env_.log.warn("not_installed", {{"leader_epoch", std::to_string(leader_epoch.value)},
-                                        {"leader", std::to_string(leader.value)},
-                                        {"reason", result.error().to_string()}});
-        if (!env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, RECONCILE_RETRY)).ok())
-            break;
+        const std::string reason = result.error().to_string();
+        if (std::exchange(logged, reason) != reason) {
+            env_.log.warn("not_installed", {{"leader_epoch", std::to_string(leader_epoch.value)},
+                                            {"leader", std::to_string(leader.value)},
+                                            {"reason", reason}});
+        }
+        const Duration pause =
+            result.is(ErrorCode::STORAGE_HIGH_WATERMARK) ? FULL_DISK_RETRY : RECONCILE_RETRY;
+        if (!env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, pause)).ok()) break;
     }
     if (in_progress_ == leader_epoch) in_progress_.reset();
     if (is_done && is_current() && store_.installed_epoch() == leader_epoch)
@@ -135,27 +141,75 @@ Result<void> FollowerInstaller::fill_metadata(Fiber& fiber, NodeId leader,
 Result<void> FollowerInstaller::reconcile_all(Fiber& fiber, NodeId leader,
                                               const peer::Install& install) {
     const LeaderEpoch leader_epoch = install.leader_epoch;
-    const std::map<PartitionKey, LogEnd> base = base_of(install);
-    const auto source_of = [&](PartitionKey key) {
-        return CopySource{leader, leader_epoch, end_in(base, key)};
-    };
+    const CopySource metadata{leader, leader_epoch, end_in(base_of(install), METADATA_LOG)};
     if (!holds_metadata(logs_)) MORTAR_TRY(store_.join(fiber, install.cluster_id));
     MORTAR_TRY(catch_up_.settle(fiber));
-    MORTAR_TRY(catch_up_.reconcile(fiber, METADATA_LOG, source_of(METADATA_LOG)));
+    MORTAR_TRY(catch_up_.reconcile(fiber, METADATA_LOG, metadata));
     MORTAR_TRY(catch_up_.still(leader_epoch));
     logs_.find(METADATA_LOG)->advance_commit(install.metadata_commit_seq);
     MORTAR_TRY(logs_.wait_for_catalog(fiber));
     std::set<PartitionKey> excluded;
-    for (const PartitionKey key : logs_.keys()) {
-        MORTAR_TRY(catch_up_.still(leader_epoch));
-        if (key == METADATA_LOG || logs_.find(key) == nullptr) continue;
-        MORTAR_TRY(reconcile_log(fiber, key, source_of(key), excluded));
+    const Result<void> reconciled = reconcile_logs(fiber, leader, install, excluded);
+    if (!reconciled.ok()) {
+        // What is in the way may go with a deletion. A restored node takes no new record before it has joined the cluster.
+        const bool is_member = store_.is_blank() || store_.cluster_id() == install.cluster_id;
+        if (is_member && !reconciled.is(ErrorCode::CANCELLED))
+            MORTAR_TRY(learn_commit(fiber, metadata));
+        return reconciled;
     }
-    MORTAR_TRY(make_all_durable(fiber, env_, logs_));
     MORTAR_TRY(catch_up_.still(leader_epoch));
-    MORTAR_TRY(store_.install(fiber, leader_epoch, install.cluster_id));
+    MORTAR_TRY(store_.install(fiber, leader_epoch, install.cluster_id, options_.is_restored));
     repair_.set_excluded(std::move(excluded));
     if (options_.on_joined) options_.on_joined(install.cluster_id);
+    return {};
+}
+
+// A log that does not fit on the disk does not stop the others, whose trims may make room for it.
+Result<void> FollowerInstaller::reconcile_logs(Fiber& fiber, NodeId leader,
+                                               const peer::Install& install,
+                                               std::set<PartitionKey>& excluded) {
+    const LeaderEpoch leader_epoch = install.leader_epoch;
+    const std::map<PartitionKey, LogEnd> base = base_of(install);
+    std::vector<std::pair<PartitionKey, CopySource>> sources;
+    for (const PartitionKey key : logs_.keys()) {
+        if (key != METADATA_LOG)
+            sources.emplace_back(key, CopySource{leader, leader_epoch, end_in(base, key)});
+    }
+    MORTAR_TRY(catch_up_.reconcile_many(fiber, sources));
+    Result<void> space;
+    std::vector<PartitionKey> prefixes;
+    for (const auto& [key, source] : sources) {
+        env_.scheduler.yield_if_due(fiber);
+        MORTAR_TRY(catch_up_.still(leader_epoch));
+        if (logs_.find(key) == nullptr) continue;
+        const Result<void> reconciled = reconcile_log(fiber, key, source, excluded);
+        if (!reconciled.ok() && !reconciled.is(ErrorCode::STORAGE_HIGH_WATERMARK))
+            return reconciled;
+        if (!reconciled.ok()) space = reconciled;
+        const ReplicatedLog* log = logs_.find(key);
+        if (log != nullptr && !log->faulty_from() && !excluded.contains(key))
+            prefixes.push_back(key);
+    }
+    if (space.ok()) return make_all_durable(fiber, env_, logs_);
+    MORTAR_TRY(learn_commits(fiber, leader, leader_epoch, prefixes));
+    return space;
+}
+
+// A node trims only what it knows to be committed, and no APPEND tells it before it is installed.
+// prefixes: logs that hold a prefix of the leader's.
+Result<void> FollowerInstaller::learn_commits(Fiber& fiber, NodeId leader, LeaderEpoch leader_epoch,
+                                              const std::vector<PartitionKey>& prefixes) {
+    for (const PartitionKey key : prefixes) {
+        ReplicatedLog* log = logs_.find(key);
+        if (log == nullptr || log->commit_seq() >= log->end().last) continue;
+        const Result<Sequence> committed = requests_->commit_seq(fiber, leader, leader_epoch, key);
+        if (committed.is(ErrorCode::NOT_FOUND)) continue;
+        if (!committed.ok()) return committed.error();
+        MORTAR_TRY(catch_up_.still(leader_epoch));
+        log = logs_.find(key);
+        if (log != nullptr && !log->is_closed() && !log->faulty_from())
+            log->advance_commit(*committed);
+    }
     return {};
 }
 

@@ -1,6 +1,6 @@
 // FollowerInstaller installs this node in a leader's epoch: it makes the local logs match the leader's,
 // responds INSTALLED, and starts FollowerSide. It retries until it succeeds or the node promises a
-// higher epoch.
+// higher epoch. Meanwhile it follows the committed metadata, so that a deletion or a trim frees a disk that is too full.
 // Owns:      one fiber for each installation in progress, which close ends.
 // Suspends:  close.
 // Durable:   the logs and their checkpoints, then the installed epoch, before INSTALLED is sent.
@@ -42,6 +42,10 @@ class FollowerInstaller {
     void run(Fiber& fiber, NodeId leader, const peer::Install& install);
     Result<void> fill_metadata(Fiber& fiber, NodeId leader, const peer::Install& install);
     Result<void> reconcile_all(Fiber& fiber, NodeId leader, const peer::Install& install);
+    Result<void> reconcile_logs(Fiber& fiber, NodeId leader, const peer::Install& install,
+                                std::set<PartitionKey>& excluded);
+    Result<void> learn_commits(Fiber& fiber, NodeId leader, LeaderEpoch leader_epoch,
+                               const std::vector<PartitionKey>& prefixes);
     Result<void> reconcile_log(Fiber& fiber, PartitionKey key, const CopySource& source,
                                std::set<PartitionKey>& excluded);
     Result<void> learn_commit(Fiber& fiber, const CopySource& source);

@@ -57,7 +57,7 @@ void HeartbeatSender::on_response(NodeId node, const peer::HeartbeatOk& response
 }
 
 void HeartbeatSender::release(std::optional<NodeId> successor) {
-    MORTAR_ASSERT(listener_ != nullptr && !listener_->is_serving());
+    MORTAR_ASSERT(listener_ == nullptr || !listener_->is_serving());
     lease_.release();
     peer::Release message;
     message.leader_epoch = leader_epoch_;

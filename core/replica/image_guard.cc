@@ -2,6 +2,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/log/whole_file.h"
+#include "core/peer/cluster_id.h"
 
 namespace mortar {
 namespace {
@@ -86,7 +87,18 @@ Result<void> ImageGuard::on_frame(Fiber& fiber, peer::PeerChannel& channel, peer
                                   ByteSpan payload) {
     if (verdict_) return *verdict_;
     if (op != peer::Op::STAMPS) return next_.on_frame(fiber, channel, op, payload);
-    return on_stamps(channel.peer(), MORTAR_TRY(peer::decode<peer::Stamps>(payload)));
+    const peer::Stamps stamps = MORTAR_TRY(peer::decode<peer::Stamps>(payload));
+    return shares_history(channel.peer()) ? on_stamps(channel.peer(), stamps) : Result<void>();
+}
+
+// Restored nodes talk before they have agreed on a cluster. What one has heard in an earlier restore says nothing of this one.
+bool ImageGuard::shares_history(NodeId node) const {
+    if (!options_.is_restored || store_.is_blank()) return true;
+    const peer::Identity* identity = roster_.identity_of(node);
+    if (identity == nullptr || identity->cluster_id == peer::ClusterId{}) return true;
+    return !identity->is_unwritten.value_or(false) ||
+           (identity->cluster_id == store_.cluster_id() &&
+            !peer::is_provisional(store_.cluster_id()));
 }
 
 Result<void> ImageGuard::on_stamps(NodeId node, const peer::Stamps& stamps) {

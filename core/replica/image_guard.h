@@ -27,6 +27,7 @@ class ImageGuard final : public peer::PeerHandler {
         std::vector<NodeId> peers;
         std::function<bool()> has_quorum;   // this node leads with a lease, or hears a leader
         std::function<void()> on_outdated;  // the node must stop
+        bool is_restored = false;           // from an archive
     };
 
     ImageGuard(Env& env, const PromiseStore& store, const peer::PeerRoster& roster,
@@ -49,6 +50,7 @@ class ImageGuard final : public peer::PeerHandler {
 
   private:
     peer::DiskStamp own_stamp() const;
+    bool shares_history(NodeId node) const;
     void tell(peer::PeerChannel& channel);
     Result<void> on_stamps(NodeId node, const peer::Stamps& stamps);
     Result<void> save(Fiber& fiber, std::uint64_t counter);

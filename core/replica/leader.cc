@@ -73,9 +73,9 @@ void Leader::on_retired(PartitionKey key) {
     if (found == states_.end()) return;
     for (std::size_t i = 0; i < followers_.size(); ++i) {
         Follower& follower = *followers_[i];
-        const Progress& progress = found->second.progress[i];
-        for (const InFlight& in_flight : progress.unconfirmed)
-            follower.in_flight_bytes -= in_flight.size_bytes;
+        Progress& progress = found->second.progress[i];
+        drop_unconfirmed(follower, progress);
+        set_paused(follower, progress, false);
         follower.lag_records -= sequence_distance(progress.flushed, found->second.counted_end);
         follower.work.notify_all();
     }
@@ -141,8 +141,8 @@ void Leader::on_installed(NodeId node, const peer::Installed& installed) {
         const auto position = positions.find(key);
         const Sequence base = base_of(key).last;
         const Sequence confirmed = progress.flushed;
-        progress.takes_nothing =
-            position != positions.end() && position->second == peer::TAKES_NOTHING;
+        set_paused(*follower, progress,
+                   position != positions.end() && position->second == peer::TAKES_NOTHING);
         if (progress.takes_nothing) {
             progress.sent = base;
             progress.flushed = Sequence(0);
@@ -227,10 +227,13 @@ void Leader::on_log_gap(NodeId node, const peer::LogGap& gap) {
         return;
     }
     MORTAR_SOMETIMES(true, "leader: sends again from a gap");
-    for (const InFlight& in_flight : progress.unconfirmed)
-        follower->in_flight_bytes -= in_flight.size_bytes;
-    progress.unconfirmed.clear();
-    progress.takes_nothing = false;
+    drop_unconfirmed(*follower, progress);
+    set_paused(*follower, progress, false);
+    // What it has lost is sent again, and leaves the window only when it is confirmed again.
+    if (gap.end.last < progress.flushed) {
+        follower->lag_records += sequence_distance(gap.end.last, progress.flushed);
+        progress.flushed = gap.end.last;
+    }
     progress.told_commit = Sequence(0);  // lost with the records that did not fit
     owe_commit(index, gap.log, progress);
     progress.sent = std::min(gap.end.last, found->second.counted_end);
@@ -238,16 +241,33 @@ void Leader::on_log_gap(NodeId node, const peer::LogGap& gap) {
     follower->work.notify_all();  // there is room in flight again
 }
 
+void Leader::on_repair_state(NodeId node, bool needs_repair) {
+    const std::size_t index = index_of(node);
+    if (index < followers_.size()) followers_[index]->needs_repair = needs_repair;
+}
+
+void Leader::set_paused(Follower& follower, Progress& progress, bool is_paused) {
+    if (std::exchange(progress.takes_nothing, is_paused) == is_paused) return;
+    MORTAR_ASSERT(is_paused || follower.paused_count > 0);
+    follower.paused_count = is_paused ? follower.paused_count + 1 : follower.paused_count - 1;
+}
+
+void Leader::drop_unconfirmed(Follower& follower, Progress& progress) {
+    for (const InFlight& in_flight : progress.unconfirmed) {
+        MORTAR_ASSERT(follower.in_flight_bytes >= in_flight.size_bytes);
+        follower.in_flight_bytes -= in_flight.size_bytes;
+    }
+    progress.unconfirmed.clear();
+}
+
 // What it confirmed before it was damaged may be what is damaged.
 void Leader::pause(Follower& follower, const LogState& state, Progress& progress) {
     MORTAR_SOMETIMES(true, "leader: a follower's log is damaged");
-    for (const InFlight& in_flight : progress.unconfirmed)
-        follower.in_flight_bytes -= in_flight.size_bytes;
-    progress.unconfirmed.clear();
+    drop_unconfirmed(follower, progress);
     follower.lag_records += sequence_distance(Sequence(0), state.counted_end) -
                             sequence_distance(progress.flushed, state.counted_end);
     progress.flushed = Sequence(0);
-    progress.takes_nothing = true;
+    set_paused(follower, progress, true);
     follower.work.notify_all();
 }
 
@@ -264,6 +284,7 @@ void Leader::end_install(std::size_t index) {
     follower.queue.clear();
     follower.commits.clear();
     follower.in_flight_bytes = 0;
+    follower.paused_count = 0;
     follower.in_sync_since = NEVER;
     for (auto& [key, state] : states_) {
         Progress& progress = state.progress[index];
@@ -290,29 +311,41 @@ void Leader::enqueue(std::size_t index, PartitionKey key, Progress& progress) {
     Follower& follower = *followers_[index];
     if (!follower.is_installed || progress.takes_nothing) return;
     if (std::exchange(progress.is_queued, true)) return;
-    follower.queue.push_back(key);
+    if (key == METADATA_LOG) {
+        follower.queue.push_front(key);
+    } else {
+        follower.queue.push_back(key);
+    }
     follower.work.notify_all();
 }
 
+// Also of a paused log: a full follower trims only what it knows to be committed.
 void Leader::owe_commit(std::size_t index, PartitionKey key, Progress& progress) {
     Follower& follower = *followers_[index];
-    if (!follower.is_installed || progress.takes_nothing) return;
+    if (!follower.is_installed) return;
     if (std::exchange(progress.owes_commit, true)) return;
     follower.commits.push_back(key);
 }
 
 bool Leader::may_send(const Follower& follower) const {
-    return follower.is_installed && !follower.queue.empty() &&
-           follower.in_flight_bytes < APPEND_IN_FLIGHT_BYTES;
+    if (!follower.is_installed || follower.queue.empty()) return false;
+    const bool is_window_full = follower.in_flight_bytes >= term_.flow.in_flight_bytes;
+    MORTAR_SOMETIMES(is_window_full && follower.queue.front() == METADATA_LOG,
+                     "leader: metadata passes a full window");
+    return !is_window_full || follower.queue.front() == METADATA_LOG;
+}
+
+bool Leader::is_held(const Follower& follower) const {
+    return follower.may_send_at > env_.clock.now() && follower.queue.front() != METADATA_LOG;
 }
 
 void Leader::run_sender(Fiber& fiber, std::size_t index) {
     Follower& follower = *followers_[index];
     while (true) {
-        const bool is_held = follower.may_send_at > env_.clock.now();
         const Result<void> sent = !may_send(follower) ? follower.work.wait(fiber)
-                                  : is_held ? follower.work.wait(fiber, follower.may_send_at)
-                                            : send_some(fiber, index);
+                                  : is_held(follower)
+                                      ? follower.work.wait(fiber, follower.may_send_at)
+                                      : send_some(fiber, index);
         if (sent.is(ErrorCode::CANCELLED)) return;
     }
 }
@@ -325,19 +358,20 @@ Result<void> Leader::send_some(Fiber& fiber, std::size_t index) {
         end_install(index);
         return {};
     }
-    if (channel->queued_bytes() > APPEND_IN_FLIGHT_BYTES) return channel->drained().wait(fiber);
+    if (channel->queued_bytes() > term_.flow.in_flight_bytes) return channel->drained().wait(fiber);
 
     peer::OutAppend append;
     std::size_t frame_bytes = 0;
     const std::size_t section_count_max = channel->version() >= 2 ? APPEND_SECTION_COUNT_MAX : 1;
     MORTAR_SOMETIMES(section_count_max == 1 && follower.queue.size() > 1,
                      "leader: an older follower gets its logs one by one");
-    while (!follower.queue.empty() && append.sections.size() < section_count_max &&
-           frame_bytes < APPEND_FRAME_BYTES_MAX) {
+    const std::size_t frame_bytes_max = term_.flow.append_frame_bytes;
+    while (may_send(follower) && !is_held(follower) && append.sections.size() < section_count_max &&
+           frame_bytes < frame_bytes_max) {
         const PartitionKey key = follower.queue.front();
         follower.queue.pop_front();
         const bool is_gathered =
-            MORTAR_TRY(gather(fiber, index, key, APPEND_FRAME_BYTES_MAX - frame_bytes, append));
+            MORTAR_TRY(gather(fiber, index, key, frame_bytes_max - frame_bytes, append));
         // A read may have slept over a new connection, whose positions are others.
         if (follower.install_count != install_count) return {};
         if (is_gathered) frame_bytes += append.sections.back().records.size_bytes;
@@ -470,8 +504,8 @@ void Leader::judge_lag(Follower& follower, MonoTime now) {
     const std::uint64_t confirmed_count =
         appended_count_ - std::min(appended_count_, follower.lag_records);
     const bool is_late = has_old_sample && confirmed_count < samples_.front().appended_count;
-    const bool is_in_sync =
-        follower.is_installed && follower.lag_records <= SOFT_GAP_RECORDS && !is_late;
+    const bool is_in_sync = follower.is_installed && follower.paused_count == 0 &&
+                            follower.lag_records <= SOFT_GAP_RECORDS && !is_late;
     if (!is_in_sync) {
         follower.in_sync_since = NEVER;
     } else if (follower.in_sync_since == NEVER) {
@@ -522,6 +556,7 @@ std::vector<FollowerStatus> Leader::followers() const {
         status.is_connected = peers_->channel(follower->node_id, peer::Lane::BULK) != nullptr;
         status.is_installed = follower->is_installed;
         status.is_in_sync = follower->in_sync_since != NEVER;
+        status.needs_repair = follower->needs_repair;
         status.lag_records = follower->lag_records;
         status.confirmed_bytes = follower->confirmed_bytes;
         status.in_sync_since = follower->in_sync_since;
@@ -534,6 +569,11 @@ bool Leader::has_all(NodeId node) const {
     const std::size_t index = index_of(node);
     return index < followers_.size() && followers_[index]->is_installed &&
            followers_[index]->lag_records == 0;
+}
+
+Sequence Leader::appended_through(PartitionKey key) const {
+    const auto found = states_.find(key);
+    return found == states_.end() ? base_of(key).last : found->second.counted_end;
 }
 
 std::size_t Leader::index_of(NodeId node) const {

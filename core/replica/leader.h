@@ -1,7 +1,8 @@
 // leader: one term of a leader: sends records to the followers, keeps their positions, moves commit_seq.
 // Shape:    for each follower one sender fiber. A log that grew is put on the sender's list; the sender takes what has
-//           gathered into one APPEND (many logs, bytes shared with the logs), as long as less than APPEND_IN_FLIGHT_BYTES
-//           are unconfirmed. Nothing here walks over all logs while records flow.
+//           gathered into one APPEND (many logs, bytes shared with the logs), as long as less than the FlowLimits' window
+//           is unconfirmed. Metadata goes first, and waits neither for the window nor for the rate.
+//           Nothing here walks over all logs while records flow.
 // Units:    positions are sequences; in flight in bytes of records.
 // Owns:     its fibers, ended by close. Logs belong to ReplicatedLogs and may go between two suspensions.
 // Suspends: close.
@@ -23,13 +24,12 @@
 #include "core/fiber/group.h"
 #include "core/peer/peer_channel.h"
 #include "core/peer/peer_messages.h"
+#include "core/replica/flow_limits.h"
 #include "core/replica/replicated_log.h"
 
 namespace mortar {
 
-inline constexpr std::size_t APPEND_FRAME_BYTES_MAX = 1u << 20;  // one record more may be larger
 inline constexpr std::size_t APPEND_SECTION_COUNT_MAX = 4096;
-inline constexpr std::size_t APPEND_IN_FLIGHT_BYTES = 16u << 20;  // a follower
 inline constexpr std::uint64_t SOFT_GAP_RECORDS = 8192;
 // A follower that is behind, while another one is in sync, is sent at most so much, or twice what that one takes: records of
 // long ago must not take the disk and the processors away from producers. Nobody's commit waits for it.
@@ -41,13 +41,15 @@ struct Term {
     LeaderEpoch leader_epoch;
     std::vector<NodeId> followers;        // every other configured node
     std::map<PartitionKey, LogEnd> base;  // as of taking office; absent = empty
+    FlowLimits flow = {};
 };
 
 struct FollowerStatus {
     NodeId node_id;
     bool is_connected = false;
     bool is_installed = false;
-    bool is_in_sync = false;  // within the soft gap
+    bool is_in_sync = false;    // within the soft gap, and it takes every log
+    bool needs_repair = false;  // its vote would report a replica that is not intact
     // Appended here and not confirmed, over all logs. Of one that was not installed in this term yet: at least, since what
     // it lacks of older terms is not known.
     std::uint64_t lag_records = 0;
@@ -77,6 +79,7 @@ class Leader {
     void on_installed(NodeId node, const peer::Installed& installed);
     void on_flushed_by(NodeId node, const peer::Flushed& flushed);
     void on_log_gap(NodeId node, const peer::LogGap& gap);
+    void on_repair_state(NodeId node, bool needs_repair);
     void on_channel_down(NodeId node);
     // Each heartbeat interval: followers hear of a commit_seq that no record carries, and lag is sampled.
     void on_tick();
@@ -89,6 +92,8 @@ class Leader {
     std::vector<FollowerStatus> followers() const;
     // Everything appended here is confirmed by this follower.
     bool has_all(NodeId node) const;
+    // The last record that this leader has had of the log.
+    Sequence appended_through(PartitionKey key) const;
 
   private:
     struct InFlight {
@@ -116,6 +121,8 @@ class Leader {
         std::deque<PartitionKey> queue;     // logs that have something to send
         std::vector<PartitionKey> commits;  // logs whose commit_seq it has not heard
         std::size_t in_flight_bytes = 0;
+        std::size_t paused_count = 0;  // logs of which it takes nothing
+        bool needs_repair = false;
         std::uint64_t lag_records = 0;
         std::uint64_t confirmed_bytes = 0;
         bool is_lag_told = false;
@@ -135,6 +142,8 @@ class Leader {
     std::size_t installed_count() const;
     LogState& state_of(PartitionKey key);
     void count_appended(ReplicatedLog& log, LogState& state);
+    static void set_paused(Follower& follower, Progress& progress, bool is_paused);
+    static void drop_unconfirmed(Follower& follower, Progress& progress);
     void pause(Follower& follower, const LogState& state, Progress& progress);
     void confirm(std::size_t index, LogState& state, Sequence flushed);
     LogEnd base_of(PartitionKey key) const;
@@ -144,6 +153,7 @@ class Leader {
     void update_commit(ReplicatedLog& log);
     void run_sender(Fiber& fiber, std::size_t index);
     bool may_send(const Follower& follower) const;
+    bool is_held(const Follower& follower) const;
     std::uint64_t in_sync_bytes() const;
     void keep_to_rate(Follower& follower, std::size_t bytes);
     Result<void> send_some(Fiber& fiber, std::size_t index);

@@ -31,7 +31,8 @@ LeaderRole::LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& 
       signal_(signal),
       won_(std::move(won)),
       heartbeats_(std::move(heartbeats)),
-      replication_(env, peers, logs, Term{won_.leader_epoch, options.other_nodes(), won_.base},
+      replication_(env, peers, logs,
+                   Term{won_.leader_epoch, options.other_nodes(), won_.base, options.flow},
                    [this](NodeId node) { send_install(node); }),
       stalls_(env.clock, logs, replication_) {
     MORTAR_ASSERT(heartbeats_ != nullptr);
@@ -73,6 +74,7 @@ Result<void> LeaderRole::take_office(Fiber& fiber) {
 Result<void> LeaderRole::wait_for_majority(Fiber& fiber) {
     MonoTime give_up_at = env_.clock.now() + INSTALL_PATIENCE;
     MonoTime intact_at = env_.clock.now();
+    const MonoTime patient_until = env_.clock.now() + FETCH_PATIENCE;
     while (is_leading() && !signal_.is_stopping()) {
         const MonoTime now = env_.clock.now();
         // A follower that needs records which are corrupt here cannot be installed, and they are
@@ -85,6 +87,12 @@ Result<void> LeaderRole::wait_for_majority(Fiber& fiber) {
         }
         const bool is_held = heartbeats_->lease().is_held(now);
         if (replication_.is_majority_installed() && is_held) return {};
+        // The node that refuses this epoch may be level, while the other one is far behind.
+        if (request_ == Request::NEW_ELECTION && now >= patient_until) {
+            MORTAR_SOMETIMES(true, "node: a new election before a slow follower is installed");
+            force_election();
+            return {};
+        }
         // A follower may have much to fetch, so there is no limit while a majority responds.
         if (is_held) give_up_at = now + INSTALL_PATIENCE;
         if (now >= give_up_at) {

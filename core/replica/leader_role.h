@@ -57,6 +57,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
 
     LeaderEpoch leader_epoch() const { return won_.leader_epoch; }
     std::vector<FollowerStatus> followers() const { return replication_.followers(); }
+    Sequence appended_through(PartitionKey key) const { return replication_.appended_through(key); }
     HeartbeatSender& heartbeats() const { return *heartbeats_; }
 
     // Only while serving. ReplicaNode's functions of the same names describe them.
@@ -74,6 +75,9 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     void on_flushed_by(NodeId node, const peer::Flushed& flushed);
     void on_log_gap(NodeId node, const peer::LogGap& gap);
     void on_refused(NodeId node, const peer::Refused& refused);
+    void on_repair_state(NodeId node, bool needs_repair) {
+        replication_.on_repair_state(node, needs_repair);
+    }
     void on_disk_report(NodeId node, const peer::DiskReport& report) {
         disks_.on_report(node, report, env_.clock.now());
     }

@@ -43,6 +43,8 @@ class LeaderTracker {
         return std::max(lease_.expires_at(), election_seen_at_) + LEADER_HOPE;
     }
 
+    MonoTime election_seen_at() const { return election_seen_at_; }
+
     void set(const KnownLeader& leader) { known_ = leader; }
     void forget() { known_.reset(); }
     void expect_election() { election_seen_at_ = clock_.now(); }

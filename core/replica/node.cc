@@ -30,18 +30,24 @@ ReplicaNode::ReplicaNode(Env& env, ReplicaOptions options, PromiseStore& store,
       epochs_(env.log, store),
       tracker_(env.clock, store),
       elections_(env, options_),
-      requests_(peers == nullptr ? nullptr : std::make_unique<PeerRequests>(env, *peers)),
-      catch_up_(env, store, logs, requests_.get()),
+      lineage_(options_.is_restored, store, logs),
+      space_([this] { return is_fetch_needed(); }, options_.sample_space),
+      requests_(peers == nullptr
+                    ? nullptr
+                    : std::make_unique<PeerRequests>(env, *peers, options_.flow.fetch_bytes)),
+      catch_up_(env, store, logs, requests_.get(), &space_,
+                options_.flow.catch_up_bytes_per_second),
       caretaker_(env, logs, store, catch_up_, care_options(options_),
                  [this](Fiber& fiber, PartitionKey key) { return repair(fiber, key); }),
-      election_(env, options_, store, logs, peers, catch_up_, caretaker_, reconciling_),
-      follower_(env, logs),
+      election_(env, options_, store, logs, peers, catch_up_, caretaker_, lineage_, reconciling_),
+      follower_(env, logs, space_),
       repair_(env.log, store, logs, requests_.get(), catch_up_, caretaker_, follower_,
               reconciling_),
       installer_(env, options_, store, logs, requests_.get(), catch_up_, caretaker_, follower_,
                  repair_, tracker_, reconciling_),
+      marks_(env, store, logs, repair_, reconciling_, mark_hooks()),
       acceptor_(env.clock, options_, store, logs, catch_up_, election_, follower_, epochs_,
-                tracker_, elections_, signal_, *this),
+                tracker_, elections_, signal_, *this, lineage_, [this] { return needs_repair(); }),
       reads_(options_.self, store, logs, repair_, *this),
       role_(FollowerRole{elections_.draw_jitter()}) {}
 
@@ -90,6 +96,7 @@ LeaderRole& ReplicaNode::become_leader(ElectionWon won) {
 Result<void> ReplicaNode::run(Fiber& fiber) {
     follower_.start();
     caretaker_.start();
+    if (!is_single()) marks_.start();
     Result<void> result;
     while (!signal_.is_stopping() && result.ok()) {
         const auto* role = std::get_if<FollowerRole>(&role_);
@@ -100,6 +107,7 @@ Result<void> ReplicaNode::run(Fiber& fiber) {
         if (!campaigned.ok()) result = on_campaign_failed(campaigned.error());
         become_follower();
     }
+    marks_.close(fiber);
     caretaker_.close(fiber);
     installer_.close(fiber);
     follower_.close(fiber);
@@ -122,9 +130,23 @@ Result<void> ReplicaNode::await_election_timeout(Fiber& fiber, const FollowerRol
     return {};
 }
 
+Result<void> ReplicaNode::rejoin_as_blank(Fiber& fiber) {
+    const Mutex::Guard guard = MORTAR_TRY(reconciling_.lock(fiber));
+    if (!lineage_.is_left_out()) return {};
+    MORTAR_SOMETIMES(true, "node: a restored node rejoins as a blank one");
+    follower_.end();
+    MORTAR_TRY(store_.become_blank(fiber));
+    env_.log.info("restored_node_rejoins",
+                  {{"reason", "the other two nodes have formed the cluster without this one"}});
+    if (options_.on_joined) options_.on_joined({});
+    return {};
+}
+
 // Returns when the node has lost, or has led and stepped down.
 Result<void> ReplicaNode::campaign(Fiber& fiber) {
-    const bool may_stand = MORTAR_TRY(pre_vote(fiber, become_pre_candidate()));
+    const PreCandidateRole& role = become_pre_candidate();
+    if (lineage_.is_left_out()) return rejoin_as_blank(fiber);
+    const bool may_stand = MORTAR_TRY(pre_vote(fiber, role));
     if (!may_stand) return {};
     ElectionWon won = MORTAR_TRY(elect(fiber, become_candidate()));
     return lead(fiber, become_leader(std::move(won)));
@@ -138,6 +160,10 @@ Result<bool> ReplicaNode::pre_vote(Fiber& fiber, const PreCandidateRole& role) {
         return false;
     }
     if (is_single()) return true;
+    if (lineage_.awaits_founding()) {
+        elections_.extend_delay(ELECTION_TIMEOUT);
+        return false;
+    }
     if (role.proposed_epoch.value > LEADER_EPOCH_MAX)
         return make_error(ErrorCode::LIMIT_REACHED, "all leader epochs are used up");
     const bool has_votes = MORTAR_TRY(election_.pre_vote(fiber, role.proposed_epoch));
@@ -162,7 +188,13 @@ Result<ElectionWon> ReplicaNode::elect(Fiber& fiber, CandidateRole& role) {
         role.heartbeats->start();
     };
     Result<ElectionWon> won = election_.run(fiber, role.leader_epoch, may_vote, on_majority);
-    if (!won.ok() && role.heartbeats != nullptr) role.heartbeats->close(fiber);
+    if (won.ok() || role.heartbeats == nullptr) return won;
+    if (const std::optional<NodeId> successor = election_.successor()) {
+        role.heartbeats->release(successor);
+        tracker_.expect_election();
+        elections_.set_delay(LEASE);  // the successor goes first
+    }
+    role.heartbeats->close(fiber);
     return won;
 }
 
@@ -276,17 +308,59 @@ std::string ReplicaNode::client_address_of(NodeId node) const {
     return identity == nullptr ? "" : identity->listen_client;
 }
 
+void ReplicaNode::on_space_sampled(const SpaceSample& sample) {
+    space_.on_sample(sample);
+    follower_.on_space_sampled();
+}
+
+// A new leader first gets some time to find its majority in the other follower.
+bool ReplicaNode::is_fetch_needed() const {
+    if (std::holds_alternative<CandidateRole>(role_)) return true;
+    const std::optional<KnownLeader>& known = tracker_.last_known();
+    return !(known && known->is_serving) &&
+           env_.clock.now() >= tracker_.election_seen_at() + LEADER_HOPE;
+}
+
+// A single node has nobody to repair it from, and reports each log by itself.
+bool ReplicaNode::needs_repair() const {
+    return !is_single() && (!store_.marks().empty() || caretaker_.holds_damage() ||
+                            logs_.find(METADATA_LOG)->faulty_from() || !logs_.orphans().empty());
+}
+
+MarkClearer::Hooks ReplicaNode::mark_hooks() {
+    MarkClearer::Hooks hooks;
+    hooks.epoch = [this]() -> std::optional<LeaderEpoch> {
+        if (!is_serving() && !follower_.follows(store_.promised_epoch())) return std::nullopt;
+        return store_.promised_epoch();
+    };
+    hooks.leader_end = [this](Fiber& fiber, LeaderEpoch leader_epoch,
+                              PartitionKey key) -> Result<Sequence> {
+        if (is_serving()) return leader()->appended_through(key);
+        return MORTAR_TRY(requests_->epoch_end(fiber, store_.promised_to(), leader_epoch, key,
+                                               leader_epoch))
+            .last;
+    };
+    hooks.on_deleted = [this](PartitionKey key) {
+        caretaker_.on_retired(key);
+        repair_.on_retired(key);
+    };
+    return hooks;
+}
+
 ReplicaStatus ReplicaNode::status() const {
     ReplicaStatus status;
     status.role = std::holds_alternative<FollowerRole>(role_) ? Role::FOLLOWER : Role::CANDIDATE;
     status.leader_epoch = epochs_.current();
     status.is_blank = store_.is_blank();
+    status.needs_repair = needs_repair();
     status.trouble = elections_.last_error();
     if (heartbeats() != nullptr) status.lease_until = heartbeats()->lease().held_until();
     if (const std::optional<KnownLeader> known = tracker_.reachable(is_serving())) {
         status.leader = known->node;
         status.leader_address = client_address_of(known->node);
-        if (known->node != options_.self) status.quorum_state = QuorumState::HEALTHY;
+        const bool is_sound = follower_.follows(known->leader_epoch) && !status.needs_repair;
+        if (known->node != options_.self)
+            status.quorum_state = is_sound ? QuorumState::HEALTHY : QuorumState::SOFT;
     }
     const LeaderRole* role = leader();
     if (role == nullptr) return status;
@@ -295,9 +369,13 @@ ReplicaStatus ReplicaNode::status() const {
     status.followers = role->followers();
     status.is_in_office = role->is_serving();
     if (role->is_serving()) {
-        const bool is_in_sync = std::ranges::all_of(status.followers, &FollowerStatus::is_in_sync);
+        // Healthy means that any one node may fail.
+        const bool is_sound = !status.needs_repair &&
+                              std::ranges::all_of(status.followers, [](const FollowerStatus& each) {
+                                  return each.is_in_sync && !each.needs_repair;
+                              });
         status.quorum_state = !role->is_writable() ? QuorumState::READ_ONLY
-                              : is_in_sync         ? QuorumState::HEALTHY
+                              : is_sound           ? QuorumState::HEALTHY
                                                    : QuorumState::SOFT;
     }
     return status;
@@ -399,6 +477,8 @@ Result<void> ReplicaNode::on_response(NodeId node, peer::Op op, ByteSpan payload
             heartbeats()->on_response(node, response);
             if (response.disk && leader() != nullptr)
                 leader()->on_disk_report(node, *response.disk);
+            if (leader() != nullptr)
+                leader()->on_repair_state(node, response.needs_repair.value_or(false));
             if (!is_serving()) signal_.notify();
             return {};
         }

@@ -29,6 +29,7 @@
 #include "core/replica/follower_installer.h"
 #include "core/replica/leader_role.h"
 #include "core/replica/log_repair.h"
+#include "core/replica/mark_clearer.h"
 #include "core/replica/read_server.h"
 
 namespace mortar {
@@ -49,6 +50,7 @@ struct ReplicaStatus {
     MonoTime lease_until;        // of a leader, by its own clock
     QuorumState quorum_state = QuorumState::READ_ONLY;
     bool is_blank = false;
+    bool needs_repair = false;     // this node's vote would report a replica that is not intact
     std::optional<Error> trouble;  // while no leader is known: why the latest election gave none
     std::vector<FollowerStatus> followers;
 };
@@ -88,7 +90,8 @@ class ReplicaNode final : public peer::PeerHandler,
     // UPGRADE_REQUIRED names a node that is not known to speak this peer protocol.
     Result<void> check_peers_speak(std::uint16_t version) const;
     // While the disk has almost no space, a follower takes no more messages.
-    void set_out_of_space(bool is_out) { follower_.set_out_of_space(is_out); }
+    void on_space_sampled(const SpaceSample& sample);
+    Lineage& lineage() { return lineage_; }
     // A cluster of one: a PUB is acknowledged as LOCAL.
     bool is_single() const { return options_.is_single(); }
     ReplicaStatus status() const;
@@ -133,6 +136,7 @@ class ReplicaNode final : public peer::PeerHandler,
 
     // What the node does in each role.
     Result<void> await_election_timeout(Fiber& fiber, const FollowerRole& role);
+    Result<void> rejoin_as_blank(Fiber& fiber);
     Result<void> campaign(Fiber& fiber);
     Result<bool> pre_vote(Fiber& fiber, const PreCandidateRole& role);
     Result<ElectionWon> elect(Fiber& fiber, CandidateRole& role);
@@ -150,6 +154,9 @@ class ReplicaNode final : public peer::PeerHandler,
     void step_down(std::string reason) override;
 
     std::string client_address_of(NodeId node) const;
+    bool is_fetch_needed() const;
+    bool needs_repair() const;
+    MarkClearer::Hooks mark_hooks();
 
     // Routing.
     Result<void> on_control_request(Fiber& fiber, peer::PeerChannel& channel, peer::Op op,
@@ -173,6 +180,8 @@ class ReplicaNode final : public peer::PeerHandler,
     EpochTracker epochs_;
     LeaderTracker tracker_;
     ElectionScheduler elections_;
+    Lineage lineage_;
+    SpaceBudget space_;
     std::unique_ptr<PeerRequests> requests_;  // null on a single node
     CatchUp catch_up_;
     Caretaker caretaker_;
@@ -180,6 +189,7 @@ class ReplicaNode final : public peer::PeerHandler,
     FollowerSide follower_;
     LogRepair repair_;
     FollowerInstaller installer_;
+    MarkClearer marks_;
     Acceptor acceptor_;
     ReadServer reads_;
 

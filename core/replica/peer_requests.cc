@@ -37,7 +37,7 @@ Result<FetchedRecords> PeerRequests::fetch(Fiber& fiber, NodeId node, LeaderEpoc
     request.log = log;
     request.from = from;
     request.through = through;
-    request.bytes_max = FETCH_BYTES_MAX;
+    request.bytes_max = fetch_bytes_;
     const ByteVector payload =
         MORTAR_TRY(ask(fiber, node, peer::Op::FETCHED, request.request_id, peer::encode(request)));
     const peer::Fetched reply = MORTAR_TRY(peer::decode<peer::Fetched>(payload));
@@ -55,6 +55,19 @@ Result<FetchedRecords> PeerRequests::fetch(Fiber& fiber, NodeId node, LeaderEpoc
 
 Result<LogEnd> PeerRequests::epoch_end(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
                                        PartitionKey log, LeaderEpoch at_most) {
+    return MORTAR_TRY(ask_epoch_end(fiber, node, leader_epoch, log, at_most)).end;
+}
+
+Result<Sequence> PeerRequests::commit_seq(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
+                                          PartitionKey log) {
+    const peer::EpochEndReply reply =
+        MORTAR_TRY(ask_epoch_end(fiber, node, leader_epoch, log, leader_epoch));
+    return reply.commit_seq.value_or(Sequence(0));
+}
+
+Result<peer::EpochEndReply> PeerRequests::ask_epoch_end(Fiber& fiber, NodeId node,
+                                                        LeaderEpoch leader_epoch, PartitionKey log,
+                                                        LeaderEpoch at_most) {
     peer::EpochEnd request;
     request.request_id = ++last_request_id_;
     request.leader_epoch = leader_epoch;
@@ -66,7 +79,7 @@ Result<LogEnd> PeerRequests::epoch_end(Fiber& fiber, NodeId node, LeaderEpoch le
     if (reply.outcome == peer::FetchOutcome::BELOW_SNAPSHOT && log != METADATA_LOG)
         return trimmed_there();
     if (reply.outcome != peer::FetchOutcome::OK) return failed_there(reply.outcome);
-    return reply.end;
+    return reply;
 }
 
 Result<MetadataSnapshot> PeerRequests::snapshot(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,

@@ -15,12 +15,12 @@
 #include "core/env/env.h"
 #include "core/fiber/event.h"
 #include "core/peer/peer_channel.h"
+#include "core/replica/flow_limits.h"
 #include "core/replica/replicated_log.h"
 
 namespace mortar {
 
 inline constexpr Duration PEER_REQUEST_TIMEOUT = seconds(5);
-inline constexpr std::uint32_t FETCH_BYTES_MAX = 1u << 20;  // one record more may be larger
 
 struct FetchedRecords {
     ByteVector bytes;
@@ -29,12 +29,16 @@ struct FetchedRecords {
 
 class PeerRequests {
   public:
-    PeerRequests(Env& env, peer::PeerRoster& peers) : env_(env), peers_(peers) {}
+    PeerRequests(Env& env, peer::PeerRoster& peers, std::uint32_t fetch_bytes)
+        : env_(env), peers_(peers), fetch_bytes_(fetch_bytes) {}
 
     Result<FetchedRecords> fetch(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
                                  PartitionKey log, Sequence from, Sequence through);
     Result<LogEnd> epoch_end(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch, PartitionKey log,
                              LeaderEpoch at_most);
+    // What the peer knows to be committed; 0 from one of an older protocol.
+    Result<Sequence> commit_seq(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
+                                PartitionKey log);
     // The whole newest metadata snapshot, or the start file of a log.
     Result<MetadataSnapshot> snapshot(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
                                       std::optional<PartitionKey> start_of = {});
@@ -57,11 +61,14 @@ class PeerRequests {
     };
     Result<ByteVector> ask(Fiber& fiber, NodeId node, peer::Op expected, std::uint32_t request_id,
                            ByteVector frame);
+    Result<peer::EpochEndReply> ask_epoch_end(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
+                                              PartitionKey log, LeaderEpoch at_most);
     void fail_all(NodeId node, const Error& error);
     static void fail(Waiting& waiting, const Error& error);
 
     Env& env_;
     peer::PeerRoster& peers_;
+    std::uint32_t fetch_bytes_;
     std::uint32_t last_request_id_ = 0;
     std::map<std::uint32_t, std::shared_ptr<Waiting>> waiting_;
 };

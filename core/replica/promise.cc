@@ -5,6 +5,7 @@
 #include "core/base/assert.h"
 #include "core/base/hash.h"
 #include "core/log/whole_file.h"
+#include "core/peer/cluster_id.h"
 
 namespace mortar {
 namespace {
@@ -19,6 +20,7 @@ constexpr std::uint8_t FLAG_FAULTY = 2;
 constexpr const char* FOLDER = "replica";
 constexpr const char* NAME = "state";
 constexpr const char* TMP_NAME = "state.tmp";
+constexpr const char* SET_ASIDE_NAME = "state.outdated";
 
 Error damaged(std::string_view what) {
     return make_error(ErrorCode::DAMAGED, std::string("replica/state: ").append(what));
@@ -213,14 +215,15 @@ Result<void> PromiseStore::promise(Fiber& fiber, LeaderEpoch leader_epoch, NodeI
 }
 
 Result<void> PromiseStore::install(Fiber& fiber, LeaderEpoch leader_epoch,
-                                   const peer::ClusterId& cluster_id) {
+                                   const peer::ClusterId& cluster_id, bool is_restored) {
     const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
     if (leader_epoch != promise_.promised_epoch || leader_epoch == LeaderEpoch(0)) {
         return make_error(
             ErrorCode::STALE_LEADER_EPOCH,
             "promised is leader epoch " + std::to_string(promise_.promised_epoch.value));
     }
-    if (!is_blank_ && cluster_id != promise_.cluster_id) {
+    const bool may_pass = is_restored && peer::is_same_archive(cluster_id, promise_.cluster_id);
+    if (!is_blank_ && cluster_id != promise_.cluster_id && !may_pass) {
         return make_error(ErrorCode::INVALID_ARGUMENT,
                           "replica/state: this node belongs to another cluster");
     }
@@ -240,6 +243,19 @@ Result<void> PromiseStore::install(Fiber& fiber, LeaderEpoch leader_epoch,
     return {};
 }
 
+Result<void> PromiseStore::become_blank(Fiber& fiber) {
+    const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
+    // NOT_FOUND: an earlier attempt failed after the rename.
+    const Result<void> renamed =
+        disk_.rename(fiber, join_path(FOLDER, NAME), join_path(FOLDER, SET_ASIDE_NAME));
+    if (!renamed.is(ErrorCode::NOT_FOUND)) MORTAR_TRY(renamed);
+    MORTAR_TRY(disk_.sync_folder(fiber, FOLDER));
+    is_blank_ = true;
+    promise_.cluster_id = {};
+    promise_.installed_epoch = LeaderEpoch(0);
+    return {};
+}
+
 Result<void> PromiseStore::join(Fiber& fiber, const peer::ClusterId& cluster_id) {
     const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
     if (is_blank_ || cluster_id == promise_.cluster_id) return {};
@@ -253,6 +269,7 @@ Result<void> PromiseStore::join(Fiber& fiber, const peer::ClusterId& cluster_id)
 
 Result<void> PromiseStore::mark(Fiber& fiber, const std::vector<LogMark>& marks) {
     const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
+    if (std::ranges::any_of(marks, &LogMark::is_uncertain)) ++loss_count_;
     std::vector<LogMark> next = promise_.marks;
     for (const LogMark& each : marks)
         add_mark(next, each);
@@ -263,6 +280,17 @@ Result<void> PromiseStore::mark(Fiber& fiber, const std::vector<LogMark>& marks)
     promise_.marks = std::move(next);
     if (is_blank_) return {};
     return save(fiber, promise_);
+}
+
+Result<void> PromiseStore::clear_uncertain(Fiber& fiber, std::uint64_t loss_count) {
+    const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
+    if (loss_count != loss_count_)
+        return make_error(ErrorCode::LOG_CLOSED, "a log has lost its end meanwhile");
+    std::vector<LogMark> next = promise_.marks;
+    std::erase_if(next, [](const LogMark& mark) { return mark.faulty_from == Sequence(0); });
+    for (LogMark& mark : next)
+        mark.is_uncertain = false;
+    return lift_marks(fiber, std::move(next));
 }
 
 Result<void> PromiseStore::clear_faulty(Fiber& fiber, PartitionKey log) {

@@ -11,7 +11,7 @@
 // Suspends: what takes Fiber&.
 // Durable:  the promise, once save returned OK. After an error either content may be on disk; PromiseStore then says the
 //           more careful: what was promised or marked holds, what was installed or lifted does not.
-// Invariant: promised_epoch never goes back, installed_epoch neither, and installed_epoch <= promised_epoch.
+// Invariant: promised_epoch never goes back, installed_epoch only to 0 in become_blank, and installed_epoch <= promised_epoch.
 // Source:   design 4 (`replica/state`, Damage, Blank nodes), contract D8.
 #pragma once
 
@@ -97,12 +97,21 @@ class PromiseStore {
     // All logs are as that leader has them, durably, and checkpointed. Takes the uncertain marks away; a record that is
     // still damaged keeps its mark. Nothing happens when it is installed already. installed_epoch() tells it after the save.
     // STALE_LEADER_EPOCH: not what is promised (any more). INVALID_ARGUMENT: of another cluster.
-    Result<void> install(Fiber& fiber, LeaderEpoch leader_epoch, const peer::ClusterId& cluster_id);
+    // A restored node may pass to another cluster of the same archive; the caller has checked that it may (lineage.h).
+    Result<void> install(Fiber& fiber, LeaderEpoch leader_epoch, const peer::ClusterId& cluster_id,
+                         bool is_restored = false);
+    // Sets the file aside, so that the node counts in no majority until it is installed again.
+    Result<void> become_blank(Fiber& fiber);
     // For a node that holds no record: the cluster that its state names never came to anything, as when the disk failed while
     // that state was written. Saved before it takes a record of the other one. Nothing happens when it is in it, or blank.
     Result<void> join(Fiber& fiber, const peer::ClusterId& cluster_id);
     // Adds to what is marked already; of two damages the lower one counts. LIMIT_REACHED: too many marks.
     Result<void> mark(Fiber& fiber, const std::vector<LogMark>& marks);
+    // Counts the calls of mark that reported a lost end, also those that changed no mark.
+    std::uint64_t loss_count() const { return loss_count_; }
+    // Takes the uncertain marks away, because the logs again hold all that this node had confirmed when loss_count() was as given.
+    // LOG_CLOSED: another end was lost since.
+    Result<void> clear_uncertain(Fiber& fiber, std::uint64_t loss_count);
     // Its damaged record was fetched again, or cut.
     Result<void> clear_faulty(Fiber& fiber, PartitionKey log);
     // It was deleted.
@@ -119,6 +128,7 @@ class PromiseStore {
     Promise promise_;
     bool is_blank_;
     bool is_unsaved_ = false;  // the last save failed: the disk may lack marks that promise_ has
+    std::uint64_t loss_count_ = 0;
     Mutex saving_;
 };
 

@@ -97,6 +97,9 @@ Result<void> ReadServer::on_epoch_end(Fiber& fiber, peer::PeerChannel& channel,
             return {};
         }
         if (found.ok()) reply.end = *found;
+        log = logs_.find(request.log);
+        if (log != nullptr && channel.version() >= peer::PEER_VERSION_OF_REPAIR_STATE)
+            reply.commit_seq = log->commit_seq();
         if (!found.ok()) {
             const bool is_gone = logs_.find(request.log) == nullptr;
             reply.outcome = is_gone ? peer::FetchOutcome::NO_SUCH_LOG : peer::FetchOutcome::FAILED;

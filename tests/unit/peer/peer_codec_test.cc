@@ -309,11 +309,33 @@ TEST(PeerCodec, a_message_cut_at_any_byte_or_with_one_more_is_refused) {
                 EXPECT_TRUE(open_frame(ByteSpan(frame).first(PEER_HEAD_BYTES + size))
                                 .is(ErrorCode::BAD_LENGTH));
             }
-            frame.push_back(std::byte{0});
+            // 0 or 1 would be the optional flag that ends an IDENTITY.
+            frame.push_back(std::byte{2});
             EXPECT_TRUE(AllPeerMessages::reencode(op, ByteSpan(frame).subspan(PEER_HEAD_BYTES))
                             .is(ErrorCode::MALFORMED_PAYLOAD));
         });
     }
+}
+
+TEST(PeerCodec, the_fields_of_version_5_follow_the_bytes_of_version_4) {
+    const auto expect_tail = [](const auto& older, const auto& newer, const ByteVector& tail) {
+        const ByteVector before = encode(older);
+        ByteVector expected(before.begin() + PEER_HEAD_BYTES, before.end());
+        expected.insert(expected.end(), tail.begin(), tail.end());
+        const ByteVector frame = encode(newer);
+        EXPECT_EQ(ByteVector(frame.begin() + PEER_HEAD_BYTES, frame.end()), expected);
+        EXPECT_EQ(encode(decode<std::decay_t<decltype(newer)>>(expected).value()), frame);
+    };
+    Identity identity;
+    identity.is_unwritten = true;
+    expect_tail(Identity{}, identity, {std::byte{1}});
+    expect_tail(HeartbeatOk{LeaderEpoch(1), {}, {}, DiskReport{}},
+                HeartbeatOk{LeaderEpoch(1), {}, {}, DiskReport{}, true}, {std::byte{1}});
+    EpochEndReply reply;
+    reply.commit_seq = Sequence(7);
+    ByteVector seven(8);
+    seven.back() = std::byte{7};
+    expect_tail(EpochEndReply{}, reply, seven);
 }
 
 TEST(PeerCodec, random_payloads_decode_to_what_encodes_to_them_or_not_at_all) {

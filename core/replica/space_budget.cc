@@ -1,0 +1,39 @@
+#include "core/replica/space_budget.h"
+
+#include "core/base/assert.h"
+
+namespace mortar {
+namespace {
+
+// A record is written to the journal and to its segment.
+constexpr std::uint64_t WRITES_PER_RECORD = 2;
+// What an election leaves: room for one more fetch, and for a start.
+constexpr std::uint64_t ELECTION_RESERVE_BYTES = 4u << 20;
+
+bool holds_messages(PartitionKey log) {
+    return log != METADATA_LOG && log.topic_id != LEDGER_TOPIC;
+}
+
+}  // namespace
+
+void SpaceBudget::on_sample(const SpaceSample& sample) {
+    MORTAR_ASSERT(sample.spare_bytes <= sample.free_bytes);
+    sample_ = sample;
+    charged_bytes_ = 0;
+}
+
+bool SpaceBudget::may_append(PartitionKey log) const {
+    return !sample_ || !holds_messages(log) || charged_bytes_ < sample_->spare_bytes;
+}
+
+bool SpaceBudget::may_fetch(PartitionKey log) const {
+    if (!sample_ || may_append(log)) return true;
+    return is_needed_() && charged_bytes_ + ELECTION_RESERVE_BYTES < sample_->free_bytes;
+}
+
+void SpaceBudget::on_accepted(std::size_t bytes) {
+    charged_bytes_ += bytes * WRITES_PER_RECORD;
+    if (sample_ && sample_soon_ && charged_bytes_ > sample_->spare_bytes / 2) sample_soon_();
+}
+
+}  // namespace mortar

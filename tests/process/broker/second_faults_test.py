@@ -1,0 +1,241 @@
+#!/usr/bin/env python3
+"""Three real brokers with default settings, after a fault that lasts or a second one.
+
+usage: second_faults_test.py BIN_DIRECTORY HOLD_WRITES_LIBRARY [TEST...]
+"""
+import os
+import shutil
+import subprocess
+import sys
+import unittest
+
+from held_cluster import PATIENCE_SECONDS, temporary_cluster, wait_until
+
+MIB = 1 << 20
+# A follower keeps 64 MiB free. It may pass that by one frame.
+RESERVE_BYTES_MIN = 48 * MIB
+
+
+def publish_bulk(cluster, topic, mebibytes):
+    lines = b"".join(b"%d " % number + b"x" * (MIB // 16 - 16) + b"\n" for number in range(mebibytes * 16))
+    cli(cluster, "produce", topic, given=lines)
+
+
+def cli(cluster, *arguments, given=b"", addresses=None):
+    command = [cluster.programs / "mortarmq", "--addr", addresses or cluster.addresses(), "--connect-timeout", str(PATIENCE_SECONDS)]
+    done = subprocess.run([*command, *map(str, arguments)], input=given, capture_output=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.decode()
+
+
+def is_level(cluster):
+    """Says nothing of free space, unlike the nodes' health."""
+    leader = cluster.leader(quorum_state=0)
+    return leader and all(each["lag_records"] == 0 for each in leader.status().get("followers", [{"lag_records": 1}])) and leader
+
+
+def wait_until_healthy(cluster):
+    wait_until(lambda: all(node.status().get("status") == "healthy" for node in cluster.nodes), "all nodes are healthy")
+    return wait_until(lambda: is_level(cluster), "all nodes are level")
+
+
+class ClusterTest(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(temporary_cluster(sys.argv[1], sys.argv[2]))
+
+    def restart(self, node):
+        self.cluster.kill(node)
+        self.cluster.start(node)
+
+
+class Failover(ClusterTest):
+    def test_the_leader_is_replaced_after_a_follower_had_a_torn_tail(self):
+        cluster = self.cluster
+        leader, torn, _ = cluster.start_new()
+        cluster.create_topic("t")
+        cluster.publish("t", b"the last record")
+        wait_until_healthy(cluster)
+        cluster.kill(torn)
+        for path in torn.segments_with(b"the last record"):
+            path.write_bytes(path.read_bytes().replace(b"the last record", b"half of a write"))
+        cluster.start(torn)
+        self.assertIs(wait_until_healthy(cluster), leader)
+        self.assertIn("marks_cleared", torn.log())
+        cluster.kill(leader)
+        cluster.publish("t", b"the next")
+        self.assertEqual(cli(cluster, "consume", "t", "--from", "earliest"), "the last record\nthe next\n")
+
+    def test_a_level_node_leads_before_a_preferred_one_that_is_behind(self):
+        cluster = self.cluster
+        cluster.start_new()
+        preferred = cluster.nodes[0]
+        cluster.create_topic("t")
+        cluster.kill(preferred)
+        # More than a second of fetching.
+        publish_bulk(cluster, "t", 160)
+        leader = wait_until(cluster.leader, "a node leads")
+        cluster.kill(leader)
+        cluster.start(preferred, leader)
+        self.assertIsNot(wait_until(cluster.leader, "a node leads"), preferred)
+        wait_until_healthy(cluster)
+
+    def test_a_follower_catches_up_after_its_disk_hung_while_topics_changed(self):
+        cluster = self.cluster
+        leader, hung, other = cluster.start_new()
+        cluster.create_topic("old")
+        cluster.create_topic("doomed")
+        wait_until_healthy(cluster)
+        hung.hold("/data/")
+        publish_bulk(cluster, "old", 20)
+        publish_bulk(cluster, "doomed", 1)
+        cli(cluster, "topics", "delete", "doomed", "--yes", addresses=leader.config["listen_client"])
+        cli(cluster, "topics", "create", "new", "--partitions", 32)
+        publish_bulk(cluster, "new", 32)
+        hung.release()
+        wait_until_healthy(cluster)
+        cluster.kill(other)
+        cluster.publish("new", b"with two nodes")
+
+
+class FullFollower(ClusterTest):
+    def setUp(self):
+        super().setUp()
+        self.full = self.cluster.nodes[2]
+        kept = self.full.directory / "kept"
+        self.full.data.rename(kept)
+        self.full.data.mkdir()
+        if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=192m", "tmpfs", self.full.data], check=False).returncode != 0:
+            self.skipTest("it needs to mount a small file system")
+        self.addCleanup(subprocess.run, ["umount", "--lazy", self.full.data], check=True)
+        shutil.copytree(kept, self.full.data, dirs_exist_ok=True)
+        self.cluster.start_new()
+        self.cluster.create_topic("large")
+        publish_bulk(self.cluster, "large", 200)
+        wait_until(lambda: self.free_bytes() < 2 * RESERVE_BYTES_MIN, "the follower is nearly full")
+
+    def free_bytes(self):
+        return shutil.disk_usage(self.full.data).free
+
+    def elect(self):
+        self.restart(wait_until(self.cluster.leader, "a node leads"))
+        wait_until(lambda: "the disk is too full to fetch" in self.full.log(), "the follower stops fetching")
+        self.assertGreater(self.free_bytes(), RESERVE_BYTES_MIN)
+
+    def expect_freed(self):
+        wait_until(lambda: is_level(self.cluster), "the follower has caught up")
+        wait_until(lambda: self.free_bytes() > 128 * MIB, "the follower is freed")
+
+    def test_a_deletion_frees_it_after_an_election(self):
+        self.elect()
+        self.restart(self.full)
+        cli(self.cluster, "topics", "delete", "large", "--yes")
+        self.expect_freed()
+
+    def test_a_purge_frees_it_after_an_election(self):
+        self.elect()
+        self.restart(self.full)
+        cli(self.cluster, "topics", "purge", "large", "--yes")
+        self.expect_freed()
+
+    def test_a_deletion_frees_it_after_a_new_topic_got_traffic(self):
+        self.cluster.create_topic("new")
+        publish_bulk(self.cluster, "new", 20)
+        self.assertGreater(self.free_bytes(), RESERVE_BYTES_MIN)
+        cli(self.cluster, "topics", "delete", "large", "--yes")
+        self.expect_freed()
+
+    def test_it_starts_and_is_freed_after_others_took_the_last_byte(self):
+        def fill(name):
+            with open(self.full.data / name, "wb", buffering=0) as file:
+                os.posix_fallocate(file.fileno(), 0, self.free_bytes())
+
+        fill("first")
+        wait_until(lambda: "disk_reserve_released" in self.full.log(), "the reserve is released")
+        self.cluster.kill(self.full)
+        if self.free_bytes() > 0:
+            fill("second")
+        self.cluster.start(self.full)
+        wait_until(lambda: self.full.status().get("leader_id"), "the follower has started")
+        cli(self.cluster, "topics", "delete", "large", "--yes")
+        wait_until(lambda: self.free_bytes() > RESERVE_BYTES_MIN, "the follower is freed")
+        wait_until(lambda: is_level(self.cluster), "the follower has caught up")
+
+
+class Restores(ClusterTest):
+    def setUp(self):
+        super().setUp()
+        cluster = self.cluster
+        cluster.start_new()
+        cluster.create_topic("t")
+        cluster.publish("t", b"archived")
+        self.archive = cluster.nodes[0].directory / "backup.mmb"
+        cli(cluster, "backup", self.archive)
+        self.restore(*cluster.nodes)
+
+    def wipe(self, node):
+        for entry in node.data.iterdir():
+            if entry.is_file():
+                entry.unlink()
+            elif entry.name != "auth":
+                shutil.rmtree(entry)
+
+    def restore(self, *nodes):
+        self.cluster.kill(*(node for node in nodes if node.process))
+        for node in nodes:
+            self.wipe(node)
+            cli(self.cluster, "restore", self.archive, "--config", node.directory / "broker.json", addresses=node.config["listen_client"])
+
+    def messages(self):
+        return cli(self.cluster, "consume", "t", "--from", "earliest").split()
+
+    def check_a_stray_harms_no_other(self, does_stray_run):
+        cluster = self.cluster
+        stray, *others = cluster.nodes
+        cluster.start_new()
+        cli(cluster, "produce", "t", given=b"first\n" * 60)
+        wait_until_healthy(cluster)
+        if not does_stray_run:
+            cluster.kill(stray)
+        self.restore(*others)
+        cluster.start(*others)
+        cli(cluster, "produce", "t", given=b"second\n" * 50)
+        if not does_stray_run:
+            cluster.start(stray)
+        wait_until(lambda: "another restore of the same backup" in stray.log(), "the stray node is refused")
+        for node in others:
+            self.restart(node)
+        self.assertEqual(self.messages(), ["archived"] + ["second"] * 50)
+        self.assertEqual(stray.status()["quorum_state"], 2)
+        self.assertTrue(stray.segments_with(b"first"))
+
+    def test_a_node_of_an_earlier_restore_is_refused(self):
+        self.check_a_stray_harms_no_other(does_stray_run=False)
+
+    def test_a_running_node_of_an_earlier_restore_is_refused(self):
+        self.check_a_stray_harms_no_other(does_stray_run=True)
+
+    def test_an_empty_preferred_node_joins_two_restored_ones(self):
+        empty = self.cluster.nodes[0]
+        self.wipe(empty)
+        self.cluster.start(*self.cluster.nodes)
+        wait_until_healthy(self.cluster)
+        self.restart(empty)
+        self.cluster.kill(wait_until_healthy(self.cluster))
+        self.assertEqual(self.messages(), ["archived"])
+
+    def test_a_node_that_starts_late_or_is_restored_again_joins(self):
+        cluster = self.cluster
+        late, again, other = cluster.nodes
+        cluster.start(again, other)
+        cluster.publish("t", b"new")
+        cluster.start(late)
+        wait_until_healthy(cluster)
+        self.restore(again)
+        cluster.start(again)
+        wait_until_healthy(cluster)
+        cluster.kill(other)
+        self.assertEqual(self.messages(), ["archived", "new"])
+
+
+if __name__ == "__main__":
+    unittest.main(argv=[sys.argv[0], *sys.argv[3:]])

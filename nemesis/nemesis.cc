@@ -20,6 +20,7 @@ std::string known_names() {
 }  // namespace
 
 bool FaultScene::is_another_blank(const SimNode& node) const {
+    if (control.is_another_damaged && control.is_another_damaged(node)) return true;
     return control.is_blank &&
            std::any_of(control.brokers.begin(), control.brokers.end(),
                        [&](SimNode* other) { return other != &node && control.is_blank(*other); });
@@ -177,11 +178,14 @@ void FaultRunner::apply(const Fault& fault) {
     if (fault.node == LEADER_TARGET && control_.leader) node = control_.leader();
     if (nemesis == nullptr || node == nullptr) return;
     const bool was_alive = node->alive();
+    const bool had_lost_disk = has_lost_disk(*node);
     if (!nemesis->apply({world_, control_, lost_disks_, ambushes_}, *node, fault)) return;
     ++fired_[fault.family];
     history_.push_back(fault);
     history_.back().node = node->name();
     if (node->alive()) return;
+    if (!had_lost_disk && has_lost_disk(*node) && control_.on_disk_lost)
+        control_.on_disk_lost(*node);
     if (was_alive && control_.on_down) control_.on_down(*node);
     bring_back(*node, fault.duration);
 }
@@ -198,6 +202,12 @@ void FaultRunner::bring_back(SimNode& node, Duration delay) {
     MonoTime& back_at = back_at_[node.name()];
     back_at = std::max(back_at, world_.now() + delay);
     world_.at(back_at, [this, &node] { restart_if_due(node); });
+}
+
+void FaultRunner::lose_disk(SimNode& node) {
+    if (node.powered()) node.power_loss({});
+    lost_disks_.insert(node.name());
+    if (control_.on_disk_lost) control_.on_disk_lost(node);
 }
 
 void FaultRunner::restart_if_due(SimNode& node) {

@@ -57,6 +57,10 @@ struct FaultControl {
     std::function<void(SimNode&)> after_wipe = nullptr;
     // The broker has not been installed since its disk was new.
     std::function<bool(SimNode&)> is_blank = nullptr;
+    // Another broker has lost or altered what it had synced, and is not known to be repaired.
+    std::function<bool(const SimNode&)> is_another_damaged = nullptr;
+    // The node is down, and will come back with an empty disk.
+    std::function<void(SimNode&)> on_disk_lost = nullptr;
     std::vector<SimNode*> brokers = {};
 };
 
@@ -68,7 +72,7 @@ struct FaultScene {
     std::set<std::string>& lost_disks;
     Ambushes& ambushes;
 
-    // Then the copy of this node may be one of only two.
+    // Or damaged. Then the copy of this node may be one of only two.
     bool is_another_blank(const SimNode& node) const;
 };
 
@@ -165,6 +169,8 @@ class FaultRunner {
     // Also for a node that the program stopped itself: it comes back after delay.
     void bring_back(SimNode& node, Duration delay);
 
+    // For a node that is down: it will come back with an empty disk.
+    void lose_disk(SimNode& node);
     // It is down, and will come back with an empty disk.
     bool has_lost_disk(const SimNode& node) const { return lost_disks_.contains(node.name()); }
     // By family, of those that found something to break.

@@ -28,6 +28,15 @@ JournalOptions journal_options(const Params& params) {
     return options;
 }
 
+FlowLimits flow_limits(const Params& params) {
+    const std::uint64_t scale = APPEND_IN_FLIGHT_BYTES / params["replication_window_bytes"];
+    FlowLimits limits;
+    limits.in_flight_bytes /= scale;
+    limits.append_frame_bytes /= scale;
+    limits.fetch_bytes /= static_cast<std::uint32_t>(scale);
+    return limits;
+}
+
 void fill_view(ReplicaView& view, const Broker& broker, const SimClock& clock) {
     const std::optional<OfficeHeld> held = broker.office_held();
     if (!held) return;
@@ -78,6 +87,7 @@ BrokerOptions BrokerNode::options() const {
     options.initial_format = format_plan(params_).first;
     options.format_max = std::max<std::uint16_t>(format_plan(params_).last, 2);
     options.journal = journal_options(params_);
+    options.flow = flow_limits(params_);
     options.retention_interval = RETENTION_EVERY;
     options.reserve_bytes = SMALL_RESERVE_BYTES;
     options.care.scrub_pause = milliseconds(static_cast<std::int64_t>(params_["scrub_pause_ms"]));
@@ -145,6 +155,11 @@ void BrokerNode::on_down() {
     broker_.reset();
     serving = false;
     restart_asked = false;
+}
+
+bool BrokerNode::is_healthy() const {
+    return is_ready() && broker_->replica_status().quorum_state == QuorumState::HEALTHY &&
+           broker_->node_status().health == HealthStatus::HEALTHY;
 }
 
 ReplicaView BrokerNode::replica_view() const {

@@ -58,6 +58,9 @@ class BrokerNode {
     // That the present life speaks; 0 while it is down.
     std::uint16_t running_peer_version() const { return broker_ ? running_peer_version_ : 0; }
     bool is_ready() const { return broker_ != nullptr && broker_->is_ready(); }
+    // As /healthz says it.
+    bool is_healthy() const;
+    BrokerOptions options() const;
     ReplicaView replica_view() const;
     // It is up, and has applied the deletion of this topic or the end of this ledger log.
     bool has_deleted(PartitionKey key) const;
@@ -94,7 +97,6 @@ class BrokerNode {
     std::optional<Result<void>> stopped;
 
   private:
-    BrokerOptions options() const;
     Result<void> install_secrets(Fiber& fiber);
 
     SimNode& node_;

@@ -15,6 +15,7 @@ void Ending::run() {
     heal_and_drain();
     if (state_.params[SCENARIO_VERSION_PARAMETER] >= 7) judge_removals();
     if (state_.is_cluster() && !state_.violations.any()) judge_replicas();
+    if (state_.is_cluster() && !state_.violations.any() && drill_()) judge_replicas();
     if (!state_.violations.any()) stop_gracefully();
     if (!state_.violations.any()) look_for_the_last_time();
 }

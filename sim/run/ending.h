@@ -11,14 +11,15 @@ namespace mortar::sim {
 
 class Ending {
   public:
-    // look: shows the checkers the present state.
+    // look: shows the checkers the present state. drill: runs the run's drill; false if it has none.
     Ending(RunState& state, LeaderWatch& leaders, Supervisor& supervisor, Clients& clients,
-           std::function<void()> look)
+           std::function<void()> look, std::function<bool()> drill)
         : state_(state),
           leaders_(leaders),
           supervisor_(supervisor),
           clients_(clients),
-          look_(std::move(look)) {}
+          look_(std::move(look)),
+          drill_(std::move(drill)) {}
 
     void run();
 
@@ -56,6 +57,7 @@ class Ending {
     Supervisor& supervisor_;
     Clients& clients_;
     std::function<void()> look_;
+    std::function<bool()> drill_;
     std::map<PartitionKey, Sequence> drained_ends_;  // when every group had settled everything
 };
 

@@ -24,6 +24,8 @@ constexpr std::array<std::string_view, 8> DISK_FAILURES = {"fsync-fail",   "disk
                                                            "tail-rot",     "wipe",      "file-fail",
                                                            "blackout-rot", "new-log"};
 
+constexpr std::array<std::string_view, 3> SECOND_FAULTS = {"bitrot", "tail-rot", "wipe"};
+
 Rng plan_stream(const RunOptions& options, std::string_view purpose) {
     return Rng(stream_seed(options.seed, "run", purpose));
 }
@@ -32,6 +34,21 @@ Rng plan_stream(const RunOptions& options, std::string_view purpose) {
 bool starts_quietly(const RunOptions& options, const Params& params) {
     return params[SCENARIO_VERSION_PARAMETER] > 1 && faults_last(params) > QUIET_START * 4 &&
            !plan_stream(options, "quiet_start").one_in(FAULTY_START_ONE_IN);
+}
+
+// From the middle of the run on, another broker is damaged too, whenever the fault budget is whole again (damage_budget.h).
+void plan_second_victim(const RunOptions& options, std::vector<const Nemesis*> families,
+                        FaultParameters scope, std::vector<Fault>& schedule) {
+    Rng rng = plan_stream(options, "second_victim");
+    std::erase(scope.brokers, scope.victim);
+    scope.victim = scope.brokers[rng.below(scope.brokers.size())];
+    scope.begin = scope.begin + (scope.end - scope.begin) / 2;
+    std::erase_if(families, [](const Nemesis* family) {
+        return std::ranges::count(SECOND_FAULTS, family->name()) == 0;
+    });
+    const std::vector<Fault> second = plan_faults(families, rng.next(), scope);
+    schedule.insert(schedule.end(), second.begin(), second.end());
+    std::sort(schedule.begin(), schedule.end());
 }
 
 // What faults of this family entitle a broker to.
@@ -69,6 +86,8 @@ FaultPlan plan_run(const RunOptions& options, const Params& params,
 
     FaultPlan plan;
     plan.schedule = plan_faults(*families, options.seed, scope);
+    if (broker_count > 1 && version >= 7)
+        plan_second_victim(options, *families, scope, plan.schedule);
     if (broker_count > 1 && version >= 3) {
         Rng rng = plan_stream(options, "calm");
         for (const CalmPeriod period : draw_calm_periods(scope.begin, scope.end, rng))

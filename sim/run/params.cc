@@ -240,6 +240,9 @@ std::vector<Row> broker_rows() {
          "storage format: 1, 2, 4 = format 3; raised during the run: 3 = 1 to 2, 5 = 1 to 3, 6 = 2 "
          "to 3",
          1, 6, earlier_always(1, one_of({1, 2, 3, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 5, 6, 6}), 4)},
+        {BROKER, "replication_window_bytes", "bytes",
+         "unconfirmed by one follower; frames and fetches are a 16th of it", 4096, 16777216,
+         earlier_always(16777216, one_of({16777216, 131072, 32768, 32768}), 7)},
         {BROKER, "journal_file_bytes", "bytes", "size at which the journal is cleaned", 4096,
          1073741824, one_of({16384, 131072, 4194304})},
         {BROKER, "journal_clean_ms", "ms", "longest time between two cleanings", 10, 10000,
@@ -259,6 +262,10 @@ std::vector<Row> broker_rows() {
         {OPERATOR, "retention_rounds", "",
          "1 = retention meets groups that lag, park, retry, start late, are moved or deleted", 0, 1,
          earlier_always(0, one_of({0, 0, 1}), 7)},
+        {OPERATOR, "drill", "",
+         "after the faults: 1 lost node, 2 full follower, 3 stalled follower, 4 missing log, 5 "
+         "lagging preferred node, 6 bad leader disk, 7 restore",
+         0, 7, earlier_always(0, one_of({1, 1, 1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7}), 7)},
         {OPERATOR, "graceful_restarts", "", "orderly restarts of a broker", 0, 100,
          one_of({0, 0, 1, 3})},
         {OPERATOR, "low_disk_ms", "ms",

@@ -19,6 +19,7 @@
 #include "sim/run/personality.h"
 #include "sim/run/phases.h"
 #include "sim/run/releases.h"
+#include "sim/run/run_drill.h"
 #include "sim/run/traffic_watch.h"
 #include "sim/run/work_costs.h"
 #include "sim/run/workload_clients.h"
@@ -120,7 +121,12 @@ class Run {
                          state_.faults_end);
         state_.tell("faults end");
         state_.run_while([this] { return clients_->holds_run_open(); }, NEVER);
-        Ending(state_, leaders_, supervisor_, *clients_, [this] { look(); }).run();
+        const auto drill = [this] {
+            return run_drill(state_, faults_, budget_, [this](SimNode& node) { on_down(node); });
+        };
+        Ending(
+            state_, leaders_, supervisor_, *clients_, [this] { look(); }, drill)
+            .run();
         clients_->on_run_ended();
         return verdict();
     }
@@ -188,6 +194,13 @@ class Run {
         control.is_blank = [this](SimNode& node) {
             return !read_state(state_.broker_of(node)->durable_image());
         };
+        control.is_another_damaged = [this](const SimNode& node) {
+            return state_.params[SCENARIO_VERSION_PARAMETER] >= 7 &&
+                   budget_.is_used_by_another(node);
+        };
+        control.on_disk_lost = [this](SimNode& node) {
+            budget_.on_disk_lost(*state_.broker_of(node));
+        };
         control.on_wiped = [this](SimNode& node) {
             BrokerNode& broker = *state_.broker_of(node);
             broker.on_wiped();
@@ -205,6 +218,7 @@ class Run {
     void on_rot(BrokerNode& broker, const std::string& path) {
         state_.tell(broker.name() + " rots: " + path);
         old_images_.on_rot(broker);
+        budget_.on_rot(broker);
         std::vector<PartitionKey> logs;
         if (path.starts_with("journal/")) logs = broker.on_journal_rot();
         if (path.starts_with("metadata/")) logs = {METADATA_LOG};
@@ -379,6 +393,7 @@ class Run {
         traffic_.end_dead_connections();
         leaders_.look();
         state_.trims.look();
+        budget_.look();
     }
 
     RunReport verdict() {
@@ -428,6 +443,7 @@ class Run {
     Supervisor supervisor_{state_, faults_, [this](SimNode& node) { on_down(node); }};
     Releases releases_{state_, supervisor_};
     OldImages old_images_{state_};
+    DamageBudget budget_{state_};
     std::optional<OperatorWorkload> operator_;
     bool had_respite_ = false;
 };

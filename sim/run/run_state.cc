@@ -17,8 +17,9 @@ constexpr std::uint64_t STEPS_MAX = 20'000'000;
 
 }  // namespace
 
-RunState::RunState(const RunOptions& run_options, StackPool& stacks, const OnEnd& on_end)
+RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const OnEnd& on_end)
     : options(run_options),
+      stacks(stack_pool),
       params(options.seed, options.effective_pins()),
       steps_max(options.steps_max != 0 ? options.steps_max : STEPS_MAX * params["nodes"]),
       world(options.seed, stacks),

@@ -19,7 +19,7 @@ inline constexpr Duration VIEW_EVERY = milliseconds(250);
 
 struct RunState {
     using OnEnd = std::function<void(BrokerNode&, const Result<void>& ended)>;
-    RunState(const RunOptions& run_options, StackPool& stacks, const OnEnd& on_end);
+    RunState(const RunOptions& run_options, StackPool& stack_pool, const OnEnd& on_end);
 
     bool is_cluster() const { return brokers.size() > 1; }
     // Null for a client's node.
@@ -44,6 +44,7 @@ struct RunState {
     }
 
     const RunOptions& options;
+    StackPool& stacks;
     Params params;
     std::uint64_t steps_max;
     RunReport report;

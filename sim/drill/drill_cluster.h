@@ -1,0 +1,95 @@
+// DrillCluster: three simulated brokers as an operator handles them. Each call runs the world until it is done, so a drill reads
+// as a list of steps.
+// Errors: an expectation that is not met in time. Its detail says what was expected.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "core/client/consumer.h"
+#include "core/client/producer.h"
+#include "sim/run/broker_node.h"
+
+namespace mortar::sim {
+
+class DrillCluster {
+  public:
+    using Brokers = std::vector<std::unique_ptr<BrokerNode>>;
+    struct Control {
+        // Returns early once the run has failed.
+        std::function<void(const std::function<bool()>& goes_on, MonoTime limit)> run_while;
+        std::function<void(BrokerNode&)> kill;
+        std::function<void(BrokerNode&, bool is_wiped)> start;
+        std::function<void(const std::string&)> tell;
+    };
+    struct Stored {
+        PartitionKey log;
+        Sequence sequence;
+        std::uint64_t digest = 0;
+    };
+
+    DrillCluster(SimWorld& world, const Brokers& brokers, Control control);
+    ~DrillCluster();
+    DrillCluster(const DrillCluster&) = delete;
+    DrillCluster& operator=(const DrillCluster&) = delete;
+
+    SimWorld& world() { return world_; }
+    const Brokers& brokers() const { return brokers_; }
+    Rng& rng() { return rng_; }
+    std::uint64_t check_count() const { return check_count_; }
+    void tell(const std::string& event) const { control_.tell("drill: " + event); }
+
+    // The node stays down until start.
+    void kill(BrokerNode& broker);
+    void start(BrokerNode& broker, bool is_wiped = false);
+    void restart(BrokerNode& broker);
+    void wait(Duration duration);
+    Result<void> expect(bool is_met, const std::string& what);
+    Result<void> await(const std::string& what, Duration within,
+                       const std::function<bool()>& is_met);
+
+    // Null while nobody holds a lease.
+    BrokerNode* leader() const;
+    Result<BrokerNode*> await_leader(Duration within);
+    BrokerNode& draw_other(const BrokerNode& broker);
+    BrokerNode& third(const BrokerNode& one, const BrokerNode& other) const;
+    // Every broker says so, and no follower lags. Returns the leader.
+    Result<BrokerNode*> await_healthy();
+
+    // A client. Each call has connections of its own.
+    Result<TopicId> create_topic(const std::string& topic, std::uint16_t partition_count = 1);
+    Result<void> delete_topic(const std::string& topic);
+    Result<void> manage(const std::string& topic, const wire::Manage& request);
+    // At least one message.
+    Result<std::vector<Stored>> publish(const std::string& topic, std::uint64_t bytes);
+    // Receives one message in a new group and waits for the OK of its ACK.
+    Result<void> settle_one(const std::string& topic);
+    Result<ByteVector> take_backup();
+    // Runs the job in a fiber of that node.
+    Result<void> call(SimNode& node, const std::string& what,
+                      std::function<Result<void>(Fiber&)> job);
+
+  private:
+    Result<void> call_with_link(const std::string& what,
+                                const std::function<Result<void>(Fiber&, MonoTime deadline)>& job);
+    client::LinkOptions link_options() const;
+
+    SimWorld& world_;
+    const Brokers& brokers_;
+    Control control_;
+    SimNode& node_;
+    client::ClientEnv env_;
+    Rng rng_;
+    std::unique_ptr<client::Link> link_;
+    std::unique_ptr<client::Producer> producer_;
+    std::unique_ptr<client::Consumer> consumer_;
+    std::uint64_t value_count_ = 0;
+    std::uint64_t check_count_ = 0;
+};
+
+// Whether a power loss would leave this record on the broker's disk.
+bool has_synced(BrokerNode& broker, const DrillCluster::Stored& stored);
+
+}  // namespace mortar::sim

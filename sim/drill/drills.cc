@@ -1,0 +1,40 @@
+#include "sim/drill/drills.h"
+
+#include <algorithm>
+
+namespace mortar::sim {
+namespace {
+
+constexpr std::uint64_t DRILL_WINDOW_BYTES_MAX = 128u << 10;
+
+}  // namespace
+
+std::uint64_t DrillScene::window_of_records() const {
+    const std::uint64_t window = params["replication_window_bytes"];
+    return window > DRILL_WINDOW_BYTES_MAX ? 0 : window + window / 2;
+}
+
+bool DrillScene::all_speak(std::uint16_t version) const {
+    return std::ranges::all_of(cluster.brokers(), [version](const auto& broker) {
+        return broker->running_peer_version() >= version && broker->peer_version >= version;
+    });
+}
+
+int checker_of(Drill drill) {
+    return drill == Drill::RESTORE ? RESTORE_CHECKER : DRILL_CHECKER;
+}
+
+Result<void> run_drill(Drill drill, const DrillScene& scene) {
+    // A drill that takes one node away needs the other two whole.
+    const bool is_whole = scene.damaged == nullptr;
+    const bool is_newest = scene.all_speak(peer::PEER_VERSION_OF_REPAIR_STATE);
+    if (drill == Drill::FULL_FOLLOWER && is_newest && is_whole) return drill_full_follower(scene);
+    if (drill == Drill::STALLED_FOLLOWER) return drill_stalled_follower(scene);
+    if (drill == Drill::MISSING_LOG) return drill_missing_log(scene);
+    if (drill == Drill::LAGGING_PREFERRED && is_whole) return drill_lagging_preferred(scene);
+    if (drill == Drill::BAD_LEADER_DISK && is_newest) return drill_bad_leader_disk(scene);
+    if (drill == Drill::RESTORE && is_newest) return drill_restore(scene);
+    return drill_lost_node(scene);
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,77 @@
+// The drills in which leadership has to move.
+#include "core/base/assert.h"
+#include "sim/drill/drills.h"
+
+namespace mortar::sim {
+namespace {
+
+// A lease, an election, and the checkpoints of some hundred logs on a spinning disk.
+constexpr Duration FAILOVER_WITHIN = seconds(10);
+constexpr Duration HANDOVER_WITHIN = seconds(20);
+// Fetching the backlog takes three times FAILOVER_WITHIN.
+constexpr std::uint64_t LAGGING_BACKLOG_BYTES = 120u << 10;
+constexpr std::uint64_t LAGGING_BYTES_PER_SECOND = 4u << 10;
+// Too little for PUBs, but enough for a follower.
+constexpr std::uint64_t LOW_DISK_FREE_BYTES = 128u << 20;
+
+}  // namespace
+
+Result<void> drill_lost_node(const DrillScene& scene) {
+    DrillCluster& cluster = scene.cluster;
+    BrokerNode* lost = MORTAR_TRY(cluster.await_healthy());
+    if (cluster.rng().one_in(4)) lost = &cluster.draw_other(*lost);
+    if (scene.damaged != nullptr) lost = scene.damaged;
+    MORTAR_SOMETIMES(true, "drill: a node is lost");
+    cluster.kill(*lost);
+    MORTAR_TRY(cluster.await_leader(FAILOVER_WITHIN));
+    MORTAR_TRY(cluster.create_topic("drill"));
+    MORTAR_TRY(cluster.publish("drill", 0));
+    cluster.start(*lost, cluster.rng().one_in(2));
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.delete_topic("drill");
+}
+
+Result<void> drill_lagging_preferred(const DrillScene& scene) {
+    DrillCluster& cluster = scene.cluster;
+    BrokerNode& preferred = *cluster.brokers().front();
+    MORTAR_TRY(cluster.create_topic("drill"));
+    cluster.kill(preferred);
+    MORTAR_TRY(cluster.publish("drill", LAGGING_BACKLOG_BYTES));
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_leader(FAILOVER_WITHIN));
+    MORTAR_SOMETIMES(true, "drill: the preferred node is far behind at a failover");
+    preferred.configure = [](BrokerOptions& options) {
+        options.flow.catch_up_bytes_per_second = LAGGING_BYTES_PER_SECOND;
+        options.flow.fetch_bytes = 1;
+    };
+    cluster.start(preferred);
+    cluster.restart(leader);
+    const Result<BrokerNode*> next = cluster.await_leader(FAILOVER_WITHIN);
+    preferred.configure = nullptr;
+    if (!next.ok()) return next.error();
+    cluster.restart(preferred);
+    return cluster.delete_topic("drill");
+}
+
+Result<void> drill_bad_leader_disk(const DrillScene& scene) {
+    DrillCluster& cluster = scene.cluster;
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    SimDisk& disk = leader.node().disk();
+    MORTAR_SOMETIMES(true, "drill: the leader's disk stays bad");
+    cluster.tell("the disk of " + leader.name() + " stays full or slow");
+    if (cluster.rng().one_in(2)) {
+        disk.faults().capacity_bytes = disk.used_bytes() + LOW_DISK_FREE_BYTES;
+    } else {
+        disk.faults().slow_files = {
+            .prefix = "replica/probe", .delay = seconds(1), .is_of_syncs_only = true};
+    }
+    MORTAR_TRY(cluster.await("the leader hands over", HANDOVER_WITHIN, [&] {
+        return cluster.leader() != nullptr && cluster.leader() != &leader;
+    }));
+    MORTAR_TRY(cluster.create_topic("drill"));
+    MORTAR_TRY(cluster.publish("drill", 0));
+    disk.faults().capacity_bytes = DiskFaults{}.capacity_bytes;
+    disk.faults().slow_files = {};
+    return cluster.delete_topic("drill");
+}
+
+}  // namespace mortar::sim

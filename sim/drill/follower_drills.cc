@@ -1,0 +1,137 @@
+// The drills in which one follower cannot store what it is sent.
+#include <algorithm>
+
+#include "core/base/assert.h"
+#include "core/produce/admission.h"
+#include "sim/drill/drills.h"
+
+namespace mortar::sim {
+namespace {
+
+// Less than even an election may use.
+constexpr std::uint64_t FULL_DISK_FREE_BYTES = 3u << 20;
+constexpr Duration FREED_WITHIN = seconds(30);
+constexpr Duration DRILL_STALL = seconds(5);
+constexpr Duration METADATA_ARRIVES_WITHIN = seconds(1);
+constexpr Duration OTHER_LOG_ARRIVES_WITHIN = milliseconds(2'500);
+
+enum class Remedy : std::uint8_t { DELETE, PURGE, LIMIT };
+
+std::string directory_of(TopicId topic_id) {
+    return partition_folder(topic_id.value, 0);
+}
+
+// Only a follower that still confirms the ledger lets consumers go on while the other one is down.
+Result<void> settle_with_two(DrillCluster& cluster, BrokerNode& leader, const BrokerNode& full) {
+    BrokerNode& other = cluster.third(leader, full);
+    cluster.kill(other);
+    MORTAR_TRY(cluster.settle_one("drill.new"));
+    cluster.start(other);
+    return cluster.await("the other follower is installed again", FREED_WITHIN, [&] {
+        return other.is_ready() &&
+               other.broker()->replica_status().quorum_state == QuorumState::HEALTHY;
+    });
+}
+
+Result<void> free_disk(DrillCluster& cluster, BrokerNode& full, TopicId large, Remedy remedy) {
+    const std::string directory = directory_of(large);
+    if (remedy == Remedy::DELETE) {
+        MORTAR_TRY(cluster.delete_topic("drill.large"));
+        return cluster.await("the deletion frees the full follower", FREED_WITHIN, [&] {
+            return full.is_ready() && full.has_deleted({large, {}}) &&
+                   full.cached_image().names(directory).empty();
+        });
+    }
+    wire::Manage request{
+        remedy == Remedy::PURGE ? wire::ManageAction::PURGE : wire::ManageAction::ALTER, UINT8_MAX};
+    if (remedy == Remedy::LIMIT) request.policy.max_bytes = 1;
+    MORTAR_TRY(cluster.manage("drill.large", request));
+    MORTAR_TRY(cluster.await("the purge or the limit frees the full follower", FREED_WITHIN, [&] {
+        return read_start_file(full.cached_image(), directory + "/start.mqs").sequence > 0;
+    }));
+    return cluster.delete_topic("drill.large");
+}
+
+}  // namespace
+
+Result<void> drill_full_follower(const DrillScene& scene) {
+    DrillCluster& cluster = scene.cluster;
+    Rng& rng = cluster.rng();
+    const TopicId large = MORTAR_TRY(cluster.create_topic("drill.large"));
+    const bool may_trim =
+        MORTAR_TRY(cluster.await_leader(FREED_WITHIN))->broker()->catalog().format() >= 2;
+    const auto remedy = static_cast<Remedy>(may_trim ? rng.below(3) : 0);
+    MORTAR_TRY(cluster.publish(
+        "drill.large", remedy == Remedy::DELETE ? 0 : 2 * scene.params["segment_max_bytes"]));
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& full = cluster.draw_other(leader);
+    SimDisk& disk = full.node().disk();
+    MORTAR_SOMETIMES(true, "drill: a follower's disk stays full");
+    cluster.tell("the disk of " + full.name() + " stays full");
+    disk.faults().capacity_bytes = disk.used_bytes() + FULL_DISK_FREE_BYTES;
+    cluster.wait(SPACE_SAMPLE_INTERVAL * 2);
+
+    MORTAR_TRY(cluster.create_topic("drill.new"));
+    const auto backlog = MORTAR_TRY(cluster.publish("drill.new", scene.window_of_records()));
+    if (rng.one_in(2)) MORTAR_TRY(settle_with_two(cluster, leader, full));
+    if (rng.one_in(2)) cluster.restart(leader);
+    if (rng.one_in(2)) cluster.restart(full);
+    MORTAR_TRY(free_disk(cluster, full, large, remedy));
+    MORTAR_TRY(cluster.expect(!has_synced(full, backlog.front()),
+                              "a full follower stores no more messages"));
+    // As if the topic had been that large.
+    disk.faults().capacity_bytes = DiskFaults{}.capacity_bytes;
+    MORTAR_TRY(cluster.await_healthy());
+    MORTAR_TRY(cluster.expect(has_synced(full, backlog.back()), "the freed follower catches up"));
+    return cluster.delete_topic("drill.new");
+}
+
+Result<void> drill_stalled_follower(const DrillScene& scene) {
+    DrillCluster& cluster = scene.cluster;
+    MORTAR_TRY(cluster.create_topic("drill.old"));
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& stalled = cluster.draw_other(leader);
+    const LeaderEpoch leader_epoch = leader.replica_view().leader_epoch;
+    MORTAR_SOMETIMES(true, "drill: a follower's disk hangs");
+    cluster.tell("the disk of " + stalled.name() + " hangs");
+    stalled.node().disk().faults().stalled_until = cluster.world().now() + DRILL_STALL;
+    MORTAR_TRY(cluster.publish("drill.old", scene.window_of_records()));
+    MORTAR_TRY(cluster.create_topic("drill.new", 4));
+    // A follower learns nothing from a new leader before it has saved its promise.
+    const auto has_failed_over = [&] { return leader.replica_view().leader_epoch != leader_epoch; };
+    MORTAR_TRY(
+        cluster.await("metadata reaches a follower whose disk hangs", METADATA_ARRIVES_WITHIN, [&] {
+            return has_failed_over() ||
+                   stalled.broker()->catalog().find_topic("drill.new") != nullptr;
+        }));
+    MORTAR_TRY(cluster.delete_topic("drill.old"));
+    MORTAR_TRY(cluster.publish("drill.new", scene.window_of_records()));
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.delete_topic("drill.new");
+}
+
+Result<void> drill_missing_log(const DrillScene& scene) {
+    DrillCluster& cluster = scene.cluster;
+    MORTAR_TRY(cluster.create_topic("drill.old"));
+    MORTAR_TRY(cluster.publish("drill.old", 0));
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& follower = cluster.draw_other(leader);
+    const LeaderEpoch leader_epoch = leader.replica_view().leader_epoch;
+    MORTAR_SOMETIMES(true, "drill: a follower cannot open a new topic");
+    cluster.tell("the metadata of " + follower.name() + " hangs");
+    FileFault& slow_files = follower.node().disk().faults().slow_files;
+    slow_files = {.prefix = "metadata", .stalled_until = cluster.world().now() + DRILL_STALL};
+    MORTAR_TRY(cluster.create_topic("drill.new"));
+    MORTAR_TRY(cluster.publish("drill.new", scene.window_of_records()));
+    const auto later = MORTAR_TRY(cluster.publish("drill.old", 0));
+    MORTAR_TRY(cluster.await("a log that is missing on a follower holds up no other",
+                             OTHER_LOG_ARRIVES_WITHIN, [&] {
+                                 return leader.replica_view().leader_epoch != leader_epoch ||
+                                        has_synced(follower, later.front());
+                             }));
+    slow_files = {};
+    MORTAR_TRY(cluster.delete_topic("drill.old"));
+    return cluster.delete_topic("drill.new");
+}
+
+}  // namespace mortar::sim

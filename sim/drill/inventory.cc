@@ -1,0 +1,102 @@
+#include "sim/drill/inventory.h"
+
+#include <fmt/format.h>
+
+#include <tuple>
+
+namespace mortar::sim {
+namespace {
+
+auto identity_of(const SeenRecord& record) {
+    return std::tie(record.digest, record.producer_id, record.producer_seq, record.leader_epoch,
+                    record.death, record.timestamp_unix_ms, record.first_timestamp_unix_ms,
+                    record.headers_digest);
+}
+
+std::string topic_difference(const Inventory::TopicEntry& before,
+                             const Inventory::TopicEntry& restored) {
+    if (before.topic_id != restored.topic_id || before.records.size() != restored.records.size())
+        return "its id or its partitions";
+    if (before.policy != restored.policy) return "its retention";
+    for (std::size_t i = 0; i < before.records.size(); ++i) {
+        const bool may_trim = !before.policy.keeps_everything();
+        if (may_trim ? restored.trimmed[i] < before.trimmed[i]
+                     : restored.trimmed[i] != before.trimmed[i])
+            return fmt::format("the start of partition {}", i);
+        for (const auto& [sequence, record] : before.records[i]) {
+            if (sequence <= restored.trimmed[i].value) continue;
+            const auto found = restored.records[i].find(sequence);
+            if (found == restored.records[i].end() ||
+                identity_of(found->second) != identity_of(record))
+                return fmt::format("record {} of partition {}", sequence, i);
+        }
+    }
+    return "";
+}
+
+bool has_kept_place(const Inventory::GroupEntry& before, const Inventory::GroupEntry& restored,
+                    bool may_expire) {
+    if (before.topic_id != restored.topic_id ||
+        before.ack_floors.size() != restored.ack_floors.size())
+        return false;
+    for (std::size_t i = 0; i < before.ack_floors.size(); ++i) {
+        if (may_expire ? restored.ack_floors[i] < before.ack_floors[i]
+                       : restored.ack_floors[i] != before.ack_floors[i])
+            return false;
+    }
+    return true;
+}
+
+}  // namespace
+
+Inventory take_inventory(BrokerNode& leader) {
+    const Catalog& catalog = leader.broker()->catalog();
+    Inventory inventory;
+    inventory.format = catalog.format();
+    for (const auto& [topic_id, topic] : catalog.topics()) {
+        Inventory::TopicEntry& entry = inventory.topics[topic.name];
+        entry.topic_id = topic_id;
+        entry.policy = topic.retention.policy;
+        for (std::uint16_t i = 0; i < topic.partition_count; ++i) {
+            LogFollower reader(partition_folder(topic_id.value, i));
+            (void)reader.advance(leader.cached_image());
+            entry.trimmed.push_back(topic.retention.trimmed_through(i));
+            entry.records.push_back(reader.records());
+        }
+    }
+    for (const auto& [group_id, group] : catalog.groups()) {
+        Inventory::GroupEntry& entry = inventory.groups[group.name];
+        entry.topic_id = group.topic_id;
+        for (const Delivery::PartitionState& state :
+             leader.broker()->delivery()->group_state(group_id))
+            entry.ack_floors.push_back(state.ack_floor);
+    }
+    for (const auto& [token_id, token] : catalog.tokens().all())
+        inventory.tokens.push_back(token.grant);
+    return inventory;
+}
+
+std::string first_difference(const Inventory& before, const Inventory& restored) {
+    if (before.format != restored.format) return "the storage format";
+    if (before.tokens != restored.tokens) return "the named tokens";
+    if (before.topics.size() != restored.topics.size() ||
+        before.groups.size() != restored.groups.size())
+        return "the number of topics or groups";
+    std::map<TopicId, bool> may_expire;
+    for (const auto& [name, topic] : before.topics) {
+        const auto found = restored.topics.find(name);
+        const std::string difference =
+            found == restored.topics.end() ? "all of it" : topic_difference(topic, found->second);
+        if (!difference.empty()) return fmt::format("topic {}: {}", name, difference);
+        may_expire[topic.topic_id] = topic.policy.drops_unsettled;
+    }
+    for (const auto& [name, group] : before.groups) {
+        const auto found = restored.groups.find(name);
+        if (found == restored.groups.end() ||
+            !has_kept_place(group, found->second, may_expire.at(group.topic_id)))
+            return "the position of group " + name;
+    }
+    return "";
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,35 @@
+// Inventory: what a cluster holds, to compare a restored cluster with the one that was backed up.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "sim/run/broker_node.h"
+
+namespace mortar::sim {
+
+struct Inventory {
+    struct TopicEntry {
+        TopicId topic_id;
+        RetentionPolicy policy;
+        std::vector<Sequence> trimmed;                             // by partition
+        std::vector<std::map<std::uint64_t, SeenRecord>> records;  // the same
+    };
+    struct GroupEntry {
+        TopicId topic_id;
+        std::vector<Sequence> ack_floors;
+    };
+    std::map<std::string, TopicEntry> topics;
+    std::map<std::string, GroupEntry> groups;
+    std::vector<TokenCreated> tokens;
+    std::uint16_t format = 0;
+};
+
+// Of a leader that has read its ledger.
+Inventory take_inventory(BrokerNode& leader);
+// The first thing that a restore has lost or changed; empty if there is none. The backup was taken after `before`, and retention
+// has gone on since in both clusters.
+std::string first_difference(const Inventory& before, const Inventory& restored);
+
+}  // namespace mortar::sim

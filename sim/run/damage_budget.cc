@@ -1,0 +1,82 @@
+#include "sim/run/damage_budget.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/base/assert.h"
+#include "core/replica/promise.h"
+#include "sim/drill/drills.h"
+
+namespace mortar::sim {
+
+void DamageBudget::use(BrokerNode& broker) {
+    MORTAR_SOMETIMES(last_damaged_ != nullptr && last_damaged_ != &broker,
+                     "run: a second broker is damaged");
+    damaged_ = last_damaged_ = &broker;
+}
+
+void DamageBudget::on_rot(BrokerNode& broker) {
+    use(broker);
+    rotted_in_life_ = broker.node().life();
+}
+
+void DamageBudget::on_disk_lost(BrokerNode& broker) {
+    use(broker);
+    rotted_in_life_.reset();
+}
+
+void DamageBudget::look() {
+    if (!state_.is_cluster() || !std::ranges::all_of(state_.brokers, &BrokerNode::is_healthy))
+        return;
+    check_no_marks();
+    // Older scenario versions have one victim for the whole run.
+    if (damaged_ == nullptr || state_.params[SCENARIO_VERSION_PARAMETER] < 7 ||
+        !has_read_corruption())
+        return;
+    state_.tell("the fault budget is whole again");
+    std::erase_if(state_.view.rotten,
+                  [this](const auto& copy) { return copy.first == damaged_->index(); });
+    damaged_ = nullptr;
+    rotted_in_life_.reset();
+}
+
+void DamageBudget::check_no_marks() {
+    for (const auto& broker : state_.brokers) {
+        if (broker->is_on_old_image) continue;  // it has yet to hear from its peers
+        const Result<Promise> promise =
+            decode_promise(broker->durable_image().read("replica/state", 0, UINT32_MAX));
+        ++state_.report.checks[HEALTH_CHECKER];
+        if (promise.ok() && promise->marks.empty()) continue;
+        state_.violations.report(
+            HEALTH_CHECKER, "while all brokers report healthy, each could vote as intact",
+            fmt::format("{} {}", broker->name(),
+                        promise.ok() ? "has a mark on " + log_name(promise->marks.front().log)
+                                     : "is blank"));
+    }
+}
+
+// A start reads the journal, the metadata and the small files, and a scrub the segments. A scrub passes over a log that it cannot
+// read just then, so the segments are also looked at here.
+bool DamageBudget::has_read_corruption() const {
+    if (!rotted_in_life_) return true;
+    if (damaged_->node().life() == *rotted_in_life_ ||
+        damaged_->broker()->node_status().scrub_walk_count == 0)
+        return false;
+    return std::ranges::all_of(state_.view.rotten, [this](const auto& copy) {
+        const PartitionKey log = copy.second;
+        if (copy.first != damaged_->index() || log == METADATA_LOG || damaged_->has_deleted(log))
+            return true;
+        const auto held_by = [log](BrokerNode& broker) {
+            LogFollower reader(partition_folder(log.topic_id.value, log.partition.value));
+            (void)reader.advance(broker.durable_image());
+            return reader.records().size();
+        };
+        const std::size_t held = held_by(*damaged_);
+        return std::ranges::any_of(state_.brokers, [&](const auto& other) {
+            return other.get() != damaged_ && held_by(*other) <= held;
+        });
+    });
+}
+
+}  // namespace mortar::sim

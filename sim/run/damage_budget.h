@@ -1,0 +1,37 @@
+// DamageBudget: which broker may lose or alter what it has synced. It is one at a time. Once all brokers report healthy, and the
+// damaged one has had the occasion to read what was corrupted, any of them may be next.
+// It also holds the brokers to that report: while all are healthy, no disk may have a mark that would block an election.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "sim/run/run_state.h"
+
+namespace mortar::sim {
+
+class DamageBudget {
+  public:
+    explicit DamageBudget(RunState& state) : state_(state) {}
+
+    // Null while the budget is whole.
+    BrokerNode* damaged() const { return damaged_; }
+    bool is_used_by_another(const SimNode& node) const {
+        return damaged_ != nullptr && &damaged_->node() != &node;
+    }
+    void on_rot(BrokerNode& broker);
+    void on_disk_lost(BrokerNode& broker);
+    void look();
+
+  private:
+    void use(BrokerNode& broker);
+    void check_no_marks();
+    bool has_read_corruption() const;
+
+    RunState& state_;
+    BrokerNode* damaged_ = nullptr;
+    BrokerNode* last_damaged_ = nullptr;
+    std::optional<std::uint64_t> rotted_in_life_;
+};
+
+}  // namespace mortar::sim

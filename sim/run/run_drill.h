@@ -1,0 +1,14 @@
+// Connects the drills to a run.
+#pragma once
+
+#include "nemesis/nemesis.h"
+#include "sim/run/damage_budget.h"
+
+namespace mortar::sim {
+
+// Runs the drill that the parameters name, and reports its failure as a violation. False if the run has none: it was asked for no
+// faults, or its clients are the user's. on_down: after a broker was killed.
+bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
+               const std::function<void(SimNode&)>& on_down);
+
+}  // namespace mortar::sim

@@ -5,6 +5,7 @@
 #include "core/base/errors.h"
 #include "core/ledger/ledger_event.h"
 #include "core/peer/peer_codec.h"
+#include "core/replica/replicated_log.h"
 #include "core/wire/codec.h"
 #include "core/wire/queries.h"
 

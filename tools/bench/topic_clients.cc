@@ -137,7 +137,7 @@ Result<Round> load_topics(const Cluster& cluster, std::size_t count, std::uint64
                           Duration how_long, Histogram& latency) {
     const std::size_t consumers = std::min(count, CONSUMED_TOPICS);
     std::int64_t began_ns = 0;
-    MORTAR_TRY(TopicClient::run(cluster, [&](Fiber& fiber, TopicClient& client) -> Result<void> {
+    const auto load = [&](Fiber& fiber, TopicClient& client) -> Result<void> {
         // The producer's first message to a topic waits for a look-up.
         MORTAR_TRY(run_concurrently(
             fiber, fiber.scheduler(), "bench.warm_up", count, WARMING_FIBERS,
@@ -150,7 +150,8 @@ Result<Round> load_topics(const Cluster& cluster, std::size_t count, std::uint64
         };
         return run_concurrently(fiber, fiber.scheduler(), "bench.load", consumers + 1,
                                 consumers + 1, job);
-    }));
+    };
+    MORTAR_TRY(TopicClient::run(cluster, load));
     return Round{latency.count(), Duration{now_ns() - began_ns}};
 }
 

@@ -43,7 +43,7 @@ struct Sought {
 Result<Sought> seek_group(Fiber& fiber, const QueryContext& context, std::string_view group,
                           std::string_view topic, const StartPoint& start);
 
-// Reads each partition in order, once, across failovers. The broker keeps nothing for it, and retention does not wait for it.
+// Reads each partition in order, once, across failovers. Limits and purges do not wait for it (docs/retention.md).
 // A waiting read delays the responses behind it, so give it a link of its own.
 class Reader {
   public:

@@ -21,6 +21,7 @@ namespace {
 // With a journal, elections write no checkpoints. So that a start reads little all the same, the logs share this budget.
 constexpr std::uint64_t UNCHECKED_BYTES_OF_ALL_LOGS = 1024u << 20;
 constexpr std::uint64_t UNCHECKED_BYTES_MIN = 64u << 10;
+constexpr std::uint64_t SHORT_LIVED_SEGMENT_BYTES = 1u << 20;
 
 void report_damage(Env& env, const std::string& log_name, Sequence faulty_from,
                    const std::string& found) {
@@ -797,6 +798,7 @@ class LogOnDisk final : public PartitionLog {
             MORTAR_ASSERT(done.place.sequence == flushed_.sequence.next());
             if (flushed_.segment != nullptr && flushed_.segment != done.place.segment) {
                 rolled_.push_back(flushed_);
+                if (has_short_lived_segments()) flushed_.segment->close_file();
             }
             flushed_ = done.place;
             note_synced();
@@ -818,7 +820,13 @@ class LogOnDisk final : public PartitionLog {
 
     bool wants_checkpoint() const {
         return !failure() && !faulty_from_ && flushed_.sequence > checkpointed_sequence_ &&
-               (!rolled_.empty() || unchecked_bytes_ >= unchecked_bytes_max());
+               ((!rolled_.empty() && !has_short_lived_segments()) ||
+                unchecked_bytes_ >= unchecked_bytes_max());
+    }
+
+    // A checkpoint after each of them would take as many syncs as writing and trimming it.
+    bool has_short_lived_segments() const {
+        return segment_bytes_ < std::min(options_.segment_max_bytes, SHORT_LIVED_SEGMENT_BYTES);
     }
 
     std::uint64_t unchecked_bytes_max() const {

@@ -19,7 +19,8 @@ constexpr std::int64_t PAUSE_INTERVALS = 5;
 constexpr std::int64_t LOOKS_PER_INTERVAL = 4;
 // Under traffic a segment mostly goes as a whole in this time.
 constexpr std::int64_t SPLIT_AFTER_INTERVALS = 2;
-constexpr std::size_t TRIMMING_FIBERS = 8;
+constexpr std::optional<std::uint64_t> NO_SPLIT;
+constexpr std::size_t TRIMMING_FIBERS = 32;
 constexpr std::size_t TRIMMER_PATROL_COUNT = 32;
 
 // Less than this is not worth a segment of its own, or a split.
@@ -35,6 +36,23 @@ std::uint64_t limited_segment_bytes(const Topic& topic, const PartitionLog& log)
     return std::clamp(max_bytes / topic.partition_count / SEGMENTS_PER_SIZE_LIMIT,
                       small_segment_bytes(log), log.segment_max_bytes());
 }
+
+namespace {
+
+// Each segment costs the same syncs, so a node that falls behind catches up by making larger ones.
+std::uint64_t next_segment_bytes(const Topic& topic, std::size_t partition,
+                                 const PartitionLog& log) {
+    const std::uint64_t usual = limited_segment_bytes(topic, log);
+    if (usual >= WORTHWHILE_TRIM_BYTES || usual == log.segment_max_bytes()) return usual;
+    std::uint64_t overdue = 0;
+    for (const SegmentExtent& segment : log.extents()) {
+        if (segment.last <= topic.retention.trimmed_through(partition))
+            overdue += segment.size_bytes;
+    }
+    return std::clamp(overdue, usual, WORTHWHILE_TRIM_BYTES);
+}
+
+}  // namespace
 
 LogTrimmer::LogTrimmer(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
                        Journal& journal, Duration interval)
@@ -115,7 +133,7 @@ void LogTrimmer::visit(TopicId topic_id, std::vector<Job>& jobs) {
             if (retention != TopicRetention{}) agenda_.add(topic_id);
             return;
         }
-        partition->log().limit_segments(limited_segment_bytes(*topic, partition->log()));
+        partition->log().limit_segments(next_segment_bytes(*topic, i, partition->log()));
         if (retention.trimmed.empty()) continue;
         Progress& progress =
             progress_.try_emplace(topic_id, topic->partition_count).first->second[i];
@@ -159,30 +177,46 @@ Result<std::uint64_t> LogTrimmer::trim(Fiber& fiber, const Job& job) {
     const bool is_at_rest = has_lasted(progress.through_since);
     if (freed > 0 || !is_complete || !(is_at_rest || has_lasted(progress.start_since)))
         return freed;
-    if (MORTAR_TRY(is_split_worthwhile(fiber, job)))
-        return partitions_.trim(fiber, job.key, progress.through, true);
+    if (const std::optional<std::uint64_t> kept = MORTAR_TRY(weigh_split(fiber, job)))
+        return split(fiber, job, *kept);
     progress.is_weighed = true;
     progress.is_weighed_at_rest = is_at_rest;
     return 0;
 }
 
-// A position that still moves would have the same records copied again and again, so it needs a better yield.
-Result<bool> LogTrimmer::is_split_worthwhile(Fiber& fiber, const Job& job) {
+// Returns the bytes to copy, if that is worthwhile. A position that still moves would have the same records copied again and
+// again, so it needs a better yield.
+Result<std::optional<std::uint64_t>> LogTrimmer::weigh_split(Fiber& fiber, const Job& job) {
     const Partition* partition = partitions_.find(job.key);
     const Topic* topic = metadata_.catalog().find_topic(job.key.topic_id);
-    if (partition == nullptr || topic == nullptr) return false;
+    if (partition == nullptr || topic == nullptr) return NO_SPLIT;
     const std::shared_ptr<PartitionLog> log = partition->shared_log();
     const std::vector<SegmentExtent> segments = log->extents();
-    if (segments.empty() || segments.front().size_bytes <= small_segment_bytes(*log)) return false;
+    if (segments.empty() || segments.front().size_bytes <= small_segment_bytes(*log))
+        return NO_SPLIT;
     const std::uint64_t segment_bytes = limited_segment_bytes(*topic, *log);
     const std::uint64_t removed = MORTAR_TRY(log->bytes_through(fiber, job.progress->through));
     const std::uint64_t kept = std::max(segments.front().size_bytes, removed) - removed;
-    const std::uint64_t needed = has_lasted(job.progress->through_since) ? kept / 4 : kept * 3;
-    if (removed < std::max(std::min(needed, segment_bytes), small_segment_bytes(*log)))
-        return false;
-    // The copy must not take the space that the journal and the metadata need.
-    if (MORTAR_TRY(env_.disk.space(fiber)).free_bytes >= 2 * kept) return true;
-    return make_error(ErrorCode::NO_SPACE, "no room to copy the rest of a segment");
+    const bool is_at_rest = has_lasted(job.progress->through_since);
+    const std::uint64_t needed = std::min(is_at_rest ? kept / 4 : kept * 3, segment_bytes);
+    const std::uint64_t least = is_at_rest
+                                    ? small_segment_bytes(*log)
+                                    : std::min(WORTHWHILE_TRIM_BYTES, log->segment_max_bytes() / 4);
+    if (removed < std::max(needed, least)) return NO_SPLIT;
+    return std::optional(kept);
+}
+
+// The copies must not take the space that the journal and the metadata need.
+Result<std::uint64_t> LogTrimmer::split(Fiber& fiber, const Job& job, std::uint64_t kept_bytes) {
+    const DiskSpace space = MORTAR_TRY(env_.disk.space(fiber));
+    if (space.free_bytes < 2 * (copying_bytes_ + kept_bytes)) {
+        if (copying_bytes_ > 0) return 0;  // the next round tries again
+        return make_error(ErrorCode::NO_SPACE, "no room to copy the rest of a segment");
+    }
+    copying_bytes_ += kept_bytes;
+    Result<std::uint64_t> freed = partitions_.trim(fiber, job.key, job.progress->through, true);
+    copying_bytes_ -= kept_bytes;
+    return freed;
 }
 
 // The journal holds a second copy of recent records until its next cleaning.

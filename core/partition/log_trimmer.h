@@ -4,6 +4,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <vector>
 
 #include "core/meta/metadata_log.h"
@@ -46,7 +47,8 @@ class LogTrimmer {
     void visit(TopicId topic_id, std::vector<Job>& jobs);
     bool has_work(const Partition& partition, Sequence through, Progress& progress);
     Result<std::uint64_t> trim(Fiber& fiber, const Job& job);
-    Result<bool> is_split_worthwhile(Fiber& fiber, const Job& job);
+    Result<std::optional<std::uint64_t>> weigh_split(Fiber& fiber, const Job& job);
+    Result<std::uint64_t> split(Fiber& fiber, const Job& job, std::uint64_t kept_bytes);
     bool has_lasted(MonoTime since) const;
     void on_freed(std::uint64_t bytes);
 
@@ -58,6 +60,7 @@ class LogTrimmer {
     TopicAgenda agenda_;
     MutationId followed_;  // the agenda reflects all mutations up to it
     std::map<TopicId, std::vector<Progress>> progress_;  // of topics that were trimmed
+    std::uint64_t copying_bytes_ = 0;                    // of the splits under way
     std::uint64_t freed_bytes_ = 0;                      // since the journal was last asked
 };
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/work.h"
+#include "core/log/extensions.h"
 #include "core/partition/window_file.h"
 
 namespace mortar {
@@ -79,7 +80,8 @@ Result<Sequence> Partition::append(const Record& record) {
     MORTAR_ASSERT(sequence > commit_seq());
     windows_.on_record(record.producer_id, record.producer_seq, sequence);
     note_arrival(record, sequence, table_.env_.clock.now());
-    latest_unix_ms_ = std::max(latest_time_in(record.leader_epoch), record.timestamp_unix_ms);
+    // Not the maximum: a step from before storage format 3 has no mark, and later marks must not pretend otherwise.
+    latest_unix_ms_ = latest_time_of(record);
     latest_time_epoch_ = record.leader_epoch;
     table_.count_unflushed(*this);
     if (table_.replication_ != nullptr) table_.replication_->on_appended(*this);

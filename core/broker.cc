@@ -185,6 +185,7 @@ Result<void> Broker::listen() {
 }
 
 Result<void> Broker::recover(Fiber& fiber) {
+    parts_->storage.journal().set_features(parts_->folder->features());
     MORTAR_TRY(parts_->storage.open_metadata(fiber));
     if (parts_->folder->features().journal) MORTAR_TRY(parts_->storage.open_journal(fiber));
     if (knows_format_2()) build_maintenance();

@@ -101,10 +101,9 @@ class RealFile final : public File {
         loop_.count_call(fiber);
         std::size_t done = 0;
         if (into.size() <= RealDisk::INLINE_READ_BYTES_MAX) {
-            bool at_end = false;
             if (const std::optional<Use> use = cache_.use_if_open(entry_))
-                done = read_cached(use->fd(), file_offset, into, at_end);
-            if (at_end || done == into.size()) return done;
+                done = read_cached(use->fd(), file_offset, into);
+            if (done == into.size()) return done;
         }
         const auto read_rest = [&](Use& use) -> Result<void> {
             done += MORTAR_TRY(read_fully(use.fd(), path_, file_offset + done, into.subspan(done)));
@@ -184,15 +183,13 @@ class RealFile final : public File {
     }
 
     // What the page cache holds, from the start of into. Errors are left to the thread, which meets
-    // them again.
-    static std::size_t read_cached(int fd, std::uint64_t file_offset, MutableByteSpan into,
-                                   bool& at_end) {
+    // them again. So is the end of the file: Linux 5.9 and 5.10 also return 0 in the middle of one (readv(2), BUGS).
+    static std::size_t read_cached(int fd, std::uint64_t file_offset, MutableByteSpan into) {
         std::size_t done = 0;
         while (done < into.size()) {
             iovec entry{.iov_base = into.data() + done, .iov_len = into.size() - done};
             const ssize_t count =
                 ::preadv2(fd, &entry, 1, static_cast<off_t>(file_offset + done), RWF_NOWAIT);
-            at_end = count == 0;
             if (count <= 0) break;
             done += static_cast<std::size_t>(count);
         }

@@ -466,9 +466,9 @@ void DiskState::lose_file(Inode& file, Chooser& written_back, Chooser& chooser) 
     std::uint64_t size = file.durable.size_bytes;
     if (file.written_back && written_back.is_random()) {
         MORTAR_SOMETIMES(true, "disk: power lost behind a write-back");
-        size = land(*file.written_back, file.durable, size, written_back);
+        size = land(*file.written_back, file.durable, size, file.has_large_sectors, written_back);
     }
-    size = land(snapshot_of(file), file.durable, size, chooser);
+    size = land(snapshot_of(file), file.durable, size, file.has_large_sectors, chooser);
     file.durable.truncate(size);
     file.cached = file.durable;
     file.dirty.clear();
@@ -478,7 +478,7 @@ void DiskState::lose_file(Inode& file, Chooser& written_back, Chooser& chooser) 
 }
 
 std::uint64_t DiskState::land(const SyncSnapshot& on_its_way, FileContent& durable,
-                              std::uint64_t size, Chooser& chooser) {
+                              std::uint64_t size, bool has_large_sectors, Chooser& chooser) {
     if (on_its_way.size_dirty && on_its_way.size_bytes != size) {
         const std::uint64_t new_size = on_its_way.size_bytes;
         if (chooser.next(ItemKind::SIZE) == Fate::KEPT) {
@@ -498,6 +498,13 @@ std::uint64_t DiskState::land(const SyncSnapshot& on_its_way, FileContent& durab
             if (std::memcmp(from, to, SECTOR_BYTES) == 0) continue;
             const Fate fate = chooser.next(ItemKind::SECTOR);
             if (fate == Fate::LOST) continue;
+            if (fate == Fate::GARBAGE && has_large_sectors) {
+                MORTAR_SOMETIMES(true, "disk: a 4 KiB sector is garbled");
+                std::generate_n(result.own(), PAGE_BYTES, [&chooser] {
+                    return static_cast<std::byte>(chooser.rng().below(256));
+                });
+                break;
+            }
             // Bytes outside the changed range are the same before and after: nothing can happen to
             // them.
             std::size_t first = 0;

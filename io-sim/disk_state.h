@@ -8,7 +8,7 @@
 //          likewise by its folder.
 // Power:   every unsynced sector, size and name edit is one item whose fate a PowerImage decides on
 //          its own. A rename is one item. What a sector loses is never more than the bytes that
-//          were being changed.
+//          were being changed, unless the disk has 4 KiB sectors: then garbage may fill the whole page.
 // Kernel:  a file's last write-back since its last sync is remembered. Of a file that was changed
 //          again behind it a RANDOM image may leave what it held then, size and sectors each on
 //          their own.
@@ -106,6 +106,9 @@ struct Inode {
     std::uint64_t synced_version = 0;  // durable is cached as it was then
     // By the kernel on its own, since then: on the medium perhaps, and nobody was told.
     std::optional<SyncSnapshot> written_back;
+    bool has_large_sectors = false;  // it was written while the disk had them
+    // A byte of each corruption at rest, by offset, with its wrong value.
+    std::map<std::uint64_t, std::byte> corrupt_bytes;
     std::uint32_t open_count = 0;
     bool is_named = false;  // by a cached name
     // Folders:
@@ -217,7 +220,7 @@ class DiskState {
     static void lose_file(Inode& file, Chooser& written_back, Chooser& chooser);
     // Of what was on its way to the medium: writes the sectors that came there into durable, returns the size.
     static std::uint64_t land(const SyncSnapshot& on_its_way, FileContent& durable,
-                              std::uint64_t size, Chooser& chooser);
+                              std::uint64_t size, bool has_large_sectors, Chooser& chooser);
     void unlink(InodeNumber number);
     void recount();
 

@@ -207,6 +207,7 @@ class SimFile final : public File {
             if (begin < end) {
                 const ByteSpan piece = part.subspan(begin - at, end - begin);
                 disk_.state_.write(inode_, file_offset + begin, piece);
+                if (disk_.has_large_sectors_) disk_.state_.inode(inode_).has_large_sectors = true;
                 disk_.node_.world().trace(crc32c(piece));
             }
             at += part.size();

@@ -145,6 +145,9 @@ class SimDisk : public Disk {
     // How often the kernel has written a file back on its own before it is changed again: another file was synced, its pages had
     // grown old, memory was short. Of 1000 changes to files that have something to write. Only a loss of power tells.
     void set_write_backs(std::uint64_t per_mille) { write_backs_per_mille_ = per_mille; }
+    // For the files that are written from now on: a torn write may garble all of a 4 KiB sector.
+    void set_large_sectors(bool has_large_sectors) { has_large_sectors_ = has_large_sectors; }
+    bool has_large_sectors() const { return has_large_sectors_; }
     void set_operation_hook(OperationHook hook) { hook_ = std::move(hook); }
     std::uint64_t operation_count() const { return operations_; }
     std::size_t open_files() const { return open_files_; }
@@ -177,6 +180,14 @@ class SimDisk : public Disk {
     std::vector<std::string> durable_files(const std::string& folder) const;
     // Bit rot at rest: cached and durable bytes alike. False when the file has no such byte.
     bool flip_bit(const std::string& path, std::uint64_t file_offset, unsigned bit);
+    // The same for a range, as far as the file reaches: a block that was zeroed, or that a misdirected write hit.
+    void overwrite(const std::string& path, std::uint64_t file_offset, ByteSpan bytes);
+    // A file system's repair has cut the file short.
+    void shorten(const std::string& path, std::uint64_t size_bytes);
+    // Remembers that this byte is not what was synced. After the end of the file, bytes count as zeros.
+    void note_corrupt(const std::string& path, std::uint64_t file_offset);
+    // Those of them that a program would still read, ascending.
+    std::vector<std::uint64_t> corrupt_offsets(const std::string& path) const;
     // What list tells of this path; without it a file is the owner's alone.
     void set_permissions(const std::string& path, std::uint32_t permissions) {
         permissions_[path] = permissions;
@@ -212,6 +223,7 @@ class SimDisk : public Disk {
     Rng rng_;
     Rng write_back_rng_;
     std::uint64_t write_backs_per_mille_ = 0;
+    bool has_large_sectors_ = false;
     DiskSpeed speed_;
     DiskFaults faults_;
     OperationHook hook_;

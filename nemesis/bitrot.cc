@@ -11,6 +11,7 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
+#include "nemesis/log_files.h"
 
 namespace mortar::sim {
 namespace {
@@ -28,25 +29,11 @@ constexpr std::size_t STRIKES_MAX = 4;  // a run in which all is damaged shows n
 constexpr std::size_t TAIL_STRIKES_MAX = 12;
 constexpr std::uint64_t LIVES_ON_ONE_IN = 3;
 
-// Ascending.
-std::vector<std::string> log_files(const SimDisk& disk, const std::string& folder,
-                                   std::string_view ending) {
-    std::vector<std::string> files = disk.durable_files(folder);
-    std::erase_if(files, [ending](const std::string& path) {
-        return !path.ends_with(ending) || path.starts_with("metadata/quarantine/");
-    });
-    return files;
-}
-
-std::uint64_t written_bytes(const ByteVector& file) {
-    const auto last = std::find_if(file.rbegin(), file.rend(),
-                                   [](std::byte byte) { return byte != std::byte{0}; });
-    return static_cast<std::uint64_t>(file.rend() - last);
-}
-
 bool rot_last_byte(const FaultScene& scene, SimNode& node, const std::string& path) {
-    const std::uint64_t end = written_bytes(node.disk().durable_read(path).value());
+    const ByteVector bytes = node.disk().durable_read(path).value();
+    const std::uint64_t end = written_bytes(bytes);
     if (end <= VERSIONS_END || !node.disk().flip_bit(path, end - 1, 0)) return false;
+    if (begins_with_blocks(bytes)) node.disk().note_corrupt(path, end - 1);
     if (scene.control.on_rot) scene.control.on_rot(node, path);
     return true;
 }
@@ -136,7 +123,11 @@ class Bitrot final : public Nemesis {
             const std::uint64_t file_offset = rng.below(old_bytes);
             if (bytes[static_cast<std::size_t>(file_offset)] == std::byte{0}) continue;
             if (file_offset >= VERSIONS_BEGIN && file_offset < VERSIONS_END) continue;
-            return disk.flip_bit(path, file_offset, static_cast<unsigned>(rng.below(8)));
+            if (!disk.flip_bit(path, file_offset, static_cast<unsigned>(rng.below(8))))
+                return false;
+            if (begins_with_blocks(bytes) || path.ends_with("manifest"))
+                disk.note_corrupt(path, file_offset);
+            return true;
         }
         return false;
     }
@@ -148,11 +139,8 @@ class Bitrot final : public Nemesis {
 
 bool rot_metadata_tail(const FaultScene& scene, SimNode& node) {
     if (scene.is_another_blank(node)) return false;
-    const std::vector<std::string> files = log_files(node.disk(), "metadata", ".mml");
-    // The number in a name has no leading zeros.
-    const auto newest = std::ranges::max_element(
-        files, {}, [](const std::string& path) { return std::pair(path.size(), path); });
-    return newest != files.end() && rot_last_byte(scene, node, *newest);
+    const std::string newest = newest_metadata_log(node.disk());
+    return !newest.empty() && rot_last_byte(scene, node, newest);
 }
 
 const Nemesis& bitrot_nemesis() {

@@ -90,7 +90,13 @@ const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count,
         families.push_back(&old_image_nemesis());
         return families;
     }();
+    static const std::vector<const Nemesis*> SEVERAL_7 = [] {
+        std::vector<const Nemesis*> families = SEVERAL_6;
+        families.push_back(&block_rot_nemesis());
+        return families;
+    }();
     if (broker_count == 1) return ONE;
+    if (scenario_version >= 7) return SEVERAL_7;
     if (scenario_version >= 6) return SEVERAL_6;
     if (scenario_version == 1) return SEVERAL;
     return scenario_version == 2 ? SEVERAL_2 : SEVERAL_3;

@@ -125,6 +125,7 @@ const Nemesis& old_image_nemesis();
 const Nemesis& upgrade_nemesis();
 const Nemesis& ambush_nemesis();
 const Nemesis& tail_rot_nemesis();
+const Nemesis& block_rot_nemesis();
 // Outside the fault model, so it is selected by name only, never by swarm or all.
 const Nemesis& wild_clock_nemesis();
 

@@ -34,8 +34,19 @@ std::string_view alarm_name(Alarm alarm) {
             return "metadata_mutation_does_not_fit";
         case Alarm::LEDGER_NOT_MOVED:
             return "ledger_not_moved";
+        case Alarm::JOURNAL_TAIL_TORN:
+            return "journal_tail_torn";
+        case Alarm::LOG_TAIL_CUT:
+            return "log_tail_cut";
+        case Alarm::METADATA_TAIL_TORN:
+            return "metadata_tail_torn";
     }
     MORTAR_UNREACHABLE();
+}
+
+bool is_torn_tail(Alarm alarm) {
+    return alarm == Alarm::JOURNAL_TAIL_TORN || alarm == Alarm::LOG_TAIL_CUT ||
+           alarm == Alarm::METADATA_TAIL_TORN;
 }
 
 bool is_divergence(Alarm alarm) {

@@ -25,11 +25,16 @@ enum class Alarm : std::uint8_t {
     METADATA_MUTATION_DOES_NOT_FIT,
     // A group's cursor cannot be decoded, so the ledger keeps its old log.
     LEDGER_NOT_MOVED,
+    // A log has no clean end. A crash in the middle of a write explains that as well as corruption does.
+    JOURNAL_TAIL_TORN,
+    LOG_TAIL_CUT,
+    METADATA_TAIL_TORN,
 };
 
 // The event's name in the log.
 std::string_view alarm_name(Alarm alarm);
 bool is_divergence(Alarm alarm);
+bool is_torn_tail(Alarm alarm);
 
 // source: the address of the node's Log. detail: text for people. The hook is null in production.
 using AlarmHook = void (*)(const void* source, Alarm alarm, std::string_view detail);

@@ -22,7 +22,7 @@ struct Features {
     bool named_tokens = format >= 2;
     bool backup_holds = format >= 2;
 
-    // Logs are written in whole 4 KiB blocks, and zeros are never their end (core/log/layout.h).
+    // Logs are written in whole 4 KiB blocks, and zeros are never their end (core/log/block_layout.h).
     bool block_layout = format >= 3;
     // One mutation advances the retention of many topics, and records what deleted or moved groups had settled.
     bool retention_batches = format >= 3;

@@ -11,7 +11,8 @@ namespace mortar {
 
 inline void raise_alarm(Log& log, Alarm alarm, std::initializer_list<LogField> fields) {
     // Producer windows are rebuilt from the log, so losing them loses no data.
-    if (alarm == Alarm::PRODUCER_WINDOWS_AHEAD || alarm == Alarm::PRODUCER_WINDOWS_DAMAGED) {
+    if (alarm == Alarm::PRODUCER_WINDOWS_AHEAD || alarm == Alarm::PRODUCER_WINDOWS_DAMAGED ||
+        is_torn_tail(alarm)) {
         log.warn(alarm_name(alarm), fields);
     } else {
         log.error(alarm_name(alarm), fields);

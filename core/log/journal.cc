@@ -13,6 +13,8 @@ constexpr std::size_t ROUND_BYTES_MAX = 4u << 20;  // one record more may be lar
 // Beyond so many files' worth of live rounds, the logs write directly.
 constexpr std::uint64_t LIVE_FILES_MAX = 3;
 constexpr std::uint64_t HOT_SHARE_PERCENT = 75;
+// In the block layout, no log is hot in a window that took more. By default its batches then average 16 KiB or more.
+constexpr std::uint64_t HOT_WINDOW_SYNCS_MAX = 64;
 
 }  // namespace
 
@@ -46,7 +48,18 @@ Result<void> Journal::recover(Fiber& fiber, const BeforeRepair& before_repair) {
     stats_.live_bytes = found.round_bytes;
     table_.load(found.manifest, std::move(found.sections));
     file_.emplace(env_, found.manifest.last_file, found.end_offset);
+    file_->use_blocks(features_.block_layout);
     return file_->roll(fiber, options_.file_bytes, found.last_round);
+}
+
+void Journal::raise_features(Fiber& fiber, const Features& features) {
+    MORTAR_ASSERT(file_.has_value() && features.format >= features_.format);
+    features_ = features;
+    file_->use_blocks(features.block_layout);
+    if (file_->has_blocks() == features.block_layout) return;
+    const Result<Mutex::Guard> turn = turn_.lock(fiber);
+    if (turn.ok()) (void)roll(fiber);
+    if (cleaner_ != nullptr) cleaner_->on_round();
 }
 
 void Journal::enable() {
@@ -90,18 +103,26 @@ void Journal::on_appended(JournalLink& link, std::size_t bytes) {
     choose_hot_log(link, bytes);
 }
 
+void Journal::on_stored(const JournalLink& link) {
+    if (is_hot(link)) ++window_syncs_;
+    progress_.notify_all();
+}
+
 void Journal::choose_hot_log(JournalLink& link, std::size_t bytes) {
     if (std::exchange(link.window_, window_) != window_) link.window_bytes_ = 0;
     link.window_bytes_ += bytes;
     if (busiest_ == nullptr || link.window_bytes_ > busiest_->window_bytes_) busiest_ = &link;
     window_bytes_ += bytes;
-    if (window_bytes_ < options_.window_bytes) return;
-    const bool is_hot = busiest_->window_bytes_ * 100 >= window_bytes_ * HOT_SHARE_PERCENT &&
+    const bool has_small_batches = features_.block_layout && window_syncs_ > HOT_WINDOW_SYNCS_MAX;
+    if (window_bytes_ < options_.window_bytes && !has_small_batches) return;
+    const bool is_hot = !has_small_batches &&
+                        busiest_->window_bytes_ * 100 >= window_bytes_ * HOT_SHARE_PERCENT &&
                         busiest_->durable().last > Sequence(0);
     MORTAR_SOMETIMES(is_hot && hot_ != busiest_, "journal: a busy log goes direct");
     hot_ = is_hot ? busiest_ : nullptr;
     busiest_ = nullptr;
     window_bytes_ = 0;
+    window_syncs_ = 0;
     ++window_;
 }
 
@@ -135,15 +156,23 @@ void Journal::run(Fiber& fiber) {
         }
         const Result<Mutex::Guard> turn = turn_.lock(fiber);
         if (!turn.ok()) return;
+        // After a failure the logs write their segments.
+        if (!is_file_named() && !file_->is_broken())
+            (void)table_.save(fiber, first_file_, file_->number(),
+                              [this] { return is_file_named(); });
         commit_round(fiber);
     }
 }
 
+bool Journal::is_file_named() const {
+    return !file_->has_blocks() || table_.saved_last_file() >= file_->number();
+}
+
 // Returns the size of the round's sections.
 std::size_t Journal::take_round() {
-    const bool is_usable =
-        !file_->is_broken() && stats_.live_bytes < LIVE_FILES_MAX * options_.file_bytes;
-    MORTAR_SOMETIMES(!is_usable && !file_->is_broken(), "journal: the cleaner is far behind");
+    const bool takes_rounds = !file_->is_broken() && is_file_named();
+    const bool is_usable = takes_rounds && stats_.live_bytes < LIVE_FILES_MAX * options_.file_bytes;
+    MORTAR_SOMETIMES(!is_usable && takes_rounds, "journal: the cleaner is far behind");
     std::size_t bytes = 0;
     while (!queue_.empty() && bytes < ROUND_BYTES_MAX) {
         JournalLink& link = *queue_.front();
@@ -204,6 +233,7 @@ Result<void> Journal::write_round(Fiber& fiber, std::size_t bytes,
         return written;
     }
     ++stats_.round_count;
+    if (hot_ == nullptr) ++window_syncs_;
     stats_.written_bytes += file_->size_bytes() - size_before;
     stats_.live_bytes += file_->size_bytes() - size_before;
     return {};

@@ -1,7 +1,8 @@
 // Journal makes the records of all logs of a node durable with one write and one sync, a round. The logs write them to their
 // segments later, in large batches, and JournalCleaner then frees the journal's files.
-// A log skips the journal, and so writes its records once, while it takes most of the node's bytes or has a large batch. All
-// logs do so while the journal cannot be written or its cleaner is far behind.
+// A log skips the journal, and so writes its records once, while it takes most of the node's bytes or has a large batch.
+// In the block layout the first also needs batches of several blocks, for their padding would stay in its segments.
+// All logs do so while the journal cannot be written or its cleaner is far behind.
 // Owns:     journal/, the table of logs and its fibers. It outlives the logs.
 // Errors:   those of Disk; recover also UNSUPPORTED_FORMAT and the error of before_repair.
 // Suspends: what takes Fiber&.
@@ -13,6 +14,7 @@
 #include <memory>
 #include <vector>
 
+#include "core/base/features.h"
 #include "core/fiber/group.h"
 #include "core/log/journal_file.h"
 #include "core/log/journal_link.h"
@@ -51,7 +53,13 @@ class Journal {
     // Reads the existing one. before_repair is called if it has lost anything, before any file changes.
     using BeforeRepair = std::function<Result<void>(Fiber&, JournalLoss, const std::string&)>;
     Result<void> recover(Fiber& fiber, const BeforeRepair& before_repair);
-    // After either, once every later start will call recover.
+    // Of the data directory, which never falls. New files of the journal and of its logs follow it.
+    const Features& features() const { return features_; }
+    // Before recover.
+    void set_features(const Features& features) { features_ = features; }
+    // Later. It starts a new file if the layout changes; if that fails, the cleaner does.
+    void raise_features(Fiber& fiber, const Features& features);
+    // After create or recover, once every later start will call recover.
     void enable();
     // After all logs are closed.
     Result<void> close(Fiber& fiber);
@@ -73,7 +81,7 @@ class Journal {
     // --- for JournalLink
     bool is_hot(const JournalLink& link) const { return hot_ == &link; }
     void on_appended(JournalLink& link, std::size_t bytes);
-    void on_stored() { progress_.notify_all(); }
+    void on_stored(const JournalLink& link);
     void on_detached(JournalLink& link);
     void wait_for_round(Fiber& fiber);
 
@@ -88,6 +96,8 @@ class Journal {
     void choose_hot_log(JournalLink& link, std::size_t bytes);
     void enqueue(JournalLink& link);
     void run(Fiber& fiber);
+    // In the block layout a file takes rounds only once the manifest names it. If it then disappears, that is no clean end.
+    bool is_file_named() const;
     std::size_t take_round();
     void commit_round(Fiber& fiber);
     // These two need turn_.
@@ -97,6 +107,7 @@ class Journal {
 
     Env& env_;
     JournalOptions options_;
+    Features features_;
     JournalTable table_;
     std::optional<Rng> cut_ids_;
     std::optional<JournalFile> file_;
@@ -115,6 +126,7 @@ class Journal {
     JournalLink* busiest_ = nullptr;  // in this window
     std::uint64_t window_ = 1;
     std::uint64_t window_bytes_ = 0;
+    std::uint64_t window_syncs_ = 0;  // batches of the hot log, or without one, rounds
 
     std::unique_ptr<JournalCleaner> cleaner_;
     Group fibers_;

@@ -7,27 +7,27 @@
 namespace mortar {
 
 JournalFile::JournalFile(Env& env, std::uint64_t number, std::uint64_t end_offset)
-    : env_(env), salts_(env.rng.stream("journal.salt")), number_(number), end_offset_(end_offset) {}
+    : env_(env), salts_(env.rng.stream("journal.salt")), head_{number}, end_offset_(end_offset) {}
 
 Result<void> JournalFile::roll(Fiber& fiber, std::uint64_t grow_bytes_max, ByteSpan first_round) {
     // Even a failed attempt may leave the new file, whose head ends this one.
     close(fiber);
-    const JournalHead head{number_ + 1, salts_.next(), end_offset_};
+    const JournalHead head{head_.number + 1, salts_.next(), end_offset_, wants_blocks_};
     ByteVector bytes = encode_journal_head(head);
     if (!first_round.empty()) {
         bytes.insert(bytes.end(), first_round.begin(), first_round.end());
-        seal_round(MutableByteSpan(bytes).subspan(FIRST_ROUND_OFFSET), head.salt,
-                   FIRST_ROUND_OFFSET);
-        bytes.resize(batch_start_after(bytes.size()));
+        seal_round(MutableByteSpan(bytes).subspan(head.first_round_offset()), head.salt,
+                   head.first_round_offset());
     }
+    const std::uint64_t end_offset = head.layout().batch_start_after(bytes.size());
+    head.layout().end_batch(bytes, 0, 0);
     std::shared_ptr<File> file = MORTAR_TRY(
         replace_file(fiber, env_.disk, JOURNAL_DIRECTORY, journal_file_name(head.number), bytes));
-    number_ = head.number;
-    salt_ = head.salt;
-    end_offset_ = bytes.size();
+    head_ = head;
+    end_offset_ = end_offset;
     writer_ = std::make_unique<LogWriter>(env_, "journal");
     writer_->switch_file({[file](Fiber&) -> Result<std::shared_ptr<File>> { return file; },
-                          end_offset_, grow_bytes_max});
+                          end_offset_, grow_bytes_max, head.layout()});
     is_broken_ = false;
     return {};
 }
@@ -40,9 +40,9 @@ Result<void> JournalFile::write(Fiber& fiber, std::size_t sections_bytes,
         MORTAR_TRY(writer_->append_space(ROUND_HEAD_BYTES + sections_bytes));
     MORTAR_ASSERT(round.file_offset == end_offset_);
     fill(&round.bytes[ROUND_HEAD_BYTES]);
-    seal_round(round.bytes, salt_, round.file_offset);
+    seal_round(round.bytes, head_.salt, round.file_offset);
     MORTAR_TRY(writer_->flush(fiber));
-    end_offset_ = batch_start_after(round.file_offset + round.bytes.size());
+    end_offset_ = head_.layout().batch_start_after(round.file_offset + round.bytes.size());
     is_broken_ = false;
     return {};
 }

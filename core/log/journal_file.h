@@ -19,9 +19,12 @@ class JournalFile {
     // number and end_offset: of the file that precedes the first roll.
     JournalFile(Env& env, std::uint64_t number, std::uint64_t end_offset);
 
-    std::uint64_t number() const { return number_; }
+    std::uint64_t number() const { return head_.number; }
     std::uint64_t size_bytes() const { return end_offset_; }
     bool is_broken() const { return is_broken_; }
+    bool has_blocks() const { return head_.has_blocks; }
+    // From the next roll on.
+    void use_blocks(bool wants_blocks) { wants_blocks_ = wants_blocks; }
 
     // first_round: a round of an earlier file to repeat, or nothing.
     Result<void> roll(Fiber& fiber, std::uint64_t grow_bytes_max, ByteSpan first_round = {});
@@ -33,8 +36,8 @@ class JournalFile {
   private:
     Env& env_;
     Rng salts_;
-    std::uint64_t number_;
-    std::uint64_t salt_ = 0;
+    JournalHead head_;
+    bool wants_blocks_ = false;
     std::uint64_t end_offset_;  // after the last synced round
     bool is_broken_ = true;
     std::unique_ptr<LogWriter> writer_;

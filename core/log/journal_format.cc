@@ -46,15 +46,18 @@ ByteVector encode_journal_head(const JournalHead& head) {
     writer.u64(head.number);
     writer.u64(head.salt);
     writer.u64(head.previous_end);
-    ByteVector sector = encode_checked_file(JOURNAL_FILE, body);
-    sector.resize(FIRST_ROUND_OFFSET);
+    ByteVector sector =
+        encode_checked_file(head.has_blocks ? BLOCK_JOURNAL_FILE : JOURNAL_FILE, body);
+    sector.resize(head.first_round_offset());
     return sector;
 }
 
 Result<JournalHead> decode_journal_head(ByteSpan file, const std::string& path) {
     const ByteSpan start = file.first(std::min(file.size(), JOURNAL_HEAD_BYTES));
-    ByteReader reader(MORTAR_TRY(decode_checked_file(JOURNAL_FILE, start, path)));
     JournalHead head;
+    head.has_blocks = !decode_checked_file(JOURNAL_FILE, start, path).ok();
+    ByteReader reader(MORTAR_TRY(
+        decode_checked_file(head.has_blocks ? BLOCK_JOURNAL_FILE : JOURNAL_FILE, start, path)));
     head.number = reader.u64();
     head.salt = reader.u64();
     head.previous_end = reader.u64();
@@ -104,6 +107,18 @@ std::optional<JournalRound> parse_round(ByteSpan file, std::uint64_t file_offset
     }
     if (reader.failed()) return std::nullopt;
     return round;
+}
+
+bool is_clean_journal_end(ByteSpan file, std::uint64_t file_offset, const Layout& layout) {
+    if (file_offset >= file.size()) return !layout.has_blocks();
+    if (!layout.has_blocks()) return is_all_zeros(file.subspan(file_offset));
+    for (std::uint64_t at = file_offset; at < file.size(); at += BLOCK_BYTES) {
+        const ByteSpan block = file.subspan(at, std::min(BLOCK_BYTES, file.size() - at));
+        // After the first END mark, zeros are growth that a power loss interrupted.
+        if (!layout.read_end_block(at, block) && (at == file_offset || !is_all_zeros(block)))
+            return false;
+    }
+    return true;
 }
 
 ByteVector encode_manifest(const Manifest& manifest) {

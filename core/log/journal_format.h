@@ -9,8 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "core/log/block_layout.h"
 #include "core/log/checked_file.h"
-#include "core/log/layout.h"
 #include "core/log/record_bytes.h"
 
 namespace mortar {
@@ -18,8 +18,9 @@ namespace mortar {
 inline constexpr const char* JOURNAL_DIRECTORY = "journal";
 inline constexpr const char* MANIFEST_NAME = "manifest";
 inline constexpr FileKind JOURNAL_FILE{"MMQJ"};
+inline constexpr FileKind BLOCK_JOURNAL_FILE{"MMQJ", 2};
 inline constexpr FileKind MANIFEST_FILE{"MMQM"};
-inline constexpr std::uint64_t FIRST_ROUND_OFFSET = SECTOR_BYTES;
+inline constexpr std::uint64_t FIRST_ROUND_OFFSET = SECTOR_BYTES;  // in the sector layout
 inline constexpr std::size_t ROUND_HEAD_BYTES = 16;
 inline constexpr std::size_t SECTION_HEAD_BYTES = 40;
 
@@ -32,8 +33,12 @@ struct JournalHead {
     std::uint64_t salt = 0;
     // Where the rounds of the previous file end. Whatever follows there was never confirmed, or is repeated in this file.
     std::uint64_t previous_end = 0;
+    bool has_blocks = false;
+
+    Layout layout() const { return has_blocks ? Layout::blocks(salt) : Layout(); }
+    std::uint64_t first_round_offset() const { return layout().unit_bytes(); }
 };
-// One whole sector.
+// Padded up to the first round.
 ByteVector encode_journal_head(const JournalHead& head);
 Result<JournalHead> decode_journal_head(ByteSpan file, const std::string& path);
 
@@ -58,6 +63,9 @@ struct JournalRound {
 // Nothing unless a whole, valid round starts there.
 std::optional<JournalRound> parse_round(ByteSpan file, std::uint64_t file_offset,
                                         std::uint64_t salt);
+
+// Whether the file shows that no round was ever synced from this offset on. In the sector layout, one that turned to zeros may have.
+bool is_clean_journal_end(ByteSpan file, std::uint64_t file_offset, const Layout& layout);
 
 // How far a log was synced. It holds only for the log's present cut_id, which every truncation changes.
 struct LogProgress {

@@ -19,6 +19,10 @@ bool JournalLink::is_enabled() const {
     return journal_ != nullptr && journal_->is_enabled();
 }
 
+bool JournalLink::writes_blocks() const {
+    return journal_ != nullptr && journal_->features().block_layout;
+}
+
 std::uint64_t JournalLink::pending_bytes() const {
     return writer_.appended_mark() - std::max(durable_mark_, writer_.flushed_mark());
 }
@@ -62,7 +66,7 @@ void JournalLink::on_stored(const LogEnd& end) {
     progress_.stored = end;
     if (end.last > durable().last) progress_.durable = end;
     publish_progress();
-    if (entry_ != nullptr) journal_->on_stored();
+    if (entry_ != nullptr) journal_->on_stored(*this);
 }
 
 std::uint64_t JournalLink::begin_cut(const LogEnd& kept) {

@@ -27,6 +27,8 @@ class JournalLink {
 
     // --- for the log
     bool is_enabled() const;
+    // Whether new segments have the block layout.
+    bool writes_blocks() const;
     std::uint64_t cut_id() const { return progress_.cut_id; }
     const LogEnd& stored() const { return progress_.stored; }
     const LogEnd& durable() const { return progress_.durable; }

@@ -40,9 +40,9 @@ class JournalReader {
         std::shared_ptr<const ByteVector> bytes;
     };
     struct LastRound {
-        std::uint64_t file_offset = FIRST_ROUND_OFFSET;
+        std::uint64_t file_offset = 0;
         ByteSpan bytes;
-        std::uint64_t next_offset = FIRST_ROUND_OFFSET;
+        std::uint64_t next_offset = 0;
     };
 
     void note(JournalLoss loss, std::string damage) {
@@ -86,8 +86,9 @@ class JournalReader {
     Result<std::optional<OpenFile>> read_file(Fiber& fiber, std::uint64_t number) {
         const std::string path = join_path(JOURNAL_DIRECTORY, journal_file_name(number));
         Result<ByteVector> file = read_whole_file(fiber, disk_, path, JOURNAL_READ_BYTES_MAX);
-        const Result<JournalHead> head =
-            file.ok() ? decode_journal_head(*file, path) : file.error();
+        Result<JournalHead> head = file.ok() ? decode_journal_head(*file, path) : file.error();
+        if (head.ok() && head->number != number)
+            head = make_error(ErrorCode::CHECKSUM_MISMATCH, path + " has another file's header");
         if (head.ok()) {
             return std::optional(
                 OpenFile{path, *head, std::make_shared<const ByteVector>(std::move(file).value())});
@@ -98,12 +99,13 @@ class JournalReader {
 
     LastRound read_rounds(const OpenFile& file, std::uint64_t end_offset) {
         const ByteSpan bytes(*file.bytes);
-        LastRound last;
-        std::uint64_t at = FIRST_ROUND_OFFSET;
+        const Layout layout = file.head.layout();
+        std::uint64_t at = file.head.first_round_offset();
+        LastRound last{at, {}, at};
         while (at < std::min<std::uint64_t>(end_offset, bytes.size())) {
             std::optional<JournalRound> round = parse_round(bytes, at, file.head.salt);
             if (!round) {
-                at += SECTOR_BYTES;
+                at += layout.unit_bytes();
                 continue;
             }
             if (at != last.next_offset) note_hole(file, last.next_offset);
@@ -111,8 +113,9 @@ class JournalReader {
                 section.owner = file.bytes;
                 found_.sections.push_back(std::move(section));
             }
-            found_.round_bytes += round->bytes.size();
-            last = {at, round->bytes, batch_start_after(at + round->bytes.size())};
+            found_.round_bytes +=
+                layout.has_blocks() ? block_ceil(round->bytes.size()) : round->bytes.size();
+            last = {at, round->bytes, layout.batch_start_after(at + round->bytes.size())};
             at = last.next_offset;
         }
         if (end_offset != UNKNOWN_END && last.next_offset < end_offset)
@@ -130,10 +133,7 @@ class JournalReader {
         const LastRound last = read_rounds(file, UNKNOWN_END);
         found_.last_round.assign(last.bytes.begin(), last.bytes.end());
         found_.end_offset = last.file_offset;
-        const ByteSpan bytes(*file.bytes);
-        const ByteSpan rest =
-            bytes.subspan(std::min<std::uint64_t>(last.next_offset, bytes.size()));
-        if (std::ranges::all_of(rest, [](std::byte each) { return each == std::byte{0}; })) return;
+        if (is_clean_journal_end(*file.bytes, last.next_offset, file.head.layout())) return;
         MORTAR_SOMETIMES(true, "journal: the last round is torn");
         note(JournalLoss::TORN_TAIL,
              file.path + " ends with a torn round at offset " + std::to_string(last.next_offset));

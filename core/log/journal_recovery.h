@@ -16,7 +16,7 @@ namespace mortar {
 // In rising order of severity.
 enum class JournalLoss : std::uint8_t {
     NONE,
-    TORN_TAIL,  // the last round is incomplete or corrupt
+    TORN_TAIL,  // the last round is incomplete or corrupt, or its END mark is missing
     ROUNDS,     // synced rounds are corrupt or missing
     MANIFEST,   // nothing says how far the logs reached
 };

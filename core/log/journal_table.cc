@@ -66,6 +66,7 @@ Result<void> JournalTable::save(Fiber& fiber, std::uint64_t first_file, std::uin
     }
     MORTAR_TRY(
         replace_file(fiber, disk_, JOURNAL_DIRECTORY, MANIFEST_NAME, encode_manifest(manifest)));
+    saved_last_file_ = manifest.last_file;
     for (auto& [log, entry] : entries_) {
         const auto saved = manifest.logs.find(log);
         entry.saved = saved == manifest.logs.end() ? LogProgress{} : saved->second;

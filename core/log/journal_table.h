@@ -43,6 +43,8 @@ class JournalTable {
 
     bool is_saved(PartitionKey log, Sequence through) const;
     bool has_changed() const;
+    // The last journal file that a manifest of this process names.
+    std::uint64_t saved_last_file() const { return saved_last_file_; }
     // Does nothing if a save that was under way has made is_done true.
     Result<void> save(Fiber& fiber, std::uint64_t first_file, std::uint64_t last_file,
                       const std::function<bool()>& is_done = nullptr);
@@ -53,6 +55,7 @@ class JournalTable {
     // These never go back, whatever order the saves come in.
     std::uint64_t first_file_ = 0;
     std::uint64_t last_file_ = 0;
+    std::uint64_t saved_last_file_ = 0;
     Mutex saving_;
 };
 

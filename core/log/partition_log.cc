@@ -300,6 +300,7 @@ class LogOnDisk final : public PartitionLog {
         segment_bytes_ = std::min(bytes, options_.segment_max_bytes);
     }
     std::uint64_t cut_id() const override { return link_.cut_id(); }
+    bool writes_blocks() const override { return link_.writes_blocks(); }
     void skip_write_back() override { skips_write_back_ = link_.is_enabled(); }
 
     Result<void> close(Fiber& fiber) override {
@@ -377,7 +378,8 @@ class LogOnDisk final : public PartitionLog {
         const std::size_t size_bytes = record_bytes(record);
         link_.prepare_append();
         make_room(record.sequence, size_bytes);
-        const LogWriter::Appended appended = MORTAR_TRY(writer_.append_space(size_bytes));
+        const LogWriter::Appended appended =
+            MORTAR_TRY(writer_.append_space(size_bytes, record.sequence.value));
         last_sequence_ = record.sequence;
         last_leader_epoch_ = record.leader_epoch;
         Segment* segment = segments_.back().get();
@@ -491,7 +493,7 @@ class LogOnDisk final : public PartitionLog {
     // A bad record costs no other; what then shows an older leader_epoch than one before it was never a record of this log.
     static Result<void> add_runs(Fiber& fiber, Segment& segment, Sequence last,
                                  std::vector<EpochRun>& runs) {
-        RecordScan scan(MORTAR_TRY(segment.file(fiber)), SEGMENT_HEAD_BYTES, SCAN_BLOCK_BYTES_MAX);
+        RecordScan scan = MORTAR_TRY(segment.scan(fiber));
         Sequence expected = segment.base_sequence();
         while (expected <= last) {
             auto found = MORTAR_TRY(scan.next(fiber, expected));
@@ -511,10 +513,11 @@ class LogOnDisk final : public PartitionLog {
 
     // Whatever it says now, this program wrote and synced a head that it reads.
     Result<void> scrub_head(Fiber& fiber, Segment& segment) {
-        std::array<std::byte, SEGMENT_HEAD_BYTES> head;
+        const ByteVector written = encode_segment_head(segment.layout());
+        ByteVector head(written.size());
         const std::shared_ptr<File> file = MORTAR_TRY(segment.file(fiber));
         const std::size_t count = MORTAR_TRY(file->read_at(fiber, 0, head));
-        if (count == head.size() && head == segment_head()) return {};
+        if (count == head.size() && head == written) return {};
         Error error =
             make_error(ErrorCode::CHECKSUM_MISMATCH, segment.path() + ": no segment head");
         become_faulty(segment.base_sequence(), error);
@@ -647,16 +650,17 @@ class LogOnDisk final : public PartitionLog {
         const std::uint64_t cut_id = link_.begin_cut({end.sequence, end.leader_epoch});
         MORTAR_TRY(write_checkpoint_at(fiber, end, cut_id));
         first_cut_ = keep_through.next();
-        MORTAR_TRY(end_files_before(fiber, keep_through.next()));
+        const Layout layout = new_layout(keep_through.next());
+        MORTAR_TRY(end_files_before(fiber, keep_through.next(), layout));
         first_cut_.reset();
         link_.end_cut(cut_id, {end.sequence, end.leader_epoch});
-        forget_behind(end);
+        forget_behind(end, layout);
         return {};
     }
 
     // Afterwards the last segment is the empty one whose first record would be this one. Goes by what is on disk: a segment
     // of a torn tail is no part of segments_.
-    Result<void> end_files_before(Fiber& fiber, Sequence first_cut) {
+    Result<void> end_files_before(Fiber& fiber, Sequence first_cut, const Layout& layout) {
         std::vector<Sequence> bases;
         for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, folder_))) {
             const auto indexed = parse_log_file_name(entry.name, ".idx");
@@ -668,7 +672,7 @@ class LogOnDisk final : public PartitionLog {
         }
         std::sort(bases.begin(), bases.end());
         Sequence at = bases.empty() ? first_cut : std::max(bases.back(), first_cut);
-        MORTAR_TRY(create_segment(fiber, env_.disk, folder_, at, {}));
+        MORTAR_TRY(create_segment(fiber, env_.disk, folder_, at, {}, layout));
         while (at > first_cut) {
             const auto here = std::lower_bound(bases.begin(), bases.end(), at);
             const Sequence before =
@@ -680,14 +684,14 @@ class LogOnDisk final : public PartitionLog {
         return {};
     }
 
-    void forget_behind(const Place& end) {
+    void forget_behind(const Place& end, const Layout& cut_layout) {
         ++cut_count_;
         const auto gone = segment_behind(end.sequence);
         for (auto at = gone; at != segments_.end(); ++at)
             std::erase(open_segments_, at->get());
         segments_.erase(gone, segments_.end());
         if (end.segment != nullptr) end.segment->forget_behind(end.sequence);
-        segments_.push_back(std::make_shared<Segment>(env_.disk, folder_, end.sequence.next()));
+        add_segment(end.sequence.next(), cut_layout);
         std::erase_if(rolled_, [&end](const Place& roll) { return roll.sequence > end.sequence; });
         tail_cache_.cut(end.sequence);
         last_sequence_ = checkpointed_sequence_ = end.sequence;
@@ -695,7 +699,7 @@ class LogOnDisk final : public PartitionLog {
         flushed_ = end;
         note_synced();
         unchecked_bytes_ = 0;
-        append_offset_ = SEGMENT_HEAD_BYTES;
+        append_offset_ = first_batch_offset(cut_layout);
         has_writer_file_ = false;
         faulty_from_.reset();
         claimed_end_.reset();
@@ -718,7 +722,9 @@ class LogOnDisk final : public PartitionLog {
         if (flushed_.sequence > checkpointed_sequence_ && !faulty_from_ && !skips_write_back_) {
             MORTAR_TRY(write_checkpoint_through(fiber));
             // Zeros ahead are for the writer; without them the next open has nothing to look through.
-            shorten(fiber, *flushed_.segment, flushed_.end_offset);
+            // The block layout has none, and needs its END mark.
+            if (!flushed_.segment->layout().has_blocks())
+                shorten(fiber, *flushed_.segment, flushed_.end_offset);
         }
         for (const auto& segment : segments_)
             segment->close_file();
@@ -727,6 +733,12 @@ class LogOnDisk final : public PartitionLog {
 
     // Sees to it that the writer stands in the segment that takes the record.
     void make_room(Sequence sequence, std::size_t size_bytes) {
+        if (!segments_.empty() && !segments_.back()->layout().has_blocks() && writes_blocks()) {
+            MORTAR_SOMETIMES(true, "log: it goes on in the block layout");
+            // The new file replaces an empty one.
+            if (segments_.back()->base_sequence() == sequence) segments_.pop_back();
+            must_roll_ = true;
+        }
         if (std::exchange(must_roll_, false) &&
             (segments_.empty() || segments_.back()->base_sequence() != sequence))
             return start_segment(sequence);
@@ -757,23 +769,33 @@ class LogOnDisk final : public PartitionLog {
     }
 
     void start_segment(Sequence base_sequence) {
-        segments_.push_back(std::make_shared<Segment>(env_.disk, folder_, base_sequence));
+        add_segment(base_sequence, new_layout(base_sequence));
         Segment* segment = segments_.back().get();
         LogWriter::NextFile next;
         next.open = [this, segment](Fiber& fiber) -> Result<std::shared_ptr<File>> {
             if (!folder_is_durable_) MORTAR_TRY(make_folders_durably(fiber, env_.disk, folder_));
             folder_is_durable_ = true;
-            const NewSegment made =
-                MORTAR_TRY(create_segment(fiber, env_.disk, folder_, segment->base_sequence(), {}));
+            const NewSegment made = MORTAR_TRY(create_segment(
+                fiber, env_.disk, folder_, segment->base_sequence(), {}, segment->layout()));
             segment->set_file(made.file);
             return made.file;
         };
-        next.first_offset = SEGMENT_HEAD_BYTES;
+        next.first_offset = first_batch_offset(segment->layout());
         next.grow_bytes_max = segment_bytes_;
         use_file(std::move(next));
     }
 
+    Layout new_layout(Sequence base_sequence) const {
+        return new_segment_layout(writes_blocks(), folder_, base_sequence);
+    }
+    void add_segment(Sequence base_sequence, const Layout& layout) {
+        segments_.push_back(std::make_shared<Segment>(env_.disk, folder_, base_sequence, layout));
+    }
+
+    // The file of the last segment.
     void use_file(LogWriter::NextFile next) {
+        next.layout = segments_.back()->layout();
+        next.marks_records = true;
         has_writer_file_ = true;
         writer_.switch_file(std::move(next));
         if (!link_.is_enabled()) start_checkpointer();
@@ -909,9 +931,8 @@ class LogOnDisk final : public PartitionLog {
     // Nobody writes the segment any more. Only whole sectors go: none that holds a record is touched.
     void shorten(Fiber& fiber, Segment& segment, std::uint64_t end_offset) {
         MORTAR_ASSERT(end_offset > SEGMENT_HEAD_BYTES);
-        const auto file = env_.disk.open(fiber, segment.path(), OpenMode::READ_WRITE);
-        const Result<void> cut = file.ok() ? (*file)->truncate(fiber, batch_start_after(end_offset))
-                                           : Result<void>(file.error());
+        const Result<void> cut =
+            segment.shorten(fiber, segment.layout().batch_start_after(end_offset), writes_blocks());
         if (!cut.ok()) env_.log.warn("log_trim_failed", {{"error", cut.error().to_string()}});
     }
 
@@ -983,8 +1004,10 @@ Result<std::unique_ptr<PartitionLog>> PartitionLog::open(Fiber& fiber, Env& env,
         MORTAR_TRY(options.journal->fence_failed_round(fiber));
         journaled.entry = &options.journal->table().at(options.key);
     }
-    RecoveredLog recovered = MORTAR_TRY(
-        recover_log(fiber, env, folder, options.before_repair, options.known_synced, journaled));
+    journaled.writes_blocks =
+        options.journal != nullptr && options.journal->features().block_layout;
+    RecoveredLog recovered = MORTAR_TRY(recover_log(fiber, env, folder, options.before_repair,
+                                                    options.known_synced, journaled, name));
     if (!recovered.cut_id) {
         recovered.cut_id = options.journal->draw_cut_id();
         if (!recovered.faulty_from) {
@@ -995,12 +1018,6 @@ Result<std::unique_ptr<PartitionLog>> PartitionLog::open(Fiber& fiber, Env& env,
     }
     if (recovered.faulty_from) {
         report_damage(env, name, *recovered.faulty_from, recovered.damage);
-    }
-    if (recovered.cut_tail_bytes > 0) {
-        env.log.warn("log_tail_cut",
-                     {{"log", name},
-                      {"next_sequence", std::to_string(recovered.next_sequence.value)},
-                      {"bytes", std::to_string(recovered.cut_tail_bytes)}});
     }
     return std::unique_ptr<PartitionLog>(
         std::make_unique<LogOnDisk>(env, std::move(folder), std::move(name), options,

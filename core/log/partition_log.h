@@ -172,6 +172,8 @@ class PartitionLog {
     // Has no effect above segment_max_bytes.
     virtual void limit_segments(std::uint64_t /*bytes*/) {}
     virtual std::uint64_t cut_id() const { return 0; }
+    // Whether its new segments have the block layout.
+    virtual bool writes_blocks() const { return false; }
     // Makes close skip the checkpoint, and leave to the journal what is durable there.
     virtual void skip_write_back() {}
     // Flushes, writes a checkpoint, ends the fibers. No append afterwards.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/env/raise_alarm.h"
 #include "core/log/checkpoint.h"
 #include "core/log/log_start.h"
 #include "core/log/whole_file.h"
@@ -19,8 +20,9 @@ struct Listed {
 class Recovery {
   public:
     Recovery(Env& env, std::string folder, const std::function<Result<void>(Fiber&)>& before_repair,
-             const KnownSynced& known, const JournaledLog& journaled)
+             const KnownSynced& known, const JournaledLog& journaled, std::string name)
         : env_(env),
+          name_(std::move(name)),
           folder_(std::move(folder)),
           before_repair_(before_repair),
           known_(known),
@@ -155,6 +157,14 @@ class Recovery {
     // True if the torn batch ends where the journal's records would. A further record, which may have been confirmed without
     // the journal, would have left something after that.
     Result<bool> is_tail_in_journal(Fiber& fiber) {
+        if (log_.segments[segment_]->layout().has_blocks()) {
+            // A later batch would have overwritten the mark.
+            const bool is_covered = end_mark_ && !log_.faulty_from &&
+                                    end_mark_->last <= log_.journaled.end.last &&
+                                    end_mark_->last >= next_;
+            MORTAR_SOMETIMES(is_covered, "journal: it holds all of a torn batch");
+            return is_covered;
+        }
         if (log_.journaled.records.empty()) return false;
         const std::shared_ptr<File> file = MORTAR_TRY(log_.segments[segment_]->file(fiber));
         std::uint64_t end = place_;
@@ -184,12 +194,19 @@ class Recovery {
             // The last segment is read next.
             if (journaled_.entry != nullptr && i + 1 == listed_.size())
                 log_.segments[i]->set_file(file);
-            std::array<std::byte, SEGMENT_HEAD_BYTES> head;
-            const std::size_t count = MORTAR_TRY(file->read_at(fiber, 0, head));
-            log_.read_bytes += count;
-            listed_[i].has_head = MORTAR_TRY(check_segment_head(ByteSpan(head).first(count), path));
+            ByteVector head(BLOCK_SEGMENT_HEAD_BYTES);
+            head.resize(MORTAR_TRY(file->read_at(fiber, 0, head)));
+            log_.read_bytes += std::min<std::uint64_t>(head.size(), SEGMENT_HEAD_BYTES);
+            std::optional<Layout> layout = MORTAR_TRY(decode_segment_head(head, path));
+            listed_[i].has_head = layout.has_value();
+            // Another file's records may stand in the place of a lost head, so in format 3 only marks are believed then.
+            log_.segments[i]->set_layout(layout.value_or(new_layout(listed_[i].base_sequence)));
         }
         return {};
+    }
+
+    Layout new_layout(Sequence base_sequence) const {
+        return new_segment_layout(journaled_.writes_blocks, folder_, base_sequence);
     }
 
     // The checkpoint is believed if the record before it ends where it says; else everything is read.
@@ -236,15 +253,15 @@ class Recovery {
         const Sequence end = is_last ? Sequence(UINT64_MAX) : listed_[segment_ + 1].base_sequence;
         batch_first_ = next_;
         batch_place_ = place_;
-        RecordScan scan(MORTAR_TRY(segment.file(fiber)), place_, SCAN_BLOCK_BYTES_MAX);
+        RecordScan scan = MORTAR_TRY(segment.scan(fiber, place_));
         while (next_ < end && listed_[segment_].has_head) {
             const auto found = MORTAR_TRY(scan.next(fiber, next_));
             if (!found) break;
             segment.note_record(found->record, found->file_offset);
             log_.last_leader_epoch = found->record.leader_epoch;
-            if (starts_batch(found->file_offset, SEGMENT_HEAD_BYTES)) {
+            if (found->batch_offset) {
                 batch_first_ = next_;
-                batch_place_ = found->file_offset;
+                batch_place_ = *found->batch_offset;
             }
             next_ = next_.next();
         }
@@ -283,7 +300,7 @@ class Recovery {
             return {};
         }
         if (!listed_[segment_].has_head) {
-            // Only the write of the first batch can have torn the head's sector, and then the record in it is torn too.
+            // In the sector layout, only the write of the first batch can have torn the head's sector, and then the record in it is torn too.
             if (MORTAR_TRY(scan.next(fiber, next_))) {
                 found_damage(next_, segment.path() + ": no segment head");
                 return {};
@@ -291,7 +308,7 @@ class Recovery {
             scan.set_place(0);
             has_remains_ = true;
         } else {
-            has_remains_ = MORTAR_TRY(scan.anything_behind(fiber));
+            MORTAR_TRY(look_for_remains(fiber, scan, next_));
             if (!has_remains_) return {};
         }
         const std::uint64_t torn_at = scan.place();
@@ -307,6 +324,25 @@ class Recovery {
         MORTAR_SOMETIMES(true, "log: torn tail left behind");
         log_.cut_tail_bytes =
             listed_[segment_].size_bytes - std::min(listed_[segment_].size_bytes, torn_at);
+        raise_alarm(env_.log, Alarm::LOG_TAIL_CUT,
+                    {{"log", name_},
+                     {"next_sequence", std::to_string(next_.value)},
+                     {"bytes", std::to_string(log_.cut_tail_bytes)}});
+        return {};
+    }
+
+    // The scan stands after the last record of the last segment, which precedes `next`.
+    Result<void> look_for_remains(Fiber& fiber, RecordScan& scan, Sequence next) {
+        const Segment& segment = *log_.segments.back();
+        if (!segment.layout().has_blocks()) {
+            has_remains_ = MORTAR_TRY(scan.anything_behind(fiber));
+            return {};
+        }
+        const Sequence last(next == segment.base_sequence() ? 0 : next.value - 1);
+        end_mark_ = MORTAR_TRY(scan.find_end_mark(fiber));
+        has_remains_ = !end_mark_ || !end_mark_->is_alone || end_mark_->last != last ||
+                       end_mark_->file_offset != segment.layout().batch_start_after(scan.place());
+        MORTAR_SOMETIMES(!end_mark_, "log: its END mark is missing");
         return {};
     }
 
@@ -317,40 +353,45 @@ class Recovery {
         log_.next_sequence = next_;
         if (is_known_durable) {
             if (has_remains_) return leave_behind(fiber, is_empty);
-            log_.append_offset = is_empty ? place_ : batch_start_after(place_);
+            const Layout& layout = log_.segments[segment_]->layout();
+            log_.append_offset =
+                is_empty ? first_batch_offset(layout) : layout.batch_start_after(place_);
             return {};
         }
         MORTAR_SOMETIMES(true, "log: last batch copied to a new segment");
         Segment& old_segment = *log_.segments[segment_];
         const ByteVector records = MORTAR_TRY(read_batch(fiber, old_segment));
         const bool replaces = old_segment.base_sequence() == batch_first_;
+        const Layout layout = new_layout(batch_first_);
         const NewSegment made =
-            MORTAR_TRY(create_segment(fiber, env_.disk, folder_, batch_first_, records));
+            MORTAR_TRY(create_segment(fiber, env_.disk, folder_, batch_first_, records, layout));
         if (replaces) {
             drop_last_segment();
         } else {
             trim_old(fiber, old_segment);
         }
-        log_.segments.push_back(std::make_shared<Segment>(env_.disk, folder_, batch_first_));
+        log_.segments.push_back(
+            std::make_shared<Segment>(env_.disk, folder_, batch_first_, layout));
         listed_.push_back({batch_first_, made.end_offset, true});
         log_.end_segment = log_.segments.size() - 1;
         log_.end_offset = made.end_offset;
-        log_.append_offset = batch_start_after(made.end_offset);
+        log_.append_offset = layout.batch_start_after(made.end_offset);
         return {};
     }
 
     // The remains, by an empty segment: in the place of theirs when that holds no record.
     Result<void> leave_behind(Fiber& fiber, bool is_empty) {
-        MORTAR_TRY(create_segment(fiber, env_.disk, folder_, next_, {}));
+        const Layout layout = new_layout(next_);
+        MORTAR_TRY(create_segment(fiber, env_.disk, folder_, next_, {}, layout));
         if (is_empty) drop_last_segment();
-        log_.segments.push_back(std::make_shared<Segment>(env_.disk, folder_, next_));
+        log_.segments.push_back(std::make_shared<Segment>(env_.disk, folder_, next_, layout));
         listed_.push_back({next_, SEGMENT_HEAD_BYTES, true});
-        log_.append_offset = SEGMENT_HEAD_BYTES;
+        log_.append_offset = first_batch_offset(layout);
         return {};
     }
 
     Result<ByteVector> read_batch(Fiber& fiber, Segment& segment) {
-        RecordScan scan(MORTAR_TRY(segment.file(fiber)), batch_place_, SCAN_BLOCK_BYTES_MAX);
+        RecordScan scan = MORTAR_TRY(segment.scan(fiber, batch_place_));
         ByteVector records;
         for (Sequence sequence = batch_first_; sequence < next_; sequence = sequence.next()) {
             const auto found = MORTAR_TRY(scan.next(fiber, sequence));
@@ -363,10 +404,9 @@ class Recovery {
 
     // What stands behind the segment's end is of no account; without it the file shows what it holds.
     void trim_old(Fiber& fiber, Segment& segment) {
-        const std::uint64_t end = sector_ceil(batch_place_);
+        const std::uint64_t end = segment.layout().ceil(batch_place_);
         segment.close_file();
-        const auto file = env_.disk.open(fiber, segment.path(), OpenMode::READ_WRITE);
-        if (!file.ok() || !(*file)->truncate(fiber, end).ok()) {
+        if (!segment.shorten(fiber, end, journaled_.writes_blocks).ok()) {
             env_.log.warn("log_trim_failed", {{"path", segment.path()}});
             return;
         }
@@ -397,8 +437,7 @@ class Recovery {
         claim(log_.checkpointed_next);
         claim(listed_.back().base_sequence);
         Segment& last_segment = *log_.segments.back();
-        RecordScan scan(MORTAR_TRY(last_segment.file(fiber)), SEGMENT_HEAD_BYTES,
-                        SCAN_BLOCK_BYTES_MAX);
+        RecordScan scan = MORTAR_TRY(last_segment.scan(fiber));
         Sequence expected = listed_.back().base_sequence;
         while (true) {
             auto found = MORTAR_TRY(scan.next(fiber, expected));
@@ -411,7 +450,7 @@ class Recovery {
             claim(expected);
         }
         claim_known();
-        has_remains_ = MORTAR_TRY(scan.anything_behind(fiber));
+        MORTAR_TRY(look_for_remains(fiber, scan, expected));
         log_.read_bytes += scan.bytes_read();
         return {};
     }
@@ -423,6 +462,7 @@ class Recovery {
     }
 
     Env& env_;
+    std::string name_;
     std::string folder_;
     const std::function<Result<void>(Fiber&)>& before_repair_;
     KnownSynced known_;
@@ -440,16 +480,18 @@ class Recovery {
     std::uint64_t place_ = SEGMENT_HEAD_BYTES;
     Sequence batch_first_{1};  // of the last batch walked, or where the walk began
     std::uint64_t batch_place_ = 0;
+    std::optional<RecordScan::EndMark> end_mark_;  // of the last segment
     bool finished_ = false;
-    bool has_remains_ = false;  // behind the last record stands something that is not one
+    bool has_remains_ = false;  // behind the last record stands something other than a clean end
 };
 
 }  // namespace
 
 Result<RecoveredLog> recover_log(Fiber& fiber, Env& env, const std::string& folder,
                                  const std::function<Result<void>(Fiber&)>& before_repair,
-                                 const KnownSynced& known, const JournaledLog& journaled) {
-    return Recovery(env, folder, before_repair, known, journaled).run(fiber);
+                                 const KnownSynced& known, const JournaledLog& journaled,
+                                 const std::string& name) {
+    return Recovery(env, folder, before_repair, known, journaled, name).run(fiber);
 }
 
 }  // namespace mortar

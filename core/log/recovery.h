@@ -3,6 +3,7 @@
 //           batch is written, and a segment made, only after the sync of all before it. Where the walk meets no valid record
 //           with the next sequence, the log ends (nothing but zeros follows), or its tail is torn (the rest of a last batch
 //           that was never synced), or it is damaged (there is evidence that the bad place was synced).
+//           In the block layout a log ends only at an END mark that names its last record. Zeros are a torn tail there.
 // Why:      The last batch is the only one that may be valid and yet not durable: its bytes may be in the page cache only, be
 //           it after a kill or because a failed sync marked its pages clean. It must be made durable before it is served, but
 //           writing it again in place would risk acknowledged sectors if the power fails now. So it is copied into a new
@@ -50,7 +51,7 @@ struct RecoveredLog {
     std::optional<Sequence> faulty_from;
     LogEnd claimed_end;                // when faulty: the last record of which there is evidence
     std::string damage;                // what was found, for the log line
-    std::uint64_t cut_tail_bytes = 0;  // left behind as torn, 0 for none
+    std::uint64_t cut_tail_bytes = 0;  // left behind as torn
     std::uint64_t size_bytes = 0;
     std::uint64_t read_bytes = 0;
     LogEnd trimmed;                       // the record before the first one
@@ -63,12 +64,14 @@ struct RecoveredLog {
 struct JournaledLog {
     const JournalEntry* entry = nullptr;
     bool may_be_truncated = false;
+    bool writes_blocks = false;  // new segments have the block layout
 };
 
 // before_repair, if any, is called when something stands behind the last record that is not one and may have been synced:
-// once, before anything on disk changes.
+// once, before anything on disk changes. name: of the log, for the report of a torn tail.
 Result<RecoveredLog> recover_log(Fiber& fiber, Env& env, const std::string& folder,
                                  const std::function<Result<void>(Fiber&)>& before_repair = {},
-                                 const KnownSynced& known = {}, const JournaledLog& journaled = {});
+                                 const KnownSynced& known = {}, const JournaledLog& journaled = {},
+                                 const std::string& name = {});
 
 }  // namespace mortar

@@ -4,6 +4,7 @@
 #include <cstring>
 #include <utility>
 
+#include "core/base/hash.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
@@ -96,29 +97,69 @@ Result<Record> parse_next_record(ByteSpan bytes, const LogEnd& previous,
 }
 
 Result<bool> check_segment_head(ByteSpan bytes, const std::string& path) {
-    if (bytes.size() < SEGMENT_HEAD_BYTES) return false;
-    if (as_string_view(bytes.first(SEGMENT_MAGIC.size())) != SEGMENT_MAGIC) return false;
+    return MORTAR_TRY(decode_segment_head(bytes, path)).has_value();
+}
+
+Layout new_segment_layout(bool has_blocks, const std::string& folder, Sequence base_sequence) {
+    if (!has_blocks) return {};
+    return Layout::blocks((std::uint64_t{crc32c(as_byte_span(folder))} << 32) ^
+                          base_sequence.value);
+}
+
+ByteVector encode_segment_head(const Layout& layout) {
+    const auto start = segment_head();
+    ByteVector head(start.begin(), start.end());
+    if (!layout.has_blocks()) return head;
+    head.back() = std::byte{BLOCK_SEGMENT_HEADER_VERSION};
+    ByteWriter writer(head);
+    writer.u64(layout.salt());
+    writer.u32(crc32c(head));
+    return head;
+}
+
+Result<std::optional<Layout>> decode_segment_head(ByteSpan bytes, const std::string& path) {
+    using Decoded = std::optional<Layout>;
+    if (bytes.size() < SEGMENT_HEAD_BYTES) return Decoded();
+    if (as_string_view(bytes.first(SEGMENT_MAGIC.size())) != SEGMENT_MAGIC) return Decoded();
     const auto format_version = static_cast<std::uint8_t>(bytes[4]);
     const auto header_version = static_cast<std::uint8_t>(bytes[5]);
-    if (format_version != SEGMENT_FORMAT_VERSION) {
+    if (format_version > SEGMENT_FORMAT_VERSION)
         return unsupported_version(path, format_version, SEGMENT_FORMAT_VERSION);
+    if (header_version > BLOCK_SEGMENT_HEADER_VERSION)
+        return unsupported_version(path + " (header)", header_version,
+                                   BLOCK_SEGMENT_HEADER_VERSION);
+    if (format_version == 0 || header_version == 0) return Decoded();
+    if (header_version == SEGMENT_HEADER_VERSION) return Decoded(Layout());
+    const Layout layout = Layout::blocks(ByteReader(bytes.subspan(SEGMENT_HEAD_BYTES)).u64());
+    const ByteSpan head = bytes.first(std::min(bytes.size(), BLOCK_SEGMENT_HEAD_BYTES));
+    return std::ranges::equal(head, encode_segment_head(layout)) ? Decoded(layout) : Decoded();
+}
+
+void place_record(ByteVector& bytes, std::uint64_t file_offset, ByteSpan record,
+                  const Layout& layout) {
+    const std::uint64_t at = file_offset + bytes.size();
+    if (layout.is_aligned(at) && layout.has_blocks()) {
+        const Mark mark = layout.mark(at == BLOCK_BYTES ? MarkKind::BATCH : MarkKind::INNER, at);
+        bytes.insert(bytes.end(), mark.begin(), mark.end());
+    } else if (layout.is_aligned(at)) {
+        bytes.resize(bytes.size() + INNER_GAP_BYTES);
     }
-    if (header_version != SEGMENT_HEADER_VERSION) {
-        return unsupported_version(path + " (header)", header_version, SEGMENT_HEADER_VERSION);
-    }
-    return true;
+    bytes.insert(bytes.end(), record.begin(), record.end());
 }
 
 // --- RecordScan
 
 Result<std::optional<RecordScan::Found>> RecordScan::next(Fiber& fiber, Sequence expected) {
-    std::uint64_t at = place_;
+    std::uint64_t at = layout_.has_blocks() ? std::max(place_, BLOCK_BYTES) : place_;
     const ByteSpan length = MORTAR_TRY(view(fiber, at, RECORD_LEN_FIELD_BYTES));
     if (length.size() == RECORD_LEN_FIELD_BYTES && load_be<std::uint32_t>(length.data()) == 0) {
-        at = place_after_zero(at);
+        at = layout_.has_blocks() ? layout_.batch_start_after(at) : place_after_zero(at);
     }
-    std::optional<Found> found = MORTAR_TRY(record_at(fiber, at));
+    const bool needs_mark = layout_.has_blocks() && layout_.is_aligned(at);
+    std::optional<Found> found =
+        MORTAR_TRY(needs_mark ? record_after_mark(fiber, at) : record_at(fiber, at));
     if (!found || found->record.sequence != expected) return std::optional<Found>();
+    if (!layout_.has_blocks() && starts_batch(at, SEGMENT_HEAD_BYTES)) found->batch_offset = at;
     place_ = found->end_offset;
     return found;
 }
@@ -126,6 +167,7 @@ Result<std::optional<RecordScan::Found>> RecordScan::next(Fiber& fiber, Sequence
 Result<std::optional<RecordScan::Found>> RecordScan::search(Fiber& fiber, Sequence low,
                                                             Sequence high, bool only_batch_starts,
                                                             std::uint64_t end_offset) {
+    if (layout_.has_blocks()) return search_marks(fiber, low, high, only_batch_starts, end_offset);
     const std::uint64_t step = only_batch_starts ? SECTOR_BYTES : 1;
     for (std::uint64_t at = only_batch_starts ? sector_ceil(place_) : place_; at < end_offset;) {
         const ByteSpan bytes = MORTAR_TRY(view(fiber, at, block_bytes_));
@@ -155,6 +197,48 @@ Result<std::optional<RecordScan::Found>> RecordScan::search(Fiber& fiber, Sequen
         at += step;
     }
     return std::optional<Found>();
+}
+
+Result<std::optional<RecordScan::Found>> RecordScan::search_marks(Fiber& fiber, Sequence low,
+                                                                  Sequence high,
+                                                                  bool only_batch_starts,
+                                                                  std::uint64_t end_offset) {
+    for (std::uint64_t at = block_ceil(place_); at < end_offset; at += BLOCK_BYTES) {
+        if (MORTAR_TRY(view(fiber, at, MARK_BYTES)).empty()) break;
+        std::optional<Found> found = MORTAR_TRY(record_after_mark(fiber, at));
+        if (!found || found->record.sequence < low || (only_batch_starts && !found->batch_offset))
+            continue;
+        if (found->record.sequence > high) break;
+        place_ = found->end_offset;
+        return found;
+    }
+    return std::optional<Found>();
+}
+
+Result<std::optional<RecordScan::Found>> RecordScan::record_after_mark(Fiber& fiber,
+                                                                       std::uint64_t file_offset) {
+    const ByteSpan mark = MORTAR_TRY(view(fiber, file_offset, MARK_BYTES));
+    const bool is_first = layout_.read_mark(MarkKind::BATCH, file_offset, mark).has_value();
+    if (!is_first && !layout_.read_mark(MarkKind::INNER, file_offset, mark))
+        return std::optional<Found>();
+    std::optional<Found> found = MORTAR_TRY(record_at(fiber, file_offset + MARK_BYTES));
+    if (found && is_first) found->batch_offset = file_offset;
+    return found;
+}
+
+Result<std::optional<RecordScan::EndMark>> RecordScan::find_end_mark(Fiber& fiber) {
+    MORTAR_ASSERT(layout_.has_blocks());
+    std::optional<EndMark> found;
+    bool is_alone = true;
+    for (std::uint64_t at = std::max(place_, BLOCK_BYTES);; at = block_ceil(at + 1)) {
+        const ByteSpan block = MORTAR_TRY(view(fiber, at, block_ceil(at + 1) - at));
+        if (block.empty()) return found;
+        if (is_all_zeros(block)) continue;
+        found.reset();
+        const auto last = layout_.is_aligned(at) ? layout_.read_end_block(at, block) : std::nullopt;
+        if (last) found = {at, Sequence(*last), is_alone};
+        is_alone = false;
+    }
 }
 
 Result<bool> RecordScan::anything_behind(Fiber& fiber) {
@@ -196,23 +280,21 @@ Result<std::optional<RecordScan::Found>> RecordScan::record_at(Fiber& fiber,
 // --- files
 
 Result<NewSegment> create_segment(Fiber& fiber, Disk& disk, const std::string& folder,
-                                  Sequence base_sequence, ByteSpan records) {
-    ByteVector bytes;
-    const auto head = segment_head();
-    bytes.insert(bytes.end(), head.begin(), head.end());
+                                  Sequence base_sequence, ByteSpan records, const Layout& layout) {
+    ByteVector bytes = encode_segment_head(layout);
+    bytes.resize(first_batch_offset(layout));
+    Sequence last;
     for (Sequence expected = base_sequence; !records.empty(); expected = expected.next()) {
         const Result<Record> record = parse_record(records);
         MORTAR_ASSERT(record.ok() && record->sequence == expected);
-        if (bytes.size() % SECTOR_BYTES == 0) bytes.resize(bytes.size() + INNER_GAP_BYTES);
         const ByteSpan one = records.first(record_bytes(*record));
-        bytes.insert(bytes.end(), one.begin(), one.end());
+        place_record(bytes, 0, one, layout);
+        last = expected;
         records = records.subspan(one.size());
     }
     NewSegment made;
     made.end_offset = bytes.size();
-    if (made.end_offset > SEGMENT_HEAD_BYTES) {
-        bytes.resize(static_cast<std::size_t>(batch_start_after(made.end_offset)));
-    }
+    if (made.end_offset > SEGMENT_HEAD_BYTES) layout.end_batch(bytes, 0, last.value);
     made.file =
         MORTAR_TRY(replace_file(fiber, disk, folder, segment_file_name(base_sequence), bytes));
     return made;
@@ -226,6 +308,20 @@ Result<std::shared_ptr<File>> Segment::file(Fiber& fiber) {
         if (file_ == nullptr) file_ = std::move(opened);  // another fiber may have been faster
     }
     return file_;
+}
+
+Result<RecordScan> Segment::scan(Fiber& fiber, std::uint64_t file_offset) {
+    return RecordScan(MORTAR_TRY(file(fiber)), file_offset, SCAN_BLOCK_BYTES_MAX, layout_);
+}
+
+Result<void> Segment::shorten(Fiber& fiber, std::uint64_t end_offset, bool keeps_blocks) {
+    const std::unique_ptr<File> opened =
+        MORTAR_TRY(disk_.open(fiber, path(), OpenMode::READ_WRITE));
+    if (keeps_blocks) {
+        end_offset = block_ceil(end_offset);
+        if (MORTAR_TRY(opened->size(fiber)) <= end_offset) return {};
+    }
+    return opened->truncate(fiber, end_offset);
 }
 
 void Segment::note_record(const Record& record, std::uint64_t file_offset) {
@@ -318,12 +414,15 @@ Result<RecordScan> Segment::scan_at(Fiber& fiber, Sequence from, std::size_t blo
     MORTAR_TRY(load_index(fiber));
     for (const Position& position : recent_) {
         if (position.sequence != from || position.file_offset == 0) continue;
-        return RecordScan(opened, position.file_offset, block_bytes);
+        return RecordScan(opened, position.file_offset, block_bytes, layout_);
     }
     while (true) {
         const std::optional<IndexEntry> hint = index_.find(from);
         Sequence sequence = hint ? hint->sequence : base_sequence_;
-        RecordScan scan(opened, hint ? hint->file_offset : SEGMENT_HEAD_BYTES, block_bytes);
+        std::uint64_t start = hint ? hint->file_offset : SEGMENT_HEAD_BYTES;
+        // Its mark is checked too. A record that only happens to start there costs the hint.
+        if (layout_.has_blocks() && start % BLOCK_BYTES == MARK_BYTES) start -= MARK_BYTES;
+        RecordScan scan(opened, start, block_bytes, layout_);
         bool is_hint = hint.has_value();
         while (sequence < from) {
             const auto found = MORTAR_TRY(scan.next(fiber, sequence));

@@ -2,6 +2,7 @@
 // Shape:     6-byte head (magic, format version, header version), then batches of records as layout.h says, then zeros. It ends
 //            where the next segment's base_sequence begins: what stands behind that is of no account, whatever it looks like.
 //            So nothing is ever cut in place: a torn tail is left behind by starting the next segment at its first sequence.
+//            With header version 2 the head has a block to itself, and the batches stand as block_layout.h says.
 // Units:     file_offset and *_bytes in bytes; sequences count from 1.
 // Owns:      its open file (shared with readers and the writer) and its index. Bytes handed out are owned by their batch.
 // Errors:    IO_ERROR; CHECKSUM_MISMATCH with path and file_offset; UNSUPPORTED_FORMAT with path and version.
@@ -18,8 +19,8 @@
 #include <vector>
 
 #include "core/env/disk.h"
+#include "core/log/block_layout.h"
 #include "core/log/index.h"
-#include "core/log/layout.h"
 #include "core/log/record.h"
 #include "core/log/record_bytes.h"
 
@@ -28,7 +29,10 @@ namespace mortar {
 inline constexpr std::string_view SEGMENT_MAGIC = "MMQS";
 inline constexpr std::uint8_t SEGMENT_FORMAT_VERSION = 1;
 inline constexpr std::uint8_t SEGMENT_HEADER_VERSION = 1;
+inline constexpr std::uint8_t BLOCK_SEGMENT_HEADER_VERSION = 2;
+// In either layout, a scan from here finds the first record.
 inline constexpr std::uint64_t SEGMENT_HEAD_BYTES = 6;
+inline constexpr std::size_t BLOCK_SEGMENT_HEAD_BYTES = 18;
 inline constexpr std::size_t SCAN_BLOCK_BYTES_MIN = 64u << 10;
 inline constexpr std::size_t SCAN_BLOCK_BYTES_MAX = 256u << 10;
 // Files of this size and more do not fit the u32 offsets of index and checkpoint.
@@ -43,6 +47,19 @@ std::array<std::byte, SEGMENT_HEAD_BYTES> segment_head();
 // True for a head that this program reads, false when bytes are no head at all; path is for the error.
 Result<bool> check_segment_head(ByteSpan bytes, const std::string& path);
 
+// Of a new segment. The salt depends only on the file's name, so that a segment without its head can still be read.
+Layout new_segment_layout(bool has_blocks, const std::string& folder, Sequence base_sequence);
+// Without padding.
+ByteVector encode_segment_head(const Layout& layout);
+// Nothing when the bytes are no head. They are the file's first BLOCK_SEGMENT_HEAD_BYTES or more.
+Result<std::optional<Layout>> decode_segment_head(ByteSpan bytes, const std::string& path);
+inline std::uint64_t first_batch_offset(const Layout& layout) {
+    return layout.has_blocks() ? BLOCK_BYTES : SEGMENT_HEAD_BYTES;
+}
+// For a segment that is written whole, as one batch: appends the record, and what must precede it, to bytes at file_offset.
+void place_record(ByteVector& bytes, std::uint64_t file_offset, ByteSpan record,
+                  const Layout& layout);
+
 // The first record of bytes, if it may stand behind previous in a log; else CHECKSUM_MISMATCH, whose text names the log.
 Result<Record> parse_next_record(ByteSpan bytes, const LogEnd& previous,
                                  const std::string& log_name);
@@ -55,20 +72,29 @@ class RecordScan {
         std::uint64_t file_offset = 0;
         std::uint64_t end_offset = 0;
         ByteSpan bytes;
-        std::shared_ptr<const void> owner;  // of the record's bytes
+        std::shared_ptr<const void> owner;               // of the record's bytes
+        std::optional<std::uint64_t> batch_offset = {};  // if it is the first of a batch
     };
     RecordScan(std::shared_ptr<File> file, std::uint64_t file_offset,
-               std::size_t block_bytes = SCAN_BLOCK_BYTES_MAX)
-        : file_(std::move(file)), place_(file_offset), block_bytes_(block_bytes) {}
+               std::size_t block_bytes = SCAN_BLOCK_BYTES_MAX, const Layout& layout = {})
+        : file_(std::move(file)), layout_(layout), place_(file_offset), block_bytes_(block_bytes) {}
 
     // The record at place(), or behind the gap there, when it is valid and has this sequence; else nothing, and place() stays.
     Result<std::optional<Found>> next(Fiber& fiber, Sequence expected);
     // The first valid record at or behind place() with low <= sequence <= high that the bytes before it leave room for, at any
     // byte or only where a batch may start; place() moves behind it, or stays when there is none before end_offset.
+    // In the block layout it takes only records after a mark, for any other may be part of a misdirected block.
     Result<std::optional<Found>> search(Fiber& fiber, Sequence low, Sequence high,
                                         bool only_batch_starts, std::uint64_t end_offset);
     // Is there a byte other than zero at or behind place()?
     Result<bool> anything_behind(Fiber& fiber);
+    struct EndMark {
+        std::uint64_t file_offset = 0;
+        Sequence last;
+        bool is_alone = false;  // only zeros stand between place() and it
+    };
+    // In the block layout: the END mark after place() that only zeros follow.
+    Result<std::optional<EndMark>> find_end_mark(Fiber& fiber);
     std::uint64_t place() const { return place_; }
     void set_place(std::uint64_t file_offset) { place_ = file_offset; }
     std::uint64_t bytes_read() const { return bytes_read_; }
@@ -77,8 +103,13 @@ class RecordScan {
     // Up to size_bytes at file_offset, fewer at the end of the file; lives until the next call.
     Result<ByteSpan> view(Fiber& fiber, std::uint64_t file_offset, std::size_t size_bytes);
     Result<std::optional<Found>> record_at(Fiber& fiber, std::uint64_t file_offset);
+    // The record after the BATCH or INNER mark at file_offset.
+    Result<std::optional<Found>> record_after_mark(Fiber& fiber, std::uint64_t file_offset);
+    Result<std::optional<Found>> search_marks(Fiber& fiber, Sequence low, Sequence high,
+                                              bool only_batch_starts, std::uint64_t end_offset);
 
     std::shared_ptr<File> file_;
+    Layout layout_;
     std::uint64_t place_;
     std::size_t block_bytes_;
     std::shared_ptr<std::byte[]> block_;
@@ -94,7 +125,8 @@ struct NewSegment {
     std::uint64_t end_offset = SEGMENT_HEAD_BYTES;
 };
 Result<NewSegment> create_segment(Fiber& fiber, Disk& disk, const std::string& folder,
-                                  Sequence base_sequence, ByteSpan records);
+                                  Sequence base_sequence, ByteSpan records,
+                                  const Layout& layout = {});
 
 // Records read together; the views borrow from owners, which hold a few blocks more than them at most, or memory that is shared.
 struct RecordBatch {
@@ -104,8 +136,15 @@ struct RecordBatch {
 
 class Segment {
   public:
-    Segment(Disk& disk, std::string folder, Sequence base_sequence)
-        : disk_(disk), folder_(std::move(folder)), base_sequence_(base_sequence) {}
+    Segment(Disk& disk, std::string folder, Sequence base_sequence, const Layout& layout = {})
+        : disk_(disk), folder_(std::move(folder)), base_sequence_(base_sequence), layout_(layout) {}
+
+    const Layout& layout() const { return layout_; }
+    void set_layout(const Layout& layout) { layout_ = layout; }
+    // Opens the file.
+    Result<RecordScan> scan(Fiber& fiber, std::uint64_t file_offset = SEGMENT_HEAD_BYTES);
+    // Gives up what stands after end_offset. keeps_blocks: it must not touch a block that holds a record.
+    Result<void> shorten(Fiber& fiber, std::uint64_t end_offset, bool keeps_blocks);
 
     Sequence base_sequence() const { return base_sequence_; }
     std::string path() const { return folder_ + "/" + segment_file_name(base_sequence_); }
@@ -159,6 +198,7 @@ class Segment {
     Disk& disk_;
     std::string folder_;
     Sequence base_sequence_;
+    Layout layout_;
     std::shared_ptr<File> file_;
     std::uint64_t size_bytes_ = SEGMENT_HEAD_BYTES;
     SparseIndex index_;

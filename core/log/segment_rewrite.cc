@@ -12,22 +12,37 @@ std::string tmp_name(Sequence base_sequence) {
     return segment_file_name(base_sequence) + std::string(TMP_SUFFIX);
 }
 
+// The old file may have either layout.
+Result<Layout> read_layout(Fiber& fiber, File& file, const Layout& otherwise) {
+    ByteVector head(BLOCK_SEGMENT_HEAD_BYTES);
+    head.resize(MORTAR_TRY(file.read_at(fiber, 0, head)));
+    const Result<std::optional<Layout>> layout = decode_segment_head(head, {});
+    return layout.ok() ? layout->value_or(otherwise) : otherwise;
+}
+
 }  // namespace
 
 Result<SegmentRewrite> SegmentRewrite::begin(Fiber& fiber, Env& env, std::string folder,
-                                             const DamagedPart& part, std::uint64_t cut_id) {
+                                             const DamagedPart& part, std::uint64_t cut_id,
+                                             bool has_blocks) {
     SegmentRewrite rewrite(env, std::move(folder), part);
     rewrite.cut_id_ = cut_id;
+    rewrite.layout_ = new_segment_layout(has_blocks, rewrite.folder_, part.first);
     Result<std::unique_ptr<File>> old = env.disk.open(
         fiber, join_path(rewrite.folder_, segment_file_name(part.first)), OpenMode::READ);
     if (old.ok()) {
-        rewrite.old_.emplace(std::move(old).value(), SEGMENT_HEAD_BYTES);
+        Layout layout;
+        if (has_blocks) layout = MORTAR_TRY(read_layout(fiber, **old, rewrite.layout_));
+        rewrite.old_.emplace(std::move(old).value(), SEGMENT_HEAD_BYTES, SCAN_BLOCK_BYTES_MAX,
+                             layout);
     } else if (old.is(ErrorCode::NOT_FOUND)) {
         MORTAR_TRY(make_folders_durably(fiber, env.disk, rewrite.folder_));
     } else {
         return std::move(old).error();
     }
-    const auto head = segment_head();
+    ByteVector head = encode_segment_head(rewrite.layout_);
+    rewrite.end_offset_ = first_batch_offset(rewrite.layout_);
+    head.resize(rewrite.end_offset_);
     rewrite.file_ =
         MORTAR_TRY(write_new_file(fiber, env.disk, join_path(rewrite.folder_, tmp_name(part.first)),
                                   head, Durability::UNSYNCED));
@@ -42,15 +57,13 @@ Result<void> SegmentRewrite::add(Fiber& fiber, ByteSpan records) {
             MORTAR_TRY(parse_next_record(records, {last_, last_leader_epoch_}, folder_));
         const ByteSpan one = records.first(record_bytes(record));
         MORTAR_TRY(compare(fiber, record.sequence, one));
-        if ((from_offset + bytes.size()) % SECTOR_BYTES == 0)
-            bytes.resize(bytes.size() + INNER_GAP_BYTES);
-        bytes.insert(bytes.end(), one.begin(), one.end());
+        place_record(bytes, from_offset, one, layout_);
         last_ = record.sequence;
         last_leader_epoch_ = record.leader_epoch;
         records = records.subspan(one.size());
     }
     end_offset_ = from_offset + bytes.size();
-    if (batch_start_after(end_offset_) > SEGMENT_BYTES_MAX)
+    if (layout_.batch_start_after(end_offset_) > SEGMENT_BYTES_MAX)
         return make_error(ErrorCode::LIMIT_REACHED, folder_ + ": too much for one segment");
     const ByteSpan part(bytes);
     return file_->write_at(fiber, from_offset, std::span(&part, 1));
@@ -78,8 +91,9 @@ Result<void> SegmentRewrite::compare(Fiber& fiber, Sequence sequence, ByteSpan r
 
 Result<void> SegmentRewrite::sync(Fiber& fiber) {
     // As behind every batch.
-    const ByteVector zeros(static_cast<std::size_t>(batch_start_after(end_offset_) - end_offset_));
-    const ByteSpan part(zeros);
+    ByteVector end;
+    layout_.end_batch(end, end_offset_, last_.value);
+    const ByteSpan part(end);
     MORTAR_TRY(file_->write_at(fiber, end_offset_, std::span(&part, 1)));
     return file_->sync_data(fiber);
 }
@@ -95,7 +109,10 @@ Result<void> SegmentRewrite::put_in_place(Fiber& fiber) {
     if (!removed.ok() && !removed.is(ErrorCode::NOT_FOUND)) return removed;
     MORTAR_TRY(
         publish_file(fiber, disk, folder_, tmp_name(part_.first), segment_file_name(part_.first)));
-    if (is_continued_) MORTAR_TRY(create_segment(fiber, disk, folder_, last_.next(), {}));
+    if (is_continued_) {
+        MORTAR_TRY(create_segment(fiber, disk, folder_, last_.next(), {},
+                                  new_segment_layout(layout_.has_blocks(), folder_, last_.next())));
+    }
     if (!part_.is_at_end || last_ < part_.last) return {};
     // Where recovery would start has moved with the records.
     return write_checkpoint(

@@ -25,11 +25,13 @@ namespace mortar {
 class SegmentRewrite {
   public:
     static Result<SegmentRewrite> begin(Fiber& fiber, Env& env, std::string folder,
-                                        const DamagedPart& part, std::uint64_t cut_id = 0);
+                                        const DamagedPart& part, std::uint64_t cut_id = 0,
+                                        bool has_blocks = false);
 
     // Of the last record added; the one before the segment at first.
     Sequence last() const { return last_; }
     LogEnd end() const { return {last_, last_leader_epoch_}; }
+    const Layout& layout() const { return layout_; }
     // What the old part had behind last goes.
     bool ends_earlier() const { return last_ < part_.last && !is_continued_; }
     // When whole segments are gone, the part is larger than one. True if this file ends here, and the next takes the rest.
@@ -55,6 +57,7 @@ class SegmentRewrite {
     Env* env_;
     std::string folder_;
     DamagedPart part_;
+    Layout layout_;
     std::unique_ptr<File> file_;
     std::optional<RecordScan> old_;  // up to its first bad record
     Sequence last_;

@@ -18,8 +18,8 @@ Result<void> SegmentSplit::prepare(Fiber& fiber, PartitionLog& log,
 Result<void> SegmentSplit::write_files(Fiber& fiber, PartitionLog& log,
                                        const std::function<Result<void>()>& may_go_on) {
     MORTAR_ASSERT(first() <= last_);
-    SegmentRewrite& copy =
-        copy_.emplace(MORTAR_TRY(SegmentRewrite::begin(fiber, env_, folder_, {first(), last_})));
+    SegmentRewrite& copy = copy_.emplace(MORTAR_TRY(
+        SegmentRewrite::begin(fiber, env_, folder_, {first(), last_}, 0, log.writes_blocks())));
     while (copy.last() < last_) {
         MORTAR_TRY(may_go_on());
         const RecordBytes records =
@@ -39,9 +39,10 @@ Result<void> SegmentSplit::write_files(Fiber& fiber, PartitionLog& log,
 Result<std::shared_ptr<Segment>> SegmentSplit::commit(Fiber& fiber) {
     MORTAR_ASSERT(copy_ && copy_->last() == last_);
     MORTAR_TRY(copy_->put_in_place(fiber));
+    const Layout layout = copy_->layout();
     copy_.reset();
     MORTAR_SOMETIMES(true, "log: a segment is split");
-    auto segment = std::make_shared<Segment>(env_.disk, folder_, first());
+    auto segment = std::make_shared<Segment>(env_.disk, folder_, first(), layout);
     // This builds its index too.
     const std::optional<Segment::Located> end = MORTAR_TRY(segment->locate(fiber, last_));
     if (!end) return make_error(ErrorCode::IO_ERROR, segment->path() + ": reads differ");
@@ -57,7 +58,8 @@ std::uint64_t add_leading_pieces(const Segment& segment, Sequence last, std::uin
     for (const IndexEntry& entry : segment.index().entries()) {
         // The index is only a hint, and may name records that were truncated.
         if (entry.sequence > last || entry.file_offset >= segment.size_bytes()) break;
-        if (entry.file_offset < offset + piece_bytes) continue;
+        if (entry.sequence == segment.base_sequence() || entry.file_offset < offset + piece_bytes)
+            continue;
         pieces.push_back({Sequence(entry.sequence.value - 1), entry.file_offset - offset});
         offset = entry.file_offset;
     }

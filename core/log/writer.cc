@@ -26,6 +26,9 @@ void LogWriter::switch_file(NextFile next) {
     MORTAR_ASSERT(!closing_);
     seal_batch();
     place_offset_ = next.first_offset;
+    place_layout_ = next.layout;
+    marks_records_ = next.marks_records && next.layout.has_blocks();
+    if (marks_records_) next.grow_bytes_max = 0;
     has_file_ = true;
     Step step;
     step.next_file = std::move(next);
@@ -66,18 +69,16 @@ Result<LogWriter::Appended> LogWriter::append(ByteSpan bytes) {
     return appended;
 }
 
-Result<LogWriter::Appended> LogWriter::append_space(std::size_t size_bytes) {
+Result<LogWriter::Appended> LogWriter::append_space(std::size_t size_bytes,
+                                                    std::uint64_t sequence) {
     MORTAR_ASSERT(has_file_ && size_bytes > 0);
     if (failure_ || closing_) return closed_error();
     if (batch_is_open_ && !fits_batch(size_bytes)) seal_batch();
     const bool first = !batch_is_open_;
     if (first) open_batch();
     Step& batch = steps_.back();
-    if (!first && place_offset_ % SECTOR_BYTES == 0) {
-        batch.parts.push_back(zeros(INNER_GAP_BYTES));
-        batch.size_bytes += INNER_GAP_BYTES;
-        place_offset_ += INNER_GAP_BYTES;
-    }
+    add_prefix(batch, first);
+    batch.last_sequence = sequence;
     Appended appended;
     appended.file_offset = place_offset_;
     appended.bytes = place(batch, size_bytes);
@@ -95,9 +96,30 @@ void LogWriter::let_go(const WriteChunk& chunk) {
 }
 
 std::uint64_t LogWriter::next_offset(std::size_t size_bytes) const {
-    if (!batch_is_open_) return place_offset_;
-    if (!fits_batch(size_bytes)) return batch_start_after(place_offset_);
-    return place_offset_ % SECTOR_BYTES == 0 ? place_offset_ + INNER_GAP_BYTES : place_offset_;
+    const bool is_full = batch_is_open_ && !fits_batch(size_bytes);
+    const std::uint64_t at =
+        is_full ? place_layout_.batch_start_after(place_offset_) : place_offset_;
+    return at + prefix_bytes(at, is_full || !batch_is_open_);
+}
+
+std::uint64_t LogWriter::prefix_bytes(std::uint64_t file_offset, bool starts_batch) const {
+    if (!place_layout_.is_aligned(file_offset)) return 0;
+    if (marks_records_) return MARK_BYTES;
+    return starts_batch ? 0 : INNER_GAP_BYTES;
+}
+
+void LogWriter::add_prefix(Step& batch, bool starts_batch) {
+    const std::uint64_t bytes = prefix_bytes(place_offset_, starts_batch);
+    if (bytes == 0) return;
+    if (marks_records_) {
+        const MarkKind kind = starts_batch ? MarkKind::BATCH : MarkKind::INNER;
+        batch.parts.emplace_back(
+            batch.marks.emplace_front(place_layout_.mark(kind, place_offset_)));
+    } else {
+        batch.parts.push_back(zeros(bytes));
+    }
+    batch.size_bytes += bytes;
+    place_offset_ += bytes;
 }
 
 bool LogWriter::fits_batch(std::size_t size_bytes) const {
@@ -165,7 +187,7 @@ void LogWriter::seal_batch() {
     if (!batch_is_open_) return;
     batch_is_open_ = false;
     Step& batch = steps_.back();
-    const std::uint64_t next_start = batch_start_after(place_offset_);
+    const std::uint64_t next_start = place_layout_.batch_start_after(place_offset_);
     const std::uint64_t gap_bytes = next_start - place_offset_;
     if (gap_bytes > 0) batch.parts.push_back(zeros(gap_bytes));
     batch.size_bytes += gap_bytes;
@@ -254,6 +276,7 @@ Result<void> LogWriter::run_switch(Fiber& fiber, NextFile next) {
     std::shared_ptr<File> file = MORTAR_TRY(next.open(fiber));
     const std::uint64_t size_bytes = MORTAR_TRY(file->size(fiber));
     file_ = std::move(file);
+    file_layout_ = next.layout;
     write_end_ = next.first_offset;
     grown_end_ = std::max(size_bytes, next.first_offset);
     grow_bytes_max_ = next.grow_bytes_max;
@@ -265,13 +288,23 @@ Result<void> LogWriter::run_switch(Fiber& fiber, NextFile next) {
 Result<void> LogWriter::run_batch(Fiber& fiber, Step batch) {
     const std::uint64_t batch_end = batch.file_offset + batch.size_bytes;
     // Two writes to the same bytes have no order, and the zeros must not win.
-    while (growing_ && batch_end > grown_end_) {
+    const std::uint64_t needed_end = batch_end + (file_layout_.has_blocks() ? MARK_BYTES : 0);
+    while (growing_ && needed_end > grown_end_) {
         const auto waited = grow_changed_.wait(fiber, NEVER, CancelMode::DEFERRED);
         MORTAR_ASSERT(waited.ok());
     }
     if (failure_) return closed_error();
     MORTAR_ASSERT(batch.file_offset >= write_end_);
     write_end_ = batch_end;
+    if (file_layout_.has_blocks()) {
+        MORTAR_ASSERT(file_layout_.is_aligned(batch.file_offset));
+        // A file that is never grown may still be longer, after a power loss.
+        if (grow_bytes_max_ == 0 || needed_end > grown_end_) {
+            batch.parts.emplace_back(batch.marks.emplace_front(
+                file_layout_.mark(MarkKind::END, batch_end, batch.last_sequence)));
+        }
+        grown_end_ = std::max(grown_end_, needed_end);
+    }
     is_worth_growing_ = batch.size_bytes <= GROWN_BATCH_BYTES_MAX;
     ++stats_.write_count;
     MORTAR_TRY(file_->write_and_sync(fiber, batch.file_offset, batch.parts));
@@ -301,17 +334,15 @@ void LogWriter::grow(Fiber& fiber) {
     growing_ = true;
     const std::shared_ptr<File> file = file_;
     // A batch that is being written may already reach behind the zeros; later ones wait for this growth.
-    const std::uint64_t from = sector_ceil(std::max(grown_end_, write_end_));
-    const std::uint64_t to = std::max(from, std::min(grow_bytes_max_, from + grow_bytes_));
+    const std::uint64_t from = file_layout_.ceil(std::max(grown_end_, write_end_));
+    std::uint64_t to = std::max(from, std::min(grow_bytes_max_, from + grow_bytes_));
+    if (file_layout_.has_blocks()) to = block_ceil(to);
     grown_end_ = from;
     Result<void> done;
     bool synced = true;
     for (std::uint64_t at = from; done.ok() && at < to;) {
         const std::uint64_t end = std::min(to, at + GROW_STEP_BYTES);
-        std::vector<ByteSpan> parts;
-        for (std::uint64_t part = at; part < end; part += ZERO_BLOCK_BYTES)
-            parts.push_back(zeros(std::min<std::uint64_t>(ZERO_BLOCK_BYTES, end - part)));
-        done = file->write_at(fiber, at, parts);
+        done = write_filler(fiber, *file, at, end);
         if (!done.ok()) break;
         // So that the next batch's sync does not have to write this file's new size and blocks. Step by step, since a
         // batch's sync waits for all that is on its way to the disk.
@@ -331,6 +362,22 @@ void LogWriter::grow(Fiber& fiber) {
         if (!synced) fail(done.error());
     }
     grow_changed_.notify_all();
+}
+
+Result<void> LogWriter::write_filler(Fiber& fiber, File& file, std::uint64_t from,
+                                     std::uint64_t to) const {
+    std::vector<ByteSpan> parts;
+    std::forward_list<Mark> marks;
+    const std::uint64_t step = file_layout_.has_blocks() ? BLOCK_BYTES : ZERO_BLOCK_BYTES;
+    for (std::uint64_t at = from; at < to; at += step) {
+        std::uint64_t count = std::min(step, to - at);
+        if (file_layout_.has_blocks()) {
+            parts.emplace_back(marks.emplace_front(file_layout_.mark(MarkKind::END, at)));
+            count -= MARK_BYTES;
+        }
+        parts.push_back(zeros(count));
+    }
+    return file.write_at(fiber, from, parts);
 }
 
 Error LogWriter::closed_error() const {

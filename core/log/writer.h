@@ -3,6 +3,7 @@
 //           commit). Batches lie in the file as layout.h says. While they are small a second fiber grows the file ahead by
 //           written zeros, so that a data sync has no metadata to write. switch_file ends the batch: what is appended after
 //           it goes to the next file.
+//           In the block layout a batch ends with an END mark, unless the file was grown beyond it: it grows by END marks then.
 // Units:    file_offset in bytes; a mark counts all bytes appended through this writer, over all its files.
 // Owns:     its fibers, the bytes of batches (shared with who keeps a WriteChunk), the file until it is switched.
 // Errors:   failure() is set once by a failed open, write or sync and stays: no write and sync of a batch begins afterwards,
@@ -15,6 +16,7 @@
 #pragma once
 
 #include <deque>
+#include <forward_list>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -24,7 +26,7 @@
 #include "core/env/env.h"
 #include "core/fiber/event.h"
 #include "core/fiber/group.h"
-#include "core/log/layout.h"
+#include "core/log/block_layout.h"
 
 namespace mortar {
 
@@ -62,6 +64,10 @@ class LogWriter {
         // From here on the file holds nothing but zeros.
         std::uint64_t first_offset = 0;
         std::uint64_t grow_bytes_max = UINT64_MAX;  // the file is not grown ahead beyond this size
+        Layout layout = {};
+        // In the block layout: the appends are records, which get BATCH and INNER marks. Each END mark then names the last
+        // record, so the file is never grown ahead.
+        bool marks_records = false;
     };
     struct Appended {
         std::uint64_t file_offset =
@@ -80,7 +86,7 @@ class LogWriter {
     void switch_file(NextFile next);
     Result<Appended> append(ByteSpan bytes);
     // Like append, but the caller fills Appended::bytes before it suspends.
-    Result<Appended> append_space(std::size_t size_bytes);
+    Result<Appended> append_space(std::size_t size_bytes, std::uint64_t sequence = 0);
     // While deferred, appends wait in memory for write_now, flush or close, and the writer has fibers only while it writes.
     void set_deferred(bool is_deferred);
     bool is_deferred() const { return is_deferred_; }
@@ -123,9 +129,14 @@ class LogWriter {
         std::uint64_t mark = 0;        // of its end
         std::vector<ByteSpan> parts;
         std::vector<std::shared_ptr<WriteChunk>> owners;
+        std::forward_list<Mark> marks;  // that parts refer to
+        std::uint64_t last_sequence = 0;
     };
 
     bool fits_batch(std::size_t size_bytes) const;
+    // Of what precedes an append at this offset.
+    std::uint64_t prefix_bytes(std::uint64_t file_offset, bool starts_batch) const;
+    void add_prefix(Step& batch, bool starts_batch);
     void open_batch();
     void seal_batch();
     MutableByteSpan place(Step& batch, std::size_t size_bytes);
@@ -137,6 +148,7 @@ class LogWriter {
     void run_grower(Fiber& fiber);
     bool wants_growth() const;
     void grow(Fiber& fiber);
+    Result<void> write_filler(Fiber& fiber, File& file, std::uint64_t from, std::uint64_t to) const;
     Error closed_error() const;
 
     std::string name_;
@@ -146,6 +158,8 @@ class LogWriter {
     bool batch_is_open_ = false;
     bool has_file_ = false;
     std::uint64_t place_offset_ = 0;  // end of what was appended, in the file of the latest switch
+    Layout place_layout_;             // of that file
+    bool marks_records_ = false;
     std::shared_ptr<WriteChunk> chunk_;
     std::uint64_t appended_mark_ = 0;
     std::uint64_t flushed_mark_ = 0;
@@ -162,6 +176,7 @@ class LogWriter {
     Event flushed_;  // flushed_mark_ or failure_ changed
 
     std::shared_ptr<File> file_;
+    Layout file_layout_;
     std::uint64_t grow_bytes_max_ = 0;
     std::uint64_t write_end_ = 0;  // end of what is written or being written to file_
     std::uint64_t grown_end_ = 0;  // the file's size: zeros from write_end_ to here

@@ -133,6 +133,13 @@ std::string describe_mutation(const Mutation& mutation) {
            std::string(mutation_name(mutation.body)) + " " + std::visit(Describe{}, mutation.body);
 }
 
+static bool is_end_mark(ByteSpan bytes, MutationId last) {
+    ByteReader reader(bytes);
+    if (reader.u32() != static_cast<std::uint32_t>(MarkKind::END)) return false;
+    (void)reader.u32();
+    return reader.id<MutationId>() == last && !reader.failed() && is_all_zeros(reader.rest());
+}
+
 bool dump_metadata_log(ByteSpan file, const std::string& path, const DumpLine& line) {
     const Result<void> head = check_metadata_log_head(file, path);
     if (!head.ok()) {
@@ -140,8 +147,12 @@ bool dump_metadata_log(ByteSpan file, const std::string& path, const DumpLine& l
         return false;
     }
     bool is_sound = true;
-    for (std::size_t at = METADATA_ALIGN_BYTES; at < file.size();) {
+    // A file by itself does not tell its salt, so the END mark is known by its kind and its mutation id.
+    const Layout layout = metadata_log_layout(has_block_layout(file), {});
+    MutationId last;
+    for (std::size_t at = layout.unit_bytes(); at < file.size();) {
         const ByteSpan rest = file.subspan(at);
+        if (layout.has_blocks() && is_end_mark(rest, last)) return is_sound;
         const std::string place = "file_offset=" + std::to_string(at) + " ";
         const Result<RawMetadataRecord> record = parse_metadata_record(rest);
         if (!record.ok()) {
@@ -149,15 +160,18 @@ bool dump_metadata_log(ByteSpan file, const std::string& path, const DumpLine& l
             if (is_zero(rest)) break;
             if (is_sound) line(place + record.error().to_string());
             is_sound = false;
-            at += METADATA_ALIGN_BYTES;
+            at += layout.unit_bytes();
             continue;
         }
         const Result<Mutation> mutation = decode_metadata_record(*record);
         line(place + (mutation.ok() ? describe_mutation(*mutation) : mutation.error().to_string()));
         is_sound = is_sound && mutation.ok();
-        at += static_cast<std::size_t>(metadata_aligned(record->record_bytes()));
+        last = record->mutation_id;
+        at += static_cast<std::size_t>(layout.ceil(record->record_bytes()));
     }
-    return is_sound;
+    if (!layout.has_blocks() || !is_sound) return is_sound;
+    line("the log has no END mark (damage or an unfinished write)");
+    return false;
 }
 
 bool dump_metadata_snapshot(ByteSpan file, const std::string& path, const DumpLine& line) {

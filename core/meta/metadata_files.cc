@@ -37,7 +37,8 @@ Result<void> MetadataFiles::take_over(Fiber& fiber, const RecoveredMetadata& fou
 
 Result<void> MetadataFiles::go_on_from(Fiber& fiber, Sequence first) {
     const std::string path = join_path(folder_, metadata_log_name(mutation_of(first)));
-    LogFile log{first, nullptr, {}, METADATA_ALIGN_BYTES};
+    const Layout layout = metadata_log_layout(writes_blocks_, mutation_of(first));
+    LogFile log{first, nullptr, {}, layout.unit_bytes(), layout};
     log.file = MORTAR_TRY(env_.disk.open(fiber, path, OpenMode::READ_WRITE));
     logs_.push_back(std::move(log));
     return {};
@@ -47,10 +48,12 @@ Result<void> MetadataFiles::go_on_from(Fiber& fiber, Sequence first) {
 
 Result<void> MetadataFiles::append(Fiber& fiber, ByteSpan record) {
     LogFile& log = logs_.back();
-    const ByteSpan parts[] = {record};
+    ByteVector bytes(record.begin(), record.end());
+    end_metadata_log(bytes, log.end_offset, log.layout, mutation_of(last().next()));
+    const ByteSpan parts[] = {bytes};
     MORTAR_TRY(log.file->write_at(fiber, log.end_offset, parts));
     log.offsets.push_back(log.end_offset);
-    log.end_offset += record.size();
+    log.end_offset += log.layout.ceil(record.size());
     return {};
 }
 
@@ -60,7 +63,12 @@ Result<void> MetadataFiles::undo_append(Fiber& fiber, Sequence keep_through) {
         log.end_offset = log.offsets.back();
         log.offsets.pop_back();
     }
-    MORTAR_TRY(log.file->truncate(fiber, log.end_offset));
+    ByteVector end;
+    end_metadata_log(end, log.end_offset, log.layout,
+                     log.offsets.empty() ? MutationId{} : mutation_of(last()));
+    const ByteSpan parts[] = {end};
+    if (!end.empty()) MORTAR_TRY(log.file->write_at(fiber, log.end_offset, parts));
+    MORTAR_TRY(log.file->truncate(fiber, log.end_offset + end.size()));
     return log.file->sync_data(fiber);
 }
 
@@ -103,14 +111,17 @@ Result<MetadataFiles::LogFile> MetadataFiles::prepare(Fiber& fiber, const Catalo
     ByteVector snapshot;
     if (covered != snapshot_through_ && covered != Sequence{})
         snapshot = encode_metadata_snapshot(state);
-    ByteVector log = encode_metadata_log_head();
-    if (!behind.empty()) log.resize(METADATA_ALIGN_BYTES);
-    LogFile next{covered.next(), nullptr, {}, METADATA_ALIGN_BYTES};
+    const Layout layout = metadata_log_layout(writes_blocks_, mutation_of(covered.next()));
+    ByteVector log = encode_metadata_log_head(writes_blocks_);
+    LogFile next{covered.next(), nullptr, {}, layout.unit_bytes(), layout};
     for (const auto& record : behind) {
+        log.resize(next.end_offset);
         next.offsets.push_back(log.size());
         log.insert(log.end(), record->begin(), record->end());
-        next.end_offset = log.size();
+        next.end_offset = layout.ceil(log.size());
     }
+    end_metadata_log(log, 0, layout,
+                     behind.empty() ? MutationId{} : mutation_of(covered.plus(behind.size())));
     if (!snapshot.empty()) {
         MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(folder_, SNAPSHOT_TMP), snapshot));
         MORTAR_TRY(publish_file(fiber, env_.disk, folder_, SNAPSHOT_TMP, snapshot_name));
@@ -131,7 +142,7 @@ Result<void> MetadataFiles::publish(Fiber& fiber, LogFile next) {
     if (!logs_.empty() && last().next() < next.first) forget_before(next.first);
     logs_.push_back(std::move(next));
     has_unreadable_ = false;
-    due_at_records_ = snapshot_records_;
+    due_at_records_ = has_old_layout() ? 0 : snapshot_records_;
     return {};
 }
 
@@ -183,6 +194,7 @@ Result<RecordBytes> MetadataFiles::read(Fiber& fiber, Sequence from, Sequence th
     MORTAR_ASSERT(behind != logs_.begin());
     const LogFile& source = *(behind - 1);
     const Sequence log_first = source.first;
+    const Layout layout = source.layout;
     // What an older file holds beyond the next one's beginning may have been cut since.
     through = std::min(through, behind == logs_.end() ? last() : Sequence(behind->first.value - 1));
     const std::size_t begin = sequence_distance(log_first, from);
@@ -211,7 +223,7 @@ Result<RecordBytes> MetadataFiles::read(Fiber& fiber, Sequence from, Sequence th
         }
         read.add(at, rest.first(record->record_bytes()), buffer);
         rest = rest.subspan(std::min<std::size_t>(
-            rest.size(), static_cast<std::size_t>(metadata_aligned(record->record_bytes()))));
+            rest.size(), static_cast<std::size_t>(layout.ceil(record->record_bytes()))));
     }
     return read;
 }

@@ -18,26 +18,43 @@ bool has_magic(ByteSpan bytes, std::string_view magic) {
 }
 }  // namespace
 
-ByteVector encode_metadata_log_head() {
+Layout metadata_log_layout(bool has_blocks, MutationId first) {
+    return has_blocks ? Layout::blocks(first.value) : Layout();
+}
+
+bool has_block_layout(ByteSpan head) {
+    return head[METADATA_LOG_HEAD_BYTES - 1] == std::byte{BLOCK_METADATA_HEADER_VERSION};
+}
+
+void end_metadata_log(ByteVector& bytes, std::uint64_t file_offset, const Layout& layout,
+                      MutationId last) {
+    if (!layout.has_blocks()) return;
+    bytes.resize(block_ceil(bytes.size()));
+    layout.end_batch(bytes, file_offset, last.value);
+}
+
+ByteVector encode_metadata_log_head(bool has_blocks) {
     ByteVector bytes;
     ByteWriter writer(bytes);
     writer.bytes(as_byte_span(METADATA_LOG_MAGIC));
     writer.u8(METADATA_FORMAT_VERSION);
-    writer.u8(METADATA_HEADER_VERSION);
+    writer.u8(has_blocks ? BLOCK_METADATA_HEADER_VERSION : METADATA_HEADER_VERSION);
     MORTAR_ASSERT(bytes.size() == METADATA_LOG_HEAD_BYTES);
     return bytes;
 }
 
 Result<void> check_metadata_log_head(ByteSpan bytes, const std::string& path) {
-    if (bytes.size() < METADATA_LOG_HEAD_BYTES || !has_magic(bytes, METADATA_LOG_MAGIC)) {
+    if (bytes.size() < METADATA_LOG_HEAD_BYTES || !has_magic(bytes, METADATA_LOG_MAGIC) ||
+        bytes[4] == std::byte{0} || bytes[5] == std::byte{0}) {
         return make_error(ErrorCode::DAMAGED, path + " does not begin as a metadata log");
     }
     const auto format_version = static_cast<std::uint8_t>(bytes[4]);
     const auto header_version = static_cast<std::uint8_t>(bytes[5]);
     if (format_version != METADATA_FORMAT_VERSION)
         return unsupported_version(path, format_version, METADATA_FORMAT_VERSION);
-    if (header_version != METADATA_HEADER_VERSION)
-        return unsupported_version(path + " (header)", header_version, METADATA_HEADER_VERSION);
+    if (header_version > BLOCK_METADATA_HEADER_VERSION)
+        return unsupported_version(path + " (header)", header_version,
+                                   BLOCK_METADATA_HEADER_VERSION);
     return {};
 }
 

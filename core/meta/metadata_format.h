@@ -9,6 +9,7 @@
 //           commit marker: an empty file committed-<mutation_id>; that mutation and all before it are committed.
 // Why 512:  power loss may ruin any sector that was written and not yet synced. A record that shares no sector with the
 //           one before it cannot take an acknowledged one along.
+// Blocks:   with header version 2, each record is a batch of the block layout (core/log/block_layout.h).
 // Owns:     nothing: RawMetadataRecord borrows the bytes that it was parsed from.
 // Errors:   UNSUPPORTED_FORMAT (path and version); TORN_TAIL (fewer bytes than the record has, or no record);
 //           CHECKSUM_MISMATCH; DAMAGED (sound checksum, impossible content; or not such a file).
@@ -19,6 +20,7 @@
 #include <string>
 #include <string_view>
 
+#include "core/log/block_layout.h"
 #include "core/meta/catalog.h"
 
 namespace mortar {
@@ -31,6 +33,7 @@ inline constexpr std::uint8_t METADATA_DURABLE_VERSION = 1;
 inline constexpr std::size_t METADATA_DURABLE_BYTES = 17;
 inline constexpr std::uint8_t METADATA_FORMAT_VERSION = 1;
 inline constexpr std::uint8_t METADATA_HEADER_VERSION = 1;
+inline constexpr std::uint8_t BLOCK_METADATA_HEADER_VERSION = 2;
 inline constexpr std::size_t METADATA_LOG_HEAD_BYTES = 6;
 inline constexpr std::size_t METADATA_RECORD_HEAD_BYTES = 34;
 inline constexpr std::size_t METADATA_RECORD_BYTES_MAX =
@@ -51,7 +54,14 @@ struct RawMetadataRecord {
     std::size_t record_bytes() const { return METADATA_RECORD_HEAD_BYTES + payload.size(); }
 };
 
-ByteVector encode_metadata_log_head();
+// Of the log file that begins with this mutation. Its first record stands at unit_bytes().
+Layout metadata_log_layout(bool has_blocks, MutationId first);
+ByteVector encode_metadata_log_head(bool has_blocks = false);
+// Of a head that check_metadata_log_head accepts.
+bool has_block_layout(ByteSpan head);
+// Pads the bytes, which stand at file_offset and end with mutation `last` (0: with the head), and ends the log there.
+void end_metadata_log(ByteVector& bytes, std::uint64_t file_offset, const Layout& layout,
+                      MutationId last);
 Result<void> check_metadata_log_head(ByteSpan bytes, const std::string& path);
 // The record and zeros up to the next multiple of 512.
 ByteVector encode_metadata_record(const Mutation& mutation);

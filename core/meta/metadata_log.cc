@@ -39,14 +39,18 @@ bool makes_room(const MutationBody& body) {
 
 class DiskMetadataLog : public MetadataLog {
   public:
-    DiskMetadataLog(Env& env, std::string folder, std::uint32_t snapshot_records)
+    DiskMetadataLog(Env& env, std::string folder, std::uint32_t snapshot_records,
+                    const Features& features)
         : env_(env),
           folder_(std::move(folder)),
           files_(env, folder_, snapshot_records),
           writing_(env.scheduler),
-          reopening_(env.scheduler) {}
+          reopening_(env.scheduler) {
+        if (features.block_layout) files_.use_blocks();
+    }
 
     Result<void> recover(Fiber& fiber, const std::function<Result<void>(Fiber&)>& before_repair);
+    void raise_features(Fiber& fiber, const Features& features) override;
     void set_observer(ReplicatedLogObserver* observer) override { observer_ = observer; }
 
     LogEnd end() const override { return state_.end(); }
@@ -180,8 +184,8 @@ Result<void> DiskMetadataLog::recover(Fiber& fiber,
         state_.push(MetadataRecord(std::move(mutation)));
     // The generation that is written below takes the torn file's place.
     if (recovered.is_tail_torn) {
-        env_.log.warn("metadata_tail_torn",
-                      {{"folder", folder_}, {"behind", std::to_string(end().last.value)}});
+        raise_alarm(env_.log, Alarm::METADATA_TAIL_TORN,
+                    {{"folder", folder_}, {"behind", std::to_string(end().last.value)}});
         if (before_repair) MORTAR_TRY(before_repair(fiber));
     }
     MORTAR_TRY(make_folders_durably(fiber, env_.disk, folder_));
@@ -191,11 +195,20 @@ Result<void> DiskMetadataLog::recover(Fiber& fiber,
     MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
     // The last record may be in the page cache only. Writing it again in place could tear what was acknowledged;
     // a new generation leaves the old one as it is until the new one is durable.
-    MORTAR_TRY(recovered.is_tail_clean ? files_.go_on_from(fiber, end().last.next())
-                                       : write_generation(fiber, end().last));
+    const bool goes_on = recovered.is_tail_clean && recovered.has_blocks == files_.writes_blocks();
+    MORTAR_TRY(goes_on ? files_.go_on_from(fiber, end().last.next())
+                       : write_generation(fiber, end().last));
     marked_commit_ = sequence_of(recovered.known_committed);
     advance_commit(marked_commit_);
     return {};
+}
+
+void DiskMetadataLog::raise_features(Fiber& fiber, const Features& features) {
+    if (!features.block_layout) return;
+    files_.use_blocks();
+    const Result<Mutex::Guard> io = io_.lock(fiber);
+    if (!io.ok() || is_closed() || is_quarantined_ || !files_.has_old_layout()) return;
+    if (!save_in_generation(fiber).ok()) files_.put_off_generation(commit_seq());
 }
 
 // --- the leader's side
@@ -689,6 +702,10 @@ Result<void> DiskMetadataLog::close(Fiber& fiber) {
     reopening_.cancel_and_join(fiber);
     const Mutex::Guard turn = MORTAR_TRY(turn_.lock(fiber));
     const Mutex::Guard io = MORTAR_TRY(io_.lock(fiber));
+    // After a clean shutdown no record can be torn, so any loss is reported as corruption. A failure only forgoes that.
+    if (files_.writes_blocks() && files_.is_open() && !failure_ && !is_quarantined_ &&
+        files_.known_durable() != flushed())
+        (void)files_.mark_durable(fiber, flushed());
     files_.close();
     return {};
 }
@@ -696,9 +713,10 @@ Result<void> DiskMetadataLog::close(Fiber& fiber) {
 
 Result<std::unique_ptr<MetadataLog>> MetadataLog::open(
     Fiber& fiber, Env& env, std::string folder, std::uint32_t snapshot_records,
-    std::function<Result<void>(Fiber& fiber)> before_repair) {
+    std::function<Result<void>(Fiber& fiber)> before_repair, const Features& features) {
     MORTAR_ASSERT(snapshot_records > 0);
-    auto log = std::make_unique<DiskMetadataLog>(env, std::move(folder), snapshot_records);
+    auto log =
+        std::make_unique<DiskMetadataLog>(env, std::move(folder), snapshot_records, features);
     MORTAR_TRY(log->recover(fiber, before_repair));
     return std::unique_ptr<MetadataLog>(std::move(log));
 }

@@ -49,7 +49,10 @@ class MetadataLog : public ReplicatedLog {
     // this copy had synced, and others count on it: who must not forget that writes it down there.
     static Result<std::unique_ptr<MetadataLog>> open(
         Fiber& fiber, Env& env, std::string folder, std::uint32_t snapshot_records,
-        std::function<Result<void>(Fiber& fiber)> before_repair = {});
+        std::function<Result<void>(Fiber& fiber)> before_repair = {},
+        const Features& features = Features());
+    // Of the data directory. It starts a generation if the layout changes; if that fails, it tries again later.
+    virtual void raise_features(Fiber&, const Features&) {}
     PartitionKey key() const override { return METADATA_LOG; }
     // May be null. Set it before anything is appended.
     virtual void set_observer(ReplicatedLogObserver* observer) = 0;

@@ -21,6 +21,7 @@ struct LogFile {
     MutationId first;
     std::string path;
     bool has_sound_head = false;
+    Layout layout = {};
 };
 
 struct SnapshotFile {
@@ -54,7 +55,8 @@ Result<std::vector<DirEntry>> list_if_present(Fiber& fiber, Disk& disk, const st
 // Reads a log file in large steps and finds records in it.
 class LogWindow {
   public:
-    LogWindow(File& file, std::uint64_t size_bytes) : file_(file), size_bytes_(size_bytes) {}
+    LogWindow(File& file, std::uint64_t size_bytes, const Layout& layout)
+        : file_(file), size_bytes_(size_bytes), layout_(layout) {}
 
     // The sound record that starts at file_offset, if there is one. Its payload lives until the next call.
     Result<std::optional<RawMetadataRecord>> record_at(Fiber& fiber, std::uint64_t file_offset) {
@@ -68,7 +70,7 @@ class LogWindow {
     // Older ones are what a reused block of the disk may hold.
     Result<std::optional<std::uint64_t>> find_from(Fiber& fiber, std::uint64_t file_offset,
                                                    MutationId least) {
-        for (std::uint64_t at = file_offset; at < size_bytes_; at += METADATA_ALIGN_BYTES) {
+        for (std::uint64_t at = file_offset; at < size_bytes_; at += layout_.unit_bytes()) {
             const std::optional<RawMetadataRecord> record = MORTAR_TRY(record_at(fiber, at));
             if (record.has_value() && record->mutation_id >= least)
                 return std::optional<std::uint64_t>(at);
@@ -85,6 +87,26 @@ class LogWindow {
             file_offset += bytes.size();
         }
         return true;
+    }
+
+    // Whether the file shows that nothing was synced from file_offset on. last: the mutation before that, or 0.
+    Result<bool> is_clean_end(Fiber& fiber, std::uint64_t file_offset, MutationId last) {
+        if (!layout_.has_blocks()) return is_zero_from(fiber, file_offset);
+        const ByteSpan block = MORTAR_TRY(view(fiber, file_offset, BLOCK_BYTES));
+        if (layout_.read_end_block(file_offset, block) != last.value) return false;
+        return is_zero_from(fiber, file_offset + MARK_BYTES);
+    }
+
+    // The last mutation that an END mark from file_offset on names; 0 without one.
+    Result<MutationId> last_marked(Fiber& fiber, std::uint64_t file_offset) {
+        MutationId last;
+        for (std::uint64_t at = file_offset; layout_.has_blocks() && at < size_bytes_;
+             at += BLOCK_BYTES) {
+            const ByteSpan block = MORTAR_TRY(view(fiber, at, MARK_BYTES));
+            last =
+                std::max(last, MutationId(layout_.read_mark(MarkKind::END, at, block).value_or(0)));
+        }
+        return last;
     }
 
   private:
@@ -104,6 +126,7 @@ class LogWindow {
 
     File& file_;
     std::uint64_t size_bytes_;
+    Layout layout_;
     ByteVector buffer_;
     std::uint64_t start_ = 0;
 };
@@ -220,6 +243,7 @@ class Recovery {
             const Result<void> checked = check_metadata_log_head(head, log.path);
             if (checked.is(ErrorCode::UNSUPPORTED_FORMAT)) return checked;
             log.has_sound_head = checked.ok();
+            log.layout = metadata_log_layout(checked.ok() && has_block_layout(head), log.first);
         }
         return {};
     }
@@ -306,8 +330,8 @@ class Recovery {
             return damaged_files(log.path + " does not begin as a metadata log");
         const auto file = MORTAR_TRY(env_.disk.open(fiber, log.path, OpenMode::READ));
         const std::uint64_t size_bytes = MORTAR_TRY(file->size(fiber));
-        LogWindow window(*file, size_bytes);
-        std::uint64_t file_offset = METADATA_ALIGN_BYTES;
+        LogWindow window(*file, size_bytes, log.layout);
+        std::uint64_t file_offset = log.layout.unit_bytes();
         MutationId expected = log.first;
         // What stands behind the last record of an older file is a torn tail that a restart left there.
         while (expected != end) {
@@ -316,7 +340,7 @@ class Recovery {
                 if (expected == catalog.last_mutation().next()) {
                     MORTAR_TRY(take_record(*record, log.path, replay));
                 }
-                file_offset += metadata_aligned(record->record_bytes());
+                file_offset += log.layout.ceil(record->record_bytes());
                 expected = expected.next();
                 continue;
             }
@@ -339,15 +363,21 @@ class Recovery {
                                  std::to_string(expected.value));
         }
         // One record at a time is in flight: more than one cannot be torn.
-        const bool is_zero = MORTAR_TRY(
-            window.is_zero_from(fiber, file_offset + metadata_aligned(METADATA_RECORD_BYTES_MAX)));
-        if (!is_zero) {
+        const std::uint64_t mark_bytes = log.layout.has_blocks() ? BLOCK_BYTES : 0;
+        const bool is_zero = MORTAR_TRY(window.is_zero_from(
+            fiber, file_offset + log.layout.ceil(METADATA_RECORD_BYTES_MAX) + mark_bytes));
+        if (!is_zero || MORTAR_TRY(window.last_marked(fiber, file_offset)) > expected) {
             return damaged_files(log.path + ": more than one record is damaged behind mutation " +
                                  std::to_string(expected.value - 1));
         }
-        replay.result.is_tail_torn = !MORTAR_TRY(window.is_zero_from(fiber, file_offset));
+        const MutationId last(expected == log.first ? 0 : expected.value - 1);
+        replay.result.has_blocks = log.layout.has_blocks();
+        replay.result.is_tail_torn = !MORTAR_TRY(window.is_clean_end(fiber, file_offset, last));
         MORTAR_SOMETIMES(replay.result.is_tail_torn, "metadata log has a torn tail");
-        return size_bytes <= METADATA_ALIGN_BYTES && log.first == catalog.last_mutation().next();
+        const bool is_empty = log.layout.has_blocks()
+                                  ? last == MutationId{} && !replay.result.is_tail_torn
+                                  : size_bytes <= METADATA_ALIGN_BYTES;
+        return is_empty && log.first == catalog.last_mutation().next();
     }
 
     // The marker comes first: half moved files could look like a sound, shorter history.

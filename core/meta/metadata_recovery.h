@@ -33,8 +33,9 @@ struct RecoveredMetadata {
     // The newest log file is empty and begins right behind the state: new records may go there. Otherwise the last
     // record may not be durable yet, and a new generation must be written before the tail counts as synced.
     bool is_tail_clean = false;
+    bool has_blocks = false;  // the layout of that file
     // Behind its last record stands something that is none: a record that was never finished, or one that was synced, and
-    // perhaps acknowledged, and is damaged. Nobody here can tell.
+    // perhaps acknowledged, and is damaged. Nobody here can tell. In the block layout also: its END mark is missing.
     bool is_tail_torn = false;
     MutationId base;  // of the snapshot that the state was built on; 0 = none
     std::vector<std::string> damaged_snapshots;  // names of files that were not needed

@@ -30,7 +30,9 @@ Result<void> FormatConverter::convert(Fiber& fiber, std::uint16_t format) {
     if (!has_journal_ && !journal_.is_enabled()) MORTAR_TRY(journal_.create(fiber));
     has_journal_ = true;
     MORTAR_TRY(folder_.raise_format(fiber, env_.disk, format));
+    journal_.raise_features(fiber, folder_.features());
     if (!journal_.is_enabled()) journal_.enable();
+    metadata_.raise_features(fiber, folder_.features());
     MORTAR_SOMETIMES(!metadata_.catalog().topics().empty(),
                      "format: a directory with topics is converted");
     env_.log.info("directory_converted", {{"format", std::to_string(format)}});

@@ -55,7 +55,8 @@ Result<void> NodeStorage::open_metadata(Fiber& fiber) {
         MORTAR_TRY(PromiseStore::open(fiber, env_.disk, options_.node_id, options_.member_count));
     const auto mark_torn = [this](Fiber& own) { return mark_metadata(own, Sequence(0)); };
     metadata_ = MORTAR_TRY(MetadataLog::open(fiber, env_, METADATA_DIRECTORY,
-                                             options_.metadata_snapshot_records, mark_torn));
+                                             options_.metadata_snapshot_records, mark_torn,
+                                             journal_.features()));
     if (metadata_->is_quarantined()) {
         raise_alarm(env_.log, Alarm::METADATA_QUARANTINED, {{"runbook", "RB-2"}});
         // Without the mark, metadata that is only partly fetched again would look intact.
@@ -83,7 +84,7 @@ Result<void> NodeStorage::open_journal(Fiber& fiber) {
 Result<void> NodeStorage::on_journal_loss(Fiber& fiber, JournalLoss loss,
                                           const std::string& damage) {
     if (loss == JournalLoss::TORN_TAIL) {
-        env_.log.warn("journal_tail_torn", {{"found", damage}});
+        raise_alarm(env_.log, Alarm::JOURNAL_TAIL_TORN, {{"found", damage}});
     } else {
         raise_alarm(env_.log, Alarm::JOURNAL_DAMAGED, {{"found", damage}});
     }

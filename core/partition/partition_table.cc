@@ -528,8 +528,8 @@ Result<void> PartitionTable::repair_part(Fiber& fiber, PartitionKey key, Sequenc
     const std::shared_ptr<PartitionLog> log = partition->log_;
     const std::optional<DamagedPart> part = log->damaged_part();
     if (!part || through < part->first || through > part->last) return changed();
-    SegmentRewrite rewritten =
-        MORTAR_TRY(SegmentRewrite::begin(fiber, env_, partition_folder(key), *part, log->cut_id()));
+    SegmentRewrite rewritten = MORTAR_TRY(SegmentRewrite::begin(
+        fiber, env_, partition_folder(key), *part, log->cut_id(), log->writes_blocks()));
     while (rewritten.last() < through && !rewritten.end_if_full(log_options_.segment_max_bytes)) {
         const ByteVector records = MORTAR_TRY(fetch(fiber, rewritten.last().next(), through));
         MORTAR_TRY(rewritten.add(fiber, records));

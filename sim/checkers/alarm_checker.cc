@@ -15,6 +15,7 @@ class NoFalseAlarm : public Checker {
     void on_rot(std::size_t broker) override { rotted_.insert(broker); }
     void on_disk_replaced(std::size_t broker) override { rotted_.erase(broker); }
     void on_alarm(std::size_t broker, Alarm alarm, std::string_view detail) override {
+        if (is_torn_tail(alarm)) return;
         const auto seen = [&] {
             return Seen{fmt::format("broker{} says {} {}", broker + 1, alarm_name(alarm), detail)};
         };

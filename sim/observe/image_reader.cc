@@ -26,6 +26,8 @@ constexpr std::size_t ENVELOPE_HOP_BYTES = 35;
 constexpr std::uint64_t SECTOR_BYTES = 512;
 constexpr std::uint64_t GAP_BYTES_MIN = 4;
 constexpr std::uint64_t INNER_GAP_BYTES = 8;
+constexpr std::uint64_t MARKED_BLOCK_BYTES = 4096;
+constexpr std::uint64_t BLOCK_MARK_BYTES = 16;
 // A look at what is new reads little; one at a whole log soon reads much at a time.
 constexpr std::uint64_t WINDOW_BYTES_MIN = 2 * 1024;
 constexpr std::uint64_t WINDOW_BYTES_MAX = 16 * 1024;
@@ -61,6 +63,15 @@ ByteSpan original_of(ByteSpan envelope) {
     const std::size_t hop_count = number<std::uint8_t>(envelope, ENVELOPE_HOPS_AT - 1);
     return envelope.subspan(
         std::min(envelope.size(), ENVELOPE_HOPS_AT + ENVELOPE_HOP_BYTES * hop_count));
+}
+
+// Where the record after the offset `here` stands in a segment with blocks. len: the four bytes there.
+std::uint64_t skip_gap_and_mark(std::uint64_t here, std::uint64_t len) {
+    if (here % MARKED_BLOCK_BYTES == 0) return here + BLOCK_MARK_BYTES;
+    if (len != 0) return here;
+    const std::uint64_t block =
+        (here + GAP_BYTES_MIN + MARKED_BLOCK_BYTES - 1) / MARKED_BLOCK_BYTES;
+    return block * MARKED_BLOCK_BYTES + BLOCK_MARK_BYTES;
 }
 
 // Behind magic, version and checksum.
@@ -334,8 +345,12 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
     const std::uint64_t stamp = image.stamp ? image.stamp(path) : 0;
     if (stamp != 0 && stamp == segment.stamp) return;
     segment.stamp = stamp;
-    std::uint64_t offset = segment.offset == 0 ? HEAD_BYTES : segment.offset;
-    std::uint64_t window_bytes = WINDOW_BYTES_MIN;
+    if (segment.offset <= HEAD_BYTES)
+        segment.has_blocks = image.read(path, HEAD_BYTES - 1, 1) == std::vector{std::byte{2}};
+    std::uint64_t offset =
+        std::max(segment.offset, segment.has_blocks ? MARKED_BLOCK_BYTES : HEAD_BYTES);
+    // With blocks it reaches past the longest gap.
+    std::uint64_t window_bytes = WINDOW_BYTES_MIN + (segment.has_blocks ? MARKED_BLOCK_BYTES : 0);
     while (true) {
         const std::vector<std::byte> window = image.read(path, offset, window_bytes);
         std::size_t in = 0;
@@ -345,7 +360,15 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
         // Up to the last intact record: the zeros behind it may be filled later.
         std::uint64_t after_last = offset;
         while (window.size() - in >= 4) {
-            const std::uint64_t len = number<std::uint32_t>(window, in);
+            std::uint64_t len = number<std::uint32_t>(window, in);
+            if (segment.has_blocks) {
+                const std::uint64_t next = skip_gap_and_mark(offset + in, len) - offset;
+                if (next + 4 > window.size()) break;
+                in = static_cast<std::size_t>(next);
+                len = number<std::uint32_t>(window, in);
+                is_at_end = len == 0;
+                if (is_at_end) break;
+            }
             if (len == 0) {
                 // Zeros fill up to the next sector; at a sector's start they set a later record of the same write apart.
                 const std::uint64_t here = offset + in;

@@ -108,6 +108,7 @@ class LogFollower {
         std::uint64_t offset = 0;  // up to which it was read; 0 = not yet
         std::uint64_t stamp = 0;   // of the file when it was read last, 0 = none
         bool is_listed = false;
+        bool has_blocks = false;
     };
     void list_segments(const Image& image);
     std::uint64_t forget_changed_segments(const Image& image);

@@ -10,7 +10,7 @@ namespace mortar::sim {
 namespace {
 
 constexpr const char* MANIFEST_PATH = "journal/manifest";
-constexpr std::uint64_t ROUND_ALIGNMENT = 512;
+constexpr std::uint64_t JOURNAL_VERSION_AT = 8;
 constexpr std::uint64_t JOURNAL_HEAD_SIZE = 33;
 constexpr std::uint64_t ROUND_HEAD_SIZE = 16;
 constexpr std::uint64_t MIN_GAP_AFTER_ROUND = 4;
@@ -43,7 +43,7 @@ void JournalView::refresh(const Image& image) {
 void JournalView::on_corrupted() {
     directory_stamp_ = 0;
     for (auto& [number, file] : files_)
-        file = {0, file.salt, file.previous_end, 0, 0, {}, {}, {}, true};
+        file = {0, file.salt, file.previous_end, 0, 0, {}, {}, {}, true, file.alignment};
 }
 
 void JournalView::list_files(const Image& image) {
@@ -68,30 +68,28 @@ void JournalView::read_on(const Image& image, const std::string& path, File& fil
     // The broker goes on writing to a file whose head is corrupt.
     const std::uint64_t salt = head.empty() ? file.salt : reader.u64();
     const std::uint64_t previous_end = head.empty() ? file.previous_end : reader.u64();
+    if (!head.empty())
+        file.alignment = image.read(path, JOURNAL_VERSION_AT, 1).at(0) == std::byte{1} ? 512 : 4096;
+    const std::uint64_t alignment = file.alignment;
     // A crash or a failed sync can take the last round away.
     if (salt != file.salt || file.rounds.empty() ||
         read_round(image, path, file.last_round_offset, salt) != file.rounds.back())
-        file = {0,
-                salt,
-                previous_end,
-                0,
-                ROUND_ALIGNMENT,
-                {},
-                {},
-                {},
-                salt == file.salt && file.has_holes};
+        file = {0,        salt,      previous_end,
+                0,        alignment, {},
+                {},       {},        salt == file.salt && file.has_holes,
+                alignment};
     file.stamp = stamp;
     for (std::uint64_t at = file.next_offset;;) {
         std::vector<std::byte> sections = read_round(image, path, at, salt);
         if (sections.empty()) {
-            at += ROUND_ALIGNMENT;
+            at += alignment;
             if (!file.has_holes || image.read(path, at, 1).empty()) return;
             continue;
         }
         file.last_round_offset = at;
         std::uint64_t end = at + ROUND_HEAD_SIZE + sections.size();
-        if (end % ROUND_ALIGNMENT != 0) end += MIN_GAP_AFTER_ROUND;
-        file.next_offset = (end + ROUND_ALIGNMENT - 1) / ROUND_ALIGNMENT * ROUND_ALIGNMENT;
+        if (end % alignment != 0) end += MIN_GAP_AFTER_ROUND;
+        file.next_offset = (end + alignment - 1) / alignment * alignment;
         add_round(file, std::exchange(at, file.next_offset), std::move(sections));
     }
 }

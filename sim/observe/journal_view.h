@@ -40,6 +40,7 @@ class JournalView {
         std::set<PartitionKey> logs;
         std::map<std::tuple<PartitionKey, std::uint64_t, std::uint64_t>, Entry> entries;
         bool has_holes = false;
+        std::uint64_t alignment = 512;  // of rounds
     };
 
     void list_files(const Image& image);

@@ -20,11 +20,12 @@ namespace {
 
 constexpr Duration QUIET_START = seconds(2);
 constexpr std::uint64_t FAULTY_START_ONE_IN = 3;
-constexpr std::array<std::string_view, 8> DISK_FAILURES = {"fsync-fail",   "disk-full", "bitrot",
-                                                           "tail-rot",     "wipe",      "file-fail",
-                                                           "blackout-rot", "new-log"};
+constexpr std::array<std::string_view, 9> DISK_FAILURES = {
+    "fsync-fail", "disk-full",    "bitrot",  "tail-rot", "wipe",
+    "file-fail",  "blackout-rot", "new-log", "block-rot"};
 
-constexpr std::array<std::string_view, 3> SECOND_FAULTS = {"bitrot", "tail-rot", "wipe"};
+constexpr std::array<std::string_view, 4> SECOND_FAULTS = {"bitrot", "tail-rot", "wipe",
+                                                           "block-rot"};
 
 Rng plan_stream(const RunOptions& options, std::string_view purpose) {
     return Rng(stream_seed(options.seed, "run", purpose));

@@ -9,6 +9,7 @@
 
 #include "core/base/assert.h"
 #include "nemesis/nemesis.h"
+#include "sim/checkers/disk_checkers.h"
 #include "sim/checkers/model_checker.h"
 #include "sim/observe/disk_watch.h"
 #include "sim/observe/rare_events.h"
@@ -79,7 +80,9 @@ class Run {
         set_assert_context(assert_context);
         state_.checkers.push_back(
             make_model_checker(state_.brokers, state_.params, state_.view, state_.violations));
+        add_disk_checker(make_block_checker(state_.params, state_.violations));
         if (!state_.is_cluster()) return;
+        add_disk_checker(make_corruption_checker(state_.violations));
         state_.view.has_deleted = [this](std::size_t broker, PartitionKey key) {
             return state_.brokers[broker]->has_deleted(key);
         };
@@ -329,7 +332,14 @@ class Run {
         }
     }
 
+    void add_disk_checker(std::unique_ptr<DiskChecker> checker) {
+        disk_checkers_.push_back(checker.get());
+        state_.checkers.push_back(std::move(checker));
+    }
+
     void on_disk(BrokerNode& broker, const DiskOperation& done) {
+        for (DiskChecker* checker : disk_checkers_)
+            checker->on_disk(broker, done);
         const bool is_sync = done.op == DiskOp::SYNC_DATA || done.op == DiskOp::SYNC_FOLDER;
         if (state_.probe && is_sync)
             state_.probe->on_synced(broker.name(), broker.durable_image(), std::string(done.path));
@@ -444,6 +454,7 @@ class Run {
     Releases releases_{state_, supervisor_};
     OldImages old_images_{state_};
     DamageBudget budget_{state_};
+    std::vector<DiskChecker*> disk_checkers_;
     std::optional<OperatorWorkload> operator_;
     bool had_respite_ = false;
 };

@@ -90,6 +90,7 @@ std::optional<std::pair<Weight, std::string>> words_of(const TraceEvent& fault) 
     if (family == "old-image") return {{TURN, "has its disk copied, or put back to that copy"}};
     if (family == "bitrot" || family == "tail-rot")
         return {{TURN, "has bits of a log flipped on its disk"}};
+    if (family == "block-rot") return {{TURN, "loses synced blocks of a file"}};
     if (family == "fsync-fail") return {{STEP, "has a disk that fails syncs or writes"}};
     if (family == "disk-full") return {{CONTEXT, "has a full disk"}};
     if (family == "partition")

@@ -6,10 +6,12 @@
  *           which allows every point at which a file could be freed.
  * Faults:   any number of kills, power losses and failed syncs, also during recovery. A power loss keeps, drops or tears each
  *           unsynced write. CORRUPTIONS times a round, a stored record or a checkpoint is corrupted while the node is down.
+ *           A corrupt round may also be zeroed or cut off, which the END mark of storage format 3 shows.
  *           A corrupt record above the checkpoint always passes for a torn tail, even if a later batch would expose it.
  * Assumes:  what a log does without a journal: marks are durable before the files change, recovery makes a segment's last
  *           batch durable, and a truncation is durable when it returns. The extent of a corrupt batch is known exactly, and
- *           that of a torn one is never overestimated.
+ *           that of a torn one is never overestimated. Format 3 reads that extent from the END mark; where that is
+ *           torn too it marks the log uncertain, which is safe but more than uncertain_has_cause allows.
  * Bounds:   log 0 holds RECORDS records of EPOCHS epochs, at most two, and is truncated CUTS times. Log 1 holds OTHER_RECORDS
  *           records of one epoch. The journal holds ROUNDS rounds at a time.
  * Checks:   keeps_confirmed     a recovered log holds all that it confirmed, or is marked
@@ -38,6 +40,7 @@
  *           NO_REPAIR_CUT_ID     a faulty log is refilled under the cut_id that it had
  *           NO_DIRECTORY_SYNC    recovery trusts a checkpoint whose rename is only in the page cache
  *           NO_ROUND_MARK        an unreadable round marks no log
+ *           NO_END_MARK          a last round that was zeroed or cut off looks like the end of the journal
  *           NO_MARK_FIRST        recovery fences off an unreadable last round before it saves the marks
  *           NO_EXTENT            any replayed section excuses a torn segment tail
  *           NO_EXCUSE            no section excuses a torn segment tail
@@ -629,7 +632,12 @@ end:
             :: chosen + 1 < rounds && journal[chosen + 1].state == SYNCED -> chosen++
             :: break
             od;
-            spoil_round(chosen);
+            if
+#ifdef NO_END_MARK
+            :: chosen + 1 == rounds -> d_step { drop_last_round() }
+#endif
+            :: spoil_round(chosen)
+            fi;
             chosen = 0
         fi
     }

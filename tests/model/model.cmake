@@ -78,6 +78,7 @@ add_storage_test(journal repair_cut_id_is_needed "${ONE_LOG};EPOCHS=1;CUTS=0" NO
 add_storage_test(journal directory_sync_is_needed "${ONE_SOUND_LOG};ONLY=keeps_confirmed" NO_DIRECTORY_SYNC keeps_confirmed)
 # Torn rounds and torn segment tails.
 add_storage_test(journal round_mark_is_needed "${ONE_LOG}" NO_ROUND_MARK keeps_confirmed)
+add_storage_test(journal end_mark_is_needed "${ONE_LOG}" NO_END_MARK keeps_confirmed)
 add_storage_test(journal mark_first_is_needed "${ONE_LOG}" NO_MARK_FIRST keeps_confirmed)
 add_storage_test(journal extent_is_needed "${ONE_LOG}" NO_EXTENT keeps_confirmed)
 add_storage_test(journal excuse_is_needed "${ONE_SOUND_LOG}" NO_EXCUSE uncertain_has_cause)

@@ -438,7 +438,7 @@ TEST_F(BrokerTest, refuses_any_file_of_a_newer_version_before_it_changes_one) {
     const auto set_version = [&](const std::string& path, std::uint8_t version) {
         in_fiber([&](Fiber& fiber) {
             const auto file = node.disk().open(fiber, path, OpenMode::READ_WRITE).value();
-            const std::array bytes = {std::byte{version}, std::byte{1}};
+            const std::array bytes = {std::byte{version}};
             const ByteSpan parts[] = {bytes};
             EXPECT_TRUE(file->write_at(fiber, 4, parts).ok());
         });
@@ -488,7 +488,8 @@ TEST_F(BrokerTest, serves_the_sound_partitions_beside_one_that_is_damaged_below_
 // covers COR-04
 TEST_F(BrokerTest, quarantines_a_partition_when_a_read_meets_a_damaged_record) {
     start();
-    fill(5);
+    fill(4);
+    fill(5);  // a batch of its own, so that the start finds the checkpoint's record
     stop();
     broker.reset();
     damage("topics/1/0", 3);

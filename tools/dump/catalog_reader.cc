@@ -10,13 +10,15 @@ namespace mortar::dump {
 namespace {
 
 void read_mutations(ByteSpan file, std::map<MutationId, Mutation>& into) {
-    for (std::size_t at = METADATA_ALIGN_BYTES; at < file.size();) {
+    const bool has_blocks = check_metadata_log_head(file, {}).ok() && has_block_layout(file);
+    const Layout layout = metadata_log_layout(has_blocks, {});
+    for (std::size_t at = layout.unit_bytes(); at < file.size();) {
         const Result<RawMetadataRecord> record = parse_metadata_record(file.subspan(at));
         if (!record.ok()) return;
         const Result<Mutation> mutation = decode_metadata_record(*record);
         if (!mutation.ok()) return;
         into.insert_or_assign(mutation->mutation_id, *mutation);
-        at += metadata_aligned(record->record_bytes());
+        at += layout.ceil(record->record_bytes());
     }
 }
 

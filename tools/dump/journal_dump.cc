@@ -24,9 +24,19 @@ std::optional<std::uint64_t> end_from_next_file(const std::string& path, std::ui
 }
 
 // True if a round starts there and its last sectors were never written.
-bool is_round_cut_short(ByteSpan bytes, std::size_t at, std::uint64_t salt) {
+bool is_round_cut_short(ByteSpan bytes, std::size_t at, const JournalHead& head) {
+    // In the block layout, only the END marks that the file was grown by show that.
+    if (head.has_blocks) {
+        std::size_t end = block_ceil(bytes.size());
+        while (end > at &&
+               head.layout().read_end_block(end - BLOCK_BYTES, bytes.subspan(end - BLOCK_BYTES)))
+            end -= BLOCK_BYTES;
+        if (end >= bytes.size()) return false;
+        ByteReader round(bytes.subspan(at));
+        return round.u64() == head.salt + at && end < at + ROUND_HEAD_BYTES + round.u32();
+    }
     ByteReader reader(bytes.subspan(at));
-    if (reader.u64() != salt + at) return false;
+    if (reader.u64() != head.salt + at) return false;
     const std::uint32_t size = reader.u32();
     const std::uint32_t checksum = reader.u32();
     const std::size_t end = written_end(bytes);
@@ -50,17 +60,19 @@ Dumped report_hole(const std::string& path, std::uint64_t at, const std::string&
 Dumped walk_rounds(ByteSpan bytes, const std::string& path, const SectionVisitor& visit) {
     const Result<JournalHead> head = decode_journal_head(bytes, path);
     if (!head.ok()) return bad_file("journal", head.error(), path);
-    std::cout << "journal version=" << int{JOURNAL_FILE.version} << " number=" << head->number
+    const Layout layout = head->layout();
+    const FileKind kind = head->has_blocks ? BLOCK_JOURNAL_FILE : JOURNAL_FILE;
+    std::cout << "journal version=" << int{kind.version} << " number=" << head->number
               << " previous_end=" << head->previous_end << " file_bytes=" << bytes.size() << "\n";
     const std::optional<std::uint64_t> end = end_from_next_file(path, head->number);
     const std::uint64_t limit = std::min<std::uint64_t>(end.value_or(UINT64_MAX), bytes.size());
     Dumped dumped;
     std::uint64_t round_count = 0;
-    std::uint64_t expected = FIRST_ROUND_OFFSET;
+    std::uint64_t expected = head->first_round_offset();
     for (std::uint64_t at = expected; at < limit;) {
         const std::optional<JournalRound> round = parse_round(bytes, at, head->salt);
         if (!round) {
-            at += SECTOR_BYTES;
+            at += layout.unit_bytes();
             continue;
         }
         if (at != expected) dumped.add(report_hole(path, expected));
@@ -75,12 +87,12 @@ Dumped walk_rounds(ByteSpan bytes, const std::string& path, const SectionVisitor
             dumped.add(visit(section));
         }
         ++round_count;
-        at = expected = batch_start_after(at + round->bytes.size());
+        at = expected = layout.batch_start_after(at + round->bytes.size());
     }
     if (end) {
         if (expected < *end) dumped.add(report_hole(path, expected));
-    } else if (expected < written_end(bytes)) {
-        if (is_round_cut_short(bytes, expected, head->salt)) {
+    } else if (!is_clean_journal_end(bytes, expected, layout)) {
+        if (is_round_cut_short(bytes, expected, *head)) {
             std::cout << "unfinished write offset=" << expected << "\n";
         } else {
             dumped.add(report_hole(path, expected, " (the end: damage or an unfinished write)"));

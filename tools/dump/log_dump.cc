@@ -86,7 +86,7 @@ class LogDump {
             return;
         }
         PlaceInLog place{bases_[i], std::nullopt,
-                         [this](const LogEnd& end) { return !replay_.after(end).records.empty(); }};
+                         [this](const LogEnd& end) { return replay_.after(end).end; }};
         if (i + 1 < bases_.size()) place.next_base = bases_[i + 1];
         std::cout << "# " << path << "\n";
         dumped_.add(dump_segment_of_log(*bytes, path, place, end_));

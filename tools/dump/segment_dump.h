@@ -16,7 +16,8 @@ Dumped dump_segment(ByteSpan bytes, const std::string& path);
 struct PlaceInLog {
     Sequence base;
     std::optional<Sequence> next_base;  // nothing for the last segment
-    std::function<bool(const LogEnd&)> journal_continues;
+    // How far the journal continues a log that ends there.
+    std::function<LogEnd(const LogEnd&)> journal_end;
 };
 // Stops where the next segment begins, and accepts an unfinished write at the end of the log. Advances `end` with each record.
 Dumped dump_segment_of_log(ByteSpan bytes, const std::string& path, const PlaceInLog& place,

@@ -87,6 +87,15 @@ if(NOT MORTAR_ASAN)
       ${PROCESS_DIR}/broker/young_topic_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:hold_writes> ${scenario})
     set_tests_properties(process.young_topic_${scenario} PROPERTIES TIMEOUT 300 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
   endforeach()
+
+  add_library(cold_cache MODULE tests/process/broker/cold_cache.cc)
+  target_link_libraries(cold_cache PRIVATE mortar_flags ${CMAKE_DL_LIBS})
+  foreach(suite OneNode LostTail LostTail.test_zeroed_round)
+    add_test(NAME process.disk_faults_${suite} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/disk_faults_test.py
+      ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:hold_writes> $<TARGET_FILE:cold_cache> ${suite})
+    set_tests_properties(process.disk_faults_${suite} PROPERTIES TIMEOUT 600)
+  endforeach()
+  set_tests_properties(process.disk_faults_LostTail PROPERTIES LABELS full)
 endif()
 
 foreach(suite OneNode Cluster)

@@ -440,8 +440,8 @@ TEST(ContractCodes, of_damage) {
         EXPECT_EQ(broker.stop(), 0);
     }
     // Below the checkpoint that an orderly end leaves: no torn tail explains it.
-    poke_file(only_segment_of(data_dir, damaged), 200, 0xFF);
-    poke_file(only_segment_of(data_dir, sound.next()), 200, 0xFF);
+    poke_file(only_segment_of(data_dir, damaged), 4096 + 200, 0xFF);
+    poke_file(only_segment_of(data_dir, sound.next()), 4096 + 200, 0xFF);
     {
         Broker broker(data_dir);
         const auto client = connected_client(broker.client_port());

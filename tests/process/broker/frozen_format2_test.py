@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""The broker finds everything in the frozen data directory of storage format 2.
+"""The broker finds everything in the frozen data directories of storage formats 2 and 3, and upgrades them.
 
 usage: frozen_format2_test.py BIN_DIRECTORY
 """
 
 import pathlib
+import subprocess
 import sys
 import unittest
 
@@ -15,10 +16,12 @@ from local_broker import LocalBroker
 
 
 class FrozenFormat2(unittest.TestCase):
+    storage_format = 2
+
     def setUp(self):
         self.broker = LocalBroker(sys.argv[1])
         self.addCleanup(self.broker.close)
-        fixture.unpack(self.broker.data)
+        fixture.unpack(self.broker.data, self.storage_format)
         self.assertFalse((self.broker.data / "topics/7/0").exists())
         self.broker.start()
 
@@ -36,7 +39,7 @@ class FrozenFormat2(unittest.TestCase):
         names = [line.split("\t")[0] for line in self.broker.cli("topics", "list").stdout.splitlines()]
         self.assertEqual(sorted(names), ["fresh", "orders", "trimmed"])
         described = manage(self.broker.address, DESCRIBE, "trimmed")._asdict()
-        self.assertEqual(described, described | fixture.POLICY | {"format": 2, "when_settled": False})
+        self.assertEqual(described, described | fixture.POLICY | {"format": self.storage_format, "when_settled": False})
         self.assertEqual(self.group("slow")["acknowledged"], fixture.SLOW_ACKNOWLEDGED)
         self.assertEqual(self.group("slow")["expired"], fixture.TRIMMED_THROUGH - fixture.SLOW_ACKNOWLEDGED)
 
@@ -59,6 +62,23 @@ class FrozenFormat2(unittest.TestCase):
         self.assertEqual(self.broker.process.wait(), 0)
         self.broker.start()
         self.expect_everything()
+
+    def test_everything_is_there_after_an_upgrade_and_a_kill(self):
+        self.assertEqual(self.broker.cli("cluster", "upgrade").stdout, "upgraded\t3\n")
+        self.storage_format = 3
+        self.broker.stop()
+        self.broker.start()
+        self.expect_everything()
+        self.broker.cli("produce", "orders", stdin=fixture.values("orders", fixture.ORDERS_COUNT + 1, fixture.ORDERS_COUNT + 1)[0] + "\n")
+        self.broker.process.terminate()
+        self.assertEqual(self.broker.process.wait(), 0)
+        subprocess.run([self.broker.programs / "mortarmq-dump", self.broker.data], stdout=subprocess.DEVNULL, check=True)
+        self.broker.start()
+        self.expect_rest("orders", "after-the-upgrade", 1, fixture.ORDERS_COUNT + 1)
+
+
+class FrozenFormat3(FrozenFormat2):
+    storage_format = 3
 
 
 if __name__ == "__main__":

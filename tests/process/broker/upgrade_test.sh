@@ -1,6 +1,6 @@
 #!/bin/bash
 # upgrade: today's broker on the data folders of every released version, tests/golden/data: it finds every message, cursor and
-# dead letter (contract 8, F1 and F2), and writes nothing that the last released version could not read (R1).
+# dead letter (contract 8, F1 and F2), and writes nothing that the last released version could not read (R1). Then it is upgraded.
 set -uo pipefail
 
 usage() {
@@ -46,6 +46,24 @@ find_all() {
     same "$work/rest" "the rest for the group"
 }
 
+# After find_all: the group billing has settled everything, and gets only what is published after the upgrade.
+upgrade() {
+    local deadline=$((SECONDS + 60))
+    # A node that has just started may not be connected yet.
+    until mq cluster upgrade >"$work/out" 2>"$work/err"; do
+        [ $SECONDS -lt $deadline ] || { fail "cluster upgrade: $(head -n 1 "$work/err")"; return; }
+        sleep 0.1
+    done
+    [ "$(cut -f 2 "$work/out")" = 3 ] || fail "not raised to storage format 3"
+    ask produce orders --key-sep : <<<"key62:order 62"
+}
+find_all_upgraded() {
+    ask consume orders --format '%k:%v\n'
+    same <(cat "$work/told/orders"; printf 'key%s:order %s\n' 61 61 62 62) "messages after the upgrade"
+    ask consume orders --group billing --timeout 2 --format '%k:%v\n'
+    same <(echo "key62:order 62") "the rest for the group after the upgrade"
+}
+
 # formats FOLDER...: `magic version` of all files, the highest of each; logs have the version of a record's head behind it.
 formats() {
     find "$@" -type f -not -path '*/auth/*' | while read -r file; do
@@ -79,6 +97,10 @@ for version in $releases; do
     kill_broker
     formats "$work/data" >"$work/now"
     [ "$version" != "$last" ] || judge_rollback
+    start_broker && upgrade && kill_broker
+    start_broker || exit 3
+    find_all_upgraded
+    kill_broker
 
     # The cluster gets its own keys and ports, then the data.
     work=$root/$version-three nodes=3
@@ -94,5 +116,9 @@ for version in $releases; do
     cluster kill all >/dev/null
     formats "$work"/cluster/node?/data >"$work/now"
     [ "$version" != "$last" ] || judge_rollback
+    cluster start all >/dev/null && upgrade && cluster kill all >/dev/null
+    cluster start all >/dev/null || { fail "the upgraded cluster does not start"; continue; }
+    find_all_upgraded
+    cluster kill all >/dev/null
 done
 exit $status

@@ -60,9 +60,10 @@ for file in $(data_files); do
     size=$(stat -c %s "$file")
     [ "$size" -gt 0 ] || continue
     case "$file" in
-        # Each batch begins a sector, and what lies between says nothing: a byte of the first record.
-        *.mml) offsets="0 540" ;;
-        */topics/65535/*.seg) offsets="0 40" ;;
+        # Each batch begins a block, and what lies between says nothing: a byte of the first record.
+        *.mml) offsets="0 4124" ;;
+        */topics/65535/*.seg) offsets="0 9 4100 4146" ;;
+        *.seg) offsets="0 9 4100 4146 $((size - 1))" ;;
         # Only the header, because a clean stop leaves no rounds.
         *.jnl) offsets="0 9 32" ;;
         # The last 8 bytes of an entry are not used.

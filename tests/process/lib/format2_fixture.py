@@ -1,12 +1,10 @@
-"""What tests/golden/data/format-2/one.tar.xz contains. tests/golden/freeze_format2.py made it.
+"""What tests/golden/data/format-N/one.tar.xz contains, from storage format 2 on. tests/golden/freeze_format.py makes it.
 
 Every topic has one partition, and message N of a topic has the sequence N.
 """
 
 import pathlib
 import subprocess
-
-ARCHIVE = pathlib.Path(__file__).resolve().parents[2] / "golden/data/format-2/one.tar.xz"
 
 # Topic 1. A purge has removed the first messages. The group `slow` had acknowledged some of them; the others expired.
 TRIMMED_COUNT, TRIMMED_THROUGH, SLOW_ACKNOWLEDGED = 40, 28, 5
@@ -22,6 +20,10 @@ def values(topic, first, last):
     return [f"{topic} {number}{padding}" for number in range(first, last + 1)]
 
 
-def unpack(directory):
+def archive(storage_format):
+    return pathlib.Path(__file__).resolve().parents[2] / f"golden/data/format-{storage_format}/one.tar.xz"
+
+
+def unpack(directory, storage_format=2):
     directory.mkdir()
-    subprocess.run(["tar", "--no-same-owner", "-xJf", ARCHIVE, "-C", directory], check=True)
+    subprocess.run(["tar", "--no-same-owner", "-xJf", archive(storage_format), "-C", directory], check=True)

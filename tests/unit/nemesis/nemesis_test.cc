@@ -58,8 +58,10 @@ TEST_F(NemesisTest, families_are_parsed_by_name) {
     const std::string of_version_2 =
         of_version_1 + ",slow-file,file-fail,blackout,blackout-rot,new-log";
     EXPECT_EQ(format_families(parse_families("all", 1, 3, 2).value()), of_version_2);
-    EXPECT_EQ(format_families(parse_families("all", 1, 3).value()),
+    EXPECT_EQ(format_families(parse_families("all", 1, 3, 6).value()),
               of_version_2 + ",wipe,upgrade,ambush,tail-rot,old-image");
+    EXPECT_NE(format_families(parse_families("all", 1, 3).value()).find(",block-rot"),
+              std::string::npos);
     for (const Nemesis* nemesis : all_nemeses())
         EXPECT_EQ(parse_families(nemesis->name(), 1).value(), std::vector{nemesis});
     EXPECT_TRUE(parse_families("kill,flood", 1).is(ErrorCode::INVALID_ARGUMENT));

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Writes tests/golden/data/format-2/one.tar.xz: the data directory of a single node in storage format 2, after kill -9.
+"""Writes tests/golden/data/format-FORMAT/one.tar.xz: the data directory of a single node in that storage format, after kill -9.
 
-usage: freeze_format2.py BIN_DIRECTORY
+usage: freeze_format.py BIN_DIRECTORY FORMAT
 
 tests/process/lib/format2_fixture.py describes the contents. An existing archive is never overwritten.
 """
@@ -36,8 +36,8 @@ def fill_and_trim(broker):
     publish(broker, "trimmed", fixture.TRIMMED_THROUGH + 1, fixture.TRIMMED_COUNT)
 
 
-def freeze(broker):
-    broker.start()
+def freeze(broker, storage_format, archive):
+    broker.start("--initial-format", storage_format)
     fill_and_trim(broker)
     publish(broker, "orders", 1, fixture.ORDERS_IN_SEGMENTS)
     publish(broker, "gone", 1, 3)
@@ -56,15 +56,16 @@ def freeze(broker):
     assert removed == fixture.TRIMMED_THROUGH, f"{removed} messages were removed"
     assert not (broker.data / "topics/7/0").exists(), "the journal was cleaned too early"
 
-    fixture.ARCHIVE.parent.mkdir(exist_ok=True)
+    archive.parent.mkdir(exist_ok=True)
     subprocess.run(["tar", "-C", broker.data, "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0",
-                    "--exclude=auth", "--exclude=LOCK", "--exclude=reserve", "-cJf", fixture.ARCHIVE, "."], check=True)
+                    "--exclude=auth", "--exclude=LOCK", "--exclude=reserve", "-cJf", archive, "."], check=True)
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
+    if len(sys.argv) != 3 or sys.argv[1].startswith("-"):
         sys.exit(__doc__)
-    if fixture.ARCHIVE.exists():
-        sys.exit(f"{fixture.ARCHIVE} exists, and frozen data does not change")
+    target = fixture.archive(sys.argv[2])
+    if target.exists():
+        sys.exit(f"{target} exists, and frozen data does not change")
     with contextlib.closing(LocalBroker(sys.argv[1])) as local:
-        freeze(local)
+        freeze(local, sys.argv[2], target)

@@ -1,0 +1,70 @@
+// The part of SimDisk that corrupts whole ranges of a file at rest, and remembers where files are corrupt.
+#include <algorithm>
+
+#include "io-sim/sim_disk.h"
+
+namespace mortar::sim {
+namespace {
+
+std::byte cached_byte(const Inode& file, std::uint64_t file_offset) {
+    return file_offset < file.cached.size_bytes ? file.cached.page_from(file_offset).front()
+                                                : std::byte{0};
+}
+
+}  // namespace
+
+void SimDisk::overwrite(const std::string& path, std::uint64_t file_offset, ByteSpan bytes) {
+    Inode& file = state_.inode(state_.find_durable(path).value());
+    const std::uint64_t size = std::min(file.cached.size_bytes, file.durable.size_bytes);
+    bytes = bytes.first(std::min<std::uint64_t>(bytes.size(), size - std::min(size, file_offset)));
+    while (!bytes.empty()) {
+        const auto index = static_cast<std::size_t>(file_offset / PAGE_BYTES);
+        const auto within = static_cast<std::size_t>(file_offset % PAGE_BYTES);
+        const ByteSpan part = bytes.first(std::min(bytes.size(), PAGE_BYTES - within));
+        const auto changed = [&](PageRef page) {
+            std::ranges::copy(part, page.own() + within);
+            return page;
+        };
+        // One page stays one page, else the next sync would take it for changed.
+        const bool is_shared = file.cached.page(index) == file.durable.page(index);
+        file.durable.set_page(index, changed(file.durable.page(index)));
+        file.cached.set_page(
+            index, is_shared ? file.durable.page(index) : changed(file.cached.page(index)));
+        if (file.written_back) {
+            for (auto& [written, page] : file.written_back->pages) {
+                if (written == index) page = changed(page);
+            }
+        }
+        file_offset += part.size();
+        bytes = bytes.subspan(part.size());
+    }
+}
+
+void SimDisk::shorten(const std::string& path, std::uint64_t size_bytes) {
+    const InodeNumber number = state_.find_durable(path).value();
+    state_.truncate(number, std::min(size_bytes, state_.inode(number).cached.size_bytes));
+    state_.commit_sync(number, state_.begin_sync(number));
+    state_.inode(number).durable.truncate(state_.inode(number).cached.size_bytes);
+}
+
+void SimDisk::note_corrupt(const std::string& path, std::uint64_t file_offset) {
+    // While a file is being replaced, the caller may have read one and corrupted the other.
+    if (state_.find(path) != state_.find_durable(path)) return;
+    Inode& file = state_.inode(state_.find_durable(path).value());
+    // A second corruption of one byte may have undone the first.
+    if (file.corrupt_bytes.erase(file_offset) == 0)
+        file.corrupt_bytes[file_offset] = cached_byte(file, file_offset);
+}
+
+std::vector<std::uint64_t> SimDisk::corrupt_offsets(const std::string& path) const {
+    std::vector<std::uint64_t> offsets;
+    const std::optional<InodeNumber> number = state_.find(path);
+    if (!number) return offsets;
+    const Inode& file = state_.inode(*number);
+    for (const auto& [file_offset, wrong] : file.corrupt_bytes) {
+        if (cached_byte(file, file_offset) == wrong) offsets.push_back(file_offset);
+    }
+    return offsets;
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,22 @@
+// The checkers that judge the disk operations of brokers: 40 and 41.
+#pragma once
+
+#include <memory>
+
+#include "sim/checkers/checker.h"
+#include "sim/run/broker_node.h"
+
+namespace mortar::sim {
+
+class DiskChecker : public Checker {
+  public:
+    using Checker::Checker;
+    // After the operation. The first of a broker's life is its LOCK.
+    virtual void on_disk(BrokerNode& broker, const DiskOperation& done) = 0;
+};
+
+std::unique_ptr<DiskChecker> make_corruption_checker(Violations& violations);
+// It also gives a broker's disk its 4 KiB sectors, once that writes only in storage format 3.
+std::unique_ptr<DiskChecker> make_block_checker(const Params& params, Violations& violations);
+
+}  // namespace mortar::sim

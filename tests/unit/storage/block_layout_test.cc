@@ -1,0 +1,162 @@
+// Logs and their journal in the block layout of storage format 3.
+#include "tests/unit/storage/journaled_logs.h"
+
+namespace mortar::journal_test {
+namespace {
+
+constexpr const char* FIRST_SEGMENT = "topics/1/0/00000000000000000001.seg";
+
+class BlockLayout : public JournaledLogs {
+  protected:
+    BlockLayout() {
+        features = Features(3);
+        log_options.segment_max_bytes = 1u << 20;
+        log_options.before_repair = [this](Fiber&) {
+            ++uncertain_count;
+            return Result<void>();
+        };
+        journal_options.direct_bytes = LARGE.size();
+        journal_options.window_bytes = 1u << 20;
+        crash_and_recover();
+    }
+
+    std::string last_journal_file() {
+        std::vector<std::string> files = node.disk().durable_files("journal");
+        std::erase_if(files, [](const std::string& path) { return !path.ends_with(".jnl"); });
+        return files.back();
+    }
+    std::uint64_t block_with(const std::string& path, std::string_view text) {
+        const ByteVector file = node.disk().durable_read(path).value();
+        const std::size_t at = as_string_view(file).find(text);
+        EXPECT_NE(at, std::string_view::npos);
+        return block_floor(at);
+    }
+    void zero_from(const std::string& path, std::uint64_t offset) {
+        node.disk().overwrite(path, offset, ByteVector(1u << 20));
+    }
+
+    const std::string LARGE = std::string(10'000, 'x');
+    int uncertain_count = 0;
+};
+
+TEST_F(BlockLayout, holds_records_that_end_at_every_offset_around_a_block) {
+    Values values{"first"};
+    append_and_commit(0, values[0]);
+    for (std::size_t size = 3 * BLOCK_BYTES - 90; size < 3 * BLOCK_BYTES - 50; ++size) {
+        // Alone in its batch, and then followed by a record of the same batch.
+        values.insert(values.end(), {std::string(size, 'a'), std::string(size, 'b'), "c"});
+        append_and_commit(0, values.end()[-3]);
+        run([&](Fiber&) {
+            append(0, values.end()[-2]);
+            append(0, values.back());
+        });
+        commit();
+        if (size % 3 == 0) crash_and_recover();
+    }
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), values);
+    EXPECT_EQ(loss, JournalLoss::NONE);
+    EXPECT_EQ(uncertain_count, 0);
+}
+
+TEST_F(BlockLayout, tells_a_zeroed_last_round_from_a_clean_end) {
+    append_and_commit(0, "kept");
+    append_and_commit(0, "lost");
+    zero_from(last_journal_file(), block_with(last_journal_file(), "lost"));
+    crash_and_recover();
+    EXPECT_EQ(loss, JournalLoss::TORN_TAIL);
+    EXPECT_EQ(values_of(0), Values{"kept"});
+}
+
+TEST_F(BlockLayout, tells_a_truncated_journal_from_a_clean_end) {
+    append_and_commit(0, "lost");
+    node.disk().shorten(last_journal_file(), block_with(last_journal_file(), "lost"));
+    crash_and_recover();
+    EXPECT_EQ(loss, JournalLoss::TORN_TAIL);
+}
+
+TEST_F(BlockLayout, misses_the_newest_journal_file) {
+    append_and_commit(0, "lost");
+    run([this](Fiber& fiber) {
+        ASSERT_TRUE(node.disk().remove(fiber, last_journal_file()).ok());
+        ASSERT_TRUE(node.disk().sync_folder(fiber, "journal").ok());
+    });
+    crash_and_recover();
+    EXPECT_EQ(loss, JournalLoss::ROUNDS);
+}
+
+TEST_F(BlockLayout, does_not_take_the_journal_for_all_of_a_zeroed_batch) {
+    append_and_commit(0, "journaled");
+    append_and_commit(0, LARGE);
+    zero_from(FIRST_SEGMENT, BLOCK_BYTES);
+    crash_and_recover();
+    EXPECT_EQ(uncertain_count, 1);
+    EXPECT_EQ(values_of(0), Values{"journaled"});
+    crash_and_recover();
+    EXPECT_EQ(uncertain_count, 1);
+}
+
+TEST_F(BlockLayout, notices_a_record_that_is_zeroed_just_before_the_end_mark) {
+    append_and_commit(0, "journaled");
+    run([&](Fiber&) {
+        append(0, LARGE);
+        append(0, "lost");
+    });
+    commit();
+    const ByteVector file = node.disk().durable_read(FIRST_SEGMENT).value();
+    node.disk().overwrite(FIRST_SEGMENT, as_string_view(file).find("lost") - RECORD_FIXED_BYTES,
+                          ByteVector(RECORD_FIXED_BYTES + 4));
+    crash_and_recover();
+    EXPECT_EQ(uncertain_count, 1);
+}
+
+TEST_F(BlockLayout, does_not_serve_another_log_s_block) {
+    for (const char* value : {"a", "b", "c"}) {
+        append_and_commit(0, std::string("own ") + value);
+        append_and_commit(1, std::string("foreign ") + value);
+        clean();
+    }
+    const std::uint64_t offset = block_with(FIRST_SEGMENT, "own b");
+    const ByteVector foreign =
+        node.disk().durable_read_part("topics/1/1/00000000000000000001.seg", offset, BLOCK_BYTES);
+    node.disk().overwrite(FIRST_SEGMENT, offset, foreign);
+    crash_and_recover();
+    EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
+}
+
+TEST_F(BlockLayout, keeps_the_padding_of_small_batches_out_of_the_segments) {
+    constexpr std::size_t COUNT = 3000;
+    const std::string value(1000, 'x');
+    for (std::size_t i = 0; i < COUNT; ++i)
+        append_and_commit(0, value);
+    clean();
+    EXPECT_LT(logs[0]->stats().size_bytes, COUNT * (RECORD_FIXED_BYTES + value.size()) * 11 / 10);
+}
+
+TEST_F(BlockLayout, writes_a_busy_log_with_larger_batches_only_once) {
+    journal_options.direct_bytes = 256u << 10;
+    crash_and_recover();
+    const std::string value(32u << 10, 'x');
+    for (int i = 0; i < 40; ++i)
+        append_and_commit(0, value);
+    const std::uint64_t written_bytes = journal->stats().written_bytes;
+    for (int i = 0; i < 100; ++i)
+        append_and_commit(0, value);
+    EXPECT_EQ(journal->stats().written_bytes, written_bytes);
+}
+
+TEST_F(JournaledLogs, go_on_in_new_files_once_the_format_is_raised) {
+    append_and_commit(0, "old");
+    clean();
+    const ByteVector old_segment = node.disk().durable_read(FIRST_SEGMENT).value();
+    features = Features(3);
+    run([this](Fiber& fiber) { journal->raise_features(fiber, features); });
+    append_and_commit(0, "new");
+    clean();
+    EXPECT_EQ(node.disk().durable_read(FIRST_SEGMENT), old_segment);
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"old", "new"}));
+}
+
+}  // namespace
+}  // namespace mortar::journal_test

@@ -27,6 +27,7 @@ class ManyTopicsRun {
         const Restart small = MORTAR_TRY(fill_and_restart("small", options_.topics / 10));
         const Restart full = MORTAR_TRY(fill_and_restart("full", options_.topics));
         add_restart_bars(small, full);
+        MORTAR_TRY(wait_for_preferred_leader());
         MORTAR_TRY(run_phase("idle", [this] { return idle(); }));
         MORTAR_TRY(run_phase("loaded", [this] { return load(); }));
         report_.figures.push_back({"longest_turn_us", turn_us_, {}});
@@ -42,6 +43,7 @@ class ManyTopicsRun {
     static constexpr std::size_t NODE_COUNT = 3;
     static constexpr Duration HEALTH_PATIENCE = seconds(300);
     static constexpr Duration INSPECT_EVERY = seconds(15);
+    static constexpr std::uint64_t IDLE_JOURNAL_BYTES_MAX = 1u << 16;
     static constexpr useconds_t POLL_US = 100'000;
 
     struct Restart {
@@ -63,6 +65,7 @@ class ManyTopicsRun {
         cluster_ = MORTAR_TRY(wait_all_healthy(brokers_, HEALTH_PATIENCE));
         MORTAR_TRY(create_topics(cluster_, count));
         MORTAR_TRY(wait_in_sync());
+        MORTAR_TRY(wait_for_write_back());
         MORTAR_TRY(sample());
         progress_.show(fmt::format("restarting with {} topics", count));
         stop_all();
@@ -84,15 +87,40 @@ class ManyTopicsRun {
         }
     }
 
-    Result<void> wait_in_sync() const {
+    static Result<void> wait_for(const char* what, const std::function<bool()>& is_true) {
         for (const std::int64_t until_ns = now_ns() + HEALTH_PATIENCE.ns; now_ns() < until_ns;
              ::usleep(POLL_US)) {
-            const Result<LeaderView> view = ask_leader(cluster_);
-            if (view.ok() &&
-                std::ranges::all_of(view->followers, &LeaderView::Follower::is_in_sync))
-                return {};
+            if (is_true()) return {};
         }
-        return make_error(ErrorCode::TIMED_OUT, "the three brokers are not in sync");
+        return make_error(ErrorCode::TIMED_OUT, std::string("waiting for ") + what);
+    }
+
+    Result<void> wait_in_sync() const {
+        return wait_for("the brokers to be in sync", [this] {
+            const Result<LeaderView> view = ask_leader(cluster_);
+            return view.ok() &&
+                   std::ranges::all_of(view->followers, &LeaderView::Follower::is_in_sync);
+        });
+    }
+
+    // Another node that won the election hands over after 30 s, which a phase would count as an election.
+    Result<void> wait_for_preferred_leader() const {
+        return wait_for("the first node to lead", [this] {
+            const Result<LeaderView> view = ask_leader(cluster_);
+            return view.ok() && view->leader_id == NodeId(0);
+        });
+    }
+
+    // A topic whose records are only in the journal has no files yet, and opens much faster. Both sizes must start alike.
+    Result<void> wait_for_write_back() const {
+        const auto is_written_back = [](const std::string& address) {
+            const Result<nlohmann::json> stats = get_json(address, "/stats?node=self");
+            const nlohmann::json::json_pointer journal_bytes("/node/storage/journal_bytes");
+            return stats.ok() && stats->value(journal_bytes, UINT64_MAX) < IDLE_JOURNAL_BYTES_MAX;
+        };
+        return wait_for("the journals to be written back", [&] {
+            return std::ranges::all_of(cluster_.admin_addresses, is_written_back);
+        });
     }
 
     // Also notes the longest turns, which a restart forgets.

@@ -218,7 +218,10 @@ void Leader::on_log_gap(NodeId node, const peer::LogGap& gap) {
     Follower* follower = followers_[index].get();
     if (gap.leader_epoch != term_.leader_epoch) return;
     const auto found = states_.find(gap.log);
-    if (found == states_.end()) return;
+    // A deleted log's last sync brings its state back, and nothing would ever end its pause.
+    MORTAR_SOMETIMES(found != states_.end() && logs_.find(gap.log) == nullptr,
+                     "leader: a follower refuses a log that is deleted");
+    if (found == states_.end() || logs_.find(gap.log) == nullptr) return;
     Progress& progress = found->second.progress[index];
     if (gap.end == peer::TAKES_NOTHING) return pause(*follower, found->second, progress);
     if (gap.end.last < base_of(gap.log).last) {

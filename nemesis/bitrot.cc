@@ -57,7 +57,7 @@ class Bitrot final : public Nemesis {
 
     bool apply(const FaultScene& scene, SimNode& node, const Fault& fault) const override {
         Rng rng(fault.draw);
-        const bool is_withheld = scene.is_another_blank(node);
+        const bool is_withheld = scene.is_budget_used_by_another(node);
         MORTAR_SOMETIMES(is_withheld && !scene.control.is_blank(node),
                          "nemesis: no corruption while another broker is blank");
         if (is_withheld) return false;
@@ -138,7 +138,7 @@ class Bitrot final : public Nemesis {
 }  // namespace
 
 bool rot_metadata_tail(const FaultScene& scene, SimNode& node) {
-    if (scene.is_another_blank(node)) return false;
+    if (scene.is_budget_used_by_another(node)) return false;
     const std::string newest = newest_metadata_log(node.disk());
     return !newest.empty() && rot_last_byte(scene, node, newest);
 }

@@ -103,7 +103,7 @@ class BlockRot final : public Nemesis {
     bool apply(const FaultScene& scene, SimNode& node, const Fault& fault) const override {
         SimDisk& disk = node.disk();
         const std::vector<std::string> files = block_files(disk);
-        if (files.empty() || scene.is_another_blank(node)) return false;
+        if (files.empty() || scene.is_budget_used_by_another(node)) return false;
         Rng rng(fault.draw);
         const bool is_at_tail = !rng.one_in(3);
         std::string path = is_at_tail ? draw_last_file(disk, rng) : draw_path(files, rng);

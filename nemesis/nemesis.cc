@@ -19,7 +19,7 @@ std::string known_names() {
 
 }  // namespace
 
-bool FaultScene::is_another_blank(const SimNode& node) const {
+bool FaultScene::is_budget_used_by_another(const SimNode& node) const {
     if (control.is_another_damaged && control.is_another_damaged(node)) return true;
     return control.is_blank &&
            std::any_of(control.brokers.begin(), control.brokers.end(),

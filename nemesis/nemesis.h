@@ -72,8 +72,8 @@ struct FaultScene {
     std::set<std::string>& lost_disks;
     Ambushes& ambushes;
 
-    // Or damaged. Then the copy of this node may be one of only two.
-    bool is_another_blank(const SimNode& node) const;
+    // Another broker is blank or damaged, so the copy of this node may be one of only two.
+    bool is_budget_used_by_another(const SimNode& node) const;
 };
 
 class Nemesis {

@@ -20,7 +20,8 @@ class OldImage final : public Nemesis {
     }
 
     bool apply(const FaultScene& scene, SimNode& node, const Fault&) const override {
-        if (!node.alive() || !scene.control.copy_or_roll_back || scene.is_another_blank(node))
+        if (!node.alive() || !scene.control.copy_or_roll_back ||
+            scene.is_budget_used_by_another(node))
             return false;
         if (!scene.control.copy_or_roll_back(node)) return true;
         node.power_loss({});

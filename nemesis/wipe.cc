@@ -31,7 +31,7 @@ class Wipe final : public Nemesis {
 
     bool apply(const FaultScene& scene, SimNode& node, const Fault&) const override {
         if (!node.powered()) return false;
-        const bool is_withheld = scene.is_another_blank(node);
+        const bool is_withheld = scene.is_budget_used_by_another(node);
         MORTAR_SOMETIMES(is_withheld && !scene.control.is_blank(node),
                          "nemesis: no wipe while another broker is blank");
         if (is_withheld) return false;

@@ -92,6 +92,13 @@ Result<void> check_cluster(const HandshakeSelf& self, const Identity& other) {
     if (self.on_identity) self.on_identity(other);
     if (may_connect(self.identity, other)) return {};
     const ClusterId& own = self.identity.cluster_id;
+    if (is_same_archive(own, other.cluster_id) &&
+        (self.identity.is_unwritten || other.is_unwritten)) {
+        return make_error(ErrorCode::INVALID_CONFIG,
+                          "one of the two nodes is freshly restored, and the other has newer "
+                          "records; a restored node joins "
+                          "once both of its peers run in one cluster");
+    }
     if (is_same_archive(own, other.cluster_id)) {
         return make_error(
             ErrorCode::INVALID_CONFIG,

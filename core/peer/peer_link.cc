@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/peer/cluster_id.h"
 #include "core/peer/peer_frame.h"
 #include "core/peer/peer_handshake.h"
 
@@ -373,9 +374,13 @@ void PeerLinks::write_frames(Fiber& fiber, Channel& channel) {
 }
 
 HandshakeSelf PeerLinks::handshake_self() {
-    HandshakeSelf self{options_.key, options_.identity, options_.version_min, draw_nonce(),
-                       options_.on_identity};
+    HandshakeSelf self{options_.key, options_.identity, options_.version_min, draw_nonce()};
     if (options_.is_unwritten && options_.is_unwritten()) self.identity.is_unwritten = true;
+    self.on_identity = [this, own = self.identity](const Identity& other) {
+        if (options_.on_identity) options_.on_identity(other);
+        // Its other channels may date from before it wrote its first record.
+        if (!may_connect(own, other)) disconnect(other.node_id);
+    };
     return self;
 }
 

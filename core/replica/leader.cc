@@ -205,11 +205,12 @@ void Leader::confirm(std::size_t index, LogState& state, Sequence flushed) {
     follower.lag_records -= sequence_distance(progress.flushed, flushed);
     progress.flushed = flushed;
     progress.sent = std::max(progress.sent, flushed);
-    while (!progress.unconfirmed.empty() && progress.unconfirmed.front().last <= flushed) {
-        follower.in_flight_bytes -= progress.unconfirmed.front().size_bytes;
-        follower.confirmed_bytes += progress.unconfirmed.front().size_bytes;
-        progress.unconfirmed.pop_front();
+    auto first_left = progress.unconfirmed.begin();
+    for (; first_left != progress.unconfirmed.end() && first_left->last <= flushed; ++first_left) {
+        follower.in_flight_bytes -= first_left->size_bytes;
+        follower.confirmed_bytes += first_left->size_bytes;
     }
+    progress.unconfirmed.erase(progress.unconfirmed.begin(), first_left);
 }
 
 void Leader::on_log_gap(NodeId node, const peer::LogGap& gap) {

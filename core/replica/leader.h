@@ -108,7 +108,8 @@ class Leader {
         bool takes_nothing = false;  // damaged there: it neither gets nor counts for anything
         bool is_queued = false;
         bool owes_commit = false;
-        std::deque<InFlight> unconfirmed;
+        // Not a deque, which allocates even when it is empty: there is one for each log.
+        std::vector<InFlight> unconfirmed;
     };
     struct LogState {
         Sequence counted_end;            // what the followers' lag already counts

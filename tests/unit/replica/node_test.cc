@@ -1409,6 +1409,32 @@ TEST(StrandedFollower, that_falls_below_the_leaders_snapshot_fetches_it) {
     expect_confirms(cluster, cluster[2], leader_epoch);
 }
 
+TEST(StrandedFollower, keeps_the_mark_of_a_lost_end_until_it_has_synced_those_records_again) {
+    Cluster cluster;
+    start_with_records(cluster);
+    const LeaderEpoch leader_epoch = *cluster.leader()->office_epoch;
+    Cluster::Node& torn = cluster[2];
+    MemoryLog& log = *torn.logs.logs.at(LOG);
+    const Sequence confirmed = log.flushed();
+    torn.kill(false);
+    log.lose_behind(Sequence(confirmed.value - 1));
+    log.set_flush_time(seconds(3));
+    torn.sim.restart();
+    torn.sim.env().scheduler.spawn("mark", [&](Fiber& fiber) {
+        auto store = PromiseStore::open(fiber, torn.sim.disk(), NodeId(2), 3);
+        EXPECT_TRUE((*store)->mark(fiber, {LogMark{ALL_LOGS_UNCERTAIN, true, {}}}).ok());
+        torn.start(3);
+    });
+    cluster.world.run_for(seconds(2));
+    ASSERT_LT(log.flushed(), confirmed);
+    EXPECT_FALSE(torn.store->marks().empty());
+    EXPECT_EQ(torn.replica->status().quorum_state, QuorumState::SOFT);
+    cluster.world.run_for(seconds(3));
+    EXPECT_TRUE(torn.store->marks().empty());
+    EXPECT_EQ(torn.replica->status().quorum_state, QuorumState::HEALTHY);
+    EXPECT_EQ(*cluster.leader()->office_epoch, leader_epoch);
+}
+
 TEST(StrandedFollower, whose_metadata_is_in_quarantine_fetches_it) {
     for (const bool is_compacted : {false, true}) {
         Cluster cluster;

@@ -264,7 +264,7 @@ std::vector<Row> broker_rows() {
          earlier_always(0, one_of({0, 0, 1}), 7)},
         {OPERATOR, "retention_rounds", "",
          "1 = retention meets groups that lag, park, retry, start late, are moved or deleted", 0, 1,
-         earlier_always(0, one_of({0, 0, 1}), 7)},
+         earlier_always(0, one_of({0, 0, 0, 1}), 7)},
         {OPERATOR, "drill", "",
          "after the faults: 1 lost node, 2 full follower, 3 stalled follower, 4 missing log, 5 "
          "lagging preferred node, 6 bad leader disk, 7 restore",

@@ -48,14 +48,16 @@ class RetentionEpisode final : public Episode {
         MORTAR_TRY(publish(fiber, count));
         if (is_of_letters) consume(fiber, source_, source_ + ".feeder", Role::FEEDER, count);
         std::optional<std::string> from_start;
-        for (std::uint64_t left = rng_.below(3) + (request.policy.when_settled ? 1 : 0); left > 0;
-             --left) {
+        for (std::uint64_t left =
+                 rng_.below(3) + (request.policy.when_settled || is_of_letters ? 1 : 0);
+             left > 0; --left) {
             const auto role =
                 static_cast<Role>(rng_.below(static_cast<std::uint64_t>(Role::FEEDER)));
-            const bool replays = is_of_letters && left == 1 && rng_.one_in(2);
+            const bool replays = is_of_letters && left == 1 && role != Role::LATECOMER;
             const std::string group =
                 replays ? expected_.topic : fmt::format("{}.g{}", source_, left);
-            consume(fiber, expected_.topic, group, role, count);
+            consume(fiber, expected_.topic, group,
+                    replays && role == Role::WORKER ? Role::LAGGARD : role, count);
             if (role != Role::LATECOMER) from_start = group;
         }
         const bool ends_group = from_start && rng_.one_in(2);

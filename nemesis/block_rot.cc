@@ -37,6 +37,11 @@ std::string draw_last_file(const SimDisk& disk, Rng& rng) {
     if (kind == 0) return newest_metadata_log(disk);
     std::vector<std::string> files = log_files(disk, "journal", ".jnl");
     if (kind > 2) {
+        // The segment that was synced last is the least likely to be covered by a checkpoint or the manifest.
+        const std::vector<std::string> segments = log_files(disk, "topics", ".seg");
+        const auto stamp = [&disk](const std::string& path) { return disk.durable_stamp(path); };
+        if (!segments.empty() && !rng.one_in(4))
+            return *std::ranges::max_element(segments, {}, stamp);
         const std::string any = draw_path(log_files(disk, "topics", ".seg"), rng);
         if (!any.empty()) files = log_files(disk, any.substr(0, any.rfind('/')), ".seg");
     }

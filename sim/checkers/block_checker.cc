@@ -31,18 +31,18 @@ class WholeBlocks final : public DiskChecker {
             return;
         }
         if (done.op != DiskOp::WRITE && done.op != DiskOp::TRUNCATE) return;
-        if (!done.path.ends_with(".seg") && !done.path.ends_with(".jnl") &&
-            !done.path.ends_with(".mml"))
-            return;
+        // An open file keeps the temporary name under which it was created.
+        std::string path(done.path);
+        if (path.ends_with(".tmp") && disk.cached_stamp(path) == 0) path.resize(path.rfind('.'));
+        if (!path.ends_with(".seg") && !path.ends_with(".jnl") && !path.ends_with(".mml")) return;
         const std::uint64_t shared = done.file_offset % PAGE_BYTES;
-        const ByteVector kept =
-            disk.durable_read_part(std::string(done.path), done.file_offset - shared, shared);
+        const ByteVector kept = disk.durable_read_part(path, done.file_offset - shared, shared);
         const bool is_end_mark = as_string_view(kept).starts_with("MMQ.");
         judge(is_end_mark ||
                   std::ranges::all_of(kept, [](std::byte each) { return each == std::byte{0}; }),
               "no write touches a 4 KiB sector that holds synced records", [&] {
                   return Seen{fmt::format("{}: {} of {} at offset {}", broker.name(),
-                                          disk_op_name(done.op), done.path, done.file_offset)};
+                                          disk_op_name(done.op), path, done.file_offset)};
               });
     }
 

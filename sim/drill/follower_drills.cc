@@ -68,7 +68,12 @@ Result<void> drill_full_follower(const DrillScene& scene) {
     SimDisk& disk = full.node().disk();
     MORTAR_SOMETIMES(true, "drill: a follower's disk stays full");
     cluster.tell("the disk of " + full.name() + " stays full");
-    disk.faults().capacity_bytes = disk.used_bytes() + FULL_DISK_FREE_BYTES;
+    // Others take whatever the journal or retention frees meanwhile.
+    disk.faults().fails = [&disk](const DiskOperation& operation) {
+        if (operation.op == DiskOp::SPACE)
+            disk.faults().capacity_bytes = disk.used_bytes() + FULL_DISK_FREE_BYTES;
+        return false;
+    };
     cluster.wait(SPACE_SAMPLE_INTERVAL * 2);
 
     MORTAR_TRY(cluster.create_topic("drill.new"));
@@ -80,6 +85,7 @@ Result<void> drill_full_follower(const DrillScene& scene) {
     MORTAR_TRY(cluster.expect(!has_synced(full, backlog.front()),
                               "a full follower stores no more messages"));
     // As if the topic had been that large.
+    disk.faults().fails = nullptr;
     disk.faults().capacity_bytes = DiskFaults{}.capacity_bytes;
     MORTAR_TRY(cluster.await_healthy());
     MORTAR_TRY(cluster.expect(has_synced(full, backlog.back()), "the freed follower catches up"));

@@ -142,6 +142,9 @@ class RestoredSite {
         DrillCluster& cluster = *cluster_;
         MORTAR_SOMETIMES(true, "drill: an archive is restored again on two nodes");
         const std::vector<DrillCluster::Stored> of_stray = std::exchange(acknowledged_, {});
+        // A leader's own disk may be the last to have a record.
+        MORTAR_TRY(cluster.await("every node syncs a record", HEALED_SERVICE_WITHIN,
+                                 [&] { return has_synced(stray, of_stray.back()); }));
         if (!does_stray_run) cluster.kill(stray);
         for (const auto& broker : brokers_) {
             if (broker.get() != &stray) MORTAR_TRY(restore(*broker));

@@ -49,11 +49,13 @@ TEST(SeedFile, without_a_version_draws_what_the_first_release_drew) {
               (Pins{{"scenario_version", 4}}));
     EXPECT_EQ(parse_seed_file("x.seed", "version 5\nseed 7\n")->options.pins,
               (Pins{{"scenario_version", 5}}));
-    EXPECT_EQ(parse_seed_file("x.seed", "version 6\nseed 7\n")->options.pins, Pins{});
-    for (const std::string version : {"0", "7", "two"}) {
+    EXPECT_EQ(parse_seed_file("x.seed", "version 6\nseed 7\n")->options.pins,
+              (Pins{{"scenario_version", 6}}));
+    EXPECT_EQ(parse_seed_file("x.seed", "version 7\nseed 7\n")->options.pins, Pins{});
+    for (const std::string version : {"0", "8", "two"}) {
         const Result<SeedFile> file = parse_seed_file("x.seed", "seed 7\nversion " + version);
         ASSERT_TRUE(file.is(ErrorCode::INVALID_ARGUMENT)) << version;
-        EXPECT_NE(file.error().detail.find("versions 1 to 6"), std::string::npos);
+        EXPECT_NE(file.error().detail.find("versions 1 to 7"), std::string::npos);
     }
 }
 

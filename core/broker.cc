@@ -220,8 +220,8 @@ void Broker::build_maintenance() {
     monitor.unwritten_bytes = [&storage] {
         return storage.journal().stats().live_bytes + 2 * storage.partitions()->unflushed_bytes();
     };
-    monitor.on_space_sampled = [this](const SpaceSample& sample) {
-        parts_->replica->on_space_sampled(sample);
+    monitor.on_space_sampled = [this](const SpaceSample& space) {
+        parts_->replica->on_space_sampled(space);
     };
     parts_->monitor = std::make_unique<DiskMonitor>(env_, std::move(monitor));
 }

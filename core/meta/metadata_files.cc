@@ -67,7 +67,10 @@ Result<void> MetadataFiles::undo_append(Fiber& fiber, Sequence keep_through) {
     end_metadata_log(end, log.end_offset, log.layout,
                      log.offsets.empty() ? MutationId{} : mutation_of(last()));
     const ByteSpan parts[] = {end};
-    if (!end.empty()) MORTAR_TRY(log.file->write_at(fiber, log.end_offset, parts));
+    // A disk that takes nothing has left the end mark as it was, and would refuse it too.
+    ByteVector found(end.size());
+    if (!end.empty()) found.resize(MORTAR_TRY(log.file->read_at(fiber, log.end_offset, found)));
+    if (found != end) MORTAR_TRY(log.file->write_at(fiber, log.end_offset, parts));
     MORTAR_TRY(log.file->truncate(fiber, log.end_offset + end.size()));
     return log.file->sync_data(fiber);
 }

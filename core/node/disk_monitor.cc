@@ -23,7 +23,7 @@ constexpr std::uint64_t START_RESERVE_DIVISOR = 2;
 void DiskMonitor::run(Fiber& fiber) {
     Result<void> waited;
     while (!waited.is(ErrorCode::CANCELLED)) {
-        sample(fiber);
+        sample_space(fiber);
         if (space_ && options_.has_journal()) keep_reserve(fiber);
         const Result<void> probed = options_.has_peers ? probe(fiber) : Result<void>();
         // A blank node has no directory for the probe yet.
@@ -31,12 +31,12 @@ void DiskMonitor::run(Fiber& fiber) {
             failing_until_ = deadline_after(env_.clock, FAILURE_MEMORY);
         const MonoTime next = deadline_after(env_.clock, SPACE_SAMPLE_INTERVAL);
         while ((waited = sample_wanted_.wait(fiber, next)).ok())
-            sample(fiber);
+            sample_space(fiber);
     }
     probe_file_.reset();
 }
 
-void DiskMonitor::sample(Fiber& fiber) {
+void DiskMonitor::sample_space(Fiber& fiber) {
     const Result<DiskSpace> space = env_.disk.space(fiber);
     if (!space.ok()) return;
     space_ = *space;

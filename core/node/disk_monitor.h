@@ -41,7 +41,7 @@ class DiskMonitor {
     const std::optional<DiskSpace>& space() const { return space_; }
 
   private:
-    void sample(Fiber& fiber);
+    void sample_space(Fiber& fiber);
     void keep_reserve(Fiber& fiber);
     Result<void> release_reserve(Fiber& fiber);
     Result<void> probe(Fiber& fiber);

@@ -1,6 +1,7 @@
 #include "core/replica/catch_up_pace.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "core/base/assert.h"
 
@@ -70,8 +71,10 @@ CatchUpPace::Change CatchUpPace::judge(MonoTime now, std::uint64_t appended_byte
         behind.is_given_up = true;
         return Change::GIVEN_UP;
     }
-    const bool is_too_slow =
-        confirmed > 0 && confirmed * 100 / CATCH_UP_OVER_APPEND_PERCENT < appended_bytes;
+    // A slow disk confirms many seconds' worth at once.
+    behind.appended_bytes += appended_bytes;
+    const bool is_too_slow = confirmed > 0 && confirmed * 100 / CATCH_UP_OVER_APPEND_PERCENT <
+                                                  std::exchange(behind.appended_bytes, 0);
     if (behind.is_given_up || !is_too_slow) return Change::NONE;
     MORTAR_SOMETIMES(true, "catch_up_pace: producers are held back");
     behind.holds = true;

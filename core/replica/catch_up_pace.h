@@ -41,6 +41,7 @@ class CatchUpPace {
   private:
     struct Behind {
         std::uint64_t confirmed_bytes = 0;  // at the sample before
+        std::uint64_t appended_bytes = 0;   // since it last confirmed any
         std::uint64_t lag_records_min = 0;  // since producers are held for it
         MonoTime lag_min_at;
         bool holds = false;

@@ -37,7 +37,7 @@ void MarkClearer::run(Fiber& fiber) {
     std::string logged;
     while (pause(fiber).ok()) {
         if (store_.marks().empty() && logs_.orphans().empty()) continue;
-        const std::optional<LeaderEpoch> leader_epoch = hooks_.epoch();
+        const std::optional<LeaderEpoch> leader_epoch = hooks_.current_epoch();
         if (!leader_epoch) continue;
         const Result<void> cleared = clear(fiber, *leader_epoch);
         if (cleared.is(ErrorCode::CANCELLED)) return;
@@ -115,7 +115,7 @@ bool MarkClearer::is_reached(const Target& target) const {
 }
 
 Result<void> MarkClearer::check_epoch(LeaderEpoch leader_epoch) const {
-    if (hooks_.epoch() == leader_epoch) return {};
+    if (hooks_.current_epoch() == leader_epoch) return {};
     return make_error(ErrorCode::STALE_LEADER_EPOCH, "the leader is gone");
 }
 

@@ -24,7 +24,7 @@ class MarkClearer {
   public:
     struct Hooks {
         // The epoch in which this node serves as leader, or follows one.
-        std::function<std::optional<LeaderEpoch>()> epoch;
+        std::function<std::optional<LeaderEpoch>()> current_epoch;
         // The last record that its leader has of a log. NOT_FOUND: it has no such log.
         std::function<Result<Sequence>(Fiber&, LeaderEpoch, PartitionKey)> leader_end;
         // A log has a mark, but no longer exists.

@@ -308,8 +308,8 @@ std::string ReplicaNode::client_address_of(NodeId node) const {
     return identity == nullptr ? "" : identity->listen_client;
 }
 
-void ReplicaNode::on_space_sampled(const SpaceSample& sample) {
-    space_.on_sample(sample);
+void ReplicaNode::on_space_sampled(const SpaceSample& space) {
+    space_.on_sample(space);
     follower_.on_space_sampled();
 }
 
@@ -329,7 +329,7 @@ bool ReplicaNode::needs_repair() const {
 
 MarkClearer::Hooks ReplicaNode::mark_hooks() {
     MarkClearer::Hooks hooks;
-    hooks.epoch = [this]() -> std::optional<LeaderEpoch> {
+    hooks.current_epoch = [this]() -> std::optional<LeaderEpoch> {
         if (!is_serving() && !follower_.follows(store_.promised_epoch())) return std::nullopt;
         return store_.promised_epoch();
     };

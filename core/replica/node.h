@@ -90,7 +90,7 @@ class ReplicaNode final : public peer::PeerHandler,
     // UPGRADE_REQUIRED names a node that is not known to speak this peer protocol.
     Result<void> check_peers_speak(std::uint16_t version) const;
     // While the disk has almost no space, a follower takes no more messages.
-    void on_space_sampled(const SpaceSample& sample);
+    void on_space_sampled(const SpaceSample& space);
     Lineage& lineage() { return lineage_; }
     // A cluster of one: a PUB is acknowledged as LOCAL.
     bool is_single() const { return options_.is_single(); }

@@ -16,9 +16,9 @@ bool holds_messages(PartitionKey log) {
 
 }  // namespace
 
-void SpaceBudget::on_sample(const SpaceSample& sample) {
-    MORTAR_ASSERT(sample.spare_bytes <= sample.free_bytes);
-    sample_ = sample;
+void SpaceBudget::on_sample(const SpaceSample& space) {
+    MORTAR_ASSERT(space.spare_bytes <= space.free_bytes);
+    sample_ = space;
     charged_bytes_ = 0;
 }
 

@@ -25,7 +25,7 @@ class SpaceBudget {
     SpaceBudget(std::function<bool()> is_needed, std::function<void()> sample_soon)
         : is_needed_(std::move(is_needed)), sample_soon_(std::move(sample_soon)) {}
 
-    void on_sample(const SpaceSample& sample);
+    void on_sample(const SpaceSample& space);
     bool may_append(PartitionKey log) const;
     // An election may also use the reserve, because without a leader nothing can be deleted.
     bool may_fetch(PartitionKey log) const;

@@ -61,7 +61,9 @@ TEST(Readme, leads_to_headings_and_files_that_exist) {
         if (target.starts_with('#')) {
             EXPECT_TRUE(anchors.contains(target.substr(1))) << target;
         } else {
-            EXPECT_TRUE(std::filesystem::exists(MORTAR_SOURCE_DIR "/" + target)) << target;
+            // process.links checks the anchors in other pages.
+            const std::string file = target.substr(0, target.find('#'));
+            EXPECT_TRUE(std::filesystem::exists(MORTAR_SOURCE_DIR "/" + file)) << target;
         }
     }
     EXPECT_GE(count, 4);

@@ -117,7 +117,7 @@ TEST(Identity, is_read_strictly) {
         EXPECT_FALSE(parse_identity(altered).ok()) << at;
     }
     std::string newer = text;
-    newer[18] = '3';
+    newer[18] = static_cast<char>('0' + STORAGE_FORMAT_MAX + 1);
     EXPECT_TRUE(parse_identity(newer).is(ErrorCode::UNSUPPORTED_FORMAT));
 }
 

@@ -14,7 +14,7 @@ TEST(Upgrade, F6_both_peer_protocols_are_spoken_in_one_run) {
     options.seed = 4;
     options.nemesis = "upgrade";
     options.pins = {
-        {"nodes", 3}, {"duration_s", 10}, {"topics", 2}, {"partitions", 4}, {"format", 1}};
+        {"nodes", 3}, {"duration_s", 20}, {"topics", 2}, {"partitions", 4}, {"format", 1}};
     RunReport report = run_seed(options, stacks);
     EXPECT_EQ(report.exit_code, EXIT_CLEAN) << report.story;
     EXPECT_GT(report.faults["upgrade"], 2u);

@@ -149,7 +149,7 @@ Result<void> FollowerInstaller::reconcile_all(Fiber& fiber, NodeId leader,
     logs_.find(METADATA_LOG)->advance_commit(install.metadata_commit_seq);
     MORTAR_TRY(logs_.wait_for_catalog(fiber));
     std::set<PartitionKey> excluded;
-    const Result<void> reconciled = reconcile_logs(fiber, leader, install, excluded);
+    Result<void> reconciled = reconcile_logs(fiber, leader, install, excluded);
     if (!reconciled.ok()) {
         // What is in the way may go with a deletion. A restored node takes no new record before it has joined the cluster.
         const bool is_member = store_.is_blank() || store_.cluster_id() == install.cluster_id;
@@ -182,7 +182,7 @@ Result<void> FollowerInstaller::reconcile_logs(Fiber& fiber, NodeId leader,
         env_.scheduler.yield_if_due(fiber);
         MORTAR_TRY(catch_up_.still(leader_epoch));
         if (logs_.find(key) == nullptr) continue;
-        const Result<void> reconciled = reconcile_log(fiber, key, source, excluded);
+        Result<void> reconciled = reconcile_log(fiber, key, source, excluded);
         if (!reconciled.ok() && !reconciled.is(ErrorCode::STORAGE_HIGH_WATERMARK))
             return reconciled;
         if (!reconciled.ok()) space = reconciled;

@@ -3,6 +3,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "core/base/assert.h"
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
 
@@ -37,7 +38,7 @@ void JournalView::refresh(const Image& image) {
     const std::uint64_t stamp = image.stamp ? image.stamp("journal") : 0;
     if (stamp == 0 || std::exchange(directory_stamp_, stamp) != stamp) list_files(image);
     for (auto& [number, file] : files_)
-        read_on(image, paths_.at(number), file);
+        read_on(image, number, file);
 }
 
 void JournalView::on_corrupted() {
@@ -59,10 +60,14 @@ void JournalView::list_files(const Image& image) {
     }
 }
 
-void JournalView::read_on(const Image& image, const std::string& path, File& file) {
+void JournalView::read_on(const Image& image, std::uint64_t number, File& file) {
+    const std::string& path = paths_.at(number);
     const std::uint64_t stamp = image.stamp ? image.stamp(path) : 0;
     if (stamp != 0 && stamp == file.stamp) return;
-    const std::vector<std::byte> head = read_checked_file(image, path, JOURNAL_HEAD_SIZE);
+    std::vector<std::byte> head = read_checked_file(image, path, JOURNAL_HEAD_SIZE);
+    const bool is_misdirected = !head.empty() && ByteReader(head).u64() != number;
+    MORTAR_SOMETIMES(is_misdirected, "observer: a journal file has another one's head");
+    if (is_misdirected) head.clear();
     ByteReader reader(head);
     (void)reader.u64();  // number
     // The broker goes on writing to a file whose head is corrupt.

@@ -44,7 +44,7 @@ class JournalView {
     };
 
     void list_files(const Image& image);
-    static void read_on(const Image& image, const std::string& path, File& file);
+    void read_on(const Image& image, std::uint64_t number, File& file);
     static void add_round(File& file, std::uint64_t offset, std::vector<std::byte> sections);
 
     std::map<std::uint64_t, File> files_;  // by number

@@ -362,6 +362,8 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "admin: a revocation gets its OK", "the token must not return", 7},
 
         // Faults that last, and second faults.
+        {NONE, "observer: a journal file has another one's head",
+         "the broker goes on writing with its own salt", 7},
         {NONE, "leader: a follower refuses a log that is deleted",
          "that must not keep it out of sync", 7},
         {NONE, "node: a heartbeat and an INSTALL wait for the same promise",

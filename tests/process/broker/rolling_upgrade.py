@@ -1,4 +1,4 @@
-"""Upgrades a cluster of release 0.1.0 under traffic, rolls one node back and forward, and raises the storage format.
+"""Upgrades a cluster of an earlier release under traffic, rolls one node back and forward, and raises the storage format.
 
 usage: rolling_upgrade.py OLD_BROKER NEW_BROKER
 """
@@ -108,7 +108,7 @@ def formats(cluster):
     return [int((node.data / "identity").read_text().split()[2]) for node in cluster.nodes]
 
 
-def expect_raise_refused(cluster, old_node):
+def expect_raise_refused(cluster, old_node, old_formats):
     def is_led_by_new_node():
         if wait_in_sync(cluster) is not old_node:
             return True
@@ -119,7 +119,7 @@ def expect_raise_refused(cluster, old_node):
     refusal = ask_leader(cluster, RAISE_FORMAT)
     assert isinstance(refusal, ManageError) and refusal.code == UPGRADE_REQUIRED, refusal
     assert f"node {old_node.id} runs an older release" in refusal.text, refusal
-    assert formats(cluster) == [1, 1, 1]
+    assert formats(cluster) == old_formats
 
 
 def contents(directory):
@@ -153,25 +153,29 @@ def expect_stored_once(cluster, published):
 def upgrade(cluster, traffic, old, new):
     first, second, third = cluster.nodes
     traffic.flow()
-    assert ask_leader(cluster, DESCRIBE, TOPIC) is None, "the old release knows MANAGE"
+    old_formats = formats(cluster)
+    is_first_release = old_formats == [1, 1, 1]
+    assert is_first_release or old_formats == [2, 2, 2], old_formats
+    assert (ask_leader(cluster, DESCRIBE, TOPIC) is None) == is_first_release, "only the first release lacks MANAGE"
     for node in (first, second):
         restart(cluster, node, new)
         traffic.flow()
-    expect_raise_refused(cluster, third)
+    expect_raise_refused(cluster, third, old_formats)
     restart(cluster, third, new)
     traffic.flow()
-    assert ask_leader(cluster, ALTER, TOPIC, max_bytes=1 << 30).code == UPGRADE_REQUIRED
+    altered = ask_leader(cluster, ALTER, TOPIC, max_bytes=1 << 30)
+    assert altered.code == UPGRADE_REQUIRED if is_first_release else altered.max_bytes == 1 << 30
 
     # The leader has written the most with the new release.
     rolled_back = wait_in_sync(cluster)
     restart(cluster, rolled_back, old)
     traffic.flow()
-    expect_raise_refused(cluster, rolled_back)
+    expect_raise_refused(cluster, rolled_back, old_formats)
     restart(cluster, rolled_back, new)
     traffic.flow()
 
     assert ask_leader(cluster, RAISE_FORMAT).format == 3
-    wait_until(lambda: formats(cluster) == [2, 2, 2], "all directories are converted")
+    wait_until(lambda: formats(cluster) == [3, 3, 3], "all directories are converted")
     assert ask_leader(cluster, ALTER, TOPIC, max_bytes=1 << 30).max_bytes == 1 << 30
     traffic.flow()
 

@@ -1,14 +1,14 @@
 #!/bin/bash
-# rolling_upgrade: builds the broker of release 0.1.0 from the git history, once, and runs rolling_upgrade.py with it.
+# rolling_upgrade: builds the broker of an earlier release from the git history, once, and runs rolling_upgrade.py with it.
 set -uo pipefail
 # shellcheck source=../lib/common.sh
 . "$(dirname "$0")/../lib/common.sh"
-release=6fef30c
 
 usage() {
     cat <<'TXT'
-usage: rolling_upgrade_test.sh BUILD_DIRECTORY
+usage: rolling_upgrade_test.sh BUILD_DIRECTORY [COMMIT]
 
+  COMMIT is a release, by default 6fef30c.
   The release is built in BUILD_DIRECTORY/released. If MORTAR_RELEASED_BIN is set, it names a directory with the release's
   mortarmqd, and nothing is built. Exit 77 if there is neither that nor the git history.
 
@@ -16,7 +16,8 @@ example: MORTAR_RELEASED_BIN=/opt/mortarmq-0.1.0/bin rolling_upgrade_test.sh bui
 TXT
 }
 [ "${1:-}" = --help ] && { usage; exit 0; }
-[ $# -eq 1 ] || { usage >&2; exit 2; }
+[ $# -eq 1 ] || [ $# -eq 2 ] || { usage >&2; exit 2; }
+release=${2:-6fef30c}
 build=$(realpath "$1")
 sources=$build/released/$release
 released_bin=${MORTAR_RELEASED_BIN:-$sources/build/bin}

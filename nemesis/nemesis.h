@@ -28,8 +28,8 @@ struct FaultParameters {
     MonoTime end;
     std::vector<std::string> brokers;
     std::vector<std::string> clients;  // struck less often; may be empty
-    // The one broker whose disk may lose or alter what it had synced; empty: none may. What the others have synced
-    // is then enough to keep every promise.
+    // The broker whose disk may lose or alter what it had synced in this span; empty: none may. Such a fault is withheld
+    // while another broker is blank or damaged, so what the others have synced is enough to keep every promise.
     std::string victim = {};
 };
 

@@ -1,6 +1,7 @@
 // Acceptor decides which candidates and leaders this node accepts, like the acceptor in Paxos. It
 // handles their requests in every role, on the fiber of the channel that they arrive on.
-// Errors:    those of PromiseStore, CatchUp::settle and FollowerSide::on_append; each closes the channel.
+// Errors:    those of PromiseStore, CatchUp::settle and FollowerSide::on_append, and INVALID_CONFIG for the
+//            INSTALL of another cluster; each closes the channel.
 // Suspends:  what takes Fiber&.
 // Durable:   a promise, before the vote is sent.
 // Invariant: the node never votes during a lease. Before its promised epoch changes, it steps down and

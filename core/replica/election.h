@@ -3,7 +3,8 @@
 //           log by log (choice.h), this node's logs made equal to what was chosen, all of it durable, installed_epoch on disk.
 //           What comes then (INSTALL, office) is leader_role.h's.
 // Owns:     the answers of the round under way.
-// Errors:   run: ELECTION_TIMEOUT (too few answers), UNCLEAN_ELECTION_REJECTED (the copies that answered may not be the best),
+// Errors:   run: ELECTION_TIMEOUT (too few answers, or it gives way to successor()),
+//           UNCLEAN_ELECTION_REJECTED (the copies that answered may not be the best),
 //           STALE_LEADER_EPOCH (a higher one is promised, or a leader was heard before this node had voted for itself),
 //           LOG_CLOSED (a log of this node failed meanwhile), those of CatchUp and PromiseStore, CANCELLED.
 // Suspends: pre_vote, run.
@@ -45,7 +46,7 @@ struct ReplicaOptions {
     peer::ClusterId new_cluster_id{};  // should this node be the first to lead
     std::uint64_t incarnation = 0;
     CareOptions care;
-    // This node belongs to that cluster: for handshakes from now on.
+    // This node belongs to that cluster, or with a zero id to none: for handshakes from now on.
     std::function<void(const peer::ClusterId&)> on_joined;
     // The health of this node's disk. Null: it is not watched.
     std::function<peer::DiskReport()> disk = nullptr;

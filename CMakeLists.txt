@@ -82,7 +82,7 @@ if(MORTAR_ASAN)
   add_link_options(-fsanitize=address,undefined)
 endif()
 
-include(tools/targets.cmake)
+include(tools/programs/targets.cmake)
 
 # Dependencies point one way; tests/process/lint/layers.sh checks it.
 include(core/core.cmake)
@@ -103,20 +103,21 @@ mortar_library(mortar_model sim/model)
 target_link_libraries(mortar_model PUBLIC fmt::fmt)
 
 file(GLOB MODEL_SOURCES RELATIVE ${CMAKE_SOURCE_DIR}/sim sim/model/*.cc)
-mortar_library(mortar_sim sim EXCEPT cli/main.cc ${MODEL_SOURCES})
-target_link_libraries(mortar_sim PUBLIC mortar_model mortar_io_sim mortar_nemesis PRIVATE nlohmann_json::nlohmann_json)
+mortar_library(mortar_sim sim EXCEPT ${MODEL_SOURCES})
+target_link_libraries(mortar_sim PUBLIC mortar_model mortar_io_sim mortar_nemesis mortar_io_real
+  PRIVATE nlohmann_json::nlohmann_json)
 # The picture of a run is a page that the program carries.
-file(READ sim/trace/page.html MORTAR_PAGE)
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/trace/page.html)
-configure_file(sim/trace/page.cc.in sim/page.cc @ONLY)
+file(READ sim/report/page.html MORTAR_PAGE)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/report/page.html)
+configure_file(sim/report/page.cc.in sim/page.cc @ONLY)
 target_sources(mortar_sim PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/sim/page.cc)
 
-include(tools/programs.cmake)
+include(tools/programs/programs.cmake)
 
 # Each has a private name that another file of its directory also has.
 mortar_compile_alone(core/log/checkpoint.cc nemesis/upgrade.cc
-  nemesis/wipe.cc sim/search/crashpoints.cc sim/observe/image_reader.cc sim/search/minimize.cc sim/run/report.cc
-  sim/search/sweep.cc tools/realsim/socket.cc)
+  nemesis/wipe.cc sim/search/crashpoints.cc sim/image/image_reader.cc sim/search/minimize.cc sim/base/run_report.cc
+  sim/search/sweep.cc sim/socket/socket.cc)
 
 include(io-real/install.cmake)
 include(tools/package/package.cmake)

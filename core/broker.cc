@@ -14,14 +14,15 @@
 #include "core/node/format_converter.h"
 #include "core/node/memory_budgets.h"
 #include "core/node/peer_settings.h"
-#include "core/partition/log_trimmer.h"
 #include "core/partition/node_storage.h"
 #include "core/peer/cluster_id.h"
 #include "core/peer/peer_link.h"
 #include "core/replica/image_guard.h"
 #include "core/replica/node.h"
+#include "core/retention/log_trimmer.h"
 #include "core/session/leader_office.h"
 #include "core/session/server.h"
+#include "core/web/console_listener.h"
 #include "core/web/websocket.h"
 
 namespace mortar {
@@ -36,8 +37,10 @@ Result<void> first_error(Result<void> earlier, Result<void> later) {
     return earlier.ok() ? std::move(later) : std::move(earlier);
 }
 
-StorageOptions storage_options(const BrokerOptions& options, const MemoryBudgets& memory) {
+StorageOptions storage_options(const BrokerOptions& options, const MemoryBudgets& memory,
+                               CatalogListeners listeners) {
     StorageOptions storage;
+    storage.listeners = std::move(listeners);
     storage.node_id = options.config.node_id;
     storage.member_count = static_cast<std::uint16_t>(options.config.peers.size());
     storage.metadata_snapshot_records = options.config.metadata_snapshot_records;
@@ -68,17 +71,27 @@ Result<void> check_space_to_start(Fiber& fiber, Disk& disk, const std::string& d
 struct BrokerParts {
     BrokerParts(Env& env, const BrokerOptions& options)
         : memory(divide_memory(options.config.memory_max_bytes)),
-          storage(env, storage_options(options, memory)),
+          storage(env, storage_options(options, memory, catalog_listeners())),
           frame_budget(memory.unfinished_frame_bytes),
           accepting(env.scheduler),
           keeping(env.scheduler),
           maintaining(env.scheduler),
           playing(env.scheduler) {}
 
+    CatalogListeners catalog_listeners() {
+        return {[this](const Mutation& mutation) {
+                    if (trimmer != nullptr) trimmer->on_applied(mutation);
+                },
+                [this] {
+                    if (server != nullptr) server->end_revoked_connections();
+                }};
+    }
+
     MemoryBudgets memory;
     std::unique_ptr<Listener> client_listener;
-    std::unique_ptr<Listener> peer_listener;  // in a cluster of more than one
-    std::unique_ptr<Listener> ws_listener;    // for browsers, when it is on
+    std::unique_ptr<Listener> peer_listener;        // in a cluster of more than one
+    std::unique_ptr<Listener> ws_listener;          // for browsers, when it is on
+    std::unique_ptr<web::ConsoleListener> console;  // with admin_console
     ClientAuth auth;
     std::unique_ptr<HttpServer> admin;
     std::unique_ptr<DataFolder> folder;
@@ -89,6 +102,7 @@ struct BrokerParts {
     std::unique_ptr<DiskMonitor> monitor;
     std::unique_ptr<LeaderOffice> office;
     std::unique_ptr<peer::PeerLinks> links;  // in a cluster of more than one
+    std::unique_ptr<ForkGuard> forks;        // the same
     std::unique_ptr<ReplicaNode> replica;
     // Peers' messages pass the guard and then the settings. Both are null on a single node.
     std::unique_ptr<PeerSettings> settings;
@@ -172,8 +186,17 @@ Result<void> Broker::listen() {
             web::WebSocketContext{env_.clock, env_.log, config.ws_origins},
             MORTAR_TRY(listen_on(nets.websocket, config.listen_ws)));
     }
+    ConsoleSources console;
+    if (config.admin_console) {
+        parts_->console = std::make_unique<web::ConsoleListener>(
+            web::WebSocketContext{env_.clock, env_.log, config.ws_origins});
+        console.upgrade = std::bind_front(&web::ConsoleListener::upgrade, parts_->console.get());
+        console.clients = [this](const ClientFilter& filter) {
+            return ready_ ? parts_->server->clients(filter) : std::vector<ClientStatus>();
+        };
+    }
     parts_->admin = MORTAR_TRY(start_admin_server(admin_env_, *this, config.listen_admin,
-                                                  AdminGate(config, parts_->auth)));
+                                                  AdminGate(config, parts_->auth), console));
     client_address_ = bound_address(config.listen_client, parts_->client_listener->port());
     admin_address_ = bound_address(config.listen_admin, parts_->admin->port());
     const ListenAddress admin = MORTAR_TRY(parse_address(config.listen_admin));
@@ -188,7 +211,7 @@ Result<void> Broker::recover(Fiber& fiber) {
     parts_->storage.journal().set_features(parts_->folder->features());
     MORTAR_TRY(parts_->storage.open_metadata(fiber));
     if (parts_->folder->features().journal) MORTAR_TRY(parts_->storage.open_journal(fiber));
-    if (knows_format_2()) build_maintenance();
+    if (supported_features().retention) build_maintenance();
     build_replica();
     parts_->auth.metadata = parts_->storage.metadata();
     if (is_cluster() && options_.peer_version_max >= peer::PEER_VERSION_OF_STAMPS)
@@ -196,11 +219,15 @@ Result<void> Broker::recover(Fiber& fiber) {
     return parts_->storage.open_partitions(fiber, *parts_->replica);
 }
 
-std::uint16_t Broker::format_max() const {
-    std::uint16_t format = options_.format_max;
+Features Broker::supported_features() const {
+    std::uint16_t format = STORAGE_FORMAT_MAX;
     while (peer::version_of_format(format) > options_.peer_version_max)
         --format;
-    return format;
+    return Features(format);
+}
+
+std::uint16_t Broker::format_max() const {
+    return std::min(options_.format_max, supported_features().format);
 }
 
 void Broker::build_maintenance() {
@@ -230,8 +257,6 @@ void Broker::start_maintenance() {
     BrokerParts& parts = *parts_;
     parts.maintaining.spawn("broker.format",
                             [this](Fiber& fiber) { parts_->converter->run(fiber, format_max()); });
-    parts.storage.keeper()->set_on_mutation(
-        std::bind_front(&LogTrimmer::on_applied, parts.trimmer.get()));
     parts.maintaining.spawn("broker.trim", [&parts](Fiber& fiber) { parts.trimmer->run(fiber); });
     parts.maintaining.spawn("broker.disk", [&parts](Fiber& fiber) { parts.monitor->run(fiber); });
 }
@@ -250,8 +275,8 @@ void Broker::build_replica() {
     office.delivery.unsettled_count_max = options_.unsettled_count_max;
     office.delivery.observer = options_.delivery_observer;
     office.partition_default_count = config.partition_default_count;
-    if (knows_format_2()) {
-        office.delivery.retention_interval = options_.retention_interval;
+    if (supported_features().retention) {
+        office.retention_interval = options_.retention_interval;
         office.convert_directory =
             std::bind_front(&FormatConverter::convert, parts.converter.get());
         office.format_max = format_max();
@@ -285,6 +310,7 @@ void Broker::build_replica() {
     links.is_unwritten = [&parts] { return parts.replica->lineage().is_unwritten(); };
     links.on_identity = [&parts](const peer::Identity& identity) {
         parts.replica->lineage().on_identity(identity);
+        return parts.forks == nullptr ? Result<void>() : parts.forks->check_identity(identity);
     };
     links.identity.listen_client = advertised_address(config, client_address_);
     links.identity.listen_admin = admin_address_;
@@ -300,6 +326,11 @@ void Broker::build_replica() {
             joined.set_cluster_id(cluster_id);
         };
         replica.disconnect = std::bind_front(&peer::PeerLinks::disconnect, parts.links.get());
+        if (options_.peer_version_max >= peer::PEER_VERSION_OF_TERMS) {
+            parts.forks = std::make_unique<ForkGuard>(env_, *parts.storage.promises(), *parts.links,
+                                                      replica.disconnect);
+        }
+        replica.forks = parts.forks.get();
     }
     parts.replica =
         std::make_unique<ReplicaNode>(env_, std::move(replica), *parts.storage.promises(),
@@ -324,6 +355,9 @@ Result<void> Broker::build_peer_checks(Fiber& fiber) {
     };
     guard.on_outdated = [this] { stop(); };
     guard.is_restored = is_restored();
+    guard.forks = parts.forks.get();
+    if (parts.forks != nullptr)
+        MORTAR_TRY(parts.forks->load(fiber, holds_metadata(*parts.storage.logs())));
     parts.guard = std::make_unique<ImageGuard>(env_, *parts.storage.promises(), *parts.links,
                                                *parts.settings, std::move(guard));
     return parts.guard->load(fiber);
@@ -333,10 +367,13 @@ Result<void> Broker::serve(Fiber& fiber) {
     BrokerParts& parts = *parts_;
     parts.keeping.spawn("broker.topics",
                         [&keeper = *parts.storage.keeper()](Fiber& own) { keeper.run(own); });
-    if (knows_format_2()) start_maintenance();
+    if (supported_features().retention) start_maintenance();
     if (parts.guard != nullptr) {
         parts.links->start(std::move(parts.peer_listener), *parts.guard);
         parts.maintaining.spawn("broker.stamps", [&parts](Fiber& own) { parts.guard->run(own); });
+        if (parts.forks != nullptr)
+            parts.maintaining.spawn("broker.terms",
+                                    [&parts](Fiber& own) { parts.forks->run(own); });
     } else if (parts.links != nullptr) {
         parts.links->start(std::move(parts.peer_listener), *parts.replica);
     }
@@ -355,7 +392,6 @@ Result<void> Broker::serve(Fiber& fiber) {
                        std::make_shared<Quota>(parts.memory.reserved_frame_bytes),
                        parts.memory.outbox_bytes, parts.memory.full_read_count},
         std::move(parts.client_listener), options_.connection_count_max);
-    parts.storage.keeper()->set_on_revoked([&parts] { parts.server->end_revoked_connections(); });
     parts.accepting.spawn("broker.accept",
                           [&server = *parts.server](Fiber& own) { server.serve(own); });
     if (parts.ws_listener != nullptr) {
@@ -365,6 +401,10 @@ Result<void> Broker::serve(Fiber& fiber) {
         const std::string address =
             bound_address(options_.config.listen_ws, parts.ws_listener->port());
         env_.log.info("websocket", {{"page", "http://" + address + "/"}});
+    }
+    if (parts.console != nullptr) {
+        parts.accepting.spawn("broker.accept_console",
+                              [&parts](Fiber& own) { parts.server->serve(own, *parts.console); });
     }
     ready_ = true;
     env_.log.info("ready", {{"client", client_address_},
@@ -383,6 +423,7 @@ Result<void> Broker::shut_down(Fiber& fiber) {
     // In a cluster another node goes on serving: what comes from now on is told so.
     if (is_cluster()) stop_playing(fiber);
     if (parts.ws_listener != nullptr) parts.ws_listener->close();
+    if (parts.console != nullptr) parts.console->close();
     if (parts.server != nullptr) {
         parts.server->stop_accepting();
         parts.accepting.cancel_and_join(fiber);
@@ -396,7 +437,7 @@ Result<void> Broker::shut_down(Fiber& fiber) {
     Result<void> result = parts.storage.close(fiber);
     if (parts.guard != nullptr) {
         if (const std::optional<Error> outdated = parts.guard->verdict())
-            result = first_error(parts.guard->make_blank(fiber), *outdated);
+            result = first_error(parts.storage.promises()->become_blank(fiber), *outdated);
     }
     if (parts.admin != nullptr) parts.admin->stop(fiber);
     if (parts.client_listener != nullptr) parts.client_listener->close();

@@ -113,9 +113,8 @@ class Broker : public AdminState {
     void build_replica();
     bool is_restored() const;
     Result<void> build_peer_checks(Fiber& fiber);
-    bool knows_format_2() const {
-        return options_.peer_version_max >= peer::PEER_VERSION_OF_FORMAT_2;
-    }
+    // Of the newest storage format that this node's peer protocol allows. The simulator lowers that to act as an older release.
+    Features supported_features() const;
     std::uint16_t format_max() const;
     void build_maintenance();
     void start_maintenance();

@@ -118,6 +118,8 @@ struct ClientOptions {
     bool tls = false;
     // The same against the authorities in this PEM file.
     std::string ca_file{};
+    // What the console and the audit log call this client: at most 255 bytes of UTF-8 without control characters.
+    std::string client_name{};
 };
 
 struct TopicInfo {

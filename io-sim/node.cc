@@ -71,6 +71,11 @@ void SimScheduler::make_runnable(FiberId id) {
     node_.enqueue(id);
 }
 
+void SimScheduler::make_runnable_first(FiberId id) {
+    node_.urgent_.push_back(id);
+    node_.enqueue(id);
+}
+
 void SimScheduler::yield_if_due(Fiber& fiber) {
     if (node_.cpu().cost() >= SimCpu::TIME_SLICE) yield(fiber);
 }
@@ -133,6 +138,7 @@ void SimNode::end_life(Death death) {
     stop_ = nullptr;
     paused_ = busy_ = false;
     cpu_.reset();
+    urgent_.clear();
     held_.clear();
     world_.network().on_node_down(*this, death);
     scheduler_.kill_all();
@@ -180,7 +186,18 @@ void SimNode::end_work_if_due() {
     was_busy_until_ = world_.now();
     release_fibers();
     // As a real loop does after each slice, however many fibers are runnable.
-    if (!paused_) fire_timers();
+    if (paused_) return;
+    fire_timers();
+    if (!urgent_.empty()) put_urgent_first();
+}
+
+// The world runs an event only when no fiber is runnable.
+void SimNode::put_urgent_first() {
+    hold_fibers();
+    for (const FiberId id : urgent_) {
+        if (std::erase(held_, id) > 0) world_.push_runnable(*this, id);
+    }
+    world_.at(world_.now(), [this] { release_fibers(); });
 }
 
 void SimNode::hold_fibers() {
@@ -223,6 +240,7 @@ void SimNode::enqueue(FiberId id) {
 }
 
 void SimNode::run_fiber(FiberId id) {
+    std::erase(urgent_, id);
     {
         const WorkScope metered(cpu_.counter());
         scheduler_.run(id);

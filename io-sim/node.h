@@ -66,6 +66,7 @@ class SimScheduler : public FiberScheduler {
 
   protected:
     void make_runnable(FiberId id) override;
+    void make_runnable_first(FiberId id) override;
     void on_ran(const Fiber& fiber) override;
 
   private:
@@ -144,6 +145,7 @@ class SimNode {
     friend class SimScheduler;
 
     void enqueue(FiberId id);
+    void put_urgent_first();
     void run_fiber(FiberId id);
     // True time; NEVER while paused. The world asks at every step, and it seldom changes.
     MonoTime next_timer() const {
@@ -176,7 +178,8 @@ class SimNode {
     MonoTime paused_until_;
     bool busy_ = false;
     MonoTime was_busy_until_;
-    std::vector<FiberId> held_;  // runnable, but the node is paused or busy
+    std::vector<FiberId> held_;    // runnable, but the node is paused or busy
+    std::vector<FiberId> urgent_;  // runnable; they go first when the node has been busy
     std::uint64_t life_ = 1;
     std::function<void()> stop_;
     // What next_timer() found; forgotten whenever a fiber runs, is woken or dies, or the node is paused.

@@ -29,10 +29,17 @@ constexpr std::size_t STRIKES_MAX = 4;  // a run in which all is damaged shows n
 constexpr std::size_t TAIL_STRIKES_MAX = 12;
 constexpr std::uint64_t LIVES_ON_ONE_IN = 3;
 
+// A second flip could repair the byte while a broker is about to read it.
+bool is_corrupt(const SimDisk& disk, const std::string& path, std::uint64_t file_offset) {
+    return std::ranges::count(disk.corrupt_offsets(path), file_offset) > 0;
+}
+
 bool rot_last_byte(const FaultScene& scene, SimNode& node, const std::string& path) {
     const ByteVector bytes = node.disk().durable_read(path).value();
     const std::uint64_t end = written_bytes(bytes);
-    if (end <= VERSIONS_END || !node.disk().flip_bit(path, end - 1, 0)) return false;
+    if (end <= VERSIONS_END || is_corrupt(node.disk(), path, end - 1) ||
+        !node.disk().flip_bit(path, end - 1, 0))
+        return false;
     if (begins_with_blocks(bytes)) node.disk().note_corrupt(path, end - 1);
     if (scene.control.on_rot) scene.control.on_rot(node, path);
     return true;
@@ -123,6 +130,7 @@ class Bitrot final : public Nemesis {
             const std::uint64_t file_offset = rng.below(old_bytes);
             if (bytes[static_cast<std::size_t>(file_offset)] == std::byte{0}) continue;
             if (file_offset >= VERSIONS_BEGIN && file_offset < VERSIONS_END) continue;
+            if (is_corrupt(disk, path, file_offset)) continue;
             if (!disk.flip_bit(path, file_offset, static_cast<unsigned>(rng.below(8))))
                 return false;
             if (begins_with_blocks(bytes) || path.ends_with("manifest"))

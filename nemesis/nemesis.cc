@@ -62,44 +62,18 @@ void Nemesis::beat(const FaultParameters& parameters, Rng& rng,
     }
 }
 
-const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count,
-                                                 std::uint64_t scenario_version) {
+const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count) {
     // The place of a family decides which seeds draw it.
     static const std::vector<const Nemesis*> ONE = {
         &kill_nemesis(), &power_nemesis(), &torn_nemesis(), &pause_nemesis(), &reset_nemesis()};
     static const std::vector<const Nemesis*> SEVERAL = {
-        &kill_nemesis(),       &power_nemesis(),     &torn_nemesis(),   &pause_nemesis(),
-        &reset_nemesis(),      &partition_nemesis(), &clock_nemesis(),  &slow_disk_nemesis(),
-        &fsync_fail_nemesis(), &disk_full_nemesis(), &bitrot_nemesis(), &slow_net_nemesis(),
-        &rolling_nemesis()};
-    static const std::vector<const Nemesis*> SEVERAL_2 = [] {
-        std::vector<const Nemesis*> families = SEVERAL;
-        families.insert(families.end(),
-                        {&slow_file_nemesis(), &file_fail_nemesis(), &blackout_nemesis(),
-                         &blackout_rot_nemesis(), &new_log_nemesis()});
-        return families;
-    }();
-    static const std::vector<const Nemesis*> SEVERAL_3 = [] {
-        std::vector<const Nemesis*> families = SEVERAL_2;
-        families.insert(families.end(), {&wipe_nemesis(), &upgrade_nemesis(), &ambush_nemesis(),
-                                         &tail_rot_nemesis()});
-        return families;
-    }();
-    static const std::vector<const Nemesis*> SEVERAL_6 = [] {
-        std::vector<const Nemesis*> families = SEVERAL_3;
-        families.push_back(&old_image_nemesis());
-        return families;
-    }();
-    static const std::vector<const Nemesis*> SEVERAL_7 = [] {
-        std::vector<const Nemesis*> families = SEVERAL_6;
-        families.push_back(&block_rot_nemesis());
-        return families;
-    }();
-    if (broker_count == 1) return ONE;
-    if (scenario_version >= 7) return SEVERAL_7;
-    if (scenario_version >= 6) return SEVERAL_6;
-    if (scenario_version == 1) return SEVERAL;
-    return scenario_version == 2 ? SEVERAL_2 : SEVERAL_3;
+        &kill_nemesis(),         &power_nemesis(),     &torn_nemesis(),      &pause_nemesis(),
+        &reset_nemesis(),        &partition_nemesis(), &clock_nemesis(),     &slow_disk_nemesis(),
+        &fsync_fail_nemesis(),   &disk_full_nemesis(), &bitrot_nemesis(),    &slow_net_nemesis(),
+        &rolling_nemesis(),      &slow_file_nemesis(), &file_fail_nemesis(), &blackout_nemesis(),
+        &blackout_rot_nemesis(), &new_log_nemesis(),   &wipe_nemesis(),      &upgrade_nemesis(),
+        &ambush_nemesis(),       &tail_rot_nemesis(),  &old_image_nemesis(), &block_rot_nemesis()};
+    return broker_count == 1 ? ONE : SEVERAL;
 }
 
 const std::vector<const Nemesis*>& all_nemeses() {
@@ -119,10 +93,9 @@ const Nemesis* find_nemesis(std::string_view name) {
 }
 
 Result<std::vector<const Nemesis*>> parse_families(std::string_view text, std::uint64_t seed,
-                                                   std::size_t broker_count,
-                                                   std::uint64_t scenario_version) {
+                                                   std::size_t broker_count) {
     std::vector<const Nemesis*> families;
-    const std::vector<const Nemesis*>& known = swarm_nemeses(broker_count, scenario_version);
+    const std::vector<const Nemesis*>& known = swarm_nemeses(broker_count);
     if (text == "none") return families;
     if (text == "all") return known;
     if (text == "swarm" || text.starts_with("swarm,")) {

@@ -129,26 +129,16 @@ const Nemesis& block_rot_nemesis();
 // Outside the fault model, so it is selected by name only, never by swarm or all.
 const Nemesis& wild_clock_nemesis();
 
-// What a seed draws: its swarm and its workload. Older versions stay, so that a saved seed keeps its meaning.
-// 2 added faults of single files, outages of all brokers, and more churn.
-// 3 defaults to three brokers, adds wipe, upgrade, ambush and tail-rot to their swarm, leaves calm periods between faults, and
-// adds raw consumers and small limits.
-// 6 adds peer protocol 4, old-image, named tokens and backups.
-// 7 adds the cost of computation, small windows, lasting faults, second faults and block faults.
-inline constexpr std::uint64_t SCENARIO_VERSION = 7;
-
 // In the order of the documents. With one broker: kill, power, torn, pause, reset; what else there is asks for a second
 // copy, or has one broker wait.
-const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count,
-                                                 std::uint64_t scenario_version = SCENARIO_VERSION);
+const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count);
 const std::vector<const Nemesis*>& all_nemeses();
 const Nemesis* find_nemesis(std::string_view name);
 
 // "none", "swarm" (a non-empty subset drawn from the seed), "all" (that swarm may draw), or names joined by commas. Such
 // names may follow swarm, too: "swarm,upgrade".
-Result<std::vector<const Nemesis*>> parse_families(
-    std::string_view text, std::uint64_t seed, std::size_t broker_count = 1,
-    std::uint64_t scenario_version = SCENARIO_VERSION);
+Result<std::vector<const Nemesis*>> parse_families(std::string_view text, std::uint64_t seed,
+                                                   std::size_t broker_count = 1);
 std::string format_families(const std::vector<const Nemesis*>& families);
 
 std::vector<Fault> plan_faults(const std::vector<const Nemesis*>& families, std::uint64_t seed,

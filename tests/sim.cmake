@@ -2,6 +2,9 @@
 file(GLOB FROZEN_SEEDS CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/seeds/*.seed)
 add_test(NAME sim.frozen_seeds COMMAND sim replay ${FROZEN_SEEDS})
 add_test(NAME sim.frozen_seed_files COMMAND ${CMAKE_SOURCE_DIR}/tests/process/lint/frozen_seeds.sh ${CMAKE_SOURCE_DIR})
+# Files that earlier releases saved, one of each scenario version, still open and run.
+file(GLOB RELEASED_SEEDS ${CMAKE_SOURCE_DIR}/tests/golden/seeds/*.seed)
+add_test(NAME sim.released_seeds COMMAND sim replay --expect-rare ${RELEASED_SEEDS})
 set(AMBUSHES --nemesis ambush,tail-rot,fsync-fail,slow-disk,bitrot --set intruder=1)
 set(EPISODES --set load_balancer=1 --set health_probe=1 --set failing_handlers=1 --set closes=1 --set large_group=14
   --set duration_s=12 --set client_outage_s=0 --set narrow_message_bytes=0)

@@ -27,27 +27,40 @@ std::string_view field_of(const HttpRequest& request, const char* name) {
 }  // namespace
 
 AdminGate::AdminGate(const Config& config, const ClientAuth& auth)
-    : hosts_(config.admin_hosts), auth_(config.admin_requires_token ? &auth : nullptr) {
-    if (hosts_.empty()) return;
+    : hosts_(config.admin_hosts),
+      auth_(&auth),
+      checks_hosts_(!config.admin_hosts.empty()),
+      requires_token_(config.admin_requires_token) {
     hosts_.insert(hosts_.end(), {"localhost", config.listen_admin});
     for (const PeerConfig& peer : config.peers)
         hosts_.insert(hosts_.end(), {peer.addr, peer.client_addr});
 }
 
 std::optional<HttpAnswer> AdminGate::check_host(const HttpRequest& request) const {
+    return checks_hosts_ ? require_known_host(request) : std::nullopt;
+}
+
+std::optional<HttpAnswer> AdminGate::require_known_host(const HttpRequest& request) const {
     const std::string_view host = host_of(field_of(request, "host"));
     const auto is_meant = [host](const std::string& known) {
         return equals_ignoring_case(host_of(known), host);
     };
-    if (hosts_.empty() || is_ip_address(host) || std::ranges::any_of(hosts_, is_meant))
-        return std::nullopt;
+    if (is_ip_address(host) || std::ranges::any_of(hosts_, is_meant)) return std::nullopt;
     return http_refusal(HTTP_FORBIDDEN,
                         "this host name is not in admin_hosts of the node's configuration");
 }
 
 std::optional<HttpAnswer> AdminGate::check_token(const HttpRequest& request) const {
+    return requires_token_ ? require_monitor(request) : std::nullopt;
+}
+
+std::optional<HttpAnswer> AdminGate::check_as_client(const HttpRequest& request) const {
+    MORTAR_ASSERT(auth_ != nullptr);
+    return auth_->token_digests.empty() ? check_token(request) : require_monitor(request);
+}
+
+std::optional<HttpAnswer> AdminGate::require_monitor(const HttpRequest& request) const {
     constexpr std::string_view SCHEME = "Bearer ";
-    if (auth_ == nullptr) return std::nullopt;
     std::string_view token = field_of(request, "authorization");
     if (!equals_ignoring_case(token.substr(0, SCHEME.size()), SCHEME))
         return http_refusal(HTTP_UNAUTHORIZED,

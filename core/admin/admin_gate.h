@@ -22,11 +22,19 @@ class AdminGate {
     // These return the refusal, if there is one.
     std::optional<HttpAnswer> check_host(const HttpRequest& request) const;
     std::optional<HttpAnswer> check_token(const HttpRequest& request) const;
-    bool requires_token() const { return auth_ != nullptr; }
+    bool requires_token() const { return requires_token_; }
+    // For the console. Like check_host, but also if admin_hosts is empty.
+    std::optional<HttpAnswer> require_known_host(const HttpRequest& request) const;
+    // Like check_token, but also wherever clients need a token.
+    std::optional<HttpAnswer> check_as_client(const HttpRequest& request) const;
 
   private:
-    std::vector<std::string> hosts_;    // empty: any
-    const ClientAuth* auth_ = nullptr;  // null: no token is needed
+    std::optional<HttpAnswer> require_monitor(const HttpRequest& request) const;
+
+    std::vector<std::string> hosts_;
+    const ClientAuth* auth_ = nullptr;
+    bool checks_hosts_ = false;
+    bool requires_token_ = false;
 };
 
 }  // namespace mortar

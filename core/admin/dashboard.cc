@@ -18,14 +18,31 @@ HttpAnswer dashboard_page(const std::vector<NodeStatus::Admin>& admins, bool has
     // Names of topics and groups are anybody's text: whatever they hold, only our own script runs.
     std::string& policy = answer.content_security_policy;
     policy = "default-src 'none'; script-src 'sha256-";
-    policy.append(DASHBOARD_SCRIPT_SHA256).append("'; style-src 'sha256-");
-    policy.append(DASHBOARD_STYLE_SHA256).append("'; img-src data:; connect-src 'self'");
+    policy.append(DASHBOARD_SCRIPT_SHA256).append("' 'self'; style-src 'sha256-");
+    policy.append(DASHBOARD_STYLE_SHA256).append("' 'self'; img-src data:; connect-src 'self'");
     for (const NodeStatus::Admin& admin : admins) {
         if (admin.addr.empty()) continue;
-        policy.append(" ").append(SCHEME).append(admin.addr);
-        if (has_tls) policy.append(" ").append(TLS_SCHEME).append(admin.addr);
+        policy.append(" ").append(SCHEME).append(admin.addr).append(" ws://").append(admin.addr);
+        if (has_tls)
+            policy.append(" ")
+                .append(TLS_SCHEME)
+                .append(admin.addr)
+                .append(" wss://")
+                .append(admin.addr);
     }
     policy.append("; base-uri 'none'; form-action 'none'; frame-ancestors 'none'");
+    return answer;
+}
+
+std::optional<HttpAnswer> dashboard_asset(const HttpRequest& request) {
+    if (request.method != "GET" && request.method != "HEAD") return std::nullopt;
+    const auto asset = std::ranges::find(DASHBOARD_ASSETS, request.target, &DashboardAsset::path);
+    if (asset == DASHBOARD_ASSETS.end()) return std::nullopt;
+    HttpAnswer answer;
+    answer.body = asset->body;
+    answer.content_type = asset->path.ends_with(".css") ? "text/css; charset=utf-8"
+                                                        : "text/javascript; charset=utf-8";
+    answer.content_security_policy = "default-src 'none'";
     return answer;
 }
 

@@ -9,8 +9,11 @@ namespace {
 
 // Probes need no token, and the dashboard asks for one.
 HttpAnswer answer_if_admitted(const AdminState& state, const AdminGate& gate,
-                              const HttpRequest& request) {
+                              const ConsoleSources& console, const HttpRequest& request) {
     if (std::optional<HttpAnswer> refusal = gate.check_host(request)) return std::move(*refusal);
+    if (std::optional<HttpAnswer> asset = dashboard_asset(request)) return std::move(*asset);
+    if (std::optional<HttpAnswer> answer = answer_console(state, gate, console, request))
+        return std::move(*answer);
     // A browser asks before it sends a token to another node.
     if (gate.requires_token() && request.method == "OPTIONS") return {};
     std::optional<HttpAnswer> refusal = gate.check_token(request);
@@ -24,12 +27,13 @@ HttpAnswer answer_if_admitted(const AdminState& state, const AdminGate& gate,
 
 Result<std::unique_ptr<HttpServer>> start_admin_server(Env& env, const AdminState& state,
                                                        const std::string& address,
-                                                       const AdminGate& gate) {
+                                                       const AdminGate& gate,
+                                                       const ConsoleSources& console) {
     // Many pages at once would hold up the node's other work with a slice each.
     const auto one_page = std::make_shared<Mutex>();
-    const auto answer = [&env, &state, gate, one_page](
+    const auto answer = [&env, &state, gate, console, one_page](
                             Fiber& fiber, const HttpRequest& request) -> Result<HttpAnswer> {
-        HttpAnswer made = answer_if_admitted(state, gate, request);
+        HttpAnswer made = answer_if_admitted(state, gate, console, request);
         if (made.content_type == METRICS_CONTENT_TYPE) {
             const Mutex::Guard guard = MORTAR_TRY(one_page->lock(fiber));
             made.body = MORTAR_TRY(make_metrics(fiber, env, state));

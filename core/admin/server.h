@@ -4,6 +4,7 @@
 #pragma once
 
 #include "core/admin/admin_gate.h"
+#include "core/admin/console.h"
 #include "core/admin/stats.h"
 #include "core/env/env.h"
 #include "core/http/http_server.h"
@@ -12,6 +13,7 @@ namespace mortar {
 
 Result<std::unique_ptr<HttpServer>> start_admin_server(Env& env, const AdminState& state,
                                                        const std::string& address,
-                                                       const AdminGate& gate = {});
+                                                       const AdminGate& gate = {},
+                                                       const ConsoleSources& console = {});
 
 }  // namespace mortar

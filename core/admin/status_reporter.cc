@@ -162,9 +162,8 @@ TopicStatus topic_summary(const StatusSources& sources, const Topic& topic) {
         status.removed += topic.retention.trimmed_through(i).value;
     }
     status.retention = topic.retention.policy;
-    const Delivery* delivery = sources.office->delivery();
-    if (delivery != nullptr) {
-        const RetentionHold hold = delivery->retention_hold(topic.topic_id);
+    if (sources.office->delivery() != nullptr) {
+        const RetentionHold hold = sources.office->retention_hold(topic.topic_id);
         if (!hold.group.empty()) status.held_by = hold.group;
         status.hold_reason = hold.reason();
     }

@@ -12,7 +12,7 @@
 #include "core/meta/metadata_log.h"
 #include "core/node/config.h"
 #include "core/node/disk_monitor.h"
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 #include "core/peer/peer_channel.h"
 #include "core/replica/node.h"
 #include "core/session/leader_office.h"

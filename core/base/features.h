@@ -21,12 +21,14 @@ struct Features {
     bool group_id_reuse = format >= 2;
     bool named_tokens = format >= 2;
     bool backup_holds = format >= 2;
+    // A metadata snapshot ends with the format and the state of the features above.
+    bool snapshot_features = format >= 2;
 
     // Logs are written in whole 4 KiB blocks, and zeros are never their end (core/log/block_layout.h).
     bool block_layout = format >= 3;
     // One mutation advances the retention of many topics, and records what deleted or moved groups had settled.
     bool retention_batches = format >= 3;
-    // A record whose timestamp is below an earlier one of its leader says so (core/log/extensions.h).
+    // A record whose timestamp is below an earlier one of its leader says so (core/partition/extensions.h).
     bool clock_steps = format >= 3;
 };
 

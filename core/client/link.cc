@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/wire/client_name.h"
 #include "core/wire/codec.h"
 
 namespace mortar::client {
@@ -71,8 +72,7 @@ Link::Link(const ClientEnv& env, LinkOptions options, LinkHandler* handler)
     : env_(env),
       options_(std::move(options)),
       handler_(handler),
-      route_(split_addresses(options_.addresses), env.rng.stream(options_.rng_name + ".link"),
-             options_.timing),
+      route_(split_addresses(options_.addresses), env.rng.stream(options_.rng_name + ".link")),
       group_(env.scheduler) {}
 
 void Link::start() {
@@ -115,24 +115,19 @@ std::string Link::tried() const {
 void Link::send(wire::Op op, ByteVector frame, Answer answer, wire::SharedBytes tail,
                 Duration extra_wait) {
     MORTAR_ASSERT(up_);
-    if (options_.timing == Timing::CURRENT && pending_.empty() &&
-        frame.size() + tail.view.size() > LARGE_FRAME_BYTES &&
+    if (pending_.empty() && frame.size() + tail.view.size() > LARGE_FRAME_BYTES &&
         env_.clock.now() - last_sent_ >= PING_BEFORE_LARGE_FRAME_AFTER)
-        enqueue(wire::Op::PING, encoded(wire::Ping{}), {}, options_.request_timeout, {}, nullptr);
-    enqueue(op, std::move(frame), std::move(tail), options_.request_timeout + extra_wait,
-            extra_wait, std::move(answer));
+        enqueue(wire::Op::PING, encoded(wire::Ping{}), {}, {}, nullptr);
+    enqueue(op, std::move(frame), std::move(tail), extra_wait, std::move(answer));
 }
 
-void Link::enqueue(wire::Op op, ByteVector frame, wire::SharedBytes tail, Duration may_take,
-                   Duration extra_wait, Answer answer) {
+void Link::enqueue(wire::Op op, ByteVector frame, wire::SharedBytes tail, Duration extra_wait,
+                   Answer answer) {
     last_sent_ = env_.clock.now();
-    MonoTime deadline = last_sent_ + may_take;
-    // Answers come in order: none can be late before the one in front of it is.
-    if (!pending_.empty()) deadline = std::max(deadline, pending_.back().deadline);
     const bool was_idle = pending_.empty();
     const std::size_t bytes = frame.size() + tail.view.size();
-    pending_.push_back({op, last_sent_, deadline, bytes, progress_.on_queued(bytes), extra_wait,
-                        std::move(answer)});
+    pending_.push_back(
+        {op, last_sent_, bytes, progress_.on_queued(bytes), extra_wait, std::move(answer)});
     pending_bytes_ += bytes;
     queue_frame(op, {std::move(frame), std::move(tail)});
     if (was_idle) watch_changed_.notify_one();
@@ -144,8 +139,7 @@ Link::Pending Link::take_oldest() {
     pending_bytes_ -= pending.bytes;
     progress_.on_answered(pending.bytes, env_.clock.now());
     // The watch sleeps for as long as this request was allowed, and the next one may be allowed less.
-    if (options_.timing == Timing::CURRENT && pending.bytes > LARGE_FRAME_BYTES)
-        watch_changed_.notify_one();
+    if (pending.bytes > LARGE_FRAME_BYTES) watch_changed_.notify_one();
     return pending;
 }
 
@@ -173,7 +167,6 @@ void Link::on_proven() {
 }
 
 Result<ByteVector> Link::request(Fiber& fiber, wire::Op op, ByteVector frame, MonoTime deadline) {
-    if (options_.timing == Timing::RELEASED) deadline = NEVER;
     if (!up_) {
         if (fatal_) return *fatal_;
         return make_error(ErrorCode::CONNECTION_CLOSED, "not connected");
@@ -227,6 +220,12 @@ void Link::close(Fiber& fiber) {
 }
 
 void Link::run(Fiber& fiber) {
+    if (!wire::is_client_name(options_.client_name)) {
+        fatal_ = make_error(ErrorCode::INVALID_ARGUMENT,
+                            fmt::format("client_name must be {}", wire::CLIENT_NAME_RULE));
+        up_changed_.notify_all();
+        if (handler_ != nullptr) handler_->on_rejected(*fatal_);
+    }
     int refused_rounds = 0;
     while (!fatal_ && !closed_) {
         const Route::Attempt attempt = route_.next();
@@ -364,9 +363,10 @@ void Link::send_connect(Duration patience) {
     wire::Connect connect;
     connect.protocol_version = wire_version_;
     connect.token = as_byte_span(options_.token);
+    connect.client_name = options_.client_name;
     ByteVector frame;
     wire::encode(frame, connect);
-    enqueue(wire::Op::CONNECT, std::move(frame), {}, patience, {},
+    enqueue(wire::Op::CONNECT, std::move(frame), {}, patience,
             [this](Result<ByteSpan> answer) { on_connected(answer); });
 }
 
@@ -390,8 +390,7 @@ Error Link::read_frames(Fiber& fiber) {
     HeardConn heard(*conn_, [&] {
         progress_.on_heard(env_.clock.now());
         const bool continues = std::exchange(is_inside_frame, true);
-        if (continues && up_ && handler_ != nullptr && options_.timing == Timing::CURRENT)
-            handler_->on_frame_continues();
+        if (continues && up_ && handler_ != nullptr) handler_->on_frame_continues();
     });
     wire::FrameReader reader(heard, env_.clock, budget_);
     while (true) {
@@ -468,9 +467,8 @@ void Link::judge_refusal(const Error& error) {
     const MonoTime now = env_.clock.now();
     if (!unavailable_since_) unavailable_since_ = now;
     // A single address may be a load balancer, which leads to another node next time.
-    const bool may_be_cut_off = options_.timing == Timing::CURRENT &&
-                                (error.code == ErrorCode::QUORUM_LOST ||
-                                 error.code == ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH);
+    const bool may_be_cut_off = error.code == ErrorCode::QUORUM_LOST ||
+                                error.code == ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH;
     // covers REB-07
     if (now - *unavailable_since_ >= UNAVAILABLE_PATIENCE &&
         (route_.has_others() || may_be_cut_off))
@@ -516,8 +514,6 @@ void Link::write_frames(Fiber& fiber) {
 }
 
 Result<void> Link::write_parts(Fiber& fiber, std::span<ByteSpan> parts) {
-    if (options_.timing == Timing::RELEASED)
-        return conn_->write(fiber, parts, deadline_after(env_.clock, options_.request_timeout));
     while (!parts.empty()) {
         // The watch ends a session in which this waits for too long.
         std::size_t count = MORTAR_TRY(conn_->write_some(fiber, parts, NEVER));
@@ -560,7 +556,8 @@ void Link::watch(Fiber& fiber) {
 // contract R2: a broker that is there answers in time. covers NET-01
 MonoTime Link::give_up_at() const {
     const Pending& front = pending_.front();
-    if (front.op == wire::Op::CONNECT) return std::max(front.deadline, not_before_);
+    if (front.op == wire::Op::CONNECT)
+        return std::max(front.sent_at + front.extra_wait, not_before_);
     const Duration under_way =
         milliseconds(static_cast<std::int64_t>(pending_bytes_) * 1000 / LINE_BYTES_PER_S_MIN);
     // What stands behind a PULL ends it at once (contract C1).
@@ -570,9 +567,6 @@ MonoTime Link::give_up_at() const {
     const Duration silence =
         (is_pull && !is_lone_pull ? SILENCE_BEHIND_PULL_MAX : SILENCE_MAX) + under_way;
     const MonoTime since = std::max(progress_.moved_at(), awaited.sent_at);
-    if (options_.timing == Timing::RELEASED)
-        return std::max(std::min(front.deadline, is_lone_pull ? NEVER : since + silence),
-                        not_before_);
     const Duration allowed = std::max(std::min(silence, options_.request_timeout),
                                       silence - under_way + progress_.hidden_time(awaited.bytes));
     return std::max(since + allowed + (is_lone_pull ? front.extra_wait : Duration{}), not_before_);

@@ -62,11 +62,12 @@ struct LinkOptions {
     Duration request_timeout = seconds(10);
     // A broker that refuses it is asked for version 1 at once.
     std::uint8_t wire_version = wire::WIRE_VERSION_MAX;
-    Timing timing = Timing::CURRENT;
     // Other forms of the token, which a node that refuses it is asked for in turn.
     std::vector<std::string> other_tokens = {};
     // A refusal is final after so many rounds in a row in which no node accepted the token.
     int refused_rounds_max = 1;
+    // Shown in the console and the audit log. One that breaks wire::CLIENT_NAME_RULE fails every call with INVALID_ARGUMENT.
+    std::string client_name = {};
 };
 
 // A session that had a request answered with OK, or lasted so long without a refusal for lack of a quorum, was a good one: the
@@ -159,10 +160,9 @@ class Link {
     struct Pending {
         wire::Op op;
         MonoTime sent_at;
-        MonoTime deadline;
         std::size_t bytes = 0;
         std::uint64_t end_offset = 0;
-        Duration extra_wait;
+        Duration extra_wait;  // how long a PULL may be held; all the time that a CONNECT gets
         Answer answer;
     };
     // Whether the broker of this session leads.
@@ -184,8 +184,8 @@ class Link {
     void write_frames(Fiber& fiber);
     Result<void> write_parts(Fiber& fiber, std::span<ByteSpan> parts);
     void watch(Fiber& fiber);
-    void enqueue(wire::Op op, ByteVector frame, wire::SharedBytes tail, Duration may_take,
-                 Duration extra_wait, Answer answer);
+    void enqueue(wire::Op op, ByteVector frame, wire::SharedBytes tail, Duration extra_wait,
+                 Answer answer);
     Pending take_oldest();
     void explain_frame_limit(Error& why);
     void queue_frame(wire::Op op, OutFrame out);

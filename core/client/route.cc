@@ -74,8 +74,8 @@ std::vector<std::string> split_addresses(const std::vector<std::string>& entries
     return addresses;
 }
 
-Route::Route(std::vector<std::string> addresses, Rng rng, Timing timing)
-    : addresses_(std::move(addresses)), rng_(rng), timing_(timing) {
+Route::Route(std::vector<std::string> addresses, Rng rng)
+    : addresses_(std::move(addresses)), rng_(rng) {
     MORTAR_ASSERT(!addresses_.empty());
 }
 
@@ -101,7 +101,7 @@ Route::Attempt Route::next() {
 bool Route::is_hurried() const {
     if (!has_others()) return false;
     if (round_ < HURRIED_ROUNDS) return true;
-    return timing_ == Timing::CURRENT && (round_ - HURRIED_ROUNDS) % PATIENT_ROUND_ONE_IN != 0;
+    return (round_ - HURRIED_ROUNDS) % PATIENT_ROUND_ONE_IN != 0;
 }
 
 bool Route::has_others() const {
@@ -130,7 +130,7 @@ void Route::on_end(const Ending& ending) {
     was_silent_ = ending.was_silent;
     const bool is_listed =
         std::find(addresses_.begin(), addresses_.end(), current_) != addresses_.end();
-    if (timing_ == Timing::CURRENT && ending.was_silent && !ending.was_good && !is_listed) {
+    if (ending.was_silent && !ending.was_good && !is_listed) {
         silent_hint_ = current_;
         silent_hint_rounds_ = SILENT_HINT_ROUNDS;
     }
@@ -185,12 +185,7 @@ void Route::begin_round() {
 }
 
 Duration Route::backoff(bool has_met_broker) {
-    constexpr int DOUBLINGS_MAX = 6;  // reaches the longest pause of either timing
-    if (timing_ == Timing::RELEASED) {
-        const int doublings = std::clamp(round_ - 1, 0, DOUBLINGS_MAX);
-        return spread(
-            std::min(RECONNECT_BASE * (std::int64_t{1} << doublings), RELEASED_RECONNECT_MAX));
-    }
+    constexpr int DOUBLINGS_MAX = 6;  // reaches the longest pause
     if (has_met_broker) unanswered_rounds_ = 0;
     // After an attempt that timed out, the wait has already taken place.
     const int doublings = was_silent_ ? 0 : unanswered_rounds_;
@@ -202,7 +197,7 @@ Duration Route::backoff(bool has_met_broker) {
 
 Duration Route::spread(Duration base) {
     const Duration jitter = nanoseconds(rng_.between(0, base.ns / 2));
-    return std::min(base + jitter, RELEASED_RECONNECT_MAX);
+    return base + jitter;
 }
 
 void Route::take_hint(const LeaderHint& hint) {

@@ -26,7 +26,6 @@ inline constexpr Duration RECONNECT_MAX = seconds(2);
 // The longest pause while brokers respond, for each address of the list. One address may be a load balancer, where each round
 // reaches only one node.
 inline constexpr Duration RECONNECT_PER_ADDRESS = milliseconds(200);
-inline constexpr Duration RELEASED_RECONNECT_MAX = seconds(30);
 // Behind a load balancer, followers may name a leader whose own address drops packets. It is ignored for this many rounds,
 // which is no multiple of PATIENT_ROUND_ONE_IN, so that a leader that is only far away is reached in the end.
 inline constexpr int SILENT_HINT_ROUNDS = 15;
@@ -43,10 +42,6 @@ inline constexpr int HURRIED_ROUNDS = 2;
 inline constexpr int PATIENT_ROUND_ONE_IN = 4;
 // Good sessions that end early, in a row, before each is followed by RECONNECT_BASE.
 inline constexpr int SHORT_SESSIONS_FREE = 3;
-
-// The simulator's older scenario versions need the timing of release 0.1.0, so that their frozen seeds replay unchanged: pauses
-// that grow to RELEASED_RECONNECT_MAX, and a fixed allowance for each response.
-enum class Timing : std::uint8_t { CURRENT, RELEASED };
 
 // What a broker that is not the leader says of the leader.
 struct LeaderHint {
@@ -78,7 +73,7 @@ class Route {
     };
 
     // At least one address, as from split_addresses.
-    Route(std::vector<std::string> addresses, Rng rng, Timing timing = Timing::CURRENT);
+    Route(std::vector<std::string> addresses, Rng rng);
 
     Attempt next();
     void on_end(const Ending& ending);
@@ -105,7 +100,6 @@ class Route {
 
     std::vector<std::string> addresses_;
     Rng rng_;
-    Timing timing_;
     std::size_t next_index_ = 0;
     std::string current_;    // tried last
     std::string preferred_;  // comes before the list; empty: nothing

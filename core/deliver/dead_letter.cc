@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
-#include "core/log/extensions.h"
+#include "core/partition/extensions.h"
 
 namespace mortar {
 namespace {

@@ -11,7 +11,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <span>
 #include <string_view>
 #include <vector>
 
@@ -23,7 +22,6 @@
 #include "core/ledger/ledger.h"
 #include "core/meta/metadata_log.h"
 #include "core/produce/publish.h"
-#include "core/wire/admin_ops.h"
 #include "core/wire/messages.h"
 #include "core/wire/outbox.h"
 #include "core/wire/queries.h"
@@ -49,8 +47,6 @@ struct DeliveryOptions {
     // Below this size the ledger does not move to its next log.
     std::uint64_t ledger_bytes_min = LEDGER_BYTES_MIN;
     std::size_t unsettled_count_max = UNSETTLED_COUNT_MAX;  // a (group, partition)
-    // Between two looks at the retention policies. 0: they are not enforced.
-    Duration retention_interval = {};
     // A damaged partition is made whole from them: what needs it may come again.
     bool has_peers = false;
     // Of the term.
@@ -62,6 +58,8 @@ struct DeliveryOptions {
     std::function<void(const Error&)> on_ledger_failed;
     // An event was not committed in time.
     std::function<void(const ReplicatedLog& ledger)> on_overdue;
+    // The ledger is read and every group is restored. Fibers that are spawned in `fibers` end with close.
+    std::function<void(Group& fibers)> on_loaded;
     BacklogPace* backlog_pace = nullptr;
     DeliveryObserver* observer = nullptr;  // must outlive the connections
 };
@@ -89,20 +87,12 @@ struct Session {
 class Delivery {
   public:
     virtual ~Delivery() = default;
-    // The ledger is read in the background, every group's state is built from it; a SUB waits for that.
-    // admission and term: those of the Publisher; dead letters are appended like PUBs.
-    static std::unique_ptr<Delivery> open(Env& env, MetadataLog& metadata,
-                                          PartitionTable& partitions, const Admission& admission,
-                                          Publisher::Term term, DeliveryOptions options);
     virtual bool is_loaded() const = 0;
     // Groups with a cursor that cannot be decoded, and the error that their SUBs get. Their progress is unknown, so nothing
     // is delivered to them.
-    virtual const std::map<GroupId, Error>& unavailable_groups() const {
-        static const std::map<GroupId, Error> NONE;
-        return NONE;
-    }
+    virtual const std::map<GroupId, Error>& unavailable_groups() const = 0;
     // The last attempt to read the ledger failed: no group is served.
-    virtual bool is_ledger_unavailable() const { return false; }
+    virtual bool is_ledger_unavailable() const = 0;
     // Somebody waits for the outcome of an ACK or NACK.
     virtual bool has_pending() const = 0;
 
@@ -126,31 +116,10 @@ class Delivery {
     // After end_group, before PartitionTable::remove_topic: its state goes, once no fiber reads its partitions. CANCELLED.
     virtual Result<void> remove_group(Fiber& fiber, GroupId group_id) = 0;
 
-    struct Purged {
-        std::uint64_t removed_count = 0;
-        std::uint64_t kept_count = 0;  // because a group needs them, or an earlier message
-        RetentionHold hold = {};
-    };
-    // See RetentionService.
-    virtual Result<Purged> purge(Fiber&, TopicId, bool /*drops_unsettled*/) {
-        return make_error(ErrorCode::UPGRADE_REQUIRED);
-    }
-    virtual RetentionHold retention_hold(TopicId) const { return {}; }
-    virtual void on_policy_changed(TopicId) {}
-    virtual void on_reader(TopicId, std::span<const wire::Position>) {}
-    virtual Result<void> before_group_deleted(Fiber&, const std::string& /*name*/) { return {}; }
-
     // See GroupAdmin.
-    virtual Result<wire::GroupDescription> describe_group(Fiber&, const std::string&) {
-        return make_error(ErrorCode::UPGRADE_REQUIRED);
-    }
-    virtual Result<wire::SeekResult> seek(Fiber&, const wire::Seek&) {
-        return make_error(ErrorCode::UPGRADE_REQUIRED);
-    }
-    // See BackupSource.
-    virtual Result<ByteVector> serve_backup(Fiber&, const wire::BackupRequest&) {
-        return make_error(ErrorCode::UPGRADE_REQUIRED);
-    }
+    virtual Result<wire::GroupDescription> describe_group(Fiber& fiber,
+                                                          const wire::Describe& request) = 0;
+    virtual Result<wire::SeekResult> seek(Fiber& fiber, const wire::Seek& request) = 0;
 
     // For /stats and tests: state of one group, all partitions.
     struct PartitionState {

@@ -21,7 +21,8 @@ Result<const ConsumerGroup*> GroupAdmin::open(const std::string& name) {
     return group;
 }
 
-Result<wire::GroupDescription> GroupAdmin::describe(Fiber& fiber, const std::string& name) {
+Result<wire::GroupDescription> GroupAdmin::describe(Fiber& fiber, const wire::Describe& request) {
+    const std::string& name = request.name;
     MORTAR_TRY(prepare(fiber, name));
     const TopicId topic_id = MORTAR_TRY(open(name))->topic_id;
     const std::vector<PartitionIndex> partitions = MORTAR_TRY(view_.all_partitions(topic_id));
@@ -38,6 +39,11 @@ Result<wire::GroupDescription> GroupAdmin::describe(Fiber& fiber, const std::str
             sequence_distance(state.ack_floor, last) - state.settled_above_floor;
         result.partitions.push_back({state.ack_floor.next(), last, lag, state.in_flight,
                                      group.ownership[state.partition.value].owner});
+    }
+    for (const auto& [partition, sequence] : request.messages) {
+        if (partition.value >= partitions.size()) return make_error(ErrorCode::UNKNOWN_PARTITION);
+        const DeliveryBook& book = store_.find(group.group_id)->partition(partition).book();
+        result.are_settled.push_back(book.settled().contains(sequence));
     }
     return result;
 }
@@ -64,10 +70,13 @@ Result<wire::SeekResult> GroupAdmin::seek(Fiber& fiber, const wire::Seek& reques
 
 Result<MutationBody> GroupAdmin::plan(const wire::Seek& request) {
     const ConsumerGroup* group = metadata_.catalog().find_group(request.group);
+    if (request.expected_id && (group == nullptr || group->group_id != *request.expected_id))
+        return make_error(ErrorCode::GROUP_EXISTS_MISMATCH,
+                          "the group was moved or deleted after it was looked up");
     std::vector<std::optional<Sequence>> named(
         MORTAR_TRY(view_.find(request.topic_id))->partition_count);
     for (const wire::Position& position : request.positions) {
-        MORTAR_TRY(view_.range_at(request.topic_id, position));
+        MORTAR_TRY(view_.range_at(request.topic_id, {position.partition, position.sequence}));
         named[position.partition.value] = Sequence(position.sequence.value - 1);
     }
     std::vector<Sequence> start_after(named.size());

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "core/deliver/group_store.h"
-#include "core/deliver/topic_view.h"
+#include "core/read/topic_view.h"
 
 namespace mortar {
 
@@ -15,7 +15,7 @@ class GroupAdmin {
     GroupAdmin(const Clock& clock, MetadataLog& metadata, GroupStore& store, const TopicView& view)
         : clock_(clock), metadata_(metadata), store_(store), view_(view) {}
 
-    Result<wire::GroupDescription> describe(Fiber& fiber, const std::string& name);
+    Result<wire::GroupDescription> describe(Fiber& fiber, const wire::Describe& request);
     Result<wire::SeekResult> seek(Fiber& fiber, const wire::Seek& request);
     void stop() { is_stopped_ = true; }
 

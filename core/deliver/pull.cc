@@ -3,10 +3,10 @@
 
 #include "core/base/assert.h"
 #include "core/deliver/dispatcher.h"
-#include "core/deliver/original_value.h"
 #include "core/fiber/deadline.h"
 #include "core/group/observer.h"
-#include "core/log/extensions.h"
+#include "core/partition/extensions.h"
+#include "core/read/original_value.h"
 #include "core/wire/codec.h"
 
 namespace mortar {

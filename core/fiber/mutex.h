@@ -36,6 +36,8 @@ class Mutex {
         Mutex* mutex_;
     };
 
+    bool is_locked() const { return locked_; }
+
     Result<Guard> lock(Fiber& fiber, MonoTime deadline = NEVER) {
         if (!locked_) {
             locked_ = true;

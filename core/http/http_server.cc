@@ -189,6 +189,11 @@ bool ListeningServer::serve_one(Fiber& fiber, Visitor& visitor, ByteVector& rece
     visitor.is_in_handler = false;
     visitor.active_at = ++activity_;
     if (!made.ok()) return false;
+    if (made->take_over) {
+        // The caller removes the visitor before anything else runs.
+        if (received.empty()) made->take_over(std::move(visitor.conn));
+        return false;
+    }
     return answer(fiber, conn, *made, keep_alive, request.method != "HEAD");
 }
 

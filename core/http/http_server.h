@@ -39,6 +39,8 @@ struct HttpAnswer {
     std::string_view content_type = "application/json";
     std::string content_security_policy = {};  // of a page
     std::string allowed_origin = {};           // of a page from elsewhere that may read this
+    // If set, nothing is written: it gets the connection, and owes the response.
+    std::function<void(std::unique_ptr<Conn>)> take_over = {};
 };
 // With the body {"error": text}.
 HttpAnswer http_refusal(int status, const std::string& text);

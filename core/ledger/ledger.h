@@ -26,7 +26,7 @@
 #include "core/fiber/timers.h"
 #include "core/ledger/ledger_event.h"
 #include "core/meta/metadata_log.h"
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 
 namespace mortar {
 

@@ -38,6 +38,7 @@ Result<void> Journal::create(Fiber& fiber) {
 }
 
 Result<void> Journal::recover(Fiber& fiber, const BeforeRepair& before_repair) {
+    MORTAR_ASSERT(!is_enabled_);
     RecoveredJournal found = MORTAR_TRY(recover_journal(fiber, env_.disk));
     if (found.loss != JournalLoss::NONE) MORTAR_TRY(before_repair(fiber, found.loss, found.damage));
     if (found.loss == JournalLoss::MANIFEST)
@@ -170,6 +171,7 @@ bool Journal::is_file_named() const {
 
 // Returns the size of the round's sections.
 std::size_t Journal::take_round() {
+    MORTAR_ASSERT(round_.empty());
     const bool takes_rounds = !file_->is_broken() && is_file_named();
     const bool is_usable = takes_rounds && stats_.live_bytes < LIVE_FILES_MAX * options_.file_bytes;
     MORTAR_SOMETIMES(!is_usable && takes_rounds, "journal: the cleaner is far behind");
@@ -177,6 +179,7 @@ std::size_t Journal::take_round() {
     while (!queue_.empty() && bytes < ROUND_BYTES_MAX) {
         JournalLink& link = *queue_.front();
         queue_.pop_front();
+        MORTAR_ASSERT(link.is_queued_ && !link.is_in_round_);
         link.is_queued_ = false;
         // A log's first records go to the journal, so that their loss is noticed if its directory disappears.
         const bool is_large =
@@ -199,6 +202,8 @@ std::size_t Journal::take_round() {
 void Journal::commit_round(Fiber& fiber) {
     const std::size_t bytes = take_round();
     if (round_.empty()) return;
+    // J2: if this file disappears, recovery notices.
+    MORTAR_ASSERT(is_file_named());
     MORTAR_SOMETIMES(round_.size() > 1, "journal: a round holds several logs");
     const Result<void> written = write_round(fiber, bytes, [this](std::byte* at) {
         for (const Taken& taken : round_) {
@@ -223,6 +228,8 @@ void Journal::commit_round(Fiber& fiber) {
 
 Result<void> Journal::write_round(Fiber& fiber, std::size_t bytes,
                                   const std::function<void(std::byte*)>& fill) {
+    // J4, J6: one round at a time, and none after a failed one in the same file.
+    MORTAR_ASSERT(turn_.is_locked() && !has_failed_round_);
     const std::uint64_t size_before = file_->size_bytes();
     Result<void> written = file_->write(fiber, bytes, fill);
     if (!written.ok()) {
@@ -240,6 +247,8 @@ Result<void> Journal::write_round(Fiber& fiber, std::size_t bytes,
 }
 
 Result<void> Journal::roll(Fiber& fiber) {
+    // J6: no round is under way, so the new file ends the old one at its last synced round.
+    MORTAR_ASSERT(round_.empty() && (turn_.is_locked() || !is_enabled_));
     MORTAR_TRY(file_->roll(fiber, options_.file_bytes));
     has_failed_round_ = false;
     return {};

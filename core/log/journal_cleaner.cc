@@ -63,12 +63,14 @@ Result<void> JournalCleaner::clean(Fiber& fiber) {
     MORTAR_TRY(carry_backlog(fiber));
     MORTAR_TRY(journal_.table_.save(fiber, pass_->first_file, journal_.file_->number()));
     journal_.first_file_ = pass_->first_file;
+    MORTAR_ASSERT(pass_->freed_bytes <= journal_.stats_.live_bytes);
     journal_.stats_.live_bytes -= pass_->freed_bytes;
     pass_.reset();
     return remove_freed_files(fiber);
 }
 
 Result<void> JournalCleaner::begin_pass(Fiber& fiber) {
+    MORTAR_ASSERT(!pass_);
     const Mutex::Guard turn = MORTAR_TRY(journal_.turn_.lock(fiber));
     MORTAR_TRY(journal_.roll(fiber));
     has_rounds_ = false;
@@ -118,6 +120,8 @@ Result<void> JournalCleaner::carry_backlog(Fiber& fiber) {
     std::vector<JournalSection> sections;
     std::size_t bytes = 0;
     for (const auto& [log, entry] : journal_.table_.entries()) {
+        // J1: the records of a log are either in its own memory or in the backlog.
+        MORTAR_ASSERT(entry.link == nullptr || entry.backlog.empty());
         for (const JournalSection& section : entry.backlog) {
             sections.push_back(section);
             bytes += SECTION_HEAD_BYTES + section.records.size();
@@ -126,6 +130,8 @@ Result<void> JournalCleaner::carry_backlog(Fiber& fiber) {
     carried_bytes_ = 0;
     if (sections.empty()) return {};
     MORTAR_SOMETIMES(true, "journal: the records of a closed log are carried forward");
+    // J1: the copies go to a file that this pass keeps.
+    MORTAR_ASSERT(journal_.file_->number() >= pass_->first_file);
     const std::uint64_t live_before = journal_.stats_.live_bytes;
     MORTAR_TRY(journal_.write_round(fiber, bytes, [&sections](std::byte* at) {
         for (const JournalSection& section : sections) {
@@ -138,6 +144,9 @@ Result<void> JournalCleaner::carry_backlog(Fiber& fiber) {
 }
 
 Result<void> JournalCleaner::remove_freed_files(Fiber& fiber) {
+    // J1: a durable manifest says that these files are not needed, and the one being written is not among them.
+    MORTAR_ASSERT(journal_.first_file_ <= journal_.table_.saved_first_file());
+    MORTAR_ASSERT(journal_.first_file_ <= journal_.file_->number());
     for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, JOURNAL_DIRECTORY))) {
         const std::optional<std::uint64_t> number = parse_journal_file_name(entry.name);
         if (number && *number < journal_.first_file_)

@@ -15,6 +15,8 @@ Result<void> JournalFile::roll(Fiber& fiber, std::uint64_t grow_bytes_max, ByteS
     const JournalHead head{head_.number + 1, salts_.next(), end_offset_, wants_blocks_};
     ByteVector bytes = encode_journal_head(head);
     if (!first_round.empty()) {
+        // J6: only recovery repeats a round, before this process has written any.
+        MORTAR_ASSERT(head_.salt == 0 && bytes.size() == head.first_round_offset());
         bytes.insert(bytes.end(), first_round.begin(), first_round.end());
         seal_round(MutableByteSpan(bytes).subspan(head.first_round_offset()), head.salt,
                    head.first_round_offset());
@@ -34,7 +36,8 @@ Result<void> JournalFile::roll(Fiber& fiber, std::uint64_t grow_bytes_max, ByteS
 
 Result<void> JournalFile::write(Fiber& fiber, std::size_t sections_bytes,
                                 const std::function<void(std::byte*)>& fill) {
-    MORTAR_ASSERT(!is_broken_);
+    // J4: the previous round is synced.
+    MORTAR_ASSERT(!is_broken_ && writer_->unflushed_bytes() == 0);
     is_broken_ = true;
     const LogWriter::Appended round =
         MORTAR_TRY(writer_->append_space(ROUND_HEAD_BYTES + sections_bytes));

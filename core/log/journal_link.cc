@@ -23,11 +23,16 @@ bool JournalLink::writes_blocks() const {
     return journal_ != nullptr && journal_->features().block_layout;
 }
 
+std::size_t JournalLink::log_count() const {
+    return journal_->table().entries().size();
+}
+
 std::uint64_t JournalLink::pending_bytes() const {
     return writer_.appended_mark() - std::max(durable_mark_, writer_.flushed_mark());
 }
 
 void JournalLink::attach(const LogProgress& progress) {
+    MORTAR_ASSERT(unstored_.empty() && progress.stored.last <= progress.durable.last);
     progress_ = progress;
     if (journal_ == nullptr) return;
     entry_ = &journal_->table().at(log_);
@@ -49,6 +54,8 @@ void JournalLink::prepare_append() {
 void JournalLink::on_appended(const LogEnd& record, const LogWriter::Appended& appended) {
     if (entry_ == nullptr) return;
     unstored_.push_back({appended.bytes, appended.chunk, record.leader_epoch, appended.mark});
+    MORTAR_ASSERT(!is_cutting_ &&
+                  unstored_.size() == sequence_distance(stored().last, record.last));
     if (record.last <= durable().last) {
         durable_mark_ = appended.mark;
     } else if (is_enabled()) {
@@ -58,6 +65,7 @@ void JournalLink::on_appended(const LogEnd& record, const LogWriter::Appended& a
 }
 
 void JournalLink::on_stored(const LogEnd& end) {
+    MORTAR_ASSERT(end.last >= stored().last);
     if (entry_ != nullptr) {
         const auto count = static_cast<std::ptrdiff_t>(sequence_distance(stored().last, end.last));
         unstored_.erase(unstored_.begin(), unstored_.begin() + count);
@@ -69,14 +77,21 @@ void JournalLink::on_stored(const LogEnd& end) {
     if (entry_ != nullptr) journal_->on_stored(*this);
 }
 
+Result<void> JournalLink::save_progress(Fiber& fiber) {
+    // J2, V4: the manifest is about to say exactly how far this log is synced.
+    MORTAR_ASSERT(is_enabled() && entry_ != nullptr && entry_->progress == progress_);
+    return journal_->save_progress(fiber, log_, durable().last);
+}
+
 std::uint64_t JournalLink::begin_cut(const LogEnd& kept) {
-    MORTAR_ASSERT(unstored_.empty());
+    MORTAR_ASSERT(unstored_.empty() && !is_cutting_ && kept.last <= stored().last);
     if (entry_ != nullptr) entry_->progress = {cut_id(), kept, kept};
     is_cutting_ = true;
     return is_enabled() ? journal_->draw_cut_id() : cut_id();
 }
 
 void JournalLink::end_cut(std::uint64_t cut_id, const LogEnd& kept) {
+    MORTAR_ASSERT(is_cutting_);
     is_cutting_ = false;
     attach({cut_id, kept, kept});
 }
@@ -124,7 +139,10 @@ void JournalLink::copy_pending(const JournalSection& section, std::byte* to) con
 
 void JournalLink::on_journaled(const JournalSection& section) {
     if (section.cut_id != cut_id() || section.last.last <= durable().last) return;
+    // V3: a record counts as synced only if all before it do.
+    MORTAR_ASSERT(section.previous.last <= durable().last);
     progress_.durable = section.last;
+    MORTAR_ASSERT(first_pending() <= unstored_.size());
     durable_mark_ = unstored_[first_pending() - 1].mark;
     publish_progress();
     on_durable_();
@@ -132,6 +150,7 @@ void JournalLink::on_journaled(const JournalSection& section) {
 
 void JournalLink::write_segment_through(Sequence through) {
     const std::uint64_t count = sequence_distance(stored().last, std::min(through, durable().last));
+    MORTAR_ASSERT(count > 0 && count <= unstored_.size());
     if (writer_.is_deferred(unstored_[count - 1].mark)) write_segment();
 }
 

@@ -29,6 +29,8 @@ class JournalLink {
     bool is_enabled() const;
     // Whether new segments have the block layout.
     bool writes_blocks() const;
+    // Of the node. The journal is enabled.
+    std::size_t log_count() const;
     std::uint64_t cut_id() const { return progress_.cut_id; }
     const LogEnd& stored() const { return progress_.stored; }
     const LogEnd& durable() const { return progress_.durable; }
@@ -42,6 +44,8 @@ class JournalLink {
     void prepare_append();
     void on_appended(const LogEnd& record, const LogWriter::Appended& appended);
     void on_stored(const LogEnd& end);
+    // Makes the manifest cover durable(). The journal is enabled, and the log is intact.
+    Result<void> save_progress(Fiber& fiber);
     // A truncation begins; everything is stored. Returns the cut_id that its checkpoint must have.
     std::uint64_t begin_cut(const LogEnd& kept);
     // It is complete.

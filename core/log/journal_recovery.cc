@@ -116,6 +116,7 @@ class JournalReader {
             found_.round_bytes +=
                 layout.has_blocks() ? block_ceil(round->bytes.size()) : round->bytes.size();
             last = {at, round->bytes, layout.batch_start_after(at + round->bytes.size())};
+            MORTAR_ASSERT(last.next_offset > at && layout.is_aligned(last.next_offset));
             at = last.next_offset;
         }
         if (end_offset != UNKNOWN_END && last.next_offset < end_offset)
@@ -133,6 +134,8 @@ class JournalReader {
         const LastRound last = read_rounds(file, UNKNOWN_END);
         found_.last_round.assign(last.bytes.begin(), last.bytes.end());
         found_.end_offset = last.file_offset;
+        // J6: exactly what the next file repeats is left out of this one.
+        MORTAR_ASSERT(found_.last_round.empty() == (found_.end_offset == last.next_offset));
         if (is_clean_journal_end(*file.bytes, last.next_offset, file.head.layout())) return;
         MORTAR_SOMETIMES(true, "journal: the last round is torn");
         note(JournalLoss::TORN_TAIL,

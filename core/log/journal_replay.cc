@@ -39,6 +39,8 @@ JournalReplay::Records JournalReplay::after(const LogEnd& end) const {
     }
     std::ranges::stable_sort(sections, {}, [](const auto* each) { return each->previous.last; });
     for (const JournalSection* section : sections) {
+        // J3: a truncated record never returns.
+        MORTAR_ASSERT(cut_id_ == section->cut_id);
         LogEnd previous = section->previous;
         for (ByteSpan rest = section->records; !rest.empty();) {
             const Result<Record> record = parse_record(rest);

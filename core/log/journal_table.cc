@@ -66,6 +66,9 @@ Result<void> JournalTable::save(Fiber& fiber, std::uint64_t first_file, std::uin
     }
     MORTAR_TRY(
         replace_file(fiber, disk_, JOURNAL_DIRECTORY, MANIFEST_NAME, encode_manifest(manifest)));
+    // J1: a later manifest never asks for a file that an earlier one has freed.
+    MORTAR_ASSERT(manifest.first_file >= saved_first_file_);
+    saved_first_file_ = manifest.first_file;
     saved_last_file_ = manifest.last_file;
     for (auto& [log, entry] : entries_) {
         const auto saved = manifest.logs.find(log);

@@ -43,7 +43,8 @@ class JournalTable {
 
     bool is_saved(PartitionKey log, Sequence through) const;
     bool has_changed() const;
-    // The last journal file that a manifest of this process names.
+    // The first and the last journal file that the latest manifest of this process names.
+    std::uint64_t saved_first_file() const { return saved_first_file_; }
     std::uint64_t saved_last_file() const { return saved_last_file_; }
     // Does nothing if a save that was under way has made is_done true.
     Result<void> save(Fiber& fiber, std::uint64_t first_file, std::uint64_t last_file,
@@ -55,6 +56,7 @@ class JournalTable {
     // These never go back, whatever order the saves come in.
     std::uint64_t first_file_ = 0;
     std::uint64_t last_file_ = 0;
+    std::uint64_t saved_first_file_ = 0;
     std::uint64_t saved_last_file_ = 0;
     Mutex saving_;
 };

@@ -1,11 +1,7 @@
 // partition_log: the segments of one partition as one log: append, read, recover, cut.
 // Shape:    sequences are dense after trimmed(), leader_epochs do not fall. Segments roll at segment_max_bytes; a checkpoint (MMQC)
 //           bounds recovery.
-//           cut ends the log before a sequence: first the checkpoint is taken back, then the last segment is replaced by an
-//           empty one, which takes the names of those before it, one after the other, until it has the one of the first
-//           sequence that is gone. So at any moment an empty segment ends the log, and what stands behind the end of the one
-//           before, which may be what an earlier cut took away, never comes back.
-//           trim moves the start of the log (log_start.h) to a segment boundary, which it may first make (segment_split.h).
+//           cut removes records at the end (tail_truncator.h), trim at the start (prefix_trimmer.h).
 //           With an enabled journal, records are durable
 //           there first and reach their segment later (journal.h).
 // Owns:     its folder topics/<topic_id>/<partition>/, its files and its fibers (writer, grower, checkpointer).
@@ -103,7 +99,7 @@ class PartitionLog {
     // last_sequence() and its epoch; of a log that was opened faulty the last record that it once held for certain.
     virtual LogEnd end() const = 0;
     // For the next open, once this one has ended: what was synced is not forgotten with the object.
-    virtual KnownSynced known_synced() const { return {}; }
+    virtual KnownSynced known_synced() const = 0;
     virtual Sequence flushed_sequence() const = 0;
     virtual std::uint64_t unflushed_bytes() const = 0;
     // Called from the writer fiber each time flushed_sequence moved, and once with the error when the log closes; from a
@@ -131,16 +127,12 @@ class PartitionLog {
     virtual Result<LeaderEpoch> epoch_at(Fiber& fiber, Sequence sequence) = 0;
     virtual LogStats stats() const = 0;
     // While faulty_from() is set; what replaces it is written by segment_rewrite.h, after close.
-    virtual std::optional<DamagedPart> damaged_part() const { return std::nullopt; }
+    virtual std::optional<DamagedPart> damaged_part() const = 0;
     // What can be read from the damaged part's first record on. Only of a faulty log.
-    virtual Result<std::vector<EpochRun>> runs_behind_damage(Fiber&) {
-        return std::vector<EpochRun>{};
-    }
+    virtual Result<std::vector<EpochRun>> runs_behind_damage(Fiber& fiber) = 0;
     // Reads what is flushed from disk, also what memory holds, about max_bytes from `from` on; nothing at the end. Damage that
     // it meets, and a cut: as of read.
-    virtual Result<Scrubbed> scrub(Fiber&, Sequence /*from*/, std::uint64_t /*max_bytes*/) {
-        return Scrubbed{};
-    }
+    virtual Result<Scrubbed> scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes) = 0;
 
     // Takes away what stands behind keep_through (<= last_sequence()). Nobody else appends meanwhile.
     virtual Result<void> cut(Fiber& fiber, Sequence keep_through) = 0;
@@ -148,34 +140,30 @@ class PartitionLog {
     // those of Disk.
     virtual Result<void> make_durable(Fiber& fiber) = 0;
     // The record before the first one. Reads of earlier records give NOT_FOUND.
-    virtual LogEnd trimmed() const { return {}; }
+    virtual LogEnd trimmed() const = 0;
     // The start file. A corrupt one closes the log, so that the next open finds the damage.
-    virtual Result<LogStart> read_start(Fiber&) { return make_error(ErrorCode::NOT_FOUND); }
+    virtual Result<LogStart> read_start(Fiber& fiber) = 0;
     // The last record at or before `through` after which the log can start. If that keeps the last segment although most of
     // it could go, the next append starts a new one.
-    virtual Sequence plan_trim(Sequence /*through*/) { return {}; }
+    virtual Sequence plan_trim(Sequence through) = 0;
     // As plan_trim, but the log may start inside a segment, whose rest trim then copies. No further record is added to that one.
-    virtual Sequence plan_split(Sequence /*through*/) { return {}; }
+    virtual Sequence plan_split(Sequence through) = 0;
     // How much of the first segment's file precedes the end of this record; 0 if the record is not there.
-    virtual Result<std::uint64_t> bytes_through(Fiber&, Sequence /*through*/) { return 0; }
+    virtual Result<std::uint64_t> bytes_through(Fiber& fiber, Sequence through) = 0;
     // through: committed, and from plan_trim or plan_split. LOG_CLOSED, DAMAGED, those of Disk.
-    virtual Result<void> trim(Fiber&, Sequence /*through*/, ByteVector /*state*/) {
-        return make_error(ErrorCode::LOG_CLOSED);
-    }
+    virtual Result<void> trim(Fiber& fiber, Sequence through, ByteVector state) = 0;
     // Oldest first.
-    virtual std::vector<SegmentExtent> extents() const { return {}; }
+    virtual std::vector<SegmentExtent> extents() const = 0;
     // The same, with segments of more than twice piece_bytes divided into pieces of about that size. CANCELLED.
-    virtual Result<std::vector<SegmentExtent>> pieces(Fiber&, std::uint64_t /*piece_bytes*/) {
-        return extents();
-    }
-    virtual std::uint64_t segment_max_bytes() const { return LogOptions{}.segment_max_bytes; }
+    virtual Result<std::vector<SegmentExtent>> pieces(Fiber& fiber, std::uint64_t piece_bytes) = 0;
+    virtual std::uint64_t segment_max_bytes() const = 0;
     // Has no effect above segment_max_bytes.
-    virtual void limit_segments(std::uint64_t /*bytes*/) {}
-    virtual std::uint64_t cut_id() const { return 0; }
+    virtual void limit_segments(std::uint64_t bytes) = 0;
+    virtual std::uint64_t cut_id() const = 0;
     // Whether its new segments have the block layout.
-    virtual bool writes_blocks() const { return false; }
+    virtual bool writes_blocks() const = 0;
     // Makes close skip the checkpoint, and leave to the journal what is durable there.
-    virtual void skip_write_back() {}
+    virtual void skip_write_back() = 0;
     // Flushes, writes a checkpoint, ends the fibers. No append afterwards.
     virtual Result<void> close(Fiber& fiber) = 0;
     // After close: remove_log_files.

@@ -47,7 +47,7 @@ class Recovery {
             if (is_start_corrupt_) claim(next_.next());
             claim(log_.checkpointed_next);
             claim_known();
-            return std::move(log_);
+            return finish();
         }
         MORTAR_TRY(find_start(fiber, checkpoint));
         while (!log_.faulty_from && !finished_)
@@ -58,6 +58,9 @@ class Recovery {
         MORTAR_SOMETIMES(has_remains_ && log_.faulty_from, "log: torn tail behind damage");
         const bool is_tail_torn =
             has_remains_ && !known_.is_all && !MORTAR_TRY(is_tail_in_journal(fiber));
+        // J5: unless this process knows better, only the journal's records make a torn tail harmless.
+        MORTAR_ASSERT(!has_remains_ || is_tail_torn || known_.is_all ||
+                      !log_.journaled.records.empty());
         if (is_tail_torn && before_repair_) MORTAR_TRY(before_repair_(fiber));
         if (!log_.faulty_from) MORTAR_TRY(secure_last_batch(fiber));
         if (!log_.faulty_from && is_start_corrupt_) MORTAR_TRY(remove_corrupt_start(fiber));
@@ -67,10 +70,24 @@ class Recovery {
         }
         for (const auto& segment : log_.segments)
             segment->close_file();
-        return std::move(log_);
+        return finish();
     }
 
   private:
+    RecoveredLog finish() {
+        const bool is_corrupt = log_.faulty_from.has_value();
+        const Sequence reach = is_corrupt ? log_.claimed_end.last : log_.journaled.end.last;
+        // V5: whatever was known to be synced is either there, or claimed by a log that says it is corrupt.
+        MORTAR_ASSERT(reach >= known_.end.last && reach.next() >= log_.checkpointed_next);
+        // J2: that includes what the manifest and the journal's records prove.
+        MORTAR_ASSERT(reach >= replay_.claimed().last);
+        // Nothing is replayed into, or appended to, a corrupt log.
+        MORTAR_ASSERT(!is_corrupt || (log_.journaled.records.empty() && !log_.append_offset));
+        MORTAR_ASSERT(is_corrupt || log_.next_sequence == next_);
+        MORTAR_ASSERT(log_.segments.size() == listed_.size());
+        return std::move(log_);
+    }
+
     Result<void> list_segments(Fiber& fiber) {
         const auto entries = env_.disk.list(fiber, folder_);
         if (entries.is(ErrorCode::NOT_FOUND)) return {};
@@ -249,6 +266,7 @@ class Recovery {
 
     Result<void> walk_segment(Fiber& fiber) {
         Segment& segment = *log_.segments[segment_];
+        MORTAR_ASSERT(next_ >= segment.base_sequence());
         const bool is_last = segment_ + 1 == listed_.size();
         const Sequence end = is_last ? Sequence(UINT64_MAX) : listed_[segment_ + 1].base_sequence;
         batch_first_ = next_;
@@ -347,6 +365,7 @@ class Recovery {
     }
 
     Result<void> secure_last_batch(Fiber& fiber) {
+        MORTAR_ASSERT(finished_ && segment_ + 1 == listed_.size() && batch_first_ <= next_);
         const bool is_known_durable = next_ == batch_first_ || next_ <= log_.checkpointed_next ||
                                       next_ <= replay_.stored().last.next();
         const bool is_empty = listed_[segment_].base_sequence == next_;
@@ -456,6 +475,7 @@ class Recovery {
     }
 
     void found_damage(Sequence from, std::string what) {
+        MORTAR_ASSERT(!log_.faulty_from);
         log_.faulty_from = from;
         log_.next_sequence = from;
         log_.damage = std::move(what);

@@ -4,7 +4,7 @@
 
 namespace mortar {
 
-Result<void> SegmentSplit::prepare(Fiber& fiber, PartitionLog& log,
+Result<void> SegmentSplit::prepare(Fiber& fiber, LogReader& log,
                                    const std::function<Result<void>()>& may_go_on) {
     Result<void> written = write_files(fiber, log, may_go_on);
     if (written.ok()) return {};
@@ -15,11 +15,11 @@ Result<void> SegmentSplit::prepare(Fiber& fiber, PartitionLog& log,
     return written;
 }
 
-Result<void> SegmentSplit::write_files(Fiber& fiber, PartitionLog& log,
+Result<void> SegmentSplit::write_files(Fiber& fiber, LogReader& log,
                                        const std::function<Result<void>()>& may_go_on) {
     MORTAR_ASSERT(first() <= last_);
-    SegmentRewrite& copy = copy_.emplace(MORTAR_TRY(
-        SegmentRewrite::begin(fiber, env_, folder_, {first(), last_}, 0, log.writes_blocks())));
+    SegmentRewrite& copy = copy_.emplace(
+        MORTAR_TRY(SegmentRewrite::begin(fiber, env_, folder_, {first(), last_}, 0, has_blocks_)));
     while (copy.last() < last_) {
         MORTAR_TRY(may_go_on());
         const RecordBytes records =

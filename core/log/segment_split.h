@@ -8,7 +8,7 @@
 
 #include <optional>
 
-#include "core/log/partition_log.h"
+#include "core/log/log_reader.h"
 #include "core/log/segment_rewrite.h"
 
 namespace mortar {
@@ -16,17 +16,21 @@ namespace mortar {
 class SegmentSplit {
   public:
     // The copy takes the records after `start` up to `last`, which ends their segment.
-    SegmentSplit(Env& env, std::string folder, LogStart start, Sequence last)
-        : env_(env), folder_(std::move(folder)), start_(std::move(start)), last_(last) {}
+    SegmentSplit(Env& env, std::string folder, LogStart start, Sequence last, bool has_blocks)
+        : env_(env),
+          folder_(std::move(folder)),
+          start_(std::move(start)),
+          last_(last),
+          has_blocks_(has_blocks) {}
 
     // Changes nothing that recovery reads. may_go_on is asked between the steps, and last of all.
-    Result<void> prepare(Fiber& fiber, PartitionLog& log,
+    Result<void> prepare(Fiber& fiber, LogReader& log,
                          const std::function<Result<void>()>& may_go_on);
     // Returns the copy, whose size is the end of its last record. After an error the log must be opened again.
     Result<std::shared_ptr<Segment>> commit(Fiber& fiber);
 
   private:
-    Result<void> write_files(Fiber& fiber, PartitionLog& log,
+    Result<void> write_files(Fiber& fiber, LogReader& log,
                              const std::function<Result<void>()>& may_go_on);
     Sequence first() const { return start_.trimmed.last.next(); }
 
@@ -34,6 +38,7 @@ class SegmentSplit {
     std::string folder_;
     LogStart start_;
     Sequence last_;
+    bool has_blocks_;  // the layout of the copy
     std::optional<SegmentRewrite> copy_;
 };
 

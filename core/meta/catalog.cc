@@ -169,7 +169,7 @@ Result<void> Catalog::check(const GroupCreated& body) const {
     }
     if (!next_group_id()) {
         return make_error(ErrorCode::QUOTA_EXCEEDED,
-                          format_ < 2
+                          !features().group_id_reuse
                               ? "all 65535 group ids are used up; storage format 2 reuses them"
                               : "all 65535 group ids are in use; a deleted group's is free again "
                                 "after a few seconds");
@@ -472,7 +472,7 @@ void Catalog::encode(ByteVector& into) const {
             writer.id(member.joined_at);
         }
     }
-    if (format_ >= 2) encode_format2(writer);
+    if (features().snapshot_features) encode_features(writer);
 }
 
 Result<Catalog> Catalog::decode(ByteSpan state) {
@@ -497,7 +497,7 @@ Result<Catalog> Catalog::decode(ByteSpan state) {
     for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
         MORTAR_TRY(catalog.decode_group(reader));
     }
-    if (reader.remaining() > 0) MORTAR_TRY(catalog.decode_format2(reader));
+    if (reader.remaining() > 0) MORTAR_TRY(catalog.decode_features(reader));
     if (!reader.finished()) return damaged("the state has the wrong length");
     for (const auto& [group_id, group] : catalog.groups_) {
         if (group.members.size() > catalog.group_members_max())

@@ -291,8 +291,8 @@ class Catalog {
     void take(const Mutation&, const BackupEnded& body) { running_backups_.erase(body.backup_id); }
     std::optional<GroupId> next_group_id() const;
     void release_group_id(GroupId group_id);
-    void encode_format2(ByteWriter& writer) const;
-    Result<void> decode_format2(ByteReader& reader);
+    void encode_features(ByteWriter& writer) const;
+    Result<void> decode_features(ByteReader& reader);
     Result<void> decode_tokens_and_backups(ByteReader& reader);
     void insert_pair(Topic source);
     void insert_group(ConsumerGroup group);

@@ -52,7 +52,7 @@ class MetadataLog : public ReplicatedLog {
         std::function<Result<void>(Fiber& fiber)> before_repair = {},
         const Features& features = Features());
     // Of the data directory. It starts a generation if the layout changes; if that fails, it tries again later.
-    virtual void raise_features(Fiber&, const Features&) {}
+    virtual void raise_features(Fiber& fiber, const Features& features) = 0;
     PartitionKey key() const override { return METADATA_LOG; }
     // May be null. Set it before anything is appended.
     virtual void set_observer(ReplicatedLogObserver* observer) = 0;
@@ -71,13 +71,13 @@ class MetadataLog : public ReplicatedLog {
     // Topics that exist once the tail, or a part of it, is committed. They may have been committed, and have records.
     virtual std::vector<Topic> topics_in_tail() const = 0;
     // The first of them whose id is above `after`, in constant time.
-    virtual std::optional<Topic> next_topic_in_tail(TopicId /*after*/) const { return {}; }
+    virtual std::optional<Topic> next_topic_in_tail(TopicId after) const = 0;
     // Of the delivery ledger: those of the catalog, and all that the tail starts.
     virtual LedgerGenerations ledger_with_tail() const = 0;
     // The ledger generations whose start is not synced on this node yet, committed or not.
-    virtual std::vector<std::uint64_t> unsynced_ledgers() const { return {}; }
+    virtual std::vector<std::uint64_t> unsynced_ledgers() const = 0;
     // The storage format once the tail is committed.
-    virtual std::uint16_t format_with_tail() const { return catalog().format(); }
+    virtual std::uint16_t format_with_tail() const = 0;
     // catalog() is all that this log holds: there is no tail.
     bool is_all_applied() const { return catalog().last_mutation().value == end().last.value; }
     virtual bool is_quarantined() const = 0;
@@ -86,7 +86,7 @@ class MetadataLog : public ReplicatedLog {
     // Called after each applied mutation, in order, before its propose returns.
     virtual void set_on_applied(std::function<void(const Mutation&)> on_applied) = 0;
     // Called when flushed() has advanced. It may be behind catalog(): the other two nodes can commit a mutation first.
-    virtual void set_on_flushed(std::function<void()> /*on_flushed*/) {}
+    virtual void set_on_flushed(std::function<void()> on_flushed) = 0;
     // catalog() is another one, or the tail was cut: what depends on either must be compared anew.
     virtual void set_on_replaced(std::function<void()> on_replaced) = 0;
 

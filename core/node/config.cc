@@ -490,10 +490,11 @@ constexpr Key KEYS[] = {
                               LEVEL_SCHEMA),
     plain_key<take_listen_ws>("listen_ws", "address for WebSocket clients, or off", print_listen_ws,
                               LISTEN_WS_SCHEMA),
-    address_key<&Config::listen_admin>("listen_admin",
-                                       "address of the read-only admin HTTP server"),
+    address_key<&Config::listen_admin>("listen_admin", "address of the admin HTTP server"),
     flag_key<&Config::admin_requires_token>("admin_requires_token",
                                             "/stats and /metrics need a token, true or false"),
+    flag_key<&Config::admin_console>(
+        "admin_console", "the dashboard shows messages and offers actions, true or false"),
     plain_key<take_admin_hosts>(
         "admin_hosts",
         "further host names that the admin port responds to; an empty list accepts any",

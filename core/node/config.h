@@ -58,6 +58,7 @@ struct Config {
     std::string tls_admin;
     std::string tls_peer;
     bool admin_requires_token = false;
+    bool admin_console = false;
     std::vector<std::string> admin_hosts;  // empty = any
     bool operator==(const Config&) const = default;
 };

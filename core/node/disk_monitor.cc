@@ -21,6 +21,8 @@ constexpr std::uint64_t START_RESERVE_DIVISOR = 2;
 }  // namespace
 
 void DiskMonitor::run(Fiber& fiber) {
+    // Otherwise a probe also measures the wait for a busy event loop, and load would make a leader hand over.
+    fiber.set_urgent();
     Result<void> waited;
     while (!waited.is(ErrorCode::CANCELLED)) {
         sample_space(fiber);

@@ -77,6 +77,12 @@ bool is_loopback_address(const std::string& address) {
 }
 
 Result<std::vector<Sha256Digest>> no_tokens(const Config& config, const std::string& advice) {
+    if (config.admin_console &&
+        (config.admin_requires_token || !is_loopback_address(config.listen_admin))) {
+        return bad_secret(
+            "admin_console would give all rights to anyone who reaches listen_admin \"" +
+            config.listen_admin + "\", because clients need no token; " + advice);
+    }
     const bool is_private = is_loopback_address(config.listen_client) &&
                             (config.listen_ws.empty() || is_loopback_address(config.listen_ws));
     if (is_private) return std::vector<Sha256Digest>();

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "core/meta/metadata_log.h"
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 #include "core/partition/topic_keeper.h"
 #include "core/replica/replicated_log.h"
 

@@ -63,8 +63,11 @@ Result<void> NodeStorage::open_metadata(Fiber& fiber) {
         MORTAR_TRY(mark_metadata(fiber, Sequence(1)));
     }
     MORTAR_TRY(check_epoch_is_known());
-    partitions_ = std::make_unique<PartitionTable>(env_, options_.log);
-    keeper_ = std::make_unique<TopicKeeper>(env_, *metadata_, *partitions_);
+    partitions_ = std::make_unique<PartitionTable>(
+        env_, options_.log,
+        PartitionHooks{std::bind_front(&NodeStorage::mark_torn_tail, this),
+                       std::bind_front(&NodeStorage::save_deletion, this)});
+    keeper_ = std::make_unique<TopicKeeper>(env_, *metadata_, *partitions_, options_.listeners);
     logs_ = std::make_unique<NodeLogs>(*metadata_, *partitions_, *keeper_);
     return {};
 }
@@ -106,9 +109,6 @@ Result<void> NodeStorage::open_partitions(Fiber& fiber, ReplicatedLogObserver& r
     MORTAR_ASSERT(logs_ != nullptr);
     metadata_->set_observer(&replication);
     partitions_->set_replication(&replication);
-    partitions_->set_before_repair(
-        [this](Fiber& own, PartitionKey key) { return mark_torn_tail(own, key); });
-    partitions_->set_before_removal([this](Fiber& own) { return save_deletion(own); });
     MORTAR_TRY(keeper_->open_all(fiber));
     // The process may have died between a repair's rename and its sync, which recovery cannot tell from the files.
     for (const LogMark& mark : std::vector(promises_->marks())) {

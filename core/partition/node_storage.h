@@ -15,7 +15,7 @@
 #include "core/log/journal.h"
 #include "core/meta/metadata_log.h"
 #include "core/partition/node_logs.h"
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 #include "core/partition/topic_keeper.h"
 #include "core/replica/promise.h"
 
@@ -30,6 +30,7 @@ struct StorageOptions {
     std::uint32_t metadata_snapshot_records = 0;
     LogOptions log{};
     JournalOptions journal{};
+    CatalogListeners listeners{};
 };
 
 class NodeStorage {

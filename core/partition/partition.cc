@@ -5,7 +5,8 @@
 #include <utility>
 
 #include "core/base/work.h"
-#include "core/log/extensions.h"
+#include "core/env/raise_alarm.h"
+#include "core/partition/extensions.h"
 #include "core/partition/window_file.h"
 
 namespace mortar {
@@ -24,46 +25,162 @@ std::string partition_folder(PartitionKey key) {
            std::to_string(key.partition.value);
 }
 
+Error changed_meanwhile(PartitionKey key) {
+    return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
+}
+
 Partition::Hurry::Hurry(Partition& partition) : partition_(partition) {
     ++partition_.hurry_count_;
     partition_.committed_.notify_all();
 }
 
 Partition::Hurry::~Hurry() {
+    MORTAR_ASSERT(partition_.hurry_count_ > 0);
     --partition_.hurry_count_;
     partition_.hurry_ended_.notify_all();
 }
 
-Partition::Partition(PartitionTable& table, PartitionKey key, std::shared_ptr<PartitionLog> log,
-                     ProducerWindows windows)
-    : table_(table), key_(key), log_(std::move(log)), windows_(std::move(windows)) {
-    arrivals_.on_opened(log_->last_sequence(), table_.env_.clock.now());
+// --- life cycle
+
+Partition::Partition(const Parts& parts, PartitionKey key, OpenedLog opened)
+    : parts_(parts),
+      key_(key),
+      state_(State::OPEN),
+      log_(std::move(opened.log)),
+      windows_(std::move(opened.windows)) {
+    adopt_log(opened.known_committed);
 }
 
-Sequence Partition::commit_seq() const {
-    if (lost_committed_ || !is_end_known_) return commit_seq_;
-    return std::min(commit_seq_, log_->last_sequence());
+Partition::Partition(const Parts& parts, PartitionKey key,
+                     std::shared_ptr<PartitionLog> placeholder)
+    : parts_(parts), key_(key), state_(State::UNOPENED), log_(std::move(placeholder)) {
+    check_invariants();
+    arrivals_.on_opened(log_->last_sequence(), parts_.env.clock.now());
+    parts_.replacer.reopen_later(key_);
 }
 
-// Before the log was ever opened nobody can say what it holds: try_reopen asks again.
-void Partition::raise_commit_floor(Sequence known) {
-    readable_seen_ = std::max(readable_seen_, known);
-    commit_seq_ = std::max(commit_seq_, readable_seen_);
-    if (is_closed() || !is_end_known_) return;
-    lost_committed_ = lost_committed_ || log_->flushed_sequence() < readable_seen_;
-    MORTAR_SOMETIMES(lost_committed_, "partition: the log lost committed records");
+void Partition::check_invariants() const {
+    MORTAR_ASSERT(!awaits_reopening() || is_closed());
+    MORTAR_ASSERT(readable_seen_ <= commit_seq_);
+    MORTAR_ASSERT(trimmed().last <= commit_seq_);  // T2
 }
 
-void Partition::note_readable() {
-    readable_seen_ = std::max(readable_seen_, readable_seq());
-    if (!lost_committed_ || log_->flushed_sequence() < readable_seen_) return;
-    MORTAR_SOMETIMES(true, "partition: a leader brought lost records back");
-    lost_committed_ = quarantine_reported_ = false;
+void Partition::adopt_log(Sequence known_committed) {
+    MORTAR_ASSERT(state_ == State::OPEN && quarantine_ == Quarantine::NONE);
+    arrivals_.on_opened(log_->last_sequence(), parts_.env.clock.now());
+    raise_commit_floor(known_committed);
+    log_->set_on_flushed([this] { on_log_event(); });
+    log_->set_before_checkpoint(
+        [this](Fiber& fiber, Sequence) { return save_current_windows(fiber); });
+    check_invariants();
+}
+
+// The log has flushed, failed, or turned out to be corrupt.
+void Partition::on_log_event() {
+    count_unflushed(log_->unflushed_bytes());
+    note_readable();
+    parts_.listener.on_flushed(*this);
+    if (is_closed() && !awaits_reopening()) on_log_failed();
+    if (faulty_from()) quarantine(Quarantine::CORRUPT);
+    committed_.notify_all();
+}
+
+void Partition::on_log_failed() {
+    state_ = state_ == State::OPEN ? State::FAILED : State::CLOSED;
+    check_invariants();
+    parts_.env.log.error("partition_log_closed",
+                         {{"partition", log_name(key_)}, {"reason", log_->failure()->to_string()}});
+    parts_.listener.on_log_failed(*this);
+    parts_.replacer.reopen_later(key_);
+    parts_.listener.on_state_changed(*this);
+}
+
+void Partition::report_early_failure() {
+    if (is_closed() && !awaits_reopening()) on_log_event();
+}
+
+Result<void> Partition::close_log(Fiber& fiber) {
+    const Hurry hurry(*this);
+    const std::shared_ptr<PartitionLog> log = log_;
+    return log->close(fiber);
 }
 
 void Partition::end_log() {
-    log_ended_ = true;
+    MORTAR_ASSERT(state_ != State::UNOPENED);
+    state_ = awaits_reopening() ? State::CLOSED : State::REPLACING;
     known_synced_ = log_->known_synced();
+    check_invariants();
+}
+
+void Partition::forget_synced_after(LogEnd end) {
+    MORTAR_ASSERT(has_log_ended());
+    if (known_synced_.end.last > end.last) known_synced_.end = end;
+}
+
+void Partition::take_log(OpenedLog opened) {
+    MORTAR_ASSERT(has_log_ended() && opened.log != log_);
+    state_ = State::OPEN;
+    quarantine_ = Quarantine::NONE;
+    log_ = std::move(opened.log);
+    windows_ = std::move(opened.windows);
+    adopt_log(opened.known_committed);
+    count_unflushed(log_->unflushed_bytes());
+    parts_.listener.on_state_changed(*this);
+    parts_.env.log.info("partition_reopened",
+                        {{"partition", log_name(key_)},
+                         {"last_sequence", std::to_string(log_->last_sequence().value)}});
+    committed_.notify_all();
+    MORTAR_SOMETIMES(is_closed(), "partition: its log fails while it is opened again");
+    report_early_failure();
+}
+
+void Partition::leave_closed(std::shared_ptr<PartitionLog> placeholder) {
+    MORTAR_ASSERT(state_ == State::REPLACING || state_ == State::CLOSED);
+    state_ = State::UNOPENED;
+    log_ = std::move(placeholder);
+    check_invariants();
+    count_unflushed(0);
+    parts_.replacer.reopen_later(key_);
+    parts_.listener.on_log_failed(*this);
+    parts_.listener.on_state_changed(*this);
+    committed_.notify_all();
+}
+
+Result<void> Partition::discard(Fiber& fiber) {
+    // A log that cannot be flushed any more is deleted all the same.
+    log_->skip_write_back();
+    Result<void> closed = has_log_ended() ? Result<void>() : close_log(fiber);
+    if (closed.is(ErrorCode::CANCELLED)) return closed;
+    while (hurry_count_ > 0) {
+        const auto waited = hurry_ended_.wait(fiber, NEVER, CancelMode::DEFERRED);
+        MORTAR_ASSERT(waited.ok());
+    }
+    count_unflushed(0);
+    return {};
+}
+
+void Partition::count_unflushed(std::uint64_t bytes) {
+    MORTAR_ASSERT(parts_.unflushed_bytes >= counted_unflushed_bytes_);
+    parts_.unflushed_bytes += bytes;
+    parts_.unflushed_bytes -= std::exchange(counted_unflushed_bytes_, bytes);
+}
+
+Result<void> Partition::save_current_windows(Fiber& fiber) {
+    const std::shared_ptr<PartitionLog> log = log_;
+    const Sequence through = log->last_sequence();
+    return save_windows(fiber, parts_.env.disk, partition_folder(key_), windows_, through,
+                        committed_, [&]() -> Result<WindowFate> {
+                            if (log->failure().has_value()) return *log->failure();
+                            if (readable_seq() >= through) return WindowFate::SAVE;
+                            return hurry_count_ > 0 ? WindowFate::DROP : WindowFate::WAIT;
+                        });
+}
+
+// --- commit and quarantine
+
+Sequence Partition::commit_seq() const {
+    if (is_uncertain() || !is_end_known()) return commit_seq_;
+    return std::min(commit_seq_, log_->last_sequence());
 }
 
 void Partition::advance_commit(Sequence committed) {
@@ -71,20 +188,58 @@ void Partition::advance_commit(Sequence committed) {
     if (reached <= commit_seq_) return;
     commit_seq_ = reached;
     note_readable();
-    table_.on_committed(*this);
+    parts_.listener.on_committed(*this);
+    committed_.notify_all();
 }
+
+void Partition::raise_commit_floor(Sequence known) {
+    readable_seen_ = std::max(readable_seen_, known);
+    commit_seq_ = std::max(commit_seq_, readable_seen_);
+    // Nobody can say what a closed log holds: take_log asks again.
+    const bool has_lost = !is_closed() && flushed() < readable_seen_;
+    MORTAR_SOMETIMES(has_lost, "partition: the log lost committed records");
+    if (has_lost) quarantine(Quarantine::RECORDS_LOST);
+    if (faulty_from()) quarantine(Quarantine::CORRUPT);
+    // V5: its next vote names these records, or says that it cannot know.
+    MORTAR_ASSERT(flushed() >= known || is_uncertain() || is_closed());
+}
+
+void Partition::note_readable() {
+    readable_seen_ = std::max(readable_seen_, readable_seq());
+    if (!is_uncertain() || flushed() < readable_seen_) return;
+    MORTAR_SOMETIMES(true, "partition: a leader brought lost records back");
+    quarantine_ = Quarantine::NONE;
+}
+
+void Partition::quarantine(Quarantine reason) {
+    const bool is_new = quarantine_ == Quarantine::NONE;
+    quarantine_ = std::max(quarantine_, reason);
+    MORTAR_ASSERT(is_quarantined());
+    if (!is_new) return;
+    raise_alarm(parts_.env.log, Alarm::PARTITION_QUARANTINED,
+                {{"partition", log_name(key_)},
+                 {"folder", partition_folder(key_)},
+                 {"faulty_from", std::to_string(faulty_from().value_or(flushed().next()).value)},
+                 {"commit_seq", std::to_string(commit_seq().value)},
+                 {"advice",
+                  "keep a copy of the folder; nothing is written to it any more (runbook RB-1)"}});
+    parts_.listener.on_state_changed(*this);
+}
+
+// --- records
 
 Result<Sequence> Partition::append(const Record& record) {
     count_appended(record);
     const Sequence sequence = MORTAR_TRY(log_->append(record));
-    MORTAR_ASSERT(sequence > commit_seq());
+    MORTAR_ASSERT(state_ == State::OPEN);
+    MORTAR_ASSERT(sequence > commit_seq());  // V3: nothing is committed before it is written
     windows_.on_record(record.producer_id, record.producer_seq, sequence);
-    note_arrival(record, sequence, table_.env_.clock.now());
+    note_arrival(record, sequence, parts_.env.clock.now());
     // Not the maximum: a step from before storage format 3 has no mark, and later marks must not pretend otherwise.
     latest_unix_ms_ = latest_time_of(record);
     latest_time_epoch_ = record.leader_epoch;
-    table_.count_unflushed(*this);
-    if (table_.replication_ != nullptr) table_.replication_->on_appended(*this);
+    count_unflushed(log_->unflushed_bytes());
+    parts_.listener.on_appended(*this);
     return sequence;
 }
 
@@ -94,13 +249,13 @@ void Partition::note_arrival(const Record& record, Sequence sequence, MonoTime n
 }
 
 Result<void> Partition::append_bytes(ByteSpan records) {
-    const MonoTime now = table_.env_.clock.now();
+    const MonoTime now = parts_.env.clock.now();
     Result<void> appended = log_->append_bytes(records, [this, now](const Record& record) {
         count_appended(record);
         windows_.on_record(record.producer_id, record.producer_seq, record.sequence);
         note_arrival(record, record.sequence, now);
     });
-    table_.count_unflushed(*this);
+    count_unflushed(log_->unflushed_bytes());
     return appended;
 }
 
@@ -122,7 +277,7 @@ Result<LeaderEpoch> Partition::epoch_at(Fiber& fiber, Sequence sequence) {
 }
 
 Result<void> Partition::cut(Fiber& fiber, Sequence keep_through) {
-    MORTAR_ASSERT(keep_through >= commit_seq());
+    MORTAR_ASSERT(keep_through >= commit_seq());  // V8
     const Hurry hurry(*this);
     const std::shared_ptr<PartitionLog> log = log_;
     if (log->faulty_from() && *log->faulty_from() <= keep_through)
@@ -132,14 +287,15 @@ Result<void> Partition::cut(Fiber& fiber, Sequence keep_through) {
     if (keep_through == log->last_sequence() && !was_quarantined) return {};
     // Made first: what fails here leaves the log as it is.
     OpenedWindows kept =
-        MORTAR_TRY(open_windows(fiber, table_.env_, partition_folder(key_), *log, keep_through));
+        MORTAR_TRY(open_windows(fiber, parts_.env, partition_folder(key_), *log, keep_through));
     MORTAR_TRY(log->cut(fiber, keep_through));
     if (log != log_) return make_error(ErrorCode::LOG_CLOSED, log_name(key_));
     windows_ = std::move(kept.windows);
     arrivals_.on_truncated(keep_through);
-    quarantine_reported_ = is_quarantined();
-    table_.count_unflushed(*this);
-    if (was_quarantined) table_.on_state_changed(*this);
+    if (!is_uncertain()) quarantine_ = faulty_from() ? Quarantine::CORRUPT : Quarantine::NONE;
+    check_invariants();
+    count_unflushed(log_->unflushed_bytes());
+    if (was_quarantined) parts_.listener.on_state_changed(*this);
     committed_.notify_all();
     return {};
 }
@@ -163,12 +319,21 @@ Result<std::vector<EpochRun>> Partition::runs_behind_damage(Fiber& fiber) {
 }
 
 Result<void> Partition::repair(Fiber& fiber, Sequence through, const FetchRecords& fetch) {
-    return table_.repair(fiber, key_, through, fetch);
+    return parts_.replacer.repair(fiber, key_, through, fetch);
 }
 
 Result<Scrubbed> Partition::scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes) {
     const std::shared_ptr<PartitionLog> log = log_;
     return log->scrub(fiber, from, max_bytes);
+}
+
+Result<LogStart> Partition::read_start(Fiber& fiber) {
+    const std::shared_ptr<PartitionLog> log = log_;
+    return log->read_start(fiber);
+}
+
+Result<void> Partition::adopt_start(Fiber& fiber, const LogStart& start) {
+    return parts_.replacer.adopt_start(fiber, key_, start);
 }
 
 }  // namespace mortar

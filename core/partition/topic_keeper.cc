@@ -101,11 +101,12 @@ void TopicKeeper::release_delivery(Fiber& fiber) {
 }
 
 void TopicKeeper::on_applied(const Mutation& mutation) {
-    if (on_mutation_) on_mutation_(mutation);
+    if (listeners_.on_mutation) listeners_.on_mutation(mutation);
     Change change;
     change.mutation_id = mutation.mutation_id;
     if (const auto* created = std::get_if<TopicCreated>(&mutation.body)) {
         const Topic* topic = metadata_.catalog().find_topic(created->name);
+        MORTAR_ASSERT(topic != nullptr && !topic->is_twin());
         change.created = topic->topic_id;
         sources_[change.created] = topic->partition_count;
     } else if (const auto* deleted = std::get_if<TopicDeleted>(&mutation.body)) {
@@ -130,8 +131,8 @@ void TopicKeeper::on_applied(const Mutation& mutation) {
         ledgers_.insert(*change.ledger_started);
     } else if (const auto* ended = std::get_if<LedgerEnded>(&mutation.body)) {
         change.ledger_ended = ledger_log(ended->generation);
-    } else if (std::holds_alternative<TokenRevoked>(mutation.body) && on_revoked_) {
-        on_revoked_();
+    } else if (std::holds_alternative<TokenRevoked>(mutation.body) && listeners_.on_revoked) {
+        listeners_.on_revoked();
     }
     end_service(change);
     changes_.push_back(std::move(change));
@@ -169,7 +170,7 @@ void TopicKeeper::end_service(const Change& change) {
 }
 
 void TopicKeeper::on_replaced() {
-    if (on_revoked_) on_revoked_();
+    if (listeners_.on_revoked) listeners_.on_revoked();
     const Catalog& catalog = metadata_.catalog();
     std::map<TopicId, std::uint16_t> wanted;  // partition_count
     for (const auto& [topic_id, topic] : catalog.topics()) {
@@ -259,6 +260,7 @@ void TopicKeeper::run(Fiber& fiber) {
             continue;
         }
         backoff = TOPIC_RETRY_BACKOFF_MIN;
+        MORTAR_ASSERT(changes_.front().mutation_id == change.mutation_id);
         changes_.pop_front();
         // Several of one replacement carry its number: the last one is done.
         if (changes_.empty() || changes_.front().mutation_id != change.mutation_id)
@@ -299,6 +301,9 @@ Result<void> TopicKeeper::wait_done(Fiber& fiber, MutationId through) {
 }
 
 Result<void> TopicKeeper::carry_out(Fiber& fiber, const Change& change) {
+    // V5: a restart finds every log that this node has written to.
+    MORTAR_ASSERT(is_synced(change.mutation_id) ||
+                  (change.created == TopicId(0) && !change.ledger_started));
     if (change.created != TopicId(0)) return open_pair(fiber, change.created);
     if (change.ledger_started && ledgers_.contains(*change.ledger_started)) {
         MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, *change.ledger_started));
@@ -318,6 +323,7 @@ Result<void> TopicKeeper::open_pair(Fiber& fiber, TopicId topic_id) {
 Result<void> TopicKeeper::remove(Fiber& fiber, const Change& change) {
     for (const GroupId group_id : change.deleted_groups) {
         if (!delivery_) break;
+        MORTAR_ASSERT(!is_in_delivery_);
         is_in_delivery_ = true;
         // A copy: release_delivery may reset the hooks while this call is suspended.
         const auto remove_group = delivery_->remove_group;

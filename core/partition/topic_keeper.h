@@ -25,17 +25,29 @@
 
 #include "core/env/env.h"
 #include "core/meta/metadata_log.h"
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 
 namespace mortar {
 
 inline constexpr Duration TOPIC_RETRY_BACKOFF_MIN = milliseconds(100);
 inline constexpr Duration TOPIC_RETRY_BACKOFF_MAX = seconds(5);
 
+// Neither may suspend.
+struct CatalogListeners {
+    // After each applied mutation, but not when a snapshot replaces the catalog.
+    std::function<void(const Mutation&)> on_mutation = {};
+    // As soon as a token's revocation is applied, or the catalog is replaced.
+    std::function<void()> on_revoked = {};
+};
+
 class TopicKeeper {
   public:
-    TopicKeeper(Env& env, MetadataLog& metadata, PartitionTable& partitions)
-        : env_(env), metadata_(metadata), partitions_(partitions) {}
+    TopicKeeper(Env& env, MetadataLog& metadata, PartitionTable& partitions,
+                CatalogListeners listeners = {})
+        : env_(env),
+          metadata_(metadata),
+          partitions_(partitions),
+          listeners_(std::move(listeners)) {}
 
     // At the start: every topic of the catalog, and of its tail: their records may be committed; the ledger's logs likewise.
     // Damage or a read error isolates a partition, a full disk or a newer format ends it. From then on changes of the
@@ -47,12 +59,6 @@ class TopicKeeper {
     void set_delivery(Groups* delivery) {
         delivery_ = GroupHooks{std::bind_front(&Groups::end_group, delivery),
                                std::bind_front(&Groups::remove_group, delivery)};
-    }
-    // Called as soon as a revocation is applied, or the catalog is replaced. It must not suspend.
-    void set_on_revoked(std::function<void()> on_revoked) { on_revoked_ = std::move(on_revoked); }
-    // Called after each applied mutation, but not when a snapshot replaces the catalog.
-    void set_on_mutation(std::function<void(const Mutation&)> on_mutation) {
-        on_mutation_ = std::move(on_mutation);
     }
     // No delivery any more, once run does not use it. Not ended by a cancel.
     void release_delivery(Fiber& fiber);
@@ -92,9 +98,8 @@ class TopicKeeper {
     Env& env_;
     MetadataLog& metadata_;
     PartitionTable& partitions_;
+    CatalogListeners listeners_;
     std::optional<GroupHooks> delivery_;
-    std::function<void()> on_revoked_;
-    std::function<void(const Mutation&)> on_mutation_;
     bool is_in_delivery_ = false;                // run is at work in it
     std::map<GroupId, TopicId> topic_of_group_;  // the catalog forgets groups before we hear of it
     std::set<std::pair<TopicId, GroupId>> groups_by_topic_;  // the same groups

@@ -356,6 +356,21 @@ template <class V>
 void fields(V& v, Of<V, Settings>& m) {
     v.bytes("text", m.text);
 }
+template <class V>
+void fields(V& v, Of<V, Terms>& m) {
+    constexpr std::size_t TERM_BYTES = 3 * sizeof(std::uint64_t) + 1;
+    v.value("cluster_id", m.cluster_id);
+    LeaderEpoch before;
+    v.list("terms", m.terms, TERM_BYTES, [&](Of<V, TermRecord>& term) {
+        leader_epoch(v, "terms", term.previous);
+        leader_epoch(v, "terms", term.leader_epoch, 1);
+        v.value("terms", term.incarnation);
+        v.value("terms", term.is_established);
+        v.check("terms", std::max(before, term.previous) < term.leader_epoch, "not ascending");
+        before = term.leader_epoch;
+    });
+    v.check("terms", m.terms.size() <= TERM_COUNT_MAX, "too many");
+}
 
 // How many bytes its records have, and what else stands before all records.
 template <class V, class Section, class Size>
@@ -511,6 +526,8 @@ std::string_view op_name(Op op) {
             return "STAMPS";
         case Op::SETTINGS:
             return "SETTINGS";
+        case Op::TERMS:
+            return "TERMS";
         case Op::APPEND:
             return "APPEND";
         case Op::FLUSHED:
@@ -574,6 +591,7 @@ MORTAR_PEER_MESSAGE(Installed);
 MORTAR_PEER_MESSAGE(Refused);
 MORTAR_PEER_MESSAGE(Stamps);
 MORTAR_PEER_MESSAGE(Settings);
+MORTAR_PEER_MESSAGE(Terms);
 MORTAR_PEER_MESSAGE(Append);
 MORTAR_PEER_MESSAGE(Flushed);
 MORTAR_PEER_MESSAGE(LogGap);

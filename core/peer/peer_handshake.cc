@@ -89,7 +89,7 @@ Error no_common_version(const HandshakeSelf& self, std::string_view others) {
 }
 
 Result<void> check_cluster(const HandshakeSelf& self, const Identity& other) {
-    if (self.on_identity) self.on_identity(other);
+    if (self.on_identity) MORTAR_TRY(self.on_identity(other));
     if (may_connect(self.identity, other)) return {};
     const ClusterId& own = self.identity.cluster_id;
     if (is_same_archive(own, other.cluster_id) &&

@@ -26,8 +26,8 @@ struct HandshakeSelf {
     Identity identity;
     std::uint16_t version_min = PEER_VERSION_MIN;  // the maximum stands in identity
     Nonce nonce{};                                 // never used before
-    // The other node's, once it has proved the key, even if it belongs to another cluster. May be null.
-    std::function<void(const Identity&)> on_identity = nullptr;
+    // The other node's, once it has proved the key, even if it belongs to another cluster. An error refuses it. May be null.
+    std::function<Result<void>(const Identity&)> on_identity = nullptr;
 };
 struct HandshakeResult {
     Lane lane = Lane::CONTROL;

@@ -376,10 +376,11 @@ void PeerLinks::write_frames(Fiber& fiber, Channel& channel) {
 HandshakeSelf PeerLinks::handshake_self() {
     HandshakeSelf self{options_.key, options_.identity, options_.version_min, draw_nonce()};
     if (options_.is_unwritten && options_.is_unwritten()) self.identity.is_unwritten = true;
-    self.on_identity = [this, own = self.identity](const Identity& other) {
-        if (options_.on_identity) options_.on_identity(other);
+    self.on_identity = [this, own = self.identity](const Identity& other) -> Result<void> {
+        if (options_.on_identity) MORTAR_TRY(options_.on_identity(other));
         // Its other channels may date from before it wrote its first record.
         if (!may_connect(own, other)) disconnect(other.node_id);
+        return {};
     };
     return self;
 }

@@ -45,9 +45,9 @@ struct PeerLinksOptions {
     Identity identity;               // what this node tells of itself; version_max: that it speaks
     std::vector<PeerAddress> peers;  // this node may be among them
     std::uint16_t version_min = PEER_VERSION_MIN;
-    // For each handshake; both may be null.
+    // For each handshake; both may be null. An error of on_identity refuses the peer.
     std::function<bool()> is_unwritten = nullptr;
-    std::function<void(const Identity&)> on_identity = nullptr;
+    std::function<Result<void>(const Identity&)> on_identity = nullptr;
 };
 
 class Channel;

@@ -39,6 +39,8 @@ inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_2 = 3;
 inline constexpr std::uint16_t PEER_VERSION_OF_STAMPS = 4;
 // From this version on, nodes report pending repairs, commit positions, and whether a restored node is unwritten.
 inline constexpr std::uint16_t PEER_VERSION_OF_REPAIR_STATE = 5;
+// From this version on, TERMS is sent.
+inline constexpr std::uint16_t PEER_VERSION_OF_TERMS = 5;
 // A node that speaks this or a later version can store format 3.
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_3 = 5;
 
@@ -73,6 +75,7 @@ enum class Op : std::uint8_t {
     REFUSED = 25,
     STAMPS = 26,
     SETTINGS = 27,
+    TERMS = 28,
     APPEND = 32,
     FLUSHED = 33,
     LOG_GAP = 34,
@@ -131,7 +134,7 @@ struct DiskStamp {
     }
     bool operator==(const DiskStamp&) const = default;
 };
-// v4: the first message in each direction of every connection, and then every few seconds on lane CONTROL.
+// v4: at the start of each direction of every connection, and then every few seconds on lane CONTROL.
 struct Stamps {
     DiskStamp own;
     DiskStamp yours;  // the latest that the sender has heard from the receiver
@@ -139,6 +142,22 @@ struct Stamps {
 // v4, once on a dialed connection of lane CONTROL: lines of key=value, for the keys that should be equal on all nodes.
 struct Settings {
     ByteSpan text;
+};
+
+// An election that was won (core/replica/term_history.h).
+struct TermRecord {
+    LeaderEpoch previous;  // the latest epoch in which one of its voters was installed
+    LeaderEpoch leader_epoch;
+    std::uint64_t incarnation = 0;  // of its leader
+    bool is_established = false;    // a majority was installed in it
+    bool operator==(const TermRecord&) const = default;
+};
+inline constexpr std::size_t TERM_COUNT_MAX = 1024;
+// v5: the first message in each direction of every connection, and on lane BULK whenever it changes.
+struct Terms {
+    ClusterId cluster_id{};
+    std::vector<TermRecord> terms = {};  // the latest ones, ascending by epoch
+    bool operator==(const Terms&) const = default;
 };
 
 // --- lane CONTROL

@@ -5,7 +5,7 @@
 
 #include "core/base/hash.h"
 #include "core/fiber/deadline.h"
-#include "core/log/extensions.h"
+#include "core/partition/extensions.h"
 #include "core/wire/envelope.h"
 #include "core/wire/headers.h"
 
@@ -21,14 +21,14 @@ Result<void> check_replay(ByteSpan value) {
                           " times already: find out why before it is published again");
 }
 
-Result<void> check_fields(const wire::Pub& pub) {
+Result<void> check_fields(const PublishRequest& pub) {
     if (pub.key.size() > wire::MAX_KEY_LEN || pub.value.size() > wire::MAX_VALUE_LEN) {
         return make_error(ErrorCode::MALFORMED_PAYLOAD,
                           "PUB: key is over 255 or value over 16776192 bytes");
     }
-    if (is_replay(pub)) MORTAR_TRY(check_replay(pub.value));
+    if (pub.is_replay) MORTAR_TRY(check_replay(pub.value));
     if (pub.properties) MORTAR_TRY(wire::check_headers(pub.properties->headers, pub.value.size()));
-    if (pub.properties && pub.properties->timestamp_unix_ms != 0 && !is_replay(pub))
+    if (pub.properties && pub.properties->timestamp_unix_ms != 0 && !pub.is_replay)
         return make_error(ErrorCode::MALFORMED_PAYLOAD,
                           "PUB timestamp_unix_ms: must be 0 except in a replay");
     if ((pub.producer_id == ProducerId(0)) != (pub.producer_seq == ProducerSeq(0))) {
@@ -46,7 +46,7 @@ bool is_space_low(const DiskSpace& space) {
     return space.free_bytes < std::max(share_bytes, FREE_SPACE_BYTES_MIN);
 }
 
-Result<Partition*> Admission::route(const wire::Pub& pub) {
+Result<Partition*> Admission::route(const PublishRequest& pub) {
     MORTAR_TRY(check_fields(pub));
     if (pub.partition != ANY_PARTITION) return find(pub, pub.partition);
     if (pub.producer_id != ProducerId(0)) {
@@ -61,7 +61,7 @@ Result<Partition*> Admission::route(const wire::Pub& pub) {
     return find(pub, PartitionIndex(static_cast<std::uint16_t>(fnv1a32(pub.key) % count)));
 }
 
-Result<Partition*> Admission::find(const wire::Pub& pub, PartitionIndex index) {
+Result<Partition*> Admission::find(const PublishRequest& pub, PartitionIndex index) {
     // The ledger's logs stand among the partitions, and are nobody's topic.
     if (pub.topic_id == LEDGER_TOPIC) return make_error(ErrorCode::UNKNOWN_TOPIC);
     Partition* partition = partitions_.find({pub.topic_id, index});

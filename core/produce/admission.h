@@ -13,8 +13,8 @@
 
 #include "core/env/env.h"
 #include "core/meta/metadata_log.h"
-#include "core/partition/partition.h"
-#include "core/wire/messages.h"
+#include "core/partition/partition_table.h"
+#include "core/produce/publish_request.h"
 
 namespace mortar {
 
@@ -23,10 +23,6 @@ inline constexpr std::uint64_t FREE_SPACE_PERCENT_MIN = 5;
 inline constexpr Duration SPACE_SAMPLE_INTERVAL = seconds(1);
 
 bool is_space_low(const DiskSpace& space);
-// Its value is a dead letter that is published again.
-inline bool is_replay(const wire::Pub& pub) {
-    return (pub.flags & wire::PUB_FLAG_REPLAY) != 0;
-}
 
 class Admission {
   public:
@@ -34,7 +30,7 @@ class Admission {
     Admission(Env& env, const MetadataLog& metadata, PartitionTable& partitions, bool has_peers)
         : env_(env), metadata_(metadata), partitions_(partitions), has_peers_(has_peers) {}
 
-    Result<Partition*> route(const wire::Pub& pub);
+    Result<Partition*> route(const PublishRequest& pub);
     // Storage format 1 has no room for them: it drops the timestamp, and refuses headers with UPGRADE_REQUIRED.
     Result<ByteVector> extensions_for(const wire::Properties& properties) const;
     // Extends a record whose timestamp shows that the clock has stepped back. The record then borrows from storage.
@@ -49,7 +45,7 @@ class Admission {
     bool is_disk_full() const { return disk_full_; }
 
   private:
-    Result<Partition*> find(const wire::Pub& pub, PartitionIndex index);
+    Result<Partition*> find(const PublishRequest& pub, PartitionIndex index);
 
     Env& env_;
     const MetadataLog& metadata_;

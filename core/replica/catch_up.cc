@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/alarm.h"
+#include "core/base/assert.h"
 #include "core/fiber/deadline.h"
 
 namespace mortar {
@@ -136,12 +137,16 @@ Result<void> CatchUp::cut(Fiber& fiber, PartitionKey key, Sequence common,
                               {"chosen_end", std::to_string(source.end.last.value)},
                               {"chosen_end_epoch", std::to_string(source.end.leader_epoch.value)},
                               {"reason", "the copy that this election chose lacks these records"}});
+    // V2, V8: only for the epoch that is promised, and nothing that is committed.
+    MORTAR_ASSERT(store_.promised_epoch() == source.leader_epoch);
+    MORTAR_ASSERT(common >= std::min(log->commit_seq(), ours.last));
     return log->cut(fiber, common);
 }
 
 // Of the source's copy: where its last epoch at or below at_most ends.
 Result<LogEnd> CatchUp::asked_end(Fiber& fiber, PartitionKey key, LeaderEpoch at_most,
                                   const CopySource& source) {
+    MORTAR_ASSERT(requests_ != nullptr);
     const LogEnd found =
         MORTAR_TRY(requests_->epoch_end(fiber, source.node, source.leader_epoch, key, at_most));
     return bounded(found, source);
@@ -195,6 +200,7 @@ Result<void> CatchUp::fetch_rest(Fiber& fiber, PartitionKey key, const CopySourc
 
 Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, PartitionKey key, const CopySource& source,
                                       Sequence from, Sequence through) {
+    MORTAR_ASSERT(requests_ != nullptr && Sequence(0) < from && from <= through);
     if (env_.clock.now() >= source.give_up_at)
         return make_error(ErrorCode::TIMED_OUT, log_name(key) + " takes long to fetch");
     if (space_ != nullptr && !space_->may_fetch(key)) {
@@ -239,6 +245,7 @@ Result<void> CatchUp::fetch_through(Fiber& fiber, PartitionKey key, const CopySo
         if (log->end() != end)
             return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
         MORTAR_SOMETIMES(true, "catch_up: records were fetched");
+        MORTAR_ASSERT(store_.promised_epoch() == source.leader_epoch);  // V2
         MORTAR_TRY(log->append_bytes(fetched.bytes));
         MORTAR_TRY(keep_to_rate(fiber, fetched.bytes.size()));
         log = MORTAR_TRY(find(key));
@@ -273,6 +280,7 @@ Result<void> CatchUp::settle(Fiber& fiber) {
 
 Result<void> CatchUp::keep_to_rate(Fiber& fiber, std::size_t bytes) {
     const MonoTime now = env_.clock.now();
+    MORTAR_ASSERT(bytes_per_second_ > 0);
     const auto cost =
         Duration{static_cast<std::int64_t>(bytes * 1'000'000'000 / bytes_per_second_)};
     const MonoTime earliest = now - RATE_BURST;

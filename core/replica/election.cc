@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "core/base/assert.h"
 #include "core/fiber/deadline.h"
 #include "core/fiber/group.h"
 #include "core/replica/nearer_voter.h"
@@ -50,6 +51,10 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
             report.state = peer::CopyState::FAULTY_UNCERTAIN;
             report.faulty_from = Sequence(1);
         }
+        // V5: a replica that is closed or corrupt never passes for intact.
+        MORTAR_ASSERT(
+            report.state != peer::CopyState::INTACT ||
+            (!log->is_closed() && !log->is_uncertain() && mark.faulty_from == Sequence(0)));
         const bool is_empty =
             report.end.last == Sequence(0) && report.state == peer::CopyState::INTACT;
         if (!is_empty) reports.push_back(report);
@@ -87,6 +92,7 @@ bool may_be_deleted(const LogObstacle& obstacle,
 
 peer::PromiseGiven own_promise(ReplicatedLogs& logs, const PromiseStore& store,
                                LeaderEpoch leader_epoch) {
+    MORTAR_ASSERT(store.promised_epoch() <= leader_epoch);  // V2
     peer::PromiseGiven promise;
     promise.leader_epoch = leader_epoch;
     promise.installed_epoch = store.installed_epoch();
@@ -156,6 +162,7 @@ void Election::ask_all(const Message& message) {
 }
 
 Result<bool> Election::pre_vote(Fiber& fiber, LeaderEpoch candidate_epoch) {
+    MORTAR_ASSERT(peers_ != nullptr && candidate_epoch > store_.promised_epoch());
     asked_epoch_ = candidate_epoch;
     votes_.clear();
     ask_all(peer::PreVote{candidate_epoch});
@@ -236,6 +243,9 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     }
     const Choice choice = MORTAR_TRY(std::move(collected));
     MORTAR_TRY(still(leader_epoch));
+    // V6: a majority was heard, this node among it.
+    MORTAR_ASSERT(promises_.size() >= majority_of(options_.nodes.size()));
+    MORTAR_ASSERT(promises_.contains(options_.self) && store_.promised_to() == options_.self);
     log_votes(leader_epoch, choice);
     on_majority();
     won.cluster_id = choice.cluster_id;
@@ -251,6 +261,8 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     if (options_.nodes.size() > 1 || !durable.is(ErrorCode::LOG_CLOSED)) MORTAR_TRY(durable);
     MORTAR_TRY(still(leader_epoch));
     MORTAR_TRY(store_.install(fiber, leader_epoch, won.cluster_id, options_.is_restored));
+    MORTAR_ASSERT(!store_.is_blank() && store_.installed_epoch() == leader_epoch);
+    if (options_.forks != nullptr) options_.forks->on_elected(promises_, options_.incarnation);
     if (options_.on_joined) options_.on_joined(won.cluster_id);
     for (const PartitionKey key : logs_.keys()) {
         const ReplicatedLog* log = logs_.find(key);
@@ -287,13 +299,17 @@ Choice Election::choose() const {
         promises.push_back({node, given});
         is_all_empty = is_all_empty && given.copies.empty();
     }
-    if (!lineage_.review_votes(promises, options_.self,
-                               options_.incarnation + 2 * asked_epoch_.value)) {
+    const auto refuse = [](const char* reason) {
         Choice refused;
         refused.outcome = ChoiceOutcome::UNCLEAN;
-        refused.reason = "a voter has records from another restore of the same backup";
+        refused.reason = reason;
         return refused;
-    }
+    };
+    if (!lineage_.review_votes(promises, options_.self,
+                               options_.incarnation + 2 * asked_epoch_.value))
+        return refuse("a voter has records from another restore of the same backup");
+    if (options_.forks != nullptr && options_.forks->have_forked(promises_))
+        return refuse("the histories of the voters have forked");
     Choice choice = choose_copies(promises, options_.nodes, options_.self);
     if (choice.outcome == ChoiceOutcome::CHOSEN || !is_all_empty) return choice;
     // The first start was interrupted: some have written replica/state, nobody has a record. Nothing can be lost; the
@@ -377,6 +393,7 @@ Result<void> Election::take_copies_or_give_way(Fiber& fiber, const Choice& choic
         taken.is(ErrorCode::TIMED_OUT) || taken.is(ErrorCode::STORAGE_HIGH_WATERMARK);
     if (!nearer || !is_too_much) return taken;
     MORTAR_SOMETIMES(true, "election: a candidate gives way to a voter that lacks less");
+    MORTAR_ASSERT(*nearer != options_.self && promises_.contains(*nearer));
     successor_ = nearer;
     may_give_way_at_ = env_.clock.now() + GIVE_WAY_SPACING;
     return make_error(ErrorCode::ELECTION_TIMEOUT,
@@ -425,6 +442,7 @@ Result<void> Election::take_copy(Fiber& fiber, LeaderEpoch leader_epoch, Partiti
                                  const Choice& choice) {
     const auto chosen = std::ranges::lower_bound(choice.logs, key, {}, &LogChoice::log);
     if (chosen == choice.logs.end() || chosen->log != key) return {};
+    MORTAR_ASSERT(promises_.contains(chosen->node_id));  // V6
     if (chosen->node_id == options_.self) return keep_own_copy(*chosen);
     const CopySource source{chosen->node_id, leader_epoch, chosen->end,
                             key == METADATA_LOG ? NEVER : give_up_at_};

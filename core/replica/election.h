@@ -28,6 +28,7 @@
 #include "core/replica/catch_up.h"
 #include "core/replica/choice.h"
 #include "core/replica/flow_limits.h"
+#include "core/replica/fork_guard.h"
 #include "core/replica/lineage.h"
 #include "core/replica/promise.h"
 
@@ -59,6 +60,7 @@ struct ReplicaOptions {
     bool is_restored = false;
     // Closes the channels to a node of another cluster. May be null.
     std::function<void(NodeId)> disconnect = nullptr;
+    ForkGuard* forks = nullptr;  // may be null
 
     bool is_single() const { return nodes.size() == 1; }
     // The position in priority; lower is preferred.

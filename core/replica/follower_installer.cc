@@ -159,7 +159,9 @@ Result<void> FollowerInstaller::reconcile_all(Fiber& fiber, NodeId leader,
     }
     MORTAR_TRY(catch_up_.still(leader_epoch));
     MORTAR_TRY(store_.install(fiber, leader_epoch, install.cluster_id, options_.is_restored));
+    MORTAR_ASSERT(!store_.is_blank() && store_.installed_epoch() == leader_epoch);
     repair_.set_excluded(std::move(excluded));
+    if (options_.forks != nullptr) options_.forks->on_installed();
     if (options_.on_joined) options_.on_joined(install.cluster_id);
     return {};
 }

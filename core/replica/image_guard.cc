@@ -62,10 +62,6 @@ Result<void> ImageGuard::save(Fiber& fiber, std::uint64_t counter) {
     return {};
 }
 
-Result<void> ImageGuard::make_blank(Fiber& fiber) {
-    return publish_file(fiber, env_.disk, REPLICA_DIRECTORY, "state", "state.outdated");
-}
-
 peer::DiskStamp ImageGuard::own_stamp() const {
     if (store_.is_blank()) return {};
     return {store_.installed_epoch(), saved_.series, saved_.counter};
@@ -79,6 +75,7 @@ void ImageGuard::tell(peer::PeerChannel& channel) {
 }
 
 void ImageGuard::on_channel_up(peer::PeerChannel& channel) {
+    if (options_.forks != nullptr) options_.forks->on_channel_up(channel);
     tell(channel);
     next_.on_channel_up(channel);
 }
@@ -86,6 +83,13 @@ void ImageGuard::on_channel_up(peer::PeerChannel& channel) {
 Result<void> ImageGuard::on_frame(Fiber& fiber, peer::PeerChannel& channel, peer::Op op,
                                   ByteSpan payload) {
     if (verdict_) return *verdict_;
+    if (options_.forks != nullptr) {
+        MORTAR_TRY(options_.forks->check_peer(channel.peer()));
+        if (op == peer::Op::TERMS) {
+            const peer::Terms terms = MORTAR_TRY(peer::decode<peer::Terms>(payload));
+            return options_.forks->on_terms(fiber, channel, terms);
+        }
+    }
     if (op != peer::Op::STAMPS) return next_.on_frame(fiber, channel, op, payload);
     const peer::Stamps stamps = MORTAR_TRY(peer::decode<peer::Stamps>(payload));
     return shares_history(channel.peer()) ? on_stamps(channel.peer(), stamps) : Result<void>();

@@ -2,9 +2,9 @@
 // confirmations, so its vote could lose acknowledged records.
 // Shape:     While it is part of a working cluster, a node raises a counter on its disk and then tells its peers, who store
 //            it. Every connection begins with what the other side has heard. A node that is behind that acts on nothing
-//            more, and makes itself blank. The counter stands still otherwise, so an isolated copy cannot overtake it.
+//            more, and is made blank. The counter stands still otherwise, so an isolated copy cannot overtake it.
 //            It stands between the links and the handler of all other messages.
-// Errors:    load, make_blank: those of Disk; load also UNSUPPORTED_FORMAT. on_frame: OUTDATED_DISK.
+// Errors:    load: those of Disk, UNSUPPORTED_FORMAT. on_frame: OUTDATED_DISK.
 // Suspends:  what takes Fiber&.
 // Invariant: a stamp is durable before it is told, so an honest restart is never taken for an old copy.
 #pragma once
@@ -14,6 +14,7 @@
 
 #include "core/env/env.h"
 #include "core/peer/peer_channel.h"
+#include "core/replica/fork_guard.h"
 #include "core/replica/promise.h"
 #include "core/replica/stamp_file.h"
 
@@ -28,6 +29,7 @@ class ImageGuard final : public peer::PeerHandler {
         std::function<bool()> has_quorum;   // this node leads with a lease, or hears a leader
         std::function<void()> on_outdated;  // the node must stop
         bool is_restored = false;           // from an archive
+        ForkGuard* forks = nullptr;  // asked first, because the stamps of a fork prove nothing
     };
 
     ImageGuard(Env& env, const PromiseStore& store, const peer::PeerRoster& roster,
@@ -40,8 +42,6 @@ class ImageGuard final : public peer::PeerHandler {
     void run(Fiber& fiber);
     // OUTDATED_DISK, once a peer has shown that.
     const std::optional<Error>& verdict() const { return verdict_; }
-    // Sets replica/state aside. Nothing may save it afterwards.
-    Result<void> make_blank(Fiber& fiber);
 
     void on_channel_up(peer::PeerChannel& channel) override;
     void on_channel_down(peer::PeerChannel& channel) override { next_.on_channel_down(channel); }

@@ -56,6 +56,7 @@ void LeaderRole::start() {
 Result<void> LeaderRole::take_office(Fiber& fiber) {
     MORTAR_TRY(wait_for_majority(fiber));
     if (!is_leading() || signal_.is_stopping()) return {};
+    if (options_.forks != nullptr) options_.forks->on_established(leader_epoch());
     replication_.take_office();
     if (!is_leading()) return {};
     MORTAR_TRY(office_.take_office(fiber, leader_epoch()));
@@ -224,11 +225,17 @@ std::optional<NodeId> LeaderRole::preferred_successor() const {
             return disks_.has_been_well_for(follower.node_id, BAD_DISK_WAIT, now);
         });
     }
-    return best_in_sync([&](const FollowerStatus& follower) {
+    const auto is_preferred = [&](const FollowerStatus& follower) {
         // With another list it might hand leadership back.
         if (options_.shares_priority && !options_.shares_priority(follower.node_id)) return false;
-        return disks_.has_been_well_for(follower.node_id, PREFERRED_LEADER_WAIT, now) &&
-               options_.rank_of(follower.node_id) < options_.rank_of(options_.self) &&
+        return disks_.trouble_of(follower.node_id).empty() &&
+               options_.rank_of(follower.node_id) < options_.rank_of(options_.self);
+    };
+    // Only the best one, or the second would lead until the first had waited once more.
+    const std::optional<NodeId> best = best_in_sync(is_preferred);
+    return best_in_sync([&](const FollowerStatus& follower) {
+        return follower.node_id == best &&
+               disks_.has_been_well_for(follower.node_id, PREFERRED_LEADER_WAIT, now) &&
                now >= follower.in_sync_since + PREFERRED_LEADER_WAIT;
     });
 }

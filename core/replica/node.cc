@@ -135,6 +135,7 @@ Result<void> ReplicaNode::rejoin_as_blank(Fiber& fiber) {
     if (!lineage_.is_left_out()) return {};
     MORTAR_SOMETIMES(true, "node: a restored node rejoins as a blank one");
     follower_.end();
+    if (options_.forks != nullptr) MORTAR_TRY(options_.forks->forget(fiber));
     MORTAR_TRY(store_.become_blank(fiber));
     env_.log.info("restored_node_rejoins",
                   {{"reason", "the other two nodes have formed the cluster without this one"}});

@@ -157,12 +157,24 @@ Error Access::deny(std::string_view action, const std::string& logged, const std
 void Access::audit(std::string_view action, std::string_view name, const Error* refusal) const {
     const bool is_unknown =
         refusal != nullptr && error_info(refusal->code).outcome == ErrorOutcome::UNKNOWN;
-    if (refusal != nullptr && !is_unknown) return;
+    if (refusal == nullptr || is_unknown) log_audit(action, name, is_unknown ? "unknown" : "done");
+}
+
+void Access::audit_replay(TopicId topic_id) {
+    if (topic_id == last_replayed_ || auth_.metadata == nullptr) return;
+    const Topic* topic = catalog().find_topic(topic_id);
+    if (topic == nullptr) return;
+    last_replayed_ = topic_id;
+    log_audit("replay dead letters", topic->name, "started");
+}
+
+void Access::log_audit(std::string_view action, std::string_view name, const char* outcome) const {
     env_.log.info("audit", {{"token", principal_.name},
                             {"peer", peer_},
                             {"action", std::string(action)},
                             {"name", std::string(name.substr(0, GROUP_NAME_BYTES_MAX))},
-                            {"outcome", is_unknown ? "unknown" : "done"}});
+                            {"outcome", outcome},
+                            {"client", client_name_}});
 }
 
 void Access::audit(const DeclareRequest& request, const Error* refusal) const {

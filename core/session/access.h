@@ -14,10 +14,16 @@ namespace mortar {
 
 class Access {
   public:
-    Access(Env& env, const ClientAuth& auth, std::string peer, Principal principal)
-        : env_(env), auth_(auth), peer_(std::move(peer)), principal_(std::move(principal)) {}
+    Access(Env& env, const ClientAuth& auth, std::string peer, Principal principal,
+           std::string client_name)
+        : env_(env),
+          auth_(auth),
+          peer_(std::move(peer)),
+          principal_(std::move(principal)),
+          client_name_(std::move(client_name)) {}
 
     const Principal& principal() const { return principal_; }
+    const std::string& client_name() const { return client_name_; }
     // Null: everything is allowed.
     const Permissions* permissions() const { return principal_.permissions.get(); }
 
@@ -34,6 +40,8 @@ class Access {
     // refusal: null if the request succeeded.
     void audit(std::string_view action, std::string_view name, const Error* refusal) const;
     void audit(const DeclareRequest& request, const Error* refusal) const;
+    // Logs the first of a series of replays to one topic.
+    void audit_replay(TopicId topic_id);
 
   private:
     const Catalog& catalog() const { return auth_.metadata->catalog(); }
@@ -46,12 +54,15 @@ class Access {
     Result<void> require(bool is_allowed, std::string_view action, std::string_view name = {});
     // The client has sent only the topic's id.
     Result<void> require(bool is_allowed, std::string_view action, const Topic& topic);
+    void log_audit(std::string_view action, std::string_view name, const char* outcome) const;
     Error deny(std::string_view action, const std::string& logged, const std::string& shown);
 
     Env& env_;
     const ClientAuth& auth_;
     std::string peer_;
     Principal principal_;
+    std::string client_name_;
+    std::optional<TopicId> last_replayed_;
     std::optional<TopicId> last_published_;  // topic ids are never reused
     MonoTime quiet_until_;
     std::uint64_t unlogged_count_ = 0;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/group/member.h"
 #include "core/session/limits.h"
 #include "core/session/request_reader.h"
 #include "core/wire/codec.h"
@@ -60,6 +61,18 @@ void Connection::abort() {
     aborted_ = true;
     conn_->close();
     outbox_.ready().notify_all();
+}
+
+std::optional<ClientStatus> Connection::status() const {
+    const Access* access = dispatch_.access();
+    if (access == nullptr || is_ending_) return std::nullopt;
+    const Duration age = context_.env.clock.now() - connect_deadline_ + wire::CONNECT_TIMEOUT;
+    ClientStatus status{0, peer_, access->principal().name, access->client_name(), age, {}};
+    if (session_.subscriptions == nullptr) return status;
+    for (const std::shared_ptr<GroupMember>& member : session_.subscriptions->members()) {
+        if (!member->ended()) status.members.push_back({member->group_id(), member->member_id()});
+    }
+    return status;
 }
 
 void Connection::read_requests(Fiber& fiber) {
@@ -145,9 +158,12 @@ void Connection::handle_connect(Fiber& fiber, const wire::FrameView& frame) {
     Result<Principal> principal = identify(fiber, frame.payload);
     if (!principal.ok()) return reply.error(principal.error());
     connected_ = true;
+    const wire::Connect connect =
+        wire::decode_connect_up_to(frame.payload, wire::WIRE_VERSION_MAX).value();
     dispatch_.on_connected(
-        std::to_integer<std::uint8_t>(frame.payload.front()),
-        std::make_unique<Access>(context_.env, context_.auth, peer_, std::move(principal).value()));
+        connect.protocol_version,
+        std::make_unique<Access>(context_.env, context_.auth, peer_, std::move(principal).value(),
+                                 std::string(connect.client_name)));
     reply.ok();
 }
 

@@ -17,6 +17,7 @@
 
 #include "core/deliver/delivery.h"
 #include "core/fiber/group.h"
+#include "core/session/client_status.h"
 #include "core/session/dispatch.h"
 #include "core/wire/frame.h"
 
@@ -37,6 +38,8 @@ class Connection {
     void abort();
     // If its token is no longer accepted, it starts no further request, is sent no further message, and closes with AUTH_FAILED.
     void end_if_revoked();
+    // Nothing before its CONNECT is accepted, and once it ends.
+    std::optional<ClientStatus> status() const;
 
   private:
     void read_requests(Fiber& fiber);

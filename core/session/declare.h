@@ -12,7 +12,7 @@
 #include <string>
 
 #include "core/meta/metadata_log.h"
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 #include "core/partition/topic_keeper.h"
 #include "core/session/manage.h"
 #include "core/wire/messages.h"

@@ -4,6 +4,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/session/limits.h"
+#include "core/session/pub_handler.h"
 #include "core/session/token_handler.h"
 #include "core/wire/codec.h"
 
@@ -118,7 +119,9 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
                         [this, &serving](const wire::Pub& pub, Reply r) {
                             const Result<void> may = access_->check_publish(pub.topic_id);
                             if (!may.ok()) return r.error(may.error());
-                            serving->publisher.handle_pub(pub, std::move(r));
+                            if ((pub.flags & wire::PUB_FLAG_REPLAY) != 0)
+                                access_->audit_replay(pub.topic_id);
+                            handle_pub(serving->publisher, pub, std::move(r));
                         });
         case Op::SUB:
             return with(wire::decode_sub(frame.payload), allowed, reply,
@@ -301,9 +304,10 @@ void Dispatch::start_token(wire::TokenRequest request, Reply reply) {
 
 void Dispatch::start_backup(const wire::BackupRequest& request, Reply reply) {
     start(std::move(reply), [this, request](Fiber& fiber, Serving& serving, Reply r) {
+        if (serving.backups == nullptr) return r.error(make_error(ErrorCode::UPGRADE_REQUIRED));
         const Result<void> may = access_->check_administrator("take a backup");
         if (!may.ok()) return r.error(may.error());
-        const Result<ByteVector> result = serving.delivery.serve_backup(fiber, request);
+        const Result<ByteVector> result = serving.backups->serve(fiber, request);
         if (request.action == wire::BackupAction::MANIFEST && request.from == 0)
             access_->audit("start backup", std::to_string(request.backup_id), refusal_of(result));
         respond(r, result);

@@ -8,6 +8,7 @@
 
 #include <memory>
 
+#include "core/backup/backup_source.h"
 #include "core/deliver/delivery.h"
 #include "core/produce/pace.h"
 #include "core/produce/publish.h"
@@ -22,6 +23,7 @@ struct Serving {
     DeclareHandler& declare;
     QueryHandler* queries = nullptr;
     MetadataLog* metadata = nullptr;
+    BackupSource* backups = nullptr;
 };
 
 class Gate {

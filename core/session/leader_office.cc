@@ -2,8 +2,10 @@
 
 #include <utility>
 
+#include "core/deliver/delivery_service.h"
 #include "core/fiber/deadline.h"
 #include "core/replica/catch_up_pace.h"
+#include "core/retention/retention_service.h"
 
 namespace mortar {
 
@@ -20,11 +22,26 @@ LeaderOffice::LeaderOffice(Env& env, MetadataLog& metadata, PartitionTable& part
 LeaderOffice::~LeaderOffice() = default;
 
 Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
-    MORTAR_ASSERT(serving_ == nullptr);
+    MORTAR_ASSERT(serving_ == nullptr && door_count_ == 0);
     MORTAR_TRY(metadata_.begin_term(leader_epoch));
     MORTAR_TRY(raise_format_if_new(fiber));
     // Groups and topics that the catalog names are all there before anything is delivered from them.
     MORTAR_TRY(keeper_.wait_done(fiber, metadata_.catalog().last_mutation()));
+    build_services(leader_epoch);
+    build_handlers();
+    keeper_.set_delivery(delivery_.get());
+    publisher_->start(fibers_);
+    if (!replica_->is_single())
+        fibers_.spawn("produce.pace", [this](Fiber& own) { pace_producers(own); });
+    ++door_count_;
+    door_ = std::shared_ptr<void>(this, [this](void*) {
+        --door_count_;
+        all_out_.notify_all();
+    });
+    return {};
+}
+
+void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
     DeliveryOptions delivery = options_.delivery;
     delivery.leader_epoch = leader_epoch;
     delivery.wait_carried_out = [this](Fiber& own, MutationId mutation_id) {
@@ -38,37 +55,37 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     delivery.on_overdue = [this](const ReplicatedLog& log) { replica_->on_quorum_timeout(log); };
     Publisher::Term term;
     term.leader_epoch = leader_epoch;
-    term.durability = replica_->is_single() ? wire::Durability::LOCAL : wire::Durability::QUORUM;
+    term.has_peers = !replica_->is_single();
     term.check_append = [this](const Partition& log) { return replica_->check_append(log); };
     term.on_overdue = [this](const Partition& log) { replica_->on_quorum_timeout(log); };
     term.pace = pace_.get();
     publisher_ = std::make_unique<Publisher>(env_, metadata_, partitions_, term);
     delivery.backlog_pace = &publisher_->backlog_pace();
-    delivery_ = Delivery::open(env_, metadata_, partitions_, publisher_->admission(),
-                               std::move(term), std::move(delivery));
+    delivery.on_loaded = [this](Group& fibers) { retention_->start(fibers); };
+    backups_ = std::make_unique<BackupSource>(
+        env_, metadata_, partitions_, publisher_->backlog_pace(),
+        BackupSource::Options{leader_epoch, delivery.has_peers, delivery.check_lease});
+    delivery_ =
+        std::make_unique<DeliveryService>(env_, metadata_, partitions_, publisher_->admission(),
+                                          std::move(term), std::move(delivery));
+    retention_ = std::make_unique<RetentionService>(
+        env_, metadata_, partitions_, delivery_->store(), *backups_, options_.retention_interval);
+}
+
+void LeaderOffice::build_handlers() {
     declare_ = std::make_unique<DeclareHandler>(metadata_, partitions_, keeper_,
                                                 options_.partition_default_count);
     if (options_.convert_directory) {
         manage_ =
-            std::make_unique<ManageHandler>(metadata_, *delivery_, options_.format_max,
+            std::make_unique<ManageHandler>(metadata_, *retention_, options_.format_max,
                                             std::bind_front(&LeaderOffice::prepare_format, this));
         declare_->set_manager(manage_.get());
     }
-    queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *delivery_,
+    queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *delivery_, *retention_,
                                               !replica_->is_single(),
                                               [this] { return check(wire::Op::READ); });
     serving_ = std::make_unique<Serving>(
-        Serving{*delivery_, *publisher_, *declare_, queries_.get(), &metadata_});
-    keeper_.set_delivery(delivery_.get());
-    publisher_->start(fibers_);
-    if (!replica_->is_single())
-        fibers_.spawn("produce.pace", [this](Fiber& own) { pace_producers(own); });
-    ++door_count_;
-    door_ = std::shared_ptr<void>(this, [this](void*) {
-        --door_count_;
-        all_out_.notify_all();
-    });
-    return {};
+        Serving{*delivery_, *publisher_, *declare_, queries_.get(), &metadata_, backups_.get()});
 }
 
 Result<void> LeaderOffice::prepare_format(Fiber& fiber, std::uint16_t format) {
@@ -95,6 +112,7 @@ void LeaderOffice::leave_office() {
     door_.reset();
     pace_->release();
     publisher_->end_term();
+    retention_->stop();
     delivery_->stop();
 }
 
@@ -114,6 +132,8 @@ void LeaderOffice::close_office(Fiber& fiber) {
     queries_.reset();
     declare_.reset();
     manage_.reset();
+    retention_.reset();
+    backups_.reset();
     publisher_.reset();
     delivery_.reset();
 }
@@ -175,6 +195,10 @@ Result<void> LeaderOffice::check(wire::Op op) const {
 
 const Delivery* LeaderOffice::delivery() const {
     return delivery_.get();
+}
+
+RetentionHold LeaderOffice::retention_hold(TopicId topic_id) const {
+    return retention_ == nullptr ? RetentionHold{} : retention_->hold_of(topic_id);
 }
 
 bool LeaderOffice::is_disk_full() const {

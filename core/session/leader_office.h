@@ -1,5 +1,5 @@
-// leader_office: what this node has only while it leads: publishing, delivery, declarations; built at the start of a term,
-// ended with it.
+// leader_office: what this node has only while it leads: publishing, delivery, retention, backups, declarations; built at
+// the start of a term, ended with it.
 // Shape:    take_office builds, leave_office shuts the door at once (who waits is told that the outcome is unknown),
 //           close_office ends what takes time, once the last request is out.
 // Owns:     Serving of the term under way. Metadata, partitions and keeper outlive it.
@@ -17,10 +17,13 @@
 
 namespace mortar {
 
+class DeliveryService;
+
 class LeaderOffice final : public Office, public Gate {
   public:
     struct Options {
-        DeliveryOptions delivery;  // take_office adds what is of the term
+        DeliveryOptions delivery;          // take_office adds what is of the term
+        Duration retention_interval = {};  // 0: policies are not enforced
         std::uint16_t partition_default_count = 0;
         // Converts this node's data directory to a format. Null: the node stands for an older release.
         std::function<Result<void>(Fiber&, std::uint16_t format)> convert_directory = nullptr;
@@ -44,9 +47,12 @@ class LeaderOffice final : public Office, public Gate {
     ProducePace& pace() const override { return *pace_; }
     // For /stats and checkers; nothing while this node does not lead.
     const Delivery* delivery() const;
+    RetentionHold retention_hold(TopicId topic_id) const;
     bool is_disk_full() const;
 
   private:
+    void build_services(LeaderEpoch leader_epoch);
+    void build_handlers();
     void pace_producers(Fiber& fiber);
     Result<void> prepare_format(Fiber& fiber, std::uint16_t format);
     Result<void> raise_format_if_new(Fiber& fiber);
@@ -58,8 +64,10 @@ class LeaderOffice final : public Office, public Gate {
     Options options_;
     ReplicaNode* replica_ = nullptr;
     std::unique_ptr<ProducePace> pace_;
-    std::unique_ptr<Delivery> delivery_;
+    std::unique_ptr<DeliveryService> delivery_;
     std::unique_ptr<Publisher> publisher_;
+    std::unique_ptr<BackupSource> backups_;
+    std::unique_ptr<RetentionService> retention_;
     std::unique_ptr<ManageHandler> manage_;
     std::unique_ptr<DeclareHandler> declare_;
     std::unique_ptr<QueryHandler> queries_;

@@ -1,5 +1,7 @@
 #include "core/session/manage.h"
 
+#include "core/retention/retention_service.h"
+
 namespace mortar {
 
 Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::string& name,
@@ -19,10 +21,13 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
     result.partition_count = topic->partition_count;
     if (request.action == wire::ManageAction::ALTER) {
         MORTAR_TRY(alter(fiber, result.topic_id, request));
-        delivery_.on_policy_changed(result.topic_id);
+        retention_.on_policy_changed(result.topic_id);
     } else if (request.action == wire::ManageAction::PURGE) {
-        const Delivery::Purged purged =
-            MORTAR_TRY(delivery_.purge(fiber, result.topic_id, request.policy.drops_unsettled));
+        if (!request.through.empty() && request.through.size() != topic->partition_count)
+            return make_error(ErrorCode::UNKNOWN_PARTITION,
+                              "a bounded purge needs one sequence for each partition");
+        const PurgeResult purged = MORTAR_TRY(retention_.purge(
+            fiber, result.topic_id, request.policy.drops_unsettled, request.through));
         managed.removed_count = purged.removed_count;
         managed.kept_count = purged.kept_count;
         managed.hold = purged.hold;
@@ -32,6 +37,10 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
     managed.format = metadata_.catalog().format();
     managed.policy = topic->retention.policy;
     return result;
+}
+
+Result<void> ManageHandler::before_group_deleted(Fiber& fiber, const std::string& name) {
+    return retention_.before_group_deleted(fiber, name);
 }
 
 Result<void> ManageHandler::alter(Fiber& fiber, TopicId topic_id, const wire::Manage& request) {

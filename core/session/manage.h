@@ -1,5 +1,5 @@
 // ManageHandler serves DECLARE with DECLARE_FLAG_MANAGE: a topic's retention, purges, and the cluster's storage format.
-// Errors:   UNKNOWN_TOPIC, INVALID_TOPIC, UPGRADE_REQUIRED, those of Delivery::purge and of MetadataLog::propose.
+// Errors:   UNKNOWN_TOPIC, INVALID_TOPIC, UPGRADE_REQUIRED, those of RetentionService::purge and of MetadataLog::propose.
 // Suspends: handle.
 // Durable:  what it answered with OK.
 #pragma once
@@ -7,17 +7,20 @@
 #include <functional>
 #include <string>
 
-#include "core/deliver/delivery.h"
+#include "core/meta/metadata_log.h"
 #include "core/session/format_upgrade.h"
+#include "core/wire/messages.h"
 
 namespace mortar {
 
+class RetentionService;
+
 class ManageHandler {
   public:
-    ManageHandler(MetadataLog& metadata, Delivery& delivery, std::uint16_t format_max,
+    ManageHandler(MetadataLog& metadata, RetentionService& retention, std::uint16_t format_max,
                   PrepareFormat prepare_format)
         : metadata_(metadata),
-          delivery_(delivery),
+          retention_(retention),
           format_max_(format_max),
           prepare_format_(std::move(prepare_format)) {}
 
@@ -25,15 +28,13 @@ class ManageHandler {
     Result<wire::DeclareResult> handle(Fiber& fiber, const std::string& name, TopicId meant,
                                        const wire::Manage& request);
 
-    Result<void> before_group_deleted(Fiber& fiber, const std::string& name) {
-        return delivery_.before_group_deleted(fiber, name);
-    }
+    Result<void> before_group_deleted(Fiber& fiber, const std::string& name);
 
   private:
     Result<void> alter(Fiber& fiber, TopicId topic_id, const wire::Manage& request);
 
     MetadataLog& metadata_;
-    Delivery& delivery_;
+    RetentionService& retention_;
     std::uint16_t format_max_;
     PrepareFormat prepare_format_;
 };

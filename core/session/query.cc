@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/retention/retention_service.h"
+#include "core/session/read_codec.h"
+
 namespace mortar {
 namespace {
 
@@ -42,21 +45,24 @@ void conceal_group(RetentionHold& hold, std::string_view topic, const Permission
 }
 
 QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
-                           Delivery& delivery, bool has_peers,
+                           Delivery& delivery, RetentionService& retention, bool has_peers,
                            std::function<Result<void>()> check_lease)
     : metadata_(metadata),
       partitions_(partitions),
       delivery_(delivery),
+      retention_(retention),
       view_(env.clock, metadata, partitions, has_peers),
       reader_(env, view_, std::move(check_lease)) {}
 
 Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at,
                                   Reply reply, const Permissions* viewer) {
     if (const auto* read = std::get_if<wire::Read>(&query)) {
-        delivery_.on_reader(read->topic_id, read->positions);
-        const Result<wire::ReadResultWriter> result = reader_.read(fiber, *read, arrived_at);
-        if (!result.ok()) return refuse_query(reply, result.error());
-        reply.ok(result->bytes());
+        const ReadRequest request = to_read_request(*read, arrived_at);
+        if (!read->peek_bytes) retention_.on_reader(request.topic_id, request.positions);
+        ReadResultSink result(read->peek_bytes);
+        const Result<void> done = reader_.read(fiber, request, result);
+        if (!done.ok()) return refuse_query(reply, done.error());
+        reply.ok(result.bytes());
         return {};
     }
     const Result<ByteVector> result = serve(fiber, query, viewer);
@@ -71,18 +77,23 @@ Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query,
     if (const auto* request = std::get_if<wire::List>(&query))
         return wire::encode_result(list(*request, viewer));
     if (const auto* request = std::get_if<wire::Locate>(&query)) {
-        const std::vector<wire::Location> locations = MORTAR_TRY(reader_.locate(fiber, *request));
-        for (const wire::Location& location : locations)
-            delivery_.on_reader(request->topic_id, std::span(&location.position, 1));
-        return wire::encode_result(locations);
+        const std::vector<ReadLocation> locations =
+            MORTAR_TRY(reader_.locate(fiber, to_locate_request(*request)));
+        for (const ReadLocation& location : locations) {
+            if (!request->is_peek)
+                retention_.on_reader(request->topic_id, std::span(&location.position, 1));
+        }
+        return encode_locations(locations);
     }
-    if (const auto* request = std::get_if<wire::Seek>(&query))
+    if (const auto* request = std::get_if<wire::Seek>(&query)) {
+        MORTAR_TRY(retention_.before_group_moved(fiber, request->group));
         return wire::encode_result(MORTAR_TRY(delivery_.seek(fiber, *request)));
+    }
     const auto& request = std::get<wire::Describe>(query);
     if (request.subject == wire::Subject::GROUP)
-        return wire::encode_result(MORTAR_TRY(delivery_.describe_group(fiber, request.name)));
+        return wire::encode_result(MORTAR_TRY(delivery_.describe_group(fiber, request)));
     wire::TopicDescription topic = MORTAR_TRY(describe_topic(fiber, request.name));
-    topic.hold = delivery_.retention_hold(topic.topic_id);
+    topic.hold = retention_.hold_of(topic.topic_id);
     conceal_group(topic.hold, request.name, viewer);
     return wire::encode_result(topic);
 }

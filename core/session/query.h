@@ -6,9 +6,11 @@
 #include <variant>
 
 #include "core/deliver/delivery.h"
-#include "core/deliver/topic_reader.h"
+#include "core/read/topic_reader.h"
 
 namespace mortar {
+
+class RetentionService;
 
 using QueryRequest = std::variant<wire::List, wire::Describe, wire::Locate, wire::Read, wire::Seek>;
 // op: one of those five.
@@ -20,7 +22,8 @@ void conceal_group(RetentionHold& hold, std::string_view topic, const Permission
 class QueryHandler {
   public:
     QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
-                 Delivery& delivery, bool has_peers, std::function<Result<void>()> check_lease);
+                 Delivery& delivery, RetentionService& retention, bool has_peers,
+                 std::function<Result<void>()> check_lease);
 
     // viewer: limits LIST; null if the client may see everything. Returns the error that it responded with.
     Result<void> handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at, Reply reply,
@@ -34,6 +37,7 @@ class QueryHandler {
     const MetadataLog& metadata_;
     PartitionTable& partitions_;
     Delivery& delivery_;
+    RetentionService& retention_;
     TopicView view_;
     TopicReader reader_;
 };

@@ -1,5 +1,6 @@
 #include "core/session/server.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/fiber/deadline.h"
@@ -64,6 +65,21 @@ void SessionServer::drain(Fiber& fiber) {
 void SessionServer::end_revoked_connections() {
     for (const auto& [id, connection] : connections_)
         connection->end_if_revoked();
+}
+
+std::vector<ClientStatus> SessionServer::clients(const ClientFilter& filter) const {
+    std::vector<ClientStatus> page;
+    for (auto at = connections_.upper_bound(filter.after_id);
+         at != connections_.end() && page.size() < filter.count_max; ++at) {
+        std::optional<ClientStatus> client = at->second->status();
+        if (!client) continue;
+        if (filter.group_id && std::ranges::count(client->members, *filter.group_id,
+                                                  &ClientStatus::Member::group_id) == 0)
+            continue;
+        client->id = at->first;
+        page.push_back(std::move(*client));
+    }
+    return page;
 }
 
 void SessionServer::start(std::unique_ptr<Conn> conn) {

@@ -35,6 +35,7 @@ class SessionServer {
     // Does not suspend.
     void end_revoked_connections();
     std::size_t connection_count() const { return connections_.size(); }
+    std::vector<ClientStatus> clients(const ClientFilter& filter) const;
     std::uint16_t port() const { return listener_->port(); }
 
   private:
@@ -46,7 +47,7 @@ class SessionServer {
     std::unique_ptr<Listener> listener_;
     std::size_t connection_count_max_;
     std::map<std::uint64_t, std::unique_ptr<Connection>> connections_;  // in order of arrival
-    std::uint64_t next_connection_ = 0;
+    std::uint64_t next_connection_ = 1;
     bool is_dismissing_ = false;
     Event ended_;  // a connection less
     Group running_;

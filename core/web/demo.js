@@ -162,7 +162,7 @@ function addRow(text) {
   const row = at("row").content.firstElementChild.cloneNode(true);
   row.querySelector(".text").textContent = text;
   row.className = "waits";
-  row.querySelector(".stored").textContent = "under way";
+  row.querySelector(".stored").textContent = "pending";
   at("feed").prepend(row);
   at("empty").hidden = true;
   if (at("feed").childElementCount > ROWS_MAX) at("feed").lastElementChild.remove();

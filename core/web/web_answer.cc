@@ -119,14 +119,16 @@ std::string whole_origin(std::string_view text) {
     return origin;
 }
 
-WebAnswer answer_handshake(const HttpRequest& request, const std::vector<std::string>& origins) {
+}  // namespace
+
+WebAnswer answer_handshake(const HttpRequest& request, bool is_from_allowed_origin) {
     const std::string* key = find_field(request, "sec-websocket-key");
     const std::string* version = find_field(request, "sec-websocket-version");
     if (!has_word(find_field(request, "connection"), "upgrade") || key == nullptr ||
         !is_key(*key) || version == nullptr || request.has_body)
         return refuse_web(BAD_REQUEST);
     if (*version != "13") return refuse_web(UPGRADE_REQUIRED);
-    if (!is_origin_allowed(find_field(request, "origin"), origins)) return refuse_web(BAD_ORIGIN);
+    if (!is_from_allowed_origin) return refuse_web(BAD_ORIGIN);
     WebAnswer answer;
     answer.status = SWITCHING_PROTOCOLS;
     answer.head =
@@ -136,12 +138,11 @@ WebAnswer answer_handshake(const HttpRequest& request, const std::vector<std::st
     return answer;
 }
 
-}  // namespace
-
 WebAnswer answer_web(const HttpRequest& request, const std::vector<std::string>& origins) {
     if (request.method != "GET" && request.method != "HEAD") return refuse_web(METHOD_NOT_ALLOWED);
     const bool wants_websocket = has_word(find_field(request, "upgrade"), "websocket");
-    if (wants_websocket && request.method == "GET") return answer_handshake(request, origins);
+    if (wants_websocket && request.method == "GET")
+        return answer_handshake(request, is_origin_allowed(find_field(request, "origin"), origins));
     return answer_page(request);
 }
 

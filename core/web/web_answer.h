@@ -26,6 +26,8 @@ inline constexpr int HEAD_TOO_LARGE = 431;
 inline constexpr int UNAVAILABLE = 503;
 
 WebAnswer answer_web(const HttpRequest& request, const std::vector<std::string>& origins);
+// For a GET that asks for an upgrade.
+WebAnswer answer_handshake(const HttpRequest& request, bool is_from_allowed_origin);
 WebAnswer refuse_web(int status);
 
 // May a page from there connect? Without an Origin field it is no browser that asks: only an empty list refuses it.

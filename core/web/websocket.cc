@@ -20,8 +20,9 @@ constexpr Duration ANSWER_MAX = seconds(10);
 
 class WebSocketConn final : public Conn {
   public:
-    WebSocketConn(const WebSocketContext& context, std::unique_ptr<Conn> conn)
-        : context_(context), conn_(std::move(conn)) {}
+    WebSocketConn(const WebSocketContext& context, std::unique_ptr<Conn> conn,
+                  std::optional<WebAnswer> handshake = {})
+        : context_(context), conn_(std::move(conn)), handshake_(std::move(handshake)) {}
 
     Result<std::size_t> read(Fiber& fiber, MutableByteSpan into, MonoTime deadline) override;
     Result<std::size_t> write_some(Fiber& fiber, std::span<const ByteSpan> parts,
@@ -48,6 +49,7 @@ class WebSocketConn final : public Conn {
 
     WebSocketContext context_;
     std::unique_ptr<Conn> conn_;
+    std::optional<WebAnswer> handshake_;  // if another server has read the request
     Stage stage_ = Stage::GREETING;
     MessageReader reader_;
     MonoTime half_message_deadline_ = NEVER;
@@ -83,6 +85,7 @@ Result<void> WebSocketConn::greet(Fiber& fiber, MonoTime deadline) {
 }
 
 Result<WebAnswer> WebSocketConn::read_request(Fiber& fiber, MonoTime deadline) {
+    if (handshake_) return *handshake_;
     ByteVector received;
     HttpRequest request;
     std::size_t head_bytes = 0;
@@ -222,6 +225,11 @@ void WebSocketConn::shutdown_write() {
 }
 
 }  // namespace
+
+std::unique_ptr<Conn> adopt_websocket(const WebSocketContext& context, std::unique_ptr<Conn> conn,
+                                      WebAnswer handshake) {
+    return std::make_unique<WebSocketConn>(context, std::move(conn), std::move(handshake));
+}
 
 Result<std::unique_ptr<Conn>> WebSocketListener::accept(Fiber& fiber) {
     std::unique_ptr<Conn> conn = MORTAR_TRY(listener_->accept(fiber));

@@ -18,6 +18,7 @@
 #include "core/env/clock.h"
 #include "core/env/log.h"
 #include "core/env/net.h"
+#include "core/web/web_answer.h"
 
 namespace mortar::web {
 
@@ -26,6 +27,10 @@ struct WebSocketContext {
     Log& log;
     const std::vector<std::string>& origins;
 };
+
+// For a connection whose request another server has read. The handshake's response is yet to be written.
+std::unique_ptr<Conn> adopt_websocket(const WebSocketContext& context, std::unique_ptr<Conn> conn,
+                                      WebAnswer handshake);
 
 class WebSocketListener final : public Listener {
   public:

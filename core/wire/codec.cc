@@ -4,6 +4,7 @@
 #include <array>
 #include <string>
 
+#include "core/wire/client_name.h"
 #include "core/wire/fields.h"
 
 namespace mortar::wire {
@@ -92,6 +93,13 @@ Result<Connect> decode_connect_up_to(ByteSpan payload, std::uint8_t version_max)
     connect.client_flags = in.u16("client_flags");
     connect.token = in.bytes("token", in.length<std::uint16_t>("token_len", MAX_TOKEN_LEN));
     in.zero32("reserved");
+    if (connect.protocol_version > WIRE_VERSION &&
+        (connect.client_flags & CONNECT_FLAG_NAME) != 0) {
+        // A bad name is ignored, as older brokers ignore every name.
+        FieldReader tail = in;
+        const std::string_view name = tail.text("client_name", tail.u8("client_name_len"));
+        if (is_client_name(name)) connect.client_name = name;
+    }
     return in.finish_flagged(connect, connect.client_flags, CONNECT_FLAGS_DEFINED);
 }
 
@@ -111,6 +119,16 @@ Result<Declare> decode_declare(ByteSpan payload) {
         manage.action = in.one_of("action", ManageAction::RAISE_FORMAT);
         manage.fields = in.u8("fields");
         manage.policy = read_policy(in);
+        // Released brokers ignore the fields of a PURGE, so a client may have sent any without bounds.
+        const bool has_bounds =
+            manage.fields == PURGE_BOUNDED &&
+            payload.size() > DECLARE_FIXED_BYTES + declare.topic.size() + MANAGE_BYTES;
+        if (manage.action == ManageAction::PURGE && has_bounds) {
+            const std::size_t count = in.u16("through_len");
+            if (count == 0) in.fail("through_len", "must not be 0");
+            while (manage.through.size() < count && !in.has_failed())
+                manage.through.push_back(in.id<Sequence>("through"));
+        }
     }
     return in.finish_flagged(declare, declare.flags, DECLARE_FLAGS_DEFINED);
 }
@@ -362,20 +380,34 @@ Result<CreditResult> decode_credit_result(ByteSpan result) {
 }
 
 void encode(ByteVector& out, const Connect& connect) {
-    FrameWriter to(out, Op::CONNECT, CONNECT_FIXED_BYTES + connect.token.size());
-    to.u8(connect.protocol_version).u16(connect.client_flags);
-    to.u16(length16(connect.token.size(), MAX_TOKEN_LEN)).bytes(connect.token).u32(0).finish();
+    const std::string_view name = connect.client_name;
+    const bool has_name = !name.empty() && connect.protocol_version > WIRE_VERSION;
+    MORTAR_ASSERT(is_client_name(name));
+    FrameWriter to(out, Op::CONNECT,
+                   CONNECT_FIXED_BYTES + connect.token.size() + (has_name ? 1 + name.size() : 0));
+    to.u8(connect.protocol_version);
+    to.u16(has_name ? connect.client_flags | CONNECT_FLAG_NAME : connect.client_flags);
+    to.u16(length16(connect.token.size(), MAX_TOKEN_LEN)).bytes(connect.token).u32(0);
+    if (has_name) to.u8(static_cast<std::uint8_t>(name.size())).text(name);
+    to.finish();
 }
 
 void encode(ByteVector& out, const Declare& declare) {
-    FrameWriter to(
-        out, Op::DECLARE,
-        DECLARE_FIXED_BYTES + declare.topic.size() + (declare.manage ? MANAGE_BYTES : 0));
+    const std::size_t bound_count = declare.manage ? declare.manage->through.size() : 0;
+    const std::size_t bounds_bytes =
+        bound_count == 0 ? 0 : sizeof(std::uint16_t) + bound_count * sizeof(std::uint64_t);
+    FrameWriter to(out, Op::DECLARE,
+                   DECLARE_FIXED_BYTES + declare.topic.size() +
+                       (declare.manage ? MANAGE_BYTES : 0) + bounds_bytes);
     to.u16(length16(declare.topic.size(), NAME_LEN_MAX)).text(declare.topic);
     to.u16(declare.partition_count).u16(declare.flags);
     if (declare.manage) {
-        to.code(declare.manage->action).u8(declare.manage->fields);
+        to.code(declare.manage->action)
+            .u8(bound_count > 0 ? PURGE_BOUNDED : declare.manage->fields);
         write_policy(to, declare.manage->policy);
+        if (bound_count > 0) to.u16(length16(bound_count, UINT16_MAX));
+        for (const Sequence sequence : declare.manage->through)
+            to.id(sequence);
     }
     to.finish();
 }

@@ -9,6 +9,7 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <vector>
 
 #include "core/base/bytes.h"
 #include "core/base/ids.h"
@@ -105,6 +106,8 @@ inline std::string_view op_name(Op op) {
 
 // Bits of the u16 flags. A bit outside *_FLAGS_DEFINED is ignored and permits a tail (contract S2).
 inline constexpr std::uint16_t CONNECT_FLAGS_DEFINED = 0;
+// Version 2. The client's name follows, as a tail that an older broker ignores.
+inline constexpr std::uint16_t CONNECT_FLAG_NAME = 1 << 0;
 inline constexpr std::uint16_t DECLARE_FLAG_DELETE = 1 << 0;
 inline constexpr std::uint16_t DECLARE_FLAG_LOOKUP = 1 << 1;
 inline constexpr std::uint16_t DECLARE_FLAG_GROUP = 1 << 2;
@@ -165,6 +168,7 @@ struct Connect {
     std::uint8_t protocol_version = WIRE_VERSION;
     std::uint16_t client_flags = 0;
     ByteSpan token;
+    std::string_view client_name = {};  // not sent in version 1
 };
 
 enum class ManageAction : std::uint8_t { DESCRIBE = 0, ALTER = 1, PURGE = 2, RAISE_FORMAT = 3 };
@@ -173,10 +177,14 @@ inline constexpr std::uint8_t ALTER_MAX_AGE = 1 << 0;
 inline constexpr std::uint8_t ALTER_MAX_BYTES = 1 << 1;
 inline constexpr std::uint8_t ALTER_WHEN_SETTLED = 1 << 2;
 inline constexpr std::uint8_t ALTER_DROPS_UNSETTLED = 1 << 3;
+// In the `fields` of a PURGE: Manage::through follows.
+inline constexpr std::uint8_t PURGE_BOUNDED = 1 << 7;
 struct Manage {
     ManageAction action = ManageAction::DESCRIBE;
     std::uint8_t fields = 0;
     RetentionPolicy policy = {};  // PURGE reads drops_unsettled
+    // The last sequence that a PURGE may remove, for each partition, so that sending it again spares later messages.
+    std::vector<Sequence> through = {};
 };
 struct ManageResult {
     std::uint16_t format = 0;

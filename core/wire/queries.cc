@@ -70,10 +70,19 @@ void put_request(ByteVector& out, Op op, const Write& write) {
     FrameWriter(out, op, 0, payload.size()).finish_with_body(payload);
 }
 
-// No flag is defined. As in version 1, an unknown one is ignored and permits a tail.
-template <class Request>
-Result<Request> finish_request(FieldReader& in, const Request& request) {
-    return in.finish_flagged(request, in.u16("flags"), 0);
+// The one flag that a query may have. What it adds follows the flags.
+constexpr std::uint16_t QUERY_FLAG = 1 << 0;
+
+void put_flag(ByteWriter& to, bool is_set) {
+    to.u16(is_set ? QUERY_FLAG : 0);
+}
+
+// As in version 1, an unknown flag is ignored and permits a tail.
+template <class Request, class OnFlag>
+Result<Request> finish_request(FieldReader& in, Request request, const OnFlag& on_flag) {
+    const std::uint16_t flags = in.u16("flags");
+    if ((flags & QUERY_FLAG) != 0) on_flag(request);
+    return in.finish_flagged(request, flags, QUERY_FLAG);
 }
 
 }  // namespace
@@ -88,7 +97,8 @@ void encode(ByteVector& out, const List& list) {
 
 Result<List> decode_list(ByteSpan payload) {
     FieldReader in("LIST", payload);
-    return finish_request(in, List{in.one_of("subject", Subject::GROUP), in.u16("after_id")});
+    const List list{in.one_of("subject", Subject::GROUP), in.u16("after_id")};
+    return in.finish_flagged(list, in.u16("flags"), 0);
 }
 
 ByteVector encode_result(const ListResult& result) {
@@ -118,14 +128,21 @@ void encode(ByteVector& out, const Describe& describe) {
     put_request(out, Op::DESCRIBE, [&](ByteWriter& to) {
         to.u8(static_cast<std::uint8_t>(describe.subject));
         put_text(to, describe.name);
-        to.u16(0);
+        put_flag(to, !describe.messages.empty());
+        if (!describe.messages.empty())
+            put_list(to, describe.messages, [&](const Position& each) { put_position(to, each); });
     });
 }
 
 Result<Describe> decode_describe(ByteSpan payload) {
     FieldReader in("DESCRIBE", payload);
-    return finish_request(in, Describe{in.one_of("subject", Subject::GROUP),
-                                       std::string(in.text("name", in.u16("name_len")))});
+    return finish_request(in,
+                          Describe{in.one_of("subject", Subject::GROUP),
+                                   std::string(in.text("name", in.u16("name_len")))},
+                          [&](Describe& describe) {
+                              describe.messages = take_list(in, "messages_len", POSITION_COUNT_MAX,
+                                                            [&] { return take_position(in); });
+                          });
 }
 
 ByteVector encode_result(const TopicDescription& result) {
@@ -172,6 +189,8 @@ ByteVector encode_result(const GroupDescription& result) {
             to.u64(cursor.in_flight);
             to.id(cursor.owner);
         });
+        for (const bool is_settled : result.are_settled)
+            to.u8(is_settled ? 1 : 0);
     });
 }
 
@@ -194,14 +213,16 @@ void encode(ByteVector& out, const Locate& locate) {
         to.id(locate.partition);
         to.u8(static_cast<std::uint8_t>(locate.origin));
         to.u64(locate.value);
-        to.u16(0);
+        put_flag(to, locate.is_peek);
     });
 }
 
 Result<Locate> decode_locate(ByteSpan payload) {
     FieldReader in("LOCATE", payload);
-    return finish_request(in, Locate{in.id<TopicId>("topic_id"), in.id<PartitionIndex>("partition"),
-                                     in.one_of("origin", Origin::LAST), in.u64("value")});
+    return finish_request(in,
+                          Locate{in.id<TopicId>("topic_id"), in.id<PartitionIndex>("partition"),
+                                 in.one_of("origin", Origin::LAST), in.u64("value")},
+                          [](Locate& locate) { locate.is_peek = true; });
 }
 
 ByteVector encode_result(const std::vector<Location>& result) {
@@ -227,14 +248,17 @@ void encode(ByteVector& out, const Read& read) {
         to.u32(read.max_bytes);
         to.u16(read.wait_ms);
         put_list(to, read.positions, [&](const Position& each) { put_position(to, each); });
-        to.u16(0);
+        put_flag(to, read.peek_bytes.has_value());
+        if (read.peek_bytes) to.u32(*read.peek_bytes);
     });
 }
 
 Result<Read> decode_read(ByteSpan payload) {
     FieldReader in("READ", payload);
-    return finish_request(in, Read{in.id<TopicId>("topic_id"), in.u16("max_msgs"),
-                                   in.u32("max_bytes"), in.u16("wait_ms"), take_positions(in)});
+    return finish_request(in,
+                          Read{in.id<TopicId>("topic_id"), in.u16("max_msgs"), in.u32("max_bytes"),
+                               in.u16("wait_ms"), take_positions(in)},
+                          [&](Read& read) { read.peek_bytes = in.u32("peek_bytes"); });
 }
 
 std::size_t ReadResultWriter::size_of(const StoredMessage& message) {
@@ -242,7 +266,7 @@ std::size_t ReadResultWriter::size_of(const StoredMessage& message) {
            message.properties.headers.size();
 }
 
-void ReadResultWriter::add(const StoredMessage& message) {
+void ReadResultWriter::add(const StoredMessage& message, std::optional<std::uint32_t> peek_bytes) {
     MORTAR_ASSERT(count_ < UINT16_MAX);
     store_be(bytes_.data(), ++count_);
     ByteWriter to(bytes_);
@@ -251,9 +275,13 @@ void ReadResultWriter::add(const StoredMessage& message) {
     to.id(message.producer_seq);
     to.u16(message.flags);
     put_text(to, as_string_view(message.key));
-    to.u32(length32(message.value.size(), MAX_MSG_VALUE_LEN));
-    to.bytes(message.value);
+    const std::uint32_t value_bytes = length32(message.value.size(), MAX_MSG_VALUE_LEN);
+    const std::uint32_t sent_bytes = std::min(value_bytes, peek_bytes.value_or(value_bytes));
+    to.u32(sent_bytes);
+    to.bytes(message.value.first(sent_bytes));
     encode(bytes_, message.properties);
+    if (peek_bytes) to.u32(value_bytes);
+    whole_bytes_ += size_of(message);
 }
 
 Result<std::vector<StoredMessage>> decode_read_result(ByteSpan result) {
@@ -275,14 +303,17 @@ void encode(ByteVector& out, const Seek& seek) {
         put_text(to, seek.group);
         to.id(seek.topic_id);
         put_list(to, seek.positions, [&](const Position& each) { put_position(to, each); });
-        to.u16(0);
+        put_flag(to, seek.expected_id.has_value());
+        if (seek.expected_id) to.id(*seek.expected_id);
     });
 }
 
 Result<Seek> decode_seek(ByteSpan payload) {
     FieldReader in("SEEK", payload);
-    return finish_request(in, Seek{std::string(in.text("group", in.u16("group_len"))),
-                                   in.id<TopicId>("topic_id"), take_positions(in)});
+    return finish_request(in,
+                          Seek{std::string(in.text("group", in.u16("group_len"))),
+                               in.id<TopicId>("topic_id"), take_positions(in)},
+                          [&](Seek& seek) { seek.expected_id = in.id<GroupId>("group_id"); });
 }
 
 ByteVector encode_result(const SeekResult& result) {

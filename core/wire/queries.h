@@ -4,6 +4,7 @@
 // Errors: MALFORMED_PAYLOAD.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -36,9 +37,17 @@ struct ListResult {
     std::vector<ListEntry> entries;  // ascending by id
 };
 
+// The next message to read or deliver in a partition.
+struct Position {
+    PartitionIndex partition;
+    Sequence sequence;
+    bool operator==(const Position&) const = default;
+};
+
 struct Describe {
     Subject subject = Subject::TOPIC;
     std::string name;
+    std::vector<Position> messages = {};  // of a group: which of these has it settled?
 };
 struct PartitionDescription {
     Sequence first_seq;  // last_seq + 1 if the partition is empty
@@ -64,6 +73,7 @@ struct GroupDescription {
     std::string topic;
     std::uint16_t member_count = 0;
     std::vector<CursorDescription> partitions;
+    std::vector<bool> are_settled = {};  // for each of Describe::messages
 };
 
 // What `Locate::value` is: unused, unused, a sequence, a Unix time in milliseconds, or a number of messages before the end.
@@ -73,12 +83,7 @@ struct Locate {
     PartitionIndex partition = ANY_PARTITION;  // all
     Origin origin = Origin::EARLIEST;
     std::uint64_t value = 0;
-};
-// The next message to read or deliver in a partition.
-struct Position {
-    PartitionIndex partition;
-    Sequence sequence;
-    bool operator==(const Position&) const = default;
+    bool is_peek = false;  // it holds nothing against retention
 };
 struct Location {
     Position position;
@@ -91,6 +96,8 @@ struct Read {
     std::uint32_t max_bytes = 0;  // 0: READ_BYTES_MAX
     std::uint16_t wait_ms = 0;
     std::vector<Position> positions;
+    // A peek holds nothing against retention, and returns at most this much of each value.
+    std::optional<std::uint32_t> peek_bytes = {};
 };
 struct StoredMessage {
     PartitionIndex partition;
@@ -103,27 +110,33 @@ struct StoredMessage {
     Properties properties = {};
 };
 inline constexpr std::size_t STORED_MESSAGE_FIXED_BYTES = 34 + PROPERTIES_FIXED_BYTES;
-static_assert(sizeof(std::uint16_t) + STORED_MESSAGE_FIXED_BYTES + MAX_KEY_LEN +
-                  MAX_MSG_VALUE_LEN <=
+static_assert(sizeof(std::uint16_t) + STORED_MESSAGE_FIXED_BYTES + MAX_KEY_LEN + MAX_MSG_VALUE_LEN +
+                  sizeof(std::uint32_t) <=
               MAX_OK_RESULT_LEN);
 
 // Builds the result of a READ.
 class ReadResultWriter {
   public:
     static std::size_t size_of(const StoredMessage& message);
-    void add(const StoredMessage& message);
+    // In a peek, the message is followed by the size of its whole value.
+    void add(const StoredMessage& message, std::optional<std::uint32_t> peek_bytes = {});
+    // What the result would take with whole values.
+    std::size_t whole_bytes() const { return whole_bytes_; }
     std::size_t count() const { return count_; }
     const ByteVector& bytes() const { return bytes_; }
 
   private:
     ByteVector bytes_ = ByteVector(sizeof(count_));
     std::uint16_t count_ = 0;
+    std::size_t whole_bytes_ = sizeof(count_);
 };
 
 struct Seek {
     std::string group;
     TopicId topic_id;
     std::vector<Position> positions;
+    // The id that the group must have. A seek changes it, so with this it happens at most once.
+    std::optional<GroupId> expected_id = {};
 };
 struct SeekResult {
     GroupId group_id;

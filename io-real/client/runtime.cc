@@ -49,6 +49,7 @@ mortar::client::LinkOptions Runtime::link_options(const std::string& role) {
     const std::vector<std::string> forms = token_forms(options_.token).forms;
     MORTAR_ASSERT(!forms.empty());
     link.token = forms.front();
+    link.client_name = options_.client_name;
     link.other_tokens.assign(forms.begin() + 1, forms.end());
     if (link.addresses.size() == 1) link.refused_rounds_max = ATTEMPTS_AT_ONE_ADDRESS;
     link.rng_name = "app." + role + std::to_string(++link_count_);

@@ -51,12 +51,4 @@ void AccessChecker::on_log_view(PartitionKey key, const std::map<std::uint64_t, 
     }
 }
 
-void AccessChecker::on_protected_topic(const Result<wire::TopicDescription>& topic) {
-    const bool is_untouched = topic.ok() && topic->policy.keeps_everything() &&
-                              topic->partitions.at(0).last_seq == Sequence(0);
-    judge(is_untouched, "a request without permission changes nothing", [&] {
-        return Seen{topic.ok() ? "the topic has messages or a policy" : topic.error().to_string()};
-    });
-}
-
 }  // namespace mortar::sim

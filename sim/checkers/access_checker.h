@@ -5,7 +5,7 @@
 #include <set>
 #include <string>
 
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 
@@ -25,8 +25,6 @@ class AccessChecker final : public Checker {
     void on_forbidden_message(const std::string& value);
     void on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
                      const std::vector<SeenRecord>& as_found) override;
-    // Of a topic that no token may change.
-    void on_protected_topic(const Result<wire::TopicDescription>& topic);
 
   private:
     std::set<std::uint64_t> forbidden_;  // digests

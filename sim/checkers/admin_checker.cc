@@ -6,7 +6,7 @@
 
 #include "core/base/assert.h"
 #include "core/wire/codec.h"
-#include "sim/observe/metadata_reader.h"
+#include "sim/image/metadata_reader.h"
 
 namespace mortar::sim {
 namespace {

@@ -2,8 +2,8 @@
 // life, has the same catalog after the same mutation, so that no snapshot loses such an effect.
 #pragma once
 
-#include "sim/checkers/checker.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -3,7 +3,7 @@
 // counts for nothing in an election, and an operator is told to replace a sound disk.
 #include <fmt/format.h>
 
-#include "sim/checkers/checker.h"
+#include "sim/checkers/checkers.h"
 
 namespace mortar::sim {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "core/backup/archive.h"
 #include "core/ledger/ledger_event.h"
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "sim/checkers/disk_checkers.h"
+#include "sim/image/journal_view.h"
 
 namespace mortar::sim {
 namespace {
@@ -14,6 +15,13 @@ bool has_format_3(const SimDisk& disk) {
     constexpr std::string_view FIRST_LINE = "mortarmq identity 3";
     const ByteVector line = disk.cached_read_part("identity", 0, FIRST_LINE.size());
     return as_string_view(line) == FIRST_LINE;
+}
+
+// They may be of a topic that the catalog does not have yet.
+bool has_journaled_records(BrokerNode& broker) {
+    JournalView journal;
+    journal.refresh(broker.cached_image());
+    return !journal.logs().empty();
 }
 
 class WholeBlocks final : public DiskChecker {
@@ -53,7 +61,8 @@ class WholeBlocks final : public DiskChecker {
         return done.op == DiskOp::RENAME && done.to_path.ends_with(".mml") &&
                done.fiber != "metadata.writer" && done.fiber != "metadata.reopen" &&
                broker.is_ready() && !broker.broker()->catalog().was_given_out(TopicId(1)) &&
-               broker.node().disk().cached_names("topics").empty();
+               broker.node().disk().cached_names("topics").empty() &&
+               !has_journaled_records(broker);
     }
 
     bool wants_large_sectors_;

@@ -1,3 +1,5 @@
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <set>
 #include <unordered_map>
@@ -5,7 +7,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/errors.h"
-#include "sim/checkers/checker.h"
+#include "sim/checkers/checkers.h"
 #include "sim/checkers/subjects.h"
 
 namespace mortar::sim {
@@ -239,9 +241,15 @@ class NoDuplicates : public Checker {
             last = record.producer_seq;
         }
         judge(log.size() == found.size(), "a sequence stands once in a log", [&] {
-            return Seen{"partition " + name_of(key) + ": " + std::to_string(found.size()) +
-                            " records, " + std::to_string(log.size()) + " sequences",
-                        about(key)};
+            std::set<std::uint64_t> seen;
+            const auto twice = std::ranges::find_if(found, [&seen](const SeenRecord& record) {
+                return !seen.insert(record.sequence).second;
+            });
+            if (twice == found.end()) return Seen{"partition " + name_of(key), about(key)};
+            return Seen{fmt::format("partition {}: sequence {} stands again after {}, in epoch {}",
+                                    name_of(key), twice->sequence, std::prev(twice)->sequence,
+                                    twice->leader_epoch),
+                        about(key, twice->sequence)};
         });
     }
 
@@ -459,10 +467,6 @@ class DeletedIsGone : public Checker {
 };
 
 }  // namespace
-
-void Violations::report(int checker, std::string promise, std::string seen, Subject subject) {
-    all_.push_back({checker, std::move(promise), std::move(seen), now_(), std::move(subject)});
-}
 
 std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world,
                                                     Violations& violations) {

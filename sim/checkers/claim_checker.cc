@@ -3,8 +3,8 @@
 // needs neither.
 #include <fmt/format.h>
 
-#include "sim/checkers/checker.h"
-#include "sim/observe/journal_view.h"
+#include "sim/checkers/checkers.h"
+#include "sim/image/journal_view.h"
 
 namespace mortar::sim {
 namespace {
@@ -46,6 +46,14 @@ class ClaimsDurable : public Checker {
                    checkpointed_through(world_.durable[broker], key));
         judge_file("has saved producer windows as of",
                    windows_through(world_.durable[broker], key));
+        const std::string start =
+            partition_folder(key.topic_id.value, key.partition.value) + "/start.mqs";
+        const Sequence last = last_in_start_windows(world_.durable[broker], start);
+        judge(last.value <= read_start_file(world_.durable[broker], start).sequence,
+              "a start file's producer windows end with the last trimmed record", [&] {
+                  return Seen{
+                      fmt::format("broker{}: {} names record {}", broker + 1, start, last.value)};
+              });
     }
 
     void on_log_removed(std::size_t broker, PartitionKey key) override {

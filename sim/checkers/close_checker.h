@@ -3,7 +3,7 @@
 #pragma once
 
 #include "core/client/producer.h"
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -3,7 +3,7 @@
 #include <set>
 
 #include "core/base/assert.h"
-#include "sim/checkers/checker.h"
+#include "sim/checkers/checkers.h"
 #include "sim/checkers/subjects.h"
 
 namespace mortar::sim {

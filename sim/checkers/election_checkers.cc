@@ -6,7 +6,7 @@
 
 #include "core/base/assert.h"
 #include "core/replica/timing.h"
-#include "sim/checkers/checker.h"
+#include "sim/checkers/checkers.h"
 
 namespace mortar::sim {
 namespace {

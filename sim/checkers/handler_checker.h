@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "core/client/consumer.h"
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

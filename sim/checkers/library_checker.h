@@ -9,7 +9,7 @@
 
 #include "core/client/consumer.h"
 #include "io-sim/node.h"
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -2,7 +2,7 @@
 // message that always fails its handler.
 #pragma once
 
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -8,7 +8,7 @@
 #include <unordered_map>
 
 #include "core/client/producer.h"
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -3,7 +3,7 @@
 // The application's node has no faults of its own, so its clock is true.
 #pragma once
 
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -5,7 +5,7 @@
 #include <unordered_map>
 
 #include "core/base/assert.h"
-#include "sim/checkers/checker.h"
+#include "sim/checkers/checkers.h"
 #include "sim/checkers/subjects.h"
 
 namespace mortar::sim {

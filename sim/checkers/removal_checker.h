@@ -2,8 +2,8 @@
 // no more than it must. Whoever knows that the cluster has had its time asks for the verdict.
 #pragma once
 
-#include "sim/checkers/checker.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -1,6 +1,6 @@
 #include <tuple>
 
-#include "sim/checkers/checker.h"
+#include "sim/checkers/checkers.h"
 
 namespace mortar::sim {
 namespace {

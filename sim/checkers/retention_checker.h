@@ -5,7 +5,7 @@
 
 #include "core/base/retention_policy.h"
 #include "io-sim/world.h"
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -7,7 +7,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/errors.h"
-#include "sim/checkers/checker.h"
+#include "sim/checkers/checkers.h"
 #include "sim/checkers/subjects.h"
 
 namespace mortar::sim {

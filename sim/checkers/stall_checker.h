@@ -2,7 +2,7 @@
 // While a condition holds without a break, neither its acknowledgements nor its deliveries may pause for longer than a limit.
 #pragma once
 
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

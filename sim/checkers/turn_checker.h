@@ -2,7 +2,7 @@
 // Sockets and timers wait meanwhile, so ten such turns in a row cost a leader its lease.
 #pragma once
 
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

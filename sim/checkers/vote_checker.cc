@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "core/base/assert.h"
-#include "sim/checkers/checker.h"
-#include "sim/observe/metadata_reader.h"
+#include "sim/checkers/checkers.h"
+#include "sim/image/metadata_reader.h"
 
 namespace mortar::sim {
 namespace {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "io-sim/stack_pool.h"
-#include "sim/cli/say.h"
+#include "sim/base/say.h"
 #include "sim/run/run.h"
 
 namespace mortar::sim {

@@ -2,9 +2,9 @@
 
 #include <fmt/format.h>
 
-#include "sim/observe/rare_events.h"
-#include "sim/run/checker_names.h"
-#include "sim/run/params.h"
+#include "sim/base/checker_names.h"
+#include "sim/base/params.h"
+#include "sim/base/rare_events.h"
 #include "sim/run/run.h"
 
 namespace mortar::sim {

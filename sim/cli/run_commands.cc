@@ -8,11 +8,11 @@
 #include <sstream>
 
 #include "io-sim/stack_pool.h"
-#include "sim/cli/report_text.h"
-#include "sim/cli/say.h"
+#include "sim/base/params.h"
+#include "sim/base/say.h"
+#include "sim/base/scenario.h"
 #include "sim/handler/seed_mark.h"
-#include "sim/run/params.h"
-#include "sim/run/scenario.h"
+#include "sim/report/report_text.h"
 #include "sim/run/seed_file.h"
 
 namespace mortar::sim {
@@ -71,6 +71,10 @@ bool describe_seed(const SeedFile& file, const RunReport& report) {
     std::istringstream story(file.story);
     for (std::string line; std::getline(story, line);)
         say("      {}\n", line);
+    if (file.is_of_earlier_scenario) {
+        say("    an earlier scenario version: its pins and faults apply, but the run may differ\n");
+        return true;
+    }
     bool reaches_all = true;
     for (const std::string& name : file.rare_events) {
         const bool is_reached = report.rare.contains(name);

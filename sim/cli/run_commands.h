@@ -4,16 +4,10 @@
 #include <string>
 #include <vector>
 
+#include "sim/report/show.h"
 #include "sim/run/run.h"
-#include "sim/trace/show.h"
 
 namespace mortar::sim {
-
-struct ReportOptions {
-    std::string program;  // for the line that repeats a run
-    ShowFiles files;
-    bool is_verbose = false;
-};
 
 int run_once(const RunOptions& options, bool twice, const ReportOptions& shown);
 

@@ -8,13 +8,13 @@
 
 #include "core/backup/copier.h"
 #include "core/client/admin.h"
-#include "sim/run/phases.h"
+#include "core/client/queries.h"
+#include "sim/base/phases.h"
 
 namespace mortar::sim {
 namespace {
 
 constexpr Duration DRILL_POLL = milliseconds(20);
-constexpr Duration DRILL_CALL_PATIENCE = seconds(30);
 constexpr std::size_t DRILL_VALUE_BYTES = 4096;
 
 }  // namespace
@@ -78,7 +78,9 @@ BrokerNode* DrillCluster::leader() const {
 
 Result<BrokerNode*> DrillCluster::await_leader(Duration within) {
     MORTAR_TRY(await("a leader serves", within, [this] { return leader() != nullptr; }));
-    return leader();
+    BrokerNode* found = leader();
+    MORTAR_ASSERT(found != nullptr);
+    return found;
 }
 
 BrokerNode& DrillCluster::draw_other(const BrokerNode& broker) {
@@ -107,17 +109,21 @@ Result<BrokerNode*> DrillCluster::await_healthy() {
 client::LinkOptions DrillCluster::link_options() const {
     client::LinkOptions options;
     options.addresses = client_addresses(brokers_.size());
+    // The others may hang.
+    if (const BrokerNode* first = leader())
+        std::swap(options.addresses.front(), options.addresses.at(first->index()));
     options.token = CLIENT_TOKEN;
     return options;
 }
 
 Result<void> DrillCluster::call(SimNode& node, const std::string& what,
                                 std::function<Result<void>(Fiber&)> job) {
+    if (!node.alive()) return expect(false, "the call before this one ends: " + what);
     const auto result = std::make_shared<std::optional<Result<void>>>();
     node.scheduler().spawn("app.drill",
                            [result, job = std::move(job)](Fiber& fiber) { *result = job(fiber); });
     control_.run_while([&result] { return !result->has_value(); },
-                       world_.now() + DRILL_CALL_PATIENCE * 2);
+                       world_.now() + CALL_PATIENCE * 2);
     const std::optional<Result<void>> ended = *result;
     if (!ended) {
         node.kill();  // the job refers to its caller's variables
@@ -132,16 +138,17 @@ Result<void> DrillCluster::call_with_link(
     return call(node_, what, [this, &job](Fiber& fiber) {
         link_ = std::make_unique<client::Link>(env_, link_options());
         link_->start();
-        Result<void> done = job(fiber, node_.clock().now() + DRILL_CALL_PATIENCE);
+        Result<void> done = job(fiber, node_.clock().now() + CALL_PATIENCE);
         link_->close(fiber);
         return done;
     });
 }
 
-Result<TopicId> DrillCluster::create_topic(const std::string& topic,
-                                           std::uint16_t partition_count) {
+Result<TopicId> DrillCluster::create_topic(const std::string& topic, std::uint16_t partition_count,
+                                           Duration within) {
     TopicId topic_id;
-    const auto create = [&](Fiber& fiber, MonoTime deadline) -> Result<void> {
+    const auto create = [&](Fiber& fiber, MonoTime) -> Result<void> {
+        const MonoTime deadline = node_.clock().now() + within;
         topic_id =
             MORTAR_TRY(client::create_topic(fiber, env_, *link_, topic, partition_count, deadline))
                 .topic_id;
@@ -175,7 +182,7 @@ Result<std::vector<DrillCluster::Stored>> DrillCluster::publish(const std::strin
     Result<void> outcome;
     const auto send = [&](Fiber& fiber) -> Result<void> {
         client::ProducerOptions options;
-        options.delivery_timeout = DRILL_CALL_PATIENCE;
+        options.delivery_timeout = CALL_PATIENCE;
         producer_ = std::make_unique<client::Producer>(env_, link_options(), options);
         producer_->start();
         for (std::uint64_t sent = 0; sent <= bytes && outcome.ok(); sent += DRILL_VALUE_BYTES) {
@@ -202,6 +209,42 @@ Result<std::vector<DrillCluster::Stored>> DrillCluster::publish(const std::strin
     return stored;
 }
 
+Result<DrillCluster::Stored> DrillCluster::publish_first_of(ProducerId producer, PartitionKey log,
+                                                            Duration within) {
+    const std::string text = fmt::format("drill:producer:{}", producer.value);
+    const ByteSpan value = as_byte_span(text);
+    ByteVector frame;
+    wire::encode(frame,
+                 wire::Pub{log.topic_id, log.partition, producer, ProducerSeq(1), 0, {}, value});
+    Stored stored{log, {}, payload_digest(nullptr, 0, value.data(), value.size())};
+    const auto send = [&](Fiber& fiber, MonoTime) -> Result<void> {
+        const auto encode = [&frame] { return frame; };
+        const ByteVector result = MORTAR_TRY(client::request_until(
+            fiber, env_, *link_, wire::Op::PUB, encode, node_.clock().now() + within));
+        stored.sequence = MORTAR_TRY(wire::decode_pub_result(result)).sequence;
+        return {};
+    };
+    MORTAR_TRY(call_with_link("a PUB is acknowledged", send));
+    return stored;
+}
+
+Result<bool> DrillCluster::can_read(const std::string& topic, Sequence sequence) {
+    bool is_stored = false;
+    const auto read = [&](Fiber& fiber, MonoTime deadline) -> Result<void> {
+        const client::QueryContext context{env_, *link_, deadline};
+        Result<client::Reader> reader =
+            client::Reader::open(fiber, context, topic,
+                                 {wire::Origin::SEQUENCE, sequence.value, PartitionIndex(0)}, true);
+        const Result<std::vector<client::Message>> messages =
+            reader.ok() ? reader->read(fiber, context, {}, 1) : reader.error();
+        is_stored = messages.ok() && !messages->empty();
+        return messages.ok() || messages.is(ErrorCode::OUT_OF_RANGE) ? Result<void>()
+                                                                     : messages.error();
+    };
+    MORTAR_TRY(call_with_link("a READ of " + topic + " gets a response", read));
+    return is_stored;
+}
+
 Result<void> DrillCluster::settle_one(const std::string& topic) {
     return call(node_, "a message of " + topic + " is settled", [&](Fiber& fiber) {
         client::ConsumerOptions options;
@@ -209,7 +252,7 @@ Result<void> DrillCluster::settle_one(const std::string& topic) {
         options.group = fmt::format("drill{}", ++value_count_);
         consumer_ = std::make_unique<client::Consumer>(env_, link_options(), options);
         consumer_->start();
-        const MonoTime deadline = node_.clock().now() + DRILL_CALL_PATIENCE;
+        const MonoTime deadline = node_.clock().now() + CALL_PATIENCE;
         const Result<client::Message> message = consumer_->next(fiber, deadline);
         Result<void> settled =
             message.ok() ? consumer_->ack_and_wait(fiber, *message, deadline) : message.error();
@@ -225,10 +268,10 @@ Result<ByteVector> DrillCluster::take_backup() {
             ByteWriter(archive).bytes(bytes);
             return {};
         });
-        backup::Copier copier(env_, *link_, DRILL_CALL_PATIENCE, writer);
+        backup::Copier copier(env_, *link_, CALL_PATIENCE, writer);
         while (!writer.contents().is_complete())
             MORTAR_TRY(copier.copy_more(fiber));
-        return copier.release(fiber, DRILL_CALL_PATIENCE);
+        return copier.release(fiber, CALL_PATIENCE);
     };
     MORTAR_TRY(call_with_link("a backup is taken", copy));
     return archive;

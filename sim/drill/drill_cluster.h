@@ -10,12 +10,13 @@
 
 #include "core/client/consumer.h"
 #include "core/client/producer.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
 
 namespace mortar::sim {
 
 class DrillCluster {
   public:
+    static constexpr Duration CALL_PATIENCE = seconds(30);
     using Brokers = std::vector<std::unique_ptr<BrokerNode>>;
     struct Control {
         // Returns early once the run has failed.
@@ -59,11 +60,16 @@ class DrillCluster {
     Result<BrokerNode*> await_healthy();
 
     // A client. Each call has connections of its own.
-    Result<TopicId> create_topic(const std::string& topic, std::uint16_t partition_count = 1);
+    Result<TopicId> create_topic(const std::string& topic, std::uint16_t partition_count = 1,
+                                 Duration within = CALL_PATIENCE);
     Result<void> delete_topic(const std::string& topic);
     Result<void> manage(const std::string& topic, const wire::Manage& request);
     // At least one message.
     Result<std::vector<Stored>> publish(const std::string& topic, std::uint64_t bytes);
+    // The first message of that producer, the same on every call.
+    Result<Stored> publish_first_of(ProducerId producer, PartitionKey log, Duration within);
+    // False if retention has removed that message of partition 0.
+    Result<bool> can_read(const std::string& topic, Sequence sequence);
     // Receives one message in a new group and waits for the OK of its ACK.
     Result<void> settle_one(const std::string& topic);
     Result<ByteVector> take_backup();

@@ -6,8 +6,8 @@
 #include <cstdint>
 #include <functional>
 
+#include "sim/base/params.h"
 #include "sim/drill/drill_cluster.h"
-#include "sim/run/params.h"
 
 namespace mortar::sim {
 
@@ -24,7 +24,14 @@ enum class Drill : std::uint8_t {
     MISSING_LOG,
     LAGGING_PREFERRED,
     BAD_LEADER_DISK,
-    RESTORE
+    RESTORE,
+    BUSY_NODES,
+    DEPOSED_LEADER,
+    REBUILD,
+    LOST_TAIL,
+    UNSYNCED_FOLLOWER,
+    DEPOSED_MUTATION,
+    RETENTION_HOLDS
 };
 
 struct DrillScene {
@@ -50,13 +57,27 @@ Result<void> drill_lost_node(const DrillScene& scene);
 Result<void> drill_lagging_preferred(const DrillScene& scene);
 // A leader's disk stays full or slow. It hands over.
 Result<void> drill_bad_leader_disk(const DrillScene& scene);
+// A leader returns with a record that nobody else has, truncates it, and crashes after the next one.
+Result<void> drill_deposed_leader(const DrillScene& scene);
+// The same with a mutation, and without a crash.
+Result<void> drill_deposed_mutation(const DrillScene& scene);
+// The leader, or every node, has far more work than it can do. No election follows.
+Result<void> drill_busy_nodes(const DrillScene& scene);
 // A follower's disk stays full, also over an election or a restart, until a deletion, a purge or a limit frees it.
 Result<void> drill_full_follower(const DrillScene& scene);
 // A follower's disk hangs and its window is full. Metadata still reaches it.
 Result<void> drill_stalled_follower(const DrillScene& scene);
+// The only follower cannot sync, and reconnects. What it holds does not count as confirmed.
+Result<void> drill_unsynced_follower(const DrillScene& scene);
 // A follower cannot open a new topic. Its other logs go on.
 Result<void> drill_missing_log(const DrillScene& scene);
+// A reader without a group holds its position, also across a failover, and a plain purge keeps unsettled messages.
+Result<void> drill_retention_holds(const DrillScene& scene);
 // A backup is restored in a world of its own, also with the slips that people make.
 Result<void> drill_restore(const DrillScene& scene);
+// A node of a new cluster loses a part of its data directory while the only other replica of a message is away.
+Result<void> drill_rebuild(const DrillScene& scene);
+// The same when the disk loses the last synced blocks of a segment or of the journal.
+Result<void> drill_lost_tail(const DrillScene& scene);
 
 }  // namespace mortar::sim

@@ -1,5 +1,6 @@
 // The drills in which leadership has to move.
 #include "core/base/assert.h"
+#include "core/replica/timing.h"
 #include "sim/drill/drills.h"
 
 namespace mortar::sim {
@@ -13,6 +14,7 @@ constexpr std::uint64_t LAGGING_BACKLOG_BYTES = 120u << 10;
 constexpr std::uint64_t LAGGING_BYTES_PER_SECOND = 4u << 10;
 // Too little for PUBs, but enough for a follower.
 constexpr std::uint64_t LOW_DISK_FREE_BYTES = 128u << 20;
+constexpr ProducerId UNREPLICATED_PRODUCER{0xD2};
 
 }  // namespace
 
@@ -49,6 +51,82 @@ Result<void> drill_lagging_preferred(const DrillScene& scene) {
     preferred.configure = nullptr;
     if (!next.ok()) return next.error();
     cluster.restart(preferred);
+    return cluster.delete_topic("drill");
+}
+
+Result<void> drill_deposed_leader(const DrillScene& scene) {
+    DrillCluster& cluster = scene.cluster;
+    MORTAR_TRY(cluster.create_topic("drill"));
+    const PartitionKey log = MORTAR_TRY(cluster.publish("drill", 0)).back().log;
+    BrokerNode& deposed = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& one = cluster.draw_other(deposed);
+    BrokerNode& other = cluster.third(deposed, one);
+    MORTAR_SOMETIMES(true, "drill: a deposed leader truncates and crashes");
+    // A leader that has lost its connections would refuse the PUB.
+    one.node().pause(LEASE);
+    other.node().pause(LEASE);
+    MORTAR_TRY(cluster.expect(!cluster.publish_first_of(UNREPLICATED_PRODUCER, log, LEASE / 4).ok(),
+                              "a leader acknowledges nothing alone"));
+    cluster.kill(deposed);
+    cluster.restart(one);
+    cluster.restart(other);
+    MORTAR_TRY(cluster.await_leader(FAILOVER_WITHIN));
+    // A small journal would be cleaned before the crash.
+    deposed.configure = [](BrokerOptions& options) { options.journal = {}; };
+    cluster.start(deposed);
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& behind = &leader == &one ? other : one;
+    cluster.kill(behind);
+    const DrillCluster::Stored stored = MORTAR_TRY(cluster.publish("drill", 0)).back();
+    deposed.configure = nullptr;
+    cluster.restart(deposed);
+    if (&leader != &deposed) cluster.kill(leader);
+    cluster.start(behind);
+    BrokerNode& next = *MORTAR_TRY(cluster.await_leader(FAILOVER_WITHIN));
+    // On disk, the next record shows which one the leader believes to precede it.
+    const DrillCluster::Stored later = MORTAR_TRY(cluster.publish("drill", 0)).back();
+    MORTAR_TRY(cluster.expect(has_synced(next, stored) && has_synced(next, later),
+                              "truncated records do not come back"));
+    if (&leader != &deposed) cluster.start(leader);
+    return cluster.delete_topic("drill");
+}
+
+Result<void> drill_deposed_mutation(const DrillScene& scene) {
+    DrillCluster& cluster = scene.cluster;
+    BrokerNode& deposed = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& one = cluster.draw_other(deposed);
+    BrokerNode& other = cluster.third(deposed, one);
+    MORTAR_SOMETIMES(true, "drill: a deposed leader holds an uncommitted mutation");
+    one.node().pause(LEASE);
+    other.node().pause(LEASE);
+    MORTAR_TRY(cluster.expect(!cluster.create_topic("drill.lost", 1, LEASE / 4).ok(),
+                              "a leader creates no topic alone"));
+    SimNetwork& network = cluster.world().network();
+    PathFault blocked;
+    blocked.is_blocked = true;
+    std::vector<PathFaultId> cuts;
+    for (BrokerNode* peer : {&one, &other}) {
+        cuts.push_back(network.break_path(deposed.node(), peer->node(), blocked));
+        cuts.push_back(network.break_path(peer->node(), deposed.node(), blocked));
+        cluster.restart(*peer);
+    }
+    MORTAR_TRY(cluster.await("another node leads", FAILOVER_WITHIN, [&] {
+        return cluster.leader() != nullptr && cluster.leader() != &deposed;
+    }));
+    MORTAR_TRY(cluster.create_topic("drill"));
+    // Heartbeats then arrive long before its log is truncated.
+    FileFault& slow_files = deposed.node().disk().faults().slow_files;
+    slow_files = {.prefix = "metadata", .delay = milliseconds(200)};
+    for (const PathFaultId cut : cuts)
+        network.heal_path(cut);
+    const auto has = [&deposed](const char* topic) {
+        return deposed.is_ready() && deposed.broker()->catalog().find_topic(topic) != nullptr;
+    };
+    MORTAR_TRY(cluster.await("a deposed leader learns the new topic", HANDOVER_WITHIN,
+                             [&] { return has("drill") || has("drill.lost"); }));
+    slow_files = {};
+    MORTAR_TRY(cluster.expect(!has("drill.lost"), "an uncommitted mutation is never applied"));
+    MORTAR_TRY(cluster.await_healthy());
     return cluster.delete_topic("drill");
 }
 

@@ -11,6 +11,7 @@ namespace {
 // Less than even an election may use.
 constexpr std::uint64_t FULL_DISK_FREE_BYTES = 3u << 20;
 constexpr Duration FREED_WITHIN = seconds(30);
+constexpr ProducerId UNSYNCED_PRODUCER{0xD3};
 constexpr Duration DRILL_STALL = seconds(5);
 constexpr Duration METADATA_ARRIVES_WITHIN = seconds(1);
 constexpr Duration OTHER_LOG_ARRIVES_WITHIN = milliseconds(2'500);
@@ -59,7 +60,7 @@ Result<void> drill_full_follower(const DrillScene& scene) {
     Rng& rng = cluster.rng();
     const TopicId large = MORTAR_TRY(cluster.create_topic("drill.large"));
     const bool may_trim =
-        MORTAR_TRY(cluster.await_leader(FREED_WITHIN))->broker()->catalog().format() >= 2;
+        MORTAR_TRY(cluster.await_leader(FREED_WITHIN))->broker()->catalog().features().retention;
     const auto remedy = static_cast<Remedy>(may_trim ? rng.below(3) : 0);
     MORTAR_TRY(cluster.publish(
         "drill.large", remedy == Remedy::DELETE ? 0 : 2 * scene.params["segment_max_bytes"]));
@@ -114,6 +115,33 @@ Result<void> drill_stalled_follower(const DrillScene& scene) {
     MORTAR_TRY(cluster.publish("drill.new", scene.window_of_records()));
     MORTAR_TRY(cluster.await_healthy());
     return cluster.delete_topic("drill.new");
+}
+
+Result<void> drill_unsynced_follower(const DrillScene& scene) {
+    DrillCluster& cluster = scene.cluster;
+    MORTAR_TRY(cluster.create_topic("drill"));
+    const PartitionKey log = MORTAR_TRY(cluster.publish("drill", 0)).back().log;
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& slow = cluster.draw_other(leader);
+    BrokerNode& away = cluster.third(leader, slow);
+    MORTAR_SOMETIMES(true, "drill: the only follower reconnects with unsynced records");
+    cluster.kill(away);
+    FileFault& slow_files = slow.node().disk().faults().slow_files;
+    slow_files = {.prefix = slow.broker()->catalog().features().journal ? "journal" : "topics",
+                  .stalled_until = cluster.world().now() + DRILL_STALL,
+                  .is_of_syncs_only = true};
+    // The checkers compare each OK with the disks.
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        (void)cluster.publish_first_of(UNSYNCED_PRODUCER, log, milliseconds(400));
+        SimNetwork& network = cluster.world().network();
+        for (const std::uint64_t connection : network.connections(slow.name()))
+            network.reset(connection, cluster.rng());
+    }
+    slow_files = {};
+    cluster.start(away);
+    MORTAR_TRY(cluster.publish_first_of(UNSYNCED_PRODUCER, log, DRILL_STALL * 4));
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.delete_topic("drill");
 }
 
 Result<void> drill_missing_log(const DrillScene& scene) {

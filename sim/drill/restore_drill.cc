@@ -1,17 +1,19 @@
-// The restored cluster has a world of its own, because the run's checkers would take it for the old one.
+// The drill that restores a backup, with the slips that people make.
 #include <algorithm>
 
 #include "core/backup/restore.h"
 #include "core/base/assert.h"
+#include "core/replica/term_history.h"
+#include "sim/base/phases.h"
 #include "sim/drill/drills.h"
 #include "sim/drill/inventory.h"
-#include "sim/run/personality.h"
-#include "sim/run/phases.h"
+#include "sim/drill/site.h"
 
 namespace mortar::sim {
 namespace {
 
 constexpr const char* RESTORED_TOPIC = "drill";
+constexpr ProducerId PURGED_PRODUCER{0xD1};
 
 enum class Slip : std::uint8_t {
     NONE,
@@ -19,8 +21,20 @@ enum class Slip : std::uint8_t {
     ONE_AGAIN,          // one node of the running cluster is restored again
     TWO_AGAIN,          // two are restored again while the third is down
     TWO_AGAIN_RUNNING,  // the same while it runs
+    TWO_DISK_COPIES,    // two go back to copies of their disks while the third is down
 };
-constexpr std::uint64_t SLIP_COUNT = 5;
+constexpr Slip SLIPS[] = {Slip::NONE,           Slip::LATE_NODE,         Slip::ONE_AGAIN,
+                          Slip::TWO_AGAIN,      Slip::TWO_AGAIN_RUNNING, Slip::TWO_DISK_COPIES,
+                          Slip::TWO_DISK_COPIES};
+
+bool has_saved_term(BrokerNode& broker, LeaderEpoch leader_epoch) {
+    const Result<peer::Terms> history =
+        decode_terms_file(broker.durable_image().read(TERMS_FILE_PATH, 0, UINT32_MAX));
+    return history.ok() &&
+           std::ranges::any_of(history->terms, [leader_epoch](const peer::TermRecord& term) {
+               return term.is_established && term.leader_epoch >= leader_epoch;
+           });
+}
 
 Result<Inventory> inventory_of(DrillCluster& cluster) {
     MORTAR_TRY(cluster.await("a leader has read the ledger", HEALED_SERVICE_WITHIN, [&cluster] {
@@ -29,97 +43,63 @@ Result<Inventory> inventory_of(DrillCluster& cluster) {
     return take_inventory(*cluster.leader());
 }
 
+// What the restored cluster must know of the original.
+struct Original {
+    Inventory inventory;
+    DrillCluster::Stored
+        purged;  // the first message of PURGED_PRODUCER; sequence 0 if there is none
+};
+
 class RestoredSite {
   public:
     RestoredSite(const DrillScene& scene, ByteVector archive)
-        : archive_(std::move(archive)), world_(scene.cluster.rng().next(), scene.stacks) {
-        Rng speeds = world_.stream("run", "personality");
-        world_.network().set_speed(net_speed(scene.params));
-        world_.set_wall_start_unix_ms(
-            scene.cluster.world().wall_start_unix_ms() +
-            static_cast<std::uint64_t>(scene.cluster.world().now().ns / 1'000'000));
-        world_.set_log_sink(scene.cluster.world().log_sink());
-        const std::size_t count = scene.cluster.brokers().size();
-        for (std::size_t i = 0; i < count; ++i) {
-            SimNode& node = world_.add_node(broker_name(i, count));
-            node.disk().set_speed(disk_speed(scene.params, speeds));
-            brokers_.push_back(std::make_unique<BrokerNode>(
-                node, i, scene.params, [this](BrokerNode& broker, const Result<void>& ended) {
-                    stopped_ = broker.name() + " stopped: " +
-                               (ended.ok() ? "without an error" : ended.error().to_string());
-                }));
-        }
-        DrillCluster::Control control;
-        control.run_while = [this](const std::function<bool()>& goes_on, MonoTime limit) {
-            while (goes_on() && world_.step(limit)) {
-            }
-            if (goes_on()) world_.run_until(limit);
-        };
-        control.kill = power_off;
-        control.start = [](BrokerNode& broker, bool is_wiped) {
-            if (is_wiped) broker.node().disk().wipe();
-            if (is_wiped) broker.on_wiped();
-            broker.node().restart();
-            broker.start();
-        };
-        control.tell = [&outer = scene.cluster](const std::string& event) {
-            outer.tell("restored site: " + event);
-        };
-        cluster_.emplace(world_, brokers_, std::move(control));
-    }
-    ~RestoredSite() {
-        for (const auto& broker : brokers_)
-            power_off(*broker);
-    }
-    RestoredSite(const RestoredSite&) = delete;
-    RestoredSite& operator=(const RestoredSite&) = delete;
+        : archive_(std::move(archive)),
+          site_(scene),
+          cluster_(site_.cluster()),
+          brokers_(cluster_.brokers()) {}
 
-    Result<void> run(const Inventory& before) {
-        Result<void> done = restore_and_serve(before);
-        return stopped_.empty()
-                   ? done
-                   : cluster_->expect(false, "no restored broker stops, but " + stopped_);
-    }
+    Result<void> run(const Original& before) { return site_.finish(restore_and_serve(before)); }
 
   private:
-    static void power_off(BrokerNode& broker) {
-        if (broker.node().alive()) broker.node().power_loss({});
-        broker.on_down();
-    }
-
-    Result<void> restore_and_serve(const Inventory& before) {
-        DrillCluster& cluster = *cluster_;
-        const auto slip = static_cast<Slip>(cluster.rng().below(SLIP_COUNT));
-        BrokerNode& odd = *brokers_.at(cluster.rng().below(brokers_.size()));
+    Result<void> restore_and_serve(const Original& before) {
+        const Slip slip = SLIPS[cluster_.rng().below(std::size(SLIPS))];
+        BrokerNode& odd = *brokers_.at(cluster_.rng().below(brokers_.size()));
+        const bool is_interrupted = cluster_.rng().one_in(2);
         for (const auto& broker : brokers_)
-            MORTAR_TRY(restore(*broker));
+            MORTAR_TRY(is_interrupted && broker.get() == &odd ? restore_with_power_loss(*broker)
+                                                              : restore(*broker));
         for (const auto& broker : brokers_) {
             if (broker.get() == &odd && slip == Slip::LATE_NODE) continue;
-            cluster.start(*broker);
-            cluster.wait(milliseconds(cluster.rng().between(0, 1'000)));
+            cluster_.start(*broker);
+            cluster_.wait(milliseconds(cluster_.rng().between(0, 1'000)));
         }
-        const Inventory restored = MORTAR_TRY(inventory_of(cluster));
-        const std::string lost = first_difference(before, restored);
-        MORTAR_TRY(cluster.expect(lost.empty(), "a restore brings back " + lost));
+        const Inventory restored = MORTAR_TRY(inventory_of(cluster_));
+        const std::string lost = first_difference(before.inventory, restored);
+        MORTAR_TRY(cluster_.expect(lost.empty(), "a restore brings back " + lost));
+        MORTAR_TRY(expect_deduplicated(before.purged));
         MORTAR_TRY(publish());
-        if (slip == Slip::ONE_AGAIN) MORTAR_TRY(cluster.await_healthy());
+        if (slip == Slip::ONE_AGAIN) MORTAR_TRY(cluster_.await_healthy());
         if (slip == Slip::ONE_AGAIN) MORTAR_TRY(restore(odd));
-        if (slip == Slip::LATE_NODE || slip == Slip::ONE_AGAIN) cluster.start(odd);
-        MORTAR_TRY(cluster.await_healthy());
+        if (slip == Slip::LATE_NODE || slip == Slip::ONE_AGAIN) cluster_.start(odd);
+        MORTAR_TRY(cluster_.await_healthy());
         if (slip == Slip::TWO_AGAIN || slip == Slip::TWO_AGAIN_RUNNING)
             MORTAR_TRY(restore_all_but(odd, slip == Slip::TWO_AGAIN_RUNNING));
-        cluster.kill(*MORTAR_TRY(cluster.await_healthy()));
+        if (slip == Slip::TWO_DISK_COPIES) MORTAR_TRY(roll_back_all_but(odd));
+        cluster_.kill(*MORTAR_TRY(cluster_.await_healthy()));
         MORTAR_TRY(publish());
-        return expect_acknowledged();
+        return site_.expect_acknowledged();
     }
 
     // Leaves the node down.
     Result<void> restore(BrokerNode& broker) {
-        cluster_->tell(broker.name() + " is restored");
-        power_off(broker);
+        cluster_.tell(broker.name() + " is restored");
+        Site::power_off(broker);
         broker.node().disk().wipe();
         broker.on_wiped();
-        broker.node().restart();
+        return run_restore(broker);
+    }
+
+    Result<void> restore_job(Fiber& fiber, BrokerNode& broker) const {
         Env env = broker.node().env();
         const Config config = broker.options().config;
         ByteSpan rest = archive_;
@@ -129,69 +109,149 @@ class RestoredSite {
             rest = rest.subspan(count);
             return count;
         };
-        const auto job = [&](Fiber& fiber) -> Result<void> {
-            MORTAR_TRY(backup::restore(fiber, env, config, source));
-            return {};
-        };
-        MORTAR_TRY(cluster_->call(broker.node(), "the archive is restored", job));
-        power_off(broker);
+        MORTAR_TRY(backup::restore(fiber, env, config, source));
         return {};
+    }
+
+    Result<void> run_restore(BrokerNode& broker) {
+        broker.node().restart();
+        MORTAR_TRY(cluster_.call(broker.node(), "the archive is restored",
+                                 [&](Fiber& fiber) { return restore_job(fiber, broker); }));
+        Site::power_off(broker);
+        return {};
+    }
+
+    // The power fails once one of the directories has its first file. Unless the restore was complete, the broker must refuse
+    // the directory, and the same command must succeed.
+    Result<void> restore_with_power_loss(BrokerNode& broker) {
+        constexpr const char* LATE_DIRECTORIES[] = {"topics", "metadata", "journal", "replica"};
+        const char* directory = LATE_DIRECTORIES[cluster_.rng().below(std::size(LATE_DIRECTORIES))];
+        MORTAR_SOMETIMES(true, "drill: a restore is interrupted");
+        cluster_.tell(broker.name() + " loses power while it restores " + directory);
+        broker.node().restart();
+        bool has_ended = false;
+        broker.node().scheduler().spawn("app.drill", [&](Fiber& fiber) {
+            (void)restore_job(fiber, broker);
+            has_ended = true;
+        });
+        SimWorld& world = cluster_.world();
+        while (!has_ended && broker.node().disk().durable_names(directory).empty() &&
+               world.step(NEVER)) {
+        }
+        Site::power_off(broker);
+        if (has_ended) return {};
+        cluster_.start(broker);
+        MORTAR_TRY(cluster_.await("a broker refuses a half-restored directory",
+                                  HEALED_SERVICE_WITHIN, [&, has_exited = false]() mutable {
+                                      return has_exited = has_exited || site_.take_exit(broker);
+                                  }));
+        Site::power_off(broker);
+        return run_restore(broker);
+    }
+
+    Result<void> expect_deduplicated(const DrillCluster::Stored& purged) {
+        if (purged.sequence == Sequence(0)) return {};
+        const DrillCluster::Stored again = MORTAR_TRY(
+            cluster_.publish_first_of(PURGED_PRODUCER, purged.log, HEALED_SERVICE_WITHIN));
+        return cluster_.expect(again.sequence == purged.sequence,
+                               "a restored cluster recognizes a resent message that was purged");
     }
 
     Result<void> restore_all_but(BrokerNode& stray, bool does_stray_run) {
-        DrillCluster& cluster = *cluster_;
         MORTAR_SOMETIMES(true, "drill: an archive is restored again on two nodes");
-        const std::vector<DrillCluster::Stored> of_stray = std::exchange(acknowledged_, {});
-        // A leader's own disk may be the last to have a record.
-        MORTAR_TRY(cluster.await("every node syncs a record", HEALED_SERVICE_WITHIN,
-                                 [&] { return has_synced(stray, of_stray.back()); }));
-        if (!does_stray_run) cluster.kill(stray);
+        const DrillCluster::Stored of_stray = MORTAR_TRY(publish());
+        site_.forget_acknowledged();
+        MORTAR_TRY(cluster_.await_healthy());
+        MORTAR_TRY(await_saved(stray, of_stray));
+        if (!does_stray_run) cluster_.kill(stray);
         for (const auto& broker : brokers_) {
             if (broker.get() != &stray) MORTAR_TRY(restore(*broker));
         }
+        return serve_beside(stray, of_stray);
+    }
+
+    // The two histories have different numbers of elections, so that either may be in the later epoch.
+    Result<void> roll_back_all_but(BrokerNode& stray) {
+        MORTAR_SOMETIMES(true, "drill: two nodes go back to copies of their disks");
+        std::vector<DiskState> copies;
         for (const auto& broker : brokers_) {
-            if (broker.get() != &stray) cluster.start(*broker);
+            cluster_.kill(*broker);
+            copies.push_back(broker->node().disk().image());
         }
+        for (const auto& broker : brokers_)
+            cluster_.start(*broker);
+        MORTAR_TRY(replace_leaders(cluster_.rng().below(3)));
+        const DrillCluster::Stored of_stray =
+            MORTAR_TRY(cluster_.publish(RESTORED_TOPIC, 0)).back();
+        MORTAR_TRY(cluster_.await_healthy());
+        MORTAR_TRY(await_saved(stray, of_stray));
+        for (const auto& broker : brokers_) {
+            cluster_.kill(*broker);
+            if (broker.get() == &stray) continue;
+            broker->on_wiped();
+            broker->node().disk().restore(std::move(copies.at(broker->index())));
+        }
+        return serve_beside(stray, of_stray);
+    }
+
+    Result<void> replace_leaders(std::uint64_t count) {
+        for (std::uint64_t i = 0; i < count; ++i)
+            cluster_.restart(*MORTAR_TRY(cluster_.await_leader(HEALED_SERVICE_WITHIN)));
+        return {};
+    }
+
+    // A leader's own disk may be the last to have a record.
+    Result<void> await_saved(BrokerNode& broker, const DrillCluster::Stored& record) {
+        const LeaderEpoch leader_epoch = MORTAR_TRY(cluster_.await_leader(HEALED_SERVICE_WITHIN))
+                                             ->broker()
+                                             ->replica_status()
+                                             .leader_epoch;
+        return cluster_.await("every node syncs a record and its term", HEALED_SERVICE_WITHIN, [&] {
+            return has_synced(broker, record) && has_saved_term(broker, leader_epoch);
+        });
+    }
+
+    // The other two nodes are down, and have lost what the stray node holds.
+    Result<void> serve_beside(BrokerNode& stray, const DrillCluster::Stored& of_stray) {
+        for (const auto& broker : brokers_) {
+            if (broker.get() != &stray) cluster_.start(*broker);
+        }
+        MORTAR_TRY(replace_leaders(cluster_.rng().below(3)));
+        const DrillCluster::Stored of_others = MORTAR_TRY(publish());
+        for (const auto& broker : brokers_) {
+            if (broker.get() != &stray) MORTAR_TRY(await_saved(*broker, of_others));
+        }
+        if (!stray.node().alive()) cluster_.start(stray);
+        MORTAR_TRY(expect_refused(stray, of_stray));
+        if (cluster_.rng().one_in(2)) {
+            // What an operator may try on a node that is refused.
+            MORTAR_TRY(site_.remove(stray, "replica/state"));
+            cluster_.start(stray);
+            MORTAR_TRY(expect_refused(stray, of_stray));
+        }
+        cluster_.kill(stray);
+        cluster_.start(stray, true);
+        return {};
+    }
+
+    Result<void> expect_refused(BrokerNode& stray, const DrillCluster::Stored& of_stray) {
+        MORTAR_TRY(replace_leaders(1));
         MORTAR_TRY(publish());
-        if (!does_stray_run) cluster.start(stray);
-        cluster.restart(*MORTAR_TRY(cluster.await_leader(HEALED_SERVICE_WITHIN)));
-        MORTAR_TRY(publish());
-        MORTAR_TRY(expect_acknowledged());
+        MORTAR_TRY(site_.expect_acknowledged());
+        MORTAR_TRY(cluster_.await("a stray node starts", HEALED_SERVICE_WITHIN,
+                                  [&stray] { return stray.is_ready(); }));
         MORTAR_TRY(
-            cluster.expect(stray.broker()->replica_status().quorum_state == QuorumState::READ_ONLY,
-                           "a node of another restore is refused"));
-        MORTAR_TRY(cluster.expect(has_synced(stray, of_stray.back()),
-                                  "a refused node keeps its messages"));
-        cluster.kill(stray);
-        cluster.start(stray, true);
-        return {};
+            cluster_.expect(stray.broker()->replica_status().quorum_state == QuorumState::READ_ONLY,
+                            "a node of another restore is refused"));
+        return cluster_.expect(has_synced(stray, of_stray), "a refused node keeps its messages");
     }
 
-    Result<void> publish() {
-        const auto stored = MORTAR_TRY(cluster_->publish(RESTORED_TOPIC, 0));
-        acknowledged_.insert(acknowledged_.end(), stored.begin(), stored.end());
-        return {};
-    }
-
-    Result<void> expect_acknowledged() {
-        return cluster_->await("the leader has every message acknowledged since the restore",
-                               HEALED_SERVICE_WITHIN, [this] {
-                                   BrokerNode* leader = cluster_->leader();
-                                   return leader != nullptr &&
-                                          std::ranges::all_of(
-                                              acknowledged_,
-                                              [leader](const DrillCluster::Stored& each) {
-                                                  return has_synced(*leader, each);
-                                              });
-                               });
-    }
+    Result<DrillCluster::Stored> publish() { return site_.publish(RESTORED_TOPIC); }
 
     ByteVector archive_;
-    SimWorld world_;
-    DrillCluster::Brokers brokers_;
-    std::optional<DrillCluster> cluster_;
-    std::vector<DrillCluster::Stored> acknowledged_;  // in the cluster that serves
-    std::string stopped_;
+    Site site_;
+    DrillCluster& cluster_;
+    const DrillCluster::Brokers& brokers_;
 };
 
 }  // namespace
@@ -199,11 +259,17 @@ class RestoredSite {
 Result<void> drill_restore(const DrillScene& scene) {
     DrillCluster& cluster = scene.cluster;
     MORTAR_SOMETIMES(true, "drill: a backup is restored");
-    MORTAR_TRY(cluster.create_topic(RESTORED_TOPIC));
+    const PartitionKey log{MORTAR_TRY(cluster.create_topic(RESTORED_TOPIC)), PartitionIndex(0)};
+    Original before;
+    if (MORTAR_TRY(cluster.await_healthy())->broker()->catalog().features().retention) {
+        before.purged =
+            MORTAR_TRY(cluster.publish_first_of(PURGED_PRODUCER, log, HEALED_SERVICE_WITHIN));
+        MORTAR_TRY(cluster.manage(RESTORED_TOPIC, {wire::ManageAction::PURGE, UINT8_MAX}));
+    }
     MORTAR_TRY(cluster.publish(RESTORED_TOPIC, 0));
     MORTAR_TRY(cluster.settle_one(RESTORED_TOPIC));
     MORTAR_TRY(cluster.publish(RESTORED_TOPIC, 0));
-    const Inventory before = MORTAR_TRY(inventory_of(cluster));
+    before.inventory = MORTAR_TRY(inventory_of(cluster));
     const auto site = std::make_unique<RestoredSite>(scene, MORTAR_TRY(cluster.take_backup()));
     MORTAR_TRY(site->run(before));
     return cluster.delete_topic(RESTORED_TOPIC);

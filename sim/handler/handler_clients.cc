@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "core/client/producer.h"
+#include "sim/base/checker_names.h"
 #include "sim/handler/worker.h"
-#include "sim/run/checker_names.h"
 
 namespace mortar::sim {
 namespace {

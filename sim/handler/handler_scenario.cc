@@ -11,10 +11,10 @@
 #include <utility>
 
 #include "core/base/quantity.h"
+#include "sim/base/params.h"
 #include "sim/handler/handler_clients.h"
 #include "sim/handler/messages.h"
 #include "sim/handler/printable.h"
-#include "sim/run/params.h"
 
 namespace mortar::sim {
 namespace {

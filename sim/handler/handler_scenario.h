@@ -9,7 +9,7 @@
 #include <string>
 
 #include "core/base/result.h"
-#include "sim/run/scenario.h"
+#include "sim/base/scenario.h"
 
 namespace mortar::sim {
 

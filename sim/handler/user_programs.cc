@@ -7,8 +7,8 @@
 
 #include "core/base/quantity.h"
 #include "core/base/text_input.h"
+#include "sim/base/checker_names.h"
 #include "sim/handler/printable.h"
-#include "sim/run/checker_names.h"
 
 namespace mortar::sim {
 namespace {

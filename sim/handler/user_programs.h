@@ -11,7 +11,7 @@
 
 #include "sim/handler/handler_scenario.h"
 #include "sim/handler/subprocess.h"
-#include "sim/run/run_state.h"
+#include "sim/state/run_state.h"
 
 namespace mortar::sim {
 

@@ -1,6 +1,6 @@
 #include "sim/observe/delivery_tap.h"
 
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 #include "core/wire/codec.h"
 #include "sim/observe/model_events.h"
 

@@ -7,9 +7,9 @@
 
 #include "core/group/observer.h"
 #include "io-sim/node.h"
+#include "sim/base/broker_node.h"
 #include "sim/model/term_model.h"
 #include "sim/observe/durable_ledger.h"
-#include "sim/run/broker_node.h"
 
 namespace mortar::sim {
 

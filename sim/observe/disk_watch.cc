@@ -68,6 +68,7 @@ void DiskWatch::on_operation(OperationPoint point, const DiskOperation& operatio
             operation.number - first_operation_);
     }
     judge_replacement(point, operation);
+    if (is_after && operation.op == DiskOp::REMOVE) judge_removal(operation);
     if (is_after) tell_rewritten(operation);
     if (is_after && events_.on_done) events_.on_done(operation);
     if (has_plan_) crash_if_planned(point, operation);
@@ -146,6 +147,23 @@ void DiskWatch::judge_replacement(OperationPoint point, const DiskOperation& ope
     if (disk.durable_read_part(path, 0, WHOLE_FILE_BYTES_MAX) == seen) return;
     violations_.report(17, "a file that was replaced is durable once its folder is synced",
                        path + " is not what " + std::string(operation.fiber) + " wrote");
+}
+
+// 17: a deleted log's directory is renamed before it is emptied. If that rename could be lost, a
+// power failure could bring back half of the log, which would look like corruption.
+void DiskWatch::judge_removal(const DiskOperation& operation) {
+    const std::string directory = folder_of(operation.path);
+    if (!directory.starts_with("topics/") || !directory.ends_with(".tmp")) return;
+    const std::string parent = folder_of(directory);
+    const std::string name = directory.substr(parent.size() + 1);
+    const std::vector<std::string> durable = node_.disk().durable_names(parent);
+    ++report_.checks[17];
+    const bool can_come_back = std::ranges::count(durable, name.substr(0, name.rfind('.'))) != 0 &&
+                               std::ranges::count(durable, name) == 0;
+    if (!can_come_back) return;
+    violations_.report(
+        17, "a deleted log's files are removed only after its rename is durable",
+        std::string(operation.path) + " is removed by " + std::string(operation.fiber));
 }
 
 // Fixed images first, then drawn ones; see CrashPlan::image.

@@ -10,7 +10,8 @@
 #include <string>
 
 #include "io-sim/node.h"
-#include "sim/run/run.h"
+#include "sim/base/run_options.h"
+#include "sim/base/run_report.h"
 
 namespace mortar::sim {
 
@@ -52,6 +53,7 @@ class DiskWatch {
     void crash_if_planned(OperationPoint point, const DiskOperation& operation);
     void tell_rewritten(const DiskOperation& operation);
     void judge_replacement(OperationPoint point, const DiskOperation& operation);
+    void judge_removal(const DiskOperation& operation);
     PowerImage power_image() const;
 
     SimNode& node_;

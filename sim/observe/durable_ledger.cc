@@ -4,7 +4,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/bytes.h"
-#include "sim/observe/journal_view.h"
+#include "sim/image/journal_view.h"
 
 namespace mortar::sim {
 namespace {

@@ -5,7 +5,7 @@
 #include <map>
 #include <set>
 
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 #include "sim/model/events.h"
 
 namespace mortar::sim {

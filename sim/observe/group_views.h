@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "core/broker.h"
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -13,8 +13,8 @@
 #include <tuple>
 #include <vector>
 
-#include "sim/checkers/checker.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

@@ -2,7 +2,7 @@
 
 #include "core/wire/codec.h"
 #include "core/wire/envelope.h"
-#include "sim/observe/image_reader.h"
+#include "sim/image/image_reader.h"
 
 namespace mortar::sim {
 namespace {

@@ -8,7 +8,7 @@
 #include <functional>
 #include <unordered_map>
 
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

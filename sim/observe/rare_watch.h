@@ -8,7 +8,7 @@
 #include <set>
 #include <vector>
 
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 

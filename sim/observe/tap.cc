@@ -71,7 +71,6 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
     if (!wire::op_known(op, connection.version) || !wire::is_request(wire::Op{op})) return;
     Request request;
     request.op = static_cast<wire::Op>(op);
-    using Kind = ConsumerRequest::Kind;
     ConsumerRequest told;
     switch (request.op) {
         case wire::Op::PUB: {
@@ -112,6 +111,33 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             tell([&](Checker& checker) { checker.on_sub(*sub); });
             break;
         }
+        case wire::Op::LIST:
+        case wire::Op::DESCRIBE:
+        case wire::Op::LOCATE:
+        case wire::Op::READ:
+        case wire::Op::SEEK: {
+            const Result<QueryRequest> decoded = decode_query(request.op, payload);
+            // Such a token is shown only some names, which checker 34 judges.
+            if (!decoded.ok() || (request.op == wire::Op::LIST && connection.has_named_token))
+                break;
+            const Query& query = request.query.emplace(Query{++last_query_id_, *decoded});
+            tell([&](Checker& checker) { checker.on_query(query); });
+            break;
+        }
+        default:
+            told = client_consumer_request(id, connection, payload, request);
+    }
+    client_admin(payload, request);
+    if (request.op != wire::Op::PUB)
+        tell([&](Checker& checker) { checker.on_consumer_request(id, told); });
+    connection.waiting.push_back(std::move(request));
+}
+
+ConsumerRequest Tap::client_consumer_request(ConnId id, Connection& connection, ByteSpan payload,
+                                             Request& request) {
+    using Kind = ConsumerRequest::Kind;
+    ConsumerRequest told;
+    switch (request.op) {
         case wire::Op::ACK: {
             const Result<wire::Ack> ack = wire::decode_ack(payload);
             if (!ack.ok()) break;
@@ -158,26 +184,10 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             });
             break;
         }
-        case wire::Op::LIST:
-        case wire::Op::DESCRIBE:
-        case wire::Op::LOCATE:
-        case wire::Op::READ:
-        case wire::Op::SEEK: {
-            const Result<QueryRequest> decoded = decode_query(request.op, payload);
-            // Such a token is shown only some names, which checker 34 judges.
-            if (!decoded.ok() || (request.op == wire::Op::LIST && connection.has_named_token))
-                break;
-            const Query& query = request.query.emplace(Query{++last_query_id_, *decoded});
-            tell([&](Checker& checker) { checker.on_query(query); });
-            break;
-        }
         default:
             break;
     }
-    client_admin(payload, request);
-    if (request.op != wire::Op::PUB)
-        tell([&](Checker& checker) { checker.on_consumer_request(id, told); });
-    connection.waiting.push_back(std::move(request));
+    return told;
 }
 
 void Tap::client_declare(const wire::Declare& declare, Request& request) {

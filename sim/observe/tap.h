@@ -10,7 +10,7 @@
 #include <span>
 #include <string>
 
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 
@@ -63,6 +63,8 @@ class Tap {
     };
 
     void client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload);
+    ConsumerRequest client_consumer_request(ConnId id, Connection& connection, ByteSpan payload,
+                                            Request& request);
     void client_declare(const wire::Declare& declare, Request& request);
     void client_admin(ByteSpan payload, Request& request);
     void on_bytes_to_nobody(Connection& connection, ByteSpan bytes);

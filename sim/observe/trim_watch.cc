@@ -1,8 +1,11 @@
 #include "sim/observe/trim_watch.h"
 
+#include <algorithm>
+
 namespace mortar::sim {
 
 void TrimWatch::look() {
+    const WorkScope unmetered(nullptr);  // a checker may ask from a broker's fiber
     for (const auto& broker : brokers_) {
         std::uint64_t& ready_life = ready_lives_[broker->index()];
         if (broker->is_ready()) ready_life = broker->node().life();
@@ -44,7 +47,14 @@ void TrimWatch::on_written(BrokerNode& broker, std::string_view path) {
     for (auto& checker : checkers_)
         checker->on_log_trimmed(broker.index(), log, Sequence(start.sequence));
     std::map<std::uint64_t, SeenRecord>& kept = records_[log];
-    for (const auto& holder : brokers_) {
+    std::vector<BrokerNode*> holders;
+    for (const auto& holder : brokers_)
+        holders.push_back(holder.get());
+    // Intact copies first: a misdirected block may hold valid records of another log.
+    std::stable_partition(holders.begin(), holders.end(), [&](const BrokerNode* holder) {
+        return !world_.rotten.contains({holder->index(), log});
+    });
+    for (BrokerNode* holder : holders) {
         if (kept.size() >= start.sequence) return;
         LogFollower copy(directory);
         (void)copy.advance(holder->cached_image());

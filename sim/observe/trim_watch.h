@@ -6,16 +6,16 @@
 #include <string>
 #include <vector>
 
-#include "sim/checkers/checker.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 
 class TrimWatch {
   public:
-    TrimWatch(const std::vector<std::unique_ptr<BrokerNode>>& brokers,
+    TrimWatch(const std::vector<std::unique_ptr<BrokerNode>>& brokers, const WorldView& world,
               std::vector<std::unique_ptr<Checker>>& checkers)
-        : brokers_(brokers), checkers_(checkers) {}
+        : brokers_(brokers), world_(world), checkers_(checkers) {}
 
     const TrimmedRecords& records() const { return records_; }
     // Reads the catalogs of the brokers that are ready or stopping.
@@ -30,6 +30,7 @@ class TrimWatch {
     bool read_catalog(const Catalog& catalog);
 
     const std::vector<std::unique_ptr<BrokerNode>>& brokers_;
+    const WorldView& world_;
     std::vector<std::unique_ptr<Checker>>& checkers_;
     TrimmedRecords records_;
     std::map<PartitionKey, Sequence> committed_;

@@ -30,10 +30,7 @@ void DamageBudget::look() {
     if (!state_.is_cluster() || !std::ranges::all_of(state_.brokers, &BrokerNode::is_healthy))
         return;
     check_no_marks();
-    // Older scenario versions have one victim for the whole run.
-    if (damaged_ == nullptr || state_.params[SCENARIO_VERSION_PARAMETER] < 7 ||
-        !has_read_corruption())
-        return;
+    if (damaged_ == nullptr || !has_read_corruption()) return;
     state_.tell("the fault budget is whole again");
     std::erase_if(state_.view.rotten,
                   [this](const auto& copy) { return copy.first == damaged_->index(); });

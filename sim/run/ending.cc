@@ -5,15 +5,15 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
+#include "sim/base/phases.h"
 #include "sim/observe/group_views.h"
-#include "sim/run/phases.h"
 #include "sim/workload/progress_workload.h"
 
 namespace mortar::sim {
 
 void Ending::run() {
     heal_and_drain();
-    if (state_.params[SCENARIO_VERSION_PARAMETER] >= 7) judge_removals();
+    judge_removals();
     if (state_.is_cluster() && !state_.violations.any()) judge_replicas();
     if (state_.is_cluster() && !state_.violations.any() && drill_()) judge_replicas();
     if (!state_.violations.any()) stop_gracefully();

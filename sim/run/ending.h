@@ -3,8 +3,8 @@
 
 #include <map>
 
+#include "sim/base/scenario.h"
 #include "sim/run/leader_watch.h"
-#include "sim/run/scenario.h"
 #include "sim/run/supervisor.h"
 
 namespace mortar::sim {

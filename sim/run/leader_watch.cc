@@ -5,8 +5,8 @@
 #include <set>
 
 #include "core/base/assert.h"
+#include "sim/base/rare_events.h"
 #include "sim/observe/group_views.h"
-#include "sim/observe/rare_events.h"
 
 namespace mortar::sim {
 

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "sim/observe/log_views.h"
-#include "sim/run/run_state.h"
+#include "sim/state/run_state.h"
 
 namespace mortar::sim {
 

@@ -1,7 +1,7 @@
 #include "sim/run/low_disks.h"
 
 #include "io-sim/node.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
 
 namespace mortar::sim {
 

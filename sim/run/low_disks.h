@@ -3,7 +3,7 @@
 #pragma once
 
 #include "io-sim/world.h"
-#include "sim/run/params.h"
+#include "sim/base/params.h"
 
 namespace mortar::sim {
 

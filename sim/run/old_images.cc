@@ -4,7 +4,7 @@
 
 #include "core/replica/promise.h"
 #include "core/replica/stamp_file.h"
-#include "sim/run/format_plan.h"
+#include "sim/base/format_plan.h"
 
 namespace mortar::sim {
 namespace {

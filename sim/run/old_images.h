@@ -6,7 +6,7 @@
 #include <optional>
 #include <set>
 
-#include "sim/run/run_state.h"
+#include "sim/state/run_state.h"
 
 namespace mortar::sim {
 

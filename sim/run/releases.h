@@ -1,8 +1,8 @@
 // Releases installs older and newer releases on the brokers of a run, as far as their storage format allows it.
 #pragma once
 
-#include "sim/run/run_state.h"
 #include "sim/run/supervisor.h"
+#include "sim/state/run_state.h"
 
 namespace mortar::sim {
 
@@ -21,7 +21,7 @@ class Releases {
         unsigned count;
     };
     // The peer protocols of the older releases that can read what the cluster may have stored by now.
-    Versions older_versions(std::uint16_t newest) const;
+    Versions older_versions() const;
 
     RunState& state_;
     Supervisor& supervisor_;

@@ -9,21 +9,21 @@
 
 #include "core/base/assert.h"
 #include "nemesis/nemesis.h"
+#include "sim/base/personality.h"
+#include "sim/base/phases.h"
+#include "sim/checkers/checkers.h"
 #include "sim/checkers/disk_checkers.h"
 #include "sim/checkers/model_checker.h"
 #include "sim/observe/disk_watch.h"
-#include "sim/observe/rare_events.h"
 #include "sim/run/ending.h"
-#include "sim/run/fault_plan.h"
 #include "sim/run/low_disks.h"
 #include "sim/run/old_images.h"
-#include "sim/run/personality.h"
-#include "sim/run/phases.h"
 #include "sim/run/releases.h"
 #include "sim/run/run_drill.h"
 #include "sim/run/traffic_watch.h"
 #include "sim/run/work_costs.h"
 #include "sim/run/workload_clients.h"
+#include "sim/state/fault_plan.h"
 #include "sim/workload/operator_workload.h"
 
 namespace mortar::sim {
@@ -198,8 +198,7 @@ class Run {
             return !read_state(state_.broker_of(node)->durable_image());
         };
         control.is_another_damaged = [this](const SimNode& node) {
-            return state_.params[SCENARIO_VERSION_PARAMETER] >= 7 &&
-                   budget_.is_used_by_another(node);
+            return budget_.is_used_by_another(node);
         };
         control.on_disk_lost = [this](SimNode& node) {
             budget_.on_disk_lost(*state_.broker_of(node));
@@ -310,8 +309,7 @@ class Run {
         if (!state_.is_cluster() || leaders_.has_had_leader() ||
             state_.world.now() < MonoTime{} + FIRST_LEADER_PATIENCE)
             return;
-        if (std::exchange(had_respite_, true) || state_.params[SCENARIO_VERSION_PARAMETER] == 1)
-            return;
+        if (std::exchange(had_respite_, true)) return;
         faults_.skip_until(state_.world.now() + FIRST_LEADER_RESPITE);
     }
 
@@ -325,7 +323,6 @@ class Run {
 
     void on_rare(const char* name) {
         ++state_.report.rare[name];
-        if (!is_ambush_moment(name, state_.params[SCENARIO_VERSION_PARAMETER])) return;
         for (const auto& broker : state_.brokers) {
             if (broker->node().scheduler().current() != nullptr)
                 faults_.on_moment(broker->node(), {name});

@@ -13,9 +13,9 @@
 
 #include "core/base/text_input.h"
 #include "nemesis/nemesis.h"
-#include "sim/observe/rare_events.h"
-#include "sim/run/broker_node.h"
-#include "sim/run/params.h"
+#include "sim/base/broker_node.h"
+#include "sim/base/params.h"
+#include "sim/base/rare_events.h"
 
 namespace mortar::sim {
 
@@ -77,6 +77,13 @@ std::string normalized(std::string line) {
     return line;
 }
 
+bool names_earlier_version(const TextLine& line) {
+    std::istringstream words(normalized(std::string(line.text)));
+    std::string key;
+    std::uint64_t version = 0;
+    return words >> key >> version && key == "version" && version < SCENARIO_VERSION;
+}
+
 // One line that is neither empty nor a comment.
 Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, bool& has_nemesis,
                        std::optional<std::uint64_t>& version) {
@@ -122,7 +129,7 @@ Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, 
         return {};
     }
     if (key == "reaches" && words.size() > 1) {
-        if (find_rare_event(rest) == nullptr)
+        if (!file.is_of_earlier_scenario && find_rare_event(rest) == nullptr)
             return make_error(ErrorCode::INVALID_ARGUMENT, "no such rare event; see sim list rare");
         file.rare_events.push_back(rest);
         return {};
@@ -188,6 +195,7 @@ Result<SeedFile> parse_seed_file(const std::string& name, const std::string& tex
     bool has_seed = false;
     bool has_nemesis = false;
     std::optional<std::uint64_t> version;
+    file.is_of_earlier_scenario = std::ranges::any_of(*lines, names_earlier_version);
     for (const auto& [number, trimmed] : *lines) {
         const std::string line(trimmed);
         if (line[0] == '#') {

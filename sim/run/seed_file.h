@@ -32,6 +32,9 @@ struct SeedFile {
     std::vector<std::string> mutants = {};      // of tests/mutants, each of which must fail the run
     std::string unproven = {};                  // why it has neither
     std::string drawn_from = {};                // the nemeses that planned the listed faults
+    // Its `version` line names an earlier scenario. It runs with its pins and faults, but need not take its old path, and the rare
+    // events that it names may be gone.
+    bool is_of_earlier_scenario = false;
 };
 
 // Digits only, at most 2^64 - 1.

@@ -1,8 +1,8 @@
 #include "sim/run/supervisor.h"
 
 #include "core/base/assert.h"
-#include "sim/observe/metadata_reader.h"
-#include "sim/run/phases.h"
+#include "sim/base/phases.h"
+#include "sim/image/metadata_reader.h"
 
 namespace mortar::sim {
 

@@ -1,7 +1,7 @@
 // Makes the computation of a run's brokers take simulated time, and checks the length of their turns.
 #pragma once
 
-#include "sim/run/run_state.h"
+#include "sim/state/run_state.h"
 
 namespace mortar::sim {
 

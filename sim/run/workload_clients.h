@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "sim/run/run_state.h"
-#include "sim/run/scenario.h"
+#include "sim/base/scenario.h"
+#include "sim/state/run_state.h"
 #include "sim/workload/episodes.h"
 #include "sim/workload/workload.h"
 

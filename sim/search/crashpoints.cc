@@ -16,8 +16,8 @@
 #include "core/base/assert.h"
 #include "io-sim/stack_pool.h"
 #include "nemesis/fault.h"
-#include "sim/run/broker_node.h"
-#include "sim/run/checker_names.h"
+#include "sim/base/broker_node.h"
+#include "sim/base/checker_names.h"
 #include "sim/run/run.h"
 
 namespace mortar::sim {
@@ -190,8 +190,8 @@ class Explorer {
     int run_cluster() {
         if (options_.list_syncs || options_.prove || !options_.drop_sync.empty()) {
             fmt::print(stderr,
-                       "sim: syncs are proved with one broker: what one of three loses the "
-                       "others have\n");
+                       "sim: --prove, --list-syncs and --drop-sync start from the scenario of one "
+                       "broker; omit --nodes\n");
             return EXIT_ARGUMENTS;
         }
         for (std::size_t broker = 0; broker < options_.nodes; ++broker) {
@@ -331,10 +331,40 @@ class Explorer {
         without.drop_sync = site;
         Tally tally = explore(without, {}, true);
         if (!tally.has_failed()) tally.add(explore(without, behind, true));
+        if (!tally.has_failed()) tally.add(prove_in_cluster(site));
         if (!tally.has_failed()) tally.add(explore(without, others, true));
         fmt::print("{}  {} ({} crashes)\n", tally.broken != 0 ? "needed    " : "NOT NEEDED", site,
                    tally.explored);
         std::fflush(stdout);
+        return tally;
+    }
+
+    // A sync at startup completes one that a kill interrupted, and may matter only to what the broker
+    // then tells its peers. So each of three brokers is crashed at every sync of the same path.
+    Tally prove_in_cluster(const std::string& site) {
+        const std::string same_path = site.substr(0, site.rfind(' ') + 1);
+        const std::uint64_t operations_of_one = operations_;
+        Tally tally;
+        RunOptions without = cluster_scenario();
+        without.drop_sync = site;
+        for (std::size_t broker = 0; broker < 3 && !tally.has_failed(); ++broker) {
+            without.crash.broker = broker;
+            RunOptions intact = without;
+            intact.drop_sync.clear();
+            intact.record_syncs = true;
+            const RunReport calm = run_seed(intact, stacks_);
+            operations_ = calm.disk_operations;
+            std::set<std::uint64_t> syncs;
+            for (const auto& [other, calls] : calm.sync_sites) {
+                if (other.starts_with(same_path)) syncs.insert(calls.begin(), calls.end());
+            }
+            tally.add(explore(without, syncs, true));
+            if (tally.broken == 0) continue;
+            // What also fails with the sync in place proves nothing about it.
+            intact.record_syncs = false;
+            if (explore(intact, syncs, false).has_failed()) ++tally.harness_faults;
+        }
+        operations_ = operations_of_one;
         return tally;
     }
 

@@ -4,7 +4,8 @@
 // Shape:   a first run counts the operations; then each is crashed before and after it, by kill and by power loss with
 //          distinct images, and the recovery that follows is crashed again. After each the broker must come up and keep
 //          every promise made before the crash. Each crash runs in a process forked at its point.
-// Prove:   taking out any single sync site must make some crash point fail, or that sync is not needed.
+// Prove:   taking out any single sync site must make some crash point fail, or that sync is not needed. A site that
+//          one broker does not miss is tried in the scenario of three.
 // Source:  design 6 (sim crashpoints).
 #pragma once
 
@@ -23,8 +24,8 @@ struct CrashpointOptions {
     bool prove = false;
 };
 
-// 0 clean, 1 a promise was broken (prove: or a sync is not needed), 2 no such sync site, or syncs of three brokers asked for
-// (what one loses the others have), 3 too much of it vacuous, or no election or catch-up in it, 5 harness fault.
+// 0 clean, 1 a promise was broken (prove: or a sync is not needed), 2 no such sync site, or syncs of three brokers asked for,
+// 3 too much of it vacuous, or no election or catch-up in it, 5 harness fault.
 int crashpoints(const CrashpointOptions& options);
 
 }  // namespace mortar::sim

@@ -6,7 +6,7 @@
 #include <cstdio>
 
 #include "io-sim/stack_pool.h"
-#include "sim/cli/say.h"
+#include "sim/base/say.h"
 #include "sim/handler/seed_mark.h"
 #include "sim/search/sweep_result.h"
 

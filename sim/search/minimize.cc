@@ -10,10 +10,10 @@
 #include <fstream>
 #include <optional>
 
-#include "sim/cli/say.h"
+#include "sim/base/checker_names.h"
+#include "sim/base/say.h"
+#include "sim/base/scenario.h"
 #include "sim/handler/seed_mark.h"
-#include "sim/run/checker_names.h"
-#include "sim/run/scenario.h"
 #include "sim/search/run_pool.h"
 #include "sim/search/shrink.h"
 

@@ -6,9 +6,9 @@
 
 #include "io-sim/world.h"
 #include "nemesis/nemesis.h"
-#include "sim/run/broker_node.h"
-#include "sim/run/params.h"
-#include "sim/run/phases.h"
+#include "sim/base/broker_node.h"
+#include "sim/base/params.h"
+#include "sim/base/phases.h"
 
 namespace mortar::sim {
 namespace {

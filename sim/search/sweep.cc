@@ -15,12 +15,12 @@
 #include <string_view>
 #include <vector>
 
-#include "sim/cli/say.h"
+#include "sim/base/checker_names.h"
+#include "sim/base/rare_events.h"
+#include "sim/base/say.h"
+#include "sim/base/scenario.h"
 #include "sim/handler/printable.h"
 #include "sim/handler/seed_mark.h"
-#include "sim/observe/rare_events.h"
-#include "sim/run/checker_names.h"
-#include "sim/run/scenario.h"
 #include "sim/run/seed_file.h"
 #include "sim/search/run_pool.h"
 #include "sim/search/sweep_result.h"

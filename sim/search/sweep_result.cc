@@ -10,9 +10,9 @@
 #include <fstream>
 
 #include "core/base/json.h"
-#include "sim/observe/rare_events.h"
-#include "sim/run/checker_names.h"
-#include "sim/run/load.h"
+#include "sim/base/checker_names.h"
+#include "sim/base/load.h"
+#include "sim/base/rare_events.h"
 
 namespace mortar::sim {
 namespace {

@@ -6,10 +6,10 @@
 #include <cctype>
 #include <string_view>
 
-#include "sim/observe/rare_events.h"
-#include "sim/run/checker_names.h"
-#include "sim/run/load.h"
-#include "sim/run/params.h"
+#include "sim/base/checker_names.h"
+#include "sim/base/load.h"
+#include "sim/base/params.h"
+#include "sim/base/rare_events.h"
 
 namespace mortar::sim {
 namespace {
@@ -38,9 +38,8 @@ bool draws_nodes(const RunOptions& run) {
 
 // The order that handlers see is checked only with the current client.
 bool has_only_released_clients(const RunOptions& run) {
-    const Params params(run.seed, run.pins);
-    return params[SCENARIO_VERSION_PARAMETER] == 1 ||
-           (run.pins.contains("released_client") && params["released_client"] != 0);
+    const auto pin = run.pins.find("released_client");
+    return pin != run.pins.end() && pin->second != 0;
 }
 
 }  // namespace
@@ -132,10 +131,8 @@ std::vector<std::string> Tally::too_gentle() const {
     if (percent(vacuous_count_) >
         (has_single_brokers() ? VACUOUS_PERCENT_MAX : CLUSTER_VACUOUS_PERCENT_MAX))
         reasons.push_back(fmt::format("{} vacuous seeds", vacuous_count_));
-    // Older scenario versions have no calm periods, and a named family may be meant to stop all service.
-    const bool is_default_swarm =
-        run_.nemesis == "swarm" && Params(run_.seed, run_.pins)[SCENARIO_VERSION_PARAMETER] >= 3;
-    if (is_default_swarm && percent(weak_count_) > SWARM_WEAK_PERCENT_MAX)
+    // A named family may be meant to stop all service.
+    if (run_.nemesis == "swarm" && percent(weak_count_) > SWARM_WEAK_PERCENT_MAX)
         reasons.push_back(fmt::format("{} weak seeds", weak_count_));
     if (median_acked() < MEDIAN_ACKED_PUBS_MIN)
         reasons.emplace_back("the median seed acknowledges too few PUBs");

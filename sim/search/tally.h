@@ -34,7 +34,7 @@ class Tally {
     std::uint64_t seed_count() const { return acked_.size(); }
     std::uint64_t failure_count() const { return failure_count_; }
     std::uint64_t vacuous_count() const { return vacuous_count_; }
-    // Seeds without a violation that acknowledged next to nothing (sim/run/load.h), the vacuous ones aside.
+    // Seeds without a violation that acknowledged next to nothing (sim/base/load.h), the vacuous ones aside.
     std::uint64_t weak_count() const { return weak_count_; }
     std::uint64_t median_acked() const { return median(acked_); }
     std::uint64_t median_faults() const { return median(faults_); }

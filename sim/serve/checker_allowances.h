@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "sim/run/run_state.h"
+#include "sim/state/run_state.h"
 
 namespace mortar::sim {
 

@@ -11,7 +11,7 @@
 
 #include "io-sim/node.h"
 #include "sim/serve/loopback_listener.h"
-#include "tools/realsim/socket.h"
+#include "sim/socket/socket.h"
 
 namespace mortar::sim {
 

@@ -7,9 +7,9 @@
 #include <cstdio>
 #include <utility>
 
-#include "sim/run/phases.h"
-#include "sim/run/run_state.h"
+#include "sim/base/phases.h"
 #include "sim/serve/checker_allowances.h"
+#include "sim/state/run_state.h"
 
 namespace mortar::sim {
 namespace {

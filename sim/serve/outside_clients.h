@@ -8,7 +8,7 @@
 #include <functional>
 #include <memory>
 
-#include "sim/run/scenario.h"
+#include "sim/base/scenario.h"
 #include "sim/serve/gateway.h"
 
 namespace mortar::sim {

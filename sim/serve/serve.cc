@@ -9,9 +9,9 @@
 
 #include "core/base/quantity.h"
 #include "io-sim/stack_pool.h"
-#include "sim/cli/report_text.h"
-#include "sim/cli/say.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
+#include "sim/base/say.h"
+#include "sim/report/report_text.h"
 #include "sim/search/sweep_result.h"
 #include "sim/serve/outside_clients.h"
 

@@ -7,7 +7,7 @@
 #include <cstdint>
 
 #include "core/env/clock.h"
-#include "sim/cli/run_commands.h"
+#include "sim/report/show.h"
 
 namespace mortar::sim {
 

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "core/replica/replicated_log.h"
-#include "sim/checkers/checker.h"
+#include "sim/base/checker.h"
 
 namespace mortar::sim {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "core/base/json.h"
 #include "core/replica/replicated_log.h"
-#include "sim/run/checker_names.h"
+#include "sim/base/checker_names.h"
 
 namespace mortar::sim {
 namespace {

@@ -14,7 +14,7 @@
 
 #include "io-sim/sim_net.h"
 #include "nemesis/fault.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
 #include "sim/trace/trace_recorder.h"
 
 namespace mortar::sim {

@@ -1,6 +1,8 @@
 // An operator takes one backup after another. The copy is slow, so that failovers, retention and deletions come in between.
+#include <algorithm>
+
+#include "core/backup/backup_source.h"
 #include "core/backup/copier.h"
-#include "core/deliver/backup_source.h"
 #include "sim/checkers/backup_checker.h"
 #include "sim/workload/episode.h"
 #include "sim/workload/episodes.h"
@@ -18,10 +20,23 @@ class BackupEpisode final : public Episode {
         link_ = std::make_unique<client::Link>(env_, link_options());
         link_->start();
         do {
-            MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(1, 6'000))));
+            MORTAR_TRY(pause(fiber, after(milliseconds(rng_.between(1, 6'000)))));
             MORTAR_TRY(take_backup(fiber));
         } while (faults_on());
         link_->close(fiber);
+        return {};
+    }
+
+    // Ends early when the ledger moves to a new log, which takes only a moment.
+    Result<void> pause(Fiber& fiber, MonoTime until) {
+        const auto moves_ledger = [](const auto& broker) {
+            if (!broker->is_ready()) return false;
+            const LedgerGenerations& ledger = broker->broker()->catalog().ledger();
+            return ledger.first != ledger.last;
+        };
+        MORTAR_TRY(sleep(fiber, std::min(until - node_.clock().now(), milliseconds(500))));
+        while (node_.clock().now() < until && std::ranges::none_of(state_.brokers, moves_ledger))
+            MORTAR_TRY(sleep(fiber, milliseconds(10)));
         return {};
     }
 
@@ -43,9 +58,9 @@ class BackupEpisode final : public Episode {
                 MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, pause_ms_max))));
         }
         // Nothing holds back retention for a backup that began in format 1, or that was cut off for long.
-        const bool is_excused =
-            copied.is(ErrorCode::OUT_OF_RANGE) &&
-            (contents.manifest().catalog.format() < 2 || node_.clock().now() >= may_expire_at);
+        const bool is_excused = copied.is(ErrorCode::OUT_OF_RANGE) &&
+                                (!contents.manifest().catalog.features().backup_holds ||
+                                 node_.clock().now() >= may_expire_at);
         if (copied.ok()) {
             MORTAR_TRY(checker_.on_archive(fiber, archive_));
         } else if (!is_excused) {

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "core/client/link.h"
-#include "sim/run/run_state.h"
+#include "sim/state/run_state.h"
 
 namespace mortar::sim {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "sim/run/format_plan.h"
+#include "sim/base/format_plan.h"
 #include "sim/workload/episode.h"
 
 namespace mortar::sim {
@@ -15,8 +15,7 @@ Episodes::Episodes(RunState& state) {
     if (params["closes"] != 0) episodes_.push_back(make_close_episode(state));
     if (has_large_group(params)) episodes_.push_back(make_standby_episode(state));
     if (params["tokens"] != 0 && format_plan(params).has_format_2_throughout())
-        episodes_.push_back(params[SCENARIO_VERSION_PARAMETER] >= 7 ? make_rights_episode(state)
-                                                                    : make_token_episode(state));
+        episodes_.push_back(make_rights_episode(state));
     if (params["retention_rounds"] != 0 && format_plan(params).has_format_2_throughout())
         episodes_.push_back(make_retention_episode(state));
     if (params["backups"] != 0) episodes_.push_back(make_backup_episode(state));

@@ -1,13 +1,12 @@
 #include "sim/workload/header_source.h"
 
-#include "sim/run/broker_node.h"
-#include "sim/run/format_plan.h"
+#include "sim/base/broker_node.h"
+#include "sim/base/format_plan.h"
 
 namespace mortar::sim {
 
 std::uint8_t draw_wire_version(const Params& params, Rng& rng) {
     const std::uint64_t per_mille = params["version_1_per_mille"];
-    // Older scenario versions must not draw a number here.
     return per_mille != 0 && rng.chance_per_mille(per_mille) ? wire::WIRE_VERSION
                                                              : wire::WIRE_VERSION_MAX;
 }

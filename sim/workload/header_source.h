@@ -5,7 +5,7 @@
 
 #include "core/env/rng.h"
 #include "core/wire/headers.h"
-#include "sim/run/params.h"
+#include "sim/base/params.h"
 
 namespace mortar::sim {
 

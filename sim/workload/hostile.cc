@@ -4,7 +4,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/wire/codec.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
 
 namespace mortar::sim {
 namespace {
@@ -24,7 +24,7 @@ ByteVector connect_frame() {
     return bytes;
 }
 
-ByteVector pub_frame(Rng& rng, PartitionKey log = {TopicId(1), PartitionIndex(0)}) {
+ByteVector pub_frame(Rng& rng, PartitionKey log) {
     const ByteVector value = random_bytes(rng, 40);
     ByteVector bytes;
     wire::encode(bytes, wire::Pub{.topic_id = log.topic_id,
@@ -37,18 +37,19 @@ ByteVector pub_frame(Rng& rng, PartitionKey log = {TopicId(1), PartitionIndex(0)
     return bytes;
 }
 
-// Turns the id of any topic but the first into one that no run reaches.
-void spare_other_topics(ByteVector& pub) {
+// Turns the id of any topic but the target into one that no run reaches.
+void spare_other_topics(ByteVector& pub, TopicId target) {
     constexpr std::uint16_t UNUSED_TOPIC_BIT = 0x4000;
     std::byte* const field = &pub[wire::FRAME_HEAD_BYTES];
     const auto topic_id = load_be<std::uint16_t>(field);
-    if (topic_id <= 1 || topic_id >= UNUSED_TOPIC_BIT) return;
+    if (topic_id == 0 || topic_id == target.value || topic_id >= UNUSED_TOPIC_BIT) return;
     MORTAR_SOMETIMES(true, "hostile: a flipped bit would name another client's topic");
     store_be<std::uint16_t>(field, topic_id | UNUSED_TOPIC_BIT);
 }
 
 // What goes out in one round.
-ByteVector bad_bytes(Rng& rng, bool spares_topics) {
+ByteVector bad_bytes(Rng& rng, TopicId target) {
+    const PartitionKey log{target, PartitionIndex(0)};
     ByteVector bytes = rng.one_in(3) ? ByteVector() : connect_frame();
     ByteWriter writer(bytes);
     switch (rng.below(8)) {
@@ -72,10 +73,10 @@ ByteVector bad_bytes(Rng& rng, bool spares_topics) {
             break;
         }
         case 4: {  // a PUB with one bit flipped in its payload
-            ByteVector pub = pub_frame(rng);
+            ByteVector pub = pub_frame(rng, log);
             const std::size_t at = wire::FRAME_HEAD_BYTES + rng.below(wire::PUB_FIXED_BYTES);
             pub[at] ^= static_cast<std::byte>(1u << rng.below(8));
-            if (spares_topics) spare_other_topics(pub);
+            spare_other_topics(pub, target);
             writer.bytes(pub);
             break;
         }
@@ -84,14 +85,14 @@ ByteVector bad_bytes(Rng& rng, bool spares_topics) {
             writer.bytes(connect_frame());
             break;
         case 6: {  // the tail of a PUB cut off, then another frame
-            ByteVector pub = pub_frame(rng);
+            ByteVector pub = pub_frame(rng, log);
             pub.resize(pub.size() - 1 - rng.below(30));
             writer.bytes(pub);
-            writer.bytes(pub_frame(rng));
+            writer.bytes(pub_frame(rng, log));
             break;
         }
         default:  // half a frame, then nothing
-            writer.bytes(ByteSpan(pub_frame(rng)).first(3 + rng.below(20)));
+            writer.bytes(ByteSpan(pub_frame(rng, log)).first(3 + rng.below(20)));
             break;
     }
     return bytes;
@@ -140,11 +141,10 @@ bool one_round(Fiber& fiber, Env& env, const std::string& address, Rng& rng,
 }  // namespace
 
 void run_hostile(Fiber& fiber, Env& env, const std::string& address, MonoTime until,
-                 bool spares_topics) {
+                 const std::function<TopicId()>& target) {
     Rng rng = env.rng.stream("hostile");
     while (env.clock.now() < until) {
-        if (!one_round(fiber, env, address, rng, [&] { return bad_bytes(rng, spares_topics); }))
-            return;
+        if (!one_round(fiber, env, address, rng, [&] { return bad_bytes(rng, target()); })) return;
     }
 }
 

@@ -4,16 +4,17 @@
 // Source:   issue (bad input), design 6 (checker 15), contract S1-S4.
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "core/env/env.h"
 
 namespace mortar::sim {
 
-// Ends at the deadline. With spares_topics it publishes to no topic but the first, for others belong to workloads that count
-// their messages.
+// Ends at the deadline. It publishes to no topic but the target, because others belong to workloads that count their messages.
+// The target is 0 until it is created.
 void run_hostile(Fiber& fiber, Env& env, const std::string& address, MonoTime until,
-                 bool spares_topics = false);
+                 const std::function<TopicId()>& target);
 // The same of one who knows both protocols: it publishes into the delivery ledger, and dials as a peer without the key.
 void run_intruder(Fiber& fiber, Env& env, std::size_t broker_count, MonoTime until);
 

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "io-sim/node.h"
-#include "sim/run/params.h"
+#include "sim/base/params.h"
 #include "sim/workload/checked_producer.h"
 
 namespace mortar::sim {

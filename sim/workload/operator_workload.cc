@@ -1,8 +1,8 @@
 #include "sim/workload/operator_workload.h"
 
 #include "core/fiber/deadline.h"
-#include "sim/run/broker_node.h"
-#include "sim/run/format_plan.h"
+#include "sim/base/broker_node.h"
+#include "sim/base/format_plan.h"
 #include "sim/workload/workload.h"
 
 namespace mortar::sim {
@@ -25,7 +25,6 @@ OperatorWorkload::OperatorWorkload(SimWorld& world, const Params& params, MonoTi
         client::LinkOptions options;
         options.addresses = client_addresses(static_cast<std::size_t>(params_["nodes"]));
         options.token = CLIENT_TOKEN;
-        if (params_[SCENARIO_VERSION_PARAMETER] <= 4) options.timing = client::Timing::RELEASED;
         Env env = node_.env();
         link_ = std::make_unique<client::Link>(client::client_env(env), options);
         link_->start();

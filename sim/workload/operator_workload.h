@@ -3,7 +3,7 @@
 
 #include "core/client/admin.h"
 #include "io-sim/node.h"
-#include "sim/run/params.h"
+#include "sim/base/params.h"
 
 namespace mortar::sim {
 

@@ -7,8 +7,8 @@
 #include "core/client/producer.h"
 #include "io-sim/node.h"
 #include "io-sim/sim_net.h"
+#include "sim/base/params.h"
 #include "sim/checkers/progress_checker.h"
-#include "sim/run/params.h"
 
 namespace mortar::sim {
 

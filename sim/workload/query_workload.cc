@@ -102,8 +102,7 @@ Result<void> QueryWorkload::read_some(Fiber& fiber, App& app) {
         MORTAR_TRY(client::describe_group(fiber, context(app), entry.name));
         return {};
     }
-    if (params_[SCENARIO_VERSION_PARAMETER] >= 7 && app.rng.one_in(3))
-        return probe_edges(fiber, app, entry);
+    if (app.rng.one_in(3)) return probe_edges(fiber, app, entry);
     return app.rng.one_in(2) ? follow(fiber, app, entry) : read_anywhere(fiber, app, entry);
 }
 

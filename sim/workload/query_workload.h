@@ -5,7 +5,7 @@
 
 #include "core/client/queries.h"
 #include "io-sim/node.h"
-#include "sim/run/params.h"
+#include "sim/base/params.h"
 
 namespace mortar::sim {
 

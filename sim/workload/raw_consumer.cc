@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
 
 namespace mortar::sim {
 

@@ -2,7 +2,7 @@
 
 #include "core/client/admin.h"
 #include "core/fiber/deadline.h"
-#include "sim/run/broker_node.h"
+#include "sim/base/broker_node.h"
 
 namespace mortar::sim {
 

@@ -3,7 +3,7 @@
 
 #include "core/client/link.h"
 #include "io-sim/node.h"
-#include "sim/run/params.h"
+#include "sim/base/params.h"
 #include "sim/workload/raw_consumer.h"
 
 namespace mortar::sim {

@@ -5,7 +5,7 @@
 
 #include "core/client/producer.h"
 #include "core/client/queries.h"
-#include "sim/run/format_plan.h"
+#include "sim/base/format_plan.h"
 #include "sim/workload/episode.h"
 #include "sim/workload/episodes.h"
 
@@ -28,7 +28,7 @@ class RetentionEpisode final : public Episode {
             source_ = fmt::format("kept{}", ++round_);
             MORTAR_TRY(client::create_topic(fiber, env_, *link_, source_, rng_.one_in(3) ? 2 : 1,
                                             after(patience())));
-            MORTAR_TRY(run_round(fiber));
+            MORTAR_TRY(rng_.one_in(5) ? set_and_lift_limits(fiber) : run_round(fiber));
             MORTAR_TRY(delete_topic(fiber, source_));
         } while (faults_on());
         link_->close(fiber);
@@ -68,7 +68,23 @@ class RetentionEpisode final : public Episode {
         if (rng_.one_in(2)) MORTAR_TRY(publish(fiber, 2));
         // What must stay gets its chance to go too.
         MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(500, 2'500))));
+        MORTAR_TRY(await_removal(fiber, request));
+        if (request.policy.max_age_ms == 0 || is_of_letters) return {};
+        // The time in which the topic was idle must not count for new messages.
+        MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 1'500))));
+        MORTAR_TRY(publish(fiber, 2));
         return await_removal(fiber, request);
+    }
+
+    // Now and then a round of retention begins while the lifting is being committed. It must remove nothing afterwards.
+    Result<void> set_and_lift_limits(Fiber& fiber) {
+        expected_ = {source_};
+        for (int i = 0; i < 32 && faults_on(); ++i) {
+            if (i % 4 == 0) MORTAR_TRY(publish(fiber, 2));
+            MORTAR_TRY(manage(fiber, {wire::ManageAction::ALTER, UINT8_MAX, {.max_bytes = 1}}));
+            MORTAR_TRY(manage(fiber, {wire::ManageAction::ALTER, UINT8_MAX, {}}));
+        }
+        return {};
     }
 
     wire::Manage draw_request() {
@@ -136,7 +152,8 @@ class RetentionEpisode final : public Episode {
         if (role == Role::LATECOMER) options.start_policy = wire::StartPolicy::LATEST;
         consumer_ = std::make_unique<client::Consumer>(env_, link_options(), options);
         consumer_->start();
-        const std::uint64_t odd_one = rng_.below(count);
+        // The last one is also where the group's ack floor ends.
+        const std::uint64_t odd_one = rng_.one_in(2) ? count - 1 : rng_.below(count);
         for (std::uint64_t i = 0; i < (role == Role::LAGGARD ? odd_one + 1 : count); ++i) {
             const Result<client::Message> message =
                 consumer_->next(fiber, after(milliseconds(600)));

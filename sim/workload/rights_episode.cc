@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 
+#include "core/base/hash.h"
 #include "core/client/tokens.h"
 #include "sim/checkers/access_checker.h"
 #include "sim/workload/episode.h"
@@ -112,8 +113,12 @@ class RightsEpisode final : public Episode {
         client::LinkOptions options = link_options();
         options.token = std::string(NAMED_TOKEN_PREFIX) + next_value();
         const bool listens = rng_.one_in(2);
-        MORTAR_TRY(client::create_token(fiber, context(), "holder", options.token,
-                                        draw_permissions(listens)));
+        const wire::TokenRequest creation{
+            wire::TokenAction::CREATE, "holder",
+            MORTAR_TRY(client::list_tokens(fiber, context())).revocation_count,
+            sha256(as_byte_span(options.token)), draw_permissions(listens)};
+        MORTAR_TRY(
+            client::create_token(fiber, context(), "holder", options.token, creation.permissions));
         connect(options);
         for (std::int64_t left = rng_.between(10, 40); left > 0 && (faults_on() || left > 30);
              --left) {
@@ -128,6 +133,11 @@ class RightsEpisode final : public Episode {
         if (was_listed) {
             publish(fiber, WATCHED_TOPIC, Right::REVOKED);
             revoked_.push_back(options);
+            // As a copy of the creation that the network has delayed.
+            const Result<ByteVector> again = operator_->request(
+                fiber, wire::Op::TOKEN, client::encoded(creation), after(seconds(1)));
+            if (again.ok() && state_.view.clocks_keep_margin)
+                return make_error(ErrorCode::TOKEN_CONFLICT, "a revoked token was created again");
         }
         holder_->close(fiber);
         if (revoked_.empty() || !rng_.one_in(2)) return {};

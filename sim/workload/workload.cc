@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "core/fiber/deadline.h"
+#include "sim/base/broker_node.h"
 #include "sim/checkers/handler_checker.h"
 #include "sim/checkers/library_checker.h"
-#include "sim/run/broker_node.h"
 #include "sim/workload/header_source.h"
 #include "sim/workload/hostile.h"
 #include "sim/workload/job_workload.h"
@@ -121,7 +121,7 @@ void Workload::start() {
         node->scheduler().spawn("app.hostile", [this, node, address](Fiber& fiber) {
             Env env = node->env();
             run_hostile(fiber, env, address, node->clock().from_true(faults_end_),
-                        params_[SCENARIO_VERSION_PARAMETER] >= 6);
+                        [this] { return first_topic_id_; });
         });
     }
     if (intruder_ == nullptr) return;
@@ -175,7 +175,6 @@ client::LinkOptions Workload::link_options(const std::string& name) const {
     options.addresses = client_addresses(static_cast<std::size_t>(params_["nodes"]));
     options.token = CLIENT_TOKEN;
     options.rng_name = name;
-    if (params_[SCENARIO_VERSION_PARAMETER] <= 4) options.timing = client::Timing::RELEASED;
     return options;
 }
 
@@ -189,6 +188,7 @@ Result<void> Workload::create_topics(Fiber& fiber, Env& env) {
             client::create_topic(fiber, client::client_env(env), link, topic_name(t),
                                  static_cast<std::uint16_t>(params_["partitions"]), deadline);
         if (!created.ok()) result = created.error();
+        if (created.ok() && t == 0) first_topic_id_ = created->topic_id;
     }
     link.close(fiber);
     return result;
@@ -296,9 +296,8 @@ void Workload::use_topic(Fiber& fiber, ChurnApp& app, Rng& rng, const std::strin
         client::client_env(env), link_options("churn.producer"), client::ProducerOptions{});
     app.producer->start();
     publish_some(fiber, app, rng, topic);
-    const bool is_version_1 = params_[SCENARIO_VERSION_PARAMETER] == 1;
     // For a while the topic has acknowledged records, and its creation may be the last metadata record.
-    for (std::uint64_t i = is_version_1 ? 0 : rng.below(YOUNG_TOPIC_STEPS_MAX); i > 0; --i) {
+    for (std::uint64_t i = rng.below(YOUNG_TOPIC_STEPS_MAX); i > 0; --i) {
         if (!env.scheduler.sleep_until(fiber, env.clock.now() + STEP_WAIT).ok()) return;
         if (rng.one_in(4)) publish_some(fiber, app, rng, topic);
     }
@@ -319,9 +318,8 @@ void Workload::use_topic(Fiber& fiber, ChurnApp& app, Rng& rng, const std::strin
             app.consumer->close(fiber);
             app.consumer.reset();
             // Refused when the member has not left yet; the group then goes with its topic.
-            if (!is_version_1)
-                (void)client::delete_group(fiber, client::client_env(env), *app.link, options.group,
-                                           deadline_after(env.clock, STEP_WAIT));
+            (void)client::delete_group(fiber, client::client_env(env), *app.link, options.group,
+                                       deadline_after(env.clock, STEP_WAIT));
         }
     }
     publish_some(fiber, app, rng, topic);
@@ -443,7 +441,7 @@ void Workload::run_consumer(Fiber& fiber, ConsumerApp& app) {
 }
 
 bool Workload::uses_released_client() const {
-    return params_[SCENARIO_VERSION_PARAMETER] == 1 || params_["released_client"] != 0;
+    return params_["released_client"] != 0;
 }
 
 std::unique_ptr<Checker> Workload::make_handler_checker(Violations& violations, bool has_faults) {

@@ -14,8 +14,8 @@
 #include "core/client/consumer.h"
 #include "core/client/producer.h"
 #include "io-sim/node.h"
-#include "sim/checkers/checker.h"
-#include "sim/run/params.h"
+#include "sim/base/checker.h"
+#include "sim/base/params.h"
 
 namespace mortar::sim {
 
@@ -115,6 +115,7 @@ class Workload {
     const Params& params_;
     MonoTime faults_end_;
     bool topics_ready_ = false;
+    TopicId first_topic_id_;
     std::uint64_t next_number_ = 0;  // payloads are unique over all producers and their lives
     bool finishing_ = false;
     std::vector<std::unique_ptr<ProducerApp>> producers_;

@@ -12,7 +12,7 @@
 #include "core/log/segment.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_log.h"
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 #include "core/replica/promise.h"
 #include "core/wire/codec.h"
 #include "core/wire/frame.h"

@@ -7,6 +7,8 @@ export interface ConnectOptions {
    */
   addresses?: string | string[];
   token?: string;
+  /** What the console and the audit log call this client: at most 255 bytes without control characters. */
+  clientName?: string;
   /**
    * Requires TLS on every connection: `true`, or in Node the options of `tls.connect`, such as `{ ca }`. A `tls://` address implies
    * `true`. Options apply to `wss://` only with the package `ws` as `WebSocket`.

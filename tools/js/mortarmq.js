@@ -320,6 +320,7 @@ const PROTOCOL_VERSION = 2;
 const ANY_PARTITION = 0xffff;
 
 const NAME_BYTES_MAX = 255;
+const CONNECT_FLAG_NAME = 1;
 const PUB_FLAGS_OFFSET = 20;
 const PUB_FLAG_REPLAY = 1;
 const PUB_FLAG_PROPERTIES = 2;
@@ -335,8 +336,19 @@ function encodeName(what, name) {
   throw invalidArgument(`a ${what} name must have 1 to ${NAME_BYTES_MAX} bytes, not ${bytes.length}`);
 }
 
-const connectFrame = (version, token) =>
-  new FrameWriter(Op.CONNECT, 9 + token.length).u8(version).u16(0).u16(token.length).bytes(token).u32(0).frame;
+function encodeClientName(name) {
+  if (typeof name !== "string") throw invalidArgument(`clientName must be a string, not ${typeof name}`);
+  const bytes = encodeText(name);
+  if (bytes.length <= NAME_BYTES_MAX && !/[\p{Cc}\p{Cs}]/u.test(name)) return bytes;
+  throw invalidArgument(`clientName must be at most ${NAME_BYTES_MAX} bytes of UTF-8 without control characters`);
+}
+
+function connectFrame(version, token, clientName) {
+  const hasName = version > 1 && clientName.length > 0;
+  const writer = new FrameWriter(Op.CONNECT, 9 + token.length + (hasName ? 1 + clientName.length : 0))
+    .u8(version).u16(hasName ? CONNECT_FLAG_NAME : 0).u16(token.length).bytes(token).u32(0);
+  return (hasName ? writer.u8(clientName.length).bytes(clientName) : writer).frame;
+}
 
 const pingFrame = () => new FrameWriter(Op.PING, 0).frame;
 
@@ -908,7 +920,7 @@ class Connection {
     this.version = version;
     this.#events = events;
     const transportEvents = {
-      onOpen: () => this.#shakeHands(token),
+      onOpen: () => this.#shakeHands(token, settings.clientName),
       onFrame: (frame) => this.#receive(frame),
       onClose: (reason) => this.end(connectionClosed(reason)),
       onRejected: (reason) => this.end(new MortarError("CONNECTION_REFUSED", reason, "not_executed")),
@@ -969,8 +981,8 @@ class Connection {
     this.#events.onEnd(reason);
   }
 
-  #shakeHands(token) {
-    this.send(connectFrame(this.version, token), (error) => {
+  #shakeHands(token, clientName) {
+    this.send(connectFrame(this.version, token, clientName), (error) => {
       if (error) return this.end(error);
       this.isTokenAccepted = true;
       // Every node accepts CONNECT, but only the leader looks up a topic.
@@ -1950,7 +1962,7 @@ function clientSettings(options, { net, tls, X509Certificate, diagnostics, crypt
   const warn = warner(options.onWarning);
   warnOfUnknownOptions(warn, "connect", options, [
     "addresses", "token", "timeoutMs", "connectTimeoutMs", "closeTimeoutMs", "bufferBytes", "WebSocket", "onConnected", "onDisconnected",
-    "onWarning", "tls",
+    "onWarning", "tls", "clientName",
   ]);
   const { bufferBytes = 64 * 1024 * 1024 } = options;
   if (!(bufferBytes >= 0)) throw invalidArgument(`bufferBytes must be 0 or more, not ${bufferBytes}`);
@@ -1963,6 +1975,7 @@ function clientSettings(options, { net, tls, X509Certificate, diagnostics, crypt
     checkServerIdentity: identityCheck({ net, tls, X509Certificate }),
     net, tls, tlsOptions, diagnostics, crypto, WebSocket, warn, bufferBytes,
     token: new Token(String(token)),
+    clientName: encodeClientName(options.clientName ?? ""),
     addressBook: new AddressBook(addresses, transports),
     timeoutMs: duration("timeoutMs", timeoutMs),
     connectTimeoutMs: duration("connectTimeoutMs", connectTimeoutMs),

@@ -201,7 +201,7 @@ HeadersLike = Union[Mapping[str, Data], Iterable[Tuple[str, Data]]]
 
 _HEADERS_BYTES_MAX = 65536
 _HEADER_NAME_BYTES_MAX = 255
-_FORBIDDEN_IN_NAME = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+FORBIDDEN_IN_NAME = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 
 
 class Headers(Mapping[str, bytes]):
@@ -247,7 +247,7 @@ def _encode_header(number: int, pair: tuple[str, Data]) -> tuple[bytes, bytes]:
     name, value = pair
     if not isinstance(name, str):
         raise TypeError(f"the name of header {number} must be a str, not {type(name).__name__}")
-    if forbidden := _FORBIDDEN_IN_NAME.search(name):
+    if forbidden := FORBIDDEN_IN_NAME.search(name):
         kind = "a control character" if forbidden[0] < "\ud800" else "a surrogate, which is not UTF-8,"
         raise refusal("INVALID_HEADERS", f"header {number} has {kind} in its name: {forbidden[0]!r}")
     if not 1 <= len(encoded := name.encode()) <= _HEADER_NAME_BYTES_MAX:
@@ -532,6 +532,7 @@ FRAME_BYTES_MAX = 16 << 20
 VALUE_BYTES_MAX = FRAME_BYTES_MAX - 1024
 KEY_BYTES_MAX = 255
 TOKEN_BYTES_MAX = 4096
+CONNECT_NAME = 1
 NAME_BYTES_MAX = 255
 PARTITIONS_MAX = 1024
 FRAME_HEAD = struct.Struct(">IB")
@@ -575,8 +576,9 @@ def sized(data: bytes) -> bytes:
     return struct.pack(">H", len(data)) + data
 
 
-def encode_connect(version: int, token: bytes) -> bytes:
-    return encode_frame(CONNECT, struct.pack(">BH", version, 0) + sized(token) + bytes(4))
+def encode_connect(version: int, token: bytes, client_name: bytes = b"") -> bytes:
+    tail = bytes([len(client_name)]) + client_name if client_name and version > 1 else b""
+    return encode_frame(CONNECT, struct.pack(">BH", version, CONNECT_NAME if tail else 0) + sized(token) + bytes(4) + tail)
 
 
 def encode_declare(name: str, flags: int, count_or_id: int = 0, tail: bytes = b"") -> bytes:
@@ -701,6 +703,14 @@ def to_bytes(what: str, data: Data, size_max: int) -> bytes:
     if len(data) > size_max:
         raise refusal("MALFORMED_PAYLOAD", f"the {what} has {len(data)} bytes, and the limit is {size_max}")
     return data
+
+
+def check_client_name(name: str) -> bytes:
+    if not isinstance(name, str):
+        raise TypeError(f"client_name must be a str, not {type(name).__name__}")
+    if FORBIDDEN_IN_NAME.search(name) or len(name.encode()) > NAME_BYTES_MAX:
+        raise refusal("INVALID_ARGUMENT", f"client_name must be at most {NAME_BYTES_MAX} bytes of UTF-8 without control characters")
+    return name.encode()
 
 
 def check_name(what: str, name: str) -> str:
@@ -1245,8 +1255,8 @@ def parse_addresses(addresses: str | Iterable[str]) -> list[str]:
 class Cluster:
     """What all connections of a client know. The application's threads may replace the token."""
 
-    def __init__(self, addresses: list[str], token: Token, tls: TlsSettings | None = None) -> None:
-        self.addresses, self.token, self.tls = addresses, token, tls
+    def __init__(self, addresses: list[str], token: Token, tls: TlsSettings | None = None, client_name: bytes = b"") -> None:
+        self.addresses, self.token, self.tls, self.client_name = addresses, token, tls, client_name
         self.has_connected = False  # a node has accepted CONNECT
         self.leader = addresses[0]  # the address that last served a request
 
@@ -1596,7 +1606,7 @@ class Link:
         self._dialer, self._stream = None, stream
         self._rejections.pop(self._route.address, None)
         self._loop.watch(stream.socket, selectors.EVENT_READ, self._on_ready)
-        self.send(encode_connect(self.version, self._admission.next_form()), self._on_greeted)
+        self.send(encode_connect(self.version, self._admission.next_form(), self._cluster.client_name), self._on_greeted)
 
     def _on_rejected(self, reason: str) -> None:
         error = TlsError(CODES["CONNECTION_REFUSED"], f"{self._route.address}: {reason}")
@@ -3771,7 +3781,7 @@ RebalanceHandler = Callable[[List[int]], object]
 class BaseClient:
     def __init__(self, addresses: str | Iterable[str], token: Data = b"", patience: float | None = 60, *,
                  close_timeout: float | None = 30, buffer_bytes: int = 64 << 20, buffer_count: int = 16384,
-                 tls: bool | ssl.SSLContext | None = None, ca_file: str | os.PathLike[str] | None = None) -> None:
+                 tls: bool | ssl.SSLContext | None = None, ca_file: str | os.PathLike[str] | None = None, client_name: str = "") -> None:
         """Connects at the first call.
 
         addresses: "host:port" of every node or of a load balancer, in a list or separated by commas.
@@ -3781,9 +3791,10 @@ class BaseClient:
         buffer_bytes, buffer_count: publish_async waits while more than this is unconfirmed.
         tls: True for TLS with the system's certificate authorities, or a context of your own.
         ca_file: a PEM file of authorities to trust instead of the system's. It turns TLS on.
+        client_name: what the console and the audit log call this client.
         """
         is_plain = (tls is None or tls is False) and ca_file is None
-        self._cluster = Cluster(parse_addresses(addresses), Token(b""), None if is_plain else TlsSettings(tls, ca_file))
+        self._cluster = Cluster(parse_addresses(addresses), Token(b""), None if is_plain else TlsSettings(tls, ca_file), check_client_name(client_name))
         self.token = to_bytes("token", token, TOKEN_FILE_BYTES_MAX)
         self.patience = patience
         self._close_timeout = check_seconds("close_timeout", close_timeout)
@@ -3814,7 +3825,7 @@ class BaseClient:
 
     def __getstate__(self) -> dict[str, Any]:
         state = {name: value for name, value in vars(self).items() if name not in ("_engines", "_locks")}
-        return {**state, "_cluster": Cluster(self._cluster.addresses, self._cluster.token, self._cluster.tls)}
+        return {**state, "_cluster": Cluster(self._cluster.addresses, self._cluster.token, self._cluster.tls, self._cluster.client_name)}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)

@@ -60,7 +60,7 @@ set_tests_properties(process.partition PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 7
 
 if(NOT MORTAR_ASAN)
   # A sanitizer prints its own report after the broker's.
-  add_executable(crashing_program tests/process/broker/crashing_program.cc tools/mortarmqd/crash_log.cc)
+  add_executable(crashing_program tests/process/broker/crashing_program.cc tools/programs/mortarmqd/crash_log.cc)
   target_link_libraries(crashing_program PRIVATE mortar_client mortar_flags Threads::Threads)
   add_test(NAME process.crash COMMAND ${OWN_NETWORK}
     python3 -B ${PROCESS_DIR}/broker/crash_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:crashing_program>)

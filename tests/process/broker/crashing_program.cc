@@ -3,7 +3,7 @@
 #include <thread>
 
 #include "core/base/assert.h"
-#include "tools/mortarmqd/crash_log.h"
+#include "tools/programs/mortarmqd/crash_log.h"
 
 namespace {
 

@@ -214,6 +214,40 @@ class Restores(ClusterTest):
     def test_a_running_node_of_an_earlier_restore_is_refused(self):
         self.check_a_stray_harms_no_other(does_stray_run=True)
 
+    def test_a_node_that_stayed_when_two_went_back_to_disk_copies_is_refused(self):
+        cluster = self.cluster
+        stray, *others = cluster.nodes
+        cluster.start_new()
+        wait_until_healthy(cluster)
+        cluster.kill(*cluster.nodes)
+        for node in others:
+            shutil.copytree(node.data, node.directory / "copy")
+        for _ in range(2):
+            cluster.start(*cluster.nodes)
+            cli(cluster, "produce", "t", given=b"first\n" * 30)
+            wait_until_healthy(cluster)
+            stamps = (stray.data / "replica/stamps").read_bytes
+            seen = stamps()
+            wait_until(lambda seen=seen, stamps=stamps: stamps() != seen, "a new stamp")
+            cluster.kill(*cluster.nodes)
+        for node in others:
+            shutil.rmtree(node.data)
+            (node.directory / "copy").rename(node.data)
+        cluster.start(*others)
+        cli(cluster, "produce", "t", given=b"second\n" * 50)
+        for is_state_removed in (False, True):
+            refusals = stray.log().count("peer_forked")
+            if is_state_removed:
+                cluster.kill(stray)
+                (stray.data / "replica/state").unlink()
+            cluster.start(stray)
+            wait_until(lambda seen=refusals: stray.log().count("peer_forked") > seen, "the stray node is refused")
+            for node in others:
+                self.restart(node)
+            self.assertEqual(self.messages(), ["archived"] + ["second"] * 50)
+            self.assertEqual(stray.status()["quorum_state"], 2)
+            self.assertTrue(stray.segments_with(b"first"))
+
     def test_an_empty_preferred_node_joins_two_restored_ones(self):
         empty = self.cluster.nodes[0]
         self.wipe(empty)

@@ -119,7 +119,7 @@ class OneNode(Case):
         self.assertTrue(received.startswith("\n".join(lines) + "\n"))
         self.assertIn("mortarmq_tls_certificate_expiry_timestamp_seconds 1", self.curl(f"https://{self.node.admin}/metrics"))
         own = f"https://{self.node.admin}"
-        self.assertIn(f" {own}; base-uri", self.curl("-i", f"{own}/"))
+        self.assertIn(f" {own} wss://{self.node.admin}; base-uri", self.curl("-i", f"{own}/"))
         self.assertIn(f"Access-Control-Allow-Origin: {own}", self.curl("-i", "-H", f"Origin: {own}", f"{own}/healthz"))
         self.assertIn("WebSocket", self.curl(f"https://{self.node.ws}/mortarmq.js"))
         self.assertIn('"node_id":1', self.cli("--admin", self.node.admin, "broker", "status", "--json"))

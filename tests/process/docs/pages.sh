@@ -40,8 +40,7 @@ printf 'seed 7\nnemesis swarm\n' | tee a.seed >small.seed
 follow() {
     local line=$1 shard
     case "$line" in
-        "patch "*) run "patch -d '$root' -p1 --dry-run <${line##*<}" ;;
-        "cmake --build --preset release --target sim") run "ninja -C '$build' -t query sim" ;;
+        *"(tools/mutants --build "*) run "$root/tools/mutants --check --only $(sed 's/.*--build \([^)]*\).*/\1/' <<<"$line")" ;;
         tools/*--list) run "$root/$line" ;;
         tools/mutants* | tools/mechanical-mutants*) run "$root/$line --list" ;;
         tools/determinism* | tools/fast-sim) run "$line --help" ;;

@@ -16,7 +16,7 @@ for file in "$@"; do
     grep -qx 'nemesis none' "$file" || fail "its faults are not listed; run sim freeze on it"
     grep -qE '^(reaches|mutant|unproven) .' "$file" || fail "it names no rare event and no mutant"
     while read -r mutant; do
-        [ -f "tests/mutants/$mutant.patch" ] || fail "there is no mutant $mutant"
+        [ -f "tests/mutants/$mutant.mutant" ] || fail "there is no mutant $mutant"
     done < <(sed -n 's/^mutant //p' "$file")
 done
 exit "$status"

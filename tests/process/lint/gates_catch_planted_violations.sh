@@ -19,7 +19,7 @@ fail() {
 }
 
 clean_tree() {
-    mkdir -p "$work/tree"/{core/{base,env,wire,log,deliver,client,mqtt},io-real,io-sim,nemesis,sim,tools}
+    mkdir -p "$work/tree"/{core/{base,env,wire,log,deliver,client,mqtt},io-real/tls,io-sim,nemesis,sim/{base,extra,run},tools}
     cat >"$work/tree/core/log/a.cc" <<'TXT'
 // throw, try and catch, thread_local and epoch may stand in comments; so may <chrono>.
 /* try { epoch } catch (x) */
@@ -73,6 +73,12 @@ plant io-real/a.cc '#include "io-sim/world.h"' simulator
 plant io-sim/a.cc '#include "nemesis/kill.h"' 'stands alone'
 plant nemesis/a.cc '#include "sim/world.h"' 'io-sim only'
 plant sim/a.cc '#include "io-real/loop.h"' 'real world'
+plant sim/run/a.cc '#include "tools/programs/common/command_line.h"' 'real world'
+plant sim/base/a.h '#include "sim/run/run.h"' 'sim parts'
+plant sim/run/a.cc '#include "sim/extra/new_part.h"' 'sim parts'
+plant sim/extra/a.cc '#include "sim/base/params.h"' 'sim parts'
+plant io-real/a.cc '#include "io-real/client/runtime.h"' 'io-real parts'
+plant io-real/tls/a.cc '#include "io-real/client/runtime.h"' 'io-real parts'
 plant tools/a.cc '#include "io-sim/world.h"' simulator
 plant io-real/a.cc '#include "loop.h"' 'from the root'
 

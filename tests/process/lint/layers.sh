@@ -51,6 +51,20 @@ code_of() {
         }' /dev/null "$@"
 }
 
+# includes_against_order DIRECTORY PARTS: the includes of a later part, or of or from a part that is not listed.
+# The part "." is the files of DIRECTORY itself.
+includes_against_order() {
+    # shellcheck disable=SC2046
+    code_of $(files_in "$1") | awk -v top="$1" -v order="$2" '
+        function part_of(path,    step) { return split(path, step, "/") > 2 ? step[2] : "." }
+        BEGIN { for (i = split(order, name, " "); i > 0; --i) rank[name[i]] = i }
+        $0 ~ "#[[:space:]]*include[[:space:]]*\"" top "/" {
+            split($0, place, ":"); split($0, quoted, "\"")
+            from = part_of(place[1]); to = part_of(quoted[2])
+            if (!(from in rank) || !(to in rank) || rank[to] > rank[from]) print
+        }'
+}
+
 core=$(files_in core)
 # shellcheck disable=SC2086
 core_code=$(code_of $core)
@@ -58,7 +72,7 @@ core_code=$(code_of $core)
 # 1. Order in core: a part includes only itself and parts left of it.
 report "core parts include only leftward" < <(printf '%s\n' "$core_code" | awk '
     BEGIN {
-        count = split("base env fiber wire log peer replica meta partition produce ledger group deliver session node backup http admin web broker", name, " ")
+        count = split("base env fiber wire log peer replica meta partition produce read ledger group deliver node backup retention session http admin web broker", name, " ")
         for (i = 1; i <= count; ++i) rank[name[i]] = i
         rank["client"] = rank["wire"] + 0.5
     }
@@ -74,9 +88,19 @@ report "core parts include only leftward" < <(printf '%s\n' "$core_code" | awk '
         }
         if (to == "mqtt" || !(from in rank) || !(to in rank)) { print; next }
         if (rank[to] > rank[from]) print
+        # Storage knows no wire format.
+        if (from == "log" && to == "wire") print
         # What is to the right of wire does not use the client library, nor the library the broker.
         if (to == "client" && file !~ /^backup\/copier[.]/) print
     }')
+
+# Publishing and reading serve any protocol. Of wire/ they may name only what records store: headers, envelopes and their limits.
+protocol_free=$(printf '%s\n' "$core_code" | grep -E '^core/(partition|produce|read|retention)/')
+report "partition, produce, read and retention know no requests or responses" < <(
+    printf '%s\n' "$protocol_free" | grep -E '"core/wire/' | grep -vE '"core/wire/(envelope|headers)[.]h"'
+    printf '%s\n' "$protocol_free" |
+        sed -E 's/wire::(Properties|check_headers|Envelope|decode_envelope|PATH_HOPS_MAX|MAX_KEY_LEN|MAX_VALUE_LEN)\b/\1/g' |
+        grep -E '\bwire::|namespace wire\b|\b(Reply|ReplyQueue|Outbox)\b')
 
 # 2. core meets the world in core/env only.
 report "core includes nothing of the other folders" < <(printf '%s\n' "$core_code" |
@@ -119,7 +143,7 @@ report "the bare name epoch is banned" < <(printf '%s\n' "$core_code" | grep -E 
 # applications' wrapper over the client library (design 2). io-real/tls runs on top of a world's Net, and may wait on a Mutex.
 report "io-real and io-sim include core/base and core/env only" < <(
     # shellcheck disable=SC2046
-    code_of $(files_in io-real io-sim) | grep -vE '^io-real/client(\.cc:|/)' | grep -E '#[[:space:]]*include[[:space:]]*"core/' |
+    code_of $(files_in io-real io-sim) | grep -vE '^io-real/client/' | grep -E '#[[:space:]]*include[[:space:]]*"core/' |
         grep -vE '"core/(base|env)/|^io-real/tls/.*"core/fiber/mutex[.]h"')
 report "io-real does not see the simulator" < <(
     # shellcheck disable=SC2046
@@ -130,18 +154,20 @@ report "io-sim stands alone" < <(
 report "nemesis drives io-sim only" < <(
     # shellcheck disable=SC2046
     code_of $(files_in nemesis) | grep -E '#[[:space:]]*include[[:space:]]*"(io-real|sim|tools|tests)/')
-# sim/serve connects real clients through the sockets of realsim.
+# sim/socket is how `sim serve` and realsim reach real processes.
 report "sim does not see the real world" < <(
     # shellcheck disable=SC2046
-    code_of $(files_in sim) | grep -E '#[[:space:]]*include[[:space:]]*"(io-real|tools|tests)/' |
-        grep -vE '^sim/cli/main\.cc:.*"tools/common/command_line\.h"|^sim/serve/[^:]*:.*"tools/realsim/socket\.h"')
+    code_of $(files_in sim) | grep -E '#[[:space:]]*include[[:space:]]*"(io-real|tools|tests)/' | grep -vE '^sim/socket/[^:]*:.*"io-real/')
+report "sim parts include only leftward" < <(
+    includes_against_order sim "model socket image base observe checkers trace state workload drill run report handler search serve cli")
+report "io-real parts include only leftward" < <(includes_against_order io-real ". tls client")
 report "the model of delivery shares no code with the broker" < <(
     # shellcheck disable=SC2046
     code_of $(files_in sim/model) | grep -E '#[[:space:]]*include[[:space:]]*"' | grep -v '"sim/model/')
-# tools/realsim judges real brokers with the simulator's clients and checkers.
+# Two programs are made of it: sim, and realsim, which tests real brokers with its clients and checkers.
 report "tools do not see the simulator" < <(
     # shellcheck disable=SC2046
-    code_of $(files_in tools) | grep -v '^tools/realsim/' | grep -E '#[[:space:]]*include[[:space:]]*"(io-sim|nemesis|sim|tests)/')
+    code_of $(files_in tools) | grep -vE '^tools/programs/(sim|realsim)/' | grep -E '#[[:space:]]*include[[:space:]]*"(io-sim|nemesis|sim|tests)/')
 report "includes are written from the root" < <(
     # shellcheck disable=SC2046
     code_of $(files_in core io-real io-sim nemesis sim tools) |

@@ -34,7 +34,7 @@ shows() { grep -qF -- "$1" dom || fail "the page does not show '$1'"; }
     || fail "the run ends with $?"
 grep -Eq '(src|href|url\()=?"?(https?:)?//' run.html && fail "the page asks for something from a network"
 open run.html
-shows "No promise was broken."
+shows "No violation."
 shows "data-events=\"$(($(wc -l <run.jsonl) - 1))\""
 drawn=$(grep -o 'data-drawn="[0-9]*"' dom | tr -dc 0-9)
 [ "${drawn:-0}" -ge 50 ] || fail "only ${drawn:-no} messages are drawn"
@@ -55,6 +55,15 @@ sed "0,/^<\/script>/s||$(printf '%s' "$broken" | sed 's/[|&\\]/\\&/g')\n</script
 open broken.html
 shows "a planted promise"
 shows "One message: $record"
+
+# A violation that names no message: the page opens on its causes, however long ago they were.
+late="{\"event\":\"violation\",\"at_us\":$at_us,\"what\":\"a late check\",\"checker\":101,\"text\":\"planted\"}"
+sed -e "0,/^<\/script>/s||$late\n</script>|" \
+    -e '0,/"because":\[\]/s//"because":[{"at_us":1000000,"text":"an early cause"}]/' run.html >late.html
+echo '<script>document.body.dataset.cause = view.from <= 1000000 && view.from + view.span >= violation.at_us</script>' >>late.html
+open late.html
+shows "an early cause"
+shows 'data-cause="true"'
 
 # Everything that can be pressed is pressed, as people do it.
 cat >press.txt <<'TXT'

@@ -48,15 +48,13 @@ ends 2 "90s" --seed 1 --minimize --for 90
 
 # Only one broker, and its disk goes: no promise covers that, so this fails, and small is enough.
 printf 'seed 3\npin nodes 1\npin duration_s 4\n%s\n%s\n' "fault 2000000 wipe broker 500000 0" \
-    "fault 3000000 kill broker 20000 0" >"$work/wipe.seed"
+    "fault 1500000 kill broker 20000 0" >"$work/wipe.seed"
 ends 1 "2 faults -> 1" replay "$work/wipe.seed" --minimize "$work/small.seed" --for 20s
 ends 1 "repeat: $sim replay $work/small.seed" replay "$work/small.seed"
 grep -qF "simulated s in 1.000 s" "$work/out" && fail "sim replay does not measure how long a run takes"
 [ "$(grep -c '^fault ' "$work/small.seed")" = 1 ] || fail "small.seed has not one fault"
 
 # Ctrl-C ends the search, and what it has by then is written.
-printf 'seed 3\npin nodes 3\npin duration_s 9\n%s\n%s\n' "fault 4000000 wipe broker1 500000 0" \
-    "fault 4100000 wipe broker2 500000 0" >"$work/wipe.seed"
 "$sim" replay "$work/wipe.seed" --minimize "$work/early.seed" --for 1h >"$work/out" 2>&1 &
 pid=$!
 sleep 2
@@ -87,6 +85,8 @@ ends 0 "1 broker," --seed 1 --set scenario_version=2 --set duration_s=1
 printf '# What it is about.\nreaches graceful restart\nseed 1\npin duration_s 1\npin graceful_restarts 0\n' >"$work/a.seed"
 ends 0 "What it is about." replay "$work/a.seed"
 ends 3 "NO LONGER REACHES: graceful restart" replay --expect-rare "$work/a.seed"
+echo 'version 6' >>"$work/a.seed"
+ends 0 "an earlier scenario version" replay --expect-rare "$work/a.seed"
 ends 0 "a CPU second" bench --seconds 5 --seeds 1
 ends 2 "--seconds" bench --seconds=-1
 timeout 60 "$sim" list >/dev/full 2>"$work/out"

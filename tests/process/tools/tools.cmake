@@ -8,4 +8,5 @@ set_tests_properties(process.wireshark PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 7
 add_test(NAME process.frozen_headers COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/tools/frozen_headers_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.frozen_headers PROPERTIES TIMEOUT 300)
 add_test(NAME process.mechanical_mutants COMMAND ${PROCESS_DIR}/tools/mechanical_mutants.py ${CMAKE_SOURCE_DIR} ${CMAKE_CXX_COMPILER})
+add_test(NAME process.nightly_tools COMMAND ${PROCESS_DIR}/tools/nightly_tools_test.py ${CMAKE_SOURCE_DIR})
 mortar_process_suites(BenchProgram)

@@ -273,8 +273,10 @@ TEST_F(AdminServerTest, serves_a_page_that_runs_only_its_own_script) {
         EXPECT_NE(page.find("\r\nContent-Type: text/html; charset=utf-8\r\n"), std::string::npos);
         EXPECT_NE(page.find("\r\nContent-Security-Policy: default-src 'none'; script-src 'sha256-"),
                   std::string::npos);
-        EXPECT_NE(page.find("; connect-src 'self' http://127.0.0.1:7190; base-uri 'none'"),
-                  std::string::npos);
+        EXPECT_NE(
+            page.find(
+                "; connect-src 'self' http://127.0.0.1:7190 ws://127.0.0.1:7190; base-uri 'none'"),
+            std::string::npos);
         EXPECT_NE(page.find("\r\n\r\n<!doctype html>"), std::string::npos);
         EXPECT_TRUE(page.ends_with("</html>\n"));
     });

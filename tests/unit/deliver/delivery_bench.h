@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "core/deliver/dispatcher.h"
+#include "core/deliver/delivery_service.h"
 #include "core/wire/codec.h"
 #include "core/wire/envelope.h"
 #include "tests/unit/deliver/lone_store.h"
@@ -270,8 +270,8 @@ class DeliveryBench : public LoneStore {
             if (!refuses_append || !refuses_append(log.key())) return {};
             return make_error(ErrorCode::QUORUM_LOST, "no majority");
         };
-        delivery_ =
-            Delivery::open(env(), metadata(), table(), *admission_, std::move(term), options);
+        delivery_ = std::make_unique<DeliveryService>(env(), metadata(), table(), *admission_,
+                                                      std::move(term), options);
         keeper().set_delivery(delivery_.get());
         // A damaged ledger is not read, however long one waits.
         for (int i = 0; i < 100 && !delivery_->is_loaded(); ++i)

@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "core/meta/metadata_log.h"
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 #include "core/partition/topic_keeper.h"
 #include "io-sim/node.h"
 #include "io-sim/stack_pool.h"

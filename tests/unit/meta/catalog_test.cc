@@ -5,7 +5,9 @@
 #include <string>
 
 #include "core/env/rng.h"
+#include "core/meta/backup_manifest.h"
 #include "core/meta/catalog.h"
+#include "core/replica/replicated_log.h"
 #include "tests/unit/meta/random_mutations.h"
 
 namespace mortar::catalog_test {
@@ -397,6 +399,8 @@ TEST(Catalog, moves_the_ledger_from_one_log_to_the_next) {
     EXPECT_TRUE(is_refused(LedgerEnded{1})) << "the only one";
     commit(catalog, LedgerStarted{2});
     EXPECT_EQ(catalog.ledger(), (LedgerGenerations{1, 2}));
+    ASSERT_EQ(logs_to_copy(catalog).size(), 2u) << "a backup needs both";
+    EXPECT_EQ(logs_to_copy(catalog).back().key, ledger_log(2));
     EXPECT_TRUE(is_refused(LedgerStarted{3})) << "two at most";
     EXPECT_TRUE(is_refused(LedgerEnded{2}));
     const Result<Catalog> decoded = Catalog::decode(catalog_bytes(catalog));

@@ -51,17 +51,10 @@ TEST_F(NemesisTest, families_are_parsed_by_name) {
     EXPECT_EQ(format_families(parse_families("reset,reset", 1).value()), "reset");
     EXPECT_EQ(format_families(parse_families("none", 1).value()), "none");
     EXPECT_EQ(format_families(parse_families("all", 1).value()), "kill,power,torn,pause,reset");
-    const std::string of_version_1 =
-        "kill,power,torn,pause,reset,partition,clock,slow-disk,fsync-fail,disk-full,bitrot,"
-        "slow-net,rolling";
-    EXPECT_EQ(format_families(parse_families("all", 1, 3, 1).value()), of_version_1);
-    const std::string of_version_2 =
-        of_version_1 + ",slow-file,file-fail,blackout,blackout-rot,new-log";
-    EXPECT_EQ(format_families(parse_families("all", 1, 3, 2).value()), of_version_2);
-    EXPECT_EQ(format_families(parse_families("all", 1, 3, 6).value()),
-              of_version_2 + ",wipe,upgrade,ambush,tail-rot,old-image");
-    EXPECT_NE(format_families(parse_families("all", 1, 3).value()).find(",block-rot"),
-              std::string::npos);
+    EXPECT_EQ(format_families(parse_families("all", 1, 3).value()),
+              "kill,power,torn,pause,reset,partition,clock,slow-disk,fsync-fail,disk-full,bitrot,"
+              "slow-net,rolling,slow-file,file-fail,blackout,blackout-rot,new-log,wipe,upgrade,"
+              "ambush,tail-rot,old-image,block-rot");
     for (const Nemesis* nemesis : all_nemeses())
         EXPECT_EQ(parse_families(nemesis->name(), 1).value(), std::vector{nemesis});
     EXPECT_TRUE(parse_families("kill,flood", 1).is(ErrorCode::INVALID_ARGUMENT));

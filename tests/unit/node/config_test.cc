@@ -29,7 +29,7 @@ TEST(Config, takes_every_key_and_prints_what_it_reads_back) {
         "partition_default_count": 1024, "delivery_max_attempts": 1, "delivery_lease_ms": 100,
         "poll_max_wait_ms": 0, "credit_initial_count": 65535, "metadata_snapshot_records": 64,
         "metrics_enabled": false, "log_level": "debug", "listen_ws": "127.0.0.1:9", "listen_admin": "127.0.0.1:0",
-        "admin_requires_token": true, "admin_hosts": ["mq.example"], "ws_origins": []})";
+        "admin_requires_token": true, "admin_console": true, "admin_hosts": ["mq.example"], "ws_origins": []})";
     const Result<Config> config = parse_config(text);
     ASSERT_TRUE(config.ok()) << config.error().detail;
     EXPECT_EQ(config->node_id, NodeId(2));
@@ -40,12 +40,13 @@ TEST(Config, takes_every_key_and_prints_what_it_reads_back) {
     EXPECT_FALSE(config->metrics_enabled);
     EXPECT_TRUE(config->ws_origins.empty());
     EXPECT_TRUE(config->admin_requires_token);
+    EXPECT_TRUE(config->admin_console);
     EXPECT_EQ(config->admin_hosts, std::vector<std::string>{"mq.example"});
     const Result<Config> again = parse_config(print_config(*config));
     ASSERT_TRUE(again.ok()) << again.error().detail;
     EXPECT_EQ(*again, *config);
     EXPECT_EQ(*parse_config(print_config(dev_config())), dev_config());
-    EXPECT_EQ(parse_json(print_config(*config))->keys.size(), 22u);
+    EXPECT_EQ(parse_json(print_config(*config))->keys.size(), 23u);
 }
 
 // covers OPS-02, TIM-07

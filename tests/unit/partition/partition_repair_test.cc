@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "core/log/whole_file.h"
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 #include "tests/unit/log/fake_disk.h"
 #include "tests/unit/replica/sole_node.h"
 

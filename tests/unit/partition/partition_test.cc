@@ -1,4 +1,4 @@
-#include "core/partition/partition.h"
+#include "core/partition/partition_table.h"
 
 #include <gtest/gtest.h>
 
@@ -51,7 +51,11 @@ struct PartitionWorld {
     ~PartitionWorld() { kill(); }
     void start() {
         life = std::make_unique<DiskWorld>(disk);
-        table = std::make_unique<PartitionTable>(life->env, options);
+        table = std::make_unique<PartitionTable>(life->env, options,
+                                                 PartitionHooks{[this](Fiber&, PartitionKey key) {
+                                                     repaired.push_back(key);
+                                                     return Result<void>();
+                                                 }});
         table->set_replication(&heard);
     }
     void kill() {
@@ -117,6 +121,7 @@ struct PartitionWorld {
     LogOptions options;
     Topic topic;
     Heard heard;
+    std::vector<PartitionKey> repaired;  // logs whose torn tail was announced
     std::unique_ptr<DiskWorld> life;
     std::unique_ptr<PartitionTable> table;
     std::vector<Written> model;
@@ -360,13 +365,8 @@ TEST(Partition, tells_of_a_torn_tail_before_it_is_left_behind) {
     }));
     world.restart(false);
     world.disk.flip(SEGMENT, SEGMENT_HEAD_BYTES + 156 + 100);
-    std::vector<PartitionKey> told;
-    world.table->set_before_repair([&](Fiber&, PartitionKey key) -> Result<void> {
-        told.push_back(key);
-        return {};
-    });
     ASSERT_TRUE(world.run([&](Fiber& fiber) { world.open(fiber); }));
-    EXPECT_EQ(told, std::vector<PartitionKey>{KEY});
+    EXPECT_EQ(world.repaired, std::vector<PartitionKey>{KEY});
     // Who was told remembers it, until a leader has made this copy whole; that comes to pass without another open.
     EXPECT_FALSE(world.partition().is_uncertain());
     EXPECT_EQ(world.partition().end().last, Sequence(1));
@@ -376,11 +376,6 @@ TEST(Partition, tells_of_a_torn_tail_before_it_is_left_behind) {
 TEST(Partition, that_is_opened_again_remembers_what_it_had_synced) {
     for (const bool is_bad : {false, true}) {
         PartitionWorld world;
-        std::size_t told_count = 0;
-        world.table->set_before_repair([&](Fiber&, PartitionKey) -> Result<void> {
-            ++told_count;
-            return {};
-        });
         ASSERT_TRUE(world.run([&](Fiber& fiber) {
             world.open(fiber);
             world.append_bytes(3, 100);
@@ -398,7 +393,7 @@ TEST(Partition, that_is_opened_again_remembers_what_it_had_synced) {
         }));
         const Partition& partition = world.partition();
         ASSERT_FALSE(partition.is_closed());
-        EXPECT_EQ(told_count, 0u);
+        EXPECT_EQ(world.repaired.size(), 0u);
         EXPECT_EQ(partition.end(), (LogEnd{Sequence(3), LeaderEpoch(1)}));
         EXPECT_EQ(partition.is_quarantined(), is_bad);
         EXPECT_EQ(partition.faulty_from().has_value(), is_bad);

@@ -26,7 +26,9 @@ class TopicKeeperTest : public sim::SimFixture {
     sim::SimNode& node = world.add_node("broker");
     Env env = node.env();
     std::unique_ptr<MetadataLog> metadata;
-    PartitionTable table{env, LogOptions{}};
+    std::function<Result<void>()> before_removal = [] { return Result<void>(); };
+    PartitionTable table{
+        env, LogOptions{}, {.before_removal = [this](Fiber&) { return before_removal(); }}};
     std::uint64_t first = 0;  // generation of the ledger
 };
 
@@ -55,8 +57,7 @@ TEST_F(TopicKeeperTest, does_not_keep_a_log_of_the_ledger_that_ended_while_it_wa
 
 TEST_F(TopicKeeperTest, takes_no_log_of_this_life_for_a_leftover) {
     with_keeper([&](Fiber& fiber, TopicKeeper& keeper) {
-        table.set_before_removal(
-            [](Fiber&) -> Result<void> { return make_error(ErrorCode::IO_ERROR); });
+        before_removal = []() -> Result<void> { return make_error(ErrorCode::IO_ERROR); };
         const std::string folder = partition_folder(ledger_log(first));
         ASSERT_TRUE(env.disk.make_folders(fiber, folder).ok());
         ASSERT_TRUE(metadata->propose(fiber, LedgerStarted{first + 1}).ok());
@@ -81,10 +82,10 @@ TEST_F(TopicKeeperTest, takes_no_log_of_this_life_for_a_leftover) {
 TEST_F(TopicKeeperTest, is_not_done_with_a_deletion_before_its_commit_is_saved) {
     with_keeper([&](Fiber& fiber, TopicKeeper& keeper) {
         int try_count = 0;
-        table.set_before_removal([&](Fiber&) -> Result<void> {
+        before_removal = [&]() -> Result<void> {
             if (++try_count < 3) return make_error(ErrorCode::METADATA_READ_ONLY);
             return {};
-        });
+        };
         for (const std::uint64_t ended : {first, first + 1}) {
             ASSERT_TRUE(metadata->propose(fiber, LedgerStarted{ended + 1}).ok());
             ASSERT_TRUE(metadata->propose(fiber, LedgerEnded{ended}).ok());

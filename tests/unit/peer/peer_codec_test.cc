@@ -104,6 +104,9 @@ TEST(PeerCodec, control_lane_byte_for_byte) {
                  "0000000000000001 0000000000000002 0000000000000003 "
                  "0000000000000004 0000000000000005 0000000000000006");
     expect_bytes(Settings{as_byte_span("a=1\n")}, "00000004 613d310a");
+    expect_bytes(
+        Terms{filled<16>(0x33), {{LeaderEpoch(1), LeaderEpoch(3), 7, true}}},
+        repeated("33", 16) + "00000001 0000000000000001 0000000000000003 0000000000000007 01");
     PromiseGiven promise{LeaderEpoch(8), LeaderEpoch(7), filled<16>(0x33), true, {}};
     const std::string head = "0000000000000008 0000000000000007" + repeated("33", 16) + "01";
     expect_bytes(promise, head + "00000000");
@@ -266,6 +269,7 @@ void each_message(Draw& draw, Visit visit) {
     visit(Refused{Op::FETCH, epoch});
     visit(Stamps{{epoch, request_id, sequence.value}, {epoch, 1, 2}});
     visit(Settings{draw.bytes()});
+    visit(Terms{install.cluster_id, {{LeaderEpoch(0), epoch, sequence.value, true}}});
     visit(append);
     visit(flushed);
     visit(LogGap{epoch, key, draw.end()});
@@ -291,7 +295,7 @@ TEST(PeerCodec, what_was_encoded_decodes_to_the_same) {
             ASSERT_TRUE(again.ok()) << again.error().to_string();
             EXPECT_EQ(to_hex(*again), to_hex(frame));
         });
-        EXPECT_EQ(count, 27);
+        EXPECT_EQ(count, 28);
     }
 }
 

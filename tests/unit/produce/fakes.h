@@ -167,6 +167,27 @@ class FakeLog : public PartitionLog {
         return disk_.records[sequence.value - 1].record.leader_epoch;
     }
     LogStats stats() const override { return {}; }
+    KnownSynced known_synced() const override { return {}; }
+    std::optional<DamagedPart> damaged_part() const override { return std::nullopt; }
+    Result<std::vector<EpochRun>> runs_behind_damage(Fiber&) override {
+        return std::vector<EpochRun>{};
+    }
+    Result<Scrubbed> scrub(Fiber&, Sequence, std::uint64_t) override { return Scrubbed{}; }
+    LogEnd trimmed() const override { return {}; }
+    Result<LogStart> read_start(Fiber&) override { return make_error(ErrorCode::NOT_FOUND); }
+    Sequence plan_trim(Sequence) override { return {}; }
+    Sequence plan_split(Sequence) override { return {}; }
+    Result<std::uint64_t> bytes_through(Fiber&, Sequence) override { return 0; }
+    Result<void> trim(Fiber&, Sequence, ByteVector) override {
+        return make_error(ErrorCode::LOG_CLOSED);
+    }
+    std::vector<SegmentExtent> extents() const override { return {}; }
+    Result<std::vector<SegmentExtent>> pieces(Fiber&, std::uint64_t) override { return extents(); }
+    std::uint64_t segment_max_bytes() const override { return LogOptions{}.segment_max_bytes; }
+    void limit_segments(std::uint64_t) override {}
+    std::uint64_t cut_id() const override { return 0; }
+    bool writes_blocks() const override { return false; }
+    void skip_write_back() override {}
     Result<void> cut(Fiber&, Sequence keep_through) override {
         disk_.records.resize(keep_through.value);
         disk_.flushed_count = disk_.records.size();
@@ -245,6 +266,11 @@ class FakeMetadata : public MetadataLog {
     const Catalog& catalog() const override { return state; }
     std::vector<Topic> topics_in_tail() const override { return {}; }
     LedgerGenerations ledger_with_tail() const override { return state.ledger(); }
+    std::optional<Topic> next_topic_in_tail(TopicId) const override { return {}; }
+    std::vector<std::uint64_t> unsynced_ledgers() const override { return {}; }
+    std::uint16_t format_with_tail() const override { return state.format(); }
+    void raise_features(Fiber&, const Features&) override {}
+    void set_on_flushed(std::function<void()>) override {}
     bool is_quarantined() const override { return quarantined; }
     bool is_read_only() const override { return false; }
     void set_observer(ReplicatedLogObserver*) override {}

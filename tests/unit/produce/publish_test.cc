@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "core/base/hash.h"
+#include "core/session/pub_handler.h"
 #include "core/wire/envelope.h"
 #include "tests/unit/produce/fakes.h"
 #include "tests/unit/replica/sole_node.h"
@@ -58,7 +59,7 @@ struct PublishWorld : FakeWorld {
         pub(request);
     }
     void pub(const wire::Pub& request) {
-        publisher.handle_pub(request, queue->open(wire::Op::PUB, request.value.size()));
+        handle_pub(publisher, request, queue->open(wire::Op::PUB, request.value.size()));
     }
     std::vector<Answer> answers() {
         ByteVector bytes;
@@ -473,6 +474,22 @@ TEST(PartitionTable, does_not_serve_a_topic_that_was_deleted_while_it_was_opened
     EXPECT_EQ(world.table.opened_count(), 4u);
     world.in_fiber(
         [&](Fiber& fiber) { EXPECT_TRUE(world.table.remove_topic(fiber, other.topic_id).ok()); });
+}
+
+// A follower does this when the topic's creation is truncated with the metadata's tail.
+TEST(PartitionTable, does_not_reopen_the_successor_of_a_removed_partition_that_had_failed) {
+    PublishWorld world;
+    world.fake_log().fail();
+    world.table.retire_topic(ORDERS);
+    world.in_fiber([&world](Fiber& fiber) {
+        EXPECT_TRUE(world.table.open_topic(fiber, *world.metadata.state.find_topic(ORDERS)).ok());
+    });
+    const int before = world.logs.opening_count;
+    world.pass(REOPEN_BACKOFF_MAX);
+    EXPECT_EQ(world.logs.opening_count, before);
+    world.pub(5, 1);
+    world.fake_log().flush();
+    EXPECT_EQ(world.only_answer().code, NO_ERROR);
 }
 
 TEST(PartitionTable, opens_all_partitions_of_a_topic_or_none) {

@@ -75,6 +75,14 @@ class FakeDelivery : public Delivery {
     bool is_rebalancing(GroupId) const override { return false; }
     bool is_stalled(GroupId) const override { return false; }
     bool is_loaded() const override { return true; }
+    bool is_ledger_unavailable() const override { return false; }
+    const std::map<GroupId, Error>& unavailable_groups() const override { return unavailable; }
+    Result<wire::GroupDescription> describe_group(Fiber&, const wire::Describe&) override {
+        return make_error(ErrorCode::UNKNOWN_GROUP);
+    }
+    Result<wire::SeekResult> seek(Fiber&, const wire::Seek&) override {
+        return make_error(ErrorCode::UNKNOWN_GROUP);
+    }
     bool has_pending() const override { return false; }
     void close(Fiber&) override {}
 
@@ -87,6 +95,7 @@ class FakeDelivery : public Delivery {
     bool is_removal_stalled = false;
     Event removal_goes_on;
     DeliveryTally counted;
+    std::map<GroupId, Error> unavailable;
 };
 
 ByteVector frame_of(const auto& message) {
@@ -238,8 +247,7 @@ class SessionTest : public ::testing::Test {
                          }};
     SoleNode sole_node;
     ProducePace pace{broker.clock()};
-    Publisher publisher{
-        env, metadata, table, {LeaderEpoch(9), wire::Durability::LOCAL, {}, &pace, {}}};
+    Publisher publisher{env, metadata, table, {LeaderEpoch(9), false, {}, &pace, {}}};
     FakeDelivery delivery;
     TopicKeeper keeper{env, metadata, table};
     DeclareHandler declare{metadata, table, keeper, 4};

@@ -4,8 +4,8 @@
 #include <set>
 
 #include "io-sim/stack_pool.h"
+#include "sim/base/params.h"
 #include "sim/checkers/stall_checker.h"
-#include "sim/run/params.h"
 #include "sim/run/run.h"
 
 namespace mortar::sim::episodes_test {
@@ -14,12 +14,11 @@ namespace {
 constexpr const char* EPISODES[] = {"load_balancer", "health_probe", "failing_handlers", "closes",
                                     "large_group"};
 
-TEST(Episodes, are_drawn_only_in_wide_runs_of_the_current_version) {
+TEST(Episodes, are_drawn_only_in_wide_runs) {
     for (const char* name : EPISODES) {
         std::set<bool> in_wide_runs;
         for (std::uint64_t seed = 1; seed <= 30; ++seed) {
             EXPECT_EQ(Params(seed, {})[name], 0u) << name;
-            EXPECT_EQ(Params(seed, {{"wide", 1}, {"scenario_version", 4}})[name], 0u) << name;
             in_wide_runs.insert(Params(seed, {{"wide", 1}})[name] != 0);
         }
         EXPECT_EQ(in_wide_runs.size(), 2u) << name;

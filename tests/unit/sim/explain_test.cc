@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "io-sim/stack_pool.h"
-#include "sim/trace/show.h"
+#include "sim/report/show.h"
 
 namespace mortar::sim::explain_test {
 namespace {

@@ -1,21 +1,21 @@
-#include "sim/run/fault_plan.h"
+#include "sim/state/fault_plan.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
 #include "nemesis/calm.h"
-#include "sim/run/phases.h"
+#include "sim/base/phases.h"
 
 namespace mortar::sim::fault_plan_test {
 namespace {
 
 // The longest time between two faults in which none is in effect.
-Duration longest_calm(std::uint64_t seed, std::uint64_t version) {
+Duration longest_calm(std::uint64_t seed) {
     RunOptions options;
     options.seed = seed;
     options.nemesis = "all";
-    options.pins = {{"nodes", 3}, {"scenario_version", version}};
+    options.pins = {{"nodes", 3}};
     Duration longest;
     MonoTime calm_from = MonoTime{} + SETUP + FIRST_FAULT_AFTER;
     for (const Fault& fault : plan_run(options, Params(seed, options.pins), {}).schedule) {
@@ -26,11 +26,9 @@ Duration longest_calm(std::uint64_t seed, std::uint64_t version) {
     return longest;
 }
 
-TEST(FaultPlan, of_a_cluster_has_a_calm_period_from_version_3_on) {
-    for (std::uint64_t seed = 1; seed <= 50; ++seed) {
-        EXPECT_GE(longest_calm(seed, 3), seconds(5)) << seed;
-        EXPECT_LT(longest_calm(seed, 2), seconds(5)) << seed;
-    }
+TEST(FaultPlan, of_a_cluster_has_a_calm_period) {
+    for (std::uint64_t seed = 1; seed <= 50; ++seed)
+        EXPECT_GE(longest_calm(seed), seconds(5)) << seed;
 }
 
 TEST(CalmPeriod, drops_the_faults_within_and_ends_those_under_way) {

@@ -1,5 +1,5 @@
 // The checkers' own reader of segment files sees what core/log wrote, in the cache and in the durable image.
-#include "sim/observe/image_reader.h"
+#include "sim/image/image_reader.h"
 
 #include <gtest/gtest.h>
 

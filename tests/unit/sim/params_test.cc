@@ -1,5 +1,5 @@
 // What a run draws: the same for ever from one seed, more in a wide run, pinned one by one.
-#include "sim/run/params.h"
+#include "sim/base/params.h"
 
 #include <gtest/gtest.h>
 
@@ -30,7 +30,7 @@ TEST(Params, are_what_a_seed_has_always_drawn) {
         {"members", 2},
         {"metadata_snapshot_records", 64},
         {"nack_per_mille", 100},
-        {"nodes", 1},
+        {"nodes", 3},
         {"partitions", 4},
         {"plain_per_mille", 0},
         {"producers", 1},
@@ -44,7 +44,7 @@ TEST(Params, are_what_a_seed_has_always_drawn) {
         {"wall_jumps", 3},
         {"window", 32},
     };
-    const Params params(8, {{"scenario_version", 2}});
+    const Params params(8, {});
     for (const auto& [name, value] : frozen)
         EXPECT_EQ(params[name], value) << name;
 }
@@ -67,6 +67,17 @@ TEST(Params, of_older_scenario_versions_default_to_one_node) {
     EXPECT_EQ(Params(8, {{"scenario_version", 2}})["nodes"], 1u);
     EXPECT_EQ(Params(8, {{"scenario_version", 2}, {"nodes", 3}})["nodes"], 3u);
     EXPECT_EQ(Params(8, {{"scenario_version", 3}})["nodes"], 3u);
+}
+
+TEST(Params, of_older_scenario_versions_differ_only_in_nodes_and_format) {
+    for (std::uint64_t version = 1; version <= SCENARIO_VERSION; ++version) {
+        Values expected = Params(8, {}).all();
+        expected["scenario_version"] = version;
+        if (version <= 2) expected["nodes"] = 1;
+        if (version <= 3) expected["format"] = FORMAT_STAYS_1;
+        EXPECT_EQ(Params(8, {{"scenario_version", version}}).all(), expected);
+    }
+    EXPECT_EQ(Params(8, {{"scenario_version", 1}, {"format", 3}})["format"], FORMAT_RAISED_LATER);
 }
 
 TEST(Params, of_wide_runs_differ_in_nodes_network_and_time) {

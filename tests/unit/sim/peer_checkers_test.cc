@@ -6,6 +6,7 @@
 #include "core/meta/metadata_format.h"
 #include "core/partition/producer_window.h"
 #include "core/replica/promise.h"
+#include "sim/checkers/checkers.h"
 #include "sim/observe/peer_tap.h"
 
 namespace mortar::sim::peer_checkers_test {

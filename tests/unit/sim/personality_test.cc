@@ -1,4 +1,4 @@
-#include "sim/run/personality.h"
+#include "sim/base/personality.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // The list of rare events and the code that shows them must not part.
-#include "sim/observe/rare_events.h"
+#include "sim/base/rare_events.h"
 
 #include <gtest/gtest.h>
 
@@ -32,7 +32,7 @@ std::map<std::string, std::string> constants_of(const std::string& path) {
 
 // Name -> the files that use it.
 std::map<std::string, std::string> names_in_code() {
-    const std::map<std::string, std::string> constants = constants_of("sim/run/run.h");
+    const std::map<std::string, std::string> constants = constants_of("sim/base/run_report.h");
     const std::regex use(R"re(MORTAR_SOMETIMES\(([^;]*?),\s*("([^"]*)"|[A-Z_]+)\);)re");
     std::map<std::string, std::string> names;
     for (const char* folder : {"core", "sim", "nemesis", "io-sim"}) {
@@ -57,13 +57,11 @@ TEST(RareEvents, are_those_of_the_code) {
     for (const RareEvent& event : rare_events()) {
         EXPECT_TRUE(listed.insert(event.name).second) << event.name << " is listed twice";
         EXPECT_TRUE(in_code.contains(event.name))
-            << event.name
-            << " is in sim/observe/rare_events.cc only: take it out, or bring it back";
+            << event.name << " is in sim/base/rare_events.cc only: take it out, or bring it back";
     }
     for (const auto& [name, files] : in_code)
         EXPECT_TRUE(listed.contains(name))
-            << name << " of " << files
-            << "is not in sim/observe/rare_events.cc: say what it proves";
+            << name << " of " << files << "is not in sim/base/rare_events.cc: say what it proves";
 }
 
 TEST(RareEvents, are_expected_of_sweeps_in_good_number) {

@@ -6,7 +6,7 @@
 
 #include "core/log/record.h"
 #include "core/log/segment.h"
-#include "sim/checkers/checker.h"
+#include "sim/checkers/checkers.h"
 
 namespace mortar::sim::replica_checkers_test {
 namespace {

@@ -1,11 +1,11 @@
-#include "sim/cli/report_text.h"
+#include "sim/report/report_text.h"
 
 #include <gtest/gtest.h>
 
 #include <set>
 #include <utility>
 
-#include "sim/run/checker_names.h"
+#include "sim/base/checker_names.h"
 
 namespace mortar::sim::report_text_test {
 namespace {

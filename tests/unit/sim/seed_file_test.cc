@@ -38,7 +38,7 @@ TEST(SeedFile, takes_swarm_when_no_nemesis_is_named) {
     EXPECT_EQ(file->story, "story");
 }
 
-TEST(SeedFile, without_a_version_draws_what_the_first_release_drew) {
+TEST(SeedFile, without_a_version_is_of_the_first_release) {
     using Pins = std::map<std::string, std::uint64_t>;
     EXPECT_EQ(parse_seed_file("x.seed", "seed 7\n")->options.pins, (Pins{{"scenario_version", 1}}));
     EXPECT_EQ(parse_seed_file("x.seed", "version 2\nseed 7\n")->options.pins,
@@ -57,6 +57,15 @@ TEST(SeedFile, without_a_version_draws_what_the_first_release_drew) {
         ASSERT_TRUE(file.is(ErrorCode::INVALID_ARGUMENT)) << version;
         EXPECT_NE(file.error().detail.find("versions 1 to 7"), std::string::npos);
     }
+}
+
+TEST(SeedFile, of_an_earlier_version_may_name_a_rare_event_that_is_gone) {
+    const Result<SeedFile> file =
+        parse_seed_file("x.seed", "reaches the moon\nversion 6\nseed 7\n");
+    ASSERT_TRUE(file.ok()) << file.error().detail;
+    EXPECT_TRUE(file->is_of_earlier_scenario);
+    EXPECT_FALSE(parse_seed_file("x.seed", "reaches the moon\nversion 7\nseed 7\n").ok());
+    EXPECT_FALSE(parse_seed_file("x.seed", "version 7\nseed 7\n")->is_of_earlier_scenario);
 }
 
 TEST(SeedFile, reads_files_as_editors_save_them) {

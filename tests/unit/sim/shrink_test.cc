@@ -6,8 +6,8 @@
 
 #include "io-sim/stack_pool.h"
 #include "nemesis/nemesis.h"
-#include "sim/run/params.h"
-#include "sim/run/phases.h"
+#include "sim/base/params.h"
+#include "sim/base/phases.h"
 
 namespace mortar::sim::shrink_test {
 namespace {

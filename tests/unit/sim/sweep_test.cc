@@ -83,7 +83,7 @@ TEST_F(SweepRules, ask_for_no_handler_checks_when_all_clients_are_of_the_first_r
     for (RunReport& report : reports_)
         report.checks[26] = 0;
     EXPECT_EQ(judge(), EXIT_VACUOUS);
-    pins_["scenario_version"] = 1;
+    pins_["released_client"] = 1;
     EXPECT_EQ(judge(), EXIT_CLEAN);
 }
 

@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "core/base/json.h"
-#include "sim/observe/rare_events.h"
+#include "sim/base/rare_events.h"
 #include "sim/search/sweep_result.h"
 
 namespace mortar::sim::tally_test {

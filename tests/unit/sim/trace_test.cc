@@ -7,8 +7,8 @@
 #include "core/base/json.h"
 #include "core/wire/codec.h"
 #include "io-sim/stack_pool.h"
+#include "sim/report/show.h"
 #include "sim/run/run.h"
-#include "sim/trace/show.h"
 #include "sim/trace/trace_recorder.h"
 
 namespace mortar::sim::trace_test {

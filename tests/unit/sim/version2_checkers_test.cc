@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "core/wire/codec.h"
+#include "sim/checkers/checkers.h"
 #include "sim/observe/tap.h"
 
 namespace mortar::sim::version2_checkers_test {

@@ -124,6 +124,32 @@ TEST_F(BlockLayout, does_not_serve_another_log_s_block) {
     EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
 }
 
+TEST_F(BlockLayout, does_not_take_a_segment_that_is_being_truncated_for_corrupt) {
+    PartitionLog& log = *logs[0];
+    log.limit_segments(LARGE.size());
+    for (int i = 0; i < 6; ++i)
+        append_and_commit(0, LARGE);
+    clean();
+    ASSERT_EQ(log.stats().segment_count, 6u);
+    bool is_truncated = false;
+    int overtaken_count = 0;
+    node.scheduler().spawn("truncates", [&](Fiber& fiber) {
+        EXPECT_TRUE(log.cut(fiber, Sequence(1)).ok());
+        is_truncated = true;
+    });
+    run([&](Fiber& fiber) {
+        for (std::uint64_t i = 0; !is_truncated; ++i) {
+            const Result<Scrubbed> scrubbed = log.scrub(fiber, Sequence(3 + i % 3), 1);
+            ASSERT_TRUE(scrubbed.ok() || scrubbed.is(ErrorCode::NOT_FOUND))
+                << scrubbed.error().to_string();
+            ASSERT_FALSE(log.faulty_from().has_value());
+            if (!scrubbed.ok()) ++overtaken_count;
+        }
+    });
+    EXPECT_GT(overtaken_count, 0);
+    EXPECT_EQ(values_of(0), Values{LARGE});
+}
+
 TEST_F(BlockLayout, keeps_the_padding_of_small_batches_out_of_the_segments) {
     constexpr std::size_t COUNT = 3000;
     const std::string value(1000, 'x');

@@ -1,4 +1,4 @@
-#include "tools/realsim/broker_disk.h"
+#include "tools/programs/realsim/broker_disk.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // The page and the schema of the configuration are what the table of keys says. process.config_schema judges files by the schema.
-#include "tools/docgen/config_doc.h"
+#include "tools/programs/docgen/config_doc.h"
 
 #include <gtest/gtest.h>
 
@@ -35,7 +35,7 @@ TEST(ConfigDoc, defaults_are_those_of_an_empty_configuration) {
         EXPECT_EQ(info.default_value, value) << info.name;
         ++count;
     }
-    EXPECT_EQ(count, 20);
+    EXPECT_EQ(count, 21);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-#include "tools/docgen/errors_doc.h"
+#include "tools/programs/docgen/errors_doc.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "tools/bench/load.h"
+#include "tools/programs/bench/load.h"
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
@@ -12,7 +12,7 @@
 #include "core/base/errors.h"
 #include "core/wire/codec.h"
 #include "core/wire/frame.h"
-#include "tools/bench/stamp.h"
+#include "tools/programs/bench/stamp.h"
 
 namespace mortar::bench::load_test {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/bench/schedule.h"
+#include "tools/programs/bench/schedule.h"
 
 #include <gtest/gtest.h>
 

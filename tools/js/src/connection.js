@@ -73,7 +73,7 @@ export class Connection {
     this.#events = events;
     /** @type {import("./tcp_transport.js").TransportEvents} */
     const transportEvents = {
-      onOpen: () => this.#shakeHands(token),
+      onOpen: () => this.#shakeHands(token, settings.clientName),
       onFrame: (frame) => this.#receive(frame),
       onClose: (reason) => this.end(connectionClosed(reason)),
       onRejected: (reason) => this.end(new MortarError("CONNECTION_REFUSED", reason, "not_executed")),
@@ -147,9 +147,9 @@ export class Connection {
     this.#events.onEnd(reason);
   }
 
-  /** @param {Uint8Array} token */
-  #shakeHands(token) {
-    this.send(connectFrame(this.version, token), (error) => {
+  /** @type {(token: Uint8Array, clientName: Uint8Array) => void} */
+  #shakeHands(token, clientName) {
+    this.send(connectFrame(this.version, token, clientName), (error) => {
       if (error) return this.end(error);
       this.isTokenAccepted = true;
       // Every node accepts CONNECT, but only the leader looks up a topic.

@@ -1,6 +1,7 @@
 // Checks the application's options, fills in defaults, and wraps its callbacks.
 import { AddressBook } from "./addresses.js";
 import { invalidArgument } from "./errors.js";
+import { encodeClientName } from "./protocol.js";
 import { identityCheck, tlsOptionsOf } from "./tls.js";
 import { Token } from "./token.js";
 
@@ -97,7 +98,7 @@ export function clientSettings(options, { net, tls, X509Certificate, diagnostics
   const warn = warner(options.onWarning);
   warnOfUnknownOptions(warn, "connect", options, [
     "addresses", "token", "timeoutMs", "connectTimeoutMs", "closeTimeoutMs", "bufferBytes", "WebSocket", "onConnected", "onDisconnected",
-    "onWarning", "tls",
+    "onWarning", "tls", "clientName",
   ]);
   const { bufferBytes = 64 * 1024 * 1024 } = options;
   if (!(bufferBytes >= 0)) throw invalidArgument(`bufferBytes must be 0 or more, not ${bufferBytes}`);
@@ -110,6 +111,7 @@ export function clientSettings(options, { net, tls, X509Certificate, diagnostics
     checkServerIdentity: identityCheck({ net, tls, X509Certificate }),
     net, tls, tlsOptions, diagnostics, crypto, WebSocket, warn, bufferBytes,
     token: new Token(String(token)),
+    clientName: encodeClientName(options.clientName ?? ""),
     addressBook: new AddressBook(addresses, transports),
     timeoutMs: duration("timeoutMs", timeoutMs),
     connectTimeoutMs: duration("connectTimeoutMs", connectTimeoutMs),

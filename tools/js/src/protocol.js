@@ -21,6 +21,7 @@ export const PROTOCOL_VERSION = 2;
 export const ANY_PARTITION = 0xffff;
 
 const NAME_BYTES_MAX = 255;
+const CONNECT_FLAG_NAME = 1;
 const PUB_FLAGS_OFFSET = 20;
 const PUB_FLAG_REPLAY = 1;
 const PUB_FLAG_PROPERTIES = 2;
@@ -43,9 +44,21 @@ export function encodeName(what, name) {
   throw invalidArgument(`a ${what} name must have 1 to ${NAME_BYTES_MAX} bytes, not ${bytes.length}`);
 }
 
-/** @type {(version: number, token: Uint8Array) => Uint8Array} */
-export const connectFrame = (version, token) =>
-  new FrameWriter(Op.CONNECT, 9 + token.length).u8(version).u16(0).u16(token.length).bytes(token).u32(0).frame;
+/** @param {unknown} name */
+export function encodeClientName(name) {
+  if (typeof name !== "string") throw invalidArgument(`clientName must be a string, not ${typeof name}`);
+  const bytes = encodeText(name);
+  if (bytes.length <= NAME_BYTES_MAX && !/[\p{Cc}\p{Cs}]/u.test(name)) return bytes;
+  throw invalidArgument(`clientName must be at most ${NAME_BYTES_MAX} bytes of UTF-8 without control characters`);
+}
+
+/** @type {(version: number, token: Uint8Array, clientName: Uint8Array) => Uint8Array} */
+export function connectFrame(version, token, clientName) {
+  const hasName = version > 1 && clientName.length > 0;
+  const writer = new FrameWriter(Op.CONNECT, 9 + token.length + (hasName ? 1 + clientName.length : 0))
+    .u8(version).u16(hasName ? CONNECT_FLAG_NAME : 0).u16(token.length).bytes(token).u32(0);
+  return (hasName ? writer.u8(clientName.length).bytes(clientName) : writer).frame;
+}
 
 export const pingFrame = () => new FrameWriter(Op.PING, 0).frame;
 

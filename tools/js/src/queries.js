@@ -14,10 +14,10 @@ const READ_WAIT_MS = 1000;
 const readName = (result) => decodeText(result.bytes(result.u16()));
 
 /** @type {<T>(result: Fields, readRow: (index: number) => T) => T[]} */
-const readRows = (result, readRow) => Array.from({ length: result.u16() }, (_, index) => readRow(index));
+export const readRows = (result, readRow) => Array.from({ length: result.u16() }, (_, index) => readRow(index));
 
 /** @param {Fields} result */
-const readRetention = (result) => ({ maxAgeMs: result.u64(), maxBytes: result.u64(), whenSettled: result.u8() === 1, dropsUnsettled: result.u8() === 1 });
+export const readRetention = (result) => ({ maxAgeMs: result.u64(), maxBytes: result.u64(), whenSettled: result.u8() === 1, dropsUnsettled: result.u8() === 1 });
 
 /** @type {(subject: number, name: Uint8Array) => Uint8Array} */
 const describeFrame = (subject, name) => new FrameWriter(Op.DESCRIBE, 5 + name.length).u8(subject).u16(name.length).bytes(name).frame;

@@ -233,6 +233,7 @@ class Driver {
             milliseconds(command.value("connect_timeout_ms", options_.connect_timeout.count()));
         if (const Json file = command.value("ca_file", Json()); file.is_string())
             options_.ca_file = file.get<std::string>();
+        options_.client_name = command.value("client_name", "");
         if (command.contains("token_file")) {
             std::ifstream file(command["token_file"].get<std::string>(), std::ios::binary);
             options_.token.assign(std::istreambuf_iterator<char>(file), {});

@@ -90,11 +90,11 @@ async function loop(consumer) {
 }
 
 const commands = {
-  async open({ addresses, timeout_ms, close_timeout_ms, buffer_bytes, ca_file, token_file, connect_timeout_ms = 90000 }) {
+  async open({ addresses, timeout_ms, close_timeout_ms, buffer_bytes, ca_file, token_file, client_name, connect_timeout_ms = 90000 }) {
     const WebSocket = flavor === "browser" ? BrowserWebSocket : PackageWebSocket;
     options = {
       addresses, WebSocket, timeoutMs: timeout_ms, closeTimeoutMs: close_timeout_ms, bufferBytes: buffer_bytes, connectTimeoutMs: connect_timeout_ms,
-      tls: ca_file && { ca: readFileSync(ca_file) }, token: token_file && readFileSync(token_file, "utf8"),
+      tls: ca_file && { ca: readFileSync(ca_file) }, token: token_file && readFileSync(token_file, "utf8"), clientName: client_name,
     };
     client = await connect(options);
   },

@@ -1,9 +1,11 @@
 """Scenarios for tokens: files as people save them, wrong tokens, and nodes that disagree."""
 
 import hashlib
+import json
 import pathlib
 import signal
 import tempfile
+import urllib.request
 
 from tls import first_error
 from world import scenario, wait_until
@@ -142,3 +144,16 @@ def removed_token_ends_a_consumer(world):
     world.expect_members(1)
     admit(world, world.nodes[0])
     assert consumer.expect("ended")[0]["error"]["name"] == "AUTH_FAILED"
+
+
+@scenario()
+def client_name_reaches_the_broker(world):
+    world.start(admin_console=True)
+    name = "é" * 127 + '"'
+    world.consumer(client_name=name)
+    world.expect_members(1)
+    with urllib.request.urlopen(f"http://{world.nodes[0].admin}/console/clients", timeout=60) as response:
+        assert [client["name"] for client in json.load(response)["clients"] if client["members"]] == [name]
+    for bad in "line\nbreak", "\x9b", "é" * 128:
+        error = first_error(world, client_name=bad)
+        assert error["name"] == "INVALID_ARGUMENT" and "255 bytes" in error["message"], error

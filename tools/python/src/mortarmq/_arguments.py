@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import Collection
 
 from ._errors import refusal
-from ._headers import Data
+from ._headers import FORBIDDEN_IN_NAME, Data
 from ._messages import Message
 from ._wire import NAME_BYTES_MAX
 
@@ -28,6 +28,14 @@ def to_bytes(what: str, data: Data, size_max: int) -> bytes:
     if len(data) > size_max:
         raise refusal("MALFORMED_PAYLOAD", f"the {what} has {len(data)} bytes, and the limit is {size_max}")
     return data
+
+
+def check_client_name(name: str) -> bytes:
+    if not isinstance(name, str):
+        raise TypeError(f"client_name must be a str, not {type(name).__name__}")
+    if FORBIDDEN_IN_NAME.search(name) or len(name.encode()) > NAME_BYTES_MAX:
+        raise refusal("INVALID_ARGUMENT", f"client_name must be at most {NAME_BYTES_MAX} bytes of UTF-8 without control characters")
+    return name.encode()
 
 
 def check_name(what: str, name: str) -> str:

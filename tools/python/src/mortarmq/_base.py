@@ -16,6 +16,7 @@ from ._arguments import (
     U64_MAX,
     age_ms,
     check_choice,
+    check_client_name,
     check_count,
     check_flag,
     check_message,
@@ -68,7 +69,7 @@ RebalanceHandler = Callable[[List[int]], object]
 class BaseClient:
     def __init__(self, addresses: str | Iterable[str], token: Data = b"", patience: float | None = 60, *,
                  close_timeout: float | None = 30, buffer_bytes: int = 64 << 20, buffer_count: int = 16384,
-                 tls: bool | ssl.SSLContext | None = None, ca_file: str | os.PathLike[str] | None = None) -> None:
+                 tls: bool | ssl.SSLContext | None = None, ca_file: str | os.PathLike[str] | None = None, client_name: str = "") -> None:
         """Connects at the first call.
 
         addresses: "host:port" of every node or of a load balancer, in a list or separated by commas.
@@ -78,9 +79,10 @@ class BaseClient:
         buffer_bytes, buffer_count: publish_async waits while more than this is unconfirmed.
         tls: True for TLS with the system's certificate authorities, or a context of your own.
         ca_file: a PEM file of authorities to trust instead of the system's. It turns TLS on.
+        client_name: what the console and the audit log call this client.
         """
         is_plain = (tls is None or tls is False) and ca_file is None
-        self._cluster = Cluster(parse_addresses(addresses), Token(b""), None if is_plain else TlsSettings(tls, ca_file))
+        self._cluster = Cluster(parse_addresses(addresses), Token(b""), None if is_plain else TlsSettings(tls, ca_file), check_client_name(client_name))
         self.token = to_bytes("token", token, TOKEN_FILE_BYTES_MAX)
         self.patience = patience
         self._close_timeout = check_seconds("close_timeout", close_timeout)
@@ -111,7 +113,7 @@ class BaseClient:
 
     def __getstate__(self) -> dict[str, Any]:
         state = {name: value for name, value in vars(self).items() if name not in ("_engines", "_locks")}
-        return {**state, "_cluster": Cluster(self._cluster.addresses, self._cluster.token, self._cluster.tls)}
+        return {**state, "_cluster": Cluster(self._cluster.addresses, self._cluster.token, self._cluster.tls, self._cluster.client_name)}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)

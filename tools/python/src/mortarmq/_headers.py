@@ -13,7 +13,7 @@ HeadersLike = Union[Mapping[str, Data], Iterable[Tuple[str, Data]]]
 
 _HEADERS_BYTES_MAX = 65536
 _HEADER_NAME_BYTES_MAX = 255
-_FORBIDDEN_IN_NAME = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+FORBIDDEN_IN_NAME = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 
 
 class Headers(Mapping[str, bytes]):
@@ -59,7 +59,7 @@ def _encode_header(number: int, pair: tuple[str, Data]) -> tuple[bytes, bytes]:
     name, value = pair
     if not isinstance(name, str):
         raise TypeError(f"the name of header {number} must be a str, not {type(name).__name__}")
-    if forbidden := _FORBIDDEN_IN_NAME.search(name):
+    if forbidden := FORBIDDEN_IN_NAME.search(name):
         kind = "a control character" if forbidden[0] < "\ud800" else "a surrogate, which is not UTF-8,"
         raise refusal("INVALID_HEADERS", f"header {number} has {kind} in its name: {forbidden[0]!r}")
     if not 1 <= len(encoded := name.encode()) <= _HEADER_NAME_BYTES_MAX:

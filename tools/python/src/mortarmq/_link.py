@@ -145,7 +145,7 @@ class Link:
         self._dialer, self._stream = None, stream
         self._rejections.pop(self._route.address, None)
         self._loop.watch(stream.socket, selectors.EVENT_READ, self._on_ready)
-        self.send(encode_connect(self.version, self._admission.next_form()), self._on_greeted)
+        self.send(encode_connect(self.version, self._admission.next_form(), self._cluster.client_name), self._on_greeted)
 
     def _on_rejected(self, reason: str) -> None:
         error = TlsError(CODES["CONNECTION_REFUSED"], f"{self._route.address}: {reason}")

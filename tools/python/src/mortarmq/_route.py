@@ -40,8 +40,8 @@ def parse_addresses(addresses: str | Iterable[str]) -> list[str]:
 class Cluster:
     """What all connections of a client know. The application's threads may replace the token."""
 
-    def __init__(self, addresses: list[str], token: Token, tls: TlsSettings | None = None) -> None:
-        self.addresses, self.token, self.tls = addresses, token, tls
+    def __init__(self, addresses: list[str], token: Token, tls: TlsSettings | None = None, client_name: bytes = b"") -> None:
+        self.addresses, self.token, self.tls, self.client_name = addresses, token, tls, client_name
         self.has_connected = False  # a node has accepted CONNECT
         self.leader = addresses[0]  # the address that last served a request
 

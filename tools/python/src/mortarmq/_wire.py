@@ -22,6 +22,7 @@ FRAME_BYTES_MAX = 16 << 20
 VALUE_BYTES_MAX = FRAME_BYTES_MAX - 1024
 KEY_BYTES_MAX = 255
 TOKEN_BYTES_MAX = 4096
+CONNECT_NAME = 1
 NAME_BYTES_MAX = 255
 PARTITIONS_MAX = 1024
 FRAME_HEAD = struct.Struct(">IB")
@@ -65,8 +66,9 @@ def sized(data: bytes) -> bytes:
     return struct.pack(">H", len(data)) + data
 
 
-def encode_connect(version: int, token: bytes) -> bytes:
-    return encode_frame(CONNECT, struct.pack(">BH", version, 0) + sized(token) + bytes(4))
+def encode_connect(version: int, token: bytes, client_name: bytes = b"") -> bytes:
+    tail = bytes([len(client_name)]) + client_name if client_name and version > 1 else b""
+    return encode_frame(CONNECT, struct.pack(">BH", version, CONNECT_NAME if tail else 0) + sized(token) + bytes(4) + tail)
 
 
 def encode_declare(name: str, flags: int, count_or_id: int = 0, tail: bytes = b"") -> bytes:

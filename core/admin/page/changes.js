@@ -1,0 +1,72 @@
+// The requests that purge, alter and seek. Each names what the user confirmed, so sending it again after a failover does nothing more.
+import { FrameWriter } from "../../../tools/js/src/bytes.js";
+import { MortarError } from "../../../tools/js/src/errors.js";
+import { Declare, Op, encodeName } from "../../../tools/js/src/protocol.js";
+import { readRetention } from "../../../tools/js/src/queries.js";
+import { now } from "../../../tools/js/src/time.js";
+import { QUERY_FLAG, readHold, withPositions } from "./cluster.js";
+
+export const CHANGE_MS = 60000;
+const Action = { ALTER: 1, PURGE: 2 };
+const PURGE_BOUNDED = 0x80;
+const RESULT_HEAD_BYTES = 7;
+const POLICY_BYTES = 18;
+const POLICY_FIELDS = /** @type {const} */ (["maxAgeMs", "maxBytes", "whenSettled", "dropsUnsettled"]);
+
+/** @typedef {import("./cluster.js").Cluster} Cluster */
+/** @typedef {import("./cluster.js").Topic} Topic */
+/** @typedef {import("../../../tools/js/mortarmq.js").Retention} Retention */
+
+/** @type {<T>(cluster: Cluster, writer: FrameWriter, read: (result: import("./cluster.js").Fields) => T) => Promise<T>} */
+const change = ({ link }, writer, read) => link.request(writer.frame, read, now() + CHANGE_MS, { needsVersion2: true, effect: "change" });
+
+/** @type {(topic: Topic, action: number, fields: number, policy: Retention, tailBytes?: number) => FrameWriter} */
+function manageRequest(topic, action, fields, { maxAgeMs, maxBytes, whenSettled, dropsUnsettled }, tailBytes = 0) {
+  const name = encodeName("topic", topic.name);
+  return new FrameWriter(Op.DECLARE, 8 + name.length + POLICY_BYTES + tailBytes).u16(name.length).bytes(name).u16(topic.id).u16(Declare.MANAGE | Declare.LOOKUP)
+    .u8(action).u8(fields).u64(maxAgeMs).u64(maxBytes).u8(Number(whenSettled)).u8(Number(dropsUnsettled));
+}
+
+/** @param {Topic} topic */
+export const messageCount = (topic) => topic.partitions.reduce((sum, { first, last }) => sum + last + 1 - first, 0);
+
+/** @type {(before: Retention, after: Retention) => number} */
+export const changedFields = (before, after) => POLICY_FIELDS.reduce((bits, name, index) => (before[name] === after[name] ? bits : bits | (1 << index)), 0);
+
+// Sets only the fields that differ from the description. Resolves with the whole new policy.
+/** @type {(cluster: Cluster, topic: Topic, policy: Retention) => Promise<Retention>} */
+export const alter = (cluster, topic, policy) =>
+  change(cluster, manageRequest(topic, Action.ALTER, changedFields(topic.retention, policy), policy), (result) => readRetention(result.skip(RESULT_HEAD_BYTES)));
+
+/**
+ * Removes at most the messages in the description.
+ * @param {Cluster} cluster
+ * @param {Topic} topic
+ * @param {boolean} dropsUnsettled
+ */
+export function purge(cluster, topic, dropsUnsettled) {
+  const { partitions } = topic;
+  const writer = manageRequest(topic, Action.PURGE, PURGE_BOUNDED, { ...topic.retention, dropsUnsettled }, 2 + 8 * partitions.length).u16(partitions.length);
+  for (const { last } of partitions) writer.u64(last);
+  return change(cluster, writer, (result) => {
+    // The broker's count of removed messages leaves out those of an attempt whose response was lost.
+    const kept = result.skip(RESULT_HEAD_BYTES + POLICY_BYTES + 8).u64();
+    return { removed: messageCount(topic) - kept, kept, hold: readHold(result) };
+  });
+}
+
+/** @type {(cluster: Cluster, group: import("./cluster.js").Group, topicId: number, positions: import("./cluster.js").Position[]) => Promise<void>} */
+export async function seek(cluster, group, topicId, positions) {
+  const name = encodeName("group", group.name);
+  const writer = new FrameWriter(Op.SEEK, 10 + name.length + 10 * positions.length).u16(name.length).bytes(name).u16(topicId);
+  try {
+    await change(cluster, withPositions(writer, positions).u16(QUERY_FLAG).u16(group.id), () => null);
+  } catch (error) {
+    if (!(error instanceof MortarError) || error.name !== "GROUP_EXISTS_MISMATCH" || error.outcome !== "unknown") throw error;
+    // A retry was refused, perhaps because the first attempt had moved the group.
+    const current = await cluster.queries.describeGroup(group.name).catch(() => Promise.reject(error));
+    if (current.id === group.id) throw new MortarError(error.name, error.message, "refused");
+    if (current.topic === group.topic && positions.every(({ partition, sequence }) => current.partitions[partition].nextSequence === sequence)) return;
+    throw new MortarError(error.name, "the group was moved while the connection was lost, by this seek or by another, and now stands at other positions");
+  }
+}

@@ -1,0 +1,140 @@
+// The console's connection to the leader. It is a client like any other, which enters through the admin ports.
+import { FrameWriter, decodeText } from "../../../tools/js/src/bytes.js";
+import { MortarError } from "../../../tools/js/src/errors.js";
+import { Link } from "../../../tools/js/src/link.js";
+import { Op, encodeName, readContent } from "../../../tools/js/src/protocol.js";
+import { Queries, readRetention, readRows } from "../../../tools/js/src/queries.js";
+import { now } from "../../../tools/js/src/time.js";
+
+const QUERY_MS = 20000;
+const SOCKET_PATH = "/console/socket";
+const HOLD_REASONS = ["", "unsettled", "parked", "dead_letter", "backup", "reader", "skipped"];
+const MSG_FLAG_REPLAYED = 2;
+export const QUERY_FLAG = 1;
+export const Origin = { EARLIEST: 0, LATEST: 1, SEQUENCE: 2, TIME: 3 };
+
+/** @typedef {import("../../../tools/js/src/bytes.js").FieldReader} Fields */
+/** @typedef {{ partition: number, sequence: number }} Position */
+/** @typedef {Awaited<ReturnType<Cluster["describeTopic"]>>} Topic */
+/** @typedef {Awaited<ReturnType<Queries["describeGroup"]>>} Group */
+/** @typedef {Awaited<ReturnType<Cluster["peek"]>>[number]} Peeked `value` may be only the first part of `valueBytes` */
+/**
+ * @typedef {object} ClientConnection
+ * @property {string} peer
+ * @property {string} token
+ * @property {string} name
+ * @property {number} connected_s
+ * @property {{ group_id: number, member_id: number }[]} members
+ */
+
+// The tail of a result, if something holds messages.
+/** @param {Fields} result */
+export const readHold = (result) => (result.left ? { reason: HOLD_REASONS[result.u8()], group: decodeText(result.bytes(result.u16())) } : null);
+
+/** @type {(writer: FrameWriter, positions: Position[]) => FrameWriter} */
+export const withPositions = (writer, positions) =>
+  positions.reduce((to, { partition, sequence }) => to.u16(partition).u64(sequence), writer.u16(positions.length));
+
+/** @type {(host: string) => string} */
+export const socketUrl = (host) => `${location.protocol.replace("http", "ws")}//${host}${SOCKET_PATH}`;
+
+/** @type {(...names: string[]) => (error: unknown) => null} */
+export const nullOn = (...names) => (error) => {
+  if (error instanceof MortarError && names.includes(error.name)) return null;
+  throw error;
+};
+
+export class Cluster {
+  #token;
+  link;
+  settings;
+
+  /**
+   * @param {import("../../../tools/js/src/options.js").ClientSettings} settings
+   * @param {string} token
+   */
+  constructor(settings, token) {
+    this.settings = settings;
+    this.#token = token;
+    this.link = new Link(settings, { onUp() {}, onDown() {}, onFatal() {}, hasDownloads: true });
+  }
+
+  get queries() { return new Queries(this.link, now() + QUERY_MS); }
+
+  /** @param {string} name */
+  describeTopic(name) {
+    const bytes = encodeName("topic", name);
+    return this.#ask(new FrameWriter(Op.DESCRIBE, 5 + bytes.length).u8(0).u16(bytes.length).bytes(bytes), (result) => ({
+      name, id: result.u16(), retention: readRetention(result),
+      partitions: readRows(result, (partition) => ({ partition, first: result.u64(), last: result.u64(), sizeBytes: result.u64(), isAvailable: result.u8() === 1 })),
+      hold: readHold(result),
+    }));
+  }
+
+  // A search by time reads the disk, so each partition has a request of its own.
+  /** @type {(topicId: number, partitions: number[], origin: number, value: number) => Promise<Position[]>} */
+  async locate(topicId, partitions, origin, value) {
+    const positions = [];
+    for (const partition of partitions) {
+      const writer = new FrameWriter(Op.LOCATE, 15).u16(topicId).u16(partition).u8(origin).u64(value).u16(QUERY_FLAG);
+      positions.push({ partition, sequence: await this.#ask(writer, (result) => result.skip(4).u64()) });
+    }
+    return positions;
+  }
+
+  /**
+   * Reads up to `count` messages without holding them against retention.
+   * @param {number} topicId
+   * @param {Position} from
+   * @param {number} count
+   * @param {number} valueBytesMax
+   */
+  peek(topicId, from, count, valueBytesMax) {
+    const writer = withPositions(new FrameWriter(Op.READ, 28).u16(topicId).u16(count).u32(0).u16(0), [from]).u16(QUERY_FLAG).u32(valueBytesMax);
+    return this.#ask(writer, (result) => readRows(result, () => ({
+      partition: result.u16(), sequence: result.u64(), isReplayed: (result.skip(16).u16() & MSG_FLAG_REPLAYED) !== 0,
+      ...readContent(result, true), valueBytes: result.u32(),
+    })));
+  }
+
+  // Asks the group of `dlq replay`, which has the name of its topic. Until it exists, nothing is settled.
+  /** @type {(group: string, messages: Position[]) => Promise<boolean[]>} */
+  async areLettersSettled(group, messages) {
+    const name = encodeName("group", group);
+    const writer = new FrameWriter(Op.DESCRIBE, 7 + name.length + 10 * messages.length).u8(1).u16(name.length).bytes(name).u16(QUERY_FLAG);
+    const flags = await this.#ask(withPositions(writer, messages), (result) => {
+      const topic = decodeText(result.bytes(result.skip(2).u16()));
+      if (topic !== group) return null;
+      result.skip(40 * result.skip(2).u16());
+      return messages.map(() => result.u8() === 1);
+    }).catch(nullOn("UNKNOWN_GROUP"));
+    return flags ?? messages.map(() => false);
+  }
+
+  // Those of the leader, which serves all clients. Null if the token may not monitor.
+  /** @type {(groupId?: number) => Promise<ClientConnection[] | null>} */
+  async clients(groupId = undefined) {
+    const connection = await this.link.whenUp(now() + QUERY_MS);
+    if (!connection) throw new MortarError("TIMED_OUT", this.link.status, "not_executed");
+    const url = `${location.protocol}//${new URL(connection.url).host}/console/clients?${groupId === undefined ? "" : `group_id=${groupId}&`}after=`;
+    /** @type {Record<string, string>} */
+    const headers = this.#token ? { Authorization: `Bearer ${this.#token}` } : {};
+    const clients = [];
+    for (let after = 0; after !== undefined;) {
+      const response = await fetch(url + after, { cache: "no-store", credentials: "omit", headers, signal: /** @type {any} */ (AbortSignal).timeout(QUERY_MS) });
+      if (response.status === 401 || response.status === 403) return null;
+      const page = await response.json();
+      if (!response.ok) throw new Error(page.error);
+      clients.push(...page.clients);
+      after = page.next_after;
+    }
+    return clients;
+  }
+
+  /**
+   * @template T
+   * @param {FrameWriter} writer
+   * @param {(result: Fields) => T} read
+   */
+  #ask(writer, read) { return this.link.request(writer.frame, read, now() + QUERY_MS, { needsVersion2: true, effect: "none" }); }
+}

@@ -1,0 +1,88 @@
+// The steps of every action: its options, a summary to confirm, and its outcome.
+import { MortarError, messageOf } from "../../../tools/js/src/errors.js";
+import { button, make, notice } from "./dom.js";
+import { capital, visible } from "./text.js";
+
+/** @typedef {import("./dom.js").Content} Content */
+/** @typedef {{ summary: Content[], verb: string, run: () => Promise<HTMLElement> }} Plan `run` returns a notice of the outcome */
+
+/** @param {unknown} error */
+export const reasonOf = (error) => `${capital(visible(messageOf(error))).replace(/\.$/, "")}${error instanceof MortarError ? ` (${error.name})` : ""}.`;
+
+/** @type {(title: string, error: unknown) => HTMLElement} */
+export const failure = (title, error) => notice("bad", title, reasonOf(error));
+
+// Only an error that proves it may say that nothing was changed.
+/** @param {unknown} error */
+function failedOutcome(error) {
+  if (error instanceof MortarError && error.outcome !== "unknown") return failure("Nothing was changed", error);
+  return notice("warn", "The outcome is unknown", "The cluster may or may not have done it. Check the current state before you try again.", reasonOf(error));
+}
+
+/**
+ * @param {string} title
+ * @param {Content[]} fields with none, it starts at the summary
+ * @param {() => Promise<Plan>} review changes nothing
+ * @param {() => void} onClosed called if the plan was run
+ */
+export function actionDialog(title, fields, review, onClosed = () => {}) {
+  const body = make("div");
+  const dialog = Object.assign(make("dialog", "", make("h2", "", title), body), { ariaLabel: title });
+  const close = () => dialog.close();
+  let isRunning = false;
+  let wasRun = false;
+
+  // The last button acts, so the focus starts at the first.
+  /** @type {(content: Content[], ...buttons: HTMLButtonElement[]) => void} */
+  function show(content, ...buttons) {
+    body.replaceChildren(...content, make("div", "buttons", ...buttons));
+    buttons[0]?.focus();
+  }
+
+  /** @param {Content} problem */
+  function ask(problem) {
+    if (fields.length === 0) return show([problem], button("Close", close));
+    const form = make("form", "", ...fields, problem, make("div", "buttons", button("Cancel", close), make("button", "primary", "Review")));
+    form.onsubmit = (event) => {
+      event.preventDefault();
+      summarize();
+    };
+    body.replaceChildren(form);
+    /** @type {HTMLElement} */ (form.elements[0]).focus();
+  }
+
+  async function summarize() {
+    show([make("p", "none", "Checking…")], button("Cancel", close));
+    try {
+      const plan = await review();
+      const back = fields.length ? button("Back", () => ask("")) : button("Cancel", close);
+      // The second click of a double click on Review must not confirm.
+      const confirm = make("button", "danger", plan.verb);
+      confirm.onclick = (event) => event.detail > 1 || run(plan);
+      show(plan.summary, back, confirm);
+    } catch (error) {
+      ask(failure("This cannot be done", error));
+    }
+  }
+
+  /** @param {Plan} plan */
+  async function run(plan) {
+    if (wasRun) return;
+    isRunning = wasRun = true;
+    show([make("p", "none", "Working… If the leader changes, this continues on the new one.")]);
+    const outcome = await plan.run().catch(failedOutcome);
+    isRunning = false;
+    show([outcome], button("Close", close));
+  }
+
+  dialog.onclose = () => {
+    // The outcome must be seen, and a browser lets Escape close any dialog.
+    if (isRunning) return dialog.showModal();
+    dialog.remove();
+    if (wasRun) onClosed();
+  };
+  document.body.append(dialog);
+  dialog.showModal();
+  if (fields.length) ask("");
+  else summarize();
+}

@@ -1,0 +1,101 @@
+// One message in full: its value, key and headers, and for a dead letter why it died.
+import { decodeDeadLetter } from "../../../tools/js/src/dead_letter.js";
+import { MessageHeaders } from "../../../tools/js/src/headers.js";
+import { FRAME_BYTES_MAX } from "../../../tools/js/src/protocol.js";
+import { button, link, linkTo, make, table } from "./dom.js";
+import { failure } from "./dialog.js";
+import { isDeadLetterTopic, many, moment, number, size } from "./text.js";
+import { excerpt, hexDump, indentedJson, isJson, plainText, textOf } from "./value.js";
+
+const SHOWN_BYTES_MAX = 64 * 1024;
+const HEADERS_SHOWN_MAX = 100;
+const FIELD_BYTES_MAX = 1024;
+
+/** @typedef {import("./cluster.js").Peeked} Peeked */
+/** @typedef {import("../../../tools/js/mortarmq.js").DeadLetter["deaths"][number]} Death */
+/** @typedef {{ cluster: import("./cluster.js").Cluster, topic: import("./cluster.js").Topic, groupNames: Map<number, string> }} Source */
+
+// The value as it was published, without the envelope of a dead letter.
+/** @type {(topic: string, message: Peeked) => { value: Uint8Array, wholeBytes: number, deaths: Death[] }} */
+export function unwrap(topic, message) {
+  const { value, deaths } = isDeadLetterTopic(topic) ? decodeDeadLetter(message.value) : { value: message.value, deaths: [] };
+  return { value, deaths, wholeBytes: message.valueBytes - (message.value.length - value.length) };
+}
+
+/** @param {Death} death */
+export const causeOf = ({ reason, failures }) => (reason === "rejected" ? "rejected" : `failed ${many(failures, "time")}`);
+
+// A seek gives a group a new id, so an older one has no name.
+/** @type {(source: Source, death: Death) => Node | string} */
+export function groupOf({ groupNames }, { groupId }) {
+  const name = groupNames.get(groupId);
+  return name === undefined ? `group #${groupId}` : linkTo("group", name);
+}
+
+/** @type {(source: Source, message: Peeked, bytesMax: number) => Promise<ReturnType<typeof unwrap>>} */
+async function readValue({ cluster, topic }, message, bytesMax) {
+  if (message.value.length === message.valueBytes) return unwrap(topic.name, message);
+  const envelopeBytes = message.valueBytes - unwrap(topic.name, message).wholeBytes;
+  const [longer] = await cluster.peek(topic.id, message, 1, envelopeBytes + bytesMax);
+  return unwrap(topic.name, longer);
+}
+
+/** @type {(source: Source, message: Peeked) => Promise<void>} */
+async function download(source, message) {
+  const { value } = await readValue(source, message, FRAME_BYTES_MAX);
+  const href = URL.createObjectURL(new Blob([value], { type: "application/octet-stream" }));
+  Object.assign(make("a"), { href, download: `message-${message.partition}-${message.sequence}.bin` }).click();
+  URL.revokeObjectURL(href);
+}
+
+/** @type {(source: Source, message: Peeked) => Promise<HTMLElement>} */
+async function valuePanel(source, message) {
+  const { value, wholeBytes } = await readValue(source, message, SHOWN_BYTES_MAX);
+  const isPartial = value.length < wholeBytes;
+  const text = textOf(value, isPartial);
+  /** @type {[string, () => Node | string][]} */
+  const forms = [["Hex", () => hexDump(value)]];
+  if (text !== null) forms.unshift(["Text", () => plainText(text)]);
+  if (text !== null && !isPartial && isJson(text)) forms.unshift(["JSON", () => indentedJson(text)]);
+  const box = Object.assign(make("pre"), { tabIndex: 0 });
+  const tabs = forms.map(([label], index) => button(label, () => show(index)));
+  /** @param {number} chosen */
+  function show(chosen) {
+    tabs.forEach((tab, index) => { tab.ariaPressed = String(index === chosen); });
+    box.className = forms[chosen][0].toLowerCase();
+    box.replaceChildren(forms[chosen][1]());
+  }
+  show(0);
+  const save = button("Download", () => download(source, message).catch((error) => box.before(failure("The value cannot be downloaded", error))));
+  const extent = isPartial ? `the first ${size(value.length)} of ${size(wholeBytes)}` : size(wholeBytes);
+  return make("div", "value", make("div", "top", make("h3", "", "Value"), make("span", "", extent), make("div", "tabs", ...tabs), save), box);
+}
+
+/** @param {Peeked} message */
+function propertiesPanel(message) {
+  const headers = [...new MessageHeaders(message.headers)];
+  const pairs = headers.slice(0, HEADERS_SHOWN_MAX).flatMap(([name, value]) => [make("dt", "", plainText(name)), make("dd", "", excerpt(value, FIELD_BYTES_MAX))]);
+  return make("div", "properties",
+    make("h3", "", "Key"), make("p", "", message.key.length ? excerpt(message.key, FIELD_BYTES_MAX) : "None"),
+    make("h3", "", "Headers"), headers.length ? make("dl", "headers", ...pairs) : make("p", "", "None"),
+    make("p", "", headers.length > HEADERS_SHOWN_MAX ? `And ${number(headers.length - HEADERS_SHOWN_MAX)} more.` : ""),
+    make("p", "", message.isReplayed ? "This message is the replay of a dead letter." : ""));
+}
+
+/** @type {(source: Source, deaths: Death[]) => HTMLElement} */
+function causesPanel(source, deaths) {
+  const topic = source.topic.name.slice(0, -".dlq".length);
+  return make("div", "causes", make("h3", "", "Why it is here"), table([
+    ["Group", "", (death) => groupOf(source, death)],
+    ["Cause", "", causeOf],
+    ["First failure", "", (death) => moment(death.firstFailure.getTime())],
+    ["Last failure", "", (death) => moment(death.lastFailure.getTime())],
+    ["Original", "", ({ partition, sequence }) => link(`${partition}:${sequence}`, { topic, partition: `${partition}`, from: "sequence", at: `${sequence}` })],
+  ], deaths, ""));
+}
+
+/** @type {(source: Source, message: Peeked) => Promise<HTMLElement>} */
+export async function messagePanel(source, message) {
+  const { deaths } = unwrap(source.topic.name, message);
+  return make("div", "message", deaths.length ? causesPanel(source, deaths) : "", await valuePanel(source, message), propertiesPanel(message));
+}

@@ -1,0 +1,190 @@
+// Replays one dead letter as `mortarmq dlq replay` does: takes it as a member of the group NAME.dlq, publishes it, then settles it.
+// The PUB's producer id follows from the letter, so the broker drops a repetition, even one from another page.
+import { FrameWriter, encodeText } from "../../../tools/js/src/bytes.js";
+import { shouldRetry } from "../../../tools/js/src/connection.js";
+import { decodeDeadLetter } from "../../../tools/js/src/dead_letter.js";
+import { MortarError, connectionClosed } from "../../../tools/js/src/errors.js";
+import { Link } from "../../../tools/js/src/link.js";
+import {
+  ANY_PARTITION, MemberState, NoticeResult, Op, ackFrame, addressPub, controlAckFrame, draftPub, encodeName, heartbeatFrame, pullFrame, readReceipt,
+  readSubscription,
+} from "../../../tools/js/src/protocol.js";
+import { now, repeat, resolvesBy } from "../../../tools/js/src/time.js";
+import { CHANGE_MS } from "./changes.js";
+import { nullOn } from "./cluster.js";
+
+// The letters before the wanted one stay in flight until the member leaves.
+const CREDIT_COUNT = 65535;
+const CREDIT_BYTES = 256 * 2 ** 20;
+const SUB_FLAGS = 3; // RENEW and PROPERTIES
+const PULL_BYTES = 256 * 1024;
+const PAUSE_MS = 250;
+const HEARTBEAT_MS = 2000;
+const LEAVE_MS = 3000;
+const STALE_MEMBER = ["STALE_GENERATION", "NOT_OWNER", "STALE_OWNER", "UNKNOWN_MEMBER", "UNKNOWN_DELIVERY"];
+
+/** @typedef {import("./cluster.js").Position} Position */
+/** @typedef {import("../../../tools/js/src/connection.js").Connection} Connection */
+/** @typedef {import("../../../tools/js/src/protocol.js").MessageFrame} MessageFrame */
+
+/** @type {<T>(connection: Connection, frame: Uint8Array, read?: (result: import("./cluster.js").Fields) => T, waitMs?: number) => Promise<T | undefined>} */
+const call = (connection, frame, read, waitMs = 0) =>
+  new Promise((resolve, reject) => connection.send(frame, (error, result) => (error ? reject(error) : resolve(read?.(result))), waitMs));
+
+/** @param {string} text */
+const refusal = (text) => new MortarError("LIMIT_REACHED", text, "not_executed");
+
+// FNV-1a with 64 bits, never 0.
+/** @param {string} text */
+function producerIdOf(text) {
+  const hash = encodeText(text).reduce((sum, byte) => BigInt.asUintN(64, (sum ^ BigInt(byte)) * 0x100000001b3n), 0xcbf29ce484222325n);
+  return Uint8Array.from({ length: 8 }, (_, index) => Number(((hash || 1n) >> BigInt(8 * index)) & 0xffn));
+}
+
+class Replay {
+  #cluster;
+  #topic;
+  #position;
+  #link;
+  #deadline = now() + CHANGE_MS;
+  #groupId = 0;
+  #hasJoined = false;
+  #stopHeartbeats = () => {};
+  /** @type {import("../../../tools/js/src/protocol.js").Member | null} */
+  #member = null;
+  /** @type {MessageFrame | null} */
+  #letter = null;
+
+  /**
+   * @param {import("./message.js").Source} source
+   * @param {Position} position
+   */
+  constructor({ cluster, topic }, position) {
+    this.#cluster = cluster;
+    this.#topic = topic;
+    this.#position = position;
+    this.#link = new Link(cluster.settings, {
+      hasDownloads: true, onUp() {}, onFatal() {},
+      onDown: () => this.#forgetMembership(),
+      onNotice: (notice) => this.#onNotice(notice),
+      onMessage: (message) => {
+        if (message.partition === position.partition && message.sequence === position.sequence) this.#letter = message;
+      },
+    });
+  }
+
+  // Null if the letter is settled already.
+  async publish() {
+    const letter = await this.#persist((connection) => this.#take(connection)).catch((/** @type {MortarError} */ error) => {
+      throw new MortarError(error.name, error.message, "not_executed");
+    });
+    if (!letter) return null;
+    const { key, value, headers, timestampMs } = letter.content;
+    const { deaths } = decodeDeadLetter(value);
+    const { topicId, partition, lastFailure } = deaths[deaths.length - 1];
+    // A seek of the group gives it a new id, and so allows another replay.
+    const producerId = producerIdOf([this.#groupId, letter.partition, letter.sequence, lastFailure.getTime()].join());
+    const frame = addressPub(draftPub(key, value, { headers, timestampMs: timestampMs ?? 0, isReplay: true }), topicId, partition, producerId, 1);
+    return this.#link.request(frame, (result) => readReceipt(result, partition), this.#deadline, { needsVersion2: true, effect: "change" });
+  }
+
+  settle() {
+    return this.#persist(async (connection) => {
+      const letter = await this.#take(connection);
+      if (letter) await call(connection, ackFrame(letter));
+    });
+  }
+
+  // After a LEAVE the broker counts no failure for the other letters.
+  async close() {
+    const { connection } = this.#link;
+    if (connection && this.#member) await resolvesBy(connection.call(heartbeatFrame(this.#member, MemberState.LEAVE)), now() + LEAVE_MS);
+    this.#link.close();
+  }
+
+  /** @type {<T>(step: (connection: Connection) => Promise<T>) => Promise<T>} */
+  async #persist(step) {
+    for (;;) {
+      const connection = await this.#link.whenUp(this.#deadline);
+      if (!connection || now() >= this.#deadline) throw new MortarError("TIMED_OUT", `the replay timed out; ${this.#link.status}`);
+      try {
+        return await step(connection);
+      } catch (error) {
+        if (!(error instanceof MortarError) || !(shouldRetry(error) || STALE_MEMBER.includes(error.name))) throw error;
+        if (error.name === "UNKNOWN_MEMBER") connection.end(error);
+        this.#letter = null;
+        await connection.pause(PAUSE_MS);
+      }
+    }
+  }
+
+  // The letter's current delivery, or null once it is settled.
+  /** @param {Connection} connection */
+  async #take(connection) {
+    while (!this.#letter) {
+      if (connection.isEnded || now() >= this.#deadline) throw connectionClosed("the letter was not delivered");
+      const [isSettled] = await this.#cluster.areLettersSettled(this.#topic.name, [this.#position]);
+      if (isSettled) return null;
+      if (!this.#member) {
+        await this.#join(connection);
+        continue;
+      }
+      await call(connection, pullFrame(this.#member, PULL_BYTES, PAUSE_MS), undefined, PAUSE_MS).catch((/** @type {MortarError} */ error) => {
+        if (error.name !== "NO_CREDIT") throw error;
+        throw refusal("more than 65,535 dead letters, or 256 MiB, wait before this one: replay or purge older ones first");
+      });
+    }
+    return this.#letter;
+  }
+
+  /** @param {Connection} connection */
+  async #join(connection) {
+    // Another member may have published letters that it has yet to settle. After a reconnect it may be this one, which soon expires.
+    const group = await this.#cluster.queries.describeGroup(this.#topic.name).catch(nullOn("UNKNOWN_GROUP"));
+    if (group?.memberCount && this.#hasJoined) return connection.pause(PAUSE_MS);
+    if (group?.memberCount) throw refusal("another client is reading or replaying these dead letters: try again when it has finished");
+    this.#hasJoined = true;
+    const name = encodeName("group", this.#topic.name);
+    const { frame } = new FrameWriter(Op.SUB, 15 + name.length).u16(name.length).bytes(name).u16(this.#topic.id).u16(ANY_PARTITION).u8(0)
+      .u16(CREDIT_COUNT).u32(CREDIT_BYTES).u16(SUB_FLAGS);
+    await call(connection, frame, (result) => {
+      const { member, renewal } = readSubscription(result);
+      this.#member = member;
+      this.#stopHeartbeats = repeat(Math.min(HEARTBEAT_MS, (renewal?.leaseMs ?? Infinity) / 3), () => connection.send(heartbeatFrame(member, MemberState.ACTIVE)));
+    });
+  }
+
+  /** @param {import("../../../tools/js/src/protocol.js").Notice} notice */
+  #onNotice(notice) {
+    const member = this.#member;
+    if (member) {
+      member.membershipEpoch = Math.max(member.membershipEpoch, notice.membershipEpoch);
+      member.assignmentEpoch = Math.max(member.assignmentEpoch, notice.assignmentEpoch);
+      this.#groupId = notice.groupId;
+    }
+    // The letter's partition is kept until the member leaves, or its next owner would replay the letter too.
+    if (notice.isRevoke && notice.partition === this.#position.partition && this.#letter) return;
+    this.#link.connection?.send(controlAckFrame(notice, member ? NoticeResult.OK : NoticeResult.STALE));
+  }
+
+  #forgetMembership() {
+    this.#stopHeartbeats();
+    this.#member = this.#letter = null;
+  }
+}
+
+/**
+ * Rejects only if the letter is not known to be published. `receipt` is null if it was settled before.
+ * @param {import("./message.js").Source} source
+ * @param {Position} position
+ */
+export async function replay(source, position) {
+  const attempt = new Replay(source, position);
+  try {
+    const receipt = await attempt.publish();
+    const settleError = receipt && await attempt.settle().then(() => null, (error) => error);
+    return { receipt, settleError };
+  } finally {
+    await attempt.close();
+  }
+}

@@ -1,0 +1,27 @@
+// The fields that choose a position in a topic: one of its ends, a sequence or a time.
+import { field, input, select } from "./dom.js";
+import { moment } from "./text.js";
+
+const HOUR_MS = 3600e3;
+
+/**
+ * @param {string} label
+ * @param {[string, string][]} ends
+ * @param {URLSearchParams} initial `from` and `at`
+ */
+export function startFields(label, ends, initial = new URLSearchParams()) {
+  const [given, at] = [initial.get("from") ?? "", Number(initial.get("at"))];
+  const from = select("from", [...ends, ["sequence", "Sequence"], ["time", "Time"]], given);
+  const sequence = Object.assign(input("sequence", "number", given === "sequence" ? `${at}` : ""), { min: "1", max: `${Number.MAX_SAFE_INTEGER}`, required: true });
+  const shownTime = moment(given === "time" ? at : Math.floor((Date.now() - HOUR_MS) / 1000) * 1000).replace(" ", "T");
+  const time = Object.assign(input("time", "datetime-local", shownTime), { step: "any", min: "1970-01-02T00:00", required: true });
+  const fields = [field(label, from), field("Sequence", sequence), field("Local time", time)];
+  const update = () => {
+    fields[1].hidden = sequence.disabled = from.value !== "sequence";
+    fields[2].hidden = time.disabled = from.value !== "time";
+  };
+  from.onchange = update;
+  update();
+  const read = () => ({ from: from.value, at: !sequence.disabled ? sequence.valueAsNumber : !time.disabled ? new Date(time.value).getTime() : null });
+  return { fields, read };
+}

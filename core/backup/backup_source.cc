@@ -1,0 +1,259 @@
+#include "core/backup/backup_source.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/fiber/deadline.h"
+#include "core/meta/backup_manifest.h"
+#include "core/produce/publish.h"
+
+namespace mortar {
+namespace {
+
+constexpr std::size_t BACKUP_PIECE_BYTES = std::size_t{1} << 20;
+// Makes a backup flow at about half the rate of publishers who saturate the node.
+constexpr std::uint64_t BACKUP_COST_FACTOR = 8;
+
+// The deduplication state before the first record. If it does not fit in a frame, each producer keeps its newest runs.
+ByteVector windows_through(const ProducerWindows& current, Sequence last) {
+    constexpr std::size_t BYTES_MAX = std::size_t{8} << 20;
+    constexpr std::size_t RUNS_KEPT = 256;
+    const ProducerWindows windows = current.through(last);
+    ByteVector encoded = windows.encode(last);
+    if (encoded.size() <= BYTES_MAX) return encoded;
+    std::map<ProducerId, std::size_t> runs_left;
+    windows.for_each_run(
+        [&](const ProducerWindows::RunView& run) { ++runs_left[run.producer_id]; });
+    ProducerWindows newest;
+    windows.for_each_run([&](const ProducerWindows::RunView& run) {
+        if (--runs_left[run.producer_id] >= RUNS_KEPT) return;
+        for (std::uint32_t i = 0; i < run.count; ++i)
+            newest.on_record(run.producer_id, run.first_seq.plus(i), run.first_sequence.plus(i));
+    });
+    return newest.encode(last);
+}
+
+// A read may return a piece and then one more record, which together exceed a frame.
+ByteVector first_piece_of(const RecordBytes& records) {
+    ByteVector piece;
+    piece.reserve(records.size_bytes);
+    for (ByteSpan part : records.parts) {
+        while (!part.empty()) {
+            const std::size_t size = RECORD_LEN_FIELD_BYTES + load_be<std::uint32_t>(part.data());
+            if (!piece.empty() && piece.size() + size > BACKUP_PIECE_BYTES) return piece;
+            ByteWriter(piece).bytes(part.first(size));
+            part = part.subspan(size);
+        }
+    }
+    return piece;
+}
+
+}  // namespace
+
+Result<ByteVector> BackupSource::serve(Fiber& fiber, const wire::BackupRequest& request) {
+    if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
+    if (request.action == wire::BackupAction::MANIFEST) return serve_manifest(fiber, request);
+    if (request.action == wire::BackupAction::END) {
+        backups_.erase(request.backup_id);
+        MORTAR_TRY(propose_unless_done(fiber, BackupEnded{request.backup_id}));
+        return ByteVector();
+    }
+    MORTAR_ASSERT(request.action == wire::BackupAction::LOG_START ||
+                  request.action == wire::BackupAction::RECORDS);
+    note_progress(request);
+    return request.action == wire::BackupAction::LOG_START ? read_start(fiber, request)
+                                                           : read_records(fiber, request);
+}
+
+Result<ByteVector> BackupSource::serve_manifest(Fiber& fiber, const wire::BackupRequest& request) {
+    const auto has_manifest = [&] {
+        const auto found = backups_.find(request.backup_id);
+        return found != backups_.end() && !found->second.manifest.empty();
+    };
+    if (!has_manifest() && request.from == 0) {
+        ByteVector taken = MORTAR_TRY(take_manifest(fiber, request.backup_id));
+        if (!has_manifest()) backups_[request.backup_id].manifest = std::move(taken);
+    }
+    if (!has_manifest() || request.from >= backups_.at(request.backup_id).manifest.size())
+        return make_error(ErrorCode::OUT_OF_RANGE, "this leader does not have that manifest");
+    Progress& backup = backups_.at(request.backup_id);
+    backup.heard_at = env_.clock.now();
+    const ByteSpan rest = ByteSpan(backup.manifest).subspan(request.from);
+    ByteVector result;
+    ByteWriter(result).u64(backup.manifest.size());
+    ByteWriter(result).bytes(rest.first(std::min(rest.size(), BACKUP_PIECE_BYTES)));
+    return result;
+}
+
+Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backup_id) {
+    if (backups_.size() >= RUNNING_BACKUP_COUNT_MAX && !backups_.contains(backup_id))
+        return make_error(ErrorCode::QUOTA_EXCEEDED,
+                          "8 backups are running; an abandoned one ends after a minute");
+    MORTAR_TRY(propose_unless_done(fiber, BackupStarted{backup_id}));
+    // A new leader may not know yet how much of what it holds was acknowledged.
+    std::vector<BackupManifest::Log> ends = logs_to_copy(metadata_.catalog());
+    for (BackupManifest::Log& log : ends)
+        log.last = MORTAR_TRY(find_log(log.key))->end().last;
+    const MonoTime deadline = deadline_after(env_.clock, QUORUM_TIMEOUT);
+    for (const BackupManifest::Log& log : ends) {
+        const Result<void> committed = wait_committed(fiber, log.key, log.last, deadline);
+        if (!committed.is(ErrorCode::UNKNOWN_TOPIC) && !committed.is(ErrorCode::OUT_OF_RANGE))
+            MORTAR_TRY(committed);
+    }
+    MORTAR_TRY(options_.check_lease());
+    // Format 1 stored no start, and without one retention would not wait for this backup.
+    const bool lacks_start = metadata_.catalog().features().retention &&
+                             !metadata_.catalog().running_backups().contains(backup_id);
+    MORTAR_SOMETIMES(lacks_start, "backup: the format is raised while it starts");
+    if (lacks_start)
+        return make_error(ErrorCode::QUORUM_LOST, "the start of the backup is not stored: retry");
+    BackupManifest manifest{backup_id, env_.clock.wall_unix_ms(), options_.leader_epoch,
+                            metadata_.catalog()};
+    for (BackupManifest::Log log : logs_to_copy(manifest.catalog)) {
+        log.last = MORTAR_TRY(find_log(log.key))->commit_seq();
+        if (log.last > Sequence(0)) manifest.logs.push_back(log);
+    }
+    return manifest.encode();
+}
+
+Result<void> BackupSource::wait_committed(Fiber& fiber, PartitionKey key, Sequence through,
+                                          MonoTime deadline) {
+    while (true) {
+        Partition* log = MORTAR_TRY(find_log(key));
+        if (log->commit_seq() >= through) return {};
+        const Result<void> woken = log->committed().wait(fiber, deadline);
+        if (woken.is(ErrorCode::TIMED_OUT))
+            return make_error(ErrorCode::QUORUM_LOST,
+                              "log " + log_name(key) + " does not commit: retry");
+        MORTAR_TRY(woken);
+    }
+}
+
+Result<Partition*> BackupSource::find_log(PartitionKey key) const {
+    const Catalog& catalog = metadata_.catalog();
+    if (key.topic_id == LEDGER_TOPIC) {
+        if (key != ledger_log(catalog.ledger().first) && key != ledger_log(catalog.ledger().last))
+            return make_error(ErrorCode::OUT_OF_RANGE,
+                              "the delivery ledger has moved to a new log");
+    } else {
+        const Topic* topic = catalog.find_topic(key.topic_id);
+        if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "no topic has that id");
+        if (key.partition.value >= topic->partition_count)
+            return make_error(ErrorCode::UNKNOWN_PARTITION);
+    }
+    Partition* log = partitions_.find(key);
+    if (log != nullptr && log->is_quarantined() && !options_.has_peers) {
+        return make_error(ErrorCode::DIVERGENT_COMMITTED,
+                          "log " + log_name(key) + " is corrupt, so a backup would be incomplete");
+    }
+    if (log == nullptr || log->is_quarantined() || log->is_closed()) {
+        return make_error(ErrorCode::QUORUM_LOST,
+                          "log " + log_name(key) + " is being opened or repaired: retry");
+    }
+    return log;
+}
+
+// LOG_START asks for the empty range after the last trimmed record.
+Result<Partition*> BackupSource::find_range(const wire::BackupRequest& request) const {
+    Partition* log = MORTAR_TRY(find_log(request.log));
+    const bool is_start = request.action == wire::BackupAction::LOG_START;
+    const bool is_valid = request.through > Sequence(0) && request.through <= log->end().last &&
+                          (is_start ? request.from == request.through.value + 1
+                                    : request.from <= request.through.value);
+    if (!is_valid || Sequence(request.from) <= log->trimmed().last) {
+        return make_error(ErrorCode::OUT_OF_RANGE, "log " + log_name(request.log) +
+                                                       " does not hold the records from " +
+                                                       std::to_string(request.from) + " any more");
+    }
+    if (request.through > log->commit_seq())
+        return make_error(ErrorCode::QUORUM_LOST,
+                          "the records are not known to be committed: retry");
+    return log;
+}
+
+Result<ByteVector> BackupSource::read_start(Fiber& fiber, const wire::BackupRequest& request) {
+    Partition* log = MORTAR_TRY(find_range(request));
+    MORTAR_ASSERT(log->trimmed().last <= request.through);
+    LogStart start{log->trimmed(), windows_through(log->windows(), request.through)};
+    if (start.trimmed.last != request.through) {
+        const Result<LeaderEpoch> written_in = log->epoch_at(fiber, request.through);
+        if (!written_in.ok()) return unreadable(request, written_in.error());
+        start.trimmed = {request.through, *written_in};
+    }
+    return encode_log_start(start);
+}
+
+Result<ByteVector> BackupSource::read_records(Fiber& fiber, const wire::BackupRequest& request) {
+    Partition* log = MORTAR_TRY(find_range(request));
+    const Result<RecordBytes> records =
+        log->read_bytes(fiber, Sequence(request.from), request.through, BACKUP_PIECE_BYTES);
+    if (!records.ok()) return unreadable(request, records.error());
+    ByteVector piece = first_piece_of(*records);
+    MORTAR_ASSERT(!piece.empty());  // or the client would ask for ever
+    if (piece.size() > wire::MAX_OK_RESULT_LEN)
+        return make_error(ErrorCode::QUOTA_EXCEEDED, "a record does not fit in a frame");
+    const MonoTime now = env_.clock.now();
+    const MonoTime until = pace_.on_delivered(now, piece.size() * BACKUP_COST_FACTOR, 0);
+    if (until > now) MORTAR_TRY(env_.scheduler.sleep_until(fiber, until));
+    return piece;
+}
+
+// A deletion, retention or corruption has an error of its own.
+Error BackupSource::unreadable(const wire::BackupRequest& request, const Error& cause) const {
+    if (cause.code == ErrorCode::CANCELLED) return cause;
+    const Result<Partition*> log = find_range(request);
+    if (!log.ok()) return log.error();
+    return make_error(ErrorCode::QUORUM_LOST,
+                      "log " + log_name(request.log) + " cannot be read at present: retry");
+}
+
+void BackupSource::note_progress(const wire::BackupRequest& request) {
+    if (!metadata_.catalog().running_backups().contains(request.backup_id)) {
+        backups_.erase(request.backup_id);
+        return;
+    }
+    MORTAR_SOMETIMES(!backups_.contains(request.backup_id),
+                     "backup: it continues under another leader");
+    Progress& backup = backups_[request.backup_id];
+    backup.heard_at = env_.clock.now();
+    backup.manifest = ByteVector();
+    const std::pair position{request.log, Sequence(request.from)};
+    if (request.log.topic_id != LEDGER_TOPIC && position > std::pair{backup.log, backup.next})
+        std::tie(backup.log, backup.next) = position;
+}
+
+Sequence BackupSource::released_through(PartitionKey key) const {
+    Sequence released(UINT64_MAX);
+    for (const std::uint64_t backup_id : metadata_.catalog().running_backups()) {
+        const auto found = backups_.find(backup_id);
+        if (found == backups_.end() || key > found->second.log) return Sequence(0);
+        if (key == found->second.log)
+            released = std::min(released,
+                                Sequence(std::max<std::uint64_t>(found->second.next.value, 1) - 1));
+    }
+    return released;
+}
+
+void BackupSource::end_idle(Fiber& fiber) {
+    const MonoTime now = env_.clock.now();
+    for (const std::uint64_t backup_id : metadata_.catalog().running_backups())
+        backups_.try_emplace(backup_id, Progress{now});
+    const auto idle = std::ranges::find_if(backups_, [now](const auto& each) {
+        return each.second.heard_at + BACKUP_IDLE_MAX <= now;
+    });
+    if (idle == backups_.end()) return;
+    const std::uint64_t backup_id = idle->first;
+    if (!propose_unless_done(fiber, BackupEnded{backup_id}).ok()) return;
+    backups_.erase(backup_id);
+    env_.log.warn("backup_abandoned", {{"backup_id", std::to_string(backup_id)}});
+}
+
+// The catalog refuses a start or an end that has nothing to do as INVALID_ARGUMENT.
+Result<void> BackupSource::propose_unless_done(Fiber& fiber, const MutationBody& mutation) {
+    if (metadata_.catalog().validate(mutation).is(ErrorCode::INVALID_ARGUMENT)) return {};
+    const Result<MutationId> committed = metadata_.propose(fiber, mutation);
+    if (committed.ok() || committed.is(ErrorCode::INVALID_ARGUMENT)) return {};
+    return committed.error();
+}
+
+}  // namespace mortar

@@ -1,0 +1,191 @@
+#include "core/log/checkpointer.h"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+#include "core/log/checkpoint.h"
+
+namespace mortar {
+namespace {
+
+// With a journal, elections write no checkpoints. So that a start still reads little, the logs share this budget.
+constexpr std::uint64_t UNCOVERED_BYTES_OF_ALL_LOGS = 1024u << 20;
+constexpr std::uint64_t UNCOVERED_BYTES_MIN = 64u << 10;
+
+}  // namespace
+
+bool CheckpointPolicy::is_due(const StoredRecords& uncovered) const {
+    // A checkpoint after each short-lived segment would take as many syncs as writing and trimming it.
+    if (!uncovered.full_segments.empty() && !roller_.has_short_lived_segments()) return true;
+    if (uncovered.size_bytes >= every_bytes_) return true;
+    if (!link_.is_enabled()) return false;
+    const std::uint64_t share = UNCOVERED_BYTES_OF_ALL_LOGS / (link_.log_count() + 1);
+    return uncovered.size_bytes >= std::max(share, UNCOVERED_BYTES_MIN);
+}
+
+Checkpointer::Checkpointer(Env& env, const LogStatus& status, const SegmentList& segments,
+                           const LogAppender& appender, const JournalLink& link,
+                           BargingMutex& files, const CheckpointPolicy& policy,
+                           const Recovered& recovered)
+    : log_(env.log),
+      status_(status),
+      segments_(segments),
+      appender_(appender),
+      link_(link),
+      files_(files),
+      policy_(policy),
+      covered_(std::max(recovered.covered, segments.trimmed().last)),
+      file_name_(covered_ > Sequence(0) ? FileName::MAYBE_UNSYNCED : FileName::SYNCED),
+      uncovered_{recovered.uncovered_bytes, {}},
+      fiber_(env.scheduler) {}
+
+void Checkpointer::start() {
+    if (fiber_.size() > 0 || status_.is_closing()) return;
+    fiber_.spawn(status_.name() + ".checkpointer", [this](Fiber& fiber) { run(fiber); });
+}
+
+void Checkpointer::stop(Fiber& fiber) {
+    MORTAR_ASSERT(status_.is_closing());
+    wanted_.notify_all();
+    while (fiber_.size() > 0) {
+        const Result<void> waited = ended_.wait(fiber, NEVER, CancelMode::DEFERRED);
+        MORTAR_ASSERT(waited.ok());
+    }
+}
+
+void Checkpointer::on_stored(const StoredRecords& records) {
+    uncovered_.size_bytes += records.size_bytes;
+    std::ranges::copy(records.full_segments, std::back_inserter(uncovered_.full_segments));
+    if (!is_due()) return;
+    start();
+    wanted_.notify_all();
+}
+
+void Checkpointer::on_truncated(Sequence kept) {
+    std::erase_if(uncovered_.full_segments,
+                  [kept](const LogPosition& end) { return end.sequence > kept; });
+    uncovered_.size_bytes = 0;
+    covered_ = kept;
+}
+
+void Checkpointer::on_split(const SplitSegment& split) {
+    for (LogPosition& end : uncovered_.full_segments)
+        end.follow(split);
+    if (covered_ > split.last) return;
+    // The checkpoint names an offset in the old file.
+    covered_ = segments_.trimmed().last;
+    uncovered_.size_bytes += policy_.bytes_max();
+    start();
+}
+
+void Checkpointer::on_trimmed(Sequence through) {
+    std::erase_if(uncovered_.full_segments,
+                  [through](const LogPosition& end) { return end.sequence <= through; });
+    covered_ = std::max(covered_, through);
+}
+
+bool Checkpointer::ends_durably_at(Sequence sequence) const {
+    return covered_ == sequence && file_name_ == FileName::SYNCED;
+}
+
+Result<void> Checkpointer::cover_stored(Fiber& fiber) {
+    const Sequence asked = appender_.stored().sequence;
+    if (has_uncovered_records()) MORTAR_TRY(write(fiber));
+    if (file_name_ == FileName::MAYBE_UNSYNCED)
+        MORTAR_TRY(segments_.disk().sync_folder(fiber, segments_.directory()));
+    file_name_ = FileName::SYNCED;
+    // V4 in storage format 1: an installed log is covered by its checkpoint.
+    MORTAR_ASSERT(covered_ >= asked);
+    return {};
+}
+
+Result<void> Checkpointer::write_final(Fiber& fiber) {
+    MORTAR_ASSERT(status_.is_closing() && fiber_.size() == 0);
+    if (!has_uncovered_records() || status_.corrupt_from()) return {};
+    MORTAR_TRY(write(fiber));
+    // Without the zeros ahead of the writer, the next open has nothing to look through.
+    // The block layout has none, and needs its END mark.
+    const LogPosition& end = appender_.stored();
+    if (!end.segment->layout().has_blocks()) free_unused_space(fiber, end);
+    return {};
+}
+
+bool Checkpointer::is_due() const {
+    // A checkpoint must not declare the records after a corrupt one intact.
+    return !status_.failure() && !status_.corrupt_from() && has_uncovered_records() &&
+           policy_.is_due(uncovered_);
+}
+
+void Checkpointer::run(Fiber& fiber) {
+    while (!status_.is_closing() && !status_.failure()) {
+        if (!is_due() && link_.is_enabled()) break;
+        const Result<void> step = is_due() ? write_if_due(fiber) : wanted_.wait(fiber);
+        if (!step.ok()) break;
+    }
+    ended_.notify_all();
+}
+
+Result<void> Checkpointer::write_if_due(Fiber& fiber) {
+    const BargingMutex::Guard guard = MORTAR_TRY(files_.lock(fiber));
+    // The previous holder may have written one.
+    if (!is_due() || status_.is_closing()) return {};
+    const std::uint64_t attempted_bytes = uncovered_.size_bytes;
+    const Result<void> written = write(fiber);
+    if (written.ok()) return {};
+    // The next attempt comes when as much again is stored.
+    log_.warn("checkpoint_failed",
+              {{"log", status_.name()}, {"error", written.error().to_string()}});
+    uncovered_.size_bytes -= attempted_bytes;
+    uncovered_.full_segments.clear();
+    return {};
+}
+
+Result<void> Checkpointer::write(Fiber& fiber) {
+    const LogPosition through = appender_.stored();
+    MORTAR_ASSERT(through.sequence > covered_ && through.segment != nullptr);
+    const std::uint64_t covered_bytes = uncovered_.size_bytes;
+    for (const LogPosition& end : std::exchange(uncovered_.full_segments, {})) {
+        free_unused_space(fiber, end);
+        save_index(fiber, *end.segment);
+        end.segment->close_file();
+    }
+    if (before_checkpoint_) MORTAR_TRY(before_checkpoint_(fiber, through.sequence));
+    save_index(fiber, *through.segment);
+    MORTAR_TRY(write_at(fiber, through, link_.cut_id()));
+    covered_ = through.sequence;
+    file_name_ = FileName::SYNCED;
+    MORTAR_ASSERT(uncovered_.size_bytes >= covered_bytes);
+    uncovered_.size_bytes -= covered_bytes;
+    return {};
+}
+
+Result<void> Checkpointer::write_at(Fiber& fiber, const LogPosition& through,
+                                    std::uint64_t cut_id) {
+    MORTAR_ASSERT(files_.is_locked() && through.sequence <= appender_.stored().sequence);
+    const std::uint64_t durable_offset =
+        through.segment == nullptr ? 0 : through.end_offset - SEGMENT_HEAD_BYTES;
+    if (durable_offset > std::numeric_limits<std::uint32_t>::max()) {
+        return make_error(ErrorCode::LIMIT_REACHED,
+                          status_.name() + ": segment too large for a checkpoint");
+    }
+    return write_checkpoint(
+        fiber, segments_.disk(), segments_.directory(),
+        {through.sequence.next(), static_cast<std::uint32_t>(durable_offset), cut_id});
+}
+
+// The index is only a hint: losing it costs a scan.
+void Checkpointer::save_index(Fiber& fiber, Segment& segment) {
+    const Result<void> saved = segment.save_index(fiber);
+    if (!saved.ok()) log_.warn("index_not_saved", {{"error", saved.error().to_string()}});
+}
+
+// Nobody writes the segment any more. Only whole sectors go: none that holds a record is touched.
+void Checkpointer::free_unused_space(Fiber& fiber, const LogPosition& end) {
+    MORTAR_ASSERT(end.end_offset > SEGMENT_HEAD_BYTES);
+    const Result<void> freed = end.segment->shorten(
+        fiber, end.segment->layout().batch_start_after(end.end_offset), link_.writes_blocks());
+    if (!freed.ok()) log_.warn("log_trim_failed", {{"error", freed.error().to_string()}});
+}
+
+}  // namespace mortar

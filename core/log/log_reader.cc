@@ -1,0 +1,149 @@
+#include "core/log/log_reader.h"
+
+#include <algorithm>
+#include <optional>
+#include <type_traits>
+
+namespace mortar {
+
+// From the tail cache, or else from the segment once the record is stored there.
+template <class Batch>
+Result<Batch> LogReader::read_as(
+    Fiber& fiber, Sequence from, Sequence through, std::uint64_t max_bytes,
+    Result<Batch> (TailCache::*cached)(Sequence, Sequence, std::uint64_t) const,
+    Result<Batch> (Segment::*stored)(Fiber&, Sequence, Sequence, std::uint64_t)) {
+    MORTAR_ASSERT(from.value > 0 && from <= through);
+    const std::uint64_t truncation_count = segments_.truncation_count();
+    const auto was_truncated = [&] { return segments_.truncation_count() != truncation_count; };
+    std::optional<Quota::Claim> disk_read;
+    while (!was_truncated()) {
+        if (from <= segments_.trimmed().last) return trimmed_error(from);
+        if (appender_.cache().holds(from)) {
+            Result<Batch> batch = (appender_.cache().*cached)(from, through, max_bytes);
+            if (batch.is(ErrorCode::CHECKSUM_MISMATCH)) mark_corrupt(from, batch.error());
+            return batch;
+        }
+        if (from > appender_.stored().sequence) {
+            // Recovery read nothing after the corruption.
+            if (status_.claimed_end())
+                return make_error(ErrorCode::CHECKSUM_MISMATCH, status_.name());
+            MORTAR_TRY(appender_.wait_for_write_back(fiber));
+            continue;
+        }
+        // Replication reads bytes. It has one reader for each peer, and must not queue behind consumers.
+        if (std::is_same_v<Batch, RecordBatch> && !disk_read.has_value()) {
+            MORTAR_TRY(disk_read.emplace(disk_reads_, 1).wait(fiber));
+            continue;
+        }
+        const SegmentList::Found found = segments_.find(from);
+        MORTAR_ASSERT(found.segment != nullptr);
+        Segment& segment = *found.segment;
+        const Sequence last = found.last_at_most(std::min(through, appender_.stored().sequence));
+        segments_.touch(segment);
+        Result<Batch> batch = (segment.*stored)(fiber, from, last, max_bytes);
+        if (was_truncated()) break;
+        if (batch.ok()) return batch;
+        if (segments_.is_being_removed(segment)) break;
+        // Otherwise a split has moved the record to another file.
+        if (batch.is(ErrorCode::CANCELLED) || segment.base_sequence() > segments_.trimmed().last)
+            return on_read_failed(segment, batch.error());
+    }
+    return truncated_error(from);
+}
+
+Result<RecordBatch> LogReader::read(Fiber& fiber, Sequence from, Sequence through,
+                                    std::uint64_t max_bytes) {
+    MORTAR_ASSERT(through <= appender_.durable());
+    return read_as<RecordBatch>(fiber, from, through, max_bytes, &TailCache::read, &Segment::read);
+}
+
+Result<RecordBytes> LogReader::read_bytes(Fiber& fiber, Sequence from, Sequence through,
+                                          std::uint64_t max_bytes) {
+    MORTAR_ASSERT(through <= appender_.claimed_end().last);
+    return read_as<RecordBytes>(fiber, from, through, max_bytes, &TailCache::read_bytes,
+                                &Segment::read_bytes);
+}
+
+Result<LeaderEpoch> LogReader::epoch_at(Fiber& fiber, Sequence sequence) {
+    for (const LogEnd& known : {appender_.claimed_end(), segments_.trimmed()}) {
+        if (sequence == known.last) return known.leader_epoch;
+    }
+    const RecordBytes one = MORTAR_TRY(read_bytes(fiber, sequence, sequence, 1));
+    return MORTAR_TRY(parse_record(one.parts.front())).leader_epoch;
+}
+
+Result<LogStart> LogReader::read_start(Fiber& fiber) {
+    if (segments_.trimmed().last == Sequence(0))
+        return make_error(ErrorCode::NOT_FOUND, status_.name());
+    Result<LogStart> start = read_log_start(fiber, segments_.disk(), segments_.directory());
+    if (!start.is(ErrorCode::CHECKSUM_MISMATCH) && !start.is(ErrorCode::NOT_FOUND)) return start;
+    if (!status_.is_closing()) status_.fail(start.error());
+    return make_error(ErrorCode::LOG_CLOSED, start.error().detail);
+}
+
+Result<Scrubbed> LogReader::scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes) {
+    if (from <= segments_.trimmed().last) MORTAR_TRY(read_start(fiber));
+    from = std::max(from, segments_.trimmed().last.next());
+    const SegmentList::Found found = segments_.find(from);
+    const Sequence last = found.last_at_most(appender_.stored().sequence);
+    if (status_.corrupt_from() || from > last || found.segment == nullptr) return Scrubbed{};
+    Segment& segment = *found.segment;
+    const std::uint64_t truncation_count = segments_.truncation_count();
+    // Usually nobody else reads there, so the file does not stay open for this.
+    const bool was_open = segment.is_open();
+    const Result<void> head =
+        from == segment.base_sequence() ? scrub_head(fiber, segment) : Result<void>();
+    if (!head.ok() && !head.is(ErrorCode::NOT_FOUND)) return head.error();
+    const Result<RecordBytes> batch = segment.read_bytes(fiber, from, last, max_bytes);
+    if (!was_open) segment.close_file();
+    if (segments_.truncation_count() != truncation_count ||
+        (!batch.ok() && segments_.is_being_removed(segment)))
+        return truncated_error(from);
+    if (!batch.ok()) return on_read_failed(segment, batch.error());
+    MORTAR_ASSERT(batch->first == from && batch->last <= last);
+    return Scrubbed{batch->last, sequence_distance(from, batch->last.next()), batch->size_bytes};
+}
+
+// Whatever the file says now, this program wrote and synced a head that it can read.
+Result<void> LogReader::scrub_head(Fiber& fiber, Segment& segment) {
+    const ByteVector written = encode_segment_head(segment.layout());
+    ByteVector head(written.size());
+    const std::uint64_t truncation_count = segments_.truncation_count();
+    const std::shared_ptr<File> file = MORTAR_TRY(segment.file(fiber));
+    const std::size_t count = MORTAR_TRY(file->read_at(fiber, 0, head));
+    if (count == head.size() && head == written) return {};
+    // The empty segment of a truncation bears this name for a while, and has another head.
+    if (segments_.truncation_count() != truncation_count || segments_.is_being_removed(segment))
+        return truncated_error(segment.base_sequence());
+    Error error = make_error(ErrorCode::CHECKSUM_MISMATCH, segment.path() + ": no segment head");
+    mark_corrupt(segment.base_sequence(), error);
+    return error;
+}
+
+Error LogReader::on_read_failed(const Segment& segment, const Error& error) {
+    if (error.code == ErrorCode::CHECKSUM_MISMATCH) mark_corrupt(segment.mismatched(), error);
+    if (error.code != ErrorCode::NOT_FOUND) return error;
+    // Unless this log removed the file, somebody else did.
+    const Sequence first = segment.base_sequence();
+    if (first <= segments_.trimmed().last) return trimmed_error(first);
+    if (status_.is_closing()) return status_.closed_error();
+    mark_corrupt(first, error);
+    return make_error(ErrorCode::CHECKSUM_MISMATCH, error.detail);
+}
+
+void LogReader::mark_corrupt(Sequence sequence, const Error& found) {
+    if (sequence > segments_.trimmed().last) status_.mark_corrupt(sequence, found);
+}
+
+Error LogReader::trimmed_error(Sequence from) const {
+    return make_error(ErrorCode::NOT_FOUND,
+                      status_.name() + ": record " + std::to_string(from.value) + " is trimmed");
+}
+
+Error LogReader::truncated_error(Sequence from) const {
+    MORTAR_SOMETIMES(true, "log: cut while it was read");
+    return make_error(ErrorCode::NOT_FOUND,
+                      status_.name() + ": cut while " + std::to_string(from.value) + " was read");
+}
+
+}  // namespace mortar

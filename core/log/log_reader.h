@@ -1,0 +1,53 @@
+// LogReader reads a log's records, from the tail cache or the segments, while the log is appended to, trimmed and truncated.
+// It tells what those do to a file from corruption, which it reports to LogStatus.
+// Errors:   as the functions of PartitionLog with the same names.
+// Suspends: what takes Fiber&. It takes no lock, so it looks at the segment list again after each suspension.
+#pragma once
+
+#include <memory>
+
+#include "core/fiber/quota.h"
+#include "core/log/log_appender.h"
+#include "core/log/log_start.h"
+
+namespace mortar {
+
+class LogReader {
+  public:
+    // disk_reads: see SharedLogMemory.
+    LogReader(LogStatus& status, SegmentList& segments, LogAppender& appender,
+              std::shared_ptr<Quota> disk_reads)
+        : status_(status),
+          segments_(segments),
+          appender_(appender),
+          disk_reads_(std::move(disk_reads)) {}
+
+    Result<RecordBatch> read(Fiber& fiber, Sequence from, Sequence through,
+                             std::uint64_t max_bytes);
+    Result<RecordBytes> read_bytes(Fiber& fiber, Sequence from, Sequence through,
+                                   std::uint64_t max_bytes);
+    Result<LeaderEpoch> epoch_at(Fiber& fiber, Sequence sequence);
+    Result<LogStart> read_start(Fiber& fiber);
+    Result<Scrubbed> scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes);
+
+  private:
+    template <class Batch>
+    Result<Batch> read_as(Fiber& fiber, Sequence from, Sequence through, std::uint64_t max_bytes,
+                          Result<Batch> (TailCache::*cached)(Sequence, Sequence, std::uint64_t)
+                              const,
+                          Result<Batch> (Segment::*stored)(Fiber&, Sequence, Sequence,
+                                                           std::uint64_t));
+    Result<void> scrub_head(Fiber& fiber, Segment& segment);
+    // A read of the segment failed, and no truncation explains it. Returns the error for the caller.
+    Error on_read_failed(const Segment& segment, const Error& error);
+    void mark_corrupt(Sequence sequence, const Error& found);
+    Error trimmed_error(Sequence from) const;
+    Error truncated_error(Sequence from) const;
+
+    LogStatus& status_;
+    SegmentList& segments_;
+    LogAppender& appender_;
+    std::shared_ptr<Quota> disk_reads_;
+};
+
+}  // namespace mortar

@@ -1,0 +1,78 @@
+#include "core/log/log_status.h"
+
+#include <utility>
+
+#include "core/env/raise_alarm.h"
+
+namespace mortar {
+
+LogStatus::LogStatus(Log& log, std::string name, LogWriter& writer,
+                     std::optional<LogCorruption> corruption, std::function<void()> on_corrupt)
+    : log_(log),
+      name_(std::move(name)),
+      writer_(writer),
+      corruption_(corruption),
+      on_corrupt_(std::move(on_corrupt)) {}
+
+Result<void> LogStatus::check_writable() const {
+    if (corruption_) return corrupt_error();
+    if (failure() || phase_ != Phase::OPEN) return closed_error();
+    return {};
+}
+
+Error LogStatus::corrupt_error() const {
+    MORTAR_ASSERT(corruption_.has_value());
+    return make_error(ErrorCode::DAMAGED,
+                      name_ + ": damaged from " + std::to_string(corruption_->from.value));
+}
+
+bool LogStatus::is_truncating() const {
+    return phase_ == Phase::TRUNCATING || phase_ == Phase::TRUNCATING_BEFORE_CLOSE;
+}
+
+bool LogStatus::is_closing() const {
+    return phase_ == Phase::CLOSING || phase_ == Phase::TRUNCATING_BEFORE_CLOSE;
+}
+
+void LogStatus::begin_truncation() {
+    MORTAR_ASSERT(phase_ == Phase::OPEN && !failure());
+    phase_ = Phase::TRUNCATING;
+}
+
+void LogStatus::end_truncation() {
+    MORTAR_ASSERT(is_truncating());
+    phase_ = is_closing() ? Phase::CLOSING : Phase::OPEN;
+}
+
+void LogStatus::begin_close() {
+    phase_ = is_truncating() ? Phase::TRUNCATING_BEFORE_CLOSE : Phase::CLOSING;
+}
+
+std::optional<Sequence> LogStatus::corrupt_from() const {
+    return corruption_ ? std::optional(corruption_->from) : std::nullopt;
+}
+
+std::optional<LogEnd> LogStatus::claimed_end() const {
+    return corruption_ ? corruption_->claimed_end : std::nullopt;
+}
+
+void LogStatus::mark_corrupt(Sequence sequence, const Error& found) {
+    if (corruption_ && corruption_->from <= sequence) return;
+    corruption_ = LogCorruption{sequence, claimed_end()};
+    MORTAR_SOMETIMES(true, "log: damage met by a read");
+    report_corrupt_log(log_, name_, sequence, found.detail);
+    on_corrupt_();
+}
+
+void LogStatus::clear_corruption() {
+    MORTAR_ASSERT(is_truncating());
+    corruption_.reset();
+}
+
+void report_corrupt_log(Log& log, const std::string& name, Sequence from,
+                        const std::string& found) {
+    raise_alarm(log, Alarm::LOG_DAMAGED,
+                {{"log", name}, {"faulty_from", std::to_string(from.value)}, {"found", found}});
+}
+
+}  // namespace mortar

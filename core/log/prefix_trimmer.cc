@@ -1,0 +1,133 @@
+#include "core/log/prefix_trimmer.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/log/segment_split.h"
+
+namespace mortar {
+namespace {
+
+// Leaves the file as open or closed as it was. It keeps the segment alive, which a trim may drop meanwhile.
+Result<std::optional<Segment::Located>> locate_quietly(Fiber& fiber,
+                                                       std::shared_ptr<Segment> segment,
+                                                       Sequence sequence) {
+    const bool was_open = segment->is_open();
+    Result<std::optional<Segment::Located>> found = segment->locate(fiber, sequence);
+    if (!was_open) segment->close_file();
+    return found;
+}
+
+}  // namespace
+
+Sequence PrefixTrimmer::plan_trim(Sequence through) {
+    MORTAR_ASSERT(through <= appender_.durable());
+    const Sequence trimmed = segments_.trimmed().last;
+    if (status_.corrupt_from() || through <= trimmed) return trimmed;
+    const Sequence first = segments_.newest().base_sequence();
+    const Sequence last = appender_.last().last;
+    if (through >= first &&
+        sequence_distance(first, through.next()) >= sequence_distance(through, last))
+        roller_.request_roll();
+    if (through == last) return through;
+    return Sequence(segments_.find(through.next()).segment->base_sequence().value - 1);
+}
+
+Sequence PrefixTrimmer::plan_split(Sequence through) {
+    const Sequence boundary = plan_trim(through);
+    if (status_.corrupt_from() || boundary >= through) return boundary;
+    if (through >= segments_.newest().base_sequence()) roller_.request_roll();
+    return through;
+}
+
+Result<void> PrefixTrimmer::trim(Fiber& fiber, Sequence through, ByteVector state) {
+    MORTAR_TRY(status_.check_writable());
+    if (through <= segments_.trimmed().last) return {};
+    if (through > appender_.durable()) return changed_error();
+    MORTAR_TRY(plan_trim(through) == through
+                   ? trim_at_boundary(fiber, through, std::move(state))
+                   : trim_inside_segment(fiber, through, std::move(state)));
+    MORTAR_ASSERT(segments_.trimmed().last == through);
+    return remove_trimmed_segments(fiber, env_.disk, segments_.directory(), through);
+}
+
+Result<void> PrefixTrimmer::trim_at_boundary(Fiber& fiber, Sequence through, ByteVector state) {
+    const bool is_stored = appender_.stored().sequence >= through;
+    MORTAR_SOMETIMES(is_stored && roller_.will_open(through),
+                     "log: a trim waits for the writer to open a segment");
+    if (!is_stored || roller_.will_open(through)) MORTAR_TRY(appender_.flush(fiber));
+    const LogEnd start{through, MORTAR_TRY(reader_.epoch_at(fiber, through))};
+    MORTAR_TRY(write_log_start(fiber, env_.disk, segments_.directory(), {start, std::move(state)}));
+    // Corruption that was found meanwhile is repaired with these segments in place.
+    MORTAR_TRY(status_.check_writable());
+    segments_.trim(start);
+    appender_.on_trimmed(through, segments_.all().size());
+    checkpointer_.on_trimmed(through);
+    return {};
+}
+
+Result<void> PrefixTrimmer::trim_inside_segment(Fiber& fiber, Sequence through, ByteVector state) {
+    const SegmentList::Found old = segments_.find(through);
+    const Sequence last = old.last.value_or(appender_.last().last);
+    MORTAR_ASSERT(old.segment != nullptr && through < last);
+    // The newest segment can be copied only if it takes no more records.
+    if (!old.last && !roller_.is_roll_requested()) return changed_error();
+    MORTAR_TRY(appender_.flush(fiber));
+    const LogEnd start{through, MORTAR_TRY(reader_.epoch_at(fiber, through))};
+    SegmentSplit split(env_, segments_.directory(), {start, std::move(state)}, last,
+                       roller_.new_layout(through.next()).has_blocks());
+    MORTAR_TRY(split.prepare(fiber, reader_, [this] { return status_.check_writable(); }));
+    const Result<std::shared_ptr<Segment>> copy = split.commit(fiber);
+    if (!copy.ok()) {
+        // The next open finds out which files hold the records now.
+        status_.fail(copy.error());
+        return copy.error();
+    }
+    MORTAR_TRY(status_.check_writable());
+    segments_.insert(*copy);
+    segments_.trim(start);
+    const SplitSegment moved{old.segment.get(), copy->get(), last};
+    appender_.on_split(moved);
+    appender_.on_trimmed(through, segments_.all().size());
+    checkpointer_.on_trimmed(through);
+    checkpointer_.on_split(moved);
+    return {};
+}
+
+Error PrefixTrimmer::changed_error() const {
+    return make_error(ErrorCode::LOG_CLOSED, status_.name() + " changed meanwhile");
+}
+
+Result<std::uint64_t> PrefixTrimmer::bytes_through(Fiber& fiber, Sequence through) {
+    if (through <= segments_.trimmed().last || through > appender_.durable()) return 0;
+    if (appender_.stored().sequence < through) MORTAR_TRY(appender_.flush(fiber));
+    if (!status_.check_writable().ok() || through > appender_.stored().sequence) return 0;
+    const std::shared_ptr<Segment> segment = segments_.find(through).segment;
+    if (segment == nullptr || segment != segments_.all().front()) return 0;
+    const auto found = MORTAR_TRY(locate_quietly(fiber, segment, through));
+    return found ? found->end_offset : 0;
+}
+
+Result<std::vector<SegmentExtent>> PrefixTrimmer::pieces(Fiber& fiber, std::uint64_t piece_bytes) {
+    const SegmentList::Segments segments = segments_.snapshot();
+    const std::vector<SegmentExtent> whole = segments_.extents(appender_.last().last);
+    std::vector<SegmentExtent> pieces;
+    for (std::size_t i = 0; i < segments.size(); ++i) {
+        const Segment& segment = *segments[i];
+        std::uint64_t leading_bytes = 0;
+        if (whole[i].size_bytes > 2 * piece_bytes) {
+            // After a start the index has yet to be loaded. Without one the segment stays whole.
+            const Sequence last = std::min(whole[i].last, appender_.stored().sequence);
+            if (!segment.is_index_loaded() && last >= segment.base_sequence() &&
+                status_.check_writable().ok() &&
+                locate_quietly(fiber, segments[i], last).is(ErrorCode::CANCELLED))
+                return make_error(ErrorCode::CANCELLED);
+            leading_bytes = add_leading_pieces(segment, whole[i].last, piece_bytes, pieces);
+        }
+        pieces.push_back(
+            {whole[i].last, std::max(whole[i].size_bytes, leading_bytes) - leading_bytes});
+    }
+    return pieces;
+}
+
+}  // namespace mortar

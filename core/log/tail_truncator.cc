@@ -1,0 +1,83 @@
+#include "core/log/tail_truncator.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "core/log/whole_file.h"
+
+namespace mortar {
+
+Result<void> TailTruncator::truncate(Fiber& fiber, Sequence keep_through) {
+    if (status_.failure() || status_.is_closing()) return status_.closed_error();
+    const std::optional<Sequence> corrupt_from = status_.corrupt_from();
+    if (corrupt_from && *corrupt_from <= keep_through) return status_.corrupt_error();
+    MORTAR_ASSERT(keep_through <= appender_.last().last);
+    // V8: trimmed records were committed.
+    MORTAR_ASSERT(keep_through >= segments_.trimmed().last);
+    if (keep_through == appender_.last().last && !corrupt_from) return {};
+    status_.begin_truncation();
+    Result<void> done = appender_.release_file(fiber);
+    if (done.ok()) {
+        done = truncate_files(fiber, keep_through);
+        // The next open finds out where it stopped.
+        if (!done.ok()) status_.fail(done.error());
+    }
+    status_.end_truncation();
+    return done;
+}
+
+Result<LogPosition> TailTruncator::locate(Fiber& fiber, Sequence sequence) {
+    const LogEnd& trimmed = segments_.trimmed();
+    if (sequence == trimmed.last) return LogPosition{trimmed.last, trimmed.leader_epoch};
+    const std::shared_ptr<Segment> segment = segments_.find(sequence).segment;
+    MORTAR_ASSERT(segment != nullptr);
+    const std::optional<Segment::Located> found = MORTAR_TRY(segment->locate(fiber, sequence));
+    if (!found) {
+        return make_error(ErrorCode::CHECKSUM_MISMATCH,
+                          segment->path() + ": record " + std::to_string(sequence.value));
+    }
+    return LogPosition{sequence, found->leader_epoch, segment.get(), found->end_offset};
+}
+
+Result<void> TailTruncator::truncate_files(Fiber& fiber, Sequence keep_through) {
+    const LogPosition kept = MORTAR_TRY(locate(fiber, keep_through));
+    appender_.expect_truncation(kept.log_end());
+    MORTAR_TRY(segments_.create_directory(fiber));
+    const std::uint64_t cut_id = link_.begin_cut(kept.log_end());
+    // Even if the last known checkpoint covers less: one whose write failed may be on disk all the same.
+    MORTAR_TRY(checkpointer_.write_at(fiber, kept, cut_id));
+    segments_.begin_truncation(keep_through.next());
+    const Layout layout = roller_.new_layout(keep_through.next());
+    MORTAR_TRY(replace_segments(fiber, keep_through.next(), layout));
+
+    link_.end_cut(cut_id, kept.log_end());
+    segments_.end_truncation(kept);
+    appender_.on_truncated(kept, layout);
+    checkpointer_.on_truncated(keep_through);
+    status_.clear_corruption();
+    return {};
+}
+
+// It goes by what is on disk, because the segment of a torn tail is not in the list.
+Result<void> TailTruncator::replace_segments(Fiber& fiber, Sequence first_removed,
+                                             const Layout& layout) {
+    Disk& disk = segments_.disk();
+    const std::string& directory = segments_.directory();
+    std::vector<Sequence> bases{first_removed};
+    for (const DirEntry& entry : MORTAR_TRY(disk.list(fiber, directory))) {
+        const auto indexed = parse_log_file_name(entry.name, ".idx");
+        if (indexed && *indexed >= first_removed)
+            MORTAR_TRY(disk.remove(fiber, join_path(directory, entry.name)));
+        const auto base = parse_log_file_name(entry.name, ".seg");
+        if (base && *base > first_removed) bases.push_back(*base);
+    }
+    std::ranges::sort(bases);
+    MORTAR_TRY(create_segment(fiber, disk, directory, bases.back(), {}, layout));
+    for (std::size_t i = bases.size() - 1; i > 0; --i) {
+        MORTAR_TRY(publish_file(fiber, disk, directory, segment_file_name(bases[i]),
+                                segment_file_name(bases[i - 1])));
+    }
+    return {};
+}
+
+}  // namespace mortar

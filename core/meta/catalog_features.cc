@@ -1,0 +1,223 @@
+// The part of Catalog that depends on Features: the storage format itself, retention, moving groups, large groups, named
+// tokens, running backups, and the reuse of group ids.
+#include <string>
+
+#include "core/meta/catalog.h"
+
+namespace mortar {
+namespace {
+
+// A quarter of all ids.
+constexpr std::size_t RESTING_IDS_MAX = 16384;
+constexpr TopicId END_OF_TOPICS{0};
+
+}  // namespace
+
+Result<void> Catalog::check(const FormatRaised& body) const {
+    // A new cluster starts in any format at once, so that no crash leaves it half way.
+    const bool is_next =
+        body.format == format_ + 1 || (last_mutation() == MutationId(0) && body.format > format_);
+    if (is_next && body.format <= STORAGE_FORMAT_MAX) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT,
+                      "the cluster is at storage format " + std::to_string(format_));
+}
+
+Result<void> Catalog::check_retention(TopicId topic_id, const std::vector<Sequence>& list) const {
+    if (!features().retention) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "retention needs storage format 2, and this cluster is at format 1");
+    }
+    const Topic* topic = find_topic(topic_id);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "no topic has that id");
+    if (list.empty() || list.size() == topic->partition_count) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT, "one sequence for each partition");
+}
+
+Result<void> Catalog::check(const RetentionSet& body) const {
+    return check_retention(body.topic_id, {});
+}
+
+Result<void> Catalog::check(const TopicAged& body) const {
+    return check_retention(body.topic_id, body.ends);
+}
+
+Result<void> Catalog::check(const TopicTrimmed& body) const {
+    if (body.through.empty()) return make_error(ErrorCode::INVALID_ARGUMENT, "nothing is trimmed");
+    return check_retention(body.topic_id, body.through);
+}
+
+Result<void> Catalog::check(const RetentionAdvanced& body) const {
+    if (!features().retention_batches)
+        return make_error(ErrorCode::UPGRADE_REQUIRED, "retention batches need storage format 3");
+    for (const TopicSettled& step : body.settled)
+        MORTAR_TRY(check(TopicTrimmed{step.topic_id, step.through}));
+    for (const TopicTrimmed& step : body.trimmed)
+        MORTAR_TRY(check(step));
+    for (const TopicAged& step : body.aged)
+        MORTAR_TRY(check(step));
+    return {};
+}
+
+Result<void> Catalog::check(const GroupMoved& body) const {
+    if (!features().group_moves) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "moving a group needs storage format 2: run mortarmq cluster upgrade");
+    }
+    const ConsumerGroup* group = find_group(body.group_id);
+    if (group == nullptr) return make_error(ErrorCode::UNKNOWN_GROUP, "no group has that id");
+    if (!group->members.empty())
+        return make_error(ErrorCode::GROUP_EXISTS_MISMATCH,
+                          "the group has members: stop them first");
+    if (body.start_after.size() != group->start_after.size())
+        return make_error(ErrorCode::INVALID_ARGUMENT, "one start for each partition");
+    if (next_group_id()) return {};
+    return make_error(ErrorCode::QUOTA_EXCEEDED,
+                      "all 65535 group ids are in use, and a move takes one");
+}
+
+Result<void> Catalog::check_member_count(std::size_t count) const {
+    if (count <= group_members_max()) return {};
+    return make_error(ErrorCode::GROUP_MEMBER_LIMIT,
+                      "a group has at most " + std::to_string(group_members_max()) + " members");
+}
+
+Result<void> Catalog::check(const MembersJoined& body) const {
+    if (!features().large_groups)
+        return make_error(ErrorCode::UPGRADE_REQUIRED, "joining together needs storage format 2");
+    const ConsumerGroup* group = find_group(body.group_id);
+    if (group == nullptr) return make_error(ErrorCode::UNKNOWN_GROUP, "no group has that id");
+    if (body.count == 0) return make_error(ErrorCode::INVALID_ARGUMENT, "nobody joined");
+    return check_member_count(group->members.size() + body.count);
+}
+
+Result<void> Catalog::check(const TokenCreated& body) const {
+    if (features().named_tokens) return tokens_.check(body);
+    return make_error(ErrorCode::UPGRADE_REQUIRED,
+                      "named tokens need storage format 2, and this cluster is at format 1");
+}
+
+Result<void> Catalog::check(const BackupStarted& body) const {
+    if (!features().backup_holds || running_backups_.contains(body.backup_id))
+        return make_error(ErrorCode::INVALID_ARGUMENT, "that backup needs no start");
+    if (running_backups_.size() < RUNNING_BACKUP_COUNT_MAX) return {};
+    return make_error(ErrorCode::QUOTA_EXCEEDED,
+                      "8 backups are running; an abandoned one ends after a minute");
+}
+
+Result<void> Catalog::check(const BackupEnded& body) const {
+    if (running_backups_.contains(body.backup_id)) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT, "that backup is not running");
+}
+
+void Catalog::take(const Mutation& mutation, const TokenCreated& body) {
+    tokens_.add({mutation.mutation_id, mutation.timestamp_unix_ms, body});
+}
+
+void Catalog::take(const Mutation& mutation, const MembersJoined& body) {
+    ConsumerGroup& group = groups_.at(body.group_id);
+    group.membership_epoch = group.membership_epoch.next();
+    for (std::uint16_t i = 0; i < body.count; ++i) {
+        const MemberId member_id = joined_member_id(mutation.mutation_id, i);
+        group.members.emplace(member_id, Member{member_id, group.membership_epoch});
+    }
+}
+
+void Catalog::take(const Mutation& mutation, const GroupMoved& body) {
+    const ConsumerGroup& group = groups_.at(body.group_id);
+    const GroupCreated successor{group.name, group.topic_id, body.start_after};
+    take(mutation, GroupDeleted{body.group_id});
+    take(mutation, successor);
+}
+
+void Catalog::take(const Mutation&, const FormatRaised& body) {
+    const bool reused_ids = features().group_id_reuse;
+    format_ = body.format;
+    if (reused_ids) return;
+    for (std::uint32_t id = 1; id < next_group_; ++id) {
+        const GroupId group_id(static_cast<std::uint16_t>(id));
+        if (!groups_.contains(group_id)) release_group_id(group_id);
+    }
+}
+
+void Catalog::take(const Mutation&, const RetentionSet& body) {
+    topics_.at(body.topic_id).retention.apply(body);
+}
+
+void Catalog::take(const Mutation&, const TopicAged& body) {
+    topics_.at(body.topic_id).retention.apply(body);
+}
+
+void Catalog::take(const Mutation&, const TopicTrimmed& body) {
+    topics_.at(body.topic_id).retention.apply(body);
+}
+
+void Catalog::take(const Mutation& mutation, const RetentionAdvanced& body) {
+    for (const TopicSettled& step : body.settled)
+        topics_.at(step.topic_id).retention.apply(step);
+    for (const TopicTrimmed& step : body.trimmed)
+        take(mutation, step);
+    for (const TopicAged& step : body.aged)
+        take(mutation, step);
+}
+
+std::optional<GroupId> Catalog::next_group_id() const {
+    if (next_group_ <= GROUP_COUNT_MAX) return GroupId(static_cast<std::uint16_t>(next_group_));
+    if (!features().group_id_reuse) return std::nullopt;
+    return group_ids_.next_free([this](GroupId id) { return groups_.contains(id); });
+}
+
+void Catalog::release_group_id(GroupId group_id) {
+    if (features().group_id_reuse) group_ids_.release(group_id, ledger_.last);
+}
+
+bool Catalog::wants_ledger_compaction() const {
+    const std::size_t resting = group_ids_.resting_count();
+    const std::size_t free_count = GROUP_COUNT_MAX - groups_.size() - resting;
+    return resting >= RESTING_IDS_MAX || resting > free_count;
+}
+
+void Catalog::encode_features(ByteWriter& writer) const {
+    writer.u16(format_);
+    group_ids_.encode(writer);
+    for (const auto& [topic_id, topic] : topics_) {
+        if (topic.retention == TopicRetention{}) continue;
+        writer.id(topic_id);
+        topic.retention.encode(writer);
+    }
+    if (tokens_.was_never_used() && running_backups_.empty()) return;
+    writer.id(END_OF_TOPICS);
+    tokens_.encode(writer);
+    writer.u8(static_cast<std::uint8_t>(running_backups_.size()));
+    for (const std::uint64_t backup_id : running_backups_)
+        writer.u64(backup_id);
+}
+
+Result<void> Catalog::decode_features(ByteReader& reader) {
+    format_ = reader.u16();
+    if (!features().snapshot_features || format_ > STORAGE_FORMAT_MAX)
+        return make_error(ErrorCode::DAMAGED, "the state has an unknown format");
+    group_ids_.decode(reader);
+    while (reader.remaining() > 0) {
+        const auto topic_id = reader.id<TopicId>();
+        if (topic_id == END_OF_TOPICS) return decode_tokens_and_backups(reader);
+        const auto topic = topics_.find(topic_id);
+        if (topic == topics_.end() ||
+            !topic->second.retention.decode(reader, topic->second.partition_count))
+            return make_error(ErrorCode::DAMAGED, "the state holds impossible retention");
+    }
+    return {};
+}
+
+Result<void> Catalog::decode_tokens_and_backups(ByteReader& reader) {
+    if (!tokens_.decode(reader))
+        return make_error(ErrorCode::DAMAGED, "the state holds an impossible token");
+    for (std::size_t left = reader.u8(); left > 0; --left) {
+        const BackupStarted backup{reader.u64()};
+        if (!check(backup).ok())
+            return make_error(ErrorCode::DAMAGED, "the state holds an impossible backup");
+        running_backups_.insert(backup.backup_id);
+    }
+    return {};
+}
+
+}  // namespace mortar

@@ -1,0 +1,19 @@
+// The optional fields of a record: a list of `type u8, length u32, bytes`. Unknown types are skipped.
+#pragma once
+
+#include "core/log/record.h"
+#include "core/wire/headers.h"
+
+namespace mortar {
+
+// Stores the headers, and the timestamp unless it is 0. Empty if there is neither.
+ByteVector encode_extensions(const wire::Properties& properties);
+// Borrows from the record. The timestamp is the record's own, unless it has that of an earlier record of the same message.
+wire::Properties properties_of(const Record& record);
+
+// A leader's clock can step back. Its later records in a log then carry the latest time that it gave an earlier one, so that
+// latest_time_of never decreases within a leader epoch.
+void append_latest_time(ByteVector& extensions, std::uint64_t unix_ms);
+std::uint64_t latest_time_of(const Record& record);
+
+}  // namespace mortar

@@ -1,0 +1,155 @@
+#include "core/partition/log_reopener.h"
+
+#include <algorithm>
+#include <string>
+
+#include "core/fiber/deadline.h"
+#include "core/log/journal.h"
+#include "core/log/segment_rewrite.h"
+#include "core/log/whole_file.h"
+
+namespace mortar {
+
+void LogReopener::reopen_later(PartitionKey key) {
+    retrying_.spawn("produce.reopen", [this, key](Fiber& fiber) {
+        const Result<void> reopened = reopen(fiber, key);
+        MORTAR_ASSERT(reopened.ok() || reopened.is(ErrorCode::CANCELLED));
+    });
+}
+
+// What is on disk is read again: a failed sync is never retried as if nothing had happened (design 3).
+Result<void> LogReopener::reopen(Fiber& fiber, PartitionKey key) {
+    Duration backoff = REOPEN_BACKOFF_MIN;
+    while (true) {
+        MORTAR_TRY(env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, backoff)));
+        Result<void> reopened = try_reopen(fiber, key);
+        if (reopened.ok() || reopened.is(ErrorCode::CANCELLED)) return reopened;
+        env_.log.warn("partition_reopen_failed",
+                      {{"partition", log_name(key)}, {"reason", reopened.error().to_string()}});
+        backoff = std::min(backoff * 2, REOPEN_BACKOFF_MAX);
+    }
+}
+
+Result<void> LogReopener::try_reopen(Fiber& fiber, PartitionKey key) {
+    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    Partition* partition = find_(key);
+    // The one that failed may be gone, and another topic may have its id.
+    if (partition == nullptr || !partition->awaits_reopening()) return {};
+    MORTAR_ASSERT(partition->is_closed());
+    if (!partition->has_log_ended()) {
+        // Ends its fibers; that it cannot flush is known.
+        Result<void> closed = partition->close_log(fiber);
+        if (closed.is(ErrorCode::CANCELLED)) return closed;
+        partition->end_log();
+    }
+    if (partition->state() == Partition::State::UNOPENED) {
+        // A repair may have failed between its rename and this sync.
+        Result<void> synced = env_.disk.sync_folder(fiber, partition_folder(key));
+        if (!synced.ok() && !synced.is(ErrorCode::NOT_FOUND)) return synced;
+    }
+    partition->take_log(MORTAR_TRY(opener_.open(fiber, key, partition->known_synced())));
+    MORTAR_SOMETIMES(!partition->is_quarantined(), "partition: log opened again after a failure");
+    return {};
+}
+
+Result<void> LogReopener::repair(Fiber& fiber, PartitionKey key, Sequence through,
+                                 const FetchRecords& fetch) {
+    if (!repairing_.insert(key).second)
+        return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " is being repaired");
+    Result<void> done = repair_part(fiber, key, through, fetch);
+    repairing_.erase(key);
+    return done;
+}
+
+Result<void> LogReopener::repair_part(Fiber& fiber, PartitionKey key, Sequence through,
+                                      const FetchRecords& fetch) {
+    Partition* partition = find_(key);
+    if (partition == nullptr || partition->is_closed()) return changed_meanwhile(key);
+    const std::shared_ptr<PartitionLog> log = partition->shared_log();
+    const std::optional<DamagedPart> part = log->damaged_part();
+    if (!part || through < part->first || through > part->last) return changed_meanwhile(key);
+    SegmentRewrite rewritten = MORTAR_TRY(SegmentRewrite::begin(
+        fiber, env_, partition_folder(key), *part, log->cut_id(), log->writes_blocks()));
+    while (rewritten.last() < through &&
+           !rewritten.end_if_full(opener_.options().segment_max_bytes)) {
+        const ByteVector records = MORTAR_TRY(fetch(fiber, rewritten.last().next(), through));
+        MORTAR_TRY(rewritten.add(fiber, records));
+    }
+    if (rewritten.last() > through)
+        return make_error(ErrorCode::MALFORMED_PAYLOAD, "more records than asked for");
+    MORTAR_TRY(rewritten.sync(fiber));
+
+    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    partition = find_(key);
+    if (partition == nullptr || partition->shared_log() != log || partition->is_closed() ||
+        log->damaged_part() != part)
+        return changed_meanwhile(key);
+    return put_in_place(fiber, *partition, std::move(rewritten));
+}
+
+Result<void> LogReopener::put_in_place(Fiber& fiber, Partition& partition,
+                                       SegmentRewrite rewritten) {
+    // It stays corrupt while what it still had to write ends, so nothing is appended or served.
+    MORTAR_ASSERT(partition.faulty_from().has_value() && repairing_.contains(partition.key()));
+    Result<void> closed = partition.close_log(fiber);
+    partition.end_log();
+    if (!closed.ok()) return closed;  // it failed, and is opened again for that
+    if (rewritten.ends_earlier()) partition.forget_synced_after(rewritten.end());
+    if (rewritten.ends_earlier() && opener_.is_journaled())
+        rewritten.set_cut_id(opener_.options().journal->draw_cut_id());
+    Result<void> placed = rewritten.put_in_place(fiber);
+    // Recovery cannot tell that a segment was replaced under its old name, and would trust a rename that is not durable.
+    if (!placed.ok() && !env_.disk.sync_folder(fiber, partition_folder(partition.key())).ok()) {
+        MORTAR_SOMETIMES(true, "partition: stays closed until its repair is durable");
+        partition.leave_closed(opener_.placeholder(partition.key(), placed.error()));
+        return placed;
+    }
+    MORTAR_TRY(open_again(fiber, partition));
+    MORTAR_SOMETIMES(placed.ok() && !partition.is_quarantined(), "partition: repaired");
+    return placed;
+}
+
+Result<void> LogReopener::adopt_start(Fiber& fiber, PartitionKey key, const LogStart& start) {
+    if (!opener_.is_journaled())
+        return make_error(ErrorCode::UPGRADE_REQUIRED, "this node's data is not in format 2 yet");
+    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    Partition* partition = find_(key);
+    if (partition == nullptr || partition->is_closed()) return changed_meanwhile(key);
+    // A corrupt log loses the segment that holds the start. What it claims must outlive that.
+    if (partition->faulty_from()) {
+        Journal& journal = *opener_.options().journal;
+        MORTAR_TRY(
+            journal.save_progress(fiber, key, journal.table().at(key).progress.durable.last));
+    }
+    if (partition->is_closed() || start.trimmed.last <= partition->trimmed().last ||
+        (!partition->faulty_from() && partition->end().last >= start.trimmed.last))
+        return changed_meanwhile(key);
+    return move_start(fiber, *partition, start);
+}
+
+Result<void> LogReopener::move_start(Fiber& fiber, Partition& partition, const LogStart& start) {
+    // T4: the start only moves forward, and an intact log loses no record that follows it.
+    MORTAR_ASSERT(start.trimmed.last > partition.trimmed().last);
+    MORTAR_ASSERT(partition.faulty_from() || partition.end().last < start.trimmed.last);
+    Result<void> written = partition.close_log(fiber);
+    partition.end_log();
+    if (partition.is_closed()) return written;  // it is opened again for that
+    const std::string folder = partition_folder(partition.key());
+    if (written.ok()) written = make_folders_durably(fiber, env_.disk, folder);
+    if (written.ok()) written = write_log_start(fiber, env_.disk, folder, start);
+    MORTAR_TRY(open_again(fiber, partition));
+    return written;
+}
+
+Result<void> LogReopener::open_again(Fiber& fiber, Partition& partition) {
+    MORTAR_ASSERT(partition.has_log_ended());
+    Result<OpenedLog> opened = opener_.open(fiber, partition.key(), partition.known_synced());
+    if (!opened.ok()) {
+        partition.leave_closed(opener_.placeholder(partition.key(), opened.error()));
+        return std::move(opened).error();
+    }
+    partition.take_log(std::move(opened).value());
+    return {};
+}
+
+}  // namespace mortar

@@ -1,0 +1,36 @@
+// What a protocol gives the Publisher, and what it gets back.
+#pragma once
+
+#include <optional>
+
+#include "core/base/completion.h"
+#include "core/base/ids.h"
+#include "core/partition/extensions.h"
+
+namespace mortar {
+
+// Its bytes are borrowed only for the call.
+struct PublishRequest {
+    TopicId topic_id;
+    PartitionIndex partition;  // ANY_PARTITION: by key, or in turn without one
+    ProducerId producer_id;    // 0: it is not deduplicated
+    ProducerSeq producer_seq;
+    bool is_replay = false;  // the value is a dead letter that is published again
+    ByteSpan key;
+    ByteSpan value;
+    std::optional<wire::Properties> properties = {};
+};
+
+// The message is committed.
+struct PublishReceipt {
+    Sequence sequence;
+    Sequence commit_seq;  // of its partition
+    LeaderEpoch leader_epoch;
+    bool is_replicated = false;  // a majority of a cluster has synced it, not a single node
+    bool is_duplicate = false;   // an earlier request appended it
+};
+
+// Its callback must not suspend, or call the Publisher.
+using PublishCompletion = Completion<PublishReceipt>;
+
+}  // namespace mortar

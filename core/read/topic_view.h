@@ -1,0 +1,65 @@
+// TopicView says which messages of a topic a client may see: those that are committed and that retention has not removed.
+// Errors:   UNKNOWN_TOPIC, UNKNOWN_PARTITION, METADATA_QUARANTINED, OUT_OF_RANGE; QUORUM_LOST for a partition that is closed
+//           or being repaired, and DIVERGENT_COMMITTED for a corrupt one without peers.
+// Suspends: the waits. Pointers are valid until the next suspension.
+#pragma once
+
+#include <map>
+#include <span>
+#include <vector>
+
+#include "core/meta/metadata_log.h"
+#include "core/partition/partition_table.h"
+
+namespace mortar {
+
+// The next message to read in a partition.
+struct ReadPosition {
+    PartitionIndex partition;
+    Sequence sequence;
+};
+
+class TopicView {
+  public:
+    struct Range {
+        Partition* partition = nullptr;
+        Sequence first;  // last + 1 if there is no message
+        Sequence last;
+    };
+
+    TopicView(const Clock& clock, const MetadataLog& metadata, PartitionTable& partitions,
+              bool has_peers)
+        : clock_(clock), metadata_(metadata), partitions_(partitions), has_peers_(has_peers) {}
+
+    Result<const Topic*> find(TopicId topic_id) const;
+    Result<Range> range_of(PartitionKey key) const;
+    // The position must be a message of the range, or follow its last one.
+    Result<Range> range_at(TopicId topic_id, const ReadPosition& position) const;
+    // A new leader may not know yet how much was committed. Afterwards the ranges include every message that was acknowledged
+    // before the call.
+    Result<void> wait_for_ends(Fiber& fiber, TopicId topic_id,
+                               std::span<const PartitionIndex> partitions) const;
+    // The same, except that it skips unavailable partitions and returns why, by partition. One that comes back meanwhile stays
+    // skipped, because its range may still be short.
+    using Skipped = std::map<PartitionIndex, Error>;
+    Result<Skipped> wait_for_available_ends(Fiber& fiber, TopicId topic_id,
+                                            std::span<const PartitionIndex> partitions) const;
+    Result<std::vector<PartitionIndex>> all_partitions(TopicId topic_id) const;
+
+  private:
+    const Clock& clock_;
+    const MetadataLog& metadata_;
+    PartitionTable& partitions_;
+    bool has_peers_;
+};
+
+template <class Position>
+std::vector<PartitionIndex> partitions_of(const std::vector<Position>& positions) {
+    std::vector<PartitionIndex> partitions;
+    partitions.reserve(positions.size());
+    for (const Position& position : positions)
+        partitions.push_back(position.partition);
+    return partitions;
+}
+
+}  // namespace mortar

@@ -1,0 +1,67 @@
+// LogTrimmer makes this node's files follow the trims in the catalog. The leader decides what goes (retention_service.h); each
+// node then removes the segments that hold nothing else. When removed records stay in a segment that is still needed, it copies
+// the rest of that segment to a new one.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "core/meta/metadata_log.h"
+#include "core/partition/partition_table.h"
+#include "core/retention/topic_agenda.h"
+
+namespace mortar {
+
+// The size of new segments in a partition of this topic.
+std::uint64_t limited_segment_bytes(const Topic& topic, const PartitionLog& log);
+
+class LogTrimmer {
+  public:
+    // interval: between the leader's decisions.
+    LogTrimmer(Env& env, const MetadataLog& metadata, PartitionTable& partitions, Journal& journal,
+               Duration interval);
+
+    // Until it is cancelled.
+    void run(Fiber& fiber);
+    void on_applied(const Mutation& mutation);
+
+  private:
+    struct Progress {
+        Sequence through;  // in the catalog
+        MonoTime through_since;
+        Sequence start;  // of the log on disk
+        MonoTime start_since;
+        MonoTime paused_until;
+        bool is_trimmed = false;  // as far as whole segments allow
+        bool is_weighed = false;  // a split was made, or is not worth it
+        bool is_weighed_at_rest = false;
+    };
+    struct Job {
+        PartitionKey key;
+        Progress* progress;
+        bool is_limited;
+    };
+
+    Result<void> run_round(Fiber& fiber);
+    void visit(TopicId topic_id, std::vector<Job>& jobs);
+    bool has_work(const Partition& partition, Sequence through, Progress& progress);
+    Result<std::uint64_t> trim(Fiber& fiber, const Job& job);
+    Result<std::optional<std::uint64_t>> weigh_split(Fiber& fiber, const Job& job);
+    Result<std::uint64_t> split(Fiber& fiber, const Job& job, std::uint64_t kept_bytes);
+    bool has_lasted(MonoTime since) const;
+    void on_freed(std::uint64_t bytes);
+
+    Env& env_;
+    const MetadataLog& metadata_;
+    PartitionTable& partitions_;
+    Journal& journal_;
+    Duration interval_;
+    TopicAgenda agenda_;
+    MutationId followed_;  // the agenda reflects all mutations up to it
+    std::map<TopicId, std::vector<Progress>> progress_;  // of topics that were trimmed
+    std::uint64_t copying_bytes_ = 0;                    // of the splits under way
+    std::uint64_t freed_bytes_ = 0;                      // since the journal was last asked
+};
+
+}  // namespace mortar

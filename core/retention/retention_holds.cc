@@ -1,0 +1,151 @@
+#include "core/retention/retention_holds.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace mortar {
+namespace {
+
+using HoldKind = RetentionHold::Kind;
+constexpr Sequence ALL_RELEASED{UINT64_MAX};
+
+PartitionIndex held_partition(std::size_t index) {
+    return PartitionIndex(static_cast<std::uint16_t>(index));
+}
+
+}  // namespace
+
+void RetentionHolds::on_reader(const Topic& topic, std::span<const ReadPosition> positions) {
+    if (!topic.retention.policy.when_settled || reader_hold_ == Duration{}) return;
+    Readers& readers = readers_[topic.topic_id];
+    if (readers.current.empty() || readers.period != period()) {
+        const Positions none(topic.partition_count, ALL_RELEASED);
+        const bool follows = !readers.current.empty() && readers.period + 1 == period();
+        readers = {period(), none, follows ? readers.current : none};
+    }
+    for (const ReadPosition& position : positions) {
+        const std::size_t index = position.partition.value;
+        // Such a request is refused.
+        if (index >= topic.partition_count ||
+            position.sequence <= topic.retention.trimmed_through(index))
+            continue;
+        readers.current[index] =
+            std::min(readers.current[index], Sequence(position.sequence.value - 1));
+    }
+}
+
+RetentionHolds::Groups RetentionHolds::groups_of(TopicId topic_id) const {
+    Groups groups;
+    for (const GroupId group_id : metadata_.catalog().groups_of(topic_id))
+        groups.push_back(metadata_.catalog().find_group(group_id));
+    return groups;
+}
+
+RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
+                                                const RetentionGoal& goal) const {
+    MORTAR_ASSERT(goal.through.size() == topic.partition_count);
+    const Groups groups = groups_of(topic.topic_id);
+    const Groups writers =
+        topic.is_twin() ? groups_of(TopicId(static_cast<std::uint16_t>(topic.topic_id.value - 1)))
+                        : Groups();
+    Decision decision{Positions(goal.through.size()), {}};
+    const auto blame = [&decision](const Bound& bound) {
+        // A reader passes by itself, so anything else is more worth naming.
+        if (decision.hold.kind != HoldKind::NONE && decision.hold.kind != HoldKind::READER) return;
+        decision.hold = {bound.kind, bound.group == nullptr ? "" : bound.group->name};
+    };
+    for (std::size_t i = 0; i < goal.through.size(); ++i) {
+        const Sequence trimmed = topic.retention.trimmed_through(i);
+        Bound by_groups;
+        for (const ConsumerGroup* group : groups) {
+            const Sequence dropped = goal.expires_for(*group, topic) ? goal.through[i] : trimmed;
+            by_groups.lower_to(released_by(*group, i, std::max(trimmed, dropped)));
+        }
+        Bound released = by_groups;
+        // A dead letter that may have been written is looked for before it is written again.
+        for (const ConsumerGroup* group : writers)
+            released.lower_to(letters_released_by(*group, i));
+        const Sequence copied = backups_.released_through({topic.topic_id, held_partition(i)});
+        MORTAR_SOMETIMES(copied < std::min(released.through, goal.through[i]),
+                         "retention: it waits for a backup");
+        released.lower_to({copied, HoldKind::BACKUP});
+        decision.through[i] = std::min(released.through, goal.through[i]);
+        if (std::max(released.through, trimmed) < goal.through[i]) blame(released);
+        const Sequence needed_after = released.through;
+        if (goal.when_settled && !groups.empty()) {
+            released.lower_to({settled_by_any(topic, groups, i), HoldKind::SKIPPED});
+            released.lower_to(released_by_readers(topic.topic_id, i));
+            decision.through[i] = std::max(decision.through[i], released.through);
+            if (std::max(decision.through[i], trimmed) < by_groups.through ||
+                released.kind == HoldKind::PARKED)
+                blame(released);
+        }
+        MORTAR_ASSERT(decision.through[i] <= needed_after);  // T1
+    }
+    return decision;
+}
+
+Positions RetentionHolds::settled_by_any(const Topic& topic) const {
+    const Groups groups = groups_of(topic.topic_id);
+    Positions settled(topic.partition_count);
+    for (std::size_t i = 0; i < settled.size(); ++i)
+        settled[i] = settled_by_any(topic, groups, i);
+    return settled;
+}
+
+// A group's ack floor begins at its start, and says nothing of the messages before that.
+Sequence RetentionHolds::settled_by_any(const Topic& topic, Groups groups,
+                                        std::size_t partition) const {
+    std::ranges::sort(groups, {}, [partition](const ConsumerGroup* group) {
+        return group->start_after[partition];
+    });
+    Sequence settled = topic.retention.settled_through(partition);
+    for (const ConsumerGroup* group : groups) {
+        if (group->start_after[partition] > settled) break;
+        if (const std::shared_ptr<GroupProgress> progress = store_.find(group->group_id))
+            settled =
+                std::max(settled, progress->partition(held_partition(partition)).committed_floor());
+    }
+    return settled;
+}
+
+// The ack floor passes parked messages, which must stay.
+RetentionHolds::Bound RetentionHolds::released_by(const ConsumerGroup& group, std::size_t partition,
+                                                  Sequence parked_after) const {
+    const std::shared_ptr<GroupProgress> progress = store_.find(group.group_id);
+    MORTAR_ASSERT(partition < group.start_after.size());
+    if (progress == nullptr) return {group.start_after[partition], HoldKind::UNSETTLED, &group};
+    const GroupPartition& state = progress->partition(held_partition(partition));
+    const std::vector<Sequence> parked = state.book().parked_above(parked_after, 1);
+    if (parked.empty() || parked.front() > state.committed_floor())
+        return {state.committed_floor(), HoldKind::UNSETTLED, &group};
+    MORTAR_ASSERT(parked.front() > parked_after);
+    MORTAR_SOMETIMES(true, "retention: a parked message holds its partition");
+    return {Sequence(parked.front().value - 1), HoldKind::PARKED, &group};
+}
+
+RetentionHolds::Bound RetentionHolds::letters_released_by(const ConsumerGroup& group,
+                                                          std::size_t partition) const {
+    if (store_.unavailable_groups().contains(group.group_id))
+        return {Sequence(0), HoldKind::DEAD_LETTER, &group};
+    const std::shared_ptr<GroupProgress> progress = store_.find(group.group_id);
+    if (progress == nullptr) return {};
+    const std::optional<Sequence> letter =
+        progress->partition(held_partition(partition)).book().lowest_open_letter();
+    MORTAR_SOMETIMES(letter.has_value(), "retention: an open dead letter holds its topic");
+    return letter ? Bound{Sequence(letter->value - 1), HoldKind::DEAD_LETTER, &group} : Bound{};
+}
+
+RetentionHolds::Bound RetentionHolds::released_by_readers(TopicId topic_id,
+                                                          std::size_t partition) const {
+    if (clock_.now() < readers_known_at_) return {Sequence(0), HoldKind::READER};
+    const auto found = readers_.find(topic_id);
+    if (found == readers_.end() || found->second.period + 1 < period()) return {};
+    const Readers& readers = found->second;
+    MORTAR_ASSERT(readers.period <= period() && partition < readers.current.size());
+    const Sequence previous =
+        readers.period == period() ? readers.previous[partition] : ALL_RELEASED;
+    return {std::min(readers.current[partition], previous), HoldKind::READER};
+}
+
+}  // namespace mortar

@@ -1,0 +1,92 @@
+// RetentionHolds decides how much of what a policy or a purge names may go, and says what keeps the rest.
+// A group releases what it has settled in a committed ledger event and has not parked, and what lies before its start. What a
+// running backup has yet to copy stays. Removal "when settled" needs more: some group must really have settled each message, and
+// no reader may be about to read it.
+// Suspends: nothing.
+#pragma once
+
+#include <map>
+#include <span>
+#include <vector>
+
+#include "core/backup/backup_source.h"
+#include "core/deliver/group_store.h"
+#include "core/read/topic_view.h"
+
+namespace mortar {
+
+using Positions = std::vector<Sequence>;  // one for each partition
+
+struct RetentionGoal {
+    Positions through;  // what a limit or a purge names
+    bool drops_unsettled = false;
+    bool when_settled = false;
+
+    // The group of `dlq replay` has the name of its dead-letter topic. It only records what was replayed, so it holds nothing
+    // against a limit or a purge.
+    bool expires_for(const ConsumerGroup& group, const Topic& topic) const {
+        return drops_unsettled || (topic.is_twin() && group.name == topic.name);
+    }
+};
+
+class RetentionHolds {
+  public:
+    struct Decision {
+        Positions through;
+        RetentionHold hold;
+    };
+
+    // A reader holds its position for reader_hold after each request, and at most twice as long.
+    RetentionHolds(const Clock& clock, const MetadataLog& metadata, const GroupStore& store,
+                   const BackupSource& backups, Duration reader_hold)
+        : clock_(clock),
+          metadata_(metadata),
+          store_(store),
+          backups_(backups),
+          reader_hold_(reader_hold) {}
+
+    // The readers of the previous leader get the same time to return.
+    void start() { readers_known_at_ = clock_.now() + reader_hold_; }
+    void on_reader(const Topic& topic, std::span<const ReadPosition> positions);
+    void forget(TopicId topic_id) { readers_.erase(topic_id); }
+
+    Decision decide(const Topic& topic, const RetentionGoal& goal) const;
+    // Every message up to here is removed, or some group has settled it.
+    Positions settled_by_any(const Topic& topic) const;
+
+  private:
+    using Groups = std::vector<const ConsumerGroup*>;
+    struct Bound {
+        Sequence through{UINT64_MAX};
+        RetentionHold::Kind kind = RetentionHold::Kind::NONE;
+        const ConsumerGroup* group = nullptr;
+
+        void lower_to(const Bound& other) {
+            if (other.through < through) *this = other;
+        }
+    };
+    // The lowest released positions that readers had in two consecutive periods of reader_hold.
+    struct Readers {
+        std::int64_t period = 0;
+        Positions current;
+        Positions previous;
+    };
+
+    std::int64_t period() const { return clock_.now().ns / reader_hold_.ns; }
+    Groups groups_of(TopicId topic_id) const;
+    Bound released_by(const ConsumerGroup& group, std::size_t partition,
+                      Sequence parked_after) const;
+    Bound letters_released_by(const ConsumerGroup& group, std::size_t partition) const;
+    Bound released_by_readers(TopicId topic_id, std::size_t partition) const;
+    Sequence settled_by_any(const Topic& topic, Groups groups, std::size_t partition) const;
+
+    const Clock& clock_;
+    const MetadataLog& metadata_;
+    const GroupStore& store_;
+    const BackupSource& backups_;
+    Duration reader_hold_;
+    MonoTime readers_known_at_ = NEVER;
+    std::map<TopicId, Readers> readers_;
+};
+
+}  // namespace mortar

@@ -1,0 +1,106 @@
+#include "core/retention/retention_limits.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/retention/log_trimmer.h"
+#include "core/retention/size_limit.h"
+
+namespace mortar {
+namespace {
+
+constexpr std::uint64_t MARKS_PER_MAX_AGE = 16;
+// A restart loses at most this much of the age.
+constexpr std::uint64_t AGE_STEP_MS_MAX = 60'000;
+// Longer than any process runs, and short enough for a Duration.
+constexpr std::uint64_t UPTIME_MS_MAX = std::uint64_t{1} << 42;
+
+PartitionKey partition_of(const Topic& topic, std::size_t index) {
+    return {topic.topic_id, PartitionIndex(static_cast<std::uint16_t>(index))};
+}
+
+std::uint64_t age_step_ms(const RetentionPolicy& policy) {
+    return std::min(policy.max_age_ms / MARKS_PER_MAX_AGE, AGE_STEP_MS_MAX);
+}
+
+}  // namespace
+
+Positions RetentionLimits::committed_ends(const Topic& topic) const {
+    Positions ends(topic.partition_count);
+    for (std::size_t i = 0; i < ends.size(); ++i) {
+        if (const Partition* partition = partitions_.find(partition_of(topic, i)))
+            ends[i] = partition->commit_seq();
+    }
+    return ends;
+}
+
+Result<Positions> RetentionLimits::beyond_limits(Fiber& fiber, const Topic& topic) const {
+    const TopicRetention& retention = topic.retention;
+    Positions through = MORTAR_TRY(beyond_size(fiber, topic));
+    MORTAR_ASSERT(through.size() == topic.partition_count);
+    const Duration max_age = milliseconds(
+        static_cast<std::int64_t>(std::min(retention.policy.max_age_ms, UPTIME_MS_MAX)));
+    for (std::size_t i = 0; i < through.size(); ++i) {
+        const Partition* partition = partitions_.find(partition_of(topic, i));
+        if (partition != nullptr && max_age > Duration{}) {
+            through[i] = std::max({through[i], retention.too_old_through(i),
+                                   partition->arrivals().present_at(clock_.now() - max_age)});
+        }
+        through[i] =
+            std::min(through[i], partition == nullptr ? Sequence(0) : partition->commit_seq());
+    }
+    return through;
+}
+
+Result<Positions> RetentionLimits::beyond_size(Fiber& fiber, const Topic& topic) const {
+    if (topic.retention.policy.max_bytes == 0) return Positions(topic.partition_count);
+    std::vector<std::vector<SegmentExtent>> pieces(topic.partition_count);
+    for (std::size_t i = 0; i < pieces.size(); ++i) {
+        const Partition* partition = partitions_.find(partition_of(topic, i));
+        if (partition == nullptr) continue;
+        const std::shared_ptr<PartitionLog> log = partition->shared_log();
+        pieces[i] = MORTAR_TRY(log->pieces(fiber, limited_segment_bytes(topic, *log)));
+        std::erase_if(pieces[i], [&](const SegmentExtent& piece) {
+            return piece.last <= topic.retention.trimmed_through(i);
+        });
+    }
+    return plan_size_limit(pieces, topic.retention.policy.max_bytes);
+}
+
+std::optional<TopicAged> RetentionLimits::next_age(const Topic& topic) {
+    const TopicRetention& retention = topic.retention;
+    const std::uint64_t max_age_ms = retention.policy.max_age_ms;
+    if (max_age_ms == 0) return std::nullopt;
+    const MonoTime now = clock_.now();
+    const MonoTime since = aged_at_.try_emplace(topic.topic_id, now).first->second;
+    MORTAR_ASSERT(since <= now);
+    TopicAged aged{topic.topic_id, static_cast<std::uint64_t>((now - since).to_ms()), {}};
+    if (aged.elapsed_ms < age_step_ms(retention.policy)) return std::nullopt;
+    const AgeMark* newest = retention.marks.empty() ? nullptr : &retention.marks.back();
+    if (newest == nullptr || newest->age_ms + aged.elapsed_ms >= max_age_ms / MARKS_PER_MAX_AGE) {
+        Positions ends = committed_ends(topic);
+        bool has_more = false;
+        for (std::size_t i = 0; i < ends.size(); ++i) {
+            const Sequence marked = std::max(retention.trimmed_through(i),
+                                             newest == nullptr ? Sequence(0) : newest->ends[i]);
+            has_more = has_more || ends[i] > marked;
+            ends[i] = std::max(ends[i], marked);
+        }
+        if (has_more) aged.ends = std::move(ends);
+    }
+    const bool is_aging = newest != nullptr && newest->age_ms < max_age_ms;
+    return is_aging || !aged.ends.empty() ? std::optional(aged) : std::nullopt;
+}
+
+MonoTime RetentionLimits::next_due(const Topic& topic) const {
+    if (topic.retention.policy.max_age_ms == 0) return NEVER;
+    const Positions ends = committed_ends(topic);
+    for (std::size_t i = 0; i < ends.size(); ++i) {
+        if (ends[i] > topic.retention.trimmed_through(i))
+            return clock_.now() +
+                   milliseconds(static_cast<std::int64_t>(age_step_ms(topic.retention.policy)));
+    }
+    return NEVER;
+}
+
+}  // namespace mortar

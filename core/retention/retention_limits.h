@@ -1,0 +1,40 @@
+// RetentionLimits works out which messages of a topic exceed its age or size limit, for one term of a leader.
+// Age has two sources, and both are monotonic clocks: the marks in the catalog, which outlast restarts, and the times at which
+// the records reached this process, which also cover the time before the limit was set.
+// Errors:   CANCELLED.
+// Suspends: beyond_limits.
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "core/retention/retention_holds.h"
+
+namespace mortar {
+
+class RetentionLimits {
+  public:
+    RetentionLimits(const Clock& clock, PartitionTable& partitions)
+        : clock_(clock), partitions_(partitions) {}
+
+    Positions committed_ends(const Topic& topic) const;
+    // topic: a copy, because the catalog may change meanwhile.
+    Result<Positions> beyond_limits(Fiber& fiber, const Topic& topic) const;
+
+    // The mutation that would bring the topic's marks up to date, if one is due.
+    std::optional<TopicAged> next_age(const Topic& topic);
+    // It is proposed. Also if the outcome will be unknown: time may be lost, but never counted twice.
+    void on_aged(TopicId topic_id) { aged_at_[topic_id] = clock_.now(); }
+    // When the topic needs its next visit although nothing happens to it.
+    MonoTime next_due(const Topic& topic) const;
+    void forget(TopicId topic_id) { aged_at_.erase(topic_id); }
+
+  private:
+    Result<Positions> beyond_size(Fiber& fiber, const Topic& topic) const;
+
+    const Clock& clock_;
+    PartitionTable& partitions_;
+    std::map<TopicId, MonoTime> aged_at_;  // time up to here is counted, or given up
+};
+
+}  // namespace mortar

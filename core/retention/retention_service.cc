@@ -1,0 +1,306 @@
+#include "core/retention/retention_service.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/fiber/deadline.h"
+
+namespace mortar {
+namespace {
+
+// A following reader sends a READ at least once a second, and finds a new leader within a few.
+constexpr std::int64_t READER_HOLD_INTERVALS = 5;
+constexpr std::size_t LEADER_PATROL_COUNT = 64;
+constexpr std::size_t TOPICS_PER_PASS = 256;
+// The step that exceeds it still fits in the mutation.
+constexpr std::size_t BATCH_BYTES = MUTATION_PAYLOAD_BYTES_MAX / 2;
+
+std::uint64_t trimmed_count(const Topic& topic) {
+    std::uint64_t count = 0;
+    for (const Sequence through : topic.retention.trimmed)
+        count += through.value;
+    return count;
+}
+
+Error leads_no_more() {
+    return make_error(ErrorCode::METADATA_READ_ONLY, "this node leads no more");
+}
+
+}  // namespace
+
+RetentionService::RetentionService(Env& env, MetadataLog& metadata, PartitionTable& partitions,
+                                   GroupStore& store, BackupSource& backups, Duration interval)
+    : env_(env),
+      metadata_(metadata),
+      partitions_(partitions),
+      store_(store),
+      backups_(backups),
+      interval_(interval),
+      limits_(env.clock, partitions),
+      holds_(env.clock, metadata, store, backups, interval * READER_HOLD_INTERVALS),
+      agenda_(LEADER_PATROL_COUNT) {}
+
+void RetentionService::start(Group& fibers) {
+    MORTAR_ASSERT(store_.is_loaded());
+    if (interval_ > Duration{})
+        fibers.spawn("deliver.retention", [this](Fiber& fiber) { run(fiber); });
+}
+
+void RetentionService::run(Fiber& fiber) {
+    holds_.start();
+    for (const auto& [topic_id, topic] : metadata_.catalog().topics()) {
+        if (!topic.retention.policy.keeps_everything()) agenda_.add(topic_id);
+    }
+    std::string logged;
+    while (env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, interval_)).ok()) {
+        if (is_stopped_) return;
+        store_.compact_if_due();
+        backups_.end_idle(fiber);
+        const Result<void> done = run_round(fiber);
+        if (is_stopped_ || done.is(ErrorCode::CANCELLED)) return;
+        if (done.ok()) continue;
+        const std::string reason = done.error().to_string();
+        if (std::exchange(logged, reason) != reason)
+            env_.log.warn("retention_delayed", {{"reason", reason}});
+    }
+}
+
+Result<void> RetentionService::run_round(Fiber& fiber) {
+    for (const TopicId topic_id : partitions_.take_grown_topics())
+        agenda_.add(topic_id);
+    for (const TopicId topic_id : store_.take_changed_topics()) {
+        agenda_.add(topic_id);
+        // Its groups hold dead letters.
+        if (topic_id.value % 2 == 1) agenda_.add(topic_id.next());
+    }
+    const std::vector<TopicId> due = agenda_.take_due(metadata_.catalog(), env_.clock.now());
+    for (std::span<const TopicId> rest = due; !rest.empty();) {
+        const std::size_t count = std::min(rest.size(), TOPICS_PER_PASS);
+        Result<void> done = enforce(fiber, rest.first(count));
+        if (!done.ok()) {
+            for (const TopicId topic_id : rest)
+                agenda_.add(topic_id);
+            return done;
+        }
+        rest = rest.subspan(count);
+    }
+    return {};
+}
+
+Result<void> RetentionService::enforce(Fiber& fiber, std::span<const TopicId> topics) {
+    std::vector<Plan> plans;
+    for (const TopicId topic_id : topics) {
+        if (is_stopped_) return leads_no_more();
+        const Topic* found = metadata_.catalog().find_topic(topic_id);
+        if (found == nullptr || found->retention.policy.keeps_everything()) {
+            forget(topic_id);
+            continue;
+        }
+        const Topic topic = *found;
+        const RetentionPolicy& policy = topic.retention.policy;
+        Positions through = MORTAR_TRY(limits_.beyond_limits(fiber, topic));
+        plans.push_back(
+            {topic_id, {std::move(through), policy.drops_unsettled, policy.when_settled}, policy});
+        env_.scheduler.yield_if_due(fiber);
+    }
+    MORTAR_TRY(carry_out(fiber, plans));
+    for (const Plan& plan : plans) {
+        after_visit(plan);
+        env_.scheduler.yield_if_due(fiber);
+    }
+    return {};
+}
+
+void RetentionService::after_visit(const Plan& plan) {
+    using Kind = RetentionHold::Kind;
+    const Topic* topic = topic_of(plan);
+    if (topic == nullptr || is_stopped_) return agenda_.add(plan.topic_id);
+    if (const MonoTime due = limits_.next_due(*topic); due != NEVER)
+        agenda_.add(plan.topic_id, due);
+    const RetentionHold hold = holds_.decide(*topic, plan.goal).hold;
+    held_.erase(plan.topic_id);
+    if (hold.kind == Kind::NONE) return;
+    MORTAR_SOMETIMES(hold.kind == Kind::UNSETTLED,
+                     "retention: a group holds messages beyond a limit");
+    MORTAR_SOMETIMES(hold.kind == Kind::SKIPPED, "retention: no group has settled a message");
+    held_.emplace(plan.topic_id, hold);
+    // These end without a ledger event, and so does a delivery that keeps a message from expiring.
+    if (hold.kind == Kind::BACKUP || hold.kind == Kind::READER || plan.goal.drops_unsettled ||
+        hold.group == topic->name)
+        agenda_.add(plan.topic_id);
+}
+
+void RetentionService::forget(TopicId topic_id) {
+    held_.erase(topic_id);
+    limits_.forget(topic_id);
+    holds_.forget(topic_id);
+}
+
+RetentionHold RetentionService::hold_of(TopicId topic_id) const {
+    const auto found = held_.find(topic_id);
+    return found == held_.end() ? RetentionHold{} : found->second;
+}
+
+void RetentionService::on_reader(TopicId topic_id, std::span<const ReadPosition> positions) {
+    if (const Topic* topic = metadata_.catalog().find_topic(topic_id))
+        holds_.on_reader(*topic, positions);
+}
+
+Result<PurgeResult> RetentionService::purge(Fiber& fiber, TopicId topic_id, bool drops_unsettled,
+                                            std::span<const Sequence> through) {
+    MORTAR_TRY(store_.wait_loaded(fiber, deadline_after(env_.clock, QUORUM_TIMEOUT)));
+    MORTAR_TRY(metadata_.catalog().validate(RetentionSet{topic_id, {}}));
+    const Topic* topic = metadata_.catalog().find_topic(topic_id);
+    Positions ends = limits_.committed_ends(*topic);
+    for (std::size_t i = 0; i < std::min(ends.size(), through.size()); ++i)
+        ends[i] = std::min(ends[i], through[i]);
+    const Plan plan{topic_id, {std::move(ends), drops_unsettled, false}};
+    const std::uint64_t trimmed_before = trimmed_count(*topic);
+    MORTAR_TRY(carry_out(fiber, std::span(&plan, 1)));
+    topic = topic_of(plan);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+    agenda_.add(topic_id);
+    MORTAR_ASSERT(trimmed_count(*topic) >= trimmed_before);
+    PurgeResult purged{trimmed_count(*topic) - trimmed_before, 0,
+                       holds_.decide(*topic, plan.goal).hold};
+    for (std::size_t i = 0; i < plan.goal.through.size(); ++i) {
+        const Sequence end = plan.goal.through[i];
+        purged.kept_count +=
+            sequence_distance(std::min(topic->retention.trimmed_through(i), end), end);
+    }
+    return purged;
+}
+
+Result<void> RetentionService::before_group_deleted(Fiber& fiber, const std::string& name) {
+    // A group can be deleted although the ledger cannot be read. What it has settled then stays.
+    return store_.is_ledger_unavailable() ? Result<void>() : before_group_moved(fiber, name);
+}
+
+Result<void> RetentionService::before_group_moved(Fiber& fiber, const std::string& name) {
+    const ConsumerGroup* group = metadata_.catalog().find_group(name);
+    if (group == nullptr || interval_ == Duration{}) return {};
+    const TopicId topic_id = group->topic_id;
+    const bool can_record = metadata_.catalog().features().retention_batches;
+    if (!can_record && !metadata_.catalog().find_topic(topic_id)->retention.policy.when_settled)
+        return {};
+    MORTAR_TRY(store_.wait_loaded(fiber, deadline_after(env_.clock, QUORUM_TIMEOUT)));
+    if (!can_record) return enforce(fiber, std::span(&topic_id, 1));
+    return commit(fiber, [&] { return next_settled(topic_id); });
+}
+
+std::optional<MutationBody> RetentionService::next_settled(TopicId topic_id) const {
+    const Topic* topic = metadata_.catalog().find_topic(topic_id);
+    if (topic == nullptr) return std::nullopt;
+    Positions through = holds_.settled_by_any(*topic);
+    for (std::size_t i = 0; i < through.size(); ++i) {
+        if (through[i] > topic->retention.settled_through(i))
+            return RetentionAdvanced{.settled = {{topic_id, std::move(through)}}};
+    }
+    return std::nullopt;
+}
+
+const Topic* RetentionService::topic_of(const Plan& plan) const {
+    const Topic* topic = metadata_.catalog().find_topic(plan.topic_id);
+    return topic != nullptr && (!plan.policy || *plan.policy == topic->retention.policy) ? topic
+                                                                                         : nullptr;
+}
+
+Result<void> RetentionService::carry_out(Fiber& fiber, std::span<const Plan> plans) {
+    MORTAR_ASSERT(store_.is_loaded());  // T1: until then nobody knows what the groups need
+    std::uint64_t mark = 0;
+    for (const Plan& plan : plans) {
+        mark = std::max(mark, expire(plan));
+        env_.scheduler.yield_if_due(fiber);
+    }
+    if (mark != 0) {
+        const Result<void> committed = store_.wait_committed(fiber, mark);
+        if (committed.is(ErrorCode::LOG_CLOSED))
+            return make_error(ErrorCode::MUTATION_FENCED,
+                              "outcome unknown: this node leads no more");
+        MORTAR_TRY(committed);
+    }
+    std::deque<Step> steps;
+    for (const Plan& plan : plans) {
+        if (is_stopped_) return leads_no_more();
+        if (next_trim(plan)) steps.push_back({&plan, Step::Kind::TRIM});
+        if (next_age(plan)) steps.push_back({&plan, Step::Kind::AGE});
+        env_.scheduler.yield_if_due(fiber);
+    }
+    while (!steps.empty()) {
+        const bool trims = steps.front().kind == Step::Kind::TRIM;
+        MORTAR_TRY(commit(fiber, [&] { return take_steps(steps); }));
+        MORTAR_SOMETIMES(trims, "retention: a trim is committed");
+    }
+    return {};
+}
+
+// As many as one mutation holds, each decided anew.
+std::optional<MutationBody> RetentionService::take_steps(std::deque<Step>& steps) {
+    const bool may_batch = metadata_.catalog().features().retention_batches;
+    RetentionAdvanced batch;
+    std::size_t bytes = 0;
+    for (; !steps.empty() && (bytes == 0 || (may_batch && bytes < BATCH_BYTES));
+         steps.pop_front()) {
+        const Plan& plan = *steps.front().plan;
+        if (steps.front().kind == Step::Kind::TRIM) {
+            if (std::optional<TopicTrimmed> trim = next_trim(plan))
+                bytes += encoded_bytes(batch.trimmed.emplace_back(std::move(*trim)));
+        } else if (std::optional<TopicAged> aged = next_age(plan)) {
+            limits_.on_aged(plan.topic_id);
+            bytes += encoded_bytes(batch.aged.emplace_back(std::move(*aged)));
+        }
+    }
+    if (bytes == 0) return std::nullopt;
+    if (may_batch) return batch;
+    MORTAR_ASSERT(batch.trimmed.size() + batch.aged.size() == 1);
+    return batch.aged.empty() ? MutationBody(batch.trimmed.front()) : batch.aged.front();
+}
+
+// Returns the mark of the last ledger event; 0 if nothing expired.
+std::uint64_t RetentionService::expire(const Plan& plan) {
+    const Topic* topic = topic_of(plan);
+    if (topic == nullptr || is_stopped_) return 0;
+    MORTAR_ASSERT(plan.goal.through.size() == topic->partition_count);
+    std::uint64_t mark = 0;
+    for (const GroupId group_id : metadata_.catalog().groups_of(plan.topic_id)) {
+        const ConsumerGroup& group = *metadata_.catalog().find_group(group_id);
+        if (!plan.goal.expires_for(group, *topic) || !store_.open_group(group).ok()) continue;
+        const std::shared_ptr<GroupProgress> progress = store_.find(group_id);
+        for (std::uint16_t i = 0; i < topic->partition_count; ++i) {
+            mark = std::max(
+                mark, progress->partition(PartitionIndex(i)).expire_through(plan.goal.through[i]));
+        }
+    }
+    return mark;
+}
+
+std::optional<TopicTrimmed> RetentionService::next_trim(const Plan& plan) const {
+    const Topic* topic = topic_of(plan);
+    if (topic == nullptr) return std::nullopt;
+    Positions through = holds_.decide(*topic, plan.goal).through;
+    for (std::size_t i = 0; i < through.size(); ++i) {
+        if (through[i] > topic->retention.trimmed_through(i))
+            return TopicTrimmed{plan.topic_id, std::move(through)};
+    }
+    return std::nullopt;
+}
+
+std::optional<TopicAged> RetentionService::next_age(const Plan& plan) {
+    const Topic* topic = topic_of(plan);
+    return topic == nullptr || !plan.policy ? std::nullopt : limits_.next_age(*topic);
+}
+
+Result<void> RetentionService::commit(Fiber& fiber,
+                                      const std::function<std::optional<MutationBody>()>& make) {
+    const Result<MutationId> committed =
+        metadata_.propose(fiber, [&](const Catalog&) -> Result<MutationBody> {
+            if (is_stopped_) return leads_no_more();
+            std::optional<MutationBody> body = make();
+            if (!body) return make_error(ErrorCode::ALREADY_EXISTS);
+            return std::move(*body);
+        });
+    if (committed.ok() || committed.is(ErrorCode::ALREADY_EXISTS)) return {};
+    return committed.error();
+}
+
+}  // namespace mortar

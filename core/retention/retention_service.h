@@ -1,0 +1,90 @@
+// RetentionService removes messages for one term of a leader, by committing their positions to the catalog.
+// RetentionLimits says what should go, and RetentionHolds what may go. A topic that drops unsettled messages first settles them
+// as expired. The decision is made at the mutation's turn, so a group that is created at the same time either holds its messages
+// or starts after them. A round visits the topics in which something has happened, and yields as it goes.
+// Errors:   UNKNOWN_TOPIC, UPGRADE_REQUIRED, those of GroupStore::wait_loaded and of MetadataLog::propose.
+// Suspends: what takes Fiber&.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "core/retention/retention_holds.h"
+#include "core/retention/retention_limits.h"
+#include "core/retention/topic_agenda.h"
+
+namespace mortar {
+
+struct PurgeResult {
+    std::uint64_t removed_count = 0;
+    std::uint64_t kept_count = 0;  // because a group needs them, or an earlier message
+    RetentionHold hold = {};
+};
+
+class RetentionService {
+  public:
+    // interval: between two looks at the policies. 0: they are not enforced.
+    RetentionService(Env& env, MetadataLog& metadata, PartitionTable& partitions, GroupStore& store,
+                     BackupSource& backups, Duration interval);
+
+    // Once the ledger is loaded. Its fiber ends when it is stopped or cancelled.
+    void start(Group& fibers);
+    void stop() { is_stopped_ = true; }
+    // Removes all that is committed now and may go. through: empty, or a bound for each partition.
+    Result<PurgeResult> purge(Fiber& fiber, TopicId topic_id, bool drops_unsettled,
+                              std::span<const Sequence> through);
+    // Moving or deleting a group forgets what it has settled, so these record it first.
+    Result<void> before_group_moved(Fiber& fiber, const std::string& name);
+    Result<void> before_group_deleted(Fiber& fiber, const std::string& name);
+
+    void on_policy_changed(TopicId topic_id) { agenda_.add(topic_id); }
+    void on_reader(TopicId topic_id, std::span<const ReadPosition> positions);
+    // What keeps messages that the topic's policy would remove, as of its last visit.
+    RetentionHold hold_of(TopicId topic_id) const;
+
+  private:
+    struct Plan {
+        TopicId topic_id;
+        RetentionGoal goal;
+        // That the goal follows from. A purge has none.
+        std::optional<RetentionPolicy> policy = {};
+    };
+
+    struct Step {
+        enum class Kind : std::uint8_t { TRIM, AGE };
+        const Plan* plan;
+        Kind kind;
+    };
+
+    void run(Fiber& fiber);
+    Result<void> run_round(Fiber& fiber);
+    Result<void> enforce(Fiber& fiber, std::span<const TopicId> topics);
+    void after_visit(const Plan& plan);
+    void forget(TopicId topic_id);
+    // Null if the topic is gone, or has another policy.
+    const Topic* topic_of(const Plan& plan) const;
+    Result<void> carry_out(Fiber& fiber, std::span<const Plan> plans);
+    std::optional<MutationBody> take_steps(std::deque<Step>& steps);
+    std::optional<MutationBody> next_settled(TopicId topic_id) const;
+    std::uint64_t expire(const Plan& plan);
+    std::optional<TopicTrimmed> next_trim(const Plan& plan) const;
+    std::optional<TopicAged> next_age(const Plan& plan);
+    Result<void> commit(Fiber& fiber, const std::function<std::optional<MutationBody>()>& make);
+
+    Env& env_;
+    MetadataLog& metadata_;
+    PartitionTable& partitions_;
+    GroupStore& store_;
+    BackupSource& backups_;
+    Duration interval_;
+    RetentionLimits limits_;
+    RetentionHolds holds_;
+    TopicAgenda agenda_;
+    bool is_stopped_ = false;
+    std::map<TopicId, RetentionHold> held_;
+};
+
+}  // namespace mortar

@@ -1,0 +1,38 @@
+#include "core/retention/size_limit.h"
+
+#include <queue>
+#include <utility>
+
+#include "core/base/assert.h"
+
+namespace mortar {
+
+std::vector<Sequence> plan_size_limit(const std::vector<std::vector<SegmentExtent>>& segments,
+                                      std::uint64_t max_bytes) {
+    std::priority_queue<std::pair<std::uint64_t, std::size_t>> largest;  // size and partition
+    std::uint64_t total = 0;
+    for (std::size_t partition = 0; partition < segments.size(); ++partition) {
+        std::uint64_t size = 0;
+        for (const SegmentExtent& segment : segments[partition])
+            size += segment.size_bytes;
+        total += size;
+        largest.emplace(size, partition);
+    }
+    std::vector<Sequence> through(segments.size());
+    std::vector<std::size_t> removed(segments.size());
+    while (total > max_bytes && !largest.empty()) {
+        const auto [size, partition] = largest.top();
+        largest.pop();
+        if (removed[partition] + 1 >= segments[partition].size()) continue;
+        const SegmentExtent& oldest = segments[partition][removed[partition]++];
+        MORTAR_ASSERT(oldest.size_bytes <= size && size <= total);
+        // One large message can be far larger than the limit.
+        if (total - oldest.size_bytes < max_bytes - max_bytes / 4) continue;
+        through[partition] = oldest.last;
+        total -= oldest.size_bytes;
+        largest.emplace(size - oldest.size_bytes, partition);
+    }
+    return through;
+}
+
+}  // namespace mortar

@@ -1,0 +1,34 @@
+#include "core/session/pub_handler.h"
+
+#include <utility>
+
+namespace mortar {
+namespace {
+
+wire::PubResult to_pub_result(const PublishReceipt& receipt) {
+    return {receipt.sequence,
+            receipt.is_replicated ? wire::Durability::QUORUM : wire::Durability::LOCAL,
+            receipt.leader_epoch, receipt.commit_seq,
+            receipt.is_duplicate ? wire::RESULT_FLAG_DEDUPLICATED : std::uint8_t{0}};
+}
+
+}  // namespace
+
+void handle_pub(Publisher& publisher, const wire::Pub& pub, Reply reply) {
+    const PublishRequest request{.topic_id = pub.topic_id,
+                                 .partition = pub.partition,
+                                 .producer_id = pub.producer_id,
+                                 .producer_seq = pub.producer_seq,
+                                 .is_replay = (pub.flags & wire::PUB_FLAG_REPLAY) != 0,
+                                 .key = pub.key,
+                                 .value = pub.value,
+                                 .properties = pub.properties};
+    auto respond = [owned = std::move(reply)](const Result<PublishReceipt>& outcome) mutable {
+        if (!outcome.ok()) return owned.error(outcome.error());
+        MORTAR_ASSERT(outcome->sequence <= outcome->commit_seq);  // V3
+        owned.ok(to_pub_result(*outcome));
+    };
+    publisher.publish(request, PublishCompletion(std::move(respond)));
+}
+
+}  // namespace mortar

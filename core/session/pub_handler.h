@@ -1,0 +1,11 @@
+// Translates between the native PUB with its response, and the Publisher.
+#pragma once
+
+#include "core/produce/publish.h"
+#include "core/wire/outbox.h"
+
+namespace mortar {
+
+void handle_pub(Publisher& publisher, const wire::Pub& pub, Reply reply);
+
+}  // namespace mortar

@@ -1,0 +1,70 @@
+#include "core/session/read_codec.h"
+
+#include <algorithm>
+
+namespace mortar {
+namespace {
+
+LocateRequest::Origin to_origin(wire::Origin origin) {
+    switch (origin) {
+        case wire::Origin::EARLIEST:
+            return LocateRequest::Origin::EARLIEST;
+        case wire::Origin::LATEST:
+            return LocateRequest::Origin::LATEST;
+        case wire::Origin::SEQUENCE:
+            return LocateRequest::Origin::SEQUENCE;
+        case wire::Origin::TIME:
+            return LocateRequest::Origin::TIME;
+        case wire::Origin::LAST:
+            return LocateRequest::Origin::LAST;
+    }
+    MORTAR_UNREACHABLE();  // the decoder refuses other values
+}
+
+wire::StoredMessage to_stored_message(const ReadMessage& message) {
+    return {message.position.partition,
+            message.position.sequence,
+            message.producer_id,
+            message.producer_seq,
+            message.is_replayed ? wire::MSG_FLAG_REPLAYED : std::uint16_t{0},
+            message.key,
+            message.value,
+            message.properties};
+}
+
+}  // namespace
+
+LocateRequest to_locate_request(const wire::Locate& locate) {
+    return {locate.topic_id, locate.partition, to_origin(locate.origin), locate.value};
+}
+
+ByteVector encode_locations(const std::vector<ReadLocation>& locations) {
+    std::vector<wire::Location> result;
+    result.reserve(locations.size());
+    for (const auto& [position, last_seq] : locations)
+        result.push_back({{position.partition, position.sequence}, last_seq});
+    return wire::encode_result(result);
+}
+
+ReadRequest to_read_request(const wire::Read& read, MonoTime arrived_at) {
+    ReadRequest request;
+    request.topic_id = read.topic_id;
+    request.positions.reserve(read.positions.size());
+    for (const wire::Position& position : read.positions)
+        request.positions.push_back({position.partition, position.sequence});
+    request.count_max = read.max_msgs == 0 ? wire::READ_COUNT_DEFAULT : read.max_msgs;
+    request.bytes_max =
+        read.max_bytes == 0 ? wire::READ_BYTES_MAX : std::min(read.max_bytes, wire::READ_BYTES_MAX);
+    request.wait_until = arrived_at + milliseconds(std::min(read.wait_ms, wire::READ_WAIT_MS_MAX));
+    return request;
+}
+
+std::size_t ReadResultSink::size_with(const ReadMessage& message) const {
+    return writer_.whole_bytes() + wire::ReadResultWriter::size_of(to_stored_message(message));
+}
+
+void ReadResultSink::add(const ReadMessage& message) {
+    writer_.add(to_stored_message(message), peek_bytes_);
+}
+
+}  // namespace mortar

@@ -1,0 +1,30 @@
+// Translates between the native LOCATE and READ with their results, and the TopicReader.
+#pragma once
+
+#include <vector>
+
+#include "core/read/topic_reader.h"
+#include "core/wire/queries.h"
+
+namespace mortar {
+
+LocateRequest to_locate_request(const wire::Locate& locate);
+ByteVector encode_locations(const std::vector<ReadLocation>& locations);
+
+// Applies the protocol's defaults and limits. arrived_at: when the request's wait began.
+ReadRequest to_read_request(const wire::Read& read, MonoTime arrived_at);
+
+class ReadResultSink final : public MessageSink {
+  public:
+    explicit ReadResultSink(std::optional<std::uint32_t> peek_bytes) : peek_bytes_(peek_bytes) {}
+    std::size_t count() const override { return writer_.count(); }
+    std::size_t size_with(const ReadMessage& message) const override;
+    void add(const ReadMessage& message) override;
+    ByteSpan bytes() const { return writer_.bytes(); }
+
+  private:
+    std::optional<std::uint32_t> peek_bytes_;
+    wire::ReadResultWriter writer_;
+};
+
+}  // namespace mortar

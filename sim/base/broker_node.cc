@@ -1,0 +1,215 @@
+#include "sim/base/broker_node.h"
+
+#include "core/base/assert.h"
+#include "core/base/hash.h"
+#include "core/log/whole_file.h"
+#include "sim/base/format_plan.h"
+#include "sim/base/phases.h"
+
+namespace mortar::sim {
+namespace {
+
+// Secret among the brokers, and no secret here.
+constexpr const char* PEER_KEY = "6d6f727461726d6f727461726d6f727461726d6f727461726d6f727461726d6f";
+
+constexpr std::uint64_t SMALL_RESERVE_BYTES = 16u << 10;
+
+std::string address_of(const std::string& host, std::uint16_t port) {
+    return host + ":" + std::to_string(port);
+}
+
+JournalOptions journal_options(const Params& params) {
+    constexpr std::uint64_t BATCHES_PER_WRITE_BACK = 4;
+    JournalOptions options;
+    options.file_bytes = params["journal_file_bytes"];
+    options.clean_interval = milliseconds(static_cast<std::int64_t>(params["journal_clean_ms"]));
+    options.direct_bytes = params["journal_batch_bytes"];
+    options.write_back_bytes = options.window_bytes = options.direct_bytes * BATCHES_PER_WRITE_BACK;
+    return options;
+}
+
+FlowLimits flow_limits(const Params& params) {
+    const std::uint64_t scale = APPEND_IN_FLIGHT_BYTES / params["replication_window_bytes"];
+    FlowLimits limits;
+    limits.in_flight_bytes /= scale;
+    limits.append_frame_bytes /= scale;
+    limits.fetch_bytes /= static_cast<std::uint32_t>(scale);
+    return limits;
+}
+
+void fill_view(ReplicaView& view, const Broker& broker, const SimClock& clock) {
+    const std::optional<OfficeHeld> held = broker.office_held();
+    if (!held) return;
+    view.is_leader = true;
+    view.leader_epoch = held->leader_epoch;
+    view.lease_until = clock.to_true(held->lease_until);
+}
+
+}  // namespace
+
+std::string broker_name(std::size_t index, std::size_t count) {
+    return count == 1 ? "broker" : "broker" + std::to_string(index + 1);
+}
+
+std::vector<std::string> client_addresses(std::size_t broker_count) {
+    std::vector<std::string> addresses;
+    for (std::size_t i = 0; i < broker_count; ++i)
+        addresses.push_back(address_of(broker_name(i, broker_count), CLIENT_PORT));
+    return addresses;
+}
+
+bool has_large_group(const Params& params) {
+    return params["large_group"] != 0 && format_plan(params).has_format_2_throughout();
+}
+
+std::uint32_t group_member_limit(const Params& params) {
+    return has_large_group(params) ? GROUP_MEMBER_COUNT_MAX : FORMAT_1_MEMBER_COUNT_MAX;
+}
+
+BrokerOptions BrokerNode::options() const {
+    BrokerOptions options;
+    options.config = dev_config();
+    options.config.listen_client = address_of("0.0.0.0", CLIENT_PORT);
+    options.config.listen_ws.clear();  // no browsers here
+    options.config.segment_max_bytes = params_["segment_max_bytes"];
+    options.config.metadata_snapshot_records =
+        static_cast<std::uint32_t>(params_["metadata_snapshot_records"]);
+    options.config.delivery_lease_ms = static_cast<std::uint32_t>(params_["lease_ms"]);
+    options.config.poll_max_wait_ms = static_cast<std::uint32_t>(params_["poll_max_wait_ms"]);
+    options.config.delivery_max_attempts = static_cast<std::uint32_t>(params_["max_attempts"]);
+    options.config.group_members_max = group_member_limit(params_);
+    options.config.credit_initial_count = static_cast<std::uint32_t>(params_["default_credit"]);
+    options.unsettled_count_max = params_["unsettled_max"];
+    options.delivery_observer = delivery_observer;
+    options.checkpoint_every_bytes = params_["checkpoint_every_bytes"];
+    options.ledger_bytes_min = params_["ledger_max_bytes"];
+    options.peer_version_max = peer_version;
+    options.initial_format = format_plan(params_).first;
+    options.format_max = std::max<std::uint16_t>(format_plan(params_).last, 2);
+    options.journal = journal_options(params_);
+    options.flow = flow_limits(params_);
+    options.retention_interval = RETENTION_EVERY;
+    options.reserve_bytes = SMALL_RESERVE_BYTES;
+    options.care.scrub_pause = milliseconds(static_cast<std::int64_t>(params_["scrub_pause_ms"]));
+    const auto count = static_cast<std::size_t>(params_["nodes"]);
+    if (count == 1) return options;
+    options.config.node_id = NodeId(static_cast<std::uint16_t>(index_ + 1));
+    options.config.listen_peer = address_of("0.0.0.0", PEER_PORT);
+    options.config.peers.clear();
+    options.config.leader_priority.clear();
+    for (std::size_t i = 0; i < count; ++i) {
+        const NodeId id(static_cast<std::uint16_t>(i + 1));
+        const std::string host = broker_name(i, count);
+        options.config.peers.push_back(
+            {id, address_of(host, PEER_PORT), address_of(host, CLIENT_PORT)});
+        options.config.leader_priority.push_back(id);
+    }
+    return options;
+}
+
+Result<void> BrokerNode::install_secrets(Fiber& fiber) {
+    Disk& disk = node_.disk();
+    MORTAR_TRY(make_folders_durably(fiber, disk, "auth"));
+    const std::string line = to_hex(sha256(as_byte_span(CLIENT_TOKEN))) + "\n";
+    MORTAR_TRY(write_new_file(fiber, disk, "auth/client.sha256.tmp", as_byte_span(line)));
+    MORTAR_TRY(publish_file(fiber, disk, "auth", "client.sha256.tmp", "client.sha256"));
+    if (params_["nodes"] == 1) return {};
+    const std::string key = std::string(PEER_KEY) + "\n";
+    MORTAR_TRY(write_new_file(fiber, disk, "auth/peer.key.tmp", as_byte_span(key)));
+    return publish_file(fiber, disk, "auth", "peer.key.tmp", "peer.key");
+}
+
+void BrokerNode::install() {
+    node_.scheduler().spawn("operator", [this](Fiber& fiber) {
+        const Result<void> installed = install_secrets(fiber);
+        MORTAR_ASSERT(installed.ok());
+    });
+}
+
+void BrokerNode::start() {
+    serving = false;
+    stopping = false;
+    restart_asked = false;
+    stopped.reset();
+    running_peer_version_ = peer_version;
+    BrokerOptions configured = options();
+    if (configure) configure(configured);
+    broker_ = std::make_unique<Broker>(node_.env(), std::move(configured));
+    node_.scheduler().spawn("broker.main", [this](Fiber& fiber) {
+        // While its disk is broken an operator does not get far either, and tries again with the next start.
+        Result<void> ended = is_bare_ ? install_secrets(fiber) : Result<void>();
+        if (ended.ok()) {
+            is_bare_ = false;
+            ended = broker_->run(fiber);
+        }
+        on_end_(*this, ended);
+    });
+}
+
+void BrokerNode::stop() {
+    stopping = true;
+    broker_->stop();
+}
+
+void BrokerNode::on_down() {
+    broker_.reset();
+    serving = false;
+    restart_asked = false;
+}
+
+bool BrokerNode::is_healthy() const {
+    return is_ready() && broker_->replica_status().quorum_state == QuorumState::HEALTHY &&
+           broker_->node_status().health == HealthStatus::HEALTHY;
+}
+
+ReplicaView BrokerNode::replica_view() const {
+    ReplicaView view;
+    view.broker = index_;
+    view.life = node_.life();
+    view.now = node_.world().now();
+    if (is_ready()) fill_view(view, *broker_, node_.clock());
+    return view;
+}
+
+bool BrokerNode::has_deleted(PartitionKey key) const {
+    if (broker_ == nullptr) return false;
+    const Catalog& catalog = broker_->catalog();
+    if (key.topic_id == LEDGER_TOPIC) return key.partition.value < catalog.ledger().first;
+    return catalog.was_given_out(key.topic_id) && catalog.find_topic(key.topic_id) == nullptr;
+}
+
+std::vector<PartitionKey> BrokerNode::on_journal_rot() {
+    std::vector<PartitionKey> logs = cached_journal_->logs();
+    std::ranges::copy(durable_journal_->logs(), std::back_inserter(logs));
+    durable_journal_->on_corrupted();
+    cached_journal_->on_corrupted();
+    return logs;
+}
+
+Image BrokerNode::durable_image() {
+    return {[this](const std::string& folder) { return node_.disk().durable_names(folder); },
+            [this](const std::string& path, std::uint64_t offset, std::uint64_t count) {
+                if (is_on_old_image && path == "replica/state") return ByteVector();
+                return node_.disk().durable_read_part(path, offset, count);
+            },
+            [this](const std::string& path) { return node_.disk().durable_stamp(path); },
+            durable_journal_, trimmed};
+}
+
+Image BrokerNode::cached_image() {
+    return {[this](const std::string& folder) { return node_.disk().cached_names(folder); },
+            [this](const std::string& path, std::uint64_t offset, std::uint64_t count) {
+                return node_.disk().cached_read_part(path, offset, count);
+            },
+            [this](const std::string& path) { return node_.disk().cached_stamp(path); },
+            cached_journal_, trimmed};
+}
+
+std::string BrokerNode::fiber_names() const {
+    std::string text;
+    for (const std::string& name : node_.scheduler().fiber_names())
+        text += name + " ";
+    return text;
+}
+
+}  // namespace mortar::sim

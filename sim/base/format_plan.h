@@ -1,0 +1,26 @@
+// FormatPlan is the meaning of the parameter `format`: the storage format in which a run starts, and the one in which it ends.
+#pragma once
+
+#include <array>
+#include <cstdint>
+
+#include "sim/base/params.h"
+
+namespace mortar::sim {
+
+struct FormatPlan {
+    std::uint16_t first = 1;
+    std::uint16_t last = 1;
+
+    bool is_raised_later() const { return first != last; }
+    // Whether workloads may use what format 2 added from the start of the run.
+    bool has_format_2_throughout() const { return first >= 2 && !is_raised_later(); }
+};
+
+inline FormatPlan format_plan(const Params& params) {
+    constexpr std::array<FormatPlan, FORMAT_RAISED_FROM_2_TO_3> PLANS = {
+        {{1, 1}, {2, 2}, {1, 2}, {3, 3}, {1, 3}, {2, 3}}};
+    return PLANS.at(params["format"] - 1);
+}
+
+}  // namespace mortar::sim

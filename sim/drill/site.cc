@@ -1,0 +1,112 @@
+#include "sim/drill/site.h"
+
+#include <algorithm>
+
+#include "sim/base/personality.h"
+#include "sim/base/phases.h"
+
+namespace mortar::sim {
+namespace {
+
+Result<void> remove_tree(Fiber& fiber, Disk& disk, const std::string& path) {
+    if (const Result<std::vector<DirEntry>> entries = disk.list(fiber, path); entries.ok()) {
+        for (const DirEntry& entry : *entries)
+            MORTAR_TRY(remove_tree(fiber, disk, path + "/" + entry.name));
+    }
+    const Result<void> removed = disk.remove(fiber, path);
+    return removed.is(ErrorCode::NOT_FOUND) ? Result<void>() : removed;
+}
+
+}  // namespace
+
+Site::Site(const DrillScene& scene) : world_(scene.cluster.rng().next(), scene.stacks) {
+    Rng speeds = world_.stream("run", "personality");
+    world_.network().set_speed(net_speed(scene.params));
+    world_.set_wall_start_unix_ms(
+        scene.cluster.world().wall_start_unix_ms() +
+        static_cast<std::uint64_t>(scene.cluster.world().now().ns / 1'000'000));
+    world_.set_log_sink(scene.cluster.world().log_sink());
+    const std::size_t count = scene.cluster.brokers().size();
+    for (std::size_t i = 0; i < count; ++i) {
+        SimNode& node = world_.add_node(broker_name(i, count));
+        node.disk().set_speed(disk_speed(scene.params, speeds));
+        brokers_.push_back(std::make_unique<BrokerNode>(
+            node, i, scene.params, [this](BrokerNode& broker, const Result<void>& ended) {
+                exits_[broker.index()] =
+                    broker.name() +
+                    " stopped: " + (ended.ok() ? "without an error" : ended.error().to_string());
+            }));
+    }
+    for (const auto& broker : brokers_) {
+        power_off(*broker);
+        broker->on_wiped();
+    }
+    DrillCluster::Control control;
+    control.run_while = [this](const std::function<bool()>& goes_on, MonoTime limit) {
+        while (goes_on() && world_.step(limit)) {
+        }
+        if (goes_on()) world_.run_until(limit);
+    };
+    control.kill = power_off;
+    control.start = [](BrokerNode& broker, bool is_wiped) {
+        if (is_wiped) broker.node().disk().wipe();
+        if (is_wiped) broker.on_wiped();
+        broker.node().restart();
+        broker.start();
+    };
+    control.tell = [&outer = scene.cluster](const std::string& event) {
+        outer.tell("second site: " + event);
+    };
+    cluster_.emplace(world_, brokers_, std::move(control));
+}
+
+Site::~Site() {
+    for (const auto& broker : brokers_)
+        power_off(*broker);
+}
+
+void Site::power_off(BrokerNode& broker) {
+    if (broker.node().alive()) broker.node().power_loss({});
+    broker.on_down();
+}
+
+Result<void> Site::remove(BrokerNode& broker, const std::string& path) {
+    cluster_->tell(path + " is removed on " + broker.name());
+    power_off(broker);
+    broker.node().restart();
+    Disk& disk = broker.node().disk();
+    const std::size_t slash = path.rfind('/');
+    const std::string parent = slash == std::string::npos ? "" : path.substr(0, slash);
+    MORTAR_TRY(cluster_->call(broker.node(), path + " is removed", [&](Fiber& fiber) {
+        const Result<void> removed = remove_tree(fiber, disk, path);
+        return removed.ok() ? disk.sync_folder(fiber, parent) : removed;
+    }));
+    power_off(broker);
+    return {};
+}
+
+Result<DrillCluster::Stored> Site::publish(const std::string& topic) {
+    const DrillCluster::Stored stored = MORTAR_TRY(cluster_->publish(topic, 0)).back();
+    acknowledged_.push_back(stored);
+    return stored;
+}
+
+bool Site::holds_acknowledged(BrokerNode& broker) const {
+    return std::ranges::all_of(acknowledged_, [&broker](const DrillCluster::Stored& each) {
+        return has_synced(broker, each);
+    });
+}
+
+Result<void> Site::expect_acknowledged() {
+    return cluster_->await(
+        "the leader has every acknowledged message", HEALED_SERVICE_WITHIN, [this] {
+            return cluster_->leader() != nullptr && holds_acknowledged(*cluster_->leader());
+        });
+}
+
+Result<void> Site::finish(const Result<void>& done) {
+    if (exits_.empty()) return done;
+    return cluster_->expect(false, "no broker exits, but " + exits_.begin()->second);
+}
+
+}  // namespace mortar::sim

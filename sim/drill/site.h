@@ -1,0 +1,44 @@
+// Site: three more brokers in a world of their own, for procedures that the run's checkers would take for faults.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+
+#include "sim/drill/drills.h"
+
+namespace mortar::sim {
+
+class Site {
+  public:
+    // The brokers are down, and their disks empty.
+    explicit Site(const DrillScene& scene);
+    ~Site();
+    Site(const Site&) = delete;
+    Site& operator=(const Site&) = delete;
+
+    DrillCluster& cluster() { return *cluster_; }
+    static void power_off(BrokerNode& broker);
+    // Removes a file or a directory tree, if it exists, and leaves the node down.
+    Result<void> remove(BrokerNode& broker, const std::string& path);
+
+    // Publishes one message, which expect_acknowledged then looks for.
+    Result<DrillCluster::Stored> publish(const std::string& topic);
+    bool holds_acknowledged(BrokerNode& broker) const;
+    Result<void> expect_acknowledged();
+    void forget_acknowledged() { acknowledged_.clear(); }
+
+    // Whether the broker has exited by itself since this was last asked.
+    bool take_exit(const BrokerNode& broker) { return exits_.erase(broker.index()) > 0; }
+    // Fails if there was an exit that nobody asked about.
+    Result<void> finish(const Result<void>& done);
+
+  private:
+    SimWorld world_;
+    DrillCluster::Brokers brokers_;
+    std::optional<DrillCluster> cluster_;
+    std::vector<DrillCluster::Stored> acknowledged_;
+    std::map<std::size_t, std::string> exits_;  // by broker
+};
+
+}  // namespace mortar::sim

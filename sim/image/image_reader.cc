@@ -1,0 +1,441 @@
+#include "sim/image/image_reader.h"
+
+#include <algorithm>
+#include <charconv>
+#include <cstdlib>
+#include <cstring>
+
+#include "core/base/bytes.h"
+#include "core/base/hash.h"
+#include "core/replica/replicated_log.h"
+#include "sim/image/journal_view.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr std::size_t HEAD_BYTES = 6;
+constexpr std::size_t FIXED_BYTES = 56;
+constexpr std::size_t VALUE_LENGTH_AT = 12;
+constexpr std::size_t KIND_AT = 52;
+constexpr std::uint8_t EXTENSION_OF_HEADERS = 1;
+constexpr std::uint8_t EXTENSION_OF_FIRST_TIME = 2;
+constexpr std::uint64_t KIND_DEAD_LETTER = 1;
+constexpr std::uint64_t KIND_REPLAY = 2;
+constexpr std::size_t ENVELOPE_HOPS_AT = 6;
+constexpr std::size_t ENVELOPE_HOP_BYTES = 35;
+constexpr std::uint64_t SECTOR_BYTES = 512;
+constexpr std::uint64_t GAP_BYTES_MIN = 4;
+constexpr std::uint64_t INNER_GAP_BYTES = 8;
+constexpr std::uint64_t MARKED_BLOCK_BYTES = 4096;
+constexpr std::uint64_t BLOCK_MARK_BYTES = 16;
+// A look at what is new reads little; one at a whole log soon reads much at a time.
+constexpr std::uint64_t WINDOW_BYTES_MIN = 2 * 1024;
+constexpr std::uint64_t WINDOW_BYTES_MAX = 16 * 1024;
+
+template <class T>
+T number(ByteSpan bytes, std::size_t at) {
+    return load_be<T>(bytes.data() + at);
+}
+
+// at: where the letter's value begins.
+SeenDeath death_of(ByteSpan bytes, std::size_t at) {
+    const std::uint64_t hop_count = number<std::uint8_t>(bytes, at + ENVELOPE_HOPS_AT - 1);
+    const std::size_t hop =
+        at + ENVELOPE_HOPS_AT + ENVELOPE_HOP_BYTES * static_cast<std::size_t>(hop_count - 1);
+    return {number<std::uint16_t>(bytes, hop), number<std::uint16_t>(bytes, hop + 2),
+            number<std::uint64_t>(bytes, hop + 4), number<std::uint16_t>(bytes, hop + 12)};
+}
+
+void read_extensions(ByteSpan extensions, SeenRecord& record) {
+    ByteReader reader(extensions);
+    while (reader.remaining() > 0 && !reader.failed()) {
+        const std::uint8_t type = reader.u8();
+        const ByteSpan bytes = reader.bytes(reader.u32());
+        if (type == EXTENSION_OF_HEADERS)
+            record.headers_digest = payload_digest(nullptr, 0, bytes.data(), bytes.size());
+        if (type == EXTENSION_OF_FIRST_TIME)
+            record.first_timestamp_unix_ms = ByteReader(bytes).u64();
+    }
+}
+
+ByteSpan original_of(ByteSpan envelope) {
+    if (envelope.size() < ENVELOPE_HOPS_AT) return {};
+    const std::size_t hop_count = number<std::uint8_t>(envelope, ENVELOPE_HOPS_AT - 1);
+    return envelope.subspan(
+        std::min(envelope.size(), ENVELOPE_HOPS_AT + ENVELOPE_HOP_BYTES * hop_count));
+}
+
+// Where the record after the offset `here` stands in a segment with blocks. len: the four bytes there.
+std::uint64_t skip_gap_and_mark(std::uint64_t here, std::uint64_t len) {
+    if (here % MARKED_BLOCK_BYTES == 0) return here + BLOCK_MARK_BYTES;
+    if (len != 0) return here;
+    const std::uint64_t block =
+        (here + GAP_BYTES_MIN + MARKED_BLOCK_BYTES - 1) / MARKED_BLOCK_BYTES;
+    return block * MARKED_BLOCK_BYTES + BLOCK_MARK_BYTES;
+}
+
+// Behind magic, version and checksum.
+std::uint64_t first_number_of(const Image& image, const std::string& path) {
+    constexpr std::uint64_t NUMBER_AT = 9;
+    const std::vector<std::byte> bytes = image.read(path, NUMBER_AT, sizeof(std::uint64_t));
+    return bytes.size() == sizeof(std::uint64_t) ? number<std::uint64_t>(bytes, 0) : 0;
+}
+
+}  // namespace
+
+std::optional<SeenState> read_state(const Image& image) {
+    constexpr std::size_t PROMISED_AT = 27;
+    constexpr std::size_t INSTALLED_AT = 37;
+    constexpr std::size_t READ_BYTES = INSTALLED_AT + sizeof(std::uint64_t);
+    const std::vector<std::byte> bytes = image.read("replica/state", 0, READ_BYTES);
+    if (bytes.size() < READ_BYTES) return std::nullopt;
+    return SeenState{LeaderEpoch(number<std::uint64_t>(bytes, PROMISED_AT)),
+                     LeaderEpoch(number<std::uint64_t>(bytes, INSTALLED_AT))};
+}
+
+Sequence checkpointed_through(const Image& image, PartitionKey key) {
+    if (key == METADATA_LOG) return Sequence(first_number_of(image, "metadata/durable.mmd"));
+    const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
+    const std::uint64_t next = first_number_of(image, folder + "/checkpoint.mqc");
+    return Sequence(next == 0 ? 0 : next - 1);
+}
+
+Sequence windows_through(const Image& image, PartitionKey key) {
+    const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
+    return Sequence(first_number_of(image, folder + "/producers.mqp"));
+}
+
+std::uint64_t read_cut_id(const Image& image, PartitionKey key) {
+    constexpr std::uint64_t CUT_ID_AT = 21;
+    const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
+    const std::vector<std::byte> bytes =
+        image.read(folder + "/checkpoint.mqc", CUT_ID_AT, sizeof(std::uint64_t));
+    return ByteReader(bytes).u64();
+}
+
+std::vector<std::byte> read_checked_file(const Image& image, const std::string& path,
+                                         std::uint64_t size_bytes) {
+    constexpr std::size_t CHECKSUM_AT = 4;
+    constexpr std::size_t VERSION_AT = 8;
+    const std::vector<std::byte> bytes = image.read(path, 0, size_bytes);
+    if (bytes.size() <= VERSION_AT ||
+        crc32c(ByteSpan(bytes).subspan(VERSION_AT)) != number<std::uint32_t>(bytes, CHECKSUM_AT))
+        return {};
+    return {bytes.begin() + VERSION_AT + 1, bytes.end()};
+}
+
+SeenEnd read_start_file(const Image& image, const std::string& path) {
+    const std::vector<std::byte> body = read_checked_file(image, path);
+    ByteReader reader(body);
+    const std::uint64_t trimmed = reader.u64();
+    return {trimmed, reader.u64()};
+}
+
+Sequence last_in_start_windows(const Image& image, const std::string& path) {
+    constexpr std::size_t PRODUCER_COUNT_AT = 16 + 4 + 1 + 4 + 8;
+    const std::vector<std::byte> body = read_checked_file(image, path);
+    ByteReader reader(body);
+    (void)reader.bytes(PRODUCER_COUNT_AT);
+    std::uint64_t last = 0;
+    for (std::uint32_t producers = reader.u32(); producers > 0 && !reader.failed(); --producers) {
+        (void)reader.bytes(2 * sizeof(std::uint64_t));
+        for (std::uint32_t runs = reader.u32(); runs > 0 && !reader.failed(); --runs) {
+            (void)reader.u64();
+            const std::uint64_t first = reader.u64();
+            last = std::max(last, first + reader.u32() - 1);
+        }
+    }
+    return Sequence(last);
+}
+
+std::optional<ParsedRecord> parse_seen_record(ByteSpan bytes) {
+    if (bytes.size() < FIXED_BYTES) return std::nullopt;
+    const std::size_t record_bytes = std::size_t{number<std::uint32_t>(bytes, 0)} + 4;
+    const std::size_t key_bytes = number<std::uint16_t>(bytes, 10);
+    const std::size_t value_bytes = number<std::uint32_t>(bytes, VALUE_LENGTH_AT);
+    const std::size_t value_end = FIXED_BYTES + key_bytes + value_bytes;
+    if (record_bytes > bytes.size() || record_bytes < value_end) return std::nullopt;
+    bytes = bytes.first(record_bytes);
+    if (crc32c(bytes.subspan(8)) != number<std::uint32_t>(bytes, 4)) return std::nullopt;
+    const ByteSpan value = bytes.subspan(FIXED_BYTES + key_bytes, value_bytes);
+    SeenRecord record;
+    record.sequence = number<std::uint64_t>(bytes, 16);
+    record.producer_id = number<std::uint64_t>(bytes, 24);
+    record.producer_seq = number<std::uint64_t>(bytes, 32);
+    record.timestamp_unix_ms = number<std::uint64_t>(bytes, 40);
+    record.leader_epoch = number<std::uint32_t>(bytes, 48);
+    record.digest =
+        payload_digest(bytes.data() + FIXED_BYTES, key_bytes, value.data(), value.size());
+    const std::uint64_t kind = number<std::uint8_t>(bytes, KIND_AT);
+    record.is_published = kind == 0 || kind == KIND_REPLAY;
+    if (kind == KIND_DEAD_LETTER) record.death = death_of(value, 0);
+    if (kind == KIND_REPLAY) {
+        const ByteSpan original = original_of(value);
+        record.original_digest =
+            payload_digest(bytes.data() + FIXED_BYTES, key_bytes, original.data(), original.size());
+    }
+    read_extensions(bytes.subspan(value_end), record);
+    return ParsedRecord{record, value, record_bytes};
+}
+
+std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const std::byte* value,
+                             std::size_t value_bytes) {
+    constexpr std::uint64_t FACTOR = 0x9E3779B97F4A7C15u;
+    std::uint64_t hash = 14695981039346656037u;
+    const auto mix = [&hash](std::uint64_t word) {
+        hash = (hash ^ word) * FACTOR;
+        hash ^= hash >> 32;
+    };
+    const auto mix_all = [&mix](const std::byte* bytes, std::size_t count) {
+        mix(count);
+        std::size_t at = 0;
+        // Four lanes, for a single one would wait for each multiplication.
+        std::uint64_t lanes[4] = {1, 2, 3, 4};
+        for (; count - at >= sizeof(lanes); at += sizeof(lanes)) {
+            std::uint64_t words[4];
+            std::memcpy(words, bytes + at, sizeof(words));
+            for (std::size_t i = 0; i < 4; ++i) {
+                lanes[i] = (lanes[i] ^ words[i]) * FACTOR;
+                lanes[i] ^= lanes[i] >> 32;
+            }
+        }
+        if (at > 0) {
+            for (const std::uint64_t lane : lanes)
+                mix(lane);
+        }
+        for (; at < count; at += 8) {
+            std::uint64_t word = 0;
+            std::memcpy(&word, bytes + at, std::min<std::size_t>(8, count - at));
+            mix(word);
+        }
+    };
+    mix_all(key, key_bytes);
+    mix_all(value, value_bytes);
+    return hash;
+}
+
+std::string partition_folder(std::uint16_t topic_id, std::uint16_t partition) {
+    return "topics/" + std::to_string(topic_id) + "/" + std::to_string(partition);
+}
+
+std::optional<PartitionKey> log_of_folder(std::string_view folder) {
+    constexpr std::string_view TOPICS = "topics/";
+    if (!folder.starts_with(TOPICS)) return std::nullopt;
+    PartitionKey key;
+    const char* end = folder.data() + folder.size();
+    const char* slash = std::from_chars(folder.data() + TOPICS.size(), end, key.topic_id.value).ptr;
+    if (slash == end || *slash != '/') return std::nullopt;
+    if (std::from_chars(slash + 1, end, key.partition.value).ptr != end) return std::nullopt;
+    return key;
+}
+
+std::optional<std::uint64_t> base_of_segment(const std::string& path) {
+    constexpr std::size_t DIGITS = 20;
+    constexpr std::string_view ENDING = ".seg";
+    if (path.size() < DIGITS + ENDING.size() || !path.ends_with(ENDING)) return std::nullopt;
+    const std::size_t begin = path.size() - DIGITS - ENDING.size();
+    if (begin != 0 && path[begin - 1] != '/') return std::nullopt;
+    return std::strtoull(path.c_str() + begin, nullptr, 10);
+}
+
+void LogFollower::forget() {
+    segments_.clear();
+    records_.clear();
+    folder_stamp_ = 0;
+    journaled_from_ = UINT64_MAX;
+}
+
+void LogFollower::forget_from(std::uint64_t base_sequence) {
+    std::erase_if(segments_, [base_sequence](const auto& each) {
+        return each.second.base_sequence >= base_sequence;
+    });
+    records_.erase(records_.lower_bound(base_sequence), records_.end());
+    if (base_sequence <= journaled_from_) journaled_from_ = UINT64_MAX;
+    folder_stamp_ = 0;
+}
+
+std::uint64_t LogFollower::forget_changed(const Image& image) {
+    list_segments(image);
+    if (std::exchange(has_new_start_, false)) {
+        forget();
+        return 0;
+    }
+    std::uint64_t from = forget_changed_segments(image);
+    if (!has_journal(image) && journaled_from_ == UINT64_MAX) return from;
+    from = std::min({from, journaled_from_, records_.empty() ? 0 : records_.rbegin()->first + 1});
+    records_.erase(records_.lower_bound(from), records_.end());
+    journaled_from_ = UINT64_MAX;
+    return from;
+}
+
+std::uint64_t LogFollower::forget_changed_segments(const Image& image) {
+    std::uint64_t base_before = 0;
+    for (const auto& [path, segment] : segments_) {
+        if (segment.is_listed && segment.stamp != 0 && image.stamp(path) == segment.stamp) {
+            base_before = segment.base_sequence;
+            continue;
+        }
+        // Without its successor a segment may count further than it was read.
+        const std::uint64_t from = segment.is_listed ? segment.base_sequence : base_before;
+        forget_from(from);
+        return from;
+    }
+    return NOTHING_CHANGED;
+}
+
+void LogFollower::list_segments(const Image& image) {
+    const std::uint64_t stamp = image.stamp ? image.stamp(folder_) : 0;
+    if (stamp != 0 && stamp == folder_stamp_) return;
+    folder_stamp_ = stamp;
+    for (auto& [path, segment] : segments_)
+        segment.is_listed = false;
+    const SeenEnd start = read_start_file(image, folder_ + "/start.mqs");
+    if (std::exchange(start_, start) != start) has_new_start_ = true;
+    for (const std::string& name : image.names(folder_)) {
+        const std::optional<std::uint64_t> base_sequence = base_of_segment(name);
+        if (!base_sequence || (start.sequence != 0 && *base_sequence <= start.sequence)) continue;
+        Segment& segment = segments_[folder_ + "/" + name];
+        segment.base_sequence = *base_sequence;
+        segment.is_listed = true;
+    }
+}
+
+std::vector<SeenRecord> LogFollower::advance(const Image& image) {
+    std::vector<SeenRecord> found;
+    list_segments(image);
+    if (std::exchange(has_new_start_, false)) {
+        forget();
+        list_segments(image);
+    }
+    if (records_.empty()) add_trimmed(image, found);
+    const auto next_listed = [this](auto from) {
+        return std::find_if(from, segments_.end(),
+                            [](const auto& each) { return each.second.is_listed; });
+    };
+    for (auto at = next_listed(segments_.begin()); at != segments_.end();) {
+        const auto next = next_listed(std::next(at));
+        const bool is_last = next == segments_.end();
+        // A closed segment that was read once does not grow any more once its successor was read too.
+        const bool is_closed = !is_last && next->second.offset != 0;
+        const std::uint64_t end_sequence = is_last ? UINT64_MAX : next->second.base_sequence;
+        if (!is_closed) advance_segment(image, at->first, at->second, end_sequence, found);
+        at = next;
+    }
+    add_journaled(image, found);
+    return found;
+}
+
+void LogFollower::add_trimmed(const Image& image, std::vector<SeenRecord>& found) {
+    if (start_.sequence == 0 || image.trimmed == nullptr) return;
+    const auto removed = image.trimmed->find(log_of_folder(folder_).value());
+    if (removed == image.trimmed->end()) return;
+    for (const auto& [sequence, record] : removed->second) {
+        if (sequence > start_.sequence) return;
+        records_.emplace_hint(records_.end(), sequence, record);
+        found.push_back(record);
+    }
+}
+
+void LogFollower::add_journaled(const Image& image, std::vector<SeenRecord>& found) {
+    const std::optional<PartitionKey> key = log_of_folder(folder_);
+    if (!key || !has_journal(image)) return;
+    if (image.journal == nullptr && own_journal_ == nullptr)
+        own_journal_ = std::make_shared<JournalView>();
+    JournalView& journal = image.journal != nullptr ? *image.journal : *own_journal_;
+    journal.refresh(image);
+    const std::uint64_t cut_id = read_cut_id(image, *key);
+    SeenEnd end = start_;
+    if (!records_.empty() && records_.rbegin()->first > end.sequence)
+        end = {records_.rbegin()->first, records_.rbegin()->second.leader_epoch};
+    while (const JournalView::Entry* next = journal.find(*key, cut_id, end.sequence + 1)) {
+        if (next->previous_epoch != end.leader_epoch) return;
+        end = {next->record.sequence, next->record.leader_epoch};
+        journaled_from_ = std::min(journaled_from_, end.sequence);
+        records_.emplace_hint(records_.end(), end.sequence, next->record);
+        found.push_back(next->record);
+        if (on_value_) on_value_(next->record, next->value);
+    }
+}
+
+void LogFollower::advance_segment(const Image& image, const std::string& path, Segment& segment,
+                                  std::uint64_t end_sequence, std::vector<SeenRecord>& found) {
+    const std::uint64_t stamp = image.stamp ? image.stamp(path) : 0;
+    if (stamp != 0 && stamp == segment.stamp) return;
+    segment.stamp = stamp;
+    if (segment.offset <= HEAD_BYTES)
+        segment.has_blocks = image.read(path, HEAD_BYTES - 1, 1) == std::vector{std::byte{2}};
+    std::uint64_t offset =
+        std::max(segment.offset, segment.has_blocks ? MARKED_BLOCK_BYTES : HEAD_BYTES);
+    // With blocks it reaches past the longest gap.
+    std::uint64_t window_bytes = WINDOW_BYTES_MIN + (segment.has_blocks ? MARKED_BLOCK_BYTES : 0);
+    while (true) {
+        const std::vector<std::byte> window = image.read(path, offset, window_bytes);
+        std::size_t in = 0;
+        bool needs_more = false;
+        bool is_at_end = false;
+        std::size_t zero_skipped_to = 0;
+        // Up to the last intact record: the zeros behind it may be filled later.
+        std::uint64_t after_last = offset;
+        while (window.size() - in >= 4) {
+            std::uint64_t len = number<std::uint32_t>(window, in);
+            if (segment.has_blocks) {
+                const std::uint64_t next = skip_gap_and_mark(offset + in, len) - offset;
+                if (next + 4 > window.size()) break;
+                in = static_cast<std::size_t>(next);
+                len = number<std::uint32_t>(window, in);
+                is_at_end = len == 0;
+                if (is_at_end) break;
+            }
+            if (len == 0) {
+                // Zeros fill up to the next sector; at a sector's start they set a later record of the same write apart.
+                const std::uint64_t here = offset + in;
+                const std::uint64_t next =
+                    here % SECTOR_BYTES == 0
+                        ? here + INNER_GAP_BYTES
+                        : (here + GAP_BYTES_MIN + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
+                is_at_end = in == zero_skipped_to && in != 0;
+                if (is_at_end || next - offset > window.size()) break;
+                in = static_cast<std::size_t>(next - offset);
+                zero_skipped_to = in;
+                continue;
+            }
+            if (len + 4 > window.size() - in) {
+                needs_more = true;
+                break;
+            }
+            const std::optional<ParsedRecord> parsed =
+                parse_seen_record(ByteSpan(window).subspan(in));
+            // A misdirected block may bring records of an earlier segment, which would outlive the repair of this one.
+            if (!parsed || parsed->record.sequence < segment.base_sequence) break;
+            const SeenRecord& record = parsed->record;
+            if (record.sequence < end_sequence) {
+                const bool is_known =
+                    record.sequence >= journaled_from_ && records_.contains(record.sequence);
+                if (record.sequence >= journaled_from_) journaled_from_ = record.sequence + 1;
+                if (is_known) {
+                    records_[record.sequence] = record;
+                } else {
+                    records_.emplace_hint(records_.end(), record.sequence, record);
+                    found.push_back(record);
+                    if (on_value_) on_value_(record, parsed->value);
+                }
+            }
+            in += parsed->size_bytes;
+            after_last = offset + in;
+        }
+        const bool progressed = after_last != offset;
+        offset = after_last;
+        segment.offset = offset;
+        if (is_at_end) return;
+        if (window.size() < window_bytes && !needs_more) return;  // end of the file
+        if (needs_more && !progressed) {
+            if (window.size() < window_bytes) return;  // the record is cut by the end of the file
+            window_bytes *= 2;
+            continue;
+        }
+        if (!progressed) return;  // a whole window of zeros, or damage: nothing more is readable
+        window_bytes = std::min(window_bytes * 4, WINDOW_BYTES_MAX);
+    }
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,115 @@
+#include "sim/image/metadata_reader.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdlib>
+#include <iterator>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "core/base/bytes.h"
+#include "core/base/hash.h"
+#include "core/replica/replicated_log.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr std::size_t SNAPSHOT_CHECKSUM_AT = 5;
+constexpr std::size_t SNAPSHOT_MUTATION_AT = 9;
+constexpr std::size_t SNAPSHOT_TOPIC_PAIRS_AT = 41;
+constexpr std::size_t SNAPSHOT_LAST_LEDGER_AT = 55;
+constexpr std::size_t MUTATION_ALIGNMENT = 512;
+constexpr std::size_t MUTATION_CHECKSUM_AT = 4;
+constexpr std::size_t MUTATION_TYPE_AT = 8;
+constexpr std::size_t MUTATION_ID_AT = 10;
+constexpr std::size_t MUTATION_HEAD_BYTES = 34;
+constexpr std::uint16_t TOPIC_CREATED = 1;
+constexpr std::uint16_t LEDGER_STARTED = 9;
+
+class MetadataReader {
+  public:
+    // Takes the snapshot if it is valid and newer than what was read so far.
+    void read_snapshot(ByteSpan file) {
+        if (file.size() < SNAPSHOT_LAST_LEDGER_AT + sizeof(std::uint64_t)) return;
+        const auto checksum = load_be<std::uint32_t>(&file[SNAPSHOT_CHECKSUM_AT]);
+        const auto mutation = load_be<std::uint64_t>(&file[SNAPSHOT_MUTATION_AT]);
+        if (crc32c(file.subspan(SNAPSHOT_MUTATION_AT)) != checksum || mutation < last_) return;
+        last_ = mutation;
+        created_.last_topic_id =
+            std::uint64_t{2} * load_be<std::uint16_t>(&file[SNAPSHOT_TOPIC_PAIRS_AT]);
+        created_.last_ledger = load_be<std::uint64_t>(&file[SNAPSHOT_LAST_LEDGER_AT]);
+    }
+
+    // end: the first mutation of the next file, which overrides this one from there on.
+    void read_log(ByteSpan file, std::uint64_t end) {
+        for (std::size_t at = MUTATION_ALIGNMENT; at + MUTATION_HEAD_BYTES <= file.size();
+             at += MUTATION_ALIGNMENT) {
+            const std::size_t size = sizeof(std::uint32_t) + load_be<std::uint32_t>(&file[at]);
+            if (size >= MUTATION_HEAD_BYTES && size <= file.size() - at && last_ + 1 < end)
+                read_mutation(file.subspan(at, size));
+        }
+    }
+
+    CreatedLogs created() const {
+        return {created_.last_topic_id, created_.last_ledger, MutationId(last_)};
+    }
+
+  private:
+    void read_mutation(ByteSpan record) {
+        const auto checksum = load_be<std::uint32_t>(&record[MUTATION_CHECKSUM_AT]);
+        if (load_be<std::uint64_t>(&record[MUTATION_ID_AT]) != last_ + 1) return;
+        if (crc32c(record.subspan(MUTATION_TYPE_AT)) != checksum) return;
+        ++last_;
+        const auto type = load_be<std::uint16_t>(&record[MUTATION_TYPE_AT]);
+        if (type == TOPIC_CREATED) created_.last_topic_id += 2;
+        if (type == LEDGER_STARTED) ++created_.last_ledger;
+    }
+
+    std::uint64_t last_ = 0;  // the last mutation that was read
+    CreatedLogs created_;
+};
+
+}  // namespace
+
+bool CreatedLogs::contains(PartitionKey key) const {
+    return key.topic_id == LEDGER_TOPIC ? key.partition.value <= last_ledger
+                                        : key.topic_id.value <= last_topic_id;
+}
+
+CreatedLogs read_created_logs(const Image& image) {
+    const auto read = [&image](const std::string& name) {
+        return image.read("metadata/" + name, 0, UINT32_MAX);
+    };
+    const std::string log_prefix = "log-";
+    MetadataReader reader;
+    std::map<std::uint64_t, std::string> logs;  // by first mutation
+    for (const std::string& name : image.names("metadata")) {
+        if (name.starts_with("mmms-") && name.ends_with(".bin")) reader.read_snapshot(read(name));
+        if (name.starts_with(log_prefix) && name.ends_with(".mml"))
+            logs[std::strtoull(&name[log_prefix.size()], nullptr, 10)] = name;
+    }
+    for (auto log = logs.begin(); log != logs.end(); ++log) {
+        const auto next = std::next(log);
+        reader.read_log(read(log->second), next == logs.end() ? UINT64_MAX : next->first);
+    }
+    return reader.created();
+}
+
+MutationId read_saved_commit(const Image& image) {
+    MutationId saved;
+    for (const std::string& name : image.names("metadata")) {
+        if (!name.starts_with("mmms-") && !name.starts_with("committed-")) continue;
+        saved = std::max(saved, MutationId(std::strtoull(&name[name.find('-') + 1], nullptr, 10)));
+    }
+    return saved;
+}
+
+bool has_unsynced_metadata_log(const Image& cached, const Image& durable) {
+    const std::vector<std::string> synced = durable.names("metadata");
+    return std::ranges::any_of(cached.names("metadata"), [&synced](const std::string& name) {
+        return name.ends_with(".mml") && std::ranges::count(synced, name) == 0;
+    });
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,64 @@
+#include "sim/state/run_state.h"
+
+#include <fmt/format.h>
+
+#include "sim/base/phases.h"
+#include "sim/checkers/admin_checker.h"
+#include "sim/checkers/checkers.h"
+#include "sim/checkers/retention_checker.h"
+#include "sim/state/fault_plan.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr std::size_t STORY_LINES_MAX = 60;
+// For each broker. A run that never ends is a fault of the harness.
+constexpr std::uint64_t STEPS_MAX = 20'000'000;
+
+}  // namespace
+
+RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const OnEnd& on_end)
+    : options(run_options),
+      stacks(stack_pool),
+      params(options.seed, options.effective_pins()),
+      steps_max(options.steps_max != 0 ? options.steps_max : STEPS_MAX * params["nodes"]),
+      world(options.seed, stacks),
+      faults_end(MonoTime{} + SETUP + faults_last(params)),
+      violations([this] { return world.now(); }),
+      rare_watch(params["nodes"], [this](std::size_t i) { return brokers[i]->node().paused(); }) {
+    const auto count = static_cast<std::size_t>(params["nodes"]);
+    for (std::size_t i = 0; i < count; ++i) {
+        SimNode& node = world.add_node(broker_name(i, count));
+        brokers.push_back(std::make_unique<BrokerNode>(node, i, params, on_end));
+        brokers.back()->trimmed = &trims.records();
+        view.durable.push_back(brokers.back()->durable_image());
+    }
+    view.trimmed_through = [this](PartitionKey log) { return trims.committed(log); };
+    view.knows_clock_steps = [this] {
+        return std::ranges::any_of(brokers, [](const auto& broker) {
+            return broker->is_ready() && broker->broker()->catalog().features().clock_steps;
+        });
+    };
+    checkers = make_checkers(view, violations);
+    checkers.push_back(std::make_unique<RetentionChecker>(view, world, violations));
+    checkers.push_back(make_admin_checker(brokers, view, violations));
+    auto removal = std::make_unique<RemovalChecker>(brokers, params, violations);
+    removals = removal.get();
+    checkers.push_back(std::move(removal));
+}
+
+BrokerNode* RunState::broker_of(const SimNode& node) const {
+    for (const auto& broker : brokers) {
+        if (&broker->node() == &node) return broker.get();
+    }
+    return nullptr;
+}
+
+void RunState::tell(const std::string& event) {
+    if (probe) probe->on_story(event);
+    ++report.events;
+    story.push_back(fmt::format("{:>12} us  {}\n", world.now().ns / 1000, event));
+    if (story.size() > STORY_LINES_MAX) story.pop_front();
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,66 @@
+// run_state: the world, brokers, checkers and report that all parts of one run share.
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <optional>
+
+#include "sim/base/broker_node.h"
+#include "sim/base/params.h"
+#include "sim/base/run_options.h"
+#include "sim/base/run_report.h"
+#include "sim/checkers/removal_checker.h"
+#include "sim/observe/rare_watch.h"
+#include "sim/observe/trim_watch.h"
+#include "sim/trace/trace_probe.h"
+
+namespace mortar::sim {
+
+inline constexpr Duration VIEW_EVERY = milliseconds(250);
+
+struct RunState {
+    using OnEnd = std::function<void(BrokerNode&, const Result<void>& ended)>;
+    RunState(const RunOptions& run_options, StackPool& stack_pool, const OnEnd& on_end);
+
+    bool is_cluster() const { return brokers.size() > 1; }
+    // Null for a client's node.
+    BrokerNode* broker_of(const SimNode& node) const;
+    // Adds a line to the story that a failed run prints.
+    void tell(const std::string& event);
+
+    // Also stops at the first violation.
+    template <class While>
+    void run_while(While goes_on, MonoTime limit) {
+        while (!violations.any() && goes_on() && world.now() < limit) {
+            if (!world.step(limit)) {
+                world.run_until(limit);
+                break;
+            }
+            if (probe) probe->look();
+            if (world.step_count() > steps_max) {
+                harness_fault = "the run does not end";
+                return;
+            }
+        }
+    }
+
+    const RunOptions& options;
+    StackPool& stacks;
+    Params params;
+    std::uint64_t steps_max;
+    RunReport report;
+    SimWorld world;
+    MonoTime faults_end;
+    Violations violations;
+    WorldView view;
+    std::vector<std::unique_ptr<BrokerNode>> brokers;
+    std::optional<TraceProbe> probe;
+    RareWatch rare_watch;
+    std::vector<std::unique_ptr<Checker>> checkers;
+    TrimWatch trims{brokers, view, checkers};
+    RemovalChecker* removals = nullptr;  // among the checkers
+    std::deque<std::string> story;
+    std::string harness_fault;
+};
+
+}  // namespace mortar::sim

@@ -1,0 +1,60 @@
+#include <gtest/gtest.h>
+
+#include "core/base/hash.h"
+#include "core/wire/codec.h"
+#include "core/wire/queries.h"
+
+namespace mortar::wire::optional_fields_test {
+namespace {
+
+template <class Request>
+ByteVector payload_of(const Request& request) {
+    ByteVector frame;
+    encode(frame, request);
+    return {frame.begin() + FRAME_HEAD_BYTES, frame.end()};
+}
+
+TEST(OptionalFields, a_client_name_is_sent_in_version_2_only) {
+    const ByteVector named = payload_of(Connect{2, 0, as_byte_span("t"), "shop"});
+    EXPECT_EQ(to_hex(named), "020001000174000000000473686f70");
+    EXPECT_EQ(decode_connect_up_to(named, 2).value().client_name, "shop");
+    EXPECT_EQ(payload_of(Connect{1, 0, {}, "shop"}), payload_of(Connect{1, 0, {}}));
+}
+
+TEST(OptionalFields, a_purge_carries_its_bounds) {
+    const Manage purge{ManageAction::PURGE, 0, {}, {Sequence(3), Sequence(0)}};
+    const ByteVector payload =
+        payload_of(Declare{"t", 1, DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE, purge});
+    const Declare decoded = decode_declare(payload).value();
+    EXPECT_EQ(decoded.manage.value_or(Manage{}).through, purge.through);
+    EXPECT_TRUE(decode_declare(ByteSpan(payload).first(payload.size() - 1))
+                    .is(ErrorCode::MALFORMED_PAYLOAD));
+}
+
+TEST(OptionalFields, a_purge_without_bounds_may_have_any_fields) {
+    for (unsigned fields = 0; fields <= UINT8_MAX; ++fields) {
+        const Manage purge{ManageAction::PURGE, static_cast<std::uint8_t>(fields)};
+        const ByteVector payload =
+            payload_of(Declare{"t", 1, DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE, purge});
+        EXPECT_TRUE(decode_declare(payload).ok()) << fields;
+    }
+}
+
+TEST(OptionalFields, each_query_carries_what_its_flag_adds) {
+    const std::vector<Position> positions{{PartitionIndex(1), Sequence(2)},
+                                          {PartitionIndex(1), Sequence(3)}};
+    EXPECT_EQ(
+        decode_describe(payload_of(Describe{Subject::GROUP, "g", positions})).value().messages,
+        positions);
+    EXPECT_TRUE(
+        decode_locate(payload_of(Locate{TopicId(1), ANY_PARTITION, Origin::LATEST, 0, true}))
+            .value()
+            .is_peek);
+    EXPECT_EQ(decode_read(payload_of(Read{TopicId(1), 0, 0, 0, {}, 0})).value().peek_bytes, 0u);
+    EXPECT_EQ(decode_seek(payload_of(Seek{"g", TopicId(1), {}, GroupId(7)})).value().expected_id,
+              GroupId(7));
+    EXPECT_FALSE(decode_read(payload_of(Read{TopicId(1), 0, 0, 0, {}})).value().peek_bytes);
+}
+
+}  // namespace
+}  // namespace mortar::wire::optional_fields_test

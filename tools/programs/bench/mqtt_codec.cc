@@ -1,0 +1,79 @@
+#include "tools/programs/bench/mqtt_codec.h"
+
+#include <fmt/format.h>
+#include <array>
+#include <ctime>
+
+#include "core/base/assert.h"
+#include "core/mqtt/packet.h"
+
+namespace mortar::bench {
+namespace {
+
+constexpr std::size_t ROUNDS = 21;
+constexpr std::uint64_t PACKETS_PER_ROUND = 500'000;
+constexpr std::uint64_t PS_PER_NS = 1000;
+
+std::uint64_t processor_ns() {
+    timespec spent{};
+    MORTAR_ASSERT(::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &spent) == 0);
+    return static_cast<std::uint64_t>(spent.tv_sec) * 1'000'000'000 +
+           static_cast<std::uint64_t>(spent.tv_nsec);
+}
+
+// The compiler must expect that somebody reads and changes what is there: so it leaves out no packet, and makes each anew.
+void touch(void* what) {
+    asm volatile("" : : "r"(what) : "memory");
+}
+
+// Picoseconds for each call.
+template <class Work>
+std::uint64_t median_ps(Work work) {
+    std::vector<std::uint64_t> rounds;
+    for (std::size_t round = 0; round < ROUNDS; ++round) {
+        const std::uint64_t began_ns = processor_ns();
+        for (std::uint64_t i = 0; i < PACKETS_PER_ROUND; ++i)
+            work();
+        rounds.push_back((processor_ns() - began_ns) * PS_PER_NS / PACKETS_PER_ROUND);
+    }
+    return median(std::move(rounds));
+}
+
+void add(Report& report, const std::string& what, std::uint64_t ps) {
+    report.figures.push_back({what + "_ps", ps, {}});
+    report.bars.push_back({what, ps <= MQTT_PACKET_NS_MAX * PS_PER_NS,
+                           fmt::format("{}.{} ns (at most {})", ps / PS_PER_NS,
+                                       ps % PS_PER_NS / 100, MQTT_PACKET_NS_MAX)});
+}
+
+}  // namespace
+
+Report mqtt_codec() {
+    constexpr std::string_view TOPIC = "sensors/7/temp";
+    constexpr std::string_view PAYLOAD = R"({"celsius": 21.5, "battery": 87, "seq": 104})";
+    MqttPublish publish{
+        {TOPIC.data(), TOPIC.size()}, {PAYLOAD.data(), PAYLOAD.size()}, 7, 1, false, false};
+    std::array<std::uint8_t, MQTT_PACKET_BYTES> bytes{};
+    std::size_t size = 0;
+    const std::uint64_t encode_ps = median_ps([&] {
+        touch(&publish);
+        MORTAR_ASSERT(mqtt_encode_publish(bytes.data(), bytes.size(), &publish, &size) == MQTT_OK);
+        touch(bytes.data());
+    });
+    MORTAR_ASSERT(size == MQTT_PACKET_BYTES);
+    MqttPacket packet{};
+    const std::uint64_t decode_ps = median_ps([&] {
+        touch(bytes.data());
+        MORTAR_ASSERT(mqtt_decode(bytes.data(), bytes.size(), &packet, &size) == MQTT_OK);
+        touch(&packet);
+    });
+    MORTAR_ASSERT(packet.publish.payload.size == PAYLOAD.size());
+
+    Report report;
+    report.facts.emplace_back("publish_bytes", std::to_string(size));
+    add(report, "encode", encode_ps);
+    add(report, "decode", decode_ps);
+    return report;
+}
+
+}  // namespace mortar::bench

@@ -1,0 +1,63 @@
+// The options and help of `backup`, `verify` and `restore`.
+#include "tools/programs/cli/arguments.h"
+#include "tools/programs/cli/backup.h"
+#include "tools/programs/cli/local_command.h"
+
+namespace mortar::cli {
+
+void add_backup_commands(cmdline::App& app, Invocation& invocation) {
+    const std::string columns =
+        "\nColumns: result, as_of, topics, groups, tokens, messages, bytes.\n";
+
+    cmdline::App& backup =
+        *app.add_subcommand("backup", "write a consistent archive of a running cluster");
+    Backup& taking = bind_command(backup, invocation, Access::CLIENT, take_backup);
+    backup.add_option("FILE", taking.file, "archive to write; - is standard output")->required();
+    backup.add_flag("--overwrite", taking.may_overwrite,
+                    "replace FILE once the new backup is complete");
+    add_duration(backup, "--timeout", taking.timeout, seconds(1), ONE_HOUR,
+                 "how long to wait through an outage");
+    set_examples(
+        backup,
+        "  mortarmq backup nightly.mmb\n"
+        "  mortarmq backup - | gzip > nightly.mmb.gz\n"
+        "\nIt holds all that was acknowledged before it began: topics, messages, dead letters, the "
+        "groups' "
+        "positions,\ndeduplication state and named tokens. It continues after a failover.\n" +
+            columns);
+
+    cmdline::App& verify = *app.add_subcommand("verify", "check an archive, without a broker");
+    verify
+        .add_option("FILE", bind_local_command(verify, invocation, verify_backup).file,
+                    "archive to read; - is standard input")
+        ->required();
+    set_examples(verify,
+                 "  mortarmq verify nightly.mmb\n"
+                 "  gunzip < nightly.mmb.gz | mortarmq verify -\n"
+                 "\nExits with 2 if it is corrupt or incomplete.\n" +
+                     columns);
+
+    cmdline::App& restore =
+        *app.add_subcommand("restore", "make a node of a new cluster from an archive");
+    Restore& restoring = bind_local_command(restore, invocation, restore_backup);
+    restore.add_option("FILE", restoring.file, "archive to read; - is standard input")->required();
+    restore
+        .add_option("--config", restoring.config_path,
+                    "the node's configuration, as given to mortarmqd")
+        ->type_name("FILE");
+    restore
+        .add_option("--data-dir", restoring.data_dir,
+                    "data directory; without --config, that of a single node")
+        ->type_name("DIR");
+    set_examples(
+        restore,
+        "  mortarmq restore nightly.mmb --data-dir data                     for mortarmqd --dev\n"
+        "  mortarmq restore nightly.mmb --config /etc/mortarmq/broker.json  on each node\n"
+        "\nNeeds no broker, and a data directory without a broker's data. For a cluster, restore "
+        "the same archive "
+        "on all\nthree nodes before you start them. MORTARMQ_ variables apply as they do for "
+        "mortarmqd.\n" +
+            columns);
+}
+
+}  // namespace mortar::cli

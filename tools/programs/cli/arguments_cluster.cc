@@ -1,0 +1,143 @@
+// The options and help of `leader`, `broker`, `cluster` and `top`.
+#include "tools/programs/cli/arguments.h"
+#include "tools/programs/cli/cluster_init.h"
+#include "tools/programs/cli/local_command.h"
+
+namespace mortar::cli {
+namespace {
+
+// A command with a single subcommand, which is returned. Both show the same examples.
+cmdline::App& add_pair(cmdline::App& app, const char* name, const char* description,
+                       const char* sub_name, const char* sub_description, const char* examples) {
+    cmdline::App& parent = *app.add_subcommand(name, description);
+    parent.require_subcommand(1, 1);
+    cmdline::App& command = *parent.add_subcommand(sub_name, sub_description);
+    set_examples(parent, examples);
+    set_examples(command, examples);
+    return command;
+}
+
+void add_leader(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& get = add_pair(
+        app, "leader", "query the cluster's leadership", "get", "show the current leader",
+        "  mortarmq leader get                      leader_id is - during an election\n"
+        "  mortarmq --admin host:7190 leader get    as that node sees it\n"
+        "\nColumns: leader_id, leader_epoch, quorum_state (0 healthy, 1 a follower is down or "
+        "lagging,\n2 read-only).\n");
+    on_parsed(get, invocation, Access::QUERY, leader_get);
+}
+
+void add_broker(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& command =
+        add_pair(app, "broker", "query a node", "status", "show the status of a node",
+                 "  mortarmq broker status\n"
+                 "  mortarmq --admin host:7190 broker status --json\n"
+                 "\nColumns: node_id, uptime_s, connections, version. Of several addresses, the "
+                 "first that responds is shown.\n");
+    BrokerStatus& status = bind_command(command, invocation, Access::QUERY, broker_status);
+    command.add_flag("--wide", status.wide,
+                     "add the columns format, free, total and disk (ok, full or failing)");
+}
+
+void add_cluster_file_options(cmdline::App& command, ClusterFiles& arguments,
+                              const char* directory_description) {
+    command.add_option("--dir", arguments.directory, directory_description)
+        ->type_name("DIR")
+        ->check([](const std::string& path) { return path.empty() ? "the path is empty" : ""; })
+        ->capture_default_str();
+    command.add_option("--days", arguments.certificate_days, "validity of the nodes' certificates")
+        ->range(std::uint32_t{1}, CERTIFICATE_DAYS_MAX)
+        ->capture_default_str();
+}
+
+void add_cluster_init(cmdline::App& cluster, Invocation& invocation) {
+    cmdline::App& command = *cluster.add_subcommand(
+        "init", "write the configuration, keys and certificates of a three-node cluster");
+    ClusterFiles& arguments = bind_local_command(command, invocation, cluster_init);
+    command
+        .add_option("HOST", arguments.hosts,
+                    "three names or IP addresses, each with an optional :PORT for clients (7188)")
+        ->delimiter(',')
+        ->required();
+    add_cluster_file_options(command, arguments, "directory to create; it must not exist");
+    set_examples(
+        command,
+        "  mortarmq cluster init mq1 mq2 mq3\n"
+        "  mortarmq cluster init 10.0.0.1 10.0.0.2 10.0.0.3 --dir production\n"
+        "  mortarmq cluster init localhost:7188 localhost:7198 localhost:7208\n"
+        "\nNeeds no broker. Writes node1, node2 and node3 for the hosts, client with the CA "
+        "certificate and a token,\nand ca with the CA key, and prints the next steps. A node also "
+        "uses the two ports after its client port.\nWrite an IPv6 address with a port in "
+        "brackets.\n"
+        "\nColumns: node_id, directory, expires, address.\n");
+}
+
+void add_cluster_renew(cmdline::App& cluster, Invocation& invocation) {
+    cmdline::App& command =
+        *cluster.add_subcommand("renew", "renew the certificates that `cluster init` wrote");
+    add_cluster_file_options(command, bind_local_command(command, invocation, cluster_renew),
+                             "directory that `cluster init` created");
+    set_examples(command,
+                 "  mortarmq cluster renew\n"
+                 "  mortarmq cluster renew --dir production --days 90\n"
+                 "\nNeeds no broker. Replaces node.pem in the three node directories, also if it "
+                 "has expired. Keys and names\nstay the same, and clients need no change. Copy "
+                 "each file to its node and reload the node.\n"
+                 "\nColumns: node_id, certificate, expires.\n");
+}
+
+void add_cluster_upgrade(cmdline::App& cluster, Invocation& invocation) {
+    cmdline::App& command = *cluster.add_subcommand(
+        "upgrade", "raise the storage format; this ends rollback to older releases");
+    set_examples(command,
+                 "  mortarmq cluster upgrade\n"
+                 "\nRetention, purge, headers and moving a group need storage format 2. Every node "
+                 "must be up and run this\n"
+                 "release. The upgrade cannot be undone: releases 0.1.0 and 0.2.0 cannot read the "
+                 "data afterwards.\nRunning it again changes nothing.\n"
+                 "\nColumns: result (upgraded), format.\n");
+    on_parsed(command, invocation, Access::DESTRUCTIVE, cluster_upgrade);
+}
+
+void add_cluster(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& cluster = *app.add_subcommand("cluster", "manage the whole cluster");
+    cluster.require_subcommand(1, 1);
+    add_cluster_init(cluster, invocation);
+    add_cluster_renew(cluster, invocation);
+    add_cluster_upgrade(cluster, invocation);
+    set_examples(cluster,
+                 "  mortarmq cluster init mq1 mq2 mq3\n"
+                 "  mortarmq cluster renew\n"
+                 "  mortarmq cluster upgrade\n");
+}
+
+void add_top(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& command =
+        *app.add_subcommand("top", "monitor the rates and lag of topics and groups");
+    Top& arguments = bind_command(command, invocation, Access::QUERY, top);
+    add_duration(command, "--interval", arguments.interval, milliseconds(100), ONE_HOUR,
+                 "refresh interval");
+    command.add_flag("--once", arguments.once,
+                     "measure one interval, print the table and exit; implied by --json");
+    command.add_flag("--all", arguments.all, "include the dead-letter topics (NAME.dlq)");
+    set_examples(command,
+                 "  mortarmq top                   run until Ctrl-C\n"
+                 "  mortarmq top --once --interval 10s\n"
+                 "\nColumns: topic, group, published_per_s, acknowledged_per_s, lag, state. There "
+                 "is one line for each\n"
+                 "group, with the largest lag first. A terminal shows total_lag, as `groups list` "
+                 "does. state is the\n"
+                 "group's state, or stalled if it has messages and credit but nothing was "
+                 "delivered for 10 s.\n");
+}
+
+}  // namespace
+
+void add_cluster_commands(cmdline::App& app, Invocation& invocation) {
+    add_leader(app, invocation);
+    add_broker(app, invocation);
+    add_cluster(app, invocation);
+    add_top(app, invocation);
+}
+
+}  // namespace mortar::cli

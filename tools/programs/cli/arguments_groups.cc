@@ -1,0 +1,85 @@
+// The options and help of `groups`.
+#include "tools/programs/cli/arguments.h"
+
+namespace mortar::cli {
+namespace {
+
+void add_groups_list(cmdline::App& groups, Invocation& invocation) {
+    cmdline::App& command = *groups.add_subcommand("list", "list consumer groups and their lag");
+    GroupsList& list = bind_command(command, invocation, Access::QUERY, groups_list);
+    command.add_option("--topic", list.topic, "list only the groups of this topic")
+        ->type_name("TOPIC");
+    command.add_flag("--wide", list.wide, "add the columns parked, expired and total_lag");
+    set_examples(command,
+                 "  mortarmq groups list\n"
+                 "  mortarmq groups list --topic orders --json\n"
+                 "\nColumns: group, topic, lag, state. total_lag is the number of unsettled "
+                 "messages, and lag that of the\n"
+                 "partition that has the most; on a terminal the two change places. state is empty "
+                 "(no members),\nrebalancing or stable.\n");
+}
+
+void add_groups_describe(cmdline::App& groups, Invocation& invocation) {
+    cmdline::App& command =
+        *groups.add_subcommand("describe", "show a group's lag, partitions and members");
+    GroupsDescribe& describe = bind_command(command, invocation, Access::QUERY, groups_describe);
+    command.add_option("GROUP", describe.name, "group name")->required();
+    command.add_flag("--partitions", describe.by_partition,
+                     "print a row for each partition; the default on a terminal");
+    set_examples(command,
+                 "  mortarmq groups describe billing\n"
+                 "  mortarmq groups describe billing --partitions --json\n"
+                 "\nColumns with --partitions: partition, next, last, lag, in_flight, member. next "
+                 "is the first unsettled\nsequence.\n"
+                 "\nColumns otherwise: member, assignment_epoch, ownership_epoch, lag. "
+                 "ownership_epoch is the highest among\n"
+                 "the member's partitions, or - if it has none. lag is that of the partition that "
+                 "is furthest behind.\n");
+}
+
+void add_groups_seek(cmdline::App& groups, Invocation& invocation) {
+    cmdline::App& command =
+        *groups.add_subcommand("seek", "move a group to another position, or create it there");
+    GroupsSeek& seek = bind_command(command, invocation, Access::DESTRUCTIVE, groups_seek);
+    command.add_option("GROUP", seek.name, "group to move; it must have no members")->required();
+    add_position(command, "--to", seek.position, "the next message to deliver");
+    command.add_option("--topic", seek.topic, "the group's topic; needed only for a new group")
+        ->type_name("TOPIC");
+    command.add_flag("--dry-run", seek.is_dry_run, "print the new positions and change nothing");
+    add_yes(command, seek.yes);
+    set_examples(command,
+                 "  mortarmq groups seek billing --to yesterday --dry-run\n"
+                 "  mortarmq groups seek billing --to 1200 --partition 3\n"
+                 "  mortarmq groups seek audit --topic orders --to latest --yes\n"
+                 "\nColumns: partition, old_next, next, lag. The group's counters and its list of "
+                 "parked messages start\nagain. Moving a group needs storage format 2.\n");
+}
+
+void add_groups_delete(cmdline::App& groups, Invocation& invocation) {
+    cmdline::App& command = *groups.add_subcommand("delete", "delete a group and its position");
+    GroupsDelete& remove = bind_command(command, invocation, Access::DESTRUCTIVE, groups_delete);
+    command.add_option("GROUP", remove.name, "group to delete; it must have no members")
+        ->required();
+    add_yes(command, remove.yes);
+    set_examples(command,
+                 "  mortarmq groups delete billing           asks for confirmation\n"
+                 "  mortarmq groups delete billing --yes\n"
+                 "\nPrints deleted or not_found.\n");
+}
+
+}  // namespace
+
+void add_groups(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& groups = *app.add_subcommand("groups", "list, describe, move and delete groups");
+    groups.require_subcommand(1, 1);
+    set_examples(groups,
+                 "  mortarmq groups list\n"
+                 "  mortarmq groups describe billing\n"
+                 "  mortarmq groups seek billing --to 2h\n");
+    add_groups_list(groups, invocation);
+    add_groups_describe(groups, invocation);
+    add_groups_seek(groups, invocation);
+    add_groups_delete(groups, invocation);
+}
+
+}  // namespace mortar::cli

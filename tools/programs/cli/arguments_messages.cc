@@ -1,0 +1,122 @@
+// The options and help of `produce` and `consume`.
+#include "tools/programs/cli/arguments.h"
+#include "tools/programs/cli/format.h"
+
+namespace mortar::cli {
+
+void add_produce(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& command = *app.add_subcommand("produce", "publish lines or files as messages");
+    Produce& arguments = bind_command(command, invocation, Access::CLIENT, produce);
+    command.add_option("TOPIC", arguments.topic, "an existing topic (see `topics create`)")
+        ->required();
+    command.add_option("FILE", arguments.files, "files to read; standard input if omitted or -");
+    cmdline::Option* separator =
+        command.add_option("--key-sep", arguments.key_separator,
+                           "separator between key and value, in which \\t, \\0 and \\xHH are "
+                           "escapes; lines without it "
+                           "are published without a key and counted");
+    command.add_option("-k,--key", arguments.key, "key of every message")->excludes(separator);
+    command
+        .add_option("-H,--header", arguments.headers,
+                    "header of every message, split at the first = or colon; can be repeated")
+        ->type_name("NAME=VALUE")
+        ->allow_extra_args(false)
+        ->take_all();
+    cmdline::Option* whole_file = command
+                                      .add_flag("--whole-file", arguments.is_whole_file,
+                                                "publish each file as one message, byte for byte")
+                                      ->excludes(separator);
+    cmdline::Option* csv =
+        command
+            .add_flag("--csv", arguments.is_csv,
+                      "read rows of key and value with quoted cells, as spreadsheets save them; "
+                      "--key-sep sets a separator other than the comma")
+            ->excludes(whole_file)
+            ->excludes("--key");
+    command.add_flag("--skip-header", arguments.skips_header, "leave out each file's first row")
+        ->needs(csv);
+    command
+        .add_flag("--from-json", arguments.is_json,
+                  "read key, value and headers from each line, as `consume --json` writes them")
+        ->excludes(separator)
+        ->excludes(whole_file)
+        ->excludes(csv);
+    command
+        .add_flag("--raw", arguments.is_raw,
+                  "keep byte order marks and the CR of CRLF, accept any bytes, and take "
+                  "--key-sep literally")
+        ->excludes(csv);
+    command.add_flag("--skip-empty", arguments.skips_empty, "do not publish empty lines");
+    command
+        .add_option("--ack-log", arguments.ack_log,
+                    "write `partition sequence line_number leader_epoch unix_ms` to this file for "
+                    "each acknowledged line")
+        ->type_name("FILE");
+    command
+        .add_option("--outstanding", arguments.outstanding_max,
+                    "maximum number of unacknowledged messages")
+        ->range(1u, 65536u)
+        ->capture_default_str();
+    add_duration(command, "--timeout", arguments.timeout, milliseconds(1), ONE_HOUR * 24,
+                 "time after which an unacknowledged message fails");
+    set_examples(
+        command,
+        "  mortarmq produce orders < lines.txt\n"
+        "  mortarmq produce users --key-sep : users.txt   split each line at the first ':'\n"
+        "  mortarmq produce users --csv --skip-header users.csv\n"
+        "  mortarmq produce scans --whole-file -H type=image/png page.png\n"
+        "  mortarmq consume orders --json | mortarmq produce copy --from-json\n"
+        "  tail -F app.log | mortarmq produce logs --ack-log acked\n"
+        "\nEach line is one message. A summary is printed to standard error.\n");
+}
+
+void add_consume(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& command =
+        *app.add_subcommand("consume", "print a topic's messages, alone or as a member of a group");
+    Consume& arguments = bind_command(command, invocation, Access::CLIENT, consume);
+    command.add_option("TOPIC", arguments.topic, "an existing topic (see `topics create`)")
+        ->required();
+    const auto take_group = [&arguments](const std::string& name) -> Result<void> {
+        arguments.group = name;
+        return {};
+    };
+    cmdline::Option* group = add_parsed(command, "-g,--group", "GROUP", take_group,
+                                        "group to join; it is created if it does not exist");
+    add_position(command, "--from", arguments.position, "where to start (default: earliest)");
+    command.add_flag("-f,--follow", arguments.follows,
+                     "wait for new messages; implied by --group and by --from latest");
+    add_count(command, "-n,--count", arguments.count,
+              "stop after this many messages; 0 means no limit");
+    add_duration(command, "--timeout", arguments.timeout, {}, seconds(UINT32_MAX),
+                 "stop after waiting this long for a new message; 0 means no limit");
+    add_duration(command, "--rebalance-timeout", arguments.rebalance_timeout, {}, ONE_HOUR,
+                 "how long a rebalance waits for a slow reader, at most 1h");
+    cmdline::Option* no_ack =
+        command
+            .add_flag("--no-ack", arguments.no_ack,
+                      "do not acknowledge messages, so that they are redelivered")
+            ->needs(group);
+    command
+        .add_flag("--reject", arguments.reject,
+                  "reject each message, which dead-letters it (see `dlq`)")
+        ->needs(group)
+        ->excludes(no_ack);
+    command.add_option("--format", arguments.format, std::string(FORMAT_HELP))
+        ->capture_default_str();
+    command.add_flag("--raw", arguments.is_raw, "do not escape control characters on a terminal");
+    set_examples(
+        command,
+        "  mortarmq consume orders --last 10 --follow\n"
+        "  mortarmq consume orders --from 'yesterday 14:00' --format '%T %k %h %v\\n'\n"
+        "  mortarmq consume orders --partition 2 --from 1200 --count 1 --json\n"
+        "  mortarmq consume orders --group billing\n"
+        "\nWithout --group, the command prints each partition in order up to its end, and changes "
+        "nothing. A time\nwithout a zone is local.\n"
+        "\nWith --group, a message is acknowledged after it is written to standard output. Ctrl-C "
+        "acknowledges the\nprinted messages and leaves the group. Run the same command again, on "
+        "any machine, to share the\npartitions. Members beyond the number of partitions stay idle. "
+        "Each group receives every message.\n--from earliest or latest applies to a new group; "
+        "`groups seek` moves an existing one.\n");
+}
+
+}  // namespace mortar::cli

@@ -1,0 +1,205 @@
+#include "tools/programs/cli/backup.h"
+
+#include <fmt/format.h>
+#include <grp.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <csignal>
+#include <cstdio>
+#include <filesystem>
+
+#include "core/backup/copier.h"
+#include "core/backup/restore.h"
+#include "io-real/real_env.h"
+#include "tools/programs/cli/archive_file.h"
+#include "tools/programs/cli/metadata.h"
+#include "tools/programs/cli/table.h"
+#include "tools/programs/cli/text.h"
+#include "tools/programs/cli/times.h"
+#include "tools/programs/mortarmqd/settings.h"
+
+namespace mortar::cli {
+namespace {
+
+using backup::Contents;
+
+// A terminal gets one line that is rewritten, and a log a line now and then.
+class ArchiveProgress {
+  public:
+    explicit ArchiveProgress(const Clock& clock)
+        : clock_(clock), next_at_(clock.now() + interval()) {}
+
+    void show(const Contents& contents, std::uint64_t size_bytes) {
+        if (clock_.now() < next_at_) return;
+        next_at_ = clock_.now() + interval();
+        has_line_ = is_terminal_;
+        fmt::print(
+            stderr, "{}{} % ({} of {} messages, {}){}", is_terminal_ ? "\r" : "",
+            contents.messages_added() * 100 / std::max<std::uint64_t>(contents.message_count(), 1),
+            contents.messages_added(), contents.message_count(), as_column(size_column(size_bytes)),
+            is_terminal_ ? "\033[K" : "\n");
+    }
+    void end() const {
+        if (has_line_) fmt::print(stderr, "\r\033[K");
+    }
+
+  private:
+    Duration interval() const { return is_terminal_ ? milliseconds(200) : seconds(2); }
+
+    const Clock& clock_;
+    bool is_terminal_ = ::isatty(STDERR_FILENO) == 1;
+    bool has_line_ = false;
+    MonoTime next_at_;
+};
+
+void print_summary(const GlobalOptions& options, const char* result, const Contents& contents,
+                   std::uint64_t size_bytes, bool is_stdout_taken = false) {
+    for (const std::string& topic : contents.deleted_topics())
+        complain(fmt::format("warning: topic {} was deleted while the backup ran, and is not in it",
+                             topic));
+    const Catalog& catalog = contents.manifest().catalog;
+    const nlohmann::ordered_json row = {{"result", result},
+                                        {"as_of", utc_text(contents.manifest().taken_unix_ms)},
+                                        {"topics", catalog.topics().size() / 2},
+                                        {"groups", catalog.groups().size()},
+                                        {"tokens", catalog.tokens().all().size()},
+                                        {"messages", contents.message_count()},
+                                        {"bytes", size_bytes}};
+    const Columns columns{"result", "as_of", "topics", "groups", "tokens", "messages", "bytes"};
+    if (!is_stdout_taken) return print_table(options, columns, row);
+    for (const std::string& line : aligned_lines(columns, nlohmann::ordered_json::array({row})))
+        fmt::print(stderr, "{}\n", line);
+}
+
+int refuse_archive(const std::string& file, const Error& error) {
+    if (error.code == ErrorCode::CANCELLED) return EXIT_INTERRUPTED;
+    const bool is_of_directory =
+        error.code != ErrorCode::DAMAGED && error.code != ErrorCode::CHECKSUM_MISMATCH &&
+        error.code != ErrorCode::UNSUPPORTED_FORMAT && error.code != ErrorCode::INVALID_ARGUMENT;
+    return refuse(is_of_directory ? error.detail : file + ": " + error.detail);
+}
+
+// Runs `read` in a loop of its own, whose disk is the given directory.
+using ReadArchive = std::function<Result<Contents>(
+    Fiber&, Env&, const backup::Source&,
+    const std::function<Result<void>(const Contents&)>& on_progress)>;
+int with_archive(const GlobalOptions& options, const std::string& file, ArchiveInput& input,
+                 const std::string& directory, const char* result, const ReadArchive& read) {
+    RealEnvOptions env_options;
+    env_options.root = directory;
+    env_options.log_level = LogLevel::WARN;
+    const Result<std::unique_ptr<RealEnv>> real = RealEnv::create(env_options);
+    if (!real.ok()) return report(real.error());
+    Env env = (*real)->env();
+    RealScheduler& loop = (*real)->scheduler();
+    bool is_interrupted = false;
+    const Result<void> caught =
+        loop.catch_signals({SIGINT, SIGTERM, hangup_signal()}, [&](int) { is_interrupted = true; });
+    if (!caught.ok()) return report(caught.error());
+    ArchiveProgress progress(env.clock);
+    Result<Contents> contents = make_error(ErrorCode::CANCELLED);
+    loop.spawn("cli.archive", [&](Fiber& fiber) {
+        const auto source = [&input](Fiber&, MutableByteSpan into) { return input.read(into); };
+        contents = read(fiber, env, source, [&](const Contents& so_far) -> Result<void> {
+            progress.show(so_far, input.size_bytes());
+            loop.yield(fiber);  // lets signals in
+            return is_interrupted ? make_error(ErrorCode::CANCELLED) : Result<void>();
+        });
+        loop.stop();
+    });
+    (*real)->run();
+    (*real)->shutdown();
+    progress.end();
+    if (!contents.ok()) return refuse_archive(file, contents.error());
+    print_summary(options, result, *contents, input.size_bytes());
+    return EXIT_DONE;
+}
+
+// Files that root made would lock out the broker's own user.
+bool become_owner_of(const std::string& directory) {
+    struct stat status {};
+    if (::geteuid() != 0 || ::stat(directory.c_str(), &status) != 0 || status.st_uid == 0)
+        return true;
+    return ::setgroups(0, nullptr) == 0 && ::setgid(status.st_gid) == 0 &&
+           ::setuid(status.st_uid) == 0;
+}
+
+}  // namespace
+
+int take_backup(Fiber& fiber, Session& session, const Backup& arguments) {
+    const auto created = ArchiveOutput::create(arguments.file, arguments.may_overwrite);
+    if (!created.ok()) return refuse_archive(arguments.file, created.error());
+    ArchiveOutput& output = **created;
+    return with_link_until_signal(fiber, session, [&](Fiber& own, client::Link& link) {
+        backup::ArchiveWriter archive(
+            [&output](Fiber&, ByteSpan bytes) { return output.write(bytes); });
+        backup::Copier copier(session.env, link, arguments.timeout, archive);
+        ArchiveProgress progress(session.env.clock);
+        Result<void> copied;
+        while (copied.ok() && !archive.contents().is_complete()) {
+            copied = copier.copy_more(own);
+            progress.show(archive.contents(), output.size_bytes());
+        }
+        progress.end();
+        if (copied.ok()) copied = output.commit();
+        (void)copier.release(own, seconds(5));
+        if (copied.is(ErrorCode::INVALID_ARGUMENT))
+            return refuse_archive(arguments.file, copied.error());
+        if (copied.is(ErrorCode::OUT_OF_RANGE)) {
+            complain(
+                "no backup was made: retention removed messages before they were copied, because "
+                "the backup paused "
+                "for a minute or the storage format was raised meanwhile; run it again");
+            return EXIT_REFUSED;
+        }
+        if (!copied.ok()) return report(copied.error(), "no backup was made: ");
+        print_summary(session.options, "saved", archive.contents(), output.size_bytes(),
+                      arguments.file == "-" || arguments.file == "/dev/stdout");
+        return EXIT_DONE;
+    });
+}
+
+int verify_backup(const GlobalOptions& options, const Verify& arguments) {
+    Result<ArchiveInput> input = ArchiveInput::open(arguments.file);
+    if (!input.ok()) return refuse_archive(arguments.file, input.error());
+    const auto read = [](Fiber& fiber, Env&, const backup::Source& source,
+                         const auto& on_progress) {
+        return backup::read_archive(
+            fiber, source,
+            [&](Fiber&, const Contents& contents, const Contents::Place&, backup::Section,
+                ByteSpan) { return on_progress(contents); });
+    };
+    return with_archive(options, arguments.file, *input, ".", "valid", read);
+}
+
+int restore_backup(const GlobalOptions& options, const Restore& arguments) {
+    const Settings settings({arguments.config_path, false, arguments.data_dir, {}, {}});
+    if (!settings.has_source() && arguments.data_dir.empty())
+        return refuse("give --config FILE of the node, or --data-dir DIR for a single node");
+    const Result<Config> config = settings.load();
+    if (!config.ok()) return refuse(config.error().detail);
+    Result<ArchiveInput> input = ArchiveInput::open(arguments.file);
+    if (!input.ok()) return refuse_archive(arguments.file, input.error());
+    if (!become_owner_of(config->data_dir))
+        return refuse("cannot become the owner of " + config->data_dir);
+    std::error_code ignored;
+    fmt::print(stderr, "restoring node {} of {} into {}\n", config->node_id.value,
+               config->peers.size() > 1 ? "a cluster of three" : "a single-node broker",
+               displayable((std::filesystem::current_path(ignored) / config->data_dir)
+                               .lexically_normal()
+                               .string()));
+    const auto read = [&config](Fiber& fiber, Env& env, const backup::Source& source,
+                                const auto& on_progress) {
+        return backup::restore(fiber, env, *config, source, on_progress);
+    };
+    const int exit_code =
+        with_archive(options, arguments.file, *input, config->data_dir, "restored", read);
+    if (exit_code == EXIT_DONE && config->peers.size() > 1)
+        fmt::print(stderr,
+                   "restore the same archive on the other two nodes, then start all three\n");
+    return exit_code;
+}
+
+}  // namespace mortar::cli

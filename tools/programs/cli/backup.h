@@ -1,0 +1,27 @@
+// `backup`, `verify` and `restore`.
+#pragma once
+
+#include "tools/programs/cli/cli.h"
+
+namespace mortar::cli {
+
+struct Backup {
+    std::string file;
+    bool may_overwrite = false;
+    Duration timeout = seconds(120);
+};
+int take_backup(Fiber& fiber, Session& session, const Backup& arguments);
+
+struct Verify {
+    std::string file;
+};
+int verify_backup(const GlobalOptions& options, const Verify& arguments);
+
+struct Restore {
+    std::string file;
+    std::string config_path;
+    std::string data_dir;
+};
+int restore_backup(const GlobalOptions& options, const Restore& arguments);
+
+}  // namespace mortar::cli

@@ -1,0 +1,225 @@
+#include "tools/programs/cli/cluster_init.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+
+#include "core/base/hash.h"
+#include "io-real/os_error.h"
+#include "io-real/tls/certificates.h"
+#include "tools/programs/cli/cluster_hosts.h"
+#include "tools/programs/cli/file_set.h"
+#include "tools/programs/cli/table.h"
+#include "tools/programs/cli/text.h"
+#include "tools/programs/common/program.h"
+
+namespace mortar::cli {
+namespace {
+
+constexpr std::uint32_t AUTHORITY_DAYS = 2 * CERTIFICATE_DAYS_MAX;
+constexpr std::size_t PEM_FILE_BYTES_MAX = 65536;
+constexpr mode_t SECRET_MODE = 0600;
+constexpr mode_t PUBLIC_MODE = 0644;
+constexpr const char* AUTHORITY_KEY_PATH = "ca/ca.key";
+constexpr const char* AUTHORITY_CERTIFICATE_PATH = "ca/ca.pem";
+
+// Apple's systems refuse more than 825 days, and a certificate is backdated by one.
+constexpr std::uint32_t APPLE_CERTIFICATE_DAYS_MAX = 824;
+
+using ClusterHosts = std::vector<ClusterHost>;
+
+Result<std::string> random_secret() {
+    SecretKey bytes{};
+    if (::getentropy(bytes.data(), bytes.size()) != 0)
+        return make_error(ErrorCode::INVALID_ARGUMENT, "no random numbers: " + os_reason(errno));
+    return to_hex(bytes);
+}
+
+std::filesystem::path node_directory(std::size_t index) {
+    return fmt::format("node{}", index + 1);
+}
+
+// The paths are relative, so the directory works wherever it is copied. mortarmq-setup-node makes them absolute.
+std::string node_configuration(const ClusterHosts& hosts, std::size_t index) {
+    nlohmann::ordered_json peers = nlohmann::ordered_json::array();
+    for (const ClusterHost& peer : hosts)
+        peers.push_back({{"node_id", peers.size() + 1}, {"addr", peer.address(NodePort::PEER)}});
+    const ClusterHost& own = hosts[index];
+    const nlohmann::ordered_json config = {{"node_id", index + 1},
+                                           {"peers", peers},
+                                           {"listen_client", own.listen_address(NodePort::CLIENT)},
+                                           {"listen_peer", own.listen_address(NodePort::PEER)},
+                                           {"listen_admin", own.listen_address(NodePort::ADMIN)},
+                                           {"data_dir", "data"},
+                                           {"client_digests_file", "client.sha256"},
+                                           {"peer_key_file", "peer.key"},
+                                           {"tls_cert_file", "node.pem"},
+                                           {"tls_key_file", "node.key"},
+                                           {"tls_ca_file", "ca.pem"}};
+    return config.dump(2) + "\n";
+}
+
+// With the loopback names, the CLI's default addresses work on the node itself.
+std::vector<std::string> certified_hosts(const ClusterHost& node) {
+    std::vector<std::string> hosts = {"localhost", "127.0.0.1", "::1"};
+    std::erase(hosts, node.host);
+    hosts.insert(hosts.begin(), node.host);
+    return hosts;
+}
+
+// Returns a row for each node.
+Result<nlohmann::ordered_json> write_cluster(const ClusterFiles& arguments,
+                                             const ClusterHosts& hosts) {
+    // Distinct names let a client trust the authorities of several clusters at once.
+    const std::string serial = MORTAR_TRY(random_secret());
+    const tls::Credentials authority =
+        MORTAR_TRY(tls::create_authority("MortarMQ CA " + serial.substr(0, 16), AUTHORITY_DAYS));
+    const std::string& ca_pem = authority.certificate.pem;
+    const std::string peer_key = MORTAR_TRY(random_secret());
+    const std::string token = MORTAR_TRY(random_secret());
+    const std::string digest = to_hex(sha256(as_byte_span(token)));
+
+    std::vector<FileToWrite> files = {{AUTHORITY_KEY_PATH, authority.key_pem, SECRET_MODE},
+                                      {AUTHORITY_CERTIFICATE_PATH, ca_pem, PUBLIC_MODE},
+                                      {"client/ca.pem", ca_pem, PUBLIC_MODE},
+                                      {"client/token", token + "\n", SECRET_MODE}};
+    nlohmann::ordered_json rows = nlohmann::ordered_json::array();
+    for (std::size_t i = 0; i < hosts.size(); ++i) {
+        const tls::Credentials node = MORTAR_TRY(
+            tls::issue_certificate(authority, fmt::format("MortarMQ node {}", i + 1),
+                                   certified_hosts(hosts[i]), arguments.certificate_days));
+        const std::filesystem::path directory = node_directory(i);
+        files.push_back({directory / "broker.json", node_configuration(hosts, i), PUBLIC_MODE});
+        files.push_back({directory / "ca.pem", ca_pem, PUBLIC_MODE});
+        files.push_back({directory / "node.pem", node.certificate.pem, PUBLIC_MODE});
+        files.push_back({directory / "node.key", node.key_pem, SECRET_MODE});
+        files.push_back({directory / "peer.key", peer_key + "\n", SECRET_MODE});
+        files.push_back({directory / "client.sha256", digest + "\n", SECRET_MODE});
+        rows.push_back({{"node_id", i + 1},
+                        {"directory", (arguments.directory / directory).string()},
+                        {"expires", node.certificate.expires_on},
+                        {"address", hosts[i].address(NodePort::CLIENT)}});
+    }
+    MORTAR_TRY(create_file_set(arguments.directory, files));
+    return rows;
+}
+
+Result<nlohmann::ordered_json> renew_cluster(const ClusterFiles& arguments) {
+    const std::filesystem::path root = arguments.directory;
+    tls::Credentials authority;
+    authority.key_pem = MORTAR_TRY(read_text_file(root / AUTHORITY_KEY_PATH, PEM_FILE_BYTES_MAX));
+    authority.certificate.pem =
+        MORTAR_TRY(read_text_file(root / AUTHORITY_CERTIFICATE_PATH, PEM_FILE_BYTES_MAX));
+    std::vector<FileToWrite> files;
+    nlohmann::ordered_json rows = nlohmann::ordered_json::array();
+    for (std::size_t i = 0; i < CLUSTER_NODE_COUNT; ++i) {
+        const std::filesystem::path file = node_directory(i) / "node.pem";
+        const std::string path = root / file;
+        const std::string old_pem = MORTAR_TRY(read_text_file(path, PEM_FILE_BYTES_MAX));
+        const Result<tls::Certificate> renewed =
+            tls::renew_certificate(authority, old_pem, arguments.certificate_days);
+        if (!renewed.ok()) {
+            return make_error(ErrorCode::INVALID_ARGUMENT,
+                              fmt::format("cannot renew {}: {}", path, renewed.error().detail));
+        }
+        files.push_back({file, renewed->pem, PUBLIC_MODE});
+        rows.push_back(
+            {{"node_id", i + 1}, {"certificate", path}, {"expires", renewed->expires_on}});
+    }
+    MORTAR_TRY(replace_file_set(root, files));
+    return rows;
+}
+
+std::string shell_word(const std::string& text) {
+    constexpr const char* PLAIN =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@_-+.,:/";
+    if (text.find_first_not_of(PLAIN) == std::string::npos) return text;
+    std::string quoted = "'";
+    for (const char c : displayable(text))
+        quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
+    return quoted + "'";
+}
+
+// Without ./ a path could be taken for an option, or by scp for a host.
+std::string shell_path(const std::filesystem::path& path) {
+    const std::string& text = path.native();
+    const bool is_ambiguous = text.starts_with('-') || text.find(':') < text.find('/');
+    return shell_word(is_ambiguous ? "./" + text : text);
+}
+
+void print_start_steps(const std::filesystem::path& root, const ClusterHosts& hosts) {
+    // The package runs one node on a machine.
+    const bool shares_hosts = hosts[0].is_loopback || hosts[0].host == hosts[1].host ||
+                              hosts[0].host == hosts[2].host || hosts[1].host == hosts[2].host;
+    if (shares_hosts) {
+        fmt::print(stderr, "\nStart each node in its directory, on its host:\n");
+        for (std::size_t i = 0; i < hosts.size(); ++i) {
+            fmt::print(stderr, "  (cd {} && exec mortarmqd --config broker.json) &\n",
+                       shell_path(root / node_directory(i)));
+        }
+        return;
+    }
+    fmt::print(stderr, "\nCopy each node's directory to its host:\n");
+    for (std::size_t i = 0; i < hosts.size(); ++i) {
+        fmt::print(stderr, "  scp -rp {} {}\n", shell_path(root / node_directory(i)),
+                   shell_word("root@" + hosts[i].bracketed_host() + ":"));
+    }
+    fmt::print(stderr,
+               "\nOn each host, as root:\n"
+               "  apt-get install ./mortarmq_*.deb\n"
+               "  mortarmq-setup-node ~/node[123]\n");
+}
+
+void print_next_steps(const std::filesystem::path& root, const ClusterHosts& hosts) {
+    print_start_steps(root, hosts);
+    std::vector<std::string> addresses;
+    for (const ClusterHost& host : hosts)
+        addresses.push_back(host.address(NodePort::CLIENT));
+    fmt::print(stderr,
+               "\nWhen all three nodes run, connect:\n"
+               "  mortarmq --addr {} --ca-file {} --token-file {} topics list\n"
+               "\nKeep {} private. It holds the CA key, which must not go to nodes or clients.\n"
+               "You need it to replace a node, and to renew the certificates before they expire:\n"
+               "  mortarmq cluster renew --dir {}\n",
+               shell_word(fmt::format("{}", fmt::join(addresses, ","))),
+               shell_path(root / "client/ca.pem"), shell_path(root / "client/token"),
+               shell_path(root), shell_path(root));
+}
+
+void warn_of_long_validity(const ClusterFiles& arguments) {
+    if (arguments.certificate_days <= APPLE_CERTIFICATE_DAYS_MAX) return;
+    complain(fmt::format(
+        "warning: macOS and iOS refuse certificates that are valid for this long, so Safari cannot "
+        "open the dashboard or wss://; `mortarmq cluster renew --dir {} --days {}` shortens them",
+        shell_path(arguments.directory), APPLE_CERTIFICATE_DAYS_MAX));
+}
+
+}  // namespace
+
+int cluster_init(const GlobalOptions& options, const ClusterFiles& arguments) {
+    const Result<ClusterHosts> hosts = parse_cluster_hosts(arguments.hosts);
+    if (!hosts.ok()) return refuse(hosts.error().detail);
+    const Result<nlohmann::ordered_json> rows = write_cluster(arguments, *hosts);
+    if (!rows.ok()) return refuse(rows.error().detail);
+    print_table(options, {"node_id", "directory", "expires", "address"}, *rows);
+    warn_of_long_validity(arguments);
+    print_next_steps(arguments.directory, *hosts);
+    return EXIT_DONE;
+}
+
+int cluster_renew(const GlobalOptions& options, const ClusterFiles& arguments) {
+    const Result<nlohmann::ordered_json> rows = renew_cluster(arguments);
+    if (!rows.ok()) return refuse(rows.error().detail);
+    print_table(options, {"node_id", "certificate", "expires"}, *rows);
+    warn_of_long_validity(arguments);
+    fmt::print(stderr,
+               "\nCopy each node.pem to its node, into /etc/mortarmq with the Debian package. Then "
+               "send the node SIGHUP:\n  systemctl reload mortarmqd\n");
+    return EXIT_DONE;
+}
+
+}  // namespace mortar::cli

@@ -1,0 +1,114 @@
+// `groups seek`: moves a group to another position, or creates it there.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdio>
+
+#include "tools/programs/cli/metadata.h"
+#include "tools/programs/cli/table.h"
+
+namespace mortar::cli {
+namespace {
+using nlohmann::ordered_json;
+
+// before has no partitions if the group is new.
+void print_moves(const Session& session, const wire::GroupDescription& before,
+                 const std::vector<wire::Location>& locations) {
+    ordered_json rows = ordered_json::array();
+    for (const auto& [position, last_seq] : locations) {
+        const std::size_t index = position.partition.value;
+        const bool existed = index < before.partitions.size();
+        rows.push_back({{"partition", index},
+                        {"old_next", existed ? ordered_json(before.partitions[index].next_seq.value)
+                                             : ordered_json()},
+                        {"next", position.sequence.value},
+                        {"lag", last_seq.value + 1 - position.sequence.value}});
+    }
+    print_table(session.options, {"partition", "old_next", "next", "lag"}, rows);
+}
+
+void warn_if_skipped_stay(Fiber& fiber, Session& session, client::Link& link,
+                          const wire::GroupDescription& before,
+                          const std::vector<wire::Location>& locations) {
+    const auto skips = [&before](const wire::Location& location) {
+        const std::size_t index = location.position.partition.value;
+        return index < before.partitions.size() &&
+               location.position.sequence > before.partitions[index].next_seq;
+    };
+    if (std::ranges::none_of(locations, skips)) return;
+    const auto topic = client::describe_topic(fiber, session.query(link), before.topic);
+    if (!topic.ok() || !topic->policy.when_settled) return;
+    complain(
+        fmt::format("the skipped messages are not settled, so {0} keeps them, and all later ones, "
+                    "until another group "
+                    "settles them; `mortarmq topics purge {0}` removes them",
+                    before.topic));
+}
+
+int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek& arguments,
+            const client::StartPoint& start) {
+    const auto found = client::describe_group(fiber, session.query(link), arguments.name);
+    if (!found.ok() && !found.is(ErrorCode::UNKNOWN_GROUP)) return report(found.error());
+    const wire::GroupDescription before =
+        found.ok() ? *found : wire::GroupDescription{GroupId(), arguments.topic, 0, {}};
+    if (before.topic.empty()) {
+        complain(
+            fmt::format("there is no group {}: `mortarmq groups list` shows the groups, and "
+                        "--topic TOPIC creates it",
+                        arguments.name));
+        return EXIT_REFUSED;
+    }
+    if (!arguments.topic.empty() && arguments.topic != before.topic) {
+        complain(fmt::format("{} reads {}, not {}", arguments.name, before.topic, arguments.topic));
+        return EXIT_REFUSED;
+    }
+    if (arguments.is_dry_run) {
+        const auto located = client::locate(fiber, session.query(link), before.topic, start);
+        if (!located.ok()) return report_position(located.error(), before.topic, start);
+        print_moves(session, before, *located);
+        if (before.member_count > 0)
+            complain("the group has members, so this move would be refused");
+        fmt::print(stderr, "dry run: nothing was changed\n");
+        return EXIT_DONE;
+    }
+    if (before.member_count > 0) {
+        complain(fmt::format(
+            "{0} has members: stop them first; `mortarmq groups describe {0}` shows them",
+            arguments.name));
+        return EXIT_REFUSED;
+    }
+    const auto sought =
+        client::seek_group(fiber, session.query(link), arguments.name, before.topic, start);
+    if (sought.is(ErrorCode::GROUP_EXISTS_MISMATCH)) {
+        complain(sought.error().to_string());  // the usual advice is for `consume`
+        return EXIT_REFUSED;
+    }
+    if (!sought.ok()) return report_position(sought.error(), before.topic, start);
+    print_moves(session, before, sought->locations);
+    warn_if_skipped_stay(fiber, session, link, before, sought->locations);
+    return EXIT_DONE;
+}
+
+}  // namespace
+
+int groups_seek(Fiber& fiber, Session& session, const GroupsSeek& arguments) {
+    if (!arguments.position.where && !arguments.position.last_count)
+        return refuse("give --to POSITION or --last N");
+    const Result<client::StartPoint> start =
+        resolve_position(arguments.position, session.env.clock.wall_unix_ms());
+    if (!start.ok()) return refuse("--to: " + start.error().detail);
+    if (!arguments.is_dry_run) {
+        const int confirmed = confirm_deletion(
+            session, arguments.name,
+            fmt::format("moves the group {}: it skips the messages before the new position and "
+                        "receives all from there on, settled or not",
+                        arguments.name),
+            arguments.yes, "move");
+        if (confirmed != EXIT_DONE) return confirmed;
+    }
+    return with_link(fiber, session, [&](client::Link& link) {
+        return seek_on(fiber, session, link, arguments, *start);
+    });
+}
+
+}  // namespace mortar::cli

@@ -1,0 +1,65 @@
+#include "tools/programs/cli/metadata.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <cstdio>
+#include <iostream>
+
+#include "tools/programs/cli/connection_notes.h"
+#include "tools/programs/cli/text.h"
+
+namespace mortar::cli {
+
+void name_cluster(const Session& session) {
+    fmt::print(stderr, "cluster: {}\n", session.options.clients.text());
+}
+
+int confirm_deletion(const Session& session, const std::string& name, const std::string& what_goes,
+                     bool is_sure, const char* verb) {
+    if (!is_sure && isatty(STDIN_FILENO) != 1) {
+        return refuse(
+            fmt::format("nothing was {}d: nobody can be asked, the standard input is not "
+                        "a terminal: give --yes",
+                        verb));
+    }
+    name_cluster(session);
+    fmt::print(stderr, "{}\n", displayable(what_goes));
+    if (is_sure) return EXIT_DONE;
+    fmt::print(stderr, "type the name again to {} it: ", verb);
+    std::string typed;
+    std::getline(std::cin, typed);
+    if (typed == name) return EXIT_DONE;
+    fmt::print(stderr, "mortarmq: not {}d\n", verb);
+    return EXIT_ARGUMENTS;
+}
+
+int with_link(Fiber& fiber, Session& session, const std::function<int(client::Link&)>& body) {
+    client::Link link(session.env, session.link_options());
+    ConnectionNotes notes(session, link);
+    link.start();
+    notes.start();
+    const Result<void> up = link.wait_up(fiber, session.connect_deadline());
+    const int exit_code = up.ok() ? body(link) : report_unreachable(session, up.error());
+    notes.stop(fiber);
+    link.close(fiber);
+    return exit_code;
+}
+
+int with_link_until_signal(Fiber& fiber, Session& session,
+                           const std::function<int(Fiber&, client::Link&)>& body) {
+    // The handler stays installed after this returns.
+    const auto group = std::make_shared<Group>(session.env.scheduler);
+    const Result<void> caught = session.loop.catch_signals({SIGINT, SIGTERM, hangup_signal()},
+                                                           [group](int) { group->cancel_all(); });
+    if (!caught.ok()) return report(caught.error());
+    int exit_code = EXIT_INTERRUPTED;
+    group->spawn("cli.interruptible", [&](Fiber& own) {
+        exit_code = with_link(own, session, [&](client::Link& link) { return body(own, link); });
+    });
+    (void)group->join(fiber);
+    return exit_code;
+}
+
+}  // namespace mortar::cli

@@ -1,0 +1,131 @@
+// The commands that remove messages from a topic: `topics alter` and `topics purge`.
+#include <fmt/format.h>
+
+#include <cstdio>
+
+#include "core/client/admin.h"
+#include "tools/programs/cli/inventory.h"
+#include "tools/programs/cli/metadata.h"
+#include "tools/programs/cli/table.h"
+
+namespace mortar::cli {
+
+namespace {
+using nlohmann::ordered_json;
+
+void print_altered(const Session& session, const RetentionPolicy& policy) {
+    const ordered_json retention =
+        session.options.json ? retention_json(policy) : ordered_json(policy_text(policy));
+    print_table(session.options, {"result", "retention"},
+                {{"result", "altered"}, {"retention", retention}});
+}
+
+// The purge is done, so a query that fails only costs this detail.
+void name_holding_groups(Fiber& fiber, const Session& session, const std::string& topic) {
+    GlobalOptions options = session.options;
+    options.connect_timeout = seconds(1);
+    Session brief{options, session.env, session.loop, session.token};
+    brief.is_quiet = true;
+    const AdminPage page = fetch_groups(fiber, brief);
+    const auto* groups = std::get_if<ordered_json>(&page);
+    if (groups == nullptr) return;
+    for (const ordered_json& group : *groups) {
+        const ordered_json unsettled = field_or_null(group, "not_yet_settled");
+        const ordered_json parked = field_or_null(group, "parked");
+        if (group.at("topic") != topic || (unsettled == 0 && (parked == 0 || parked.is_null())))
+            continue;
+        // Only the admin port reports parked messages.
+        fmt::print(stderr, "group {}: {} unsettled{}\n", as_column(group.at("group")),
+                   as_column(unsettled),
+                   parked.is_null() ? "" : fmt::format(", {} parked", as_column(parked)));
+    }
+}
+
+void explain_purge(Fiber& fiber, const Session& session, const TopicsPurge& arguments,
+                   const wire::ManageResult& purged) {
+    fmt::print(stderr, "removed {} messages, kept {}\n", purged.removed_count, purged.kept_count);
+    if (purged.kept_count == 0) return;
+    using Kind = RetentionHold::Kind;
+    if (purged.hold.kind == Kind::BACKUP || purged.hold.kind == Kind::DEAD_LETTER) {
+        fmt::print(stderr, "{}; purge again when it has ended\n",
+                   hold_text(purged.hold.reason(), purged.hold.group));
+        return;
+    }
+    if (arguments.drops_unsettled) {
+        fmt::print(stderr,
+                   "a partition is kept from the first message that is in flight or is becoming a "
+                   "dead letter; stop the consumers and purge again\n");
+    } else {
+        fmt::print(stderr,
+                   "a partition is kept from the first message that a group has not settled or has "
+                   "parked; --drop-unsettled removes those too\n");
+    }
+    name_holding_groups(fiber, session, arguments.name);
+}
+
+}  // namespace
+
+int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
+    const RetentionOptions& given = arguments.retention;
+    if (given.fields() == 0) {
+        fmt::print(stderr,
+                   "mortarmq: nothing to change: give --max-age, --max-size, --[no-]when-settled "
+                   "or --[no-]drop-unsettled\n");
+        return EXIT_ARGUMENTS;
+    }
+    name_cluster(session);
+    return with_link(fiber, session, [&](client::Link& link) {
+        const auto manage = [&](const wire::Manage& request) {
+            return client::manage(fiber, session.env, link, arguments.name, request,
+                                  session.connect_deadline());
+        };
+        const Result<wire::ManageResult> before = manage({wire::ManageAction::DESCRIBE});
+        if (!before.ok()) return report(before.error());
+        const RetentionPolicy wanted = given.applied_to(before->policy);
+        if (drops_without_limit(wanted)) {
+            fmt::print(stderr,
+                       "mortarmq: nothing was changed: --drop-unsettled needs --max-age or "
+                       "--max-size{}\n",
+                       given.drops_unsettled.has_value()
+                           ? ""
+                           : "; add --no-drop-unsettled to remove the last limit");
+            return EXIT_ARGUMENTS;
+        }
+        const Result<wire::ManageResult> after =
+            manage({wire::ManageAction::ALTER, given.fields(), wanted});
+        if (!after.ok()) return report(after.error());
+        print_altered(session, after->policy);
+        if (!given.max_bytes) return EXIT_DONE;
+        const Result<client::TopicInfo> topic = client::lookup_topic(
+            fiber, session.env, link, arguments.name, session.connect_deadline());
+        if (topic.ok()) warn_of_small_limit(after->policy, topic->partition_count);
+        return EXIT_DONE;
+    });
+}
+
+int topics_purge(Fiber& fiber, Session& session, const TopicsPurge& arguments) {
+    const int confirmed = confirm_deletion(
+        session, arguments.name,
+        arguments.drops_unsettled
+            ? fmt::format("removes the messages of {}, including unsettled and parked ones",
+                          arguments.name)
+            : fmt::format("removes the messages of {} that every group has settled, or all if it "
+                          "has no groups",
+                          arguments.name),
+        arguments.yes, "purge");
+    if (confirmed != EXIT_DONE) return confirmed;
+    return with_link(fiber, session, [&](client::Link& link) {
+        wire::Manage request{wire::ManageAction::PURGE};
+        request.policy.drops_unsettled = arguments.drops_unsettled;
+        const Result<wire::ManageResult> purged = client::manage(
+            fiber, session.env, link, arguments.name, request, session.connect_deadline());
+        if (!purged.ok()) return report(purged.error());
+        explain_purge(fiber, session, arguments, *purged);
+        const ordered_json row = {
+            {"result", "purged"}, {"removed", purged->removed_count}, {"kept", purged->kept_count}};
+        print_table(session.options, {"result", "removed", "kept"}, row);
+        return EXIT_DONE;
+    });
+}
+
+}  // namespace mortar::cli

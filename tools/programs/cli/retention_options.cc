@@ -1,0 +1,77 @@
+#include "tools/programs/cli/retention_options.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <cstdio>
+#include <vector>
+
+#include "core/base/quantity.h"
+#include "core/wire/messages.h"
+
+namespace mortar::cli {
+namespace {
+
+// A size limit makes segments no smaller than this, and leaves each partition its newest one.
+constexpr std::uint64_t SMALL_SEGMENT_BYTES = 64u << 10;
+
+}  // namespace
+
+std::uint8_t RetentionOptions::fields() const {
+    std::uint8_t given = 0;
+    if (max_age_ms.has_value()) given |= wire::ALTER_MAX_AGE;
+    if (max_bytes.has_value()) given |= wire::ALTER_MAX_BYTES;
+    if (when_settled.has_value()) given |= wire::ALTER_WHEN_SETTLED;
+    if (drops_unsettled.has_value()) given |= wire::ALTER_DROPS_UNSETTLED;
+    return given;
+}
+
+RetentionPolicy RetentionOptions::applied_to(RetentionPolicy policy) const {
+    policy.max_age_ms = max_age_ms.value_or(policy.max_age_ms);
+    policy.max_bytes = max_bytes.value_or(policy.max_bytes);
+    policy.when_settled = when_settled.value_or(policy.when_settled);
+    policy.drops_unsettled = drops_unsettled.value_or(policy.drops_unsettled);
+    return policy;
+}
+
+bool drops_without_limit(const RetentionPolicy& policy) {
+    return policy.drops_unsettled && policy.max_age_ms == 0 && policy.max_bytes == 0;
+}
+
+std::string policy_text(const RetentionPolicy& policy) {
+    std::vector<std::string> parts;
+    if (policy.max_age_ms > 0) parts.push_back("max-age=" + age_limit_text(policy.max_age_ms));
+    if (policy.max_bytes > 0) parts.push_back("max-size=" + size_limit_text(policy.max_bytes));
+    if (policy.when_settled) parts.emplace_back("when-settled");
+    if (policy.drops_unsettled) parts.emplace_back("drop-unsettled");
+    return parts.empty() ? "none" : fmt::format("{}", fmt::join(parts, ","));
+}
+
+void warn_of_small_limit(const RetentionPolicy& policy, std::uint16_t partition_count) {
+    const std::uint64_t least = std::uint64_t{partition_count} * SMALL_SEGMENT_BYTES;
+    if (policy.max_bytes == 0 || policy.max_bytes >= least) return;
+    fmt::print(stderr,
+               "mortarmq: warning: a limit of {} cannot be kept: each partition keeps up to {}, so "
+               "this topic can take {}\n",
+               size_limit_text(policy.max_bytes), size_limit_text(SMALL_SEGMENT_BYTES),
+               size_limit_text(least));
+}
+
+std::string hold_text(std::string_view reason, const std::string& group) {
+    const std::string who = group.empty() ? "a group" : "group " + group;
+    if (reason == "unsettled")
+        return who + " has not settled them; let it catch up, delete it, or use --drop-unsettled";
+    if (reason == "parked")
+        return who +
+               " has parked a message; seek or delete the group, or purge with --drop-unsettled";
+    if (reason == "dead_letter") return who + " of the source topic is writing a dead letter";
+    if (reason == "backup") return "a running backup has yet to copy them";
+    if (reason == "reader")
+        return "a client without a group is reading them, or was a few seconds ago";
+    if (reason == "skipped")
+        return "every group started after them, so none has settled them; consume them in a new "
+               "group, or purge the topic";
+    return "this program does not know the broker's reason";
+}
+
+}  // namespace mortar::cli

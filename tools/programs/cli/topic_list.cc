@@ -1,0 +1,156 @@
+// `topics list` and `topics describe`.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdio>
+
+#include "core/meta/catalog.h"
+#include "tools/programs/cli/inventory.h"
+#include "tools/programs/cli/table.h"
+
+namespace mortar::cli {
+
+namespace {
+using nlohmann::ordered_json;
+
+RetentionPolicy policy_of(const ordered_json& retention) {
+    const auto limit = [&retention](const char* name) {
+        const ordered_json value = field_or_null(retention, name);
+        return value.is_number_unsigned() ? value.get<std::uint64_t>() : 0;
+    };
+    return {limit("max_age_ms"), limit("max_bytes"),
+            field_or_null(retention, "when_settled") == true,
+            field_or_null(retention, "drop_unsettled") == true};
+}
+
+bool has_policy(const ordered_json& topic) {
+    const RetentionPolicy policy = policy_of(field_or_null(topic, "retention"));
+    return !policy.keeps_everything();
+}
+
+// A group by its name, and anything else in parentheses.
+ordered_json holder_column(const ordered_json& retention) {
+    ordered_json group = field_or_null(retention, "held_by");
+    const ordered_json reason = field_or_null(retention, "hold_reason");
+    if (!group.is_null() || !reason.is_string()) return group;
+    return "(" + reason.get<std::string>() + ")";
+}
+
+void explain_hold(const ordered_json& retention) {
+    const ordered_json reason = field_or_null(retention, "hold_reason");
+    if (!reason.is_string()) return;
+    const ordered_json group = field_or_null(retention, "held_by");
+    fmt::print(stderr, "messages are kept beyond the retention policy: {}\n",
+               hold_text(reason.get<std::string>(), group.is_null() ? "" : as_column(group)));
+}
+
+// Only the leader knows held_by. A follower's list is still worth printing when the leader does not answer.
+void prefer_leaders_list(Fiber& fiber, const Session& session, ordered_json& topics) {
+    GlobalOptions options = session.options;
+    options.connect_timeout = seconds(1);
+    Session brief{options, session.env, session.loop, session.token, session.answered_by};
+    const AdminPage page = ask_admin(fiber, brief, "node=self", "node");
+    if (const auto* answer = std::get_if<ordered_json>(&page)) {
+        const ordered_json& node = answer->at("node");
+        const ordered_json leader_id = field_or_null(node, "leader_id");
+        if (leader_id == node.at("node_id")) return;
+        for (const ordered_json& admin : field_or_null(node, "admins")) {
+            if (admin.at("node_id") != leader_id || !admin.at("addr").is_string()) continue;
+            options.admins.entries = {admin.at("addr").get<std::string>()};
+            AdminPage leaders = ask_admin_for_all(fiber, brief, "topic", "topics");
+            if (std::holds_alternative<AdminRefusal>(leaders)) break;
+            topics = std::get<ordered_json>(std::move(leaders));
+            return;
+        }
+    }
+    fmt::print(stderr, "mortarmq: held_by is unknown: the leader's admin server was not reached\n");
+}
+
+ordered_json topic_row(const ordered_json& topic, bool is_json) {
+    const ordered_json size = field_or_null(topic, "size_bytes");
+    const ordered_json retention = field_or_null(topic, "retention");
+    ordered_json row = {{"name", topic.at("topic")},  {"partitions", topic.at("partitions")},
+                        {"state", topic.at("state")}, {"created_epoch", topic.at("created_epoch")},
+                        {"size_bytes", size},         {"removed", field_or_null(topic, "removed")},
+                        {"retention", retention}};
+    if (is_json) return row;
+    row["size"] = size_column(size);
+    if (retention.is_object()) row["retention"] = policy_text(policy_of(retention));
+    row["held_by"] = holder_column(retention);
+    return row;
+}
+
+// A 0.1.0 broker removes nothing, and reports neither first_seq nor size_bytes.
+ordered_json partition_row(const ordered_json& partition) {
+    const auto first = partition.value("first_seq", std::uint64_t{1});
+    const ordered_json& last = partition.at("commit_seq");
+    ordered_json count;
+    if (!last.is_null()) count = std::max(last.get<std::uint64_t>() + 1, first) - first;
+    return {{"partition", partition.at("partition")},
+            {"first", first},
+            {"last", last},
+            {"messages", count},
+            {"size_bytes", field_or_null(partition, "size_bytes")},
+            {"state", partition.at("state")}};
+}
+
+}  // namespace
+
+int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& arguments) {
+    const AdminPage page = fetch_topic(fiber, session, arguments.name);
+    if (const auto* refusal = std::get_if<AdminRefusal>(&page)) return report(*refusal);
+    const ordered_json& topic = std::get<ordered_json>(page);
+    ordered_json summary = topic_row(topic, session.options.json);
+    ordered_json rows = ordered_json::array();
+    std::uint64_t total = 0;
+    bool is_total_known = true;
+    for (const ordered_json& partition : topic.at("partition_list")) {
+        rows.push_back(partition_row(partition));
+        const ordered_json& count = rows.back().at("messages");
+        is_total_known = is_total_known && !count.is_null();
+        if (is_total_known) total += count.get<std::uint64_t>();
+    }
+    summary["topic_id"] = topic.at("topic_id");
+    summary["messages"] = is_total_known ? ordered_json(total) : ordered_json();
+    if (session.options.json) {
+        summary["partition_list"] = rows;
+        print_table(session.options, {}, summary);
+        return EXIT_DONE;
+    }
+    const bool is_terminal = is_for_person(session.options);
+    if (is_terminal) {
+        print_table(session.options,
+                    {"name", "partitions", "messages", "size", "removed", "retention"}, summary);
+        fmt::print("\n");
+        for (ordered_json& row : rows)
+            row["size"] = size_column(row.at("size_bytes"));
+    }
+    print_table(
+        session.options,
+        {"partition", "first", "last", "messages", is_terminal ? "size" : "size_bytes", "state"},
+        rows);
+    explain_hold(field_or_null(topic, "retention"));
+    return EXIT_DONE;
+}
+
+int topics_list(Fiber& fiber, Session& session, const TopicsList& arguments) {
+    AdminPage page = fetch_topics(fiber, session, arguments.all);
+    if (const auto* refusal = std::get_if<AdminRefusal>(&page)) return report(*refusal);
+    ordered_json& topics = std::get<ordered_json>(page);
+    const bool shows_holders =
+        (arguments.wide || session.options.json) && session.answered_by.is_admin;
+    if (shows_holders && std::any_of(topics.begin(), topics.end(), has_policy))
+        prefer_leaders_list(fiber, session, topics);
+    ordered_json rows = ordered_json::array();
+    for (const ordered_json& topic : topics) {
+        const std::string name = topic.at("topic");
+        if (arguments.all || !name.ends_with(DLQ_SUFFIX))
+            rows.push_back(topic_row(topic, session.options.json));
+    }
+    std::vector<const char*> columns = {"name", "partitions", "state", "created_epoch"};
+    if (arguments.wide) columns.insert(columns.end(), {"size", "removed", "retention", "held_by"});
+    print_table(session.options, columns, rows);
+    return EXIT_DONE;
+}
+
+}  // namespace mortar::cli

@@ -1,0 +1,100 @@
+#include "tools/programs/dump/directory_dump.h"
+
+#include <filesystem>
+#include <iostream>
+#include <set>
+
+#include "core/log/whole_file.h"
+#include "core/meta/metadata_format.h"
+#include "core/node/data_folder.h"
+#include "core/partition/leftovers.h"
+#include "tools/programs/dump/catalog_reader.h"
+#include "tools/programs/dump/file_dump.h"
+#include "tools/programs/dump/input.h"
+#include "tools/programs/dump/log_dump.h"
+
+namespace mortar::dump {
+namespace {
+
+// The entries whose name is a 16-bit number.
+Result<std::vector<std::uint16_t>> list_ids(const std::string& directory) {
+    std::vector<std::uint16_t> ids;
+    for (const std::string& name : MORTAR_TRY(list_names(directory))) {
+        const std::optional<std::uint64_t> id = parse_number_between(name, "", "");
+        if (id && *id <= UINT16_MAX) ids.push_back(static_cast<std::uint16_t>(*id));
+    }
+    return ids;
+}
+
+Result<std::set<PartitionKey>> list_logs(const std::string& topics) {
+    std::set<PartitionKey> logs;
+    for (const std::uint16_t topic : MORTAR_TRY(list_ids(topics))) {
+        for (const std::uint16_t partition :
+             MORTAR_TRY(list_ids(join_path(topics, std::to_string(topic)))))
+            logs.insert({TopicId(topic), PartitionIndex(partition)});
+    }
+    return logs;
+}
+
+bool is_metadata_file(const std::string& name) {
+    return parse_metadata_log_name(name) || parse_metadata_snapshot_name(name) ||
+           parse_commit_marker_name(name) || name == METADATA_DURABLE_NAME;
+}
+
+Result<Dumped> dump_parts(const std::string& path) {
+    const std::string identity_path = join_path(path, "identity");
+    const ByteVector text = MORTAR_TRY(read_whole(identity_path));
+    const Result<NodeIdentity> identity = parse_identity(as_string_view(text));
+    std::cout << "# " << path << "\n";
+    Dumped dumped;
+    if (identity.ok()) {
+        std::cout << "directory format=" << identity->format
+                  << " node_id=" << identity->node_id.value << "\n";
+    } else {
+        dumped = bad_file("identity", identity.error(), identity_path);
+        if (!dumped.readable) return dumped;
+    }
+    if (const std::string state = join_path(path, "replica/state"); may_exist(state))
+        dumped.add(dump_file(state));
+
+    const std::string metadata = join_path(path, "metadata");
+    const std::vector<std::string> names = MORTAR_TRY(list_names(metadata));
+    for (const std::string& name : names) {
+        if (is_metadata_file(name)) dumped.add(dump_file(join_path(metadata, name)));
+    }
+    const Catalog catalog = read_catalog(metadata, names);
+
+    // In format 1, a journal is what an interrupted conversion has left.
+    const std::string journal_path = join_path(path, JOURNAL_DIRECTORY);
+    JournalContents journal;
+    if (identity.ok() ? Features(identity->format).journal : may_exist(journal_path))
+        dumped.add(dump_journal(journal_path, journal));
+
+    std::set<PartitionKey> logs = MORTAR_TRY(list_logs(join_path(path, "topics")));
+    for (const auto& [key, entry] : journal.logs)
+        logs.insert(key);
+    for (const PartitionKey key : logs) {
+        if (is_deleted_log(key, catalog)) {
+            std::cout << "deleted log topic_id=" << key.topic_id.value
+                      << " partition=" << key.partition.value << "\n";
+        } else {
+            dumped.add(dump_log(path, key, journal));
+        }
+    }
+    std::cout << "end directory" << (dumped.sound ? "" : " DAMAGE: see the lines above") << "\n";
+    return dumped;
+}
+
+}  // namespace
+
+bool is_data_directory(const std::string& path) {
+    std::error_code failed;
+    return std::filesystem::exists(join_path(path, "identity"), failed);
+}
+
+Dumped dump_directory(const std::string& path) {
+    const Result<Dumped> dumped = dump_parts(path);
+    return dumped.ok() ? *dumped : report_unreadable(dumped.error().detail);
+}
+
+}  // namespace mortar::dump

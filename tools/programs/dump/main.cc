@@ -1,0 +1,102 @@
+// mortarmq-dump: prints data files or a whole data directory as text, and verifies the checksums.
+// Source: contract 1 (exit 0 sound, 1 damage, 2 arguments, 3 unreadable) and 7.
+#include <algorithm>
+#include <iostream>
+#include <string>
+#include <vector>
+
+#include "tools/programs/common/program.h"
+#include "tools/programs/dump/directory_dump.h"
+#include "tools/programs/dump/file_dump.h"
+#include "tools/programs/dump/record_dump.h"
+
+namespace {
+
+using namespace mortar;
+
+constexpr int EXIT_SOUND = 0;
+constexpr int EXIT_DAMAGE = 1;
+constexpr int EXIT_ARGUMENTS = 2;
+constexpr int EXIT_UNREADABLE = 3;
+
+constexpr std::string_view HELP = R"(usage: mortarmq-dump [--values] FILE|DATA_DIR...
+
+Prints MortarMQ files as text and verifies their checksums. It never modifies a file. The files of a
+running broker may end in a partly written batch.
+
+  DATA_DIR    the data directory of a broker that is not running. Prints each log with the records
+              that are only in the journal, and checks that no log ends before it should
+  FILE        topics/T/P/:  N.seg segment, N.idx sparse index, checkpoint.mqc, producers.mqp,
+                            start.mqs. The newest records may not be in a segment yet
+              journal/:     N.jnl recent records of all logs, manifest
+              metadata/:    log-N.mml metadata log, mmms-N-E.bin snapshot, durable.mmd
+              replica/:     state
+              T is a topic_id and P a partition. The dump of metadata/ maps names to ids, and
+              `mortarmq topics create NAME` prints the topic_id of NAME. T = 65535 is the delivery
+              ledger, which records what groups have received and settled
+  --values    also print message values, as text if they are printable ASCII and otherwise as
+              hex:...; for dead letters and replays, original= is the value first published;
+              header=NAME becomes header=NAME,VALUE
+  --help      print this help
+  --version   print the version
+
+examples:
+  mortarmq-dump data | grep 'DAMAGE\|^end log'            verify a data directory
+  mortarmq-dump --values data | grep '^record'            every record, once
+  mortarmq-dump data/topics/1/0/00000000000000000001.seg
+  mortarmq-dump data/topics/1/0/*.seg | grep -c '^record'
+  mortarmq-dump --values data/topics/1/0/*.seg | grep 'value=.*apple'
+  mortarmq-dump data/topics/2/0/*.seg | grep death=       the origin of each dead letter
+  mortarmq-dump data/metadata/* | grep -i topic          topic names and ids
+  mortarmq-dump data/topics/65535/*/*.seg | grep ' ack '   acknowledgements of all groups
+  mortarmq-dump $(find data/topics data/metadata data/replica -type f) | grep DAMAGE
+
+exit status: 0 intact, 1 corruption found, 2 invalid arguments, 3 a read or the output failed
+)";
+
+int dump_path(const std::string& path) {
+    const dump::Dumped dumped =
+        dump::is_data_directory(path) ? dump::dump_directory(path) : dump::dump_file(path);
+    if (!dumped.readable) return EXIT_UNREADABLE;
+    return dumped.sound ? EXIT_SOUND : EXIT_DAMAGE;
+}
+
+int run(const std::vector<std::string>& words) {
+    std::vector<std::string> paths;
+    for (const std::string& word : words) {
+        if (word == "--values") {
+            dump::enable_values();
+            continue;
+        }
+        if (word == "--help" || word == "-h") {
+            std::cout << HELP;
+            return EXIT_SOUND;
+        }
+        if (word == "--version") {
+            std::cout << "mortarmq-dump " << MORTAR_VERSION << "\n";
+            return EXIT_SOUND;
+        }
+        if (word.starts_with("-")) {
+            std::cerr << "mortarmq-dump: unknown option " << word << "; see --help\n";
+            return EXIT_ARGUMENTS;
+        }
+        paths.push_back(word);
+    }
+    if (paths.empty()) {
+        std::cerr << HELP;
+        return EXIT_ARGUMENTS;
+    }
+    int worst = EXIT_SOUND;
+    for (const std::string& path : paths)
+        worst = std::max(worst, dump_path(path));
+    return worst;
+}
+
+}  // namespace
+
+int main(int argument_count, char** arguments) {
+    open_standard_files();
+    const int exit_code = run(std::vector<std::string>(arguments + 1, arguments + argument_count));
+    std::cout.flush();
+    return finish_output("mortarmq-dump", exit_code, EXIT_UNREADABLE);
+}

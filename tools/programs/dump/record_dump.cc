@@ -1,0 +1,146 @@
+#include "tools/programs/dump/record_dump.h"
+
+#include <algorithm>
+#include <iostream>
+
+#include "core/base/hash.h"
+#include "core/ledger/ledger_event.h"
+#include "core/partition/extensions.h"
+#include "core/wire/envelope.h"
+#include "core/wire/headers.h"
+
+namespace mortar::dump {
+namespace {
+
+bool g_print_values = false;
+
+// Text if all of it stands between first and ~, and nobody can take it for hex.
+std::string printable(ByteSpan bytes, char first = '!') {
+    const std::string_view text = as_string_view(bytes);
+    const auto fits = [first](char c) { return c >= first && c <= '~'; };
+    if (text.starts_with("hex:") || !std::ranges::all_of(text, fits)) return "hex:" + to_hex(bytes);
+    return std::string(text);
+}
+
+std::string_view kind_name(RecordKind kind) {
+    switch (kind) {
+        case RecordKind::CLIENT:
+            return "client";
+        case RecordKind::DEAD_LETTER:
+            return "dead_letter";
+        case RecordKind::REPLAY:
+            return "replay";
+        case RecordKind::LEDGER:
+            return "ledger";
+    }
+    return "unknown";
+}
+
+void print_cursor(ByteSpan bytes) {
+    ByteReader reader(bytes);
+    const Result<Cursor> cursor = Cursor::decode(reader);
+    if (!cursor.ok()) {
+        std::cout << " DAMAGE: " << cursor.error().to_string();
+        return;
+    }
+    std::cout << " ack_floor=" << cursor->settled().ack_floor().value
+              << " settled_above_floor=" << cursor->settled().count_above_floor()
+              << " next_first=" << cursor->next_first().value
+              << " acknowledged=" << cursor->counts().acknowledged
+              << " dead=" << cursor->counts().dead << " parked=" << cursor->counts().parked;
+    if (cursor->counts().expired > 0) std::cout << " expired=" << cursor->counts().expired;
+}
+
+// False when they are damaged.
+bool print_ledger_events(ByteSpan value) {
+    const Result<void> read = read_ledger_events(value, [](const LedgerEvent& event) {
+        std::cout << "event " << ledger_event_name(event.type)
+                  << " group_id=" << event.key.group_id.value
+                  << " partition=" << event.key.partition.value;
+        if (event.type == LedgerEventType::CURSOR) {
+            print_cursor(event.cursor);
+        } else {
+            std::cout << " sequence=" << event.first.value;
+        }
+        if (event.count > 1) std::cout << " to=" << event.first.plus(event.count - 1).value;
+        if (event.type == LedgerEventType::DELIVER) std::cout << " deliveries=" << event.number;
+        if (event.type == LedgerEventType::FAIL) std::cout << " failures=" << event.number;
+        if (event.mark == UnsettledMark::BACKING_OFF) std::cout << " backing_off";
+        if (event.mark == UnsettledMark::DYING) std::cout << " dying";
+        std::cout << "\n";
+        return Result<void>();
+    });
+    if (!read.ok()) std::cout << "DAMAGE " << read.error().to_string() << "\n";
+    return read.ok();
+}
+
+// Of a dead letter and a replay: where it died, the oldest death first. False when there is no envelope.
+bool print_envelope(const Record& record) {
+    const Result<wire::Envelope> envelope = wire::decode_envelope(record.value);
+    if (!envelope.ok()) {
+        std::cout << " DAMAGE: " << envelope.error().detail;
+        return false;
+    }
+    for (const wire::Hop& hop : envelope->hops) {
+        std::cout << " death=" << hop.topic_id.value << "/" << hop.partition.value << "/"
+                  << hop.sequence.value << ",group_id=" << hop.group_id.value
+                  << ",failures=" << hop.failures
+                  << ",first_failure_unix_ms=" << hop.first_failure_unix_ms
+                  << ",last_failure_unix_ms=" << hop.last_failure_unix_ms << ","
+                  << wire::death_reason_name(hop.reason);
+    }
+    std::cout << " original_bytes=" << envelope->original.size();
+    if (g_print_values) std::cout << " original=" << printable(envelope->original, ' ');
+    return true;
+}
+
+// Header values are users' data, so they are shown only with the message's value. False when the headers are corrupt.
+bool print_properties(const Record& record) {
+    const wire::Properties properties = properties_of(record);
+    if (properties.timestamp_unix_ms != record.timestamp_unix_ms)
+        std::cout << " first_timestamp_unix_ms=" << properties.timestamp_unix_ms;
+    const Result<std::vector<wire::Header>> headers = wire::decode_headers(properties.headers);
+    if (!headers.ok()) {
+        std::cout << " DAMAGE: " << headers.error().detail;
+        return false;
+    }
+    // With an equals sign, a header could pass for another field of the line.
+    const auto word = [](const std::string& text) {
+        const ByteSpan bytes = as_byte_span(text);
+        return text.find_first_of("=,") == std::string::npos ? printable(bytes)
+                                                             : "hex:" + to_hex(bytes);
+    };
+    for (const wire::Header& header : *headers) {
+        std::cout << " header=" << word(header.name);
+        if (g_print_values) std::cout << "," << word(header.value);
+    }
+    return true;
+}
+
+}  // namespace
+
+void enable_values() {
+    g_print_values = true;
+}
+
+bool print_record(const Record& record, std::size_t file_offset, bool first_of_batch) {
+    std::cout << "record offset=" << file_offset << " bytes=" << record_bytes(record)
+              << " sequence=" << record.sequence.value << " kind=" << kind_name(record.kind)
+              << " producer_id=" << record.producer_id.value
+              << " producer_seq=" << record.producer_seq.value
+              << " timestamp_unix_ms=" << record.timestamp_unix_ms
+              << " leader_epoch=" << record.leader_epoch.value << " key=" << printable(record.key)
+              << " value_bytes=" << record.value.size() << (first_of_batch ? " batch" : "");
+    if (!record.extensions.empty()) std::cout << " extensions_bytes=" << record.extensions.size();
+    bool sound = print_properties(record);
+    if (record.kind == RecordKind::DEAD_LETTER || record.kind == RecordKind::REPLAY) {
+        sound = print_envelope(record) && sound;
+    } else if (g_print_values) {
+        std::cout << " value=" << printable(record.value, ' ');
+    }
+    std::cout << "\n";
+    if (record.kind == RecordKind::LEDGER) sound = print_ledger_events(record.value);
+    return sound;
+}
+
+}  // namespace mortar::dump

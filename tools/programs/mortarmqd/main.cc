@@ -1,0 +1,269 @@
+// mortarmqd: the broker as a process: arguments, configuration, signals, exit codes. Everything
+// else is core/broker.
+// Source: contract 1, 4.
+#include <malloc.h>
+#include <systemd/sd-daemon.h>
+#include <csignal>
+#include <cstdio>
+#include <filesystem>
+#include <optional>
+#include <string>
+
+#include "core/broker.h"
+#include "core/node/config.h"
+#include "core/node/data_folder.h"
+#include "core/node/format_check.h"
+#include "core/replica/promise.h"
+#include "io-real/disk_error.h"
+#include "io-real/real_env.h"
+#include "tools/programs/common/command_line.h"
+#include "tools/programs/common/program.h"
+#include "tools/programs/mortarmqd/crash_log.h"
+#include "tools/programs/mortarmqd/descriptor_budget.h"
+#include "tools/programs/mortarmqd/reloader.h"
+#include "tools/programs/mortarmqd/running_file.h"
+#include "tools/programs/mortarmqd/secret_reader.h"
+#include "tools/programs/mortarmqd/settings.h"
+#include "tools/programs/mortarmqd/tls_ports.h"
+
+namespace {
+
+using mortar::Config;
+using mortar::Error;
+using mortar::ErrorCode;
+using mortar::Result;
+
+constexpr int EXIT_STOPPED = 0;
+constexpr int EXIT_CONFIG = 2;
+constexpr int EXIT_ENVIRONMENT = 3;
+constexpr int EXIT_DATA_REFUSED = 4;
+
+constexpr const char* EXAMPLES =
+    "\nExamples:\n"
+    "  mortarmqd --dev                              one node on 127.0.0.1, data in ./data\n"
+    "  mortarmqd --dev --data-dir /tmp/mq           the same with another data directory\n"
+    "  mortarmqd --dev --port 8188                  the same on ports 8188 to 8191\n"
+    "  mortarmqd --print-default-config > mq.json   write the default configuration\n"
+    "  mortarmqd --config mq.json --check-config    validate it and print the effective values\n"
+    "  mortarmqd --config mq.json                   run; SIGTERM or Ctrl-C shuts down cleanly\n"
+    "\nEach configuration key can also be set as MORTARMQ_KEY, such as MORTARMQ_LOG_LEVEL=debug,\n"
+    "which overrides the file. SIGHUP reloads tokens, certificates and the log level.\n"
+    "\nExit codes: 0 stopped, 2 invalid arguments or configuration, 3 environment error (address, "
+    "port, "
+    "lock, permissions), 4 data refused.\n";
+
+struct Arguments {
+    mortar::SettingsArguments settings;
+    std::uint16_t initial_format = mortar::STORAGE_FORMAT_MAX;
+    bool check_config = false;
+    bool print_default_config = false;
+};
+
+constexpr std::string_view DAMAGE_ADVICE =
+    "mortarmq-dump shows what is damaged; restore a single node from a backup, but start one node "
+    "of a cluster with an empty data_dir, never from a backup";
+
+// ADDRESS_INVALID is an environment error: an interface or a name may appear late at boot.
+int exit_code_of(ErrorCode code) {
+    switch (code) {
+        case ErrorCode::INVALID_CONFIG:
+            return EXIT_CONFIG;
+        case ErrorCode::UNSUPPORTED_FORMAT:
+        case ErrorCode::DAMAGED:
+        case ErrorCode::CHECKSUM_MISMATCH:
+            return EXIT_DATA_REFUSED;
+        default:
+            return EXIT_ENVIRONMENT;
+    }
+}
+
+int fail(const Error& error) {
+    std::string_view advice = mortar::error_info(error.code).client_does;
+    if (error.code == ErrorCode::DAMAGED || error.code == ErrorCode::CHECKSUM_MISMATCH)
+        advice = DAMAGE_ADVICE;
+    if (error.code == ErrorCode::INVALID_CONFIG) {
+        std::fprintf(stderr, "mortarmqd: %s\n", error.detail.c_str());
+    } else {
+        std::fprintf(stderr, "mortarmqd: %s (%.*s)\n", error.to_string().c_str(),
+                     static_cast<int>(advice.size()), advice.data());
+    }
+    return exit_code_of(error.code);
+}
+
+// The disk would only say that it failed.
+bool check_data_dir(const std::string& path) {
+    std::error_code failed;
+    const std::filesystem::file_status status = std::filesystem::status(path, failed);
+    if (!std::filesystem::exists(status) || std::filesystem::is_directory(status)) return true;
+    std::fprintf(stderr, "mortarmqd: data_dir %s: it is a file; give the path of a folder\n",
+                 path.c_str());
+    return false;
+}
+
+mortar::RealEnvOptions env_options(const Config& config) {
+    mortar::RealEnvOptions options;
+    options.root = config.data_dir;
+    options.log_level = config.log_level;
+    return options;
+}
+
+// The same that the broker looks at when it starts.
+int check_config(const Config& config) {
+    const Result<mortar::LoadedTls> tls = mortar::load_tls(config, mortar::TlsLoad::CHECK);
+    if (!tls.ok()) return fail(tls.error());
+    for (const std::string& warning : tls->warnings)
+        std::fprintf(stderr, "mortarmqd: warning: %s\n", warning.c_str());
+    Result<std::unique_ptr<mortar::RealEnv>> created = mortar::RealEnv::create(env_options(config));
+    if (!created.ok()) return fail(created.error());
+    mortar::RealEnv& env = **created;
+    std::optional<Error> refused;
+    env.scheduler().spawn("check", [&](mortar::Fiber& fiber) {
+        mortar::Disk& disk = env.env().disk;
+        const auto check = [&]() -> Result<void> {
+            MORTAR_TRY(mortar::check_folder(fiber, disk, config,
+                                            [](mortar::Fiber&, const std::string& path) {
+                                                return mortar::read_secret_file(path);
+                                            }));
+            MORTAR_TRY(mortar::refuse_newer_formats(fiber, disk));
+            MORTAR_TRY(mortar::load_promise(fiber, disk));
+            return {};
+        };
+        const Result<void> checked = check();
+        if (!checked.ok()) refused = checked.error();
+        env.scheduler().stop();
+    });
+    env.run();
+    env.shutdown();
+    if (refused) return fail(*refused);
+    std::fputs(mortar::print_config(config).c_str(), stdout);
+    return EXIT_STOPPED;
+}
+
+int serve(const Config& loaded, const mortar::Settings& settings, const Arguments& arguments) {
+    Config config = loaded;
+    // People look for their data later, and from other folders.
+    std::error_code failed;
+    const std::filesystem::path absolute = std::filesystem::absolute(config.data_dir, failed);
+    if (!failed) config.data_dir = absolute.lexically_normal().string();
+    Result<std::unique_ptr<mortar::RealEnv>> created = mortar::RealEnv::create(env_options(config));
+    if (!created.ok()) return fail(created.error());
+    mortar::RealEnv& env = **created;
+    const Result<std::size_t> connections_max = mortar::budget_descriptors(env, config);
+    if (!connections_max.ok()) return fail(connections_max.error());
+    const Result<mortar::LoadedTls> certificates = mortar::load_tls(config, mortar::TlsLoad::START);
+    if (!certificates.ok()) return fail(certificates.error());
+    certificates->log_warnings(env.log());
+    mortar::TlsPorts tls(env.env(), certificates->context);
+    std::optional<Result<void>> ended;
+    {
+        mortar::ThreadPool file_thread(env.scheduler(), 1);
+        mortar::RunningFile running_file(env.env(), config.data_dir);
+        mortar::Reloader reloader(env, file_thread, settings, loaded, tls);
+        std::optional<mortar::Broker> broker;
+        mortar::BrokerOptions options;
+        options.config = config;
+        options.is_dev = arguments.settings.dev;
+        options.initial_format = arguments.initial_format;
+        options.connection_count_max = *connections_max;
+        options.read_secret_file = mortar::secret_reader_on(file_thread);
+        options.run_marker = &running_file;
+        options.disk_error_count = mortar::device_error_count;
+        tls.install(options);
+        options.on_ready = [&] {
+            // To whom started us, when it asked for that; else nothing happens.
+            sd_notify(0, "READY=1");
+            env.scheduler().spawn("reload",
+                                  [&](mortar::Fiber& fiber) { reloader.run(fiber, *broker); });
+        };
+        broker.emplace(env.env(), std::move(options));
+        const Result<void> caught =
+            env.scheduler().catch_signals({SIGTERM, SIGINT, SIGHUP}, [&](int number) {
+                if (number == SIGHUP) return reloader.request();
+                sd_notify(0, "STOPPING=1");
+                broker->stop();
+            });
+        if (!caught.ok()) return fail(caught.error());
+        env.scheduler().spawn("broker.run", [&broker, &ended, &env](mortar::Fiber& fiber) {
+            ended = broker->run(fiber);
+            env.scheduler().stop();
+        });
+        env.run();
+        // It stops already; a signal from now on must not turn the exit code into "killed".
+        std::signal(SIGTERM, SIG_IGN);
+        std::signal(SIGINT, SIG_IGN);
+        file_thread.stop();
+        env.shutdown();
+    }
+    if (!ended->ok()) return fail(ended->error());
+    return EXIT_STOPPED;
+}
+
+// The logs' memory comes and goes in pieces of up to 1 MiB. Given back to the system each time, its page faults cost a fifth
+// of the messages a second (16 connections, 16 partitions, three brokers on two cores).
+void keep_freed_memory() {
+    mallopt(M_MMAP_THRESHOLD, 16 << 20);
+    mallopt(M_TRIM_THRESHOLD, 128 << 20);
+    mallopt(M_TOP_PAD, 4 << 20);
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+    keep_freed_memory();
+    mortar::open_standard_files();
+    mortar::install_crash_log();
+    // Until the event loop takes it over. A blocked signal is queued even if it is ignored.
+    std::signal(SIGHUP, SIG_IGN);
+    const auto finish = [](int exit_code) {
+        return mortar::finish_output("mortarmqd", exit_code, EXIT_ENVIRONMENT);
+    };
+    Arguments arguments;
+    mortar::cmdline::App app("mortarmqd: the MortarMQ broker");
+    app.footer(EXAMPLES);
+    app.set_version_flag("--version", "mortarmqd " MORTAR_VERSION);
+    auto* config =
+        app.add_option("--config", arguments.settings.config_path, "JSON configuration file");
+    auto* dev = app.add_flag("--dev", arguments.settings.dev,
+                             "run a single node on 127.0.0.1 without a configuration file");
+    app.add_option("--data-dir", arguments.settings.data_dir,
+                   "data directory for --dev (default: ./data)")
+        ->needs(dev);
+    app.add_option("--host", arguments.settings.host,
+                   "address that --dev listens on (default: 127.0.0.1); other than loopback, it "
+                   "needs a token")
+        ->type_name("HOST")
+        ->needs(dev);
+    app.add_option("--port", arguments.settings.port,
+                   "client port for --dev (default: 7188); admin is PORT+2, WebSocket PORT+3; 0 "
+                   "picks free ports")
+        ->type_name("PORT")
+        ->needs(dev);
+    app.add_option("--initial-format", arguments.initial_format,
+                   "storage format of a new cluster (default: 3); 2 allows a rollback to 0.2.0, "
+                   "and 1 to 0.1.0")
+        ->range(1, int{mortar::STORAGE_FORMAT_MAX});
+    app.add_flag("--check-config", arguments.check_config,
+                 "validate the configuration, print the effective values and exit");
+    app.add_flag("--print-default-config", arguments.print_default_config,
+                 "print the default configuration and exit");
+    config->excludes(dev);
+    try {
+        app.parse(argc, argv);
+    } catch (const mortar::cmdline::ParseError& error) {
+        return finish(app.exit(error) == 0 ? EXIT_STOPPED : EXIT_CONFIG);
+    }
+    if (arguments.print_default_config) {
+        std::fputs(mortar::default_config_text().c_str(), stdout);
+        return finish(EXIT_STOPPED);
+    }
+    const mortar::Settings settings(arguments.settings);
+    if (!settings.has_source()) {
+        std::fprintf(stderr, "mortarmqd: give --config FILE or --dev; --help shows examples\n");
+        return EXIT_CONFIG;
+    }
+    const Result<Config> loaded = settings.load();
+    if (!loaded.ok()) return fail(loaded.error());
+    if (!check_data_dir(loaded->data_dir)) return EXIT_ENVIRONMENT;
+    if (arguments.check_config) return finish(check_config(*loaded));
+    return serve(*loaded, settings, arguments);
+}

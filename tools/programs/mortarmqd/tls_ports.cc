@@ -1,0 +1,88 @@
+#include "tools/programs/mortarmqd/tls_ports.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/wire/codec.h"
+#include "tools/programs/mortarmqd/certificate_check.h"
+
+namespace mortar {
+namespace {
+
+ByteVector client_refusal() {
+    ByteVector frame;
+    // Every released client gives up on this code and shows its text.
+    wire::encode_err(frame, ErrorCode::AUTH_FAILED, static_cast<std::uint8_t>(wire::Op::CONNECT),
+                     "this port requires TLS: turn it on in the client");
+    return frame;
+}
+
+ByteVector http_refusal() {
+    const std::string body =
+        "this port requires TLS: use https:// or wss://, or mortarmq --ca-file FILE\n";
+    const std::string response =
+        "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: "
+        "close\r\nContent-Length: " +
+        std::to_string(body.size()) + "\r\n\r\n" + body;
+    const ByteSpan bytes = as_byte_span(response);
+    return {bytes.begin(), bytes.end()};
+}
+
+std::vector<std::string> other_nodes_hosts(const Config& config) {
+    std::vector<std::string> hosts;
+    for (const PeerConfig& peer : config.peers) {
+        if (peer.node_id != config.node_id) hosts.push_back(parse_address(peer.addr).value().host);
+    }
+    return hosts;
+}
+
+}  // namespace
+
+void LoadedTls::log_warnings(Log& log) const {
+    for (const std::string& warning : warnings)
+        log.warn("tls_certificate_problem", {{"reason", warning}});
+}
+
+Result<LoadedTls> load_tls(const Config& config, TlsLoad load, const tls::Context* running) {
+    using Severity = CertificateProblem::Severity;
+    if (config.tls_cert_file.empty()) return LoadedTls{};
+    MORTAR_ASSERT((load == TlsLoad::RELOAD) == (running != nullptr));
+    const Result<std::shared_ptr<const tls::Context>> context =
+        tls::Context::load({config.tls_ca_file, config.tls_cert_file, config.tls_key_file});
+    if (!context.ok()) return make_error(ErrorCode::INVALID_CONFIG, context.error().detail);
+    std::vector<CertificateProblem> present;
+    if (running != nullptr) present = check_certificate(config, *running);
+    LoadedTls loaded{*context, {}};
+    for (const CertificateProblem& problem : check_certificate(config, **context, running)) {
+        const bool is_tolerated =
+            load == TlsLoad::START ||
+            std::ranges::count(present, problem.kind, &CertificateProblem::kind) > 0;
+        if (problem.severity == Severity::CERTAIN ||
+            (problem.severity == Severity::LIKELY && !is_tolerated))
+            return make_error(ErrorCode::INVALID_CONFIG, problem.text);
+        loaded.warnings.push_back(problem.text);
+    }
+    return loaded;
+}
+
+void TlsPorts::install(BrokerOptions& options) {
+    if (context_ == nullptr) return;
+    const Config& config = options.config;
+    options.nets.client =
+        add(config.tls_client, {.name = "client", .plain_refusal = client_refusal()});
+    options.nets.websocket = add(config.tls_ws, {.name = "ws", .plain_refusal = http_refusal()});
+    options.nets.admin = add(config.tls_admin, {.name = "admin", .plain_refusal = http_refusal()});
+    options.nets.peer =
+        add(config.tls_peer, {.name = "peer", .client_hosts = other_nodes_hosts(config)});
+    options.tls_expires_unix_s = [this] { return context_->expires_unix_s(); };
+}
+
+Net* TlsPorts::add(const std::string& mode, tls::PortPolicy policy) {
+    if (mode == "off") return nullptr;
+    policy.allows_plain = mode == "allow" || mode == "prefer";
+    policy.dials_tls = mode != "allow";
+    return nets_.emplace_back(std::make_unique<tls::ServerNet>(env_, context_, std::move(policy)))
+        .get();
+}
+
+}  // namespace mortar

@@ -1,0 +1,7 @@
+add_test(NAME process.console_guards COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/console/guards_test.py ${CMAKE_BINARY_DIR}/bin)
+add_test(NAME process.console_requests COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/console/requests_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.console_guards process.console_requests PROPERTIES TIMEOUT 300 LABELS asan)
+foreach(suite Pages Failover)
+  add_test(NAME process.console_${suite} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/console/browser_test.py ${CMAKE_BINARY_DIR}/bin ${suite})
+  set_tests_properties(process.console_${suite} PROPERTIES TIMEOUT 900 LABELS full)
+endforeach()

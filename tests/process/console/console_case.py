@@ -1,0 +1,56 @@
+"""The base of the console's tests."""
+
+import json
+import socket
+import struct
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[3]
+sys.path[:0] = [str(ROOT / "tests/process/lib"), str(ROOT / "tools/python")]
+from cluster_case import ClusterCase
+from declare_manage import CONNECT, request
+from local_cluster import ROOT_TOKEN
+from mortarmq import Client
+
+
+def sized(data):
+    return struct.pack(">H", len(data)) + data
+
+
+def connect_payload(token, version=2, flags=0, tail=b""):
+    return struct.pack(">BH", version, flags) + sized(token.encode()) + bytes(4) + tail
+
+
+class ConsoleCase(ClusterCase):
+    def start(self, count, **settings):
+        super().start(count, **{"admin_console": True, **settings})
+        self.node = self.cluster.leader()
+        self.client = self.new_client()
+
+    def new_client(self, token=ROOT_TOKEN, **options):
+        return self.enterContext(Client(self.cluster.addresses, token, close_timeout=1, **options))
+
+    def token(self, name, *rights):
+        return self.cli("tokens", "create", name, *rights).strip()
+
+    def socket(self, address):
+        host, port = address.rsplit(":", 1)
+        return self.enterContext(self.enterContext(socket.create_connection((host, int(port)), timeout=60)).makefile("rwb"))
+
+    def connect(self, **options):
+        stream = self.socket(self.node.client)
+        request(stream, CONNECT, connect_payload(ROOT_TOKEN, **options))
+        return stream
+
+    def clients(self, query=""):
+        status, _, body = self.node.request(f"/console/clients{query}", Authorization=f"Bearer {ROOT_TOKEN}")
+        self.assertEqual(status, 200, body)
+        return json.loads(body)["clients"]
+
+    def values(self, topic):
+        with self.client.read(topic) as reader:
+            return [message.value for message in reader]
+
+    def audited(self, action):
+        return [line for line in self.cluster.logs().splitlines() if "audit" in line and action in line]

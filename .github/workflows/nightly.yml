@@ -102,7 +102,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [sweeplarge, mutants, frozen, mechanical, determinism, fuzz, crashpoints, syncs, killround, killcluster, mqttbridge, realsim]
+        step: [sweeplarge, mutants, frozen, mechanical, coverage, determinism, fuzz, crashpoints, syncs, killround, killcluster, mqttbridge, realsim]
     runs-on: ubuntu-latest
     container:
       image: buildpack-deps:bookworm
@@ -118,6 +118,9 @@ jobs:
           DATE: ${{ needs.date.outputs.date }}
           STEP: ${{ matrix.step }}
         run: tools/nightly --date "$DATE" --only "$STEP"
+      - name: report
+        if: always()
+        run: cat build/nightly/*/report.md >>"$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v4
         if: always()
         with:

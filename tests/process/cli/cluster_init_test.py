@@ -20,6 +20,13 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "clients/scenarios"))
+from driver import Driver
+
+SCENARIOS = pathlib.Path(__file__).resolve().parent.parent / "clients/scenarios"
+DRIVERS = {"cpp": ["cpp_driver"], "python": [sys.executable, "-B", SCENARIOS / "python_driver.py"],
+           "javascript": ["node", SCENARIOS / "node_driver.mjs"]}
 ROOT = pathlib.Path("mortarmq-cluster")
 NODES = [ROOT / f"node{number}" for number in (1, 2, 3)]
 SECRETS = {"ca.key", "node.key", "peer.key", "client.sha256", "token"}
@@ -181,6 +188,22 @@ def free_port_range(family: socket.AddressFamily, host: str, count: int) -> Iter
     sys.exit(SKIPPED)
 
 
+def use_libraries(hosts: list[str]) -> None:
+    """Each gets the files of the client directory as they are, and publishes and consumes a message."""
+    for language, command in DRIVERS.items():
+        driver = Driver(command)
+        try:
+            driver.call("open", addresses=hosts, ca_file=str(ROOT / "client/ca.pem"), token_file=str(ROOT / "client/token"))
+            driver.call("publish", topic="orders", values=[language])
+            driver.call("consume", topic="orders", group=language, style="handler")
+            driver.expect_value(language)
+        except AssertionError as error:
+            error.add_note(f"{language}: {driver.report()}")
+            raise
+        finally:
+            driver.stop()
+
+
 def serve(hosts: list[str]) -> None:
     steps = [line.strip() for line in init(*hosts).stderr.splitlines()]
     starts = [step.removeprefix("(").removesuffix(") &") for step in steps if step.startswith("(cd ")]
@@ -190,6 +213,7 @@ def serve(hosts: list[str]) -> None:
     try:
         run("bash", "-c", f"{client} topics create orders && echo hello | {client} produce orders")
         assert run("bash", "-c", f"{client} consume orders --count 1").stdout == "hello\n"
+        use_libraries(hosts)
         run("mortarmq", "--addr", hosts[0], "--ca-file", ROOT / "client/ca.pem", "topics", "create", "x", code=4, says="AUTH_FAILED")
         deadline = time.monotonic() + 60
         while run("bash", "-c", f"{client} leader get").stdout.split()[2] != "0":

@@ -131,6 +131,24 @@ class Tools(ClusterCase):
         self.assertEqual(backup.wait(), 0)
         self.wait_until_removed("t", 400)
 
+    def test_a_description_names_a_reader_until_it_stops(self):
+        self.start(1)
+        self.cli("topics", "create", "t", "--partitions", "1", "--when-settled")
+        self.produce("t", 2)
+        # The first removal shows that the leader no longer waits for the readers of an earlier one.
+        self.consume("t", "g", 1)
+        self.wait_until_removed("t", 1)
+
+        def read_and_describe():
+            self.assertEqual(self.cli("consume", "t", "--from", "earliest", "--format", "%s"), "2")
+            return self.topic("t")["retention"].get("hold_reason")
+
+        read_and_describe()
+        self.consume("t", "g", 1)
+        wait_until(lambda: read_and_describe() == "reader", "the reason")
+        self.cli("topics", "describe", "t", says="a client without a group is reading them")
+        self.wait_until_removed("t", 2)
+
     def test_a_holding_group_is_named_only_to_those_who_may_see_it(self):
         self.start(1, admin_requires_token=True)
         self.cli("topics", "create", "t", "--partitions", "1")

@@ -55,6 +55,11 @@ class MutantFormat(InDirectory):
             with self.subTest(change), self.assertRaisesRegex(Broken, why):
                 self.mutant(change).check()
 
+    def test_the_list_ends_quietly_at_a_closed_pipe(self):
+        with subprocess.Popen([ROOT / "tools/mutants", "--list"], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as listing:
+            listing.stdout.close()
+            self.assertEqual(listing.stderr.read(), b"")
+
     def test_refuses_an_old_scenario(self):
         self.write("core/a.cc", SOURCE)
         with self.assertRaisesRegex(Broken, "scenario_version"):

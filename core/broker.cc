@@ -46,6 +46,7 @@ StorageOptions storage_options(const BrokerOptions& options, const MemoryBudgets
     storage.metadata_snapshot_records = options.config.metadata_snapshot_records;
     storage.log.segment_max_bytes = options.config.segment_max_bytes;
     storage.log.checkpoint_every_bytes = options.checkpoint_every_bytes;
+    storage.log.tail_cache_bytes = options.tail_cache_bytes;
     storage.log.shared = {memory.unflushed_bytes, memory.tail_cache_bytes,
                           std::make_shared<Quota>(memory.disk_read_count)};
     storage.journal = options.journal;

@@ -67,6 +67,7 @@ struct BrokerOptions {
     // Lower: an upgrade raises the storage format only this far.
     std::uint16_t format_max = STORAGE_FORMAT_MAX;
     std::function<std::uint64_t()> disk_error_count = nullptr;
+    std::uint64_t tail_cache_bytes = LogOptions{}.tail_cache_bytes;  // of one log
 };
 
 struct BrokerParts;

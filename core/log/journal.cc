@@ -46,6 +46,7 @@ Result<void> Journal::recover(Fiber& fiber, const BeforeRepair& before_repair) {
     // The last file's name may not be durable yet, and the next file must not outlive it.
     MORTAR_TRY(env_.disk.sync_folder(fiber, JOURNAL_DIRECTORY));
     first_file_ = found.manifest.first_file;
+    if (found.loss >= JournalLoss::ROUNDS) first_intact_file_ = found.manifest.last_file + 1;
     stats_.live_bytes = found.round_bytes;
     table_.load(found.manifest, std::move(found.sections));
     file_.emplace(env_, found.manifest.last_file, found.end_offset);

@@ -67,6 +67,8 @@ class Journal {
     bool is_enabled() const { return is_enabled_; }
     // A write failed, and no new file could be started since.
     bool is_broken() const { return is_enabled_ && has_failed_round_; }
+    // The next start would meet the same corruption as the last, because the cleaner has yet to free that file.
+    bool has_corrupt_file() const { return first_file_ < first_intact_file_; }
     const JournalOptions& options() const { return options_; }
     const JournalStats& stats() const { return stats_; }
     JournalTable& table() { return table_; }
@@ -112,6 +114,7 @@ class Journal {
     std::optional<Rng> cut_ids_;
     std::optional<JournalFile> file_;
     std::uint64_t first_file_ = 1;
+    std::uint64_t first_intact_file_ = 0;
     bool is_enabled_ = false;
     bool has_failed_round_ = false;  // since the last roll
     JournalStats stats_;

@@ -56,6 +56,7 @@ Result<void> JournalCleaner::finish(Fiber& fiber) {
 Result<void> JournalCleaner::clean(Fiber& fiber) {
     if (!pass_ && (has_rounds_ || journal_.file_->is_broken())) MORTAR_TRY(begin_pass(fiber));
     if (!pass_) {
+        if (has_freed_files_) MORTAR_TRY(remove_freed_files(fiber));
         if (!journal_.table_.has_changed()) return {};
         return journal_.table_.save(fiber, journal_.first_file_, journal_.file_->number());
     }
@@ -66,6 +67,7 @@ Result<void> JournalCleaner::clean(Fiber& fiber) {
     MORTAR_ASSERT(pass_->freed_bytes <= journal_.stats_.live_bytes);
     journal_.stats_.live_bytes -= pass_->freed_bytes;
     pass_.reset();
+    has_freed_files_ = true;
     return remove_freed_files(fiber);
 }
 
@@ -152,6 +154,7 @@ Result<void> JournalCleaner::remove_freed_files(Fiber& fiber) {
         if (number && *number < journal_.first_file_)
             MORTAR_TRY(env_.disk.remove(fiber, join_path(JOURNAL_DIRECTORY, entry.name)));
     }
+    has_freed_files_ = false;
     return {};
 }
 

@@ -49,6 +49,7 @@ class JournalCleaner {
     std::optional<Pass> pass_;
     bool has_rounds_ = true;           // since the last pass began
     std::uint64_t carried_bytes_ = 0;  // by the last pass
+    bool has_freed_files_ = false;     // that are still to be removed
     Event wanted_;
 };
 

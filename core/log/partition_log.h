@@ -151,6 +151,7 @@ class PartitionLog {
     // How much of the first segment's file precedes the end of this record; 0 if the record is not there.
     virtual Result<std::uint64_t> bytes_through(Fiber& fiber, Sequence through) = 0;
     // through: committed, and from plan_trim or plan_split. LOG_CLOSED, DAMAGED, those of Disk.
+    // An error may leave files before the new start. Another call with the same sequence removes them.
     virtual Result<void> trim(Fiber& fiber, Sequence through, ByteVector state) = 0;
     // Oldest first.
     virtual std::vector<SegmentExtent> extents() const = 0;

@@ -42,12 +42,13 @@ Sequence PrefixTrimmer::plan_split(Sequence through) {
 
 Result<void> PrefixTrimmer::trim(Fiber& fiber, Sequence through, ByteVector state) {
     MORTAR_TRY(status_.check_writable());
-    if (through <= segments_.trimmed().last) return {};
-    if (through > appender_.durable()) return changed_error();
-    MORTAR_TRY(plan_trim(through) == through
-                   ? trim_at_boundary(fiber, through, std::move(state))
-                   : trim_inside_segment(fiber, through, std::move(state)));
-    MORTAR_ASSERT(segments_.trimmed().last == through);
+    if (through > segments_.trimmed().last) {
+        if (through > appender_.durable()) return changed_error();
+        MORTAR_TRY(plan_trim(through) == through
+                       ? trim_at_boundary(fiber, through, std::move(state))
+                       : trim_inside_segment(fiber, through, std::move(state)));
+        MORTAR_ASSERT(segments_.trimmed().last == through);
+    }
     return remove_trimmed_segments(fiber, env_.disk, segments_.directory(), through);
 }
 

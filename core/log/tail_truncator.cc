@@ -44,6 +44,7 @@ Result<void> TailTruncator::truncate_files(Fiber& fiber, Sequence keep_through) 
     appender_.expect_truncation(kept.log_end());
     MORTAR_TRY(segments_.create_directory(fiber));
     const std::uint64_t cut_id = link_.begin_cut(kept.log_end());
+    MORTAR_ASSERT(!link_.is_enabled() || cut_id != link_.cut_id());  // J3
     // Even if the last known checkpoint covers less: one whose write failed may be on disk all the same.
     MORTAR_TRY(checkpointer_.write_at(fiber, kept, cut_id));
     segments_.begin_truncation(keep_through.next());
@@ -54,6 +55,7 @@ Result<void> TailTruncator::truncate_files(Fiber& fiber, Sequence keep_through) 
     segments_.end_truncation(kept);
     appender_.on_truncated(kept, layout);
     checkpointer_.on_truncated(keep_through);
+    MORTAR_ASSERT(!appender_.cache().holds(keep_through.next()));
     status_.clear_corruption();
     return {};
 }

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/log/journal.h"
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
 #include "core/partition/topic_keeper.h"
@@ -17,8 +18,9 @@ namespace mortar {
 
 class NodeLogs final : public ReplicatedLogs {
   public:
-    NodeLogs(MetadataLog& metadata, PartitionTable& partitions, TopicKeeper& keeper)
-        : metadata_(metadata), partitions_(partitions), keeper_(keeper) {}
+    NodeLogs(MetadataLog& metadata, PartitionTable& partitions, TopicKeeper& keeper,
+             const Journal* journal = nullptr)
+        : metadata_(metadata), partitions_(partitions), keeper_(keeper), journal_(journal) {}
 
     ReplicatedLog* find(PartitionKey key) override {
         if (key == METADATA_LOG) return &metadata_;
@@ -38,6 +40,9 @@ class NodeLogs final : public ReplicatedLogs {
         }
         return unopened;
     }
+    bool has_corrupt_journal() const override {
+        return journal_ != nullptr && journal_->has_corrupt_file();
+    }
     Result<void> wait_for_catalog(Fiber& fiber) override {
         MORTAR_TRY(keeper_.wait_done(fiber, metadata_.catalog().last_mutation()));
         MORTAR_TRY(keeper_.open_tail(fiber));
@@ -53,6 +58,7 @@ class NodeLogs final : public ReplicatedLogs {
     MetadataLog& metadata_;
     PartitionTable& partitions_;
     TopicKeeper& keeper_;
+    const Journal* journal_;
     std::set<PartitionKey> orphans_;
 };
 

@@ -68,7 +68,7 @@ Result<void> NodeStorage::open_metadata(Fiber& fiber) {
         PartitionHooks{std::bind_front(&NodeStorage::mark_torn_tail, this),
                        std::bind_front(&NodeStorage::save_deletion, this)});
     keeper_ = std::make_unique<TopicKeeper>(env_, *metadata_, *partitions_, options_.listeners);
-    logs_ = std::make_unique<NodeLogs>(*metadata_, *partitions_, *keeper_);
+    logs_ = std::make_unique<NodeLogs>(*metadata_, *partitions_, *keeper_, &journal_);
     return {};
 }
 

@@ -58,6 +58,7 @@ void Caretaker::on_lost(PartitionKey key, Sequence from) {
 
 void Caretaker::on_retired(PartitionKey key) {
     damaged_.erase(key);
+    unreadable_.erase(key);
     lost_.erase(key);
     if (store_.mark_of(key) == LogMark{key, false, {}}) return;
     retired_.insert(key);
@@ -177,7 +178,13 @@ void Caretaker::run_scrub(Fiber& fiber) {
         }
         for (const PartitionKey key : logs_.keys()) {
             if (key == METADATA_LOG) continue;  // small, and in memory
-            if (scrub_log(fiber, key).is(ErrorCode::CANCELLED)) return;
+            const Result<void> scrubbed = scrub_log(fiber, key);
+            if (scrubbed.is(ErrorCode::CANCELLED)) return;
+            unreadable_.erase(key);
+            if (!scrubbed.is(ErrorCode::IO_ERROR) || logs_.find(key) == nullptr) continue;
+            unreadable_.insert(key);
+            env_.log.error("log_unreadable",
+                           {{"log", log_name(key)}, {"reason", scrubbed.error().to_string()}});
         }
         ++stats_.scrub_walk_count;
     }

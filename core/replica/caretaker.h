@@ -60,6 +60,8 @@ class Caretaker {
     // It ends in front of from, and is known to have held more.
     // Of a log that is open here.
     bool holds_damage() const;
+    // The last scrub of a log ended with an I/O error. It gets no mark, because such an error may pass, and hit all nodes at once.
+    bool has_unreadable_log() const { return !unreadable_.empty(); }
     void on_lost(PartitionKey key, Sequence from);
     void on_retired(PartitionKey key);
     // The node's part has changed: what could not be repaired perhaps can be.
@@ -92,6 +94,7 @@ class Caretaker {
     std::map<PartitionKey, Sequence> lost_;        // to be marked
     std::set<PartitionKey> retired_;               // their marks are forgotten
     std::set<PartitionKey> scrub_soon_;            // damage seldom comes alone
+    std::set<PartitionKey> unreadable_;
     CareStats stats_;
     Event wanted_;
     Event scrub_wanted_;

@@ -445,6 +445,8 @@ Result<bool> Leader::gather(Fiber& fiber, std::size_t index, PartitionKey key,
         // Damage is repaired, a closed log makes the leader step down: neither is a sender's matter.
         env_.log.warn("append_not_read",
                       {{"log", log_name(key)}, {"reason", read.error().to_string()}});
+        if (!log->is_closed() && !log->faulty_from())
+            unread_.try_emplace(key, deadline_after(env_.clock, READ_RETRY));
         return false;
     }
     if (is_asked_still) {
@@ -471,8 +473,20 @@ bool Leader::send(std::size_t index, peer::OutAppend append) {
     return true;
 }
 
+// An idle log would otherwise wait for its next append.
+void Leader::retry_reads(MonoTime now) {
+    std::erase_if(unread_, [&](const auto& each) {
+        if (each.second > now) return false;
+        const auto found = states_.find(each.first);
+        for (std::size_t i = 0; i < followers_.size() && found != states_.end(); ++i)
+            enqueue(i, each.first, found->second.progress[i]);
+        return true;
+    });
+}
+
 void Leader::on_tick() {
     const MonoTime now = env_.clock.now();
+    retry_reads(now);
     for (std::size_t i = 0; i < followers_.size(); ++i) {
         judge_lag(*followers_[i], now);
         tell_commits(i);

@@ -96,6 +96,7 @@ class Leader {
     Sequence appended_through(PartitionKey key) const;
 
   private:
+    static constexpr Duration READ_RETRY = seconds(1);
     struct InFlight {
         Sequence last;
         std::size_t size_bytes;
@@ -163,6 +164,7 @@ class Leader {
     Result<bool> gather(Fiber& fiber, std::size_t index, PartitionKey key, std::size_t bytes_max,
                         peer::OutAppend& append);
     bool send(std::size_t index, peer::OutAppend append);
+    void retry_reads(MonoTime now);
     void tell_commits(std::size_t index);
     void judge_lag(Follower& follower, MonoTime now);
     void tell_lag(Follower& follower);
@@ -173,6 +175,7 @@ class Leader {
     Term term_;
     std::function<void(NodeId)> on_out_of_reach_;
     bool in_office_ = false;
+    std::map<PartitionKey, MonoTime> unread_;  // logs whose read failed, and when to try again
     std::vector<std::unique_ptr<Follower>> followers_;
     std::map<PartitionKey, LogState> states_;
     std::uint64_t appended_count_ = 0;  // in this term, over all logs

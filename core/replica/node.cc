@@ -324,8 +324,10 @@ bool ReplicaNode::is_fetch_needed() const {
 
 // A single node has nobody to repair it from, and reports each log by itself.
 bool ReplicaNode::needs_repair() const {
-    return !is_single() && (!store_.marks().empty() || caretaker_.holds_damage() ||
-                            logs_.find(METADATA_LOG)->faulty_from() || !logs_.orphans().empty());
+    return !is_single() &&
+           (!store_.marks().empty() || caretaker_.holds_damage() ||
+            caretaker_.has_unreadable_log() || logs_.find(METADATA_LOG)->faulty_from() ||
+            !logs_.orphans().empty() || logs_.has_corrupt_journal());
 }
 
 MarkClearer::Hooks ReplicaNode::mark_hooks() {

@@ -127,6 +127,8 @@ class ReplicatedLogs {
     // Logs that are on disk but not open, because this node's metadata lacked their creation when it started. Nothing is known
     // of what they hold. Ascending.
     virtual std::vector<PartitionKey> orphans() const { return {}; }
+    // A restart would mark all logs as uncertain again.
+    virtual bool has_corrupt_journal() const { return false; }
     // Until every partition is there that the metadata names, the part included that is not known to be committed.
     // The caller has made the metadata equal to a chosen copy, so a log that it does not name has no committed record: no
     // orphans remain.

@@ -107,6 +107,9 @@ Result<void> LogTrimmer::run_round(Fiber& fiber) {
         const Result<std::uint64_t> freed = trim(worker, job);
         if (freed.is(ErrorCode::CANCELLED)) return freed.error();
         if (freed.ok()) on_freed(*freed);
+        const Partition* partition = partitions_.find(job.key);
+        if (!freed.ok() && partition != nullptr && partition->trimmed().last > job.progress->start)
+            job.progress->has_leftovers = true;
         const bool was_little = freed.ok() && *freed > 0 && *freed < WORTHWHILE_TRIM_BYTES;
         if ((was_little && !job.is_limited) || (!freed.ok() && !freed.is(ErrorCode::TIMED_OUT)))
             job.progress->paused_until = deadline_after(env_.clock, interval_ * PAUSE_INTERVALS);
@@ -142,7 +145,8 @@ void LogTrimmer::visit(TopicId topic_id, std::vector<Job>& jobs) {
             progress_.try_emplace(topic_id, topic->partition_count).first->second[i];
         if (has_work(*partition, retention.trimmed[i], progress))
             jobs.push_back({key, &progress, retention.policy.max_bytes > 0});
-        if (progress.start < progress.through && !progress.is_weighed_at_rest)
+        if (progress.has_leftovers ||
+            (progress.start < progress.through && !progress.is_weighed_at_rest))
             agenda_.add(topic_id);
     }
 }
@@ -157,9 +161,10 @@ bool LogTrimmer::has_work(const Partition& partition, Sequence through, Progress
     if (has_new_start || was_level) progress.start_since = now;
     if (has_moved || has_new_start)
         progress.is_trimmed = progress.is_weighed = progress.is_weighed_at_rest = false;
-    if (start >= through || now < progress.paused_until || partition.is_closed() ||
-        partition.is_quarantined())
+    if (now < progress.paused_until || partition.is_closed() || partition.is_quarantined())
         return false;
+    if (progress.has_leftovers) return true;
+    if (start >= through) return false;
     return !progress.is_trimmed || (!progress.is_weighed && has_lasted(progress.start_since)) ||
            (!progress.is_weighed_at_rest && has_lasted(progress.through_since));
 }
@@ -175,6 +180,13 @@ Result<std::uint64_t> LogTrimmer::trim(Fiber& fiber, const Job& job) {
     if (partition == nullptr || !journal_.is_enabled()) return 0;
     const bool is_complete = partition->readable_seq() >= progress.through &&
                              !partition->is_closed() && !partition->is_quarantined();
+    if (progress.has_leftovers) {
+        MORTAR_SOMETIMES(true, "retention: a failed removal is repeated");
+        const std::shared_ptr<PartitionLog> log = partition->shared_log();
+        MORTAR_TRY(log->trim(fiber, log->trimmed().last, {}));
+        progress.has_leftovers = false;
+        return 0;
+    }
     const std::uint64_t freed = MORTAR_TRY(
         trim_log(fiber, env_.clock, partitions_, job.key, progress.through, TrimAt::SEGMENT));
     progress.is_trimmed = is_complete;

@@ -36,6 +36,7 @@ class LogTrimmer {
         bool is_trimmed = false;  // as far as whole segments allow
         bool is_weighed = false;  // a split was made, or is not worth it
         bool is_weighed_at_rest = false;
+        bool has_leftovers = false;  // the start moved in a trim that then failed
     };
     struct Job {
         PartitionKey key;

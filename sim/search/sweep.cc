@@ -251,9 +251,10 @@ class Sweep {
         run.seed = report.seed;
         // The others are in the summary.
         if (kind->count > 1) return;
+        const std::string what =
+            first.checker == USER_CHECK_CHECKER ? "the check failed" : first.promise;
         say("{}seed {}: {}: {}: {}\n  {}\n", terminal() ? "\r\033[K" : "", report.seed,
-            checker_label(first.checker), first.promise, first.seen,
-            reproduce_line(options_.program, run));
+            checker_label(first.checker), what, first.seen, reproduce_line(options_.program, run));
         std::fflush(stdout);
         if (options_.save_failures.empty()) return;
         const std::string path = fmt::format("{}/{}.seed", options_.save_failures, report.seed);

@@ -64,7 +64,7 @@ grep -q "is killed before its ACK" run.html || fail "the page does not explain t
 ends 1 "is frozen for 12 s" "${small[@]}" --set die_per_mille=0 --set stall_per_mille=300 --set members=2 "${naive[@]}"
 
 # A failure is found, saved, minimized and replayed, and no command comes from a file.
-ends 1 "user-check (checker 101)" sweep --seeds 1..100 --jobs 1 --save-failures failures "${naive[@]}"
+ends 1 "user-check (checker 101): the check failed: " sweep --seeds 1..100 --jobs 1 --save-failures failures "${naive[@]}"
 ends 1 "repeat: " replay failures/*.seed --minimize small.seed "${naive[@]}"
 ends 1 "1 PUBs acknowledged" replay small.seed "${naive[@]}"
 grep -v '^  time ' out >first

@@ -168,6 +168,11 @@ class SimDisk : public Disk {
     // The same as long as the folder's names or the file's bytes are; 0 when there is no such thing, or nothing in it.
     Stamp durable_stamp(const std::string& path) const;
     Stamp cached_stamp(const std::string& path) const;
+    // A sync of this file would have something to do.
+    bool is_dirty(const std::string& path) const {
+        const std::optional<InodeNumber> file = state_.find(path);
+        return file && state_.is_dirty(*file);
+    }
     std::uint64_t used_bytes() const { return state_.used_bytes(); }
     std::uint64_t unsynced_count() { return state_.unsynced_count(); }
     std::uint64_t digest() const { return state_.digest(); }

@@ -82,6 +82,7 @@ BrokerOptions BrokerNode::options() const {
     options.unsettled_count_max = params_["unsettled_max"];
     options.delivery_observer = delivery_observer;
     options.checkpoint_every_bytes = params_["checkpoint_every_bytes"];
+    options.tail_cache_bytes = params_["tail_cache_bytes"];
     options.ledger_bytes_min = params_["ledger_max_bytes"];
     options.peer_version_max = peer_version;
     options.initial_format = format_plan(params_).first;

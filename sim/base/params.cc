@@ -213,6 +213,8 @@ std::vector<Row> broker_rows() {
          one_of({16384, 65536, 262144})},
         {BROKER, "checkpoint_every_bytes", "bytes", "flushed bytes between checkpoints", 1024,
          1073741824, one_of({8192, 32768, 131072})},
+        {BROKER, "tail_cache_bytes", "bytes", "newest records of a log that are read from memory",
+         1, 1073741824, rarely(16384, 6, {4194304})},
         {BROKER, "ledger_max_bytes", "bytes",
          "size at which the delivery ledger moves to its next log", 1024, 1073741824,
          one_of({4096, 32768, 262144})},
@@ -257,6 +259,12 @@ std::vector<Row> broker_rows() {
          "lagging preferred node, 6 bad leader disk, 7 restore, 8 busy nodes, 9 deposed leader, 10 "
          "rebuild, 11 lost tail, 12 unsynced follower, 13 deposed mutation, 14 retention holds",
          0, 14, one_of({1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7, 7, 8, 9, 10, 11, 12, 13, 14})},
+        {OPERATOR, "acceptance", "",
+         "a test on a new cluster: 1 age limit, 2 size limit, 3 group holds, 4 reader holds, 5 "
+         "permissions, 6 revocation, 7 backup holds, 8 restore, 9 deposed leader, 10 repaired "
+         "follower, 11 unreadable files, 12 election rules",
+         0, 12,
+         one_of({0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12})},
         {OPERATOR, "graceful_restarts", "", "orderly restarts of a broker", 0, 100,
          one_of({0, 0, 1, 3})},
         {OPERATOR, "low_disk_ms", "ms",

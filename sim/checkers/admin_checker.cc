@@ -90,10 +90,11 @@ class AdminDurable final : public Checker {
             // Copying a large catalog at every look would slow its run down.
             if (catalog.topics().size() > COMPARED_TOPICS_MAX) continue;
             const CatalogContents contents(catalog);
-            const auto known =
-                contents_
-                    .try_emplace({catalog.last_leader_epoch(), catalog.last_mutation()}, contents)
-                    .first;
+            const auto [known, is_new] = contents_.try_emplace(
+                {catalog.last_leader_epoch(), catalog.last_mutation()}, contents);
+            if (is_new) judge_snapshot(catalog, contents);
+            if (is_new && known != contents_.begin())
+                judge_trims(std::prev(known)->second, contents);
             judge(known->second == contents, "the same mutations give the same catalog", [&] {
                 return Seen{fmt::format("{} has another after mutation {}", broker->name(),
                                         catalog.last_mutation().value)};
@@ -103,6 +104,32 @@ class AdminDurable final : public Checker {
 
   private:
     static constexpr std::size_t COMPARED_TOPICS_MAX = 200;
+
+    void judge_snapshot(const Catalog& catalog, const CatalogContents& contents) {
+        ByteVector snapshot;
+        catalog.encode(snapshot);
+        const Result<Catalog> loaded = Catalog::decode(snapshot);
+        judge(loaded.ok() && CatalogContents(*loaded) == contents &&
+                  loaded->groups() == catalog.groups() && loaded->ledger() == catalog.ledger(),
+              "a snapshot holds the whole catalog", [&] {
+                  return Seen{fmt::format("not after mutation {}", catalog.last_mutation().value)};
+              });
+    }
+
+    void judge_trims(const CatalogContents& before, const CatalogContents& after) {
+        for (const auto& entry : before.topics) {
+            const Topic& topic = entry.second;
+            const auto later = after.topics.find(entry.first);
+            for (std::size_t i = 0;
+                 later != after.topics.end() && i < topic.retention.trimmed.size(); ++i) {
+                judge(later->second.retention.trimmed_through(i) >= topic.retention.trimmed[i],
+                      "removed messages never return", [&] {
+                          return Seen{
+                              fmt::format("partition {} of {} starts earlier", i, topic.name)};
+                      });
+            }
+        }
+    }
 
     // The OK is being sent by a fiber of that broker. A corrupt metadata log may have emptied its catalog since.
     const Catalog* responding_catalog() const {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "sim/base/archive_source.h"
 #include "sim/checkers/subjects.h"
 
 namespace mortar::sim {
@@ -29,12 +30,6 @@ void BackupChecker::on_backup_failed(const Error& error) {
 }
 
 Result<void> BackupChecker::on_archive(Fiber& fiber, ByteSpan archive) {
-    const auto source = [&archive](Fiber&, MutableByteSpan into) -> Result<std::size_t> {
-        const std::size_t count = std::min(into.size(), archive.size());
-        std::copy_n(archive.begin(), count, into.begin());
-        archive = archive.subspan(count);
-        return count;
-    };
     Restored restored;
     const auto visit = [&](Fiber&, const backup::Contents& contents,
                            const backup::Contents::Place& place, backup::Section section,
@@ -43,7 +38,8 @@ Result<void> BackupChecker::on_archive(Fiber& fiber, ByteSpan archive) {
         if (section != backup::Section::RECORDS) return {};
         return add_records(restored, contents.manifest().catalog, place.log.key, payload);
     };
-    const backup::Contents contents = MORTAR_TRY(backup::read_archive(fiber, source, visit));
+    const backup::Contents contents =
+        MORTAR_TRY(backup::read_archive(fiber, archive_source(archive), visit));
     judge_messages(contents.manifest().catalog, restored);
     judge_cursors(contents.manifest(), restored);
     return {};

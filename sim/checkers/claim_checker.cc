@@ -5,6 +5,7 @@
 
 #include "sim/checkers/checkers.h"
 #include "sim/image/journal_view.h"
+#include "sim/image/metadata_reader.h"
 
 namespace mortar::sim {
 namespace {
@@ -140,9 +141,14 @@ class ClaimsDurable : public Checker {
         return !has_journal(world_.durable[broker]) || removed_.contains({broker, key}) ||
                !world_.has_deleted || world_.has_deleted(broker, key);
     }
-    // The checkers have no reader for the records of the metadata log.
+    // It reads the whole metadata log, so it samples the claims.
+    bool holds_mutation(std::size_t broker, Sequence sequence) {
+        if (rotted_.contains(broker) || ++metadata_claim_count_ % 16 != 0) return true;
+        return read_created_logs(world_.durable[broker]).last_mutation.value >= sequence.value;
+    }
     bool holds(std::size_t broker, PartitionKey key, Sequence sequence) {
-        return sequence == Sequence(0) || key == METADATA_LOG ||
+        if (key == METADATA_LOG) return holds_mutation(broker, sequence);
+        return sequence == Sequence(0) ||
                logs_->find(broker, key, sequence, DurableLogs::Read::ON) != nullptr ||
                is_beyond_judging(broker, key) ||
                logs_->find(broker, key, sequence, DurableLogs::Read::FROM_START) != nullptr;
@@ -156,6 +162,7 @@ class ClaimsDurable : public Checker {
     const WorldView& world_;
     std::shared_ptr<DurableLogs> logs_;
     std::set<std::size_t> rotted_;
+    std::uint64_t metadata_claim_count_ = 0;
     std::set<std::pair<std::size_t, PartitionKey>> removed_;
     std::map<LeaderEpoch, std::vector<peer::InstallBase>> bases_;
     std::set<std::pair<std::size_t, LeaderEpoch>> installed_;  // judged when they first said so

@@ -47,6 +47,23 @@ void DrillCluster::restart(BrokerNode& broker) {
     start(broker);
 }
 
+std::vector<PathFaultId> DrillCluster::isolate(BrokerNode& broker) {
+    PathFault blocked;
+    blocked.is_blocked = true;
+    std::vector<PathFaultId> cuts;
+    for (const auto& peer : brokers_) {
+        if (peer.get() == &broker) continue;
+        cuts.push_back(world_.network().break_path(broker.node(), peer->node(), blocked));
+        cuts.push_back(world_.network().break_path(peer->node(), broker.node(), blocked));
+    }
+    return cuts;
+}
+
+void DrillCluster::reset_connections(BrokerNode& broker) {
+    for (const std::uint64_t connection : world_.network().connections(broker.name()))
+        world_.network().reset(connection, rng_);
+}
+
 void DrillCluster::wait(Duration duration) {
     control_.run_while([] { return true; }, world_.now() + duration);
 }

@@ -46,6 +46,9 @@ class DrillCluster {
     void kill(BrokerNode& broker);
     void start(BrokerNode& broker, bool is_wiped = false);
     void restart(BrokerNode& broker);
+    // Blocks the paths between it and its peers, until the caller heals them.
+    std::vector<PathFaultId> isolate(BrokerNode& broker);
+    void reset_connections(BrokerNode& broker);
     void wait(Duration duration);
     Result<void> expect(bool is_met, const std::string& what);
     Result<void> await(const std::string& what, Duration within,
@@ -60,6 +63,7 @@ class DrillCluster {
     Result<BrokerNode*> await_healthy();
 
     // A client. Each call has connections of its own.
+    client::LinkOptions link_options() const;
     Result<TopicId> create_topic(const std::string& topic, std::uint16_t partition_count = 1,
                                  Duration within = CALL_PATIENCE);
     Result<void> delete_topic(const std::string& topic);
@@ -80,7 +84,6 @@ class DrillCluster {
   private:
     Result<void> call_with_link(const std::string& what,
                                 const std::function<Result<void>(Fiber&, MonoTime deadline)>& job);
-    client::LinkOptions link_options() const;
 
     SimWorld& world_;
     const Brokers& brokers_;

@@ -101,15 +101,9 @@ Result<void> drill_deposed_mutation(const DrillScene& scene) {
     other.node().pause(LEASE);
     MORTAR_TRY(cluster.expect(!cluster.create_topic("drill.lost", 1, LEASE / 4).ok(),
                               "a leader creates no topic alone"));
-    SimNetwork& network = cluster.world().network();
-    PathFault blocked;
-    blocked.is_blocked = true;
-    std::vector<PathFaultId> cuts;
-    for (BrokerNode* peer : {&one, &other}) {
-        cuts.push_back(network.break_path(deposed.node(), peer->node(), blocked));
-        cuts.push_back(network.break_path(peer->node(), deposed.node(), blocked));
-        cluster.restart(*peer);
-    }
+    const std::vector<PathFaultId> cuts = cluster.isolate(deposed);
+    cluster.restart(one);
+    cluster.restart(other);
     MORTAR_TRY(cluster.await("another node leads", FAILOVER_WITHIN, [&] {
         return cluster.leader() != nullptr && cluster.leader() != &deposed;
     }));
@@ -118,7 +112,7 @@ Result<void> drill_deposed_mutation(const DrillScene& scene) {
     FileFault& slow_files = deposed.node().disk().faults().slow_files;
     slow_files = {.prefix = "metadata", .delay = milliseconds(200)};
     for (const PathFaultId cut : cuts)
-        network.heal_path(cut);
+        cluster.world().network().heal_path(cut);
     const auto has = [&deposed](const char* topic) {
         return deposed.is_ready() && deposed.broker()->catalog().find_topic(topic) != nullptr;
     };

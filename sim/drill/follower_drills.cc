@@ -133,9 +133,7 @@ Result<void> drill_unsynced_follower(const DrillScene& scene) {
     // The checkers compare each OK with the disks.
     for (int attempt = 0; attempt < 2; ++attempt) {
         (void)cluster.publish_first_of(UNSYNCED_PRODUCER, log, milliseconds(400));
-        SimNetwork& network = cluster.world().network();
-        for (const std::uint64_t connection : network.connections(slow.name()))
-            network.reset(connection, cluster.rng());
+        cluster.reset_connections(slow);
     }
     slow_files = {};
     cluster.start(away);

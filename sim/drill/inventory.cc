@@ -4,6 +4,8 @@
 
 #include <tuple>
 
+#include "sim/base/phases.h"
+
 namespace mortar::sim {
 namespace {
 
@@ -49,7 +51,11 @@ bool has_kept_place(const Inventory::GroupEntry& before, const Inventory::GroupE
 
 }  // namespace
 
-Inventory take_inventory(BrokerNode& leader) {
+Result<Inventory> take_inventory(DrillCluster& cluster) {
+    MORTAR_TRY(cluster.await("a leader has read the ledger", HEALED_SERVICE_WITHIN, [&cluster] {
+        return cluster.leader() != nullptr && cluster.leader()->broker()->delivery()->is_loaded();
+    }));
+    BrokerNode& leader = *cluster.leader();
     const Catalog& catalog = leader.broker()->catalog();
     Inventory inventory;
     inventory.format = catalog.format();

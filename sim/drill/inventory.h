@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/base/broker_node.h"
+#include "sim/drill/drill_cluster.h"
 
 namespace mortar::sim {
 
@@ -26,8 +26,8 @@ struct Inventory {
     std::uint16_t format = 0;
 };
 
-// Of a leader that has read its ledger.
-Inventory take_inventory(BrokerNode& leader);
+// Waits until a leader has read its ledger.
+Result<Inventory> take_inventory(DrillCluster& cluster);
 // The first thing that a restore has lost or changed; empty if there is none. The backup was taken after `before`, and retention
 // has gone on since in both clusters.
 std::string first_difference(const Inventory& before, const Inventory& restored);

@@ -1,7 +1,6 @@
 // The drill that restores a backup, with the slips that people make.
 #include <algorithm>
 
-#include "core/backup/restore.h"
 #include "core/base/assert.h"
 #include "core/replica/term_history.h"
 #include "sim/base/phases.h"
@@ -36,13 +35,6 @@ bool has_saved_term(BrokerNode& broker, LeaderEpoch leader_epoch) {
            });
 }
 
-Result<Inventory> inventory_of(DrillCluster& cluster) {
-    MORTAR_TRY(cluster.await("a leader has read the ledger", HEALED_SERVICE_WITHIN, [&cluster] {
-        return cluster.leader() != nullptr && cluster.leader()->broker()->delivery()->is_loaded();
-    }));
-    return take_inventory(*cluster.leader());
-}
-
 // What the restored cluster must know of the original.
 struct Original {
     Inventory inventory;
@@ -73,7 +65,7 @@ class RestoredSite {
             cluster_.start(*broker);
             cluster_.wait(milliseconds(cluster_.rng().between(0, 1'000)));
         }
-        const Inventory restored = MORTAR_TRY(inventory_of(cluster_));
+        const Inventory restored = MORTAR_TRY(take_inventory(cluster_));
         const std::string lost = first_difference(before.inventory, restored);
         MORTAR_TRY(cluster_.expect(lost.empty(), "a restore brings back " + lost));
         MORTAR_TRY(expect_deduplicated(before.purged));
@@ -96,29 +88,7 @@ class RestoredSite {
         Site::power_off(broker);
         broker.node().disk().wipe();
         broker.on_wiped();
-        return run_restore(broker);
-    }
-
-    Result<void> restore_job(Fiber& fiber, BrokerNode& broker) const {
-        Env env = broker.node().env();
-        const Config config = broker.options().config;
-        ByteSpan rest = archive_;
-        const backup::Source source = [&rest](Fiber&, MutableByteSpan into) -> Result<std::size_t> {
-            const std::size_t count = std::min(into.size(), rest.size());
-            std::ranges::copy(rest.first(count), into.begin());
-            rest = rest.subspan(count);
-            return count;
-        };
-        MORTAR_TRY(backup::restore(fiber, env, config, source));
-        return {};
-    }
-
-    Result<void> run_restore(BrokerNode& broker) {
-        broker.node().restart();
-        MORTAR_TRY(cluster_.call(broker.node(), "the archive is restored",
-                                 [&](Fiber& fiber) { return restore_job(fiber, broker); }));
-        Site::power_off(broker);
-        return {};
+        return site_.restore(broker, archive_);
     }
 
     // The power fails once one of the directories has its first file. Unless the restore was complete, the broker must refuse
@@ -131,7 +101,7 @@ class RestoredSite {
         broker.node().restart();
         bool has_ended = false;
         broker.node().scheduler().spawn("app.drill", [&](Fiber& fiber) {
-            (void)restore_job(fiber, broker);
+            (void)Site::restore(fiber, broker, archive_);
             has_ended = true;
         });
         SimWorld& world = cluster_.world();
@@ -146,7 +116,7 @@ class RestoredSite {
                                       return has_exited = has_exited || site_.take_exit(broker);
                                   }));
         Site::power_off(broker);
-        return run_restore(broker);
+        return site_.restore(broker, archive_);
     }
 
     Result<void> expect_deduplicated(const DrillCluster::Stored& purged) {
@@ -269,7 +239,7 @@ Result<void> drill_restore(const DrillScene& scene) {
     MORTAR_TRY(cluster.publish(RESTORED_TOPIC, 0));
     MORTAR_TRY(cluster.settle_one(RESTORED_TOPIC));
     MORTAR_TRY(cluster.publish(RESTORED_TOPIC, 0));
-    before.inventory = MORTAR_TRY(inventory_of(cluster));
+    before.inventory = MORTAR_TRY(take_inventory(cluster));
     const auto site = std::make_unique<RestoredSite>(scene, MORTAR_TRY(cluster.take_backup()));
     MORTAR_TRY(site->run(before));
     return cluster.delete_topic(RESTORED_TOPIC);

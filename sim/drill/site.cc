@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/backup/restore.h"
+#include "sim/base/archive_source.h"
 #include "sim/base/personality.h"
 #include "sim/base/phases.h"
 
@@ -82,6 +84,38 @@ Result<void> Site::remove(BrokerNode& broker, const std::string& path) {
         return removed.ok() ? disk.sync_folder(fiber, parent) : removed;
     }));
     power_off(broker);
+    return {};
+}
+
+Result<void> Site::restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive) {
+    Env env = broker.node().env();
+    const Config config = broker.options().config;
+    MORTAR_TRY(backup::restore(fiber, env, config, archive_source(archive)));
+    return {};
+}
+
+Result<void> Site::restore(BrokerNode& broker, ByteSpan archive) {
+    broker.node().restart();
+    Result<void> restored =
+        cluster_->call(broker.node(), "the archive is restored",
+                       [&](Fiber& fiber) { return restore(fiber, broker, archive); });
+    power_off(broker);
+    return restored;
+}
+
+Result<void> Site::restart_all() {
+    for (const auto& broker : brokers_)
+        cluster_->restart(*broker);
+    MORTAR_TRY(cluster_->await_healthy());
+    return {};
+}
+
+Result<void> Site::fail_over() {
+    BrokerNode& leader = *MORTAR_TRY(cluster_->await_healthy());
+    cluster_->kill(leader);
+    MORTAR_TRY(cluster_->await_leader(HEALED_SERVICE_WITHIN));
+    cluster_->start(leader);
+    MORTAR_TRY(cluster_->await_healthy());
     return {};
 }
 

@@ -21,6 +21,12 @@ class Site {
     static void power_off(BrokerNode& broker);
     // Removes a file or a directory tree, if it exists, and leaves the node down.
     Result<void> remove(BrokerNode& broker, const std::string& path);
+    // Restores the archive on a node that is down, and cuts its power at once.
+    Result<void> restore(BrokerNode& broker, ByteSpan archive);
+    static Result<void> restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive);
+    // Both end with a healthy cluster. After fail_over, another node leads.
+    Result<void> restart_all();
+    Result<void> fail_over();
 
     // Publishes one message, which expect_acknowledged then looks for.
     Result<DrillCluster::Stored> publish(const std::string& topic);

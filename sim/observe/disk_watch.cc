@@ -130,12 +130,21 @@ void DiskWatch::judge_replacement(OperationPoint point, const DiskOperation& ope
     // Several fibers may have one name.
     const FiberId fiber = node_.scheduler().current()->id();
     if (point == OperationPoint::BEFORE) {
+        const auto owed = owes_sync_.extract(fiber);
+        if (owed &&
+            (operation.op != DiskOp::SYNC_FOLDER || operation.path != folder_of(owed.mapped())))
+            violations_.report(17, "a rename is followed by a sync of its directory",
+                               "not that of " + owed.mapped());
         // It does something else: the folder's sync has failed, or the file needs none.
         if (operation.op != DiskOp::SYNC_FOLDER) replaced_.erase(fiber);
         return;
     }
-    if (operation.op == DiskOp::RENAME && folder_of(operation.path) == folder_of(operation.to_path))
+    if (operation.op == DiskOp::RENAME &&
+        folder_of(operation.path) == folder_of(operation.to_path)) {
         replaced_[fiber] = operation.to_path;
+        if (is_whole_file(replaced_[fiber]) || operation.to_path.ends_with(".mml"))
+            owes_sync_[fiber] = operation.to_path;
+    }
     if (operation.op != DiskOp::SYNC_FOLDER) return;
     const auto replaced = replaced_.extract(fiber);
     if (!replaced) return;

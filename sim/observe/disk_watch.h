@@ -40,6 +40,7 @@ class DiskWatch {
     // Only one broker of a run has the planned crash and fills the sync sites.
     void start(bool has_plan);
     void on_down() {
+        owes_sync_.clear();
         replaced_.clear();
         rewritten_.clear();
     }
@@ -66,6 +67,7 @@ class DiskWatch {
     std::uint64_t first_operation_ = 0;
     // By fiber: what it renamed last, its folder not synced yet.
     std::map<FiberId, std::string> replaced_;
+    std::map<FiberId, std::string> owes_sync_;  // the same, until its next operation
     // By what is not synced yet, file or folder: files that are cut, or others by name.
     std::map<std::string, std::set<std::string>> rewritten_;
     int crashes_ = 0;

@@ -38,6 +38,8 @@ Sequence TrimWatch::committed(PartitionKey log) {
 }
 
 void TrimWatch::on_written(BrokerNode& broker, std::string_view path) {
+    // The next mutation may delete the topic, and its last trim with it.
+    if (path.ends_with(".mml")) look();
     if (!path.ends_with("/start.mqs.tmp")) return;
     // It may be starting or stopping.
     read_catalog(broker.broker()->catalog());

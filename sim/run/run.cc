@@ -81,7 +81,9 @@ class Run {
         state_.checkers.push_back(
             make_model_checker(state_.brokers, state_.params, state_.view, state_.violations));
         add_disk_checker(make_block_checker(state_.params, state_.violations));
+        add_disk_checker(make_order_checker(state_.violations));
         if (!state_.is_cluster()) return;
+        add_disk_checker(make_mark_checker(state_.violations));
         add_disk_checker(make_corruption_checker(state_.violations));
         state_.view.has_deleted = [this](std::size_t broker, PartitionKey key) {
             return state_.brokers[broker]->has_deleted(key);

@@ -1,5 +1,8 @@
 #include "sim/run/run_drill.h"
 
+#include <fmt/format.h>
+
+#include "sim/acceptance/acceptance.h"
 #include "sim/drill/drills.h"
 
 namespace mortar::sim {
@@ -7,10 +10,15 @@ namespace mortar::sim {
 bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
                const std::function<void(SimNode&)>& on_down) {
     const RunOptions& options = state.options;
-    const auto drill = static_cast<Drill>(state.params["drill"]);
-    const bool is_wanted =
-        options.nemesis != "none" || !options.script.empty() || options.pins.contains("drill");
-    if (drill == Drill::NONE || !is_wanted || options.scenario != nullptr) return false;
+    const bool has_faults = options.nemesis != "none" || !options.script.empty();
+    const auto wanted = [&](const std::string& name) -> std::uint64_t {
+        return options.scenario == nullptr && (has_faults || options.pins.contains(name))
+                   ? state.params[name]
+                   : 0;
+    };
+    const auto drill = static_cast<Drill>(wanted("drill"));
+    const std::uint64_t test = wanted("acceptance");
+    if (drill == Drill::NONE && test == 0) return false;
 
     DrillCluster::Control control;
     control.run_while = [&state](const std::function<bool()>& goes_on, MonoTime limit) {
@@ -29,6 +37,7 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     DrillCluster cluster(state.world, state.brokers, std::move(control));
 
     const Result<void> done = [&]() -> Result<void> {
+        if (drill == Drill::NONE) return {};
         MORTAR_TRY(cluster.await_healthy());
         MORTAR_TRY(run_drill(drill, {cluster, state.params, state.stacks, budget.damaged()}));
         MORTAR_TRY(cluster.await_healthy());
@@ -37,6 +46,14 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     state.report.checks[checker_of(drill)] += cluster.check_count();
     if (!done.ok() && !state.violations.any())
         state.violations.report(checker_of(drill), "a drill goes as promised", done.error().detail);
+    if (test != 0 && !state.violations.any()) {
+        const Result<std::uint64_t> checks =
+            run_acceptance_test(test, {cluster, state.params, state.stacks, nullptr});
+        state.report.checks[ACCEPTANCE_CHECKER] += checks.ok() ? *checks : 1;
+        if (!checks.ok())
+            state.violations.report(ACCEPTANCE_CHECKER, "a feature works as documented",
+                                    fmt::format("test {}: {}", test, checks.error().to_string()));
+    }
     return !state.violations.any();
 }
 

@@ -6,8 +6,8 @@
 
 namespace mortar::sim {
 
-// Runs the drill that the parameters name, and reports its failure as a violation. False if the run has none: it was asked for no
-// faults, or its clients are the user's. on_down: after a broker was killed.
+// Runs the drill and the acceptance test that the parameters name, and reports a failure as a violation. False if the run has
+// neither: it was asked for no faults, or its clients are the user's. on_down: after a broker was killed.
 bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
                const std::function<void(SimNode&)>& on_down);
 

@@ -1,0 +1,47 @@
+#include "sim/acceptance/acceptance.h"
+
+#include <array>
+
+#include "core/base/assert.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr std::array ACCEPTANCE_TESTS = {
+    accept_age_limit,         accept_size_limit,       accept_group_holds,
+    accept_reader_holds,      accept_permissions,      accept_revocation,
+    accept_backup_holds,      accept_restore,          accept_deposed_leader,
+    accept_repaired_follower, accept_unreadable_files, accept_election_rules};
+
+Params quiet_params(const Params& of_run) {
+    std::map<std::string, std::uint64_t> pins = {{"format", FORMAT_STARTS_AT_3},
+                                                 {"disk", 1},
+                                                 {"even", 1},
+                                                 {"latency_us_max", 300},
+                                                 {"bytes_per_ms", 100'000},
+                                                 {"segment_max_bytes", 65'536},
+                                                 {"lease_ms", 30'000},
+                                                 {"poll_max_wait_ms", 5'000},
+                                                 {"max_attempts", 5},
+                                                 {"unsettled_max", 1'024},
+                                                 {"scrub_pause_ms", 600'000}};
+    pins.insert(of_run.all().begin(), of_run.all().end());
+    return {0, pins};
+}
+
+}  // namespace
+
+Result<std::uint64_t> run_acceptance_test(std::uint64_t number, const DrillScene& scene) {
+    MORTAR_SOMETIMES(true, "run: an acceptance test follows");
+    const Params params = quiet_params(scene.params);
+    const auto site =
+        std::make_unique<Site>(DrillScene{scene.cluster, params, scene.stacks, nullptr});
+    const auto run = [&]() -> Result<void> {
+        MORTAR_TRY(site->restart_all());
+        return ACCEPTANCE_TESTS.at(number - 1)(*site);
+    };
+    MORTAR_TRY(site->finish(run()));
+    return site->cluster().check_count();
+}
+
+}  // namespace mortar::sim

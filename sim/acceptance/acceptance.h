@@ -1,0 +1,29 @@
+// Acceptance tests: each takes one feature through its documented rules, on a new cluster with fast disks and no random faults.
+// The checkers of a run must allow whatever its faults may cause. Here results and times are known exactly, and the seed varies
+// only the scheduling and the brokers' sizes.
+#pragma once
+
+#include "sim/drill/site.h"
+
+namespace mortar::sim {
+
+inline constexpr int ACCEPTANCE_CHECKER = 63;
+
+// number: the value of the parameter "acceptance", from 1. Returns the number of checks.
+Result<std::uint64_t> run_acceptance_test(std::uint64_t number, const DrillScene& scene);
+
+// Each gets a healthy cluster.
+Result<void> accept_age_limit(Site& site);
+Result<void> accept_size_limit(Site& site);
+Result<void> accept_group_holds(Site& site);
+Result<void> accept_reader_holds(Site& site);
+Result<void> accept_permissions(Site& site);
+Result<void> accept_revocation(Site& site);
+Result<void> accept_backup_holds(Site& site);
+Result<void> accept_restore(Site& site);
+Result<void> accept_deposed_leader(Site& site);
+Result<void> accept_repaired_follower(Site& site);
+Result<void> accept_unreadable_files(Site& site);
+Result<void> accept_election_rules(Site& site);
+
+}  // namespace mortar::sim

@@ -1,0 +1,147 @@
+// When the age limit and the size limit remove messages, and how many.
+#include <algorithm>
+
+#include "core/log/whole_file.h"
+#include "sim/acceptance/acceptance.h"
+#include "sim/acceptance/test_client.h"
+#include "sim/base/phases.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr std::uint64_t SIZE_LIMIT_BYTES = 384u << 10;
+constexpr std::size_t SIZED_VALUE_BYTES = 8'000;
+
+// The message is the partition's first, and must go between `due` and `due + lateness`.
+Result<void> expect_removal_at(DrillCluster& cluster, PartitionKey log, Sequence message,
+                               MonoTime due, Duration lateness) {
+    cluster.wait(due - cluster.world().now());
+    MORTAR_TRY(cluster.expect(trimmed_through(cluster, log) < message,
+                              "no message is removed before its age limit"));
+    MORTAR_TRY(cluster.await("a message is removed after its age limit", lateness,
+                             [&] { return trimmed_through(cluster, log) >= message; }));
+    return cluster.expect(trimmed_through(cluster, log) == message,
+                          "an age limit keeps younger messages");
+}
+
+std::uint64_t segment_bytes_of(BrokerNode& broker, TopicId topic_id,
+                               std::uint16_t partition_count) {
+    const Image image = broker.cached_image();
+    std::uint64_t bytes = 0;
+    for (std::uint16_t i = 0; i < partition_count; ++i) {
+        const std::string directory = partition_folder(topic_id.value, i);
+        for (const std::string& name : image.names(directory)) {
+            if (name.find(".seg") != std::string::npos)
+                bytes += image.read(join_path(directory, name), 0, UINT32_MAX).size();
+        }
+    }
+    return bytes;
+}
+
+Result<void> expect_disk_use(DrillCluster& cluster, TopicId topic_id, std::uint64_t bytes_max,
+                             const std::string& rule) {
+    cluster.wait(RETENTION_EVERY * 10);
+    return cluster.expect(std::ranges::all_of(cluster.brokers(),
+                                              [&](const auto& broker) {
+                                                  return !broker->is_ready() ||
+                                                         segment_bytes_of(*broker, topic_id, 3) <=
+                                                             bytes_max;
+                                              }),
+                          rule);
+}
+
+Result<void> expect_near_limit(DrillCluster& cluster, TestClient& client, TopicId topic_id) {
+    MORTAR_TRY(expect_disk_use(cluster, topic_id, SIZE_LIMIT_BYTES * 3 / 2,
+                               "a size limit frees the disk of every node"));
+    const wire::TopicDescription topic = MORTAR_TRY(client.run(client::describe_topic, "sized"));
+    std::uint64_t kept_bytes = 0;
+    for (const wire::PartitionDescription& partition : topic.partitions)
+        kept_bytes +=
+            sequence_distance(partition.first_seq, partition.last_seq.next()) * SIZED_VALUE_BYTES;
+    MORTAR_TRY(
+        cluster.expect(kept_bytes <= SIZE_LIMIT_BYTES, "a topic stays within its size limit"));
+    MORTAR_TRY(cluster.expect(kept_bytes >= SIZE_LIMIT_BYTES * 5 / 8,
+                              "a size limit removes no more than it must"));
+    return cluster.expect(topic.partitions.back().first_seq == Sequence(1),
+                          "a size limit trims the largest partitions");
+}
+
+}  // namespace
+
+Result<void> accept_age_limit(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    TestClient client(cluster);
+    const PartitionKey log = sibling(MORTAR_TRY(client.create_topic("aged", 2)), 1);
+    // The next leader has noted the arrival as a follower.
+    MORTAR_TRY(client.publish(log, 2));
+    MORTAR_TRY(site.fail_over());
+    cluster.wait(seconds(3));
+    MonoTime sent_at = cluster.world().now();
+    Sequence message = MORTAR_TRY(client.publish(log));
+    const Duration reconnecting = cluster.world().now() - sent_at;
+    MORTAR_TRY(client.set_policy("aged", {.max_age_ms = 3'000}));
+    MORTAR_TRY(expect_trimmed(cluster, log, 2, "a new age limit removes old messages at once"));
+    MORTAR_TRY(expect_removal_at(cluster, log, message, sent_at + seconds(3),
+                                 reconnecting + RETENTION_EVERY * 3));
+
+    // Idle time, a raised limit, a clock jump and a restart do not make a message older, and the restart does not make it new.
+    cluster.wait(seconds(2));
+    sent_at = cluster.world().now();
+    message = MORTAR_TRY(client.publish(log));
+    cluster.wait(seconds(2));
+    MORTAR_TRY(client.set_policy("aged", {.max_age_ms = 12'000}));
+    for (const auto& broker : cluster.brokers())
+        broker->node().clock().set_wall_offset(seconds(86'400));
+    cluster.wait(seconds(5));
+    MORTAR_TRY(client.publish(log));
+    cluster.wait(seconds(1));
+    const MonoTime stopped_at = cluster.world().now();
+    MORTAR_TRY(site.restart_all());
+    const Duration outage = cluster.world().now() - stopped_at;
+    MORTAR_TRY(
+        expect_removal_at(cluster, log, message, sent_at + seconds(12), outage + seconds(4)));
+
+    MORTAR_TRY(client.set_policy("aged", {}));
+    cluster.wait(seconds(8));
+    return expect_trimmed(cluster, log, message.value, "a limit that is lifted removes nothing");
+}
+
+Result<void> accept_size_limit(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    TestClient client(cluster);
+    const PartitionKey log = MORTAR_TRY(client.create_topic("sized", 3));
+    MORTAR_TRY(client.publish(sibling(log, 2), 6, SIZED_VALUE_BYTES));
+    MORTAR_TRY(client.publish(log, 30, SIZED_VALUE_BYTES));
+    MORTAR_TRY(client.set_policy("sized", {.max_bytes = SIZE_LIMIT_BYTES}));
+    MORTAR_TRY(expect_trimmed(cluster, log, 0, "a topic below its size limit keeps everything"));
+    MORTAR_TRY(client.publish(log, 45, SIZED_VALUE_BYTES));
+    MORTAR_TRY(expect_near_limit(cluster, client, log.topic_id));
+
+    BrokerNode& away = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
+    cluster.kill(away);
+    MORTAR_TRY(client.publish(sibling(log, 1), 45, SIZED_VALUE_BYTES));
+    MORTAR_TRY(expect_near_limit(cluster, client, log.topic_id));
+    cluster.start(away);
+    MORTAR_TRY(cluster.await_healthy());
+    MORTAR_TRY(expect_near_limit(cluster, client, log.topic_id));
+
+    // Each disk fails its first removal.
+    for (const auto& broker : cluster.brokers()) {
+        broker->node().disk().faults().fails = [is_first =
+                                                    true](const DiskOperation& operation) mutable {
+            return operation.op == DiskOp::REMOVE && operation.path.ends_with(".seg") &&
+                   std::exchange(is_first, false);
+        };
+    }
+    MORTAR_TRY(client.purge("sized"));
+    MORTAR_TRY(
+        expect_disk_use(cluster, log.topic_id, 32u << 10, "a purge frees the disk of every node"));
+    MORTAR_TRY(site.restart_all());
+    const Sequence resent = MORTAR_TRY(client.resend(log));
+    MORTAR_TRY(
+        cluster.expect(resent == Sequence(75), "a resent message is recognized after its removal"));
+    return cluster.expect(MORTAR_TRY(client.publish(log)) == Sequence(76),
+                          "an empty partition keeps its sequence numbers");
+}
+
+}  // namespace mortar::sim

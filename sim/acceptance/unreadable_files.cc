@@ -1,0 +1,82 @@
+// Faults that no nemesis injects: failing reads, and corruption of the files that hold no records.
+#include <fmt/format.h>
+
+#include "sim/acceptance/acceptance.h"
+#include "sim/base/phases.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr const char* STORAGE_TOPIC = "storage";
+constexpr ProducerId RESENDER{0xD3};
+
+Result<void> corrupt_side_files(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const PartitionKey log{MORTAR_TRY(cluster.create_topic(STORAGE_TOPIC)), PartitionIndex(0)};
+    const DrillCluster::Stored first =
+        MORTAR_TRY(cluster.publish_first_of(RESENDER, log, HEALED_SERVICE_WITHIN));
+    for (const char* ending : {".mqc", ".mqp", ".idx", ".mmd", ".bin", "stamps", "terms"}) {
+        MORTAR_TRY(cluster.publish(STORAGE_TOPIC, 16u << 10));
+        MORTAR_TRY(site.publish(STORAGE_TOPIC));
+        MORTAR_TRY(cluster.await_healthy());
+        BrokerNode& broker = *cluster.brokers().front();
+        broker.stop();
+        bool has_exited = false;
+        MORTAR_TRY(cluster.await("a broker stops", STOP_WITHIN, [&] {
+            return has_exited = has_exited || site.take_exit(broker);
+        }));
+        cluster.kill(broker);
+        SimDisk& disk = broker.node().disk();
+        for (const char* directory : {"topics", "metadata", "replica"}) {
+            for (const std::string& path : disk.durable_files(directory)) {
+                if (path.ends_with(ending))
+                    disk.flip_bit(path, disk.durable_read(path)->size() - 1, 0);
+            }
+        }
+        cluster.start(broker);
+        MORTAR_TRY(cluster.await_healthy());
+        // The preferred node leads after this.
+        MORTAR_TRY(site.restart_all());
+        MORTAR_TRY(site.expect_acknowledged());
+        const DrillCluster::Stored again =
+            MORTAR_TRY(cluster.publish_first_of(RESENDER, log, HEALED_SERVICE_WITHIN));
+        MORTAR_TRY(cluster.expect(again.sequence == first.sequence,
+                                  fmt::format("deduplication outlives a corrupt {} file", ending)));
+    }
+    return {};
+}
+
+// The leader's reads fail for a while as a follower catches up, and nothing is published afterwards.
+Result<void> fail_reads(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    for (const auto& broker : cluster.brokers()) {
+        broker->configure = [](BrokerOptions& options) {
+            options.tail_cache_bytes = 1;
+            options.care.scrub_pause = seconds(1);
+        };
+    }
+    MORTAR_TRY(site.restart_all());
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& behind = cluster.draw_other(leader);
+    cluster.kill(behind);
+    MORTAR_TRY(cluster.publish(STORAGE_TOPIC, 64u << 10));
+    leader.node().disk().faults().fails = [](const DiskOperation& operation) {
+        return operation.op == DiskOp::READ && operation.path.starts_with("topics/");
+    };
+    cluster.start(behind);
+    cluster.wait(seconds(3));
+    MORTAR_TRY(cluster.expect(leader.broker()->replica_status().needs_repair,
+                              "a node reports a log that it cannot read"));
+    leader.node().disk().faults().fails = nullptr;
+    return cluster.await("a follower catches up once reads work again", seconds(5),
+                         [&leader] { return leader.is_healthy(); });
+}
+
+}  // namespace
+
+Result<void> accept_unreadable_files(Site& site) {
+    MORTAR_TRY(corrupt_side_files(site));
+    return fail_reads(site);
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,95 @@
+// 42: a broker changes its files in an order that a power loss cannot hurt.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "sim/checkers/disk_checkers.h"
+#include "sim/image/journal_view.h"
+
+namespace mortar::sim {
+namespace {
+
+bool must_be_synced(std::string_view path) {
+    constexpr std::string_view ENDINGS[] = {".seg",      ".mqc",   ".mqs",    ".mqp",
+                                            ".jnl",      ".bin",   ".mml",    ".mmd",
+                                            "/manifest", "/state", "/stamps", "/terms"};
+    return std::ranges::any_of(ENDINGS, [path](auto ending) { return path.ends_with(ending); });
+}
+
+class FilesInOrder final : public DiskChecker {
+  public:
+    explicit FilesInOrder(Violations& violations) : DiskChecker(42, violations) {}
+
+    void on_rot(std::size_t broker) override { disks_[broker].has_rotted = true; }
+    void on_disk_replaced(std::size_t broker) override { disks_.erase(broker); }
+    void on_log_removed(std::size_t broker, PartitionKey log) override {
+        disks_[broker].removed.insert(log);
+    }
+    void on_pub_ok(const PubRequest& request, const wire::PubResult&) override {
+        logs_.insert(request.asked);
+    }
+
+    void on_disk(BrokerNode& broker, const DiskOperation& done) override {
+        if (done.op == DiskOp::RENAME && done.path.ends_with(".tmp") &&
+            must_be_synced(done.to_path))
+            expect(!broker.node().disk().is_dirty(std::string(done.to_path)), broker, done.to_path,
+                   "a file is synced before it gets its name");
+        if (done.op != DiskOp::REMOVE || disks_[broker.index()].has_rotted) return;
+        const std::string path(done.path);
+        if (path.ends_with(".seg")) on_segment_removed(broker, path);
+        if (path.ends_with(".jnl") && done.fiber == "journal.clean") on_journal_freed(broker, path);
+    }
+
+  private:
+    struct BrokerDisk {
+        bool has_rotted = false;
+        std::set<PartitionKey> removed;
+        std::map<PartitionKey, LogFollower> readers;
+    };
+
+    void on_segment_removed(BrokerNode& broker, const std::string& path) {
+        const std::string directory = path.substr(0, path.rfind('/'));
+        const std::optional<PartitionKey> log = log_of_folder(directory);
+        if (!log || directory.ends_with(".tmp") || !broker.is_ready() || broker.has_deleted(*log))
+            return;
+        const SeenEnd start = read_start_file(broker.durable_image(), directory + "/start.mqs");
+        expect(base_of_segment(path).value_or(0) <= start.sequence, broker, path,
+               "T3: the start file is durable before a segment is removed");
+    }
+
+    void on_journal_freed(BrokerNode& broker, const std::string& path) {
+        const Image image = broker.durable_image();
+        const ByteVector manifest = read_checked_file(image, "journal/manifest");
+        expect(std::strtoull(&path[path.rfind('/') + 1], nullptr, 10) < ByteReader(manifest).u64(),
+               broker, path, "J1: a durable manifest frees a journal file before it is removed");
+        if (!broker.is_ready()) return;
+        BrokerDisk& disk = disks_[broker.index()];
+        for (const PartitionKey log : logs_) {
+            if (disk.removed.contains(log) || broker.has_deleted(log)) continue;
+            const std::string directory = partition_folder(log.topic_id.value, log.partition.value);
+            const std::uint64_t claimed = manifested_through(image, log).value;
+            if (claimed <= read_start_file(image, directory + "/start.mqs").sequence) continue;
+            LogFollower& reader = disk.readers.try_emplace(log, directory).first->second;
+            (void)reader.forget_changed(image);
+            (void)reader.advance(image);
+            expect(reader.records().contains(claimed), broker, directory,
+                   "J1: a freed journal file takes no synced record along");
+        }
+    }
+
+    void expect(bool is_kept, BrokerNode& broker, std::string_view path, const char* promise) {
+        judge(is_kept, promise, [&] { return Seen{fmt::format("{}: {}", broker.name(), path)}; });
+    }
+
+    std::map<std::size_t, BrokerDisk> disks_;
+    std::set<PartitionKey> logs_;
+};
+
+}  // namespace
+
+std::unique_ptr<DiskChecker> make_order_checker(Violations& violations) {
+    return std::make_unique<FilesInOrder>(violations);
+}
+
+}  // namespace mortar::sim

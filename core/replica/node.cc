@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/replica/timing.h"
+
 namespace mortar {
 namespace {
 

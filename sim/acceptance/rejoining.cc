@@ -38,15 +38,18 @@ Result<void> expect_served_without_leader(Site& site, BrokerNode& leader, Sequen
                           "two nodes serve every acknowledged message");
 }
 
-// The preferred node keeps running with a record that nobody else has, while the others store `count` in its place.
+// The preferred node keeps running with records that nobody else has: the first of one log, and one in whose place the others store `count`.
 Result<void> depose_and_reelect(Site& site, std::uint64_t count) {
     DrillCluster& cluster = site.cluster();
     DrillCluster::Stored last = MORTAR_TRY(site.publish(REJOINED_TOPIC));
+    const std::string empty_topic = "empty" + std::to_string(count);
+    const PartitionKey empty{MORTAR_TRY(cluster.create_topic(empty_topic)), PartitionIndex(0)};
     BrokerNode& deposed = *MORTAR_TRY(cluster.await_healthy());
     const std::vector<PathFaultId> cuts = cluster.isolate(deposed);
     const ProducerId producer(count + 1);
-    MORTAR_TRY(cluster.expect(!cluster.publish_first_of(producer, last.log, LEASE / 4).ok(),
-                              "a leader acknowledges nothing alone"));
+    for (const PartitionKey log : {last.log, empty})
+        MORTAR_TRY(cluster.expect(!cluster.publish_first_of(producer, log, LEASE / 4).ok(),
+                                  "a leader acknowledges nothing alone"));
     cluster.wait(LEASE);
     BrokerNode& next = *MORTAR_TRY(cluster.await_leader(QUIET_FAILOVER_WITHIN));
     for (std::uint64_t i = 0; i < count; ++i)
@@ -59,6 +62,7 @@ Result<void> depose_and_reelect(Site& site, std::uint64_t count) {
     MORTAR_TRY(cluster.expect(is_readable, "a new leader commits the records of earlier terms"));
     for (const PathFaultId cut : cuts)
         cluster.world().network().heal_path(cut);
+    MORTAR_TRY(site.publish(empty_topic));
     MORTAR_TRY(expect_whole_in_this_term(site));
 
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());

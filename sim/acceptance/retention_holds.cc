@@ -31,6 +31,30 @@ Result<void> expect_hold(DrillCluster& cluster, TestClient& client, const std::s
                                   hold.group, seen.reason(), seen.group));
 }
 
+// Slow journals keep ledger events uncommitted for a while. The metadata log does not go through them.
+Result<void> hold_until_committed(DrillCluster& cluster, TestClient& client) {
+    const PartitionKey log = MORTAR_TRY(client.create_topic("mail"));
+    MORTAR_TRY(client.publish(log, 2));
+    const Broker& leader = *MORTAR_TRY(cluster.await_healthy())->broker();
+    for (const auto& broker : cluster.brokers())
+        broker->node().disk().faults().slow_files = {.prefix = "journal",
+                                                     .part = ".jnl",
+                                                     .delay = milliseconds(150),
+                                                     .is_of_syncs_only = true};
+    MORTAR_TRY(client.consume("mail", "sender", "rh"));
+    MORTAR_TRY(cluster.await("a dead letter is committed", seconds(10), [&leader] {
+        return leader.topic("mail.dlq").value().partitions.front().commit_seq == Sequence(1);
+    }));
+    MORTAR_TRY(
+        expect_purged(cluster, client.purge("mail.dlq"), 0, 1, {Hold::DEAD_LETTER, "sender"}));
+    MORTAR_TRY(expect_purged(cluster, client.purge("mail"), 0, 2, {Hold::UNSETTLED, "sender"}));
+    for (const auto& broker : cluster.brokers())
+        broker->node().disk().faults().slow_files = {};
+    MORTAR_TRY(client.set_policy("mail.dlq", {.max_age_ms = 1}));
+    MORTAR_TRY(client.leave());
+    return expect_trimmed(cluster, dead_letters_of(log), 1, "a finished dead letter is not held");
+}
+
 Result<void> hold_against_purges(DrillCluster& cluster, TestClient& client) {
     const PartitionKey log = MORTAR_TRY(client.create_topic("jobs"));
     MORTAR_TRY(client.publish(log, 10));
@@ -100,6 +124,8 @@ ByteVector read_request(PartitionKey log, std::uint64_t sequence,
 Result<void> accept_group_holds(Site& site) {
     TestClient client(site.cluster());
     MORTAR_TRY(hold_against_purges(site.cluster(), client));
+    // Not first: the followers of a new cluster start their journals a moment after the leader.
+    MORTAR_TRY(hold_until_committed(site.cluster(), client));
     return hold_until_settled(site, client);
 }
 

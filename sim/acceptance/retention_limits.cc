@@ -24,6 +24,26 @@ Result<void> expect_removal_at(DrillCluster& cluster, PartitionKey log, Sequence
                           "an age limit keeps younger messages");
 }
 
+// More arrivals than the broker remembers one by one.
+Result<void> expire_steady_traffic(DrillCluster& cluster, TestClient& client) {
+    constexpr Duration LIMIT = seconds(4);
+    const PartitionKey log = MORTAR_TRY(client.create_topic("steady"));
+    MORTAR_TRY(client.set_policy("steady", {.max_age_ms = LIMIT.to_ms()}));
+    std::vector<MonoTime> sent_at;
+    for (int i = 0; i < 160; ++i) {
+        sent_at.push_back(cluster.world().now());
+        MORTAR_TRY(client.publish(log));
+        cluster.wait(milliseconds(cluster.rng().between(10, 70)));
+        const std::size_t removed = trimmed_through(cluster, log).value;
+        const MonoTime due = cluster.world().now() - LIMIT;
+        MORTAR_TRY(cluster.expect(removed == 0 || sent_at.at(removed - 1) <= due,
+                                  "under traffic, no message is removed early"));
+        MORTAR_TRY(cluster.expect(sent_at.at(removed) + RETENTION_EVERY * 4 > due,
+                                  "under traffic, no message stays long after its limit"));
+    }
+    return cluster.delete_topic("steady");
+}
+
 std::uint64_t segment_bytes_of(BrokerNode& broker, TopicId topic_id,
                                std::uint16_t partition_count) {
     const Image image = broker.cached_image();
@@ -71,6 +91,7 @@ Result<void> expect_near_limit(DrillCluster& cluster, TestClient& client, TopicI
 Result<void> accept_age_limit(Site& site) {
     DrillCluster& cluster = site.cluster();
     TestClient client(cluster);
+    MORTAR_TRY(expire_steady_traffic(cluster, client));
     const PartitionKey log = sibling(MORTAR_TRY(client.create_topic("aged", 2)), 1);
     // The next leader has noted the arrival as a follower.
     MORTAR_TRY(client.publish(log, 2));

@@ -56,6 +56,27 @@ class SteppedBackup {
     backup::Copier copier_;
 };
 
+// Two backups overtake each other within one partition.
+Result<void> hold_for_the_slower(DrillCluster& cluster, TestClient& client) {
+    const PartitionKey log = MORTAR_TRY(client.create_topic("raced"));
+    const Sequence last = MORTAR_TRY(client.publish(log, 6));
+    const auto ask = [&](wire::BackupAction action, std::uint64_t backup_id, std::uint64_t from) {
+        return client.send(
+            client::encoded(wire::BackupRequest{action, backup_id, log, from, last}));
+    };
+    for (const std::uint64_t backup_id : {1u, 2u})
+        MORTAR_TRY(ask(wire::BackupAction::MANIFEST, backup_id, 0));
+    for (std::uint64_t from = 2; from <= last.value; ++from) {
+        MORTAR_TRY(ask(wire::BackupAction::RECORDS, 1 + from % 2, from));
+        MORTAR_TRY(client.purge("raced"));
+        MORTAR_TRY(cluster.expect(trimmed_through(cluster, log) == Sequence(from - 2),
+                                  "a purge stops at the slower backup's position"));
+    }
+    for (const std::uint64_t backup_id : {1u, 2u})
+        MORTAR_TRY(ask(wire::BackupAction::END, backup_id, 0));
+    return {};
+}
+
 // Leaves the node's directory without data.
 Result<void> expect_bad_archives_refused(Site& site, BrokerNode& broker,
                                          const SteppedBackup& backup) {
@@ -130,6 +151,7 @@ Result<void> restore_everywhere(Site& site, const SteppedBackup& backup) {
 Result<void> accept_backup_holds(Site& site) {
     DrillCluster& cluster = site.cluster();
     TestClient client(cluster);
+    MORTAR_TRY(hold_for_the_slower(cluster, client));
     const PartitionKey first = MORTAR_TRY(client.create_topic("held", 4));
     for (std::uint16_t i = 0; i < 4; ++i)
         MORTAR_TRY(client.publish(sibling(first, i), 2));
@@ -200,8 +222,9 @@ Result<void> accept_restore(Site& site) {
     MORTAR_TRY(SteppedBackup(cluster).step());
     MORTAR_TRY(backup.copy_until(trimmed));
     // None of this belongs in the archive.
-    MORTAR_TRY(TestClient(cluster).publish(emptied));
-    MORTAR_TRY(TestClient(cluster).publish(large));
+    TestClient latecomer(cluster);
+    for (const PartitionKey log : {trimmed, emptied, large})
+        MORTAR_TRY(latecomer.publish(log));
     MORTAR_TRY(client.consume("trimmed", "trimmed.worker", "a"));
     const auto delete_before = [&](const std::string& topic, PartitionKey log,
                                    PartitionKey next) -> Result<void> {
@@ -226,6 +249,11 @@ Result<void> accept_restore(Site& site) {
         const Sequence next = MORTAR_TRY(client.publish(log));
         MORTAR_TRY(
             cluster.expect(next == end.next(), "a restored partition ends where the backup began"));
+    }
+    for (const PartitionKey log : {trimmed, emptied, large}) {
+        const Sequence resent = MORTAR_TRY(latecomer.resend(log));
+        MORTAR_TRY(cluster.expect(resent == ends[log].plus(2),
+                                  "a message that came after the backup is no duplicate"));
     }
     return cluster.expect(MORTAR_TRY(client.purge("large", true)).kept_count == 0,
                           "no backup runs in a restored cluster");

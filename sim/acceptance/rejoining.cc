@@ -6,6 +6,7 @@
 #include "nemesis/log_files.h"
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/test_client.h"
+#include "sim/image/metadata_reader.h"
 
 namespace mortar::sim {
 namespace {
@@ -76,6 +77,40 @@ Result<void> depose_and_reelect(Site& site, std::uint64_t count) {
     return expect_whole_in_this_term(site);
 }
 
+// A clean shutdown records uncommitted entries as synced. Nothing of them may outlast their truncation.
+Result<void> depose_and_stop(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const DrillCluster::Stored last = MORTAR_TRY(site.publish(REJOINED_TOPIC));
+    BrokerNode& deposed = *MORTAR_TRY(cluster.await_healthy());
+    const std::vector<PathFaultId> cuts = cluster.isolate(deposed);
+    MORTAR_TRY(cluster.expect(!cluster.publish_first_of(ProducerId(9), last.log, LEASE / 4).ok() &&
+                                  !cluster.create_topic("lost", 1, LEASE / 4).ok(),
+                              "a leader acknowledges nothing alone"));
+    MORTAR_TRY(site.stop(deposed));
+    MORTAR_TRY(cluster.await_leader(QUIET_FAILOVER_WITHIN));
+    for (const PathFaultId cut : cuts)
+        cluster.world().network().heal_path(cut);
+    const auto last_mutation = [&deposed] {
+        return read_created_logs(deposed.durable_image()).last_mutation;
+    };
+    const MutationId uncommitted = last_mutation();
+    cluster.start(deposed);
+    const MonoTime limit = cluster.world().now() + QUIET_FAILOVER_WITHIN;
+    while (last_mutation() == uncommitted && cluster.world().step(limit)) {
+    }
+    cluster.restart(deposed);
+    MORTAR_TRY(expect_whole_in_this_term(site));
+    MORTAR_TRY(cluster.expect(deposed.durable_image().names("metadata/quarantine").empty(),
+                              "a crash after a truncation is no corruption"));
+
+    cluster.wait(seconds(10));
+    MORTAR_TRY(site.publish(REJOINED_TOPIC));
+    MORTAR_TRY(site.fail_over());
+    MORTAR_TRY(TestClient(cluster).set_policy(REJOINED_TOPIC, {.max_age_ms = 10'000}));
+    return expect_trimmed(cluster, last.log, last.sequence.value,
+                          "a message does not inherit the age of a truncated one");
+}
+
 Result<void> fill_and_reconnect(Site& site) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& full = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
@@ -125,7 +160,7 @@ Result<void> accept_deposed_leader(Site& site) {
     MORTAR_TRY(site.cluster().create_topic(REJOINED_TOPIC));
     for (std::uint64_t count = 0; count < 3; ++count)
         MORTAR_TRY(depose_and_reelect(site, count));
-    return {};
+    return depose_and_stop(site);
 }
 
 Result<void> accept_repaired_follower(Site& site) {

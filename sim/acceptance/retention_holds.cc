@@ -110,7 +110,10 @@ Result<void> hold_until_settled(Site& site, TestClient& client) {
     MORTAR_TRY(
         expect_trimmed(cluster, log, 5, "a group that was moved back holds its messages again"));
     MORTAR_TRY(client.delete_group("early"));
-    return expect_trimmed(cluster, log, 7, "what a deleted group had settled goes, and no more");
+    MORTAR_TRY(
+        expect_trimmed(cluster, log, 7, "what a deleted group had settled goes, and no more"));
+    MORTAR_TRY(client.set_policy("queue", {.max_age_ms = 1, .when_settled = true}));
+    return expect_trimmed(cluster, log, 10, "a message goes as soon as one option removes it");
 }
 
 ByteVector read_request(PartitionKey log, std::uint64_t sequence,

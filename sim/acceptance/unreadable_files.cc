@@ -20,12 +20,7 @@ Result<void> corrupt_side_files(Site& site) {
         MORTAR_TRY(site.publish(STORAGE_TOPIC));
         MORTAR_TRY(cluster.await_healthy());
         BrokerNode& broker = *cluster.brokers().front();
-        broker.stop();
-        bool has_exited = false;
-        MORTAR_TRY(cluster.await("a broker stops", STOP_WITHIN, [&] {
-            return has_exited = has_exited || site.take_exit(broker);
-        }));
-        cluster.kill(broker);
+        MORTAR_TRY(site.stop(broker));
         SimDisk& disk = broker.node().disk();
         for (const char* directory : {"topics", "metadata", "replica"}) {
             for (const std::string& path : disk.durable_files(directory)) {

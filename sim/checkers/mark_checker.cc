@@ -23,10 +23,12 @@ class MarksTold final : public DiskChecker {
   public:
     explicit MarksTold(Violations& violations) : DiskChecker(43, violations) {}
 
-    void on_alarm(std::size_t broker, Alarm alarm, std::string_view) override {
+    void on_alarm(std::size_t broker, Alarm alarm, std::string_view detail) override {
         if (alarm == Alarm::JOURNAL_TAIL_TORN || alarm == Alarm::JOURNAL_DAMAGED)
             lives_[broker].owes_journal_mark = true;
-        if (alarm == Alarm::METADATA_TAIL_TORN) lives_[broker].owes_metadata_mark = true;
+        // Only a start names the runbook. A running broker writes its metadata again from memory.
+        const bool is_lost = alarm == Alarm::METADATA_QUARANTINED && detail.starts_with("runbook");
+        if (alarm == Alarm::METADATA_TAIL_TORN || is_lost) lives_[broker].owes_metadata_mark = true;
     }
 
     void on_disk(BrokerNode& broker, const DiskOperation& done) override {

@@ -72,6 +72,15 @@ void Site::power_off(BrokerNode& broker) {
     broker.on_down();
 }
 
+Result<void> Site::stop(BrokerNode& broker) {
+    broker.stop();
+    MORTAR_TRY(cluster_->await("a broker stops", STOP_WITHIN,
+                               [&] { return exits_.contains(broker.index()); }));
+    take_exit(broker);
+    power_off(broker);
+    return {};
+}
+
 Result<void> Site::remove(BrokerNode& broker, const std::string& path) {
     cluster_->tell(path + " is removed on " + broker.name());
     power_off(broker);

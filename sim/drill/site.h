@@ -19,6 +19,8 @@ class Site {
 
     DrillCluster& cluster() { return *cluster_; }
     static void power_off(BrokerNode& broker);
+    // A clean shutdown.
+    Result<void> stop(BrokerNode& broker);
     // Removes a file or a directory tree, if it exists, and leaves the node down.
     Result<void> remove(BrokerNode& broker, const std::string& path);
     // Restores the archive on a node that is down, and cuts its power at once.

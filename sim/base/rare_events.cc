@@ -380,6 +380,7 @@ const std::vector<RareEvent>& rare_events() {
          "the first one was repaired, and all reported healthy"},
         {THREE, "retention: a failed removal is repeated", "no segment may stay behind"},
         {THREE, "run: an acceptance test follows", "one feature is checked on a new cluster"},
+        {THREE, "drill: it waits for a planned handover", "the roles must not change"},
         {THREE, "drill: a node is lost", "the other two must serve"},
         {THREE, "drill: the preferred node is far behind at a failover", "a level node must lead"},
         {THREE, "drill: the leader's disk stays bad", "it must hand over"},

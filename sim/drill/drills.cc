@@ -2,12 +2,34 @@
 
 #include <algorithm>
 
+#include "core/base/assert.h"
+#include "core/replica/leader_role.h"
 #include "sim/base/format_plan.h"
 
 namespace mortar::sim {
 namespace {
 
 constexpr std::uint64_t DRILL_WINDOW_BYTES_MAX = 128u << 10;
+
+// A drill chooses its victims by their roles, so a handover to a preferred node must not come in between.
+Result<void> let_planned_handover_pass(DrillCluster& cluster) {
+    constexpr Duration ROLES_NEEDED_FOR = seconds(10);
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    const ReplicaStatus status = leader.broker()->replica_status();
+    const bool is_near =
+        std::ranges::any_of(status.followers, [&leader](const FollowerStatus& follower) {
+            return follower.node_id.value <= leader.index() &&
+                   leader.node().clock().now() - follower.in_sync_since >
+                       PREFERRED_LEADER_WAIT - ROLES_NEEDED_FOR;
+        });
+    MORTAR_SOMETIMES(is_near, "drill: it waits for a planned handover");
+    const MonoTime limit = cluster.world().now() + PREFERRED_LEADER_WAIT;
+    if (is_near)
+        return cluster.await("a handover passes", PREFERRED_LEADER_WAIT * 2, [&] {
+            return cluster.leader() != &leader || cluster.world().now() > limit;
+        });
+    return {};
+}
 
 }  // namespace
 
@@ -27,6 +49,7 @@ int checker_of(Drill drill) {
 }
 
 Result<void> run_drill(Drill drill, const DrillScene& scene) {
+    MORTAR_TRY(let_planned_handover_pass(scene.cluster));
     // A drill that takes one node away needs the other two whole.
     const bool is_whole = scene.damaged == nullptr;
     const bool is_newest = scene.all_speak(peer::PEER_VERSION_OF_REPAIR_STATE);

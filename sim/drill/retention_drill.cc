@@ -24,7 +24,8 @@ class SteadyReader {
     Result<void> read() {
         const MonoTime sent_at = cluster_.world().now();
         const bool is_stored = MORTAR_TRY(cluster_.can_read(HELD_TOPIC, sequence_));
-        is_late_ = is_late_ || (held_since_ && cluster_.world().now() > *held_since_ + READER_HELD_FOR);
+        is_late_ =
+            is_late_ || (held_since_ && cluster_.world().now() > *held_since_ + READER_HELD_FOR);
         held_since_ = sent_at;
         return cluster_.expect(is_stored || is_late_, "a reader's next message is kept");
     }
@@ -39,8 +40,8 @@ class SteadyReader {
 };
 
 Result<void> hold_for_reader(DrillCluster& cluster, bool may_fail_over) {
-    MORTAR_TRY(cluster.manage(HELD_TOPIC,
-                              {wire::ManageAction::ALTER, UINT8_MAX, {.when_settled = true}}));
+    MORTAR_TRY(
+        cluster.manage(HELD_TOPIC, {wire::ManageAction::ALTER, UINT8_MAX, {.when_settled = true}}));
     SteadyReader reader(cluster, MORTAR_TRY(cluster.publish(HELD_TOPIC, 0)).back().sequence);
     MORTAR_TRY(reader.read());
     MORTAR_TRY(cluster.settle_one(HELD_TOPIC));
@@ -64,13 +65,14 @@ Result<void> hold_for_reader(DrillCluster& cluster, bool may_fail_over) {
 }
 
 Result<void> purge_under_dropping_policy(DrillCluster& cluster) {
-    MORTAR_TRY(cluster.manage(HELD_TOPIC, {wire::ManageAction::ALTER,
-                                           UINT8_MAX,
-                                           {.max_age_ms = HOUR_MS, .drops_unsettled = true}}));
+    MORTAR_TRY(cluster.manage(
+        HELD_TOPIC,
+        {wire::ManageAction::ALTER, UINT8_MAX, {.max_age_ms = HOUR_MS, .drops_unsettled = true}}));
     const Sequence unsettled = MORTAR_TRY(cluster.publish(HELD_TOPIC, 0)).back().sequence;
     MORTAR_TRY(cluster.manage(HELD_TOPIC, {wire::ManageAction::PURGE, UINT8_MAX}));
     const bool is_stored = MORTAR_TRY(cluster.can_read(HELD_TOPIC, unsettled));
-    return cluster.expect(is_stored, "a purge keeps unsettled messages unless it is told otherwise");
+    return cluster.expect(is_stored,
+                          "a purge keeps unsettled messages unless it is told otherwise");
 }
 
 }  // namespace

@@ -110,6 +110,8 @@ class Heavy(Case):
         self.cli("topics", "create", "t", "--partitions", "256", "--max-size", "32MiB")
         for _ in range(3):
             self.produce("t", 8192, 4096)
+            # The segments are small also while the messages are only in the journal.
+            wait_until(lambda: self.topic("t")["size_bytes"] <= 32 * MIB, "the limit to act")
             self.wait_until_freed(32 * MIB * 5 // 4 + 256 * (64 << 10))
         self.assertGreater(self.expect_readable() * 4096, 16 * MIB)
 

@@ -251,7 +251,7 @@ diff <(seq -f 'ada:ada %.0f' 100) <(grep ^ada "$work/got") >"$work/output" || fa
 
 on old '(echo "naïve"; echo "hex:6869") | mortarmq produce orders' 2>"$work/output" || fail "a node alone takes nothing after its backup"
 # In the second record, with sound ones behind it: no crash does that.
-damage_metadata old 1030
+damage_metadata old $((2 * 4096 + 6))
 ! on old 'mortarmq topics create orders' >"$work/output" 2>&1 && grep -q METADATA_QUARANTINED "$work/output" || fail "no quarantine"
 follow runbook.md "On a single node"
 on old 'mortarmq consume orders --group check --count 300 --timeout 20' 2>"$work/output" | sort | diff - <(sort "$work/moved") >"$work/output" ||

@@ -159,7 +159,9 @@ bool LogTrimmer::has_work(const Partition& partition, Sequence through, Progress
     const bool has_new_start = std::exchange(progress.start, start) != start;
     if (has_moved) progress.through_since = now;
     if (has_new_start || was_level) progress.start_since = now;
-    if (has_moved || has_new_start)
+    const bool is_reopened =
+        std::exchange(progress.log, partition.shared_log()).lock().get() != &partition.log();
+    if (has_moved || has_new_start || is_reopened)
         progress.is_trimmed = progress.is_weighed = progress.is_weighed_at_rest = false;
     if (now < progress.paused_until || partition.is_closed() || partition.is_quarantined())
         return false;

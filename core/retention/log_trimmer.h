@@ -4,6 +4,7 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -28,7 +29,8 @@ class LogTrimmer {
 
   private:
     struct Progress {
-        Sequence through;  // in the catalog
+        std::weak_ptr<PartitionLog> log;  // opened again, it may have other segments
+        Sequence through;                 // in the catalog
         MonoTime through_since;
         Sequence start;  // of the log on disk
         MonoTime start_since;

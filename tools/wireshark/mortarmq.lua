@@ -6,9 +6,19 @@
 
 -- Fields as in docs/protocol.md: one without a type has as many bytes as its _len says, * stands before each field of a list with
 -- as many items as the _len before it says, a plain number is a count of bytes. The last text is for the info column.
--- optional: fields that may follow; if it has flags, only when the low four bits of the frame's flags are these, and with
--- flag only when that bit is set. A list without a type is one of items. rename: for a name that another message has with another type.
+-- A list without a type is one of items. rename: for a name that another message has with another type or meaning.
+-- optional: fields that may follow, and may have an optional of their own. With when, they follow only if it holds for the fields
+-- before them. With repeats, they fill the rest of the result.
+local function has_flag(bit, name)
+    return function(seen) return math.floor(seen[name or "flags"] / bit) % 2 == 1 end
+end
+local function is_named(seen) return seen.protocol_version > 1 and has_flag(1, "client_flags")(seen) end
+local function is_manage(seen) return seen.flags % 16 == 10 end
+local function is_bounded_purge(seen) return seen.action == 2 and seen.fields == 128 end
+
 local properties = "timestamp_unix_ms u64, headers_len u32, headers"
+local stored_message = "partition u16, sequence u64, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value, " .. properties
+local hold = { "", "hold u8, group_len u16, group", "hold {hold} {group}" }
 local client = {
     name = "mortarmq",
     title = "MortarMQ",
@@ -16,12 +26,14 @@ local client = {
     length_max = 16 * 1024 * 1024,
     ops = {
         [0x01] = { "CONNECT", "protocol_version u8, client_flags u16, token_len u16, token, reserved u32",
-            "version {protocol_version}" },
+            "version {protocol_version}",
+            optional = { "", "client_name_len u8, client_name", "name {client_name}", when = is_named } },
         [0x02] = { "DECLARE", "topic_len u16, topic, partition_count u16, flags u16", "{topic}",
-            optional = { "", "action u8, fields u8, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8", "{action}", flags = 10 } },
+            optional = { "", "action u8, fields u8, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8", "{action}", when = is_manage,
+                optional = { "", "through_len u16, *through u64", "{through_len} bounds", when = is_bounded_purge } } },
         [0x03] = { "PUB", "topic_id u16, partition u16, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value",
             "topic {topic_id}/{partition} seq {producer_seq}, {value_len} bytes",
-            optional = { "", properties, "{headers_len} bytes of headers", flag = 2 } },
+            optional = { "", properties, "{headers_len} bytes of headers", when = has_flag(2) } },
         [0x04] = { "SUB", "group_len u16, group, topic_id u16, partition u16, start_policy u8, credit_count u16, credit_bytes u32, flags u16",
             "group {group} topic {topic_id}" },
         [0x05] = { "ACK", "subscription_id u16, topic_id u16, partition u16, seq u64, delivery_id u64, ownership_epoch u64, flags u16",
@@ -33,7 +45,7 @@ local client = {
         [0x09] = { "OK", "request_op u8, result_len u32, result", "{request_op}" },
         [0x0a] = { "MSG", "subscription_id u16, topic_id u16, partition u16, sequence u64, delivery_id u64, attempt u16, ownership_epoch u64, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value",
             "topic {topic_id}/{partition} seq {sequence} attempt {attempt}, {value_len} bytes",
-            optional = { "", properties, "{headers_len} bytes of headers", flag = 4 } },
+            optional = { "", properties, "{headers_len} bytes of headers", when = has_flag(4) } },
         [0x0b] = { "PULL", "subscription_id u16, member_id u64, membership_epoch u32, assignment_epoch u32, ownership_epochs_len u16, *ownership_epochs u64, max_msgs u16, max_bytes u32, wait_ms u16, min_bytes u32",
             "subscription {subscription_id}, wait {wait_ms} ms" },
         [0x0c] = { "HEARTBEAT", "subscription_id u16, member_id u64, membership_epoch u32, assignment_epoch u32, state u8",
@@ -45,13 +57,17 @@ local client = {
         [0x0f] = { "CREDIT", "subscription_id u16, membership_epoch u32, ownership_epoch u64, mode u8, credit_count u16, credit_bytes u32, reserved u32",
             "{mode} {credit_count} messages, {credit_bytes} bytes" },
         [0x10] = { "LIST", "subject u8, after_id u16, flags u16", "{subject} after {after_id}" },
-        [0x11] = { "DESCRIBE", "subject u8, name_len u16, name, flags u16", "{subject} {name}" },
+        [0x11] = { "DESCRIBE", "subject u8, name_len u16, name, flags u16", "{subject} {name}",
+            optional = { "", "positions_len u16, *positions", "{positions_len} positions", when = has_flag(1) } },
         [0x12] = { "LOCATE", "topic_id u16, partition u16, origin u8, value u64, flags u16",
-            "topic {topic_id}/{partition} {origin} {origin_value}", rename = { value = "origin_value" } },
+            "topic {topic_id}/{partition} {origin} {origin_value}", rename = { value = "origin_value" },
+            optional = { "", "", "peek", when = has_flag(1) } },
         [0x13] = { "READ", "topic_id u16, max_msgs u16, max_bytes u32, wait_ms u16, positions_len u16, *positions, flags u16",
-            "topic {topic_id}, {positions_len} partitions, wait {wait_ms} ms" },
+            "topic {topic_id}, {positions_len} partitions, wait {wait_ms} ms",
+            optional = { "", "peek_bytes u32", "peek {peek_bytes} bytes", when = has_flag(1) } },
         [0x14] = { "SEEK", "group_len u16, group, topic_id u16, positions_len u16, *positions, flags u16",
-            "group {group} topic {topic_id}, {positions_len} partitions" },
+            "group {group} topic {topic_id}, {positions_len} partitions",
+            optional = { "", "group_id u16", "expects group {group_id}", when = has_flag(1) } },
         [0x15] = { "TOKEN", "action u8, name_len u16, name, expected u64, digest 32, permissions_len u16, permissions, flags u16",
             "{token_action} {name}", rename = { action = "token_action" } },
         [0x16] = { "BACKUP", "action u8, backup_id u64, topic_id u16, partition u16, from u64, through u64, flags u16",
@@ -63,8 +79,8 @@ local client = {
         cursors = { "cursor", "next_seq u64, last_seq u64, lag u64, in_flight u64, owner u64", "at {next_seq}, lag {lag}" },
         positions = { "position", "partition u16, sequence u64", "{partition} seq {sequence}" },
         locations = { "location", "partition u16, sequence u64, last_seq u64", "{partition} seq {sequence}" },
-        messages = { "message", "partition u16, sequence u64, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value, " .. properties,
-            "{partition} seq {sequence}, {value_len} bytes" },
+        messages = { "message", stored_message, "{partition} seq {sequence}, {value_len} bytes" },
+        peeked = { "message", stored_message .. ", whole_value_len u32", "{partition} seq {sequence}, {value_len} of {whole_value_len} bytes" },
         tokens = { "token", "token_id u64, name_len u16, name, created_unix_ms u64, permissions_len u16, permissions", "{name}" },
         -- They fill headers_len bytes.
         headers = { "header", "name_len u8, name, value_len u16, value", "{header_name}",
@@ -73,7 +89,8 @@ local client = {
     -- Of OK, by request_op.
     results = {
         [0x02] = { "", "topic_id u16, partition_count u16, created u8", "topic {topic_id}, {partition_count} partitions",
-            optional = { "", "format u16, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8, removed_count u64, kept_count u64" } },
+            optional = { "", "format u16, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8, removed_count u64, kept_count u64",
+                optional = hold } },
         [0x03] = { "", "sequence u64, durability u8, leader_epoch u64, commit_seq u64, result_flags u8", "seq {sequence}" },
         [0x04] = { "", "subscription_id u16, member_id u64, membership_epoch u32, assignment_epoch u32",
             "subscription {subscription_id}", optional = { "", "lease_ms u32, revoke_wait_ms u32" } },
@@ -81,10 +98,12 @@ local client = {
             "{granted_count} messages, {granted_bytes} bytes" },
         [0x10] = { "", "has_more u8, entries_len u16, *entries", "{entries_len} entries" },
         [0x11] = { "", "topic_id u16, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8, partitions_len u16, *partitions",
-            "topic {topic_id}, {partitions_len} partitions" },
-        group = { "", "group_id u16, topic_len u16, topic, member_count u16, cursors_len u16, *cursors", "group {group_id} of {topic}" },
+            "topic {topic_id}, {partitions_len} partitions", optional = hold },
+        group = { "", "group_id u16, topic_len u16, topic, member_count u16, cursors_len u16, *cursors", "group {group_id} of {topic}",
+            optional = { "", "is_settled u8", repeats = true } },
         [0x12] = { "", "locations_len u16, *locations", "{locations_len} partitions" },
         [0x13] = { "", "messages_len u16, *messages", "{messages_len} messages" },
+        peek = { "", "messages_len u16, *peeked", "{messages_len} messages, peek" },
         [0x14] = { "", "group_id u16, created u8", "group {group_id} {group_created}", rename = { created = "group_created" } },
         [0x15] = { "", "revocation_count u64, anonymous u8, tokens_len u16, *tokens", "{tokens_len} tokens" },
     },
@@ -104,12 +123,14 @@ local client = {
         subject = { [0] = "TOPIC", "GROUP" },
         origin = { [0] = "EARLIEST", "LATEST", "SEQUENCE", "TIME", "LAST" },
         group_created = { [0] = "MOVED", "CREATED" },
+        hold = { "UNSETTLED", "PARKED", "DEAD_LETTER", "BACKUP", "READER", "SKIPPED" },
     },
 }
 
 -- core/peer/peer_messages.h
 local log, log_end = "topic_id u16, partition u16", "last u64, last_leader_epoch u64"
 local identity = "node_id u16, incarnation u64, cluster_id 16, version_max u16, listen_client_len u16, listen_client, listen_admin_len u16, listen_admin"
+local unwritten = { "", "is_unwritten u8", "unwritten {is_unwritten}" }
 local log_ends = "*topic_id u16, *partition u16, *last u64, *last_leader_epoch u64"
 local peer = {
     name = "mortarmq_peer",
@@ -120,12 +141,13 @@ local peer = {
         [1] = { "HELLO", "version_min u16, version_max u16, nonce 32", "versions {version_min} to {version_max}" },
         [2] = { "CHALLENGE", "version u16, nonce 32", "version {version}" },
         [3] = { "PROOF", "node_id u16, dialed_node_id u16, lane u8, mac 32", "node {node_id} to {dialed_node_id}, {lane}" },
-        [4] = { "WELCOME", "mac 32, " .. identity, "node {node_id}" },
-        [5] = { "IDENTITY", identity, "node {node_id}" },
+        [4] = { "WELCOME", "mac 32, " .. identity, "node {node_id}", optional = unwritten },
+        [5] = { "IDENTITY", identity, "node {node_id}", optional = unwritten },
         [6] = { "PING", "", "" },
         [16] = { "HEARTBEAT", "leader_epoch u64, sent_at u64, is_in_office u8, metadata_commit_seq u64", "epoch {leader_epoch}" },
         [17] = { "HEARTBEAT_OK", "leader_epoch u64, sent_at u64, installed_epoch u64", "epoch {leader_epoch}",
-            optional = { "", "is_full u8, is_failing u8, sync_ms u32", "disk full {is_full}, failing {is_failing}, sync {sync_ms} ms" } },
+            optional = { "", "is_full u8, is_failing u8, sync_ms u32", "disk full {is_full}, failing {is_failing}, sync {sync_ms} ms",
+                optional = { "", "needs_repair u8", "needs repair {needs_repair}" } } },
         [18] = { "RELEASE", "leader_epoch u64, successor u16", "epoch {leader_epoch}, successor {successor}" },
         [19] = { "PRE_VOTE", "candidate_epoch u64", "epoch {candidate_epoch}" },
         [20] = { "PRE_VOTE_REPLY", "candidate_epoch u64, is_yes u8, is_blank u8, promised_epoch u64",
@@ -150,7 +172,8 @@ local peer = {
             "log {topic_id}/{partition} from {from} through {through}" },
         [36] = { "FETCHED", "request_id u32, outcome u8, last u64, records_len u32, records", "{outcome} through {last}, {records_len} bytes" },
         [37] = { "EPOCH_END", "request_id u32, leader_epoch u64, " .. log .. ", at_most u64", "log {topic_id}/{partition} of epoch {at_most}" },
-        [38] = { "EPOCH_END_REPLY", "request_id u32, outcome u8, " .. log_end, "{outcome} {last}" },
+        [38] = { "EPOCH_END_REPLY", "request_id u32, outcome u8, " .. log_end, "{outcome} {last}",
+            optional = { "", "commit_seq u64", "committed {commit_seq}" } },
         [39] = { "SNAPSHOT", "request_id u32, leader_epoch u64, file_offset u64, through u64", "through {through} from byte {file_offset}",
             optional = { "", log, "start of log {topic_id}/{partition}" } },
         [40] = { "SNAPSHOT_REPLY", "request_id u32, outcome u8, through u64, total_bytes u64, bytes_len u32, bytes",
@@ -163,7 +186,8 @@ local peer = {
     },
 }
 
-local is_text = { topic = true, group = true, message = true, listen_client = true, listen_admin = true, name = true, header_name = true }
+local is_text = { topic = true, group = true, message = true, listen_client = true, listen_admin = true, name = true, header_name = true,
+    client_name = true }
 local is_hex = { code = true, crc32c = true, fields = true, flags = true, client_flags = true, result_flags = true }
 
 -- "a u16, *b u64, c" becomes {{name = "a", type = "u16"}, {name = "b", type = "u64", is_item = true}, {name = "c"}}.
@@ -175,14 +199,52 @@ local function parse(text, rename)
     return fields
 end
 
--- The result of DESCRIBE does not say what it describes, and a capture may lack the request. A group's topic has a name, whose length
--- stands where a topic has the highest bits of max_age_ms.
+-- Whether the bytes from offset to ends describe a topic, with or without a hold.
+local function fits_topic(tvb, offset, ends)
+    if offset + 22 > ends then return false end
+    offset = offset + 22 + 25 * tvb(offset + 20, 2):uint()
+    return offset == ends or (offset + 3 <= ends and offset + 3 + tvb(offset + 1, 2):uint() == ends)
+end
+
+-- Whether they describe a group, with or without settled flags.
+local function fits_group(tvb, offset, ends)
+    offset = offset + 8 + tvb(offset + 2, 2):uint()
+    if offset > ends then return false end
+    local cursors_len = tvb(offset - 2, 2):uint()
+    offset = offset + 40 * cursors_len
+    for at = offset, ends - 1 do
+        if tvb(at, 1):uint() > 1 then return false end
+    end
+    return cursors_len > 0 and offset <= ends
+end
+
+-- Whether they are a list of messages, each followed by extra_bytes.
+local function fits_messages(tvb, offset, ends, extra_bytes)
+    -- Skips fixed fields, then a length and the bytes that it counts.
+    local function skip(fixed_bytes, length_bytes)
+        offset = offset + fixed_bytes + length_bytes
+        if offset > ends then return false end
+        offset = offset + tvb(offset - length_bytes, length_bytes):uint()
+        return true
+    end
+    local count = tvb(offset, 2):uint()
+    offset = offset + 2
+    for _ = 1, count do
+        -- Key, value and headers.
+        if not (skip(28, 2) and skip(0, 4) and skip(8, 4)) then return false end
+        offset = offset + extra_bytes
+    end
+    return offset == ends
+end
+
+-- A result does not say what DESCRIBE describes or whether READ peeks, and a capture may lack the request, so its layout decides.
 local function result_key(request_op, tvb, offset, size)
-    if request_op ~= 0x11 or size < 4 or tvb(offset + 2, 2):uint() == 0 then return request_op end
-    local fits_topic = size >= 22 and size == 22 + 25 * tvb(offset + 20, 2):uint()
-    local name_len = tvb(offset + 2, 2):uint()
-    local fits_group = size >= 8 + name_len and size == 8 + name_len + 40 * tvb(offset + 6 + name_len, 2):uint()
-    return fits_topic and not fits_group and request_op or "group"
+    if size < 4 then return request_op end
+    local ends = offset + size
+    if request_op == 0x13 and not fits_messages(tvb, offset, ends, 0) and fits_messages(tvb, offset, ends, 4) then return "peek" end
+    -- A group's topic has a name, whose length stands where a topic has the highest bits of max_age_ms.
+    if request_op ~= 0x11 or tvb(offset + 2, 2):uint() == 0 then return request_op end
+    return fits_topic(tvb, offset, ends) and not fits_group(tvb, offset, ends) and request_op or "group"
 end
 
 local function define(protocol)
@@ -240,7 +302,9 @@ local function define(protocol)
                 return true
             end
             local range = tvb(offset, size)
-            local item = by_name[field.name] and tree:add(by_name[field.name], range)
+            local text = is_text[field.name] and range:string(ENC_UTF_8)
+            local known = by_name[field.name]
+            local item = known and (text and tree:add(known, range, text) or tree:add(known, range))
             offset = offset + size
             if field.type == "u64" then
                 seen[field.name] = tostring(range:uint64())
@@ -248,8 +312,8 @@ local function define(protocol)
                 -- What stands in a list adds up: the records of an APPEND follow all its heads.
                 local sum = field.is_item and field.name:match("_len$") and seen[field.name] or 0
                 seen[field.name] = sum + range:uint()
-            elseif is_text[field.name] then
-                seen[field.name] = range:string()
+            elseif text then
+                seen[field.name] = text
             end
             return true, item
         end
@@ -273,7 +337,7 @@ local function define(protocol)
                     if short or offset > ends then return nil, short or "the end of a header" end
                 end
             elseif field.is_item and not field.type then
-                for _ = 1, seen[field.name .. "_len"] do
+                for _ = 1, seen[message.fields[index - 1].name] do
                     local short = add_item(items[field.name])
                     if short then return nil, short end
                 end
@@ -287,19 +351,27 @@ local function define(protocol)
                 end
                 index = last
             elseif field.name == "result" and not field.type then
-                if offset + seen.result_len > tvb:len() then return nil, "result" end
+                seen.result_ends = offset + seen.result_len
+                if seen.result_ends > tvb:len() then return nil, "result" end
                 seen.result_key = result_key(seen.request_op, tvb, offset, seen.result_len)
                 local result = protocol.results[seen.result_key]
-                if result then
-                    local ends, short = add_fields(result, tvb, offset, tree, seen)
-                    local has_more = ends and result.optional and ends < offset + seen.result_len
-                    if has_more then return add_fields(result.optional, tvb, ends, tree, seen) end
-                    return ends, short
-                end
+                if result then return add_fields(result, tvb, offset, tree, seen) end
             elseif not add_field(field) then
                 return nil, field.name
             end
             index = index + 1
+        end
+        return offset
+    end
+
+    -- As add_fields, for the optional parts from part on. Adds to texts what they say in the info column.
+    local function add_optional(part, tvb, offset, tree, seen, texts)
+        local limit = seen.result_ends or tvb:len()
+        while part and (offset < limit or #part.fields == 0) and (not part.when or part.when(seen)) do
+            local ends, short = add_fields(part, tvb, offset, tree, seen)
+            if not ends then return nil, short end
+            if part[3] then texts[#texts + 1] = describe(part, seen) end
+            offset, part = ends, part.repeats and part or part.optional
         end
         return offset
     end
@@ -325,19 +397,17 @@ local function define(protocol)
         local seen = {}
         local offset, short = add_fields(head, tvb, 0, subtree, seen)
         if offset then offset, short = add_fields(message, tvb, offset, subtree, seen) end
-        local optional = offset and offset < tvb:len() and message.optional
-        if optional and optional.flags and seen.flags % 16 ~= optional.flags then optional = nil end
-        if optional and optional.flag and math.floor(seen.flags / optional.flag) % 2 == 0 then optional = nil end
-        if optional then offset, short = add_fields(optional, tvb, offset, subtree, seen) end
+        local result = message[1] == "OK" and protocol.results[seen.result_key]
+        local texts = {}
+        if offset then offset, short = add_optional((result or message).optional, tvb, offset, subtree, seen, texts) end
         if not offset then
             subtree:add_proto_expert_info(malformed, "the frame ends before " .. short)
             info:append(message[1] .. " malformed")
             return tvb:len()
         end
         if offset < tvb:len() then subtree:add(by_name.tail, tvb(offset)) end
-        local result = message[1] == "OK" and protocol.results[seen.result_key]
         local text = message[1] .. " " .. describe(message, seen) .. (result and " " .. describe(result, seen) or "")
-        if optional then text = text:gsub(" $", "") .. ", " .. describe(optional, seen) end
+        for _, more in ipairs(texts) do text = text:gsub(" $", "") .. ", " .. more end
         subtree:append_text(", " .. text)
         info:append((text:gsub(" $", "")))
         return tvb:len()

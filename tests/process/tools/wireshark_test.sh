@@ -114,6 +114,43 @@ expect_fields 7189 "00000025 27 00000000 00000001 0000000000000001 0000000000000
 expect_fields 7188 "0000002e 03 0001 0000 $(printf '0%.0s' {1..32}) 0002 0000 00000000 0000000000000000 00000004 01 6e 0001 76" _ws.col.Info "PUB malformed"
 expect_fields 7188 "00000008 09 13 00000002 ffff" _ws.col.Info "OK malformed"
 
+# --- optional tails. These print hex: sized HEX puts the length before it, and ok REQUEST_OP RESULT is a whole frame.
+u64() { printf '%016x' "$@"; }
+sized() {
+    local hex=${1// /}
+    printf '%08x%s' $((${#hex} / 2)) "$hex"
+}
+ok() { sized "09 $1 $(sized "$2")"; }
+# expect_peer OP PAYLOAD, expect_request OP PAYLOAD and expect_result OP RESULT, each followed by FIELD "INFO;VALUE".
+expect_peer() { expect_fields 7189 "$(sized "$1 00000000 $2")" "_ws.col.Info mortarmq_peer.$3" "$4"; }
+expect_request() { expect_fields 7188 "$(sized "$1 $2")" "_ws.col.Info mortarmq.$3" "$4"; }
+expect_result() { expect_fields 7188 "$(ok "$1" "$2")" "_ws.col.Info mortarmq.$3" "$4"; }
+
+identity="0002 $(u64 1 0 0) 0005 0001 61 0001 62"
+expect_peer 05 "$identity" is_unwritten "IDENTITY node 2;"
+expect_peer 05 "$identity 01" is_unwritten "IDENTITY node 2, unwritten 1;1"
+expect_peer 04 "$(u64 0 0 0 0) $identity 00" is_unwritten "WELCOME node 2, unwritten 0;0"
+expect_peer 11 "$(u64 1 2 1) 00 00 00000009 01" needs_repair "HEARTBEAT_OK epoch 1, disk full 0, failing 0, sync 9 ms, needs repair 1;1"
+expect_peer 26 "00000001 00 $(u64 9 2 7)" commit_seq "EPOCH_END_REPLY OK 9, committed 7;7"
+
+expect_request 01 "02 0001 0000 00000000 05 636166c3a9" client_name "CONNECT version 2, name café;café"
+expect_request 02 "0001 74 0000 000a 02 80 $policy 0002 $(u64 7 8)" through "DECLARE t, PURGE, 2 bounds;7,8"
+expect_request 02 "0001 74 0000 000a 02 80 $policy 0002 $(u64 7)" through "DECLARE malformed;7"
+positions="0002 0000 $(u64 7) 0001 $(u64 8)"
+expect_request 11 "01 0001 67 0001 $positions" sequence "DESCRIBE GROUP g, 2 positions;7,8"
+expect_request 12 "0001 0002 02 $(u64 7) 0001" flags "LOCATE topic 1/2 SEQUENCE 7, peek;0x0001"
+expect_request 13 "0001 0000 00000000 0000 $positions 0001 00000040" peek_bytes "READ topic 1, 2 partitions, wait 0 ms, peek 64 bytes;64"
+expect_request 14 "0001 67 0001 $positions 0001 0005" group_id "SEEK group g topic 1, 2 partitions, expects group 5;5"
+
+expect_result 02 "0001 0004 01 0002 $policy $(u64 7 8) 01 0001 67" hold "OK DECLARE topic 1, 4 partitions, hold UNSETTLED g;1"
+expect_result 11 "0001 $policy 0001 $(u64 1 9 500) 01 04 0000" hold "OK DESCRIBE topic 1, 1 partitions, hold BACKUP;4"
+# This max_age_ms begins like the topic_len of a group.
+expect_result 11 "0001 $(u64 $((1 << 48)) 0) 00 00 0001 $(u64 1 9 500) 01 02 0001 67" group "OK DESCRIBE topic 1, 1 partitions, hold PARKED g;g"
+expect_result 11 "0005 0001 74 0000 0001 $(u64 7 9 2 0 0) 01 00 01" is_settled "OK DESCRIBE group 5 of t;1,0,1"
+message="0000 $(u64 7 0 0) 0000 0001 6b 00000002 6162 $(u64 1) 00000005 01 6e 0001 76"
+expect_result 13 "0002 $message 00000400 $message 00000002" whole_value_len "OK READ 2 messages, peek;1024,2"
+expect_result 13 "0002 $message $message" whole_value_len "OK READ 2 messages;"
+
 # --- a real cluster
 dumpcap -q -i lo -B 64 -w "$work/real.pcap" -f 'udp or tcp port 7188 or 7189 or 7198 or 7199 or 7208 or 7209' 2>"$work/dumpcap" &
 capture=$!

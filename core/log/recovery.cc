@@ -43,6 +43,9 @@ class Recovery {
         if (listed_.empty()) {
             if (log_.checkpointed_next > next_ || known_.end.last >= next_ || is_start_corrupt_)
                 found_damage(next_, "all segments are gone");
+            // V5: the lost files may have held more than the checkpoint and the manifest know of.
+            if (log_.faulty_from && !is_start_corrupt_ && !known_.is_all && before_repair_)
+                MORTAR_TRY(before_repair_(fiber));
             if (!log_.faulty_from) take_journaled();
             if (is_start_corrupt_) claim(next_.next());
             claim(log_.checkpointed_next);
@@ -470,6 +473,9 @@ class Recovery {
         }
         claim_known();
         MORTAR_TRY(look_for_remains(fiber, scan, expected));
+        // V5: a clean end before what was synced means that later segments are gone, however much they held.
+        has_remains_ =
+            has_remains_ || expected <= known_.end.last || expected < log_.checkpointed_next;
         log_.read_bytes += scan.bytes_read();
         return {};
     }

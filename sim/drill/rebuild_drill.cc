@@ -101,6 +101,36 @@ Result<void> survive(Site& site, Duration delay, const Loss& lose) {
 
 enum class Tail : std::uint8_t { OF_SEGMENT, OF_JOURNAL, OF_JOURNAL_THEN_REJOINS };
 
+// The manifest knows of records in the lost files, but not of the last one, which skipped the journal.
+Result<void> survive_lost_segments(const DrillScene& scene, bool loses_all) {
+    std::uint64_t segment_bytes = 32u << 10;
+    const auto site = std::make_unique<Site>(scene);
+    DrillCluster& cluster = site->cluster();
+    for (const auto& broker : cluster.brokers()) {
+        broker->configure = [&segment_bytes](BrokerOptions& options) {
+            options.config.segment_max_bytes = segment_bytes;
+            options.journal = {.clean_interval = seconds(1), .direct_bytes = 1};
+        };
+    }
+    const auto lose = [&](BrokerNode& broker, PartitionKey log) {
+        const std::string directory = partition_folder(log.topic_id.value, log.partition.value);
+        return site->remove(
+            broker,
+            loses_all ? directory : log_files(broker.node().disk(), directory, ".seg").back());
+    };
+    const auto run = [&]() -> Result<void> {
+        MORTAR_TRY(start_with_topic(cluster));
+        MORTAR_TRY(cluster.publish(REBUILT_TOPIC, segment_bytes));
+        // The last message must not begin a segment: the fault budget excludes the loss of one that no manifest knows.
+        segment_bytes = 1u << 20;
+        MORTAR_TRY(site->restart_all());
+        MORTAR_TRY(cluster.publish(REBUILT_TOPIC, 0));
+        cluster.wait(seconds(3));
+        return survive(*site, {}, lose);
+    };
+    return site->finish(run());
+}
+
 Result<void> survive_lost_tail(const DrillScene& scene, Tail tail) {
     const auto site = std::make_unique<Site>(scene);
     DrillCluster& cluster = site->cluster();
@@ -145,7 +175,9 @@ Result<void> drill_lost_tail(const DrillScene& scene) {
     MORTAR_SOMETIMES(true, "drill: a node loses its last synced blocks");
     MORTAR_TRY(survive_lost_tail(scene, Tail::OF_SEGMENT));
     MORTAR_TRY(survive_lost_tail(scene, Tail::OF_JOURNAL));
-    return survive_lost_tail(scene, Tail::OF_JOURNAL_THEN_REJOINS);
+    MORTAR_TRY(survive_lost_tail(scene, Tail::OF_JOURNAL_THEN_REJOINS));
+    MORTAR_TRY(survive_lost_segments(scene, true));
+    return survive_lost_segments(scene, false);
 }
 
 }  // namespace mortar::sim

@@ -78,10 +78,12 @@ Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
     MORTAR_TRY(caretaker_.make_level(fiber, key, {leader, leader_epoch, end}));
     // Whatever it had lost, it now holds all that the leader holds.
     const ReplicatedLog* log = logs_.find(key);
-    if (log != nullptr && !log->faulty_from()) MORTAR_TRY(store_.forget(fiber, key));
+    Result<void> forgotten;
+    if (log != nullptr && !log->faulty_from()) forgotten = store_.forget(fiber, key);
+    // Also after a failure: the caretaker has finished with this log, and MarkClearer lifts the mark that is left.
     excluded_.erase(key);
     follower_.take_again(key);
-    return {};
+    return forgotten;
 }
 
 Result<void> LogRepair::adopt_leader_starts(Fiber& fiber, const peer::Append& append) {

@@ -1,7 +1,6 @@
-// 42: a broker changes its files in an order that a power loss cannot hurt.
+// 42: a broker removes a file only after what replaces it is durable.
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <cstdlib>
 
 #include "sim/checkers/disk_checkers.h"
@@ -9,13 +8,6 @@
 
 namespace mortar::sim {
 namespace {
-
-bool must_be_synced(std::string_view path) {
-    constexpr std::string_view ENDINGS[] = {".seg",      ".mqc",   ".mqs",    ".mqp",
-                                            ".jnl",      ".bin",   ".mml",    ".mmd",
-                                            "/manifest", "/state", "/stamps", "/terms"};
-    return std::ranges::any_of(ENDINGS, [path](auto ending) { return path.ends_with(ending); });
-}
 
 class FilesInOrder final : public DiskChecker {
   public:
@@ -31,10 +23,6 @@ class FilesInOrder final : public DiskChecker {
     }
 
     void on_disk(BrokerNode& broker, const DiskOperation& done) override {
-        if (done.op == DiskOp::RENAME && done.path.ends_with(".tmp") &&
-            must_be_synced(done.to_path))
-            expect(!broker.node().disk().is_dirty(std::string(done.to_path)), broker, done.to_path,
-                   "a file is synced before it gets its name");
         if (done.op != DiskOp::REMOVE || disks_[broker.index()].has_rotted) return;
         const std::string path(done.path);
         if (path.ends_with(".seg")) on_segment_removed(broker, path);

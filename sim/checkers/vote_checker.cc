@@ -25,8 +25,12 @@ class VotesNameConfirmedLogs final : public Checker {
 
     void on_peer_frame(const PeerFrameSent& frame) override {
         if (frame.op == peer::Op::FLUSHED) {
-            for (const peer::FlushedLog& each : frame.as<peer::Flushed>().logs)
-                on_confirmed(frame.from, each.log, each.flushed);
+            const auto flushed = frame.as<peer::Flushed>();
+            for (const peer::FlushedLog& each : flushed.logs)
+                on_confirmed(frame.from, each.log, each.flushed, flushed.leader_epoch);
+        } else if (frame.op == peer::Op::INSTALL) {
+            const auto install = frame.as<peer::Install>();
+            bases_.try_emplace(install.leader_epoch, install.base);
         } else if (frame.op == peer::Op::PROMISE) {
             on_vote(frame.from, frame.as<peer::PromiseGiven>());
         }
@@ -38,7 +42,7 @@ class VotesNameConfirmedLogs final : public Checker {
         if (leader == world_.broker_of.end() || request.asked.partition == ANY_PARTITION) return;
         const std::size_t broker = leader->second;
         if (disks_[broker].confirmed.contains(request.asked) || has_records(broker, request.asked))
-            on_confirmed(broker, request.asked, result.sequence);
+            on_confirmed(broker, request.asked, result.sequence, result.leader_epoch);
     }
 
     void on_log_removed(std::size_t broker, PartitionKey log) override {
@@ -67,11 +71,14 @@ class VotesNameConfirmedLogs final : public Checker {
         // With the last mutation at which the broker is known to have had the log.
         std::map<PartitionKey, MutationId> confirmed;
         std::map<PartitionKey, MutationId> commit_at_removal;  // as saved on disk
+        std::map<PartitionKey, LeaderEpoch> confirmed_in;
         bool has_bad_metadata = false;
     };
 
-    void on_confirmed(std::size_t broker, PartitionKey log, Sequence sequence) {
+    void on_confirmed(std::size_t broker, PartitionKey log, Sequence sequence,
+                      LeaderEpoch leader_epoch) {
         if (log == METADATA_LOG) return;
+        disks_[broker].confirmed_in[log] = std::max(disks_[broker].confirmed_in[log], leader_epoch);
         MutationId& existed_at = disks_[broker].confirmed[log];
         if (!world_.has_deleted(broker, log)) existed_at = world_.applied(broker);
         // Corruption may have destroyed a creation that was synced. Then on_vote still applies.
@@ -93,7 +100,8 @@ class VotesNameConfirmedLogs final : public Checker {
         for (const auto& confirmed : disks_[broker].confirmed) {
             const PartitionKey log = confirmed.first;
             const bool is_named = std::ranges::count(vote.copies, log, &peer::CopyReport::log) > 0;
-            judge(is_named || may_leave_out(broker, log, metadata),
+            judge(is_named || may_leave_out(broker, log, metadata) ||
+                      is_installed_as_empty(broker, log, vote.installed_epoch),
                   "a vote names every log of which its broker has confirmed records", [&] {
                       return Seen{
                           fmt::format("broker{} votes in leader_epoch {} as if {} were empty; its "
@@ -125,6 +133,15 @@ class VotesNameConfirmedLogs final : public Checker {
         return tells_the_commit;
     }
 
+    // A later election found the confirmed records uncommitted. A log that had lost them already needs no truncation, and has no file.
+    bool is_installed_as_empty(std::size_t broker, PartitionKey log, LeaderEpoch installed) const {
+        const BrokerDisk& disk = disks_[broker];
+        const auto base = bases_.find(installed);
+        return base != bases_.end() && installed > disk.confirmed_in.at(log) &&
+               !disk.commit_at_removal.contains(log) && !has_records(broker, log) &&
+               std::ranges::count(base->second, log, &peer::InstallBase::log) == 0;
+    }
+
     bool has_files(std::size_t broker, PartitionKey log) const {
         const std::string directory = partition_folder(log.topic_id.value, log.partition.value);
         return !world_.durable[broker].names(directory).empty();
@@ -143,6 +160,7 @@ class VotesNameConfirmedLogs final : public Checker {
 
     const WorldView& world_;
     std::vector<BrokerDisk> disks_;  // by broker
+    std::map<LeaderEpoch, std::vector<peer::InstallBase>> bases_;
 };
 
 }  // namespace

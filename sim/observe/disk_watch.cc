@@ -141,9 +141,11 @@ void DiskWatch::judge_replacement(OperationPoint point, const DiskOperation& ope
     }
     if (operation.op == DiskOp::RENAME &&
         folder_of(operation.path) == folder_of(operation.to_path)) {
-        replaced_[fiber] = operation.to_path;
-        if (is_whole_file(replaced_[fiber]) || operation.to_path.ends_with(".mml"))
-            owes_sync_[fiber] = operation.to_path;
+        const std::string& path = replaced_[fiber] = operation.to_path;
+        if (!is_whole_file(path) && !path.ends_with(".mml")) return;
+        owes_sync_[fiber] = path;
+        if (operation.path.ends_with(".tmp") && node_.disk().is_dirty(path))
+            violations_.report(17, "a file is synced before it gets its name", path + " is not");
     }
     if (operation.op != DiskOp::SYNC_FOLDER) return;
     const auto replaced = replaced_.extract(fiber);

@@ -67,7 +67,10 @@ bool DamageBudget::has_read_corruption() const {
         const auto held_by = [log](BrokerNode& broker) {
             LogFollower reader(partition_folder(log.topic_id.value, log.partition.value));
             (void)reader.advance(broker.durable_image());
-            return reader.records().size();
+            // The reader goes on after a corrupt record, and a lagging peer may hold as few as are left.
+            const auto& records = reader.records();
+            const bool has_gap = !records.empty() && records.rbegin()->first != records.size();
+            return has_gap ? 0 : records.size();
         };
         const std::size_t held = held_by(*damaged_);
         return std::ranges::any_of(state_.brokers, [&](const auto& other) {

@@ -16,12 +16,11 @@ Result<void> let_planned_handover_pass(DrillCluster& cluster) {
     constexpr Duration ROLES_NEEDED_FOR = seconds(10);
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
     const ReplicaStatus status = leader.broker()->replica_status();
-    const bool is_near =
-        std::ranges::any_of(status.followers, [&leader](const FollowerStatus& follower) {
-            return follower.node_id.value <= leader.index() &&
-                   leader.node().clock().now() - follower.in_sync_since >
-                       PREFERRED_LEADER_WAIT - ROLES_NEEDED_FOR;
-        });
+    const bool is_near = std::ranges::any_of(status.followers, [&](const FollowerStatus& follower) {
+        return follower.node_id.value <= leader.index() &&
+               leader.node().clock().now() - follower.in_sync_since >
+                   PREFERRED_LEADER_WAIT - ROLES_NEEDED_FOR;
+    });
     MORTAR_SOMETIMES(is_near, "drill: it waits for a planned handover");
     const MonoTime limit = cluster.world().now() + PREFERRED_LEADER_WAIT;
     if (is_near)

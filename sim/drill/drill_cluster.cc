@@ -118,7 +118,7 @@ Result<BrokerNode*> DrillCluster::await_healthy() {
                    [](const FollowerStatus& each) { return each.lag_records == 0; }) &&
                std::ranges::all_of(brokers_, &BrokerNode::is_healthy);
     }));
-    return leader();
+    return await_leader({});
 }
 
 // --- the client

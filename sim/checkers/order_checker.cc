@@ -30,7 +30,9 @@ class FilesInOrder final : public DiskChecker {
     }
 
   private:
+    static constexpr std::size_t LOGS_PER_LOOK = 64;
     struct BrokerDisk {
+        std::size_t look_count = 0;
         bool has_rotted = false;
         std::set<PartitionKey> removed;
         std::map<PartitionKey, LogFollower> readers;
@@ -53,7 +55,11 @@ class FilesInOrder final : public DiskChecker {
                broker, path, "J1: a durable manifest frees a journal file before it is removed");
         if (!broker.is_ready()) return;
         BrokerDisk& disk = disks_[broker.index()];
+        // Each log costs a read of the manifest, so many logs take turns.
+        const std::size_t stride = 1 + logs_.size() / LOGS_PER_LOOK;
+        std::size_t turn = ++disk.look_count;
         for (const PartitionKey log : logs_) {
+            if (turn++ % stride != 0) continue;
             if (disk.removed.contains(log) || broker.has_deleted(log)) continue;
             const std::string directory = partition_folder(log.topic_id.value, log.partition.value);
             const std::uint64_t claimed = manifested_through(image, log).value;

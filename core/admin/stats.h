@@ -54,7 +54,7 @@ struct NodeStatus {
         std::uint64_t lag_records = 0;
         bool needs_repair = false;
     };
-    bool needs_repair = false;        // its vote would report a replica that is not intact
+    bool needs_repair = false;        // it has marked, corrupt or unreadable data
     std::vector<Follower> followers;  // of a leader
     struct Admin {
         NodeId node_id;

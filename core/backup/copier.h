@@ -1,4 +1,4 @@
-// Copies a running cluster into an archive, across failovers. deliver/backup_source.h is the broker's side.
+// Copies a running cluster into an archive, across failovers. backup_source.h is the broker's side.
 // Errors:   the broker's; TIMED_OUT if no leader serves a request for `patience`; those of ArchiveWriter.
 // Suspends: all.
 #pragma once

@@ -49,7 +49,7 @@ struct FollowerStatus {
     bool is_connected = false;
     bool is_installed = false;
     bool is_in_sync = false;    // within the soft gap, and it takes every log
-    bool needs_repair = false;  // its vote would report a replica that is not intact
+    bool needs_repair = false;  // it has marked, corrupt or unreadable data
     // Appended here and not confirmed, over all logs. Of one that was not installed in this term yet: at least, since what
     // it lacks of older terms is not known.
     std::uint64_t lag_records = 0;

@@ -50,7 +50,7 @@ struct ReplicaStatus {
     MonoTime lease_until;        // of a leader, by its own clock
     QuorumState quorum_state = QuorumState::READ_ONLY;
     bool is_blank = false;
-    bool needs_repair = false;     // this node's vote would report a replica that is not intact
+    bool needs_repair = false;     // marked, corrupt or unreadable data on this node
     std::optional<Error> trouble;  // while no leader is known: why the latest election gave none
     std::vector<FollowerStatus> followers;
 };

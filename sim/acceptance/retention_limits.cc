@@ -12,7 +12,7 @@ namespace {
 constexpr std::uint64_t SIZE_LIMIT_BYTES = 384u << 10;
 constexpr std::size_t SIZED_VALUE_BYTES = 8'000;
 
-// The message is the partition's first, and must go between `due` and `due + lateness`.
+// The message is the oldest that is left, and must go between `due` and `due + lateness`.
 Result<void> expect_removal_at(DrillCluster& cluster, PartitionKey log, Sequence message,
                                MonoTime due, Duration lateness) {
     cluster.wait(due - cluster.world().now());

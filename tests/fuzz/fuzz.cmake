@@ -1,15 +1,24 @@
 # One libFuzzer program a file: tests/fuzz/x_fuzz.cc becomes bin/x_fuzz. Run it with a corpus folder of your own:
 #   cmake --preset fuzz && cmake --build build-fuzz --target wire_fuzz && build-fuzz/bin/wire_fuzz -max_total_time=60
 file(GLOB FUZZ_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/fuzz/*_fuzz.cc)
-foreach(part ${MORTAR_CORE_PARTS})
-  target_compile_options(${part} PRIVATE -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all)
+set(FUZZ_OPTIONS -O1 -gline-tables-only -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all)
+
+# Instrumented code is slow to compile, so this holds only the decoders and what they link to.
+add_library(mortar_fuzzed STATIC core/backup/archive.cc core/mqtt/client.cc core/mqtt/packet.cc core/partition/extensions.cc
+  core/partition/producer_window.cc core/replica/replicated_log.cc core/replica/stamp_file.cc)
+target_compile_options(mortar_fuzzed PUBLIC ${FUZZ_OPTIONS})
+target_link_libraries(mortar_fuzzed PUBLIC mortar_flags fmt::fmt PRIVATE Boost::context PkgConfig::ISAL PkgConfig::SODIUM)
+foreach(directory base env fiber log meta peer wire)
+  target_compile_options(mortar_core_${directory} PRIVATE ${FUZZ_OPTIONS})
+  target_sources(mortar_fuzzed PRIVATE $<TARGET_OBJECTS:mortar_core_${directory}>)
 endforeach()
-target_link_options(mortar_core INTERFACE -fsanitize=address,undefined)
-target_link_options(mortar_client INTERFACE -fsanitize=address,undefined)
+foreach(archive mortar_core mortar_broker mortar_client)
+  target_link_options(${archive} INTERFACE -fsanitize=address,undefined)
+endforeach()
+
 foreach(source ${FUZZ_SOURCES})
   get_filename_component(name ${source} NAME_WE)
   add_executable(${name} ${source})
-  target_link_libraries(${name} PRIVATE mortar_core)
-  target_compile_options(${name} PRIVATE -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all)
+  target_link_libraries(${name} PRIVATE mortar_fuzzed)
   target_link_options(${name} PRIVATE -fsanitize=fuzzer,address,undefined)
 endforeach()

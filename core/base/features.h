@@ -30,6 +30,8 @@ struct Features {
     bool retention_batches = format >= 3;
     // A record whose timestamp is below an earlier one of its leader says so (core/partition/extensions.h).
     bool clock_steps = format >= 3;
+    // Each node saves the ages of its records (core/retention/arrival_store.h).
+    bool saved_arrivals = format >= 3;
 };
 
 }  // namespace mortar

@@ -36,6 +36,8 @@ class Recovery {
         if (has_checkpoint_file_ || journaled_.entry == nullptr)
             checkpoint = MORTAR_TRY(read_checkpoint(fiber, env_.disk, folder_));
         if (checkpoint) log_.checkpointed_next = checkpoint->next_sequence;
+        if (has_checkpoint_file_ && !checkpoint && journaled_.entry == nullptr)
+            MORTAR_TRY(remove_corrupt_checkpoint(fiber));
         consult_journal(checkpoint);
         if (has_unsynced_name()) MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
         if (has_trimmed_files_)
@@ -135,6 +137,14 @@ class Recovery {
         MORTAR_SOMETIMES(true, "log: a corrupt start file is removed");
         const std::string path = join_path(folder_, START_FILE_NAME);
         env_.log.warn("corrupt_start_removed", {{"path", path}});
+        MORTAR_TRY(env_.disk.remove(fiber, path));
+        return env_.disk.sync_folder(fiber, folder_);
+    }
+
+    // Once the directory has a journal, it would hide which of the journal's records count.
+    Result<void> remove_corrupt_checkpoint(Fiber& fiber) {
+        const std::string path = join_path(folder_, std::string(CHECKPOINT_FILE_NAME));
+        env_.log.warn("corrupt_checkpoint_removed", {{"path", path}});
         MORTAR_TRY(env_.disk.remove(fiber, path));
         return env_.disk.sync_folder(fiber, folder_);
     }

@@ -10,7 +10,6 @@
 namespace mortar {
 namespace {
 constexpr const char* SNAPSHOT_TMP = "snapshot.tmp";
-constexpr const char* LOG_TMP = "log.tmp";
 // After a generation that could not be written, the next try.
 constexpr std::uint64_t RETRY_RECORDS = 64;
 }  // namespace
@@ -125,18 +124,20 @@ Result<MetadataFiles::LogFile> MetadataFiles::prepare(Fiber& fiber, const Catalo
     }
     end_metadata_log(log, 0, layout,
                      behind.empty() ? MutationId{} : mutation_of(covered.plus(behind.size())));
+    MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(folder_, METADATA_NEXT_LOG_NAME), log));
     if (!snapshot.empty()) {
+        // A snapshot always has its log, under one name or the other, so recovery notices if that is lost.
+        MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
         MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(folder_, SNAPSHOT_TMP), snapshot));
         MORTAR_TRY(publish_file(fiber, env_.disk, folder_, SNAPSHOT_TMP, snapshot_name));
         snapshot_through_ = covered;
     }
-    MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(folder_, LOG_TMP), log));
     return next;
 }
 
 Result<void> MetadataFiles::publish(Fiber& fiber, LogFile next) {
     const std::string name = metadata_log_name(mutation_of(next.first));
-    MORTAR_TRY(publish_file(fiber, env_.disk, folder_, LOG_TMP, name));
+    MORTAR_TRY(publish_file(fiber, env_.disk, folder_, METADATA_NEXT_LOG_NAME, name));
     next.file = MORTAR_TRY(env_.disk.open(fiber, join_path(folder_, name), OpenMode::READ_WRITE));
     // One that begins there too is replaced by it.
     while (!logs_.empty() && first() >= next.first)

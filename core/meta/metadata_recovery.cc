@@ -35,6 +35,7 @@ struct Inventory {
     std::vector<SnapshotFile> snapshots;  // ascending
     std::optional<std::uint64_t> unfinished_quarantine;
     bool has_durable_mark = false;
+    bool has_next_log = false;
     MutationId known_committed;
 };
 
@@ -157,7 +158,8 @@ Result<void> take_record(const RawMetadataRecord& record, const std::string& pat
 
 class Recovery {
   public:
-    Recovery(Env& env, std::string folder) : env_(env), folder_(std::move(folder)) {}
+    Recovery(Env& env, std::string folder, bool writes_blocks = false)
+        : env_(env), folder_(std::move(folder)), writes_blocks_(writes_blocks) {}
 
     Result<RecoveredMetadata> run(Fiber& fiber) {
         MORTAR_TRY(take_inventory(fiber));
@@ -189,6 +191,8 @@ class Recovery {
                 inventory_.known_committed = std::max(inventory_.known_committed, *through);
             } else if (entry.name == METADATA_DURABLE_NAME) {
                 inventory_.has_durable_mark = true;
+            } else if (entry.name == METADATA_NEXT_LOG_NAME) {
+                inventory_.has_next_log = true;
             } else if (!entry.name.ends_with(".tmp")) {
                 report_unknown(entry.name);
             }
@@ -224,7 +228,7 @@ class Recovery {
         if (known_durable_ > MutationId{})
             return quarantined("there is no metadata, but it was durable up to mutation " +
                                std::to_string(known_durable_.value));
-        for (const char* sibling : {"topics", "groups"}) {
+        for (const char* sibling : {"topics", "groups", "journal"}) {
             const std::size_t slash = folder_.rfind('/');
             const std::string parent = slash == std::string::npos ? "" : folder_.substr(0, slash);
             const std::string path = join_path(parent, sibling);
@@ -312,6 +316,9 @@ class Recovery {
                 return damaged_files(snapshot.name +
                                      " is beyond the end of the log and cannot be read");
             }
+            // Releases without the block layout wrote the snapshot first.
+            if (writes_blocks_ && snapshot.offset >= logs.back().first && !inventory_.has_next_log)
+                return damaged_files("the log that follows " + snapshot.name + " is missing");
             if (!snapshot.state.has_value()) recovered.damaged_snapshots.push_back(snapshot.name);
         }
         if (last < known_durable_) {
@@ -445,13 +452,15 @@ class Recovery {
 
     Env& env_;
     std::string folder_;
+    bool writes_blocks_;
     Inventory inventory_;
     MutationId known_durable_;
 };
 }  // namespace
 
-Result<RecoveredMetadata> recover_metadata(Fiber& fiber, Env& env, const std::string& folder) {
-    return Recovery(env, folder).run(fiber);
+Result<RecoveredMetadata> recover_metadata(Fiber& fiber, Env& env, const std::string& folder,
+                                           bool writes_blocks) {
+    return Recovery(env, folder, writes_blocks).run(fiber);
 }
 
 Result<void> set_aside(Fiber& fiber, Env& env, const std::string& folder,

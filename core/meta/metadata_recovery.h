@@ -10,7 +10,7 @@
 // Owns:     nothing. Log files are only read: the caller starts a new generation instead of repairing a tail in place.
 // Errors:   UNSUPPORTED_FORMAT, and those of Disk; both leave everything as it is.
 // Suspends: all.
-// Invariant: missing files are not an empty cluster: without metadata, but with a quarantine, topics or groups next to
+// Invariant: missing files are not an empty cluster: without metadata, but with a quarantine, topics, groups or a journal next to
 //           it, the answer is quarantined. (An unfinished move is finished first: metadata/quarantine-<n>.txt marks it.)
 // Source:   core-concepts 10, contract 7 and RB-2, cases DUR-02, COR-02.
 #pragma once
@@ -22,6 +22,9 @@
 #include "core/meta/catalog.h"
 
 namespace mortar {
+
+// The log of a generation that is being written.
+inline constexpr const char* METADATA_NEXT_LOG_NAME = "log.tmp";
 
 struct RecoveredMetadata {
     Catalog catalog;             // as of the newest generation, also when its snapshot is damaged
@@ -41,7 +44,8 @@ struct RecoveredMetadata {
     std::vector<std::string> damaged_snapshots;  // names of files that were not needed
 };
 
-Result<RecoveredMetadata> recover_metadata(Fiber& fiber, Env& env, const std::string& folder);
+Result<RecoveredMetadata> recover_metadata(Fiber& fiber, Env& env, const std::string& folder,
+                                           bool writes_blocks = false);
 // Moves the named files of folder into a new folder below quarantine/. They are evidence, never garbage.
 Result<void> set_aside(Fiber& fiber, Env& env, const std::string& folder,
                        const std::vector<std::string>& names);

@@ -19,7 +19,8 @@ constexpr std::uint64_t SINGLE_SYNCS_MAX = 32;
 Result<Sequence> MetadataStore::recover(Fiber& fiber,
                                         const std::function<Result<void>(Fiber&)>& before_repair) {
     const std::string& directory = status_.directory();
-    RecoveredMetadata recovered = MORTAR_TRY(recover_metadata(fiber, env_, directory));
+    RecoveredMetadata recovered =
+        MORTAR_TRY(recover_metadata(fiber, env_, directory, files_.writes_blocks()));
     if (recovered.is_quarantined) {
         status_.quarantine();
         return Sequence{};

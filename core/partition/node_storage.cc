@@ -41,6 +41,14 @@ void forget_removed_logs(Fiber& fiber, Env& env, JournalTable& table) {
     table.forget_if([&removed](PartitionKey key) { return removed.contains(key); });
 }
 
+// The node then starts blank, and its peers install it again.
+Result<void> set_aside_corrupt_state(Fiber& fiber, Env& env) {
+    const Result<std::optional<Promise>> state = load_promise(fiber, env.disk);
+    if (!state.is(ErrorCode::DAMAGED)) return {};
+    env.log.error("replica_state_corrupt", {{"reason", state.error().detail}});
+    return env.disk.rename(fiber, "replica/state", "replica/state.corrupt");
+}
+
 }  // namespace
 
 NodeStorage::NodeStorage(Env& env, StorageOptions options)
@@ -51,6 +59,7 @@ NodeStorage::NodeStorage(Env& env, StorageOptions options)
 
 Result<void> NodeStorage::open_metadata(Fiber& fiber) {
     MORTAR_ASSERT(promises_ == nullptr);
+    if (is_cluster()) MORTAR_TRY(set_aside_corrupt_state(fiber, env_));
     promises_ =
         MORTAR_TRY(PromiseStore::open(fiber, env_.disk, options_.node_id, options_.member_count));
     const auto mark_torn = [this](Fiber& own) { return mark_metadata(own, Sequence(0)); };

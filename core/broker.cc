@@ -19,6 +19,7 @@
 #include "core/peer/peer_link.h"
 #include "core/replica/image_guard.h"
 #include "core/replica/node.h"
+#include "core/retention/arrival_store.h"
 #include "core/retention/log_trimmer.h"
 #include "core/session/leader_office.h"
 #include "core/session/server.h"
@@ -100,6 +101,7 @@ struct BrokerParts {
     NodeStorage storage;
     std::unique_ptr<FormatConverter> converter;
     std::unique_ptr<LogTrimmer> trimmer;
+    std::unique_ptr<ArrivalStore> arrivals;
     std::unique_ptr<DiskMonitor> monitor;
     std::unique_ptr<LeaderOffice> office;
     std::unique_ptr<peer::PeerLinks> links;  // in a cluster of more than one
@@ -237,6 +239,9 @@ void Broker::build_maintenance() {
                                                           *storage.metadata(), storage.journal());
     parts_->trimmer = std::make_unique<LogTrimmer>(env_, *storage.metadata(), *storage.partitions(),
                                                    storage.journal(), options_.retention_interval);
+    parts_->arrivals =
+        std::make_unique<ArrivalStore>(env_, *storage.metadata(), *storage.partitions(),
+                                       *storage.promises(), options_.retention_interval);
     DiskMonitor::Options monitor;
     monitor.has_peers = is_cluster();
     monitor.reserve_bytes = options_.reserve_bytes;
@@ -259,6 +264,8 @@ void Broker::start_maintenance() {
     parts.maintaining.spawn("broker.format",
                             [this](Fiber& fiber) { parts_->converter->run(fiber, format_max()); });
     parts.maintaining.spawn("broker.trim", [&parts](Fiber& fiber) { parts.trimmer->run(fiber); });
+    parts.maintaining.spawn("broker.arrivals",
+                            [&parts](Fiber& fiber) { parts.arrivals->run(fiber); });
     parts.maintaining.spawn("broker.disk", [&parts](Fiber& fiber) { parts.monitor->run(fiber); });
 }
 

@@ -17,24 +17,52 @@ void Arrivals::add(Sequence sequence, std::uint64_t message_bytes, MonoTime now)
 }
 
 void Arrivals::on_opened(Sequence last, MonoTime now) {
+    for (Mark& mark : restored_)
+        mark.through = std::min(mark.through, last);
     opened_with_ = last;
     opened_at_ = now;
 }
 
 void Arrivals::on_truncated(Sequence last) {
-    opened_with_ = std::min(opened_with_, last);
+    on_opened(std::min(opened_with_, last), opened_at_);
     std::erase_if(spans_, [last](const Span& span) { return span.first > last; });
     last_ = std::min(last_, last);
 }
 
 Sequence Arrivals::present_at(MonoTime time) const {
-    if (time < opened_at_) return {};
-    Sequence present = opened_with_;
-    for (std::size_t i = 0; i < spans_.size() && spans_[i].ended <= time; ++i) {
-        present = std::max(
-            present, i + 1 == spans_.size() ? last_ : Sequence(spans_[i + 1].first.value - 1));
+    Sequence present;
+    for (const Mark& mark : marks(Sequence(0), Sequence(UINT64_MAX))) {
+        if (mark.time <= time) present = mark.through;
     }
     return present;
+}
+
+std::vector<Arrivals::Mark> Arrivals::marks(Sequence after, Sequence through) const {
+    std::vector<Mark> marks;
+    const auto add_mark = [&](Sequence last, MonoTime time) {
+        if (std::min(last, through) <= after) return;
+        after = std::min(last, through);
+        marks.push_back({after, time});
+    };
+    for (const Mark& mark : restored_)
+        add_mark(mark.through, mark.time);
+    add_mark(opened_with_, opened_at_);
+    for (std::size_t i = 0; i < spans_.size(); ++i) {
+        add_mark(i + 1 == spans_.size() ? last_ : Sequence(spans_[i + 1].first.value - 1),
+                 std::max(spans_[i].ended, opened_at_));
+    }
+    return marks;
+}
+
+void Arrivals::restore(const std::vector<Mark>& marks) {
+    restored_.clear();
+    for (const Mark& mark : marks) {
+        // So that restarts do not add up: a mark goes if its neighbours' ages differ by less than an eighth.
+        const std::size_t count = restored_.size();
+        if (count >= 2 && mark.time - restored_[count - 2].time < (opened_at_ - mark.time) / 8)
+            restored_.pop_back();
+        restored_.push_back({std::min(mark.through, opened_with_), mark.time});
+    }
 }
 
 void Arrivals::join_two(MonoTime now) {

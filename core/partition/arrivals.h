@@ -23,6 +23,12 @@ class Arrivals {
     // Shorter spans are not worth a place.
     static constexpr Duration SPAN_MIN = milliseconds(1);
 
+    // All records up to this one were in the log at that time.
+    struct Mark {
+        Sequence through;
+        MonoTime time;
+    };
+
     void add(Sequence sequence, std::uint64_t message_bytes, MonoTime now);
     // Nothing for a record that was there before, or is not there yet.
     std::optional<MonoTime> time_of(Sequence sequence) const;
@@ -31,6 +37,10 @@ class Arrivals {
     void on_truncated(Sequence last);
     // All records up to the result were in the log at that time, as far as they are in it now. It errs only downwards.
     Sequence present_at(MonoTime time) const;
+    // What present_at knows of these records, oldest first.
+    std::vector<Mark> marks(Sequence after, Sequence through) const;
+    // Takes marks from before the log was opened.
+    void restore(const std::vector<Mark>& marks);
     std::uint64_t message_bytes() const { return message_bytes_; }
 
   private:
@@ -41,6 +51,7 @@ class Arrivals {
     };
     void join_two(MonoTime now);
 
+    std::vector<Mark> restored_;
     std::vector<Span> spans_;
     Sequence last_;
     Sequence opened_with_;

@@ -98,6 +98,7 @@ class Partition final : public ReplicatedLog {
     std::shared_ptr<PartitionLog> shared_log() const { return log_; }
     const ProducerWindows& windows() const { return windows_; }
     const Arrivals& arrivals() const { return arrivals_; }
+    void restore_arrivals(const std::vector<Arrivals::Mark>& marks) { arrivals_.restore(marks); }
     // Messages without a producer_id that came in this life.
     std::uint64_t non_idempotent_count() const { return non_idempotent_count_; }
     // The highest timestamp that this node gave a record while it led in that epoch.

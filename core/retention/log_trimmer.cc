@@ -65,9 +65,9 @@ LogTrimmer::LogTrimmer(Env& env, const MetadataLog& metadata, PartitionTable& pa
       agenda_(TRIMMER_PATROL_COUNT) {}
 
 void LogTrimmer::run(Fiber& fiber) {
-    while (run_round(fiber).ok()) {
+    while (true) {
         const MonoTime next = deadline_after(env_.clock, interval_ / LOOKS_PER_INTERVAL);
-        if (!env_.scheduler.sleep_until(fiber, next).ok()) return;
+        if (!run_round(fiber).ok() || !env_.scheduler.sleep_until(fiber, next).ok()) return;
     }
 }
 
@@ -179,7 +179,8 @@ bool LogTrimmer::has_lasted(MonoTime since) const {
 Result<std::uint64_t> LogTrimmer::trim(Fiber& fiber, const Job& job) {
     Progress& progress = *job.progress;
     const Partition* partition = partitions_.find(job.key);
-    if (partition == nullptr || !journal_.is_enabled()) return 0;
+    const Topic* topic = metadata_.catalog().find_topic(job.key.topic_id);
+    if (partition == nullptr || topic == nullptr || !journal_.is_enabled()) return 0;
     const bool is_complete = partition->readable_seq() >= progress.through &&
                              !partition->is_closed() && !partition->is_quarantined();
     if (progress.has_leftovers) {
@@ -189,8 +190,10 @@ Result<std::uint64_t> LogTrimmer::trim(Fiber& fiber, const Job& job) {
         progress.has_leftovers = false;
         return 0;
     }
-    const std::uint64_t freed = MORTAR_TRY(
-        trim_log(fiber, env_.clock, partitions_, job.key, progress.through, TrimAt::SEGMENT));
+    // A round over many partitions is long, and the catalog moves on during it.
+    const Sequence through = topic->retention.trimmed_through(job.key.partition.value);
+    const std::uint64_t freed =
+        MORTAR_TRY(trim_log(fiber, env_.clock, partitions_, job.key, through, TrimAt::SEGMENT));
     progress.is_trimmed = is_complete;
     const bool is_at_rest = has_lasted(progress.through_since);
     if (freed > 0 || !is_complete || !(is_at_rest || has_lasted(progress.start_since)))

@@ -1,6 +1,6 @@
 // RetentionLimits works out which messages of a topic exceed its age or size limit, for one term of a leader.
 // Age has two sources, and both are monotonic clocks: the marks in the catalog, which outlast restarts, and the times at which
-// the records reached this process, which also cover the time before the limit was set.
+// the records reached this node, which also cover the time before the limit was set.
 // Errors:   CANCELLED.
 // Suspends: beyond_limits.
 #pragma once

@@ -14,6 +14,28 @@ MonoTime at_us(std::int64_t us) {
     return MonoTime{} + microseconds(us);
 }
 
+TEST(Arrivals, stay_few_and_accurate_over_many_restarts) {
+    std::vector<Arrivals::Mark> saved;
+    Arrivals arrivals;
+    for (std::uint64_t i = 1; i <= 1000; ++i) {
+        const MonoTime now = at_us(static_cast<std::int64_t>(i) * 10'000);
+        arrivals = {};
+        arrivals.on_opened(Sequence(i - 1), now);
+        arrivals.restore(saved);
+        arrivals.add(Sequence(i), 1, now);
+        saved = arrivals.marks(Sequence(0), Sequence(i));
+    }
+    EXPECT_LT(saved.size(), 100u);
+    for (std::int64_t i = 1; i <= 1000; ++i) {
+        const auto present =
+            static_cast<std::int64_t>(arrivals.present_at(at_us(i * 10'000)).value);
+        EXPECT_LE(present, i);
+        EXPECT_LE(i - present, (1000 - i) / 8);
+    }
+    arrivals.on_truncated(Sequence(3));
+    EXPECT_EQ(arrivals.present_at(at_us(5'000'000)), Sequence(3));
+}
+
 TEST(Arrivals, never_take_a_record_for_older_than_it_is) {
     Arrivals arrivals;
     arrivals.on_opened(Sequence(5), at_us(10'000));

@@ -96,6 +96,9 @@ Result<std::shared_ptr<GroupMember>> GroupCoordinator::join(
     MORTAR_TRY(storage_.wait_loaded(fiber, deadline_after(env_.clock, LEAVE_WAIT_MAX)));
     if (metadata_.catalog().find_topic(request.topic_id) == nullptr)
         return make_error(ErrorCode::UNKNOWN_TOPIC, "SUB does not create topics: DECLARE it first");
+    // Nothing would tell the member of a partition that opens later.
+    if (partitions_.partition_count(request.topic_id) == 0)
+        return make_error(ErrorCode::QUORUM_LOST, "the topic is being opened: retry");
     if (metadata_.catalog().find_group(request.group) == nullptr)
         MORTAR_TRY(create_group(fiber, request));
 

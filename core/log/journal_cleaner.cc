@@ -15,6 +15,11 @@ constexpr Duration CLEAN_RETRY = milliseconds(500);
 // After a start, which should not compete with the write-back.
 constexpr Duration FIRST_CLEAN_AFTER = seconds(3);
 
+bool has_backlog(const JournalTable& table) {
+    return std::ranges::any_of(table.entries(),
+                               [](const auto& each) { return !each.second.backlog.empty(); });
+}
+
 }  // namespace
 
 bool JournalCleaner::is_urgent() const {
@@ -45,15 +50,15 @@ void JournalCleaner::run(Fiber& fiber) {
 }
 
 Result<void> JournalCleaner::finish(Fiber& fiber) {
-    const bool has_backlog = std::ranges::any_of(
-        journal_.table_.entries(), [](const auto& each) { return !each.second.backlog.empty(); });
-    if (has_backlog)
+    if (has_backlog(journal_.table_))
         return journal_.table_.save(fiber, journal_.first_file_, journal_.file_->number());
     if (pass_) MORTAR_TRY(clean(fiber));
     return clean(fiber);
 }
 
 Result<void> JournalCleaner::clean(Fiber& fiber) {
+    // The logs whose records were carried are open again, or deleted.
+    if (carried_bytes_ > 0 && !has_backlog(journal_.table_)) has_rounds_ = true;
     if (!pass_ && (has_rounds_ || journal_.file_->is_broken())) MORTAR_TRY(begin_pass(fiber));
     if (!pass_) {
         if (has_freed_files_) MORTAR_TRY(remove_freed_files(fiber));

@@ -64,9 +64,10 @@ void LogStatus::mark_corrupt(Sequence sequence, const Error& found) {
     on_corrupt_();
 }
 
-void LogStatus::clear_corruption() {
+void LogStatus::clear_corruption_after(Sequence kept) {
     MORTAR_ASSERT(is_truncating());
-    corruption_.reset();
+    if (corruption_ && corruption_->from > kept) corruption_.reset();
+    if (corruption_) corruption_->claimed_end.reset();
 }
 
 void report_corrupt_log(Log& log, const std::string& name, Sequence from,

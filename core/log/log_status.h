@@ -43,8 +43,8 @@ class LogStatus {
     std::optional<LogEnd> claimed_end() const;
     // A synced record differs from what was written. Raises the alarm, unless an earlier record is known to be corrupt.
     void mark_corrupt(Sequence sequence, const Error& found);
-    // At the end of a truncation.
-    void clear_corruption();
+    // At the end of a truncation. Corruption that a read has meanwhile found in the kept records remains.
+    void clear_corruption_after(Sequence kept);
 
   private:
     enum class Phase : std::uint8_t { OPEN, TRUNCATING, TRUNCATING_BEFORE_CLOSE, CLOSING };

@@ -56,7 +56,7 @@ Result<void> TailTruncator::truncate_files(Fiber& fiber, Sequence keep_through) 
     appender_.on_truncated(kept, layout);
     checkpointer_.on_truncated(keep_through);
     MORTAR_ASSERT(!appender_.cache().holds(keep_through.next()));
-    status_.clear_corruption();
+    status_.clear_corruption_after(keep_through);
     return {};
 }
 

@@ -85,6 +85,7 @@ Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata,
     const Result<std::vector<DirEntry>> entries = env.disk.list(fiber, folder);
     if (entries.is(ErrorCode::NOT_FOUND)) return {};
     if (!entries.ok()) return entries.error();
+    Result<void> swept;
     for (const DirEntry& entry : *entries) {
         const std::string path = join_path(folder, entry.name);
         if (id_of<TopicId>(entry) == LEDGER_TOPIC) {
@@ -102,8 +103,10 @@ Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata,
         if (!removed.ok())
             env.log.warn("leftover_not_removed",
                          {{"path", path}, {"reason", removed.error().to_string()}});
+        // A folder with unknown files stays.
+        if (!removed.ok() && !removed.is(ErrorCode::ALREADY_EXISTS)) swept = removed;
     }
-    return {};
+    return swept;
 }
 
 Result<void> report_unknown_in_root(Fiber& fiber, Env& env) {
@@ -187,7 +190,7 @@ Result<std::string> find_file_of_deleted_log(Fiber& fiber, Env& env, const Metad
     return smallest->second;
 }
 
-void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata,
+bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata,
                       const Catalog& at_start) {
     const auto note = [&env](std::string_view folder, const Result<void>& looked) {
         if (!looked.ok())
@@ -195,8 +198,10 @@ void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata,
                          {{"path", std::string(folder)}, {"reason", looked.error().to_string()}});
     };
     note(".", report_unknown_in_root(fiber, env));
-    if (metadata.is_quarantined()) return;
-    note(TOPICS, sweep_topics(fiber, env, metadata, at_start));
+    if (metadata.is_quarantined()) return true;
+    const Result<void> swept = sweep_topics(fiber, env, metadata, at_start);
+    note(TOPICS, swept);
+    return swept.ok();
 }
 
 }  // namespace mortar

@@ -5,7 +5,7 @@
 //           Everything else that nobody knows is reported and left alone.
 //           An orphan is the opposite of a leftover: the directory of a log that the metadata has not created yet.
 // Owns:     nothing.
-// Errors:   remove_leftovers: none; what cannot be read or removed is logged, and the next start tries again.
+// Errors:   remove_leftovers: none; what cannot be read or removed is logged, and it returns false if a retry may help.
 //           The others: those of Disk.
 // Suspends: all.
 // Source:   contract T4, E3, 7 (data_dir).
@@ -21,9 +21,9 @@
 namespace mortar {
 
 // While the metadata is quarantined nobody can tell what was deleted: then nothing goes.
-// at_start: the catalog as this process found it. Only what that one knows as deleted goes: all else has been opened since, and
-// may still be written to.
-void remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const Catalog& at_start);
+// at_start: the catalog as this process found it, or a later one whose deletions are all carried out. Only what that one knows
+// as deleted goes: all else may still be written to.
+bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const Catalog& at_start);
 
 // The logs on disk whose creation is neither in the catalog nor in the tail of the metadata log. This node may have confirmed
 // their records: the creation was corrupted, or version 0.1.0 wrote them before it had synced the creation.

@@ -23,7 +23,11 @@ std::set<PartitionKey> ledger_logs(const LedgerGenerations& ledger) {
     return keys;
 }
 
-// Other failures of a removal leave files, which the next start takes away.
+MonoTime next_sweep(const Clock& clock) {
+    return deadline_after(clock, TOPIC_RETRY_BACKOFF_MAX);
+}
+
+// Other failures of a removal leave files, which a later sweep takes away.
 bool is_still_to_do(const Result<void>& removed) {
     return removed.is(ErrorCode::CANCELLED) || removed.is(ErrorCode::METADATA_READ_ONLY);
 }
@@ -231,10 +235,16 @@ void TopicKeeper::run(Fiber& fiber) {
     Duration backoff = TOPIC_RETRY_BACKOFF_MIN;
     MonoTime retry_at = NEVER;
     for (; !stopping_; env_.scheduler.yield_if_due(fiber)) {
+        // Every deletion in this catalog is carried out, so its logs are closed and its commit is saved.
+        if (changes_.empty() && env_.clock.now() >= sweep_at_) {
+            at_start_ = metadata_.catalog();
+            sweep_at_ = NEVER;
+        }
         if (at_start_ && changes_.empty() &&
             (metadata_.is_all_applied() || metadata_.is_quarantined())) {
             const std::uint64_t first_ledger = metadata_.catalog().ledger().first;
-            remove_leftovers(fiber, env_, metadata_, *at_start_);
+            if (!remove_leftovers(fiber, env_, metadata_, *at_start_))
+                sweep_at_ = next_sweep(env_.clock);
             MORTAR_SOMETIMES(metadata_.catalog().ledger().first != first_ledger,
                              "leftovers: a ledger log ended during the search");
             at_start_.reset();
@@ -243,7 +253,8 @@ void TopicKeeper::run(Fiber& fiber) {
         is_waiting_for_sync_ = !changes_.empty() && waits_for_sync(changes_.front());
         MORTAR_SOMETIMES(is_waiting_for_sync_, "topic_keeper: a creation waits for its sync");
         if (changes_.empty() || is_waiting_for_sync_ || retry_at != NEVER) {
-            const Result<void> woken = changed_.wait(fiber, retry_at);
+            const Result<void> woken =
+                changed_.wait(fiber, changes_.empty() ? sweep_at_ : retry_at);
             if (woken.is(ErrorCode::CANCELLED)) return;
             if (!woken.ok()) retry_at = NEVER;
             continue;
@@ -335,14 +346,17 @@ Result<void> TopicKeeper::remove(Fiber& fiber, const Change& change) {
     if (change.ledger_ended) {
         Result<void> removed = partitions_.remove_ledger(fiber, *change.ledger_ended);
         if (is_still_to_do(removed)) return removed;
-        if (!removed.ok())
+        if (!removed.ok()) {
+            sweep_at_ = std::min(sweep_at_, next_sweep(env_.clock));
             env_.log.warn("ledger_files_left", {{"reason", removed.error().to_string()}});
+        }
     }
     if (change.deleted == TopicId(0)) return {};
     for (const TopicId id : {change.deleted, twin_of(change.deleted)}) {
         Result<void> removed = partitions_.remove_topic(fiber, id);
         if (is_still_to_do(removed)) return removed;
         if (!removed.ok()) {
+            sweep_at_ = std::min(sweep_at_, next_sweep(env_.clock));
             env_.log.warn("topic_files_left", {{"topic_id", std::to_string(id.value)},
                                                {"reason", removed.error().to_string()}});
         }

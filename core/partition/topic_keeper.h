@@ -8,7 +8,7 @@
 // Invariant: a log is opened only after the mutation that creates it is synced on this node. A restart therefore finds every
 //           log that this node has written to, and its next vote names it.
 // Owns:     its queue. A creation that fails (disk) is tried again with backoff, and so is a removal that
-//           says METADATA_READ_ONLY: its commit is not saved yet. Files that cannot be deleted are logged.
+//           says METADATA_READ_ONLY: its commit is not saved yet. Files that cannot be deleted are swept later.
 // Errors:   open_all, open_tail: those of PartitionTable (a topic of the tail that went meanwhile is removed). wait_done:
 //           CANCELLED.
 // Suspends: open_all, open_tail, release_delivery, run, wait_done.
@@ -108,6 +108,7 @@ class TopicKeeper {
     std::deque<Change> changes_;
     MutationId done_through_;
     std::optional<Catalog> at_start_;  // until the leftovers of earlier lives are gone
+    MonoTime sweep_at_ = NEVER;        // after a removal has left files
     bool is_waiting_for_sync_ = false;
     bool stopping_ = false;
     Event changed_;

@@ -171,23 +171,34 @@ void Caretaker::run_scrub(Fiber& fiber) {
         const MonoTime begin = deadline_after(env_.clock, options_.scrub_pause);
         while (env_.clock.now() < begin) {
             for (const PartitionKey key : std::exchange(scrub_soon_, {})) {
-                if (scrub_log(fiber, key).is(ErrorCode::CANCELLED)) return;
+                if (!scrub_and_report(fiber, key).ok()) return;
             }
             if (!scrub_soon_.empty()) continue;
-            if (scrub_wanted_.wait(fiber, begin).is(ErrorCode::CANCELLED)) return;
+            const MonoTime retry_at =
+                unreadable_.empty() ? NEVER : deadline_after(env_.clock, UNREADABLE_RETRY);
+            if (scrub_wanted_.wait(fiber, std::min(begin, retry_at)).is(ErrorCode::CANCELLED))
+                return;
+            scrub_soon_.insert(unreadable_.begin(), unreadable_.end());
         }
         for (const PartitionKey key : logs_.keys()) {
             if (key == METADATA_LOG) continue;  // small, and in memory
-            const Result<void> scrubbed = scrub_log(fiber, key);
-            if (scrubbed.is(ErrorCode::CANCELLED)) return;
-            unreadable_.erase(key);
-            if (!scrubbed.is(ErrorCode::IO_ERROR) || logs_.find(key) == nullptr) continue;
-            unreadable_.insert(key);
-            env_.log.error("log_unreadable",
-                           {{"log", log_name(key)}, {"reason", scrubbed.error().to_string()}});
+            if (!scrub_and_report(fiber, key).ok()) return;
         }
         ++stats_.scrub_walk_count;
     }
+}
+
+// CANCELLED is the only error.
+Result<void> Caretaker::scrub_and_report(Fiber& fiber, PartitionKey key) {
+    Result<void> scrubbed = scrub_log(fiber, key);
+    if (scrubbed.is(ErrorCode::CANCELLED)) return scrubbed;
+    if (!scrubbed.is(ErrorCode::IO_ERROR) || logs_.find(key) == nullptr) {
+        unreadable_.erase(key);
+    } else if (unreadable_.insert(key).second) {
+        env_.log.error("log_unreadable",
+                       {{"log", log_name(key)}, {"reason", scrubbed.error().to_string()}});
+    }
+    return {};
 }
 
 Result<void> Caretaker::scrub_log(Fiber& fiber, PartitionKey key) {

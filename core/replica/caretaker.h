@@ -82,6 +82,9 @@ class Caretaker {
     Result<void> tend_all(Fiber& fiber);
     Result<void> tend(Fiber& fiber, PartitionKey key);
     void run_scrub(Fiber& fiber);
+    // A read error may pass, and the node is not healthy until it has.
+    static constexpr Duration UNREADABLE_RETRY = seconds(3);
+    Result<void> scrub_and_report(Fiber& fiber, PartitionKey key);
     Result<void> scrub_log(Fiber& fiber, PartitionKey key);
 
     Env& env_;

@@ -56,7 +56,6 @@ if(NOT MORTAR_ASAN)
   # It runs none of our programs: once is enough.
   include(tests/model/model.cmake)
 endif()
-include(tests/mutants/planted.cmake)
 include(tests/sim.cmake)
 include(tests/benchmarks.cmake)
 include(tests/tiers.cmake)

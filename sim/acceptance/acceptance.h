@@ -25,5 +25,7 @@ Result<void> accept_deposed_leader(Site& site);
 Result<void> accept_repaired_follower(Site& site);
 Result<void> accept_unreadable_files(Site& site);
 Result<void> accept_election_rules(Site& site);
+Result<void> accept_failed_operations(Site& site);
+Result<void> accept_second_faults(Site& site);
 
 }  // namespace mortar::sim

@@ -12,6 +12,16 @@ namespace {
 constexpr std::uint64_t SIZE_LIMIT_BYTES = 384u << 10;
 constexpr std::size_t SIZED_VALUE_BYTES = 8'000;
 
+// Adds options that remove nothing from a small, young topic without groups, and must not get in the way of the others.
+RetentionPolicy with_idle_options(DrillCluster& cluster, RetentionPolicy policy) {
+    Rng& rng = cluster.rng();
+    if (policy.max_age_ms == 0 && rng.one_in(2)) policy.max_age_ms = 86'400'000;
+    if (policy.max_bytes == 0 && rng.one_in(2)) policy.max_bytes = 1u << 30;
+    policy.when_settled = rng.one_in(2);
+    policy.drops_unsettled = rng.one_in(2);
+    return policy;
+}
+
 // The message is the oldest that is left, and must go between `due` and `due + lateness`.
 Result<void> expect_removal_at(DrillCluster& cluster, PartitionKey log, Sequence message,
                                MonoTime due, Duration lateness) {
@@ -28,7 +38,8 @@ Result<void> expect_removal_at(DrillCluster& cluster, PartitionKey log, Sequence
 Result<void> expire_steady_traffic(DrillCluster& cluster, TestClient& client) {
     constexpr Duration LIMIT = seconds(4);
     const PartitionKey log = MORTAR_TRY(client.create_topic("steady"));
-    MORTAR_TRY(client.set_policy("steady", {.max_age_ms = LIMIT.to_ms()}));
+    MORTAR_TRY(
+        client.set_policy("steady", with_idle_options(cluster, {.max_age_ms = LIMIT.to_ms()})));
     std::vector<MonoTime> sent_at;
     for (int i = 0; i < 160; ++i) {
         sent_at.push_back(cluster.world().now());
@@ -42,6 +53,23 @@ Result<void> expire_steady_traffic(DrillCluster& cluster, TestClient& client) {
                                   "under traffic, no message stays long after its limit"));
     }
     return cluster.delete_topic("steady");
+}
+
+Result<void> limit_after_restarts(Site& site, TestClient& client) {
+    DrillCluster& cluster = site.cluster();
+    const PartitionKey log = MORTAR_TRY(client.create_topic("restarted"));
+    MORTAR_TRY(client.publish(log, 2));
+    MORTAR_TRY(site.restart_all());
+    cluster.wait(seconds(11));
+    MORTAR_TRY(site.restart_all());
+    const MonoTime sent_at = cluster.world().now();
+    MORTAR_TRY(client.publish(log));
+    cluster.wait(RETENTION_EVERY * 5);
+    MORTAR_TRY(site.restart_all());
+    const Duration limit = cluster.world().now() - sent_at + seconds(5);
+    MORTAR_TRY(
+        client.set_policy("restarted", {.max_age_ms = static_cast<std::uint64_t>(limit.to_ms())}));
+    return expect_trimmed(cluster, log, 2, "a new age limit counts the time before a restart");
 }
 
 std::uint64_t segment_bytes_of(BrokerNode& broker, TopicId topic_id,
@@ -117,6 +145,9 @@ Result<void> accept_age_limit(Site& site) {
     MORTAR_TRY(client.publish(log));
     cluster.wait(seconds(1));
     const MonoTime stopped_at = cluster.world().now();
+    // Under a limit, age is replicated.
+    for (const auto& broker : cluster.brokers())
+        MORTAR_TRY(site.remove(*broker, "replica/arrivals"));
     MORTAR_TRY(site.restart_all());
     const Duration outage = cluster.world().now() - stopped_at;
     MORTAR_TRY(
@@ -124,7 +155,9 @@ Result<void> accept_age_limit(Site& site) {
 
     MORTAR_TRY(client.set_policy("aged", {}));
     cluster.wait(seconds(8));
-    return expect_trimmed(cluster, log, message.value, "a limit that is lifted removes nothing");
+    MORTAR_TRY(
+        expect_trimmed(cluster, log, message.value, "a limit that is lifted removes nothing"));
+    return limit_after_restarts(site, client);
 }
 
 Result<void> accept_size_limit(Site& site) {
@@ -133,7 +166,8 @@ Result<void> accept_size_limit(Site& site) {
     const PartitionKey log = MORTAR_TRY(client.create_topic("sized", 3));
     MORTAR_TRY(client.publish(sibling(log, 2), 6, SIZED_VALUE_BYTES));
     MORTAR_TRY(client.publish(log, 30, SIZED_VALUE_BYTES));
-    MORTAR_TRY(client.set_policy("sized", {.max_bytes = SIZE_LIMIT_BYTES}));
+    MORTAR_TRY(
+        client.set_policy("sized", with_idle_options(cluster, {.max_bytes = SIZE_LIMIT_BYTES})));
     MORTAR_TRY(expect_trimmed(cluster, log, 0, "a topic below its size limit keeps everything"));
     MORTAR_TRY(client.publish(log, 45, SIZED_VALUE_BYTES));
     MORTAR_TRY(expect_near_limit(cluster, client, log.topic_id));

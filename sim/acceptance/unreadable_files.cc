@@ -15,7 +15,8 @@ Result<void> corrupt_side_files(Site& site) {
     const PartitionKey log{MORTAR_TRY(cluster.create_topic(STORAGE_TOPIC)), PartitionIndex(0)};
     const DrillCluster::Stored first =
         MORTAR_TRY(cluster.publish_first_of(RESENDER, log, HEALED_SERVICE_WITHIN));
-    for (const char* ending : {".mqc", ".mqp", ".idx", ".mmd", ".bin", "stamps", "terms"}) {
+    for (const char* ending :
+         {".mqc", ".mqp", ".idx", ".mmd", ".bin", "stamps", "terms", "arrivals"}) {
         MORTAR_TRY(cluster.publish(STORAGE_TOPIC, 16u << 10));
         MORTAR_TRY(site.publish(STORAGE_TOPIC));
         MORTAR_TRY(cluster.await_healthy());
@@ -47,7 +48,7 @@ Result<void> fail_reads(Site& site) {
     for (const auto& broker : cluster.brokers()) {
         broker->configure = [](BrokerOptions& options) {
             options.tail_cache_bytes = 1;
-            options.care.scrub_pause = seconds(1);
+            options.care.scrub_pause = seconds(12);
         };
     }
     MORTAR_TRY(site.restart_all());
@@ -59,7 +60,7 @@ Result<void> fail_reads(Site& site) {
         return operation.op == DiskOp::READ && operation.path.starts_with("topics/");
     };
     cluster.start(behind);
-    cluster.wait(seconds(3));
+    cluster.wait(seconds(13));
     MORTAR_TRY(cluster.expect(leader.broker()->replica_status().needs_repair,
                               "a node reports a log that it cannot read"));
     leader.node().disk().faults().fails = nullptr;

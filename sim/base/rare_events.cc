@@ -14,6 +14,8 @@ const std::vector<RareEvent>& rare_events() {
          "the next chunk may be its neighbor in memory"},
         {NONE, "observer: a trim is first seen on a stopping broker",
          "its responses already show the new start"},
+        {NONE, "checker: a segment is corrupted while recovery copies it",
+         "the broker has no way to report that"},
         {NONE, "log: a corrupt start file is removed",
          "the log was repaired from a peer that had not trimmed it"},
         {NONE, "checker: a deposed leader commits a ledger entry",

@@ -124,10 +124,12 @@ class CorruptionReported final : public DiskChecker {
     void on_rot(std::size_t broker) override { lives_[broker].has_rotted = true; }
 
     void on_disk(BrokerNode& broker, const DiskOperation& done) override {
+        if (done.op == DiskOp::READ) return on_read(broker, done);
         if (done.op != DiskOp::LOCK && done.op != DiskOp::SYNC_DATA) return;
         Life& life = lives_[broker.index()];
         if (done.op == DiskOp::LOCK) {
             life.reported.clear();
+            life.read_corrupt.clear();
             if (life.has_rotted) life.met = StartSurvey(broker).run();
         } else if (life.has_rotted && broker.is_ready() && done.path.ends_with(".seg.tmp")) {
             on_segment_written(broker, std::string(done.path));
@@ -172,7 +174,18 @@ class CorruptionReported final : public DiskChecker {
         bool has_rotted = false;  // also in an earlier one
         Findings met;             // by its recovery, and not judged yet
         std::set<std::string, std::less<>> reported;
+        std::set<std::string> read_corrupt;  // segments
     };
+
+    void on_read(BrokerNode& broker, const DiskOperation& read) {
+        Life& life = lives_[broker.index()];
+        if (!life.has_rotted || !read.path.ends_with(".seg")) return;
+        const std::string path(read.path);
+        for (const std::uint64_t offset : broker.node().disk().corrupt_offsets(path)) {
+            if (offset >= read.file_offset && offset < read.file_offset + read.bytes)
+                life.read_corrupt.insert(path);
+        }
+    }
 
     void on_spoken_for(std::size_t broker, std::string_view subject) {
         Findings& met = lives_[broker].met;
@@ -183,7 +196,8 @@ class CorruptionReported final : public DiskChecker {
         met.erase(found);
     }
 
-    // A truncation replaces a segment without reading it, but with an empty one.
+    // A truncation replaces a segment without reading it, but with an empty one. Recovery replaces one with the records that it
+    // has read, and cannot know of corruption after that.
     void on_segment_written(BrokerNode& broker, const std::string& temporary) {
         const SimDisk& disk = broker.node().disk();
         const std::string path = temporary.substr(0, temporary.rfind('.'));
@@ -191,6 +205,10 @@ class CorruptionReported final : public DiskChecker {
         if (!key || disk.corrupt_offsets(path).empty() ||
             disk.cached_read_part(temporary, EMPTY_SEGMENT_BYTES, 1).empty())
             return;
+        const bool was_read = lives_[broker.index()].read_corrupt.contains(path);
+        MORTAR_SOMETIMES(!was_read && !lives_[broker.index()].reported.contains(log_name(*key)),
+                         "checker: a segment is corrupted while recovery copies it");
+        if (!was_read) return;
         judge_reported(broker.index(), log_name(*key), path,
                        "a broker reports a corrupt segment before it repairs it");
     }

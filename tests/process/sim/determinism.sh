@@ -63,7 +63,7 @@ for other in "$@"; do
     why=
     if [ ! -x "$other" ]; then
         why="is not built"
-    elif [ -n "$(find "$source_tree"/{core,io-sim,nemesis,sim} -name '*.[ch]*' -newer "$other" -print -quit)" ]; then
+    elif [ -n "$(find "$source_tree"/{core,io-sim,nemesis,sim} \( -name '*.cc' -o -name '*.h' \) -newer "$other" -print -quit)" ]; then
         why="is older than the sources"
     fi
     if [ -z "$why" ]; then

@@ -1,0 +1,147 @@
+// Two nodes hold the newest messages. One of them is down, and the other returns with a fault in any one of its files.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sim/acceptance/acceptance.h"
+#include "sim/acceptance/test_client.h"
+
+namespace mortar::sim {
+namespace {
+
+// A lease and a few attempts at an election.
+constexpr Duration ELECTION_WAIT = seconds(5);
+// The fault budget covers the loss of a whole segment once the journal's manifest does.
+constexpr Duration MANIFEST_WAIT = seconds(31);
+// A broker must refuse to start on a file with an unknown version.
+constexpr std::size_t VERSION_END = 6;
+
+enum class FileDamage : std::uint8_t { REMOVED, TRUNCATED, ZEROED, FLIPPED };
+constexpr std::array DAMAGE_NAMES = {"removed", "truncated", "zeroed", "flipped"};
+constexpr std::array DAMAGED_ENDINGS = {".jnl", ".jnl", "manifest", ".seg", ".seg", ".mqs",
+                                        ".mqc", ".mml", ".mml",     ".bin", ".mmd", "state"};
+
+std::optional<std::string> draw_file(Rng& rng, const SimDisk& disk, std::string_view ending) {
+    std::vector<std::string> paths;
+    for (const char* directory : {"journal", "metadata", "replica", "topics"}) {
+        for (const std::string& path : disk.durable_files(directory)) {
+            if (path.ends_with(ending)) paths.push_back(path);
+        }
+    }
+    if (paths.empty()) return std::nullopt;
+    return paths[rng.below(paths.size())];
+}
+
+Result<void> damage_file(Site& site, BrokerNode& broker, const std::string& path,
+                         FileDamage damage) {
+    if (damage == FileDamage::REMOVED) return site.remove(broker, path);
+    SimDisk& disk = broker.node().disk();
+    const ByteVector bytes = disk.durable_read(path).value();
+    const std::size_t used = as_string_view(bytes).find_last_not_of('\0') + 1;
+    if (used <= VERSION_END) return {};
+    const std::uint64_t offset = VERSION_END + site.cluster().rng().below(used - VERSION_END);
+    const std::uint64_t block = offset / PAGE_BYTES * PAGE_BYTES;
+    if (damage == FileDamage::TRUNCATED) {
+        disk.shorten(path, block);
+    } else if (damage == FileDamage::ZEROED) {
+        disk.overwrite(path, block, ByteVector(bytes.size() - block));
+    } else {
+        disk.overwrite(path, offset, ByteVector{bytes[offset] ^ std::byte{1}});
+    }
+    return {};
+}
+
+// The node of the second fault is the only one of the two that has the newest messages.
+Result<void> expect_no_leader_without_them(Site& site, BrokerNode& damaged, BrokerNode& behind,
+                                           const std::vector<std::string>& topics,
+                                           const std::string& fault) {
+    DrillCluster& cluster = site.cluster();
+    cluster.start(damaged);
+    cluster.start(behind);
+    cluster.wait(ELECTION_WAIT);
+    cluster.start(cluster.third(damaged, behind));
+    const Result<BrokerNode*> leader = cluster.await_healthy();
+    MORTAR_TRY(cluster.expect(leader.ok(), "a cluster becomes healthy after " + fault));
+    for (const std::string& topic : topics)
+        MORTAR_TRY(cluster.expect((*leader)->broker()->catalog().find_topic(topic) != nullptr,
+                                  "no topic is lost after " + fault));
+    return cluster.expect(site.expect_acknowledged().ok(), "no message is lost after " + fault);
+}
+
+Result<void> damage_one_file(Site& site, std::vector<std::string>& topics) {
+    DrillCluster& cluster = site.cluster();
+    Rng& rng = cluster.rng();
+    const std::string_view ending = DAMAGED_ENDINGS[rng.below(DAMAGED_ENDINGS.size())];
+    const auto damage = static_cast<FileDamage>(rng.below(DAMAGE_NAMES.size()));
+    BrokerNode& behind = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
+    BrokerNode& damaged = cluster.draw_other(behind);
+    cluster.kill(behind);
+    if (rng.one_in(2)) {
+        topics.push_back(fmt::format("new{}", topics.size()));
+        MORTAR_TRY(cluster.create_topic(topics.back()));
+    }
+    for (const std::string& topic : topics)
+        MORTAR_TRY(site.publish(topic));
+    if (damage == FileDamage::REMOVED && ending == ".seg") cluster.wait(MANIFEST_WAIT);
+    cluster.kill(cluster.third(damaged, behind));
+    if (rng.one_in(4)) MORTAR_TRY(site.stop(damaged));
+    cluster.kill(damaged);
+    const std::optional<std::string> path = draw_file(rng, damaged.node().disk(), ending);
+    const std::string fault =
+        fmt::format("{} of {} was {}", path.value_or("no file"), damaged.name(),
+                    DAMAGE_NAMES[static_cast<std::size_t>(damage)]);
+    cluster.tell(fault);
+    if (path) MORTAR_TRY(damage_file(site, damaged, *path, damage));
+    MORTAR_TRY(expect_no_leader_without_them(site, damaged, behind, topics, fault));
+    // The scrub finds what no start reads, and only then is the fault budget whole.
+    cluster.wait(seconds(3));
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.expect(site.holds_acknowledged(damaged), "a node is repaired after " + fault);
+}
+
+// Its peers have restarted since they last heard from it.
+Result<void> return_from_old_image(Site& site, const std::string& topic) {
+    DrillCluster& cluster = site.cluster();
+    BrokerNode& outdated = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
+    cluster.kill(outdated);
+    DiskState image = outdated.node().disk().image();
+    cluster.start(outdated);
+    MORTAR_TRY(site.publish(topic));
+    cluster.wait(seconds(8));
+    for (const auto& broker : cluster.brokers())
+        cluster.kill(*broker);
+    outdated.node().disk().restore(std::move(image));
+    for (const auto& broker : cluster.brokers())
+        cluster.start(*broker);
+    cluster.wait(ELECTION_WAIT);
+    MORTAR_TRY(cluster.expect(site.take_exit(outdated), "a node exits if its disk is outdated"));
+    cluster.restart(outdated);
+    MORTAR_TRY(cluster.await_healthy());
+    return site.expect_acknowledged();
+}
+
+}  // namespace
+
+Result<void> accept_second_faults(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    // The followers of a new cluster convert their directories a moment after the leader.
+    MORTAR_TRY(cluster.await("every directory has the newest format", ELECTION_WAIT, [&cluster] {
+        return std::ranges::all_of(cluster.brokers(), [](const auto& broker) {
+            return as_string_view(broker->durable_image().read("identity", 0, 64))
+                .starts_with(fmt::format("mortarmq identity {}\n", STORAGE_FORMAT_MAX));
+        });
+    }));
+    std::vector<std::string> topics = {"trimmed", "whole"};
+    for (const std::string& topic : topics) {
+        MORTAR_TRY(cluster.create_topic(topic));
+        MORTAR_TRY(cluster.publish(topic, 8u << 10));
+    }
+    MORTAR_TRY(TestClient(cluster).purge("trimmed"));
+    for (const auto& broker : cluster.brokers())
+        broker->configure = [](BrokerOptions& options) { options.care.scrub_pause = seconds(2); };
+    for (int round = 0; round < 6; ++round)
+        MORTAR_TRY(damage_one_file(site, topics));
+    return return_from_old_image(site, topics.front());
+}
+
+}  // namespace mortar::sim

@@ -114,10 +114,12 @@ Result<void> expect_bad_archives_refused(Site& site, BrokerNode& broker,
     return {};
 }
 
-// Whichever of its writes or syncs fails, a restore either says so or is complete.
+// Whichever of its writes or syncs fails, a restore either says so or is complete. Its clean-up may fail too.
 Result<void> restore_despite_disk_error(Site& site, BrokerNode& broker, ByteSpan archive) {
     std::int64_t countdown = site.cluster().rng().between(1, 100);
-    broker.node().disk().faults().fails = [&countdown](const DiskOperation& operation) {
+    std::int64_t removals = site.cluster().rng().between(1, 8);
+    broker.node().disk().faults().fails = [&](const DiskOperation& operation) {
+        if (countdown <= 0) return operation.op == DiskOp::REMOVE && --removals == 0;
         return operation.op == DiskOp::SYNC_DATA && --countdown == 0;
     };
     const Result<void> restored = site.restore(broker, archive);

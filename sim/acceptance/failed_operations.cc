@@ -34,9 +34,14 @@ std::size_t count_entries(DrillCluster& cluster, const std::string& directory,
     return most;
 }
 
-Result<void> fail_topic_removal(DrillCluster& cluster, TestClient& client) {
+Result<void> fail_topic_removal(Site& site, TestClient& client) {
+    DrillCluster& cluster = site.cluster();
     const PartitionKey log = MORTAR_TRY(client.create_topic("deleted"));
-    MORTAR_TRY(client.publish(log, 20, 8'000));
+    MORTAR_TRY(client.publish(log));
+    // A clean shutdown moves the record from the journal to a segment.
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    MORTAR_TRY(site.stop(leader));
+    MORTAR_TRY(site.restart_all());
     const std::string directory = "topics/" + std::to_string(log.topic_id.value);
     fail_on_all_disks(cluster, DiskOp::REMOVE, directory);
     MORTAR_TRY(cluster.delete_topic("deleted"));
@@ -46,6 +51,20 @@ Result<void> fail_topic_removal(DrillCluster& cluster, TestClient& client) {
     cluster.wait(RETRIED_WITHIN);
     return cluster.expect(count_entries(cluster, directory, "") == 0,
                           "a deleted topic's files go once removals work again");
+}
+
+Result<void> fail_topic_opening(DrillCluster& cluster, TestClient& client) {
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    const MonoTime until = cluster.world().now() + seconds(2);
+    leader.node().disk().faults().fails = [&cluster, until](const DiskOperation& operation) {
+        return cluster.world().now() < until && operation.path.starts_with("topics");
+    };
+    (void)cluster.create_topic("unopened", 1, milliseconds(500));
+    const Topic* topic = leader.broker()->catalog().find_topic("unopened");
+    if (topic == nullptr) return cluster.expect(false, "a topic is created without its files");
+    MORTAR_TRY(client.send(client::encoded(wire::Sub{"early", topic->topic_id})));
+    heal_all_disks(cluster);
+    return cluster.expect(cluster.world().now() >= until, "a member joins only an open topic");
 }
 
 Result<void> fail_journal_removal(Site& site, TestClient& client) {
@@ -67,7 +86,8 @@ Result<void> fail_journal_removal(Site& site, TestClient& client) {
 
 Result<void> accept_failed_operations(Site& site) {
     TestClient client(site.cluster());
-    MORTAR_TRY(fail_topic_removal(site.cluster(), client));
+    MORTAR_TRY(fail_topic_removal(site, client));
+    MORTAR_TRY(fail_topic_opening(site.cluster(), client));
     return fail_journal_removal(site, client);
 }
 

@@ -165,6 +165,48 @@ Result<void> expect_admitted(DrillCluster& cluster, const std::string& secret, b
     return expect_admitted(cluster, holder, is_admitted, rule);
 }
 
+// A follower holds a connection while it is cut off, and then learns of the revocation, perhaps from a snapshot.
+Result<void> revoke_behind_a_partition(DrillCluster& cluster, TestClient& owner,
+                                       const Permissions& rights) {
+    const std::string secret = MORTAR_TRY(owner.create_token("waiting", rights));
+    const std::uint64_t token_id =
+        MORTAR_TRY(owner.run(client::list_tokens)).tokens.back().token_id;
+    cluster.wait(seconds(1));
+    BrokerNode& follower = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
+    TestClient holder(cluster);
+    std::unique_ptr<Conn> connection;
+    const auto connect = [&](Fiber& fiber, const client::QueryContext& context) -> Result<void> {
+        const std::string address = client_addresses(cluster.brokers().size()).at(follower.index());
+        connection = MORTAR_TRY(holder.env().net.connect(fiber, address, context.deadline));
+        const ByteVector frame = client::encoded(wire::Connect{.token = as_byte_span(secret)});
+        const ByteSpan parts[] = {frame};
+        return connection->write(fiber, parts, context.deadline);
+    };
+    MORTAR_TRY(holder.run(connect));
+    const auto is_open = [&] {
+        return holder
+            .run([&](Fiber& fiber, const client::QueryContext&) -> Result<void> {
+                ByteVector response(256);
+                const MonoTime deadline = holder.env().clock.now() + seconds(1);
+                while (MORTAR_TRY(connection->read(fiber, response, deadline)) > 0) {
+                }
+                return {};
+            })
+            .is(ErrorCode::TIMED_OUT);
+    };
+    MORTAR_TRY(cluster.expect(is_open(), "a follower admits a named token"));
+    const std::vector<PathFaultId> cuts = cluster.isolate(follower);
+    cluster.wait(seconds(8));
+    MORTAR_TRY(owner.send(
+        client::encoded(wire::TokenRequest{wire::TokenAction::REVOKE, "waiting", token_id})));
+    for (int i = 0; i < 32; ++i)
+        MORTAR_TRY(owner.set_policy("shop", {}));
+    for (const PathFaultId cut : cuts)
+        cluster.world().network().heal_path(cut);
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.expect(!is_open(), "a revocation ends a connection to a follower");
+}
+
 }  // namespace
 
 Result<void> accept_permissions(Site& site) {
@@ -255,7 +297,7 @@ Result<void> accept_revocation(Site& site) {
                                    "a repeated revocation spares a new token of that name"));
         MORTAR_TRY(expect_admitted(cluster, *holders[1], true, "a token outlasts failovers"));
     }
-    return {};
+    return revoke_behind_a_partition(cluster, owner, rights);
 }
 
 }  // namespace mortar::sim

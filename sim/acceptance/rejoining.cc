@@ -111,6 +111,51 @@ Result<void> depose_and_stop(Site& site) {
                           "a message does not inherit the age of a truncated one");
 }
 
+// Its successor trims to a position before, at or after the end of the deposed leader's own records.
+Result<void> depose_and_trim(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    site.forget_acknowledged();
+    const PartitionKey log{MORTAR_TRY(cluster.create_topic("purged")), PartitionIndex(0)};
+    const std::vector<PathFaultId> cuts = cluster.isolate(*MORTAR_TRY(cluster.await_healthy()));
+    for (const ProducerId producer : {ProducerId(101), ProducerId(102)})
+        MORTAR_TRY(cluster.expect(!cluster.publish_first_of(producer, log, LEASE / 4).ok(),
+                                  "a leader acknowledges nothing alone"));
+    cluster.wait(LEASE);
+    MORTAR_TRY(cluster.await_leader(QUIET_FAILOVER_WITHIN));
+    TestClient client(cluster);
+    MORTAR_TRY(client.publish(log, 1 + cluster.rng().below(3)));
+    MORTAR_TRY(client.purge("purged"));
+    cluster.wait(seconds(1));
+    MORTAR_TRY(site.publish("purged"));
+    if (cluster.rng().one_in(2)) {
+        cluster.restart(*MORTAR_TRY(cluster.await_leader(QUIET_FAILOVER_WITHIN)));
+        MORTAR_TRY(cluster.await_leader(QUIET_FAILOVER_WITHIN));
+    }
+    for (const PathFaultId cut : cuts)
+        cluster.world().network().heal_path(cut);
+    return expect_whole_in_this_term(site);
+}
+
+// The follower is installed without the log, because its first repairs fail.
+Result<void> repair_late(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const PartitionKey log = MORTAR_TRY(site.publish(REJOINED_TOPIC)).log;
+    BrokerNode& corrupt = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
+    MORTAR_TRY(site.stop(corrupt));
+    SimDisk& disk = corrupt.node().disk();
+    const std::string directory = partition_folder(log.topic_id.value, 0);
+    MORTAR_TRY(site.remove(corrupt, log_files(disk, directory, ".seg").at(0)));
+    disk.faults().fails = [](const DiskOperation& operation) {
+        return operation.path.ends_with(".seg.tmp");
+    };
+    cluster.start(corrupt);
+    cluster.wait(seconds(2));
+    disk.faults().fails = nullptr;
+    cluster.wait(seconds(3));
+    MORTAR_TRY(site.publish(REJOINED_TOPIC));
+    return expect_whole_in_this_term(site);
+}
+
 Result<void> fill_and_reconnect(Site& site) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& full = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
@@ -160,13 +205,15 @@ Result<void> accept_deposed_leader(Site& site) {
     MORTAR_TRY(site.cluster().create_topic(REJOINED_TOPIC));
     for (std::uint64_t count = 0; count < 3; ++count)
         MORTAR_TRY(depose_and_reelect(site, count));
-    return depose_and_stop(site);
+    MORTAR_TRY(depose_and_stop(site));
+    return depose_and_trim(site);
 }
 
 Result<void> accept_repaired_follower(Site& site) {
     MORTAR_TRY(site.cluster().create_topic(REJOINED_TOPIC));
     MORTAR_TRY(site.publish(REJOINED_TOPIC));
     MORTAR_TRY(fill_and_reconnect(site));
+    MORTAR_TRY(repair_late(site));
     MORTAR_TRY(corrupt_and_restart(site, "journal", ".jnl", 20));
     MORTAR_TRY(corrupt_and_restart(site, "journal", ".jnl", PAGE_BYTES + 8));
     return corrupt_and_restart(site, "journal", "manifest", 20);

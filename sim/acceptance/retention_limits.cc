@@ -114,6 +114,17 @@ Result<void> expect_near_limit(DrillCluster& cluster, TestClient& client, TopicI
                           "a size limit trims the largest partitions");
 }
 
+Result<void> limit_equal_partitions(DrillCluster& cluster, TestClient& client) {
+    const PartitionKey log = MORTAR_TRY(client.create_topic("equal", 2));
+    for (std::uint16_t i = 0; i < 2; ++i)
+        MORTAR_TRY(client.publish(sibling(log, i), 40, SIZED_VALUE_BYTES));
+    MORTAR_TRY(client.set_policy("equal", {.max_bytes = SIZE_LIMIT_BYTES}));
+    cluster.wait(RETENTION_EVERY * 3);
+    const Sequence least =
+        std::min(trimmed_through(cluster, log), trimmed_through(cluster, sibling(log, 1)));
+    return cluster.expect(least >= Sequence(10), "equal partitions share a size limit");
+}
+
 }  // namespace
 
 Result<void> accept_age_limit(Site& site) {
@@ -163,6 +174,7 @@ Result<void> accept_age_limit(Site& site) {
 Result<void> accept_size_limit(Site& site) {
     DrillCluster& cluster = site.cluster();
     TestClient client(cluster);
+    MORTAR_TRY(limit_equal_partitions(cluster, client));
     const PartitionKey log = MORTAR_TRY(client.create_topic("sized", 3));
     MORTAR_TRY(client.publish(sibling(log, 2), 6, SIZED_VALUE_BYTES));
     MORTAR_TRY(client.publish(log, 30, SIZED_VALUE_BYTES));

@@ -99,7 +99,7 @@ Result<void> damage_one_file(Site& site, std::vector<std::string>& topics) {
     return cluster.expect(site.holds_acknowledged(damaged), "a node is repaired after " + fault);
 }
 
-// Its peers have restarted since they last heard from it.
+// Its peers have restarted since they last heard from it, and it may first run alone for longer than it has forgotten.
 Result<void> return_from_old_image(Site& site, const std::string& topic) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& outdated = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
@@ -111,8 +111,11 @@ Result<void> return_from_old_image(Site& site, const std::string& topic) {
     for (const auto& broker : cluster.brokers())
         cluster.kill(*broker);
     outdated.node().disk().restore(std::move(image));
-    for (const auto& broker : cluster.brokers())
-        cluster.start(*broker);
+    cluster.start(outdated);
+    if (cluster.rng().one_in(2)) cluster.wait(seconds(15));
+    for (const auto& broker : cluster.brokers()) {
+        if (broker.get() != &outdated) cluster.start(*broker);
+    }
     cluster.wait(ELECTION_WAIT);
     MORTAR_TRY(cluster.expect(site.take_exit(outdated), "a node exits if its disk is outdated"));
     cluster.restart(outdated);

@@ -197,6 +197,15 @@ TEST(Recovery, every_bad_length_in_a_synced_record_is_damage_and_stops_there) {
     }
 }
 
+TEST(Recovery, removes_a_corrupt_checkpoint_without_a_journal) {
+    const std::string path = std::string(FOLDER) + "/checkpoint.mqc";
+    KilledLog world;
+    world.disk.put(path, ByteVector(21));
+    world.open_again();
+    EXPECT_EQ(world.log->last_sequence(), Sequence(30));
+    EXPECT_FALSE(world.disk.exists(path));
+}
+
 TEST(Recovery, a_bad_record_in_a_segment_with_a_successor_is_damage_even_at_its_end) {
     LogOptions options;
     options.segment_max_bytes = 4096;

@@ -110,7 +110,10 @@ TEST_F(MqttBridgeFaults, a_dropped_puback_shows_as_a_stall_and_is_retried) {
 
 TEST_F(MqttBridgeFaults, a_message_that_makes_the_broker_hang_up_is_a_dead_letter) {
     state.hangs_up_on = has_dot;
-    produce({{"10.0.0.7", "on"}, {"b", "next"}});
+    // The keys have different partitions, between which there is no order.
+    produce("10.0.0.7", {"on"});
+    ASSERT_TRUE(run_until([this] { return bridge->status().out_received == 1; }, seconds(10)));
+    produce("b", {"next"});
     EXPECT_TRUE(settles([this] { return dead_letters.size() == 1; }, seconds(20)));
     EXPECT_EQ(commands(), Texts{"next"});
     EXPECT_EQ(count_lines("devices/10.0.0.7/cmd"), 1U);

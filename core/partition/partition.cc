@@ -216,13 +216,13 @@ void Partition::quarantine(Quarantine reason) {
     quarantine_ = std::max(quarantine_, reason);
     MORTAR_ASSERT(is_quarantined());
     if (!is_new) return;
-    raise_alarm(parts_.env.log, Alarm::PARTITION_QUARANTINED,
-                {{"partition", log_name(key_)},
-                 {"folder", partition_folder(key_)},
-                 {"faulty_from", std::to_string(faulty_from().value_or(flushed().next()).value)},
-                 {"commit_seq", std::to_string(commit_seq().value)},
-                 {"advice",
-                  "keep a copy of the folder; nothing is written to it any more (runbook RB-1)"}});
+    raise_alarm(
+        parts_.env.log, Alarm::PARTITION_QUARANTINED,
+        {{"partition", log_name(key_)},
+         {"folder", partition_folder(key_)},
+         {"faulty_from", std::to_string(faulty_from().value_or(flushed().next()).value)},
+         {"commit_seq", std::to_string(commit_seq().value)},
+         {"advice", "unless log_repaired follows, keep a copy of the directory (runbook RB-1)"}});
     parts_.listener.on_state_changed(*this);
 }
 

@@ -74,7 +74,9 @@ RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
         const Sequence needed_after = released.through;
         if (goal.when_settled && !groups.empty()) {
             released.lower_to({settled_by_any(topic, groups, i), HoldKind::SKIPPED});
-            released.lower_to(released_by_readers(topic.topic_id, i));
+            // Readers are not to blame where nothing would go without them.
+            if (released.through > trimmed)
+                released.lower_to(released_by_readers(topic.topic_id, i));
             decision.through[i] = std::max(decision.through[i], released.through);
             if (std::max(decision.through[i], trimmed) < by_groups.through ||
                 released.kind == HoldKind::PARKED)

@@ -122,9 +122,15 @@ Result<void> restore_despite_disk_error(Site& site, BrokerNode& broker, ByteSpan
         if (countdown <= 0) return operation.op == DiskOp::REMOVE && --removals == 0;
         return operation.op == DiskOp::SYNC_DATA && --countdown == 0;
     };
-    const Result<void> restored = site.restore(broker, archive);
-    broker.node().disk().faults().fails = nullptr;
-    return restored.ok() ? restored : site.restore(broker, archive);
+    broker.node().restart();
+    Result<void> restored =
+        site.cluster().call(broker.node(), "a restore is repeated", [&](Fiber& fiber) {
+            const bool is_done = Site::restore(fiber, broker, archive).ok();
+            broker.node().disk().faults().fails = nullptr;
+            return is_done ? Result<void>() : Site::restore(fiber, broker, archive);
+        });
+    Site::power_off(broker);
+    return restored;
 }
 
 Result<void> restore_everywhere(Site& site, const SteppedBackup& backup) {

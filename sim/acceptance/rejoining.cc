@@ -148,6 +148,8 @@ Result<void> repair_late(Site& site) {
     disk.faults().fails = [](const DiskOperation& operation) {
         return operation.path.ends_with(".seg.tmp");
     };
+    cluster.restart(*MORTAR_TRY(cluster.await_leader(LEASE)));
+    MORTAR_TRY(cluster.await_leader(QUIET_FAILOVER_WITHIN));
     cluster.start(corrupt);
     cluster.wait(seconds(2));
     disk.faults().fails = nullptr;

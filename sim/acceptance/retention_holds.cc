@@ -112,6 +112,9 @@ Result<void> hold_until_settled(Site& site, TestClient& client) {
     MORTAR_TRY(client.delete_group("early"));
     MORTAR_TRY(
         expect_trimmed(cluster, log, 7, "what a deleted group had settled goes, and no more"));
+    MORTAR_TRY(site.restart_all());
+    cluster.wait(RETENTION_EVERY * 2);
+    MORTAR_TRY(expect_hold(cluster, client, "queue", {Hold::SKIPPED}));
     MORTAR_TRY(client.set_policy("queue", {.max_age_ms = 1, .when_settled = true}));
     return expect_trimmed(cluster, log, 10, "a message goes as soon as one option removes it");
 }

@@ -68,15 +68,14 @@ Result<void> expect_no_leader_without_them(Site& site, BrokerNode& damaged, Brok
     return cluster.expect(site.expect_acknowledged().ok(), "no message is lost after " + fault);
 }
 
-Result<void> damage_one_file(Site& site, std::vector<std::string>& topics) {
+Result<void> damage_one_file(Site& site, std::vector<std::string>& topics, std::string_view ending,
+                             FileDamage damage) {
     DrillCluster& cluster = site.cluster();
     Rng& rng = cluster.rng();
-    const std::string_view ending = DAMAGED_ENDINGS[rng.below(DAMAGED_ENDINGS.size())];
-    const auto damage = static_cast<FileDamage>(rng.below(DAMAGE_NAMES.size()));
     BrokerNode& behind = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
     BrokerNode& damaged = cluster.draw_other(behind);
     cluster.kill(behind);
-    if (rng.one_in(2)) {
+    if (ending == ".mml" || rng.one_in(2)) {
         topics.push_back(fmt::format("new{}", topics.size()));
         MORTAR_TRY(cluster.create_topic(topics.back()));
     }
@@ -140,10 +139,19 @@ Result<void> accept_second_faults(Site& site) {
         MORTAR_TRY(cluster.publish(topic, 8u << 10));
     }
     MORTAR_TRY(TestClient(cluster).purge("trimmed"));
+    // Enough mutations for a snapshot that no durable mark covers yet.
+    for (int i = 0; i < 8; ++i)
+        MORTAR_TRY(cluster.manage("whole", {wire::ManageAction::ALTER, UINT8_MAX}));
     for (const auto& broker : cluster.brokers())
         broker->configure = [](BrokerOptions& options) { options.care.scrub_pause = seconds(2); };
-    for (int round = 0; round < 6; ++round)
-        MORTAR_TRY(damage_one_file(site, topics));
+    // These leave the least evidence.
+    for (const char* ending : {".mml", ".jnl"})
+        MORTAR_TRY(damage_one_file(site, topics, ending, FileDamage::REMOVED));
+    for (int round = 0; round < 4; ++round) {
+        const char* ending = DAMAGED_ENDINGS[cluster.rng().below(DAMAGED_ENDINGS.size())];
+        const auto damage = static_cast<FileDamage>(cluster.rng().below(DAMAGE_NAMES.size()));
+        MORTAR_TRY(damage_one_file(site, topics, ending, damage));
+    }
     return return_from_old_image(site, topics.front());
 }
 

@@ -87,6 +87,7 @@ std::string explain_pem_file(const std::string& path, PemContent wanted,
                              const std::string& openssl_reason) {
     std::error_code failed;
     if (std::filesystem::is_directory(path, failed)) return "it is a directory";
+    if (!std::filesystem::exists(path, failed)) return openssl_reason + relative_path_note(path);
     // Fails for a pipe too, which cannot be read twice.
     const std::uintmax_t size = std::filesystem::file_size(path, failed);
     if (failed || size > PEM_INSPECTED_BYTES_MAX) return openssl_reason;
@@ -95,6 +96,13 @@ std::string explain_pem_file(const std::string& path, PemContent wanted,
     if (!file.read(bytes.data(), static_cast<std::streamsize>(size))) return openssl_reason;
     const std::string mistake = pem_mistake(bytes, wanted);
     return mistake.empty() ? openssl_reason : mistake;
+}
+
+std::string relative_path_note(const std::string& path) {
+    std::error_code failed;
+    const std::filesystem::path directory = std::filesystem::current_path(failed);
+    if (failed || path.starts_with('/')) return "";
+    return fmt::format(" (the path is relative to the working directory, {})", directory.string());
 }
 
 }  // namespace mortar::tls

@@ -12,4 +12,7 @@ enum class PemContent : std::uint8_t { CERTIFICATES, PRIVATE_KEY };
 std::string explain_pem_file(const std::string& path, PemContent wanted,
                              const std::string& openssl_reason);
 
+// To append to an error about a file: where a relative path was looked up. Empty for an absolute one.
+std::string relative_path_note(const std::string& path);
+
 }  // namespace mortar::tls

@@ -73,12 +73,13 @@ export function policyText({ maxAgeMs, maxBytes, whenSettled, dropsUnsettled }) 
 export function holdText(reason, group) {
   const who = group ? `group ${visible(group)}` : "a group";
   const [label, cause, advice = ""] = {
-    unsettled: [`held by ${who}`, `${capital(who)} has not settled them.`, "Let the group catch up, delete it, or let retention drop unsettled messages."],
+    unsettled: [`held by ${who}`, `${capital(who)} has not settled them.`, "If retention drops unsettled messages, one is in flight: stop the consumer that holds it. "
+      + "Otherwise turn that on, let the group catch up, or delete it."],
     parked: [`held by ${who}`, `${capital(who)} has parked a message.`, "Seek or delete the group, or purge the unsettled messages too."],
     dead_letter: [`held by ${who}`, `${capital(who)} of the source topic is writing a dead letter.`],
     backup: ["held by a backup", "A running backup has yet to copy them."],
-    reader: ["held by a reader", "A client without a group is reading them, or was a few seconds ago."],
-    skipped: ["keeps skipped messages", "Every group started after them, so none has settled them.", "Consume them in a new group, or purge the topic."],
+    reader: ["held by a reader", "A client without a group is reading them or just was, or a new leader is waiting 5 s for such clients."],
+    skipped: ["keeps skipped messages", "Every group started after them or was moved past them, so none has settled them.", "Consume them in a new group, or purge the topic."],
   }[reason] ?? ["held", "This page does not know the broker's reason."];
   return { label, cause, advice };
 }

@@ -97,6 +97,51 @@ class Failover(ClusterTest):
         cluster.publish("new", b"with two nodes")
 
 
+class LostFiles(ClusterTest):
+    def test_a_topic_survives_a_lost_metadata_log_while_its_other_replica_is_down(self):
+        cluster = self.cluster
+        intact, damaged, lagging = cluster.start_new()
+        wait_until_healthy(cluster)
+        cluster.kill(lagging)
+        cluster.create_topic("young")
+        cluster.publish("young", b"acknowledged")
+        cluster.kill(intact, damaged)
+        max(damaged.data.glob("metadata/log-*.mml"), key=lambda path: int(path.stem.removeprefix("log-"))).unlink()
+        cluster.start(damaged, lagging)
+
+        def is_rejected():
+            self.assertIsNone(cluster.leader())
+            return all("UNCLEAN_ELECTION_REJECTED" in node.status().get("trouble", "") for node in (damaged, lagging))
+
+        wait_until(is_rejected, "both nodes have stood for election in vain")
+        cluster.start(intact)
+        wait_until_healthy(cluster)
+        cluster.kill(intact)
+        self.assertEqual(cli(cluster, "consume", "young", "--from", "earliest"), "acknowledged\n")
+
+    def test_a_node_with_a_corrupt_replica_state_rejoins(self):
+        cluster = self.cluster
+        leader, damaged, _ = cluster.start_new()
+        cluster.create_topic("t")
+        cluster.publish("t", b"before")
+        wait_until_healthy(cluster)
+        cluster.kill(damaged)
+        state = damaged.data / "replica/state"
+        content = bytearray(state.read_bytes())
+        content[-1] ^= 0xFF
+        state.write_bytes(content)
+        command = [damaged.broker, "--config", damaged.directory / "broker.json", "--check-config"]
+        checked = subprocess.run(command, capture_output=True, text=True, check=False)
+        cluster.start(damaged)
+        wait_until_healthy(cluster)
+        self.assertIn("replica_state_corrupt", damaged.log())
+        cluster.kill(leader)
+        cluster.publish("t", b"after")
+        self.assertEqual(cli(cluster, "consume", "t", "--from", "earliest"), "before\nafter\n")
+        self.assertEqual(checked.returncode, 0, checked.stderr)
+        self.assertIn("will rejoin", checked.stderr)
+
+
 class FullFollower(ClusterTest):
     def setUp(self):
         super().setUp()

@@ -82,6 +82,18 @@ class Settings(unittest.TestCase):
         self.expect_refusal("can be read or changed by others", "--check-config", **variables)
         self.expect_refusal("client_digests_file: cannot read absent", "--dev", "--check-config", CLIENT_DIGESTS_FILE="absent")
 
+    def test_a_missing_file_with_a_relative_path_says_where_it_was_looked_for(self) -> None:
+        cluster = {"NODE_ID": "1", "PEERS": "1=a:1,2=b:1,3=c:1"}
+        self.file.write_text(json.dumps(LOCAL))
+        for variables in (
+            {"TLS_CERT_FILE": "node.pem", "TLS_KEY_FILE": "node.key"},
+            {"CLIENT_DIGESTS_FILE": "client.sha256"},
+            cluster | {"PEER_KEY_FILE": "peer.key"},
+            cluster,
+        ):
+            self.expect_refusal(f"relative to the working directory, .*{self.root.name}", *CHECK_FILE, **variables)
+        self.assertNotIn("relative", self.run_broker(*CHECK_FILE, CLIENT_DIGESTS_FILE=str(self.root / "absent")).stderr)
+
     def test_dev_takes_a_host_and_a_port(self) -> None:
         config = self.effective("--dev", "--host", "::1", "--port", "08188", "--check-config")
         self.assertEqual([config[f"listen_{name}"] for name in ("client", "admin", "ws")], ["[::1]:8188", "[::1]:8190", "[::1]:8191"])

@@ -28,7 +28,7 @@ add_test(NAME process.retention_space COMMAND ${OWN_NETWORK} python3 -B ${PROCES
 add_test(NAME process.retention_space_heavy COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/retention_space_test.py ${CMAKE_BINARY_DIR}/bin Heavy)
 set_tests_properties(process.retention_holds process.retention_space process.retention_space_heavy PROPERTIES TIMEOUT 600)
 set_tests_properties(process.retention_space_heavy PROPERTIES LABELS full)
-foreach(scenario addresses typed_words tokens saved_files spreadsheets json_lines wording escapes round_trip reading times seek_and_lag terminal dead_letters)
+foreach(scenario addresses typed_words tokens saved_files spreadsheets json_lines wording escapes no_groups round_trip reading times seek_and_lag terminal dead_letters)
   add_test(NAME process.cli_${scenario} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/usage_test.py ${CMAKE_BINARY_DIR}/bin ${scenario})
   set_tests_properties(process.cli_${scenario} PROPERTIES TIMEOUT 300)
 endforeach()

@@ -110,6 +110,18 @@ class DumpDirectory(unittest.TestCase):
         ):
             self.assertIn(line + "\n", output)
 
+    def test_a_topic_or_partition_is_shown_with_its_records_in_the_journal(self):
+        (self.data / "topics").rename(self.root / "volume")
+        (self.data / "topics").symlink_to(self.root / "volume")
+        self.assertEqual(messages(self.dump("topics")), MESSAGES)
+        self.flip(START, 20)
+        self.expect_damage(f"{START} is corrupt", "topics/1")
+        for path in ("topics/3", "topics/3/0", "topics/3/0/.."):
+            self.assertEqual(messages(self.dump(path)), fixture.values("orders", 1, fixture.ORDERS_COUNT))
+        self.assertEqual(messages(self.dump("topics/7/0")), fixture.values("fresh", 1, fixture.FRESH_COUNT))
+        for path in ("topics/655", "topics/3/9", "topics/3/0/missing.seg", "metadata"):
+            self.dump(path, status=3)
+
     def test_each_file_is_intact_by_itself(self):
         (self.data / "journal/reserve").write_bytes(b"anything")
         (self.data / "replica/probe").write_bytes(bytes(512))

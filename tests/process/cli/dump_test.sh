@@ -92,6 +92,7 @@ done
 dump "$work"
 [ $code -eq 3 ] || fail "a directory: exit $code"
 grep -q "directory" "$work/out" || fail "a directory is not called one"
+grep -qF "$work/*" "$work/out" || fail "a directory gets no advice"
 dump "$work/no-such-file"
 [ $code -eq 3 ] || fail "a missing file: exit $code"
 timeout 60 "$bin/mortarmq-dump" "$segment" >/dev/full 2>"$work/out"

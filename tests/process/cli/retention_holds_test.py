@@ -37,6 +37,7 @@ class Skipped(ClusterCase):
         self.assertEqual(self.consume("t", "g", 5), list(range(101, 106)))
         self.wait_until_removed("t", 10)
         self.expect_skipped(10)
+        self.cli("topics", "describe", "t", says="or was moved past them")
         self.assertEqual(self.cli("topics", "purge", "t", "--yes"), "purged\t95\t0\n")
         self.produce("t", 1)
         self.consume("t", "g", 1)
@@ -146,7 +147,7 @@ class Tools(ClusterCase):
         read_and_describe()
         self.consume("t", "g", 1)
         wait_until(lambda: read_and_describe() == "reader", "the reason")
-        self.cli("topics", "describe", "t", says="a client without a group is reading them")
+        self.cli("topics", "describe", "t", says="a client without a group is reading them or just was, or a new leader is waiting")
         self.wait_until_removed("t", 2)
 
     def test_a_holding_group_is_named_only_to_those_who_may_see_it(self):

@@ -206,6 +206,7 @@ def in_flight(broker):
             expect(run(broker, "topics purge t --yes --drop-unsettled", says="in flight"), "purged\t0\t5\n")
             run(broker, "topics alter t --max-age 1ms --drop-unsettled")
             wait_until(lambda: topic(broker)["retention"]["held_by"] == "g", "the holder is named")
+            run(broker, "topics describe t", says="group g has a message that is in flight")
         finally:
             consumer.terminate()
     wait_until(lambda: topic(broker)["removed"] == 5, "the returned messages expire")

@@ -112,6 +112,9 @@ def addresses(mq: Cli) -> None:
         expect(mq.rows("topics list --admin", other.admin), [["x", "2", "active", "1"]])
         expect(mq.rows("topics list"), [["x", "1", "active", "-"]])
         expect(mq.rows("groups list"), [["g", "x", "0", "empty"]])
+        expect(mq.rows("groups list --wide", says="only the admin port reports them; give --admin")[0][4:6], ["-", "-"])
+        expect(mq.rows("groups list --wide --admin", mq.broker.admin)[0][4:6], ["0", "0"])
+        expect(mq.stderr, "")
         expect(mq.rows("top --once --interval 100ms"), [["x", "g", "0.0", "0.0", "0", "empty"]])
         mq("topics delete x --yes --addr", other.address, says=f"cluster: {other.address}\ndeletes x with all its messages")
         expect(mq("topics list --addr", other.address), b"")
@@ -326,6 +329,25 @@ def escapes(mq: Cli) -> None:
     wait_for_letters(mq, "g", 1)
     expect(mq.on_terminal("dlq show t 0 1 --value"), shown[:1])
     expect(mq("dlq show t 0 1 --value"), value)
+    name = "missing/\x1b[2J"
+    for command in ["produce t", "produce t --ack-log", "verify", "topics list --token-file", "topics list --ca-file"]:
+        mq(command, name, code=2, says=r"missing/\x1b[2J")
+        assert "\x1b" not in mq.stderr, command
+    for program, *options in [["mortarmq-dump"], ["mortarmqd", "--check-config", "--config"]]:
+        errors = subprocess.run([mq.broker.programs / program, *options, name], capture_output=True, timeout=60, check=False).stderr
+        assert rb"missing/\x1b[2J" in errors and b"\x1b" not in errors, errors
+
+
+def no_groups(mq: Cli) -> None:
+    mq.broker.start()
+    for topic in ["unread", "read"]:
+        mq("topics create --when-settled", topic)
+        mq("produce", topic, stdin=b"kept\n")
+    mq("groups seek g --topic read --to earliest --yes")
+    for port in [[], ["--admin", mq.broker.admin]]:
+        mq("topics describe unread", *port, says="the topic has no groups; --when-settled removes nothing")
+        mq("topics describe read", *port)
+        assert "no groups" not in mq.stderr, mq.stderr
 
 
 def round_trip(mq: Cli) -> None:
@@ -534,7 +556,7 @@ def released_broker(mq: Cli) -> None:
 
 
 def main() -> None:
-    scenarios = [addresses, typed_words, tokens, saved_files, round_trip, reading, times, seek_and_lag, terminal]
+    scenarios = [addresses, typed_words, tokens, saved_files, round_trip, reading, times, seek_and_lag, terminal, no_groups]
     by_name = {scenario.__name__: scenario for scenario in [*scenarios, spreadsheets, json_lines, wording, escapes, dead_letters, released_broker]}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("programs", help="directory with mortarmq and mortarmqd")

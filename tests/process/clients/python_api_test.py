@@ -288,6 +288,7 @@ class Consuming(BrokerTest):
 
     def test_the_manual(self):
         blocks = re.findall(r"^```python\n(.*?)^```", (ROOT / "docs/python.md").read_text(), re.MULTILINE | re.DOTALL)
+        blocks = [block for block in blocks if "ca_file" not in block]  # this broker has no TLS
         script = "\n".join(blocks).replace("127.0.0.1:7188", self.broker.address).replace("range(1000)", "range(20)")
         script = script.replace("timeout=5", "timeout=0.2")
         script = script.replace("handle_order", "(lambda _: consumer.close())")

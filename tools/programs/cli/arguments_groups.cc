@@ -16,7 +16,8 @@ void add_groups_list(cmdline::App& groups, Invocation& invocation) {
                  "\nColumns: group, topic, lag, state. total_lag is the number of unsettled "
                  "messages, and lag that of the\n"
                  "partition that has the most; on a terminal the two change places. state is empty "
-                 "(no members),\nrebalancing or stable.\n");
+                 "(no members),\nrebalancing or stable. With --addr, parked and expired need "
+                 "--admin too.\n");
 }
 
 void add_groups_describe(cmdline::App& groups, Invocation& invocation) {

@@ -70,7 +70,7 @@ void print_summary(const GlobalOptions& options, const char* result, const Conte
     const Columns columns{"result", "as_of", "topics", "groups", "tokens", "messages", "bytes"};
     if (!is_stdout_taken) return print_table(options, columns, row);
     for (const std::string& line : aligned_lines(columns, nlohmann::ordered_json::array({row})))
-        fmt::print(stderr, "{}\n", line);
+        print_stderr("{}\n", line);
 }
 
 int refuse_archive(const std::string& file, const Error& error) {
@@ -185,11 +185,11 @@ int restore_backup(const GlobalOptions& options, const Restore& arguments) {
     if (!become_owner_of(config->data_dir))
         return refuse("cannot become the owner of " + config->data_dir);
     std::error_code ignored;
-    fmt::print(stderr, "restoring node {} of {} into {}\n", config->node_id.value,
-               config->peers.size() > 1 ? "a cluster of three" : "a single-node broker",
-               displayable((std::filesystem::current_path(ignored) / config->data_dir)
-                               .lexically_normal()
-                               .string()));
+    print_stderr("restoring node {} of {} into {}\n", config->node_id.value,
+                 config->peers.size() > 1 ? "a cluster of three" : "a single-node broker",
+                 displayable((std::filesystem::current_path(ignored) / config->data_dir)
+                                 .lexically_normal()
+                                 .string()));
     const auto read = [&config](Fiber& fiber, Env& env, const backup::Source& source,
                                 const auto& on_progress) {
         return backup::restore(fiber, env, *config, source, on_progress);
@@ -197,8 +197,7 @@ int restore_backup(const GlobalOptions& options, const Restore& arguments) {
     const int exit_code =
         with_archive(options, arguments.file, *input, config->data_dir, "restored", read);
     if (exit_code == EXIT_DONE && config->peers.size() > 1)
-        fmt::print(stderr,
-                   "restore the same archive on the other two nodes, then start all three\n");
+        print_stderr("restore the same archive on the other two nodes, then start all three\n");
     return exit_code;
 }
 

@@ -131,7 +131,7 @@ int run_command(const GlobalOptions& given, Access access, const Command& comman
 void complain(std::string_view text) {
     while (!text.empty()) {
         const std::string_view line = text.substr(0, text.find('\n'));
-        fmt::print(stderr, "mortarmq: {}\n", displayable(line));
+        print_stderr("mortarmq: {}\n", displayable(line));
         text.remove_prefix(std::min(line.size() + 1, text.size()));
     }
 }
@@ -227,7 +227,7 @@ int wait_connected(Fiber& fiber, const Session& session, client::Link& link,
         const Result<void> up = link.wait_up(fiber, next);
         if (up.ok()) return EXIT_DONE;
         if (is_interrupted) {
-            fmt::print(stderr, "mortarmq: stopped before a broker answered\n");
+            print_stderr("mortarmq: stopped before a broker answered\n");
             return EXIT_UNREACHABLE;
         }
         if (!up.is(ErrorCode::TIMED_OUT) || next == deadline)

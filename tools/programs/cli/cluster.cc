@@ -6,6 +6,7 @@
 #include "core/client/admin.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
+#include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
 
@@ -16,10 +17,10 @@ int cluster_upgrade(Fiber& fiber, Session& session) {
             client::manage(fiber, session.env, link, {}, {wire::ManageAction::RAISE_FORMAT},
                            session.connect_deadline());
         if (!raised.ok()) return report(raised.error());
-        fmt::print(stderr,
-                   "the cluster is at storage format {}; it can no longer be rolled back to "
-                   "release 0.1.0{}\n",
-                   raised->format, raised->format >= 3 ? " or 0.2.0" : "");
+        print_stderr(
+            "the cluster is at storage format {}; it can no longer be rolled back to "
+            "release 0.1.0{}\n",
+            raised->format, raised->format >= 3 ? " or 0.2.0" : "");
         const nlohmann::ordered_json row = {{"result", "upgraded"}, {"format", raised->format}};
         print_table(session.options, {"result", "format"}, row);
         return EXIT_DONE;

@@ -156,22 +156,22 @@ void print_start_steps(const std::filesystem::path& root, const ClusterHosts& ho
     const bool shares_hosts = hosts[0].is_loopback || hosts[0].host == hosts[1].host ||
                               hosts[0].host == hosts[2].host || hosts[1].host == hosts[2].host;
     if (shares_hosts) {
-        fmt::print(stderr, "\nStart each node in its directory, on its host:\n");
+        print_stderr("\nStart each node in its directory, on its host:\n");
         for (std::size_t i = 0; i < hosts.size(); ++i) {
-            fmt::print(stderr, "  (cd {} && exec mortarmqd --config broker.json) &\n",
-                       shell_path(root / node_directory(i)));
+            print_stderr("  (cd {} && exec mortarmqd --config broker.json) &\n",
+                         shell_path(root / node_directory(i)));
         }
         return;
     }
-    fmt::print(stderr, "\nCopy each node's directory to its host:\n");
+    print_stderr("\nCopy each node's directory to its host:\n");
     for (std::size_t i = 0; i < hosts.size(); ++i) {
-        fmt::print(stderr, "  scp -rp {} {}\n", shell_path(root / node_directory(i)),
-                   shell_word("root@" + hosts[i].bracketed_host() + ":"));
+        print_stderr("  scp -rp {} {}\n", shell_path(root / node_directory(i)),
+                     shell_word("root@" + hosts[i].bracketed_host() + ":"));
     }
-    fmt::print(stderr,
-               "\nOn each host, as root:\n"
-               "  apt-get install ./mortarmq_*.deb\n"
-               "  mortarmq-setup-node ~/node[123]\n");
+    print_stderr(
+        "\nOn each host, as root:\n"
+        "  apt-get install ./mortarmq_*.deb\n"
+        "  mortarmq-setup-node ~/node[123]\n");
 }
 
 void print_next_steps(const std::filesystem::path& root, const ClusterHosts& hosts) {
@@ -179,15 +179,15 @@ void print_next_steps(const std::filesystem::path& root, const ClusterHosts& hos
     std::vector<std::string> addresses;
     for (const ClusterHost& host : hosts)
         addresses.push_back(host.address(NodePort::CLIENT));
-    fmt::print(stderr,
-               "\nWhen all three nodes run, connect:\n"
-               "  mortarmq --addr {} --ca-file {} --token-file {} topics list\n"
-               "\nKeep {} private. It holds the CA key, which must not go to nodes or clients.\n"
-               "You need it to replace a node, and to renew the certificates before they expire:\n"
-               "  mortarmq cluster renew --dir {}\n",
-               shell_word(fmt::format("{}", fmt::join(addresses, ","))),
-               shell_path(root / "client/ca.pem"), shell_path(root / "client/token"),
-               shell_path(root), shell_path(root));
+    print_stderr(
+        "\nWhen all three nodes run, connect:\n"
+        "  mortarmq --addr {} --ca-file {} --token-file {} topics list\n"
+        "\nKeep {} private. It holds the CA key, which must not go to nodes or clients.\n"
+        "You need it to replace a node, and to renew the certificates before they expire:\n"
+        "  mortarmq cluster renew --dir {}\n",
+        shell_word(fmt::format("{}", fmt::join(addresses, ","))),
+        shell_path(root / "client/ca.pem"), shell_path(root / "client/token"), shell_path(root),
+        shell_path(root));
 }
 
 void warn_of_long_validity(const ClusterFiles& arguments) {
@@ -216,9 +216,9 @@ int cluster_renew(const GlobalOptions& options, const ClusterFiles& arguments) {
     if (!rows.ok()) return refuse(rows.error().detail);
     print_table(options, {"node_id", "certificate", "expires"}, *rows);
     warn_of_long_validity(arguments);
-    fmt::print(stderr,
-               "\nCopy each node.pem to its node, into /etc/mortarmq with the Debian package. Then "
-               "send the node SIGHUP:\n  systemctl reload mortarmqd\n");
+    print_stderr(
+        "\nCopy each node.pem to its node, into /etc/mortarmq with the Debian package. Then "
+        "send the node SIGHUP:\n  systemctl reload mortarmqd\n");
     return EXIT_DONE;
 }
 

@@ -62,9 +62,9 @@ class Consumption {
         notes_.stop(fiber);
         consumer_.close(fiber);
         if (is_up && isatty(STDERR_FILENO) == 1) {
-            fmt::print(stderr, "{}, {} {}\n", counted(printed_count_, "message"),
-                       arguments_.reject ? consumer_.stats().nacked : consumer_.stats().acked,
-                       arguments_.reject ? "rejected" : "acknowledged");
+            print_stderr("{}, {} {}\n", counted(printed_count_, "message"),
+                         arguments_.reject ? consumer_.stats().nacked : consumer_.stats().acked,
+                         arguments_.reject ? "rejected" : "acknowledged");
         }
         return exit_code == EXIT_DONE && is_refused_ ? EXIT_REFUSED : exit_code;
     }
@@ -131,15 +131,15 @@ class Consumption {
         if (exit_code != EXIT_DONE || interrupted_ || is_count_reached()) return exit_code;
         if (consumer_.stats().subscriptions > 0) {
             if (consumer_.link().is_up()) return EXIT_DONE;
-            fmt::print(stderr,
-                       "mortarmq: the broker went away, and there may be more messages; run it "
-                       "again when the broker is back\n");
+            print_stderr(
+                "mortarmq: the broker went away, and there may be more messages; run it "
+                "again when the broker is back\n");
             return EXIT_UNREACHABLE;
         }
         const std::optional<Error>& refusal = consumer_.join_refusal();
-        fmt::print(stderr, "mortarmq: the group was not joined within {}: {}\n",
-                   duration_text(arguments_.timeout),
-                   refusal ? refusal->to_string() : "no leader, or no such topic");
+        print_stderr("mortarmq: the group was not joined within {}: {}\n",
+                     duration_text(arguments_.timeout),
+                     refusal ? refusal->to_string() : "no leader, or no such topic");
         return EXIT_UNREACHABLE;
     }
 
@@ -185,12 +185,12 @@ class Consumption {
     }
 
     int report_full_window() const {
-        fmt::print(stderr,
-                   "mortarmq: stopped after {}, there may be more: a member gets at most "
-                   "{} messages or {} MiB that it does not acknowledge; to look at a topic, "
-                   "leave out --group and --no-ack\n",
-                   counted(printed_count_, "message"), NO_ACK_CREDIT_COUNT,
-                   client::WINDOW_BYTES_MAX >> 20);
+        print_stderr(
+            "mortarmq: stopped after {}, there may be more: a member gets at most "
+            "{} messages or {} MiB that it does not acknowledge; to look at a topic, "
+            "leave out --group and --no-ack\n",
+            counted(printed_count_, "message"), NO_ACK_CREDIT_COUNT,
+            client::WINDOW_BYTES_MAX >> 20);
         return EXIT_REFUSED;
     }
 
@@ -217,11 +217,11 @@ class Consumption {
         const Result<void> taken = output_.write(fiber, std::exchange(text_, {}));
         if (!taken.ok()) {
             const bool is_one = batch_.size() == 1;
-            fmt::print(stderr,
-                       "mortarmq: cannot write to the standard output: {}; the last {} {} not "
-                       "acknowledged and {} again\n",
-                       taken.error().detail, counted(batch_.size(), "message"),
-                       is_one ? "is" : "are", is_one ? "will come" : "come");
+            print_stderr(
+                "mortarmq: cannot write to the standard output: {}; the last {} {} not "
+                "acknowledged and {} again\n",
+                taken.error().detail, counted(batch_.size(), "message"), is_one ? "is" : "are",
+                is_one ? "will come" : "come");
             return false;
         }
         printed_count_ += batch_.size();
@@ -264,7 +264,7 @@ int consume(Fiber& fiber, Session& session, const Consume& arguments) {
     Result<Format> format =
         Format::parse(arguments.format, !arguments.is_raw && isatty(STDOUT_FILENO) == 1);
     if (!format.ok()) {
-        fmt::print(stderr, "mortarmq: {}\n", format.error().detail);
+        print_stderr("mortarmq: {}\n", format.error().detail);
         return EXIT_ARGUMENTS;
     }
     const Result<client::StartPoint> start =

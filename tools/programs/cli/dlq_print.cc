@@ -156,8 +156,8 @@ int dlq_list(Fiber& fiber, Session& session, const DeadLetters& arguments) {
     const int exit_code = scan_open_letters(fiber, session, arguments, scan);
     if (exit_code != EXIT_DONE) return exit_code;
     print_rows(session, scan, rows);
-    fmt::print(stderr, "{}{}\n", counted(rows.size(), "dead letter"),
-               scan.may_be_more ? "; there may be more: these are the first ones" : "");
+    print_stderr("{}{}\n", counted(rows.size(), "dead letter"),
+                 scan.may_be_more ? "; there may be more: these are the first ones" : "");
     return EXIT_DONE;
 }
 

@@ -133,18 +133,18 @@ class Replay {
             }
         }
         if (!table.empty()) print_table(session_.options, columns, table);
-        fmt::print(stderr, "{} published to {} again, {} failed\n",
-                   counted(published_count, "dead letter"), names_.source_topic, failed_count_);
+        print_stderr("{} published to {} again, {} failed\n",
+                     counted(published_count, "dead letter"), names_.source_topic, failed_count_);
         if (died_again_count_ > 0) {
-            fmt::print(stderr, "{} of them died again meanwhile and are dead letters again\n",
-                       died_again_count_);
+            print_stderr("{} of them died again meanwhile and are dead letters again\n",
+                         died_again_count_);
         }
         const std::uint64_t acked_count = reader_.consumer().stats().acked;
         if (acked_count < published_count) {
-            fmt::print(stderr,
-                       "mortarmq: of {} of them it is not known whether they are settled: the next "
-                       "replay may publish these once more\n",
-                       published_count - acked_count);
+            print_stderr(
+                "mortarmq: of {} of them it is not known whether they are settled: the next "
+                "replay may publish these once more\n",
+                published_count - acked_count);
         }
     }
 

@@ -6,6 +6,7 @@
 
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
+#include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
 namespace {
@@ -68,7 +69,7 @@ int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek
         print_moves(session, before, *located);
         if (before.member_count > 0)
             complain("the group has members, so this move would be refused");
-        fmt::print(stderr, "dry run: nothing was changed\n");
+        print_stderr("dry run: nothing was changed\n");
         return EXIT_DONE;
     }
     if (before.member_count > 0) {

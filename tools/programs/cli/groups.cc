@@ -79,13 +79,12 @@ void print_members(const Session& session, const ordered_json& group) {
     const auto member_count = summary.at("members").get<std::size_t>();
     if (member_count == 0) {
         const ordered_json& lag = summary.at("total_lag");
-        fmt::print(stderr, "{} has no members now, and is {} behind; --partitions shows where\n",
-                   name,
-                   lag.is_null() ? "an unknown number of messages"
-                                 : counted(lag.get<std::uint64_t>(), "message"));
+        print_stderr("{} has no members now, and is {} behind; --partitions shows where\n", name,
+                     lag.is_null() ? "an unknown number of messages"
+                                   : counted(lag.get<std::uint64_t>(), "message"));
     } else if (member_count > rows.size()) {
-        fmt::print(stderr, "{} without a partition; --admin lists all members\n",
-                   counted(member_count - rows.size(), "more member"));
+        print_stderr("{} without a partition; --admin lists all members\n",
+                     counted(member_count - rows.size(), "more member"));
     }
     print_table(session.options, {"member", "assignment_epoch", "ownership_epoch", "lag"}, rows);
 }
@@ -110,6 +109,14 @@ int groups_list(Fiber& fiber, Session& session, const GroupsList& arguments) {
     if (arguments.wide)
         columns.insert(columns.end(), {"parked", "expired", is_terminal ? "lag" : "total_lag"});
     print_table(session.options, columns, rows);
+    if (arguments.wide && !rows.empty() && !session.answered_by.is_admin) {
+        // Lists do not use an assumed address, which is often closed or may be another broker's.
+        const AddressList& admins = session.options.admins;
+        complain("parked and expired are unknown: only the admin port reports them" +
+                 (admins.source == Source::ASSUMED
+                      ? "; give --admin, probably " + admins.text()
+                      : std::string(", and it was not reached or needs a token with --monitor")));
+    }
     return EXIT_DONE;
 }
 
@@ -121,9 +128,9 @@ int groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& argume
     const ordered_json& group = std::get<ordered_json>(page);
     const ordered_json expired = field_or_null(group, "expired");
     if (expired.is_number() && expired != 0) {
-        fmt::print(stderr, "{} expired before {} settled {}\n",
-                   counted(expired.get<std::uint64_t>(), "message"), displayable(arguments.name),
-                   expired == 1 ? "it" : "them");
+        print_stderr("{} expired before {} settled {}\n",
+                     counted(expired.get<std::uint64_t>(), "message"), displayable(arguments.name),
+                     expired == 1 ? "it" : "them");
     }
     if (is_terminal) {
         print_table(session.options, {"group", "topic", "total_lag", "state", "members"},
@@ -146,10 +153,10 @@ int groups_delete(Fiber& fiber, Session& session, const GroupsDelete& arguments)
         const Result<void> deleted = client::delete_group(fiber, session.env, link, arguments.name,
                                                           session.connect_deadline());
         if (deleted.is(ErrorCode::GROUP_EXISTS_MISMATCH)) {
-            fmt::print(stderr,
-                       "mortarmq: {} has members: stop them first; `mortarmq groups describe {}` "
-                       "shows them\n",
-                       arguments.name, arguments.name);
+            print_stderr(
+                "mortarmq: {} has members: stop them first; `mortarmq groups describe {}` "
+                "shows them\n",
+                arguments.name, arguments.name);
             return EXIT_REFUSED;
         }
         const bool is_missing = deleted.is(ErrorCode::UNKNOWN_TOPIC);

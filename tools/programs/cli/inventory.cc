@@ -202,6 +202,20 @@ AdminPage fetch_groups(Fiber& fiber, Session& session) {
         [&](client::Link& link) { return list_groups(fiber, session, link); });
 }
 
+AdminPage fetch_group_names(Fiber& fiber, Session& session) {
+    const auto query = [&](client::Link& link) -> Result<ordered_json> {
+        const auto entries = client::list(fiber, session.query(link), wire::Subject::GROUP);
+        if (!entries.ok()) return entries.error();
+        ordered_json groups = ordered_json::array();
+        for (const wire::ListEntry& entry : *entries)
+            groups.push_back({{"group", entry.name}, {"topic", entry.topic}});
+        return groups;
+    };
+    return fetch(
+        fiber, session, false, [&] { return ask_admin_for_all(fiber, session, "group", "groups"); },
+        query);
+}
+
 AdminPage fetch_topic(Fiber& fiber, Session& session, const std::string& name) {
     const auto query = [&](client::Link& link) -> Result<ordered_json> {
         return topic_json(name,

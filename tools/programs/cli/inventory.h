@@ -14,6 +14,8 @@ namespace mortar::cli {
 // Arrays.
 AdminPage fetch_topics(Fiber& fiber, Session& session, bool with_dead_letters);
 AdminPage fetch_groups(Fiber& fiber, Session& session);
+// Cheaper, but a group may have only the fields group and topic.
+AdminPage fetch_group_names(Fiber& fiber, Session& session);
 
 // Objects with a partition_list.
 AdminPage fetch_topic(Fiber& fiber, Session& session, const std::string& name);

@@ -148,7 +148,7 @@ void MessageMaker::print_note(const Tally& tally, std::string_view one, std::str
                                   ? fmt::format("{} {} {}", unit(), tally.first_line, one)
                                   : fmt::format("{0} {1}s {2}, the first is {1} {3}", tally.count,
                                                 unit(), many, tally.first_line);
-    fmt::print(stderr, "{}{}{}\n", which, rest.empty() ? "" : "; ", rest);
+    print_stderr("{}{}{}\n", which, rest.empty() ? "" : "; ", rest);
 }
 
 void MessageMaker::print_notes() const {

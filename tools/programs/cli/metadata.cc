@@ -13,7 +13,7 @@
 namespace mortar::cli {
 
 void name_cluster(const Session& session) {
-    fmt::print(stderr, "cluster: {}\n", session.options.clients.text());
+    print_stderr("cluster: {}\n", session.options.clients.text());
 }
 
 int confirm_deletion(const Session& session, const std::string& name, const std::string& what_goes,
@@ -25,13 +25,13 @@ int confirm_deletion(const Session& session, const std::string& name, const std:
                         verb));
     }
     name_cluster(session);
-    fmt::print(stderr, "{}\n", displayable(what_goes));
+    print_stderr("{}\n", displayable(what_goes));
     if (is_sure) return EXIT_DONE;
-    fmt::print(stderr, "type the name again to {} it: ", verb);
+    print_stderr("type the name again to {} it: ", verb);
     std::string typed;
     std::getline(std::cin, typed);
     if (typed == name) return EXIT_DONE;
-    fmt::print(stderr, "mortarmq: not {}d\n", verb);
+    print_stderr("mortarmq: not {}d\n", verb);
     return EXIT_ARGUMENTS;
 }
 

@@ -6,6 +6,7 @@
 
 #include "tools/programs/cli/admin_stats.h"
 #include "tools/programs/cli/table.h"
+#include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
 
@@ -48,7 +49,7 @@ int print_node(Fiber& fiber, Session& session, Columns columns, bool with_storag
     const std::string trouble = has_leader ? std::string() : node.value("trouble", std::string());
     if (!trouble.empty()) {
         const int code = node.value("trouble_code", ordered_json(0)).get<int>();
-        fmt::print(stderr, "mortarmq: no leader was elected: {:#06x} {}\n", code, trouble);
+        print_stderr("mortarmq: no leader was elected: {:#06x} {}\n", code, trouble);
         row["trouble"] = trouble;
         row["trouble_code"] = node.at("trouble_code");
     }

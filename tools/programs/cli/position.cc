@@ -9,6 +9,7 @@
 #include "core/base/quantity.h"
 #include "core/base/text_input.h"
 #include "tools/programs/cli/cli.h"
+#include "tools/programs/cli/text.h"
 #include "tools/programs/cli/times.h"
 
 namespace mortar::cli {
@@ -39,8 +40,8 @@ Result<client::StartPoint> resolve_position(const PositionOptions& options,
                               "; a position can also be earliest, latest or a "
                               "sequence, and --last N counts from the end");
     }
-    fmt::print(stderr, "starting at {}{}\n", local_text(std::max<std::uint64_t>(*time, 1)),
-               *time > now_unix_ms ? ", which is in the future: that is the same as latest" : "");
+    print_stderr("starting at {}{}\n", local_text(std::max<std::uint64_t>(*time, 1)),
+                 *time > now_unix_ms ? ", which is in the future: that is the same as latest" : "");
     return at(wire::Origin::TIME, *time);
 }
 

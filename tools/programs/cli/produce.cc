@@ -50,8 +50,8 @@ class Production {
         notes_.stop(fiber);
         producer_.close(fiber);
         if (is_ack_log_lost_) {
-            fmt::print(stderr, "mortarmq: cannot write {}: acknowledged lines are missing in it\n",
-                       arguments_.ack_log);
+            print_stderr("mortarmq: cannot write {}: acknowledged lines are missing in it\n",
+                         arguments_.ack_log);
             if (exit_code == EXIT_DONE) exit_code = EXIT_ARGUMENTS;
         }
         return exit_code;
@@ -73,8 +73,7 @@ class Production {
     bool open_ack_log() {
         if (arguments_.ack_log.empty()) return true;
         ack_log_ = std::fopen(arguments_.ack_log.c_str(), "w");
-        if (ack_log_ == nullptr)
-            fmt::print(stderr, "mortarmq: cannot write {}\n", arguments_.ack_log);
+        if (ack_log_ == nullptr) print_stderr("mortarmq: cannot write {}\n", arguments_.ack_log);
         return ack_log_ != nullptr;
     }
 
@@ -85,8 +84,8 @@ class Production {
         (void)producer_.flush(fiber);
         if (exit_code == EXIT_DONE || line_number_ > 0) summarize();
         if (exit_code == EXIT_INTERRUPTED)
-            fmt::print(stderr, "interrupted: {} {} was the last that was read\n", maker_.unit(),
-                       line_number_);
+            print_stderr("interrupted: {} {} was the last that was read\n", maker_.unit(),
+                         line_number_);
         if (exit_code != EXIT_DONE || failed_count_ == 0) return exit_code;
         return refused_ ? EXIT_REFUSED : EXIT_UNREACHABLE;
     }
@@ -95,7 +94,7 @@ class Production {
         while (true) {
             Result<std::optional<std::string>> line = reader_.next(fiber);
             if (!line.ok()) {
-                fmt::print(stderr, "mortarmq: {}\n", line.error().detail);
+                print_stderr("mortarmq: {}\n", line.error().detail);
                 return EXIT_ARGUMENTS;
             }
             if (!line->has_value()) return interrupted_ ? EXIT_INTERRUPTED : EXIT_DONE;
@@ -175,7 +174,7 @@ class Production {
             summary += fmt::format(", {} sent again, {} of them stored already", stats.resent,
                                    stats.deduplicated);
         }
-        fmt::print(stderr, "{}\n", summary);
+        print_stderr("{}\n", summary);
         maker_.print_notes();
         if (!session_.options.json) return;
         fmt::print("{}\n", nlohmann::ordered_json({{"published", latencies_.count()},
@@ -214,7 +213,7 @@ class Production {
 int produce(Fiber& fiber, Session& session, const Produce& arguments) {
     for (const std::string& path : arguments.files) {
         if (path == "-" || access(path.c_str(), R_OK) == 0) continue;
-        fmt::print(stderr, "mortarmq: cannot read {}: {}\n", path, std::strerror(errno));
+        print_stderr("mortarmq: cannot read {}: {}\n", path, std::strerror(errno));
         return EXIT_ARGUMENTS;
     }
     Result<MessageMaker> maker = MessageMaker::create(arguments);

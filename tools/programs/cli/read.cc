@@ -34,7 +34,7 @@ class Reading {
             [this](Fiber& own, client::Link& link) { return print_all(own, link); });
         if (exit_code == EXIT_INTERRUPTED && follows_) return EXIT_DONE;
         if (exit_code == EXIT_DONE && isatty(STDERR_FILENO) == 1)
-            fmt::print(stderr, "{}\n", counted(printed_count_, "message"));
+            print_stderr("{}\n", counted(printed_count_, "message"));
         return exit_code;
     }
 

@@ -7,6 +7,7 @@
 #include "tools/programs/cli/inventory.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
+#include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
 
@@ -35,30 +36,30 @@ void name_holding_groups(Fiber& fiber, const Session& session, const std::string
         if (group.at("topic") != topic || (unsettled == 0 && (parked == 0 || parked.is_null())))
             continue;
         // Only the admin port reports parked messages.
-        fmt::print(stderr, "group {}: {} unsettled{}\n", as_column(group.at("group")),
-                   as_column(unsettled),
-                   parked.is_null() ? "" : fmt::format(", {} parked", as_column(parked)));
+        print_stderr("group {}: {} unsettled{}\n", as_column(group.at("group")),
+                     as_column(unsettled),
+                     parked.is_null() ? "" : fmt::format(", {} parked", as_column(parked)));
     }
 }
 
 void explain_purge(Fiber& fiber, const Session& session, const TopicsPurge& arguments,
                    const wire::ManageResult& purged) {
-    fmt::print(stderr, "removed {} messages, kept {}\n", purged.removed_count, purged.kept_count);
+    print_stderr("removed {} messages, kept {}\n", purged.removed_count, purged.kept_count);
     if (purged.kept_count == 0) return;
     using Kind = RetentionHold::Kind;
     if (purged.hold.kind == Kind::BACKUP || purged.hold.kind == Kind::DEAD_LETTER) {
-        fmt::print(stderr, "{}; purge again when it has ended\n",
-                   hold_text(purged.hold.reason(), purged.hold.group));
+        print_stderr("{}; purge again when it has ended\n",
+                     hold_text(purged.hold.reason(), purged.hold.group, arguments.drops_unsettled));
         return;
     }
     if (arguments.drops_unsettled) {
-        fmt::print(stderr,
-                   "a partition is kept from the first message that is in flight or is becoming a "
-                   "dead letter; stop the consumers and purge again\n");
+        print_stderr(
+            "a partition is kept from the first message that is in flight or is becoming a "
+            "dead letter; stop the consumers and purge again\n");
     } else {
-        fmt::print(stderr,
-                   "a partition is kept from the first message that a group has not settled or has "
-                   "parked; --drop-unsettled removes those too\n");
+        print_stderr(
+            "a partition is kept from the first message that a group has not settled or has "
+            "parked; --drop-unsettled removes those too\n");
     }
     name_holding_groups(fiber, session, arguments.name);
 }
@@ -68,9 +69,9 @@ void explain_purge(Fiber& fiber, const Session& session, const TopicsPurge& argu
 int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
     const RetentionOptions& given = arguments.retention;
     if (given.fields() == 0) {
-        fmt::print(stderr,
-                   "mortarmq: nothing to change: give --max-age, --max-size, --[no-]when-settled "
-                   "or --[no-]drop-unsettled\n");
+        print_stderr(
+            "mortarmq: nothing to change: give --max-age, --max-size, --[no-]when-settled "
+            "or --[no-]drop-unsettled\n");
         return EXIT_ARGUMENTS;
     }
     name_cluster(session);
@@ -83,12 +84,12 @@ int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
         if (!before.ok()) return report(before.error());
         const RetentionPolicy wanted = given.applied_to(before->policy);
         if (drops_without_limit(wanted)) {
-            fmt::print(stderr,
-                       "mortarmq: nothing was changed: --drop-unsettled needs --max-age or "
-                       "--max-size{}\n",
-                       given.drops_unsettled.has_value()
-                           ? ""
-                           : "; add --no-drop-unsettled to remove the last limit");
+            print_stderr(
+                "mortarmq: nothing was changed: --drop-unsettled needs --max-age or "
+                "--max-size{}\n",
+                given.drops_unsettled.has_value()
+                    ? ""
+                    : "; add --no-drop-unsettled to remove the last limit");
             return EXIT_ARGUMENTS;
         }
         const Result<wire::ManageResult> after =

@@ -8,6 +8,7 @@
 
 #include "core/base/quantity.h"
 #include "core/wire/messages.h"
+#include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
 namespace {
@@ -50,15 +51,19 @@ std::string policy_text(const RetentionPolicy& policy) {
 void warn_of_small_limit(const RetentionPolicy& policy, std::uint16_t partition_count) {
     const std::uint64_t least = std::uint64_t{partition_count} * SMALL_SEGMENT_BYTES;
     if (policy.max_bytes == 0 || policy.max_bytes >= least) return;
-    fmt::print(stderr,
-               "mortarmq: warning: a limit of {} cannot be kept: each partition keeps up to {}, so "
-               "this topic can take {}\n",
-               size_limit_text(policy.max_bytes), size_limit_text(SMALL_SEGMENT_BYTES),
-               size_limit_text(least));
+    print_stderr(
+        "mortarmq: warning: a limit of {} cannot be kept: each partition keeps up to {}, so "
+        "this topic can take {}\n",
+        size_limit_text(policy.max_bytes), size_limit_text(SMALL_SEGMENT_BYTES),
+        size_limit_text(least));
 }
 
-std::string hold_text(std::string_view reason, const std::string& group) {
+std::string hold_text(std::string_view reason, const std::string& group, bool drops_unsettled) {
     const std::string who = group.empty() ? "a group" : "group " + group;
+    if (reason == "unsettled" && drops_unsettled)
+        return who +
+               " has a message that is in flight or is becoming a dead letter; if that lasts, stop "
+               "the consumer that holds it";
     if (reason == "unsettled")
         return who + " has not settled them; let it catch up, delete it, or use --drop-unsettled";
     if (reason == "parked")
@@ -67,9 +72,11 @@ std::string hold_text(std::string_view reason, const std::string& group) {
     if (reason == "dead_letter") return who + " of the source topic is writing a dead letter";
     if (reason == "backup") return "a running backup has yet to copy them";
     if (reason == "reader")
-        return "a client without a group is reading them, or was a few seconds ago";
+        return "a client without a group is reading them or just was, or a new leader is waiting 5 "
+               "s for such clients";
     if (reason == "skipped")
-        return "every group started after them, so none has settled them; consume them in a new "
+        return "every group started after them or was moved past them, so none has settled them; "
+               "consume them in a new "
                "group, or purge the topic";
     return "this program does not know the broker's reason";
 }

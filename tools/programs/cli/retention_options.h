@@ -31,6 +31,7 @@ std::string policy_text(const RetentionPolicy& policy);
 void warn_of_small_limit(const RetentionPolicy& policy, std::uint16_t partition_count);
 
 // What holds messages and how that ends, as a sentence. reason: see RetentionHold. group: empty if it is not known.
-std::string hold_text(std::string_view reason, const std::string& group);
+// drops_unsettled: of the policy or the purge that is held up.
+std::string hold_text(std::string_view reason, const std::string& group, bool drops_unsettled);
 
 }  // namespace mortar::cli

@@ -1,11 +1,15 @@
 // Users' bytes as output: nothing in them may act on a terminal or break a line of a table.
 #pragma once
 
+#include <fmt/format.h>
+
 #include <cstddef>
 #include <cstdint>
+#include <cstdio>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <string_view>
+#include <utility>
 
 namespace mortar::cli {
 
@@ -19,6 +23,13 @@ std::string displayable(std::string_view bytes);
 std::string displayable_lines(std::string_view bytes);
 // In terminal cells, of what displayable returned.
 std::size_t display_width(std::string_view text);
+
+// For every error and note, since they quote arguments, files and the broker. Only progress lines bypass it.
+template <typename... Args>
+void print_stderr(fmt::format_string<Args...> pattern, Args&&... values) {
+    std::fputs(displayable_lines(fmt::format(pattern, std::forward<Args>(values)...)).c_str(),
+               stderr);
+}
 
 // "1 message", "2 messages".
 std::string counted(std::uint64_t count, std::string_view noun);

@@ -68,7 +68,7 @@ int tokens_create(Fiber& fiber, Session& session, const TokensCreate& arguments)
             return refuse(is_revoked ? "cannot write the secret, so the token was revoked again"
                                      : "cannot write the secret: revoke the token");
         }
-        fmt::print(stderr, "created token {}; its secret cannot be shown again\n", arguments.name);
+        print_stderr("created token {}; its secret cannot be shown again\n", arguments.name);
         return EXIT_DONE;
     });
 }

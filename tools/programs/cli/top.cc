@@ -17,6 +17,7 @@
 #include "core/meta/catalog.h"
 #include "tools/programs/cli/inventory.h"
 #include "tools/programs/cli/table.h"
+#include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
 
@@ -224,8 +225,7 @@ int print_once(Fiber& fiber, Session& session, const Top& arguments) {
 int top(Fiber& fiber, Session& session, const Top& arguments) {
     if (arguments.once || session.options.json) return print_once(fiber, session, arguments);
     if (isatty(STDOUT_FILENO) != 1) {
-        fmt::print(stderr,
-                   "mortarmq: the standard output is not a terminal: --once prints one table\n");
+        print_stderr("mortarmq: the standard output is not a terminal: --once prints one table\n");
         return EXIT_ARGUMENTS;
     }
     return watch(fiber, session, arguments);

@@ -7,6 +7,7 @@
 #include "core/meta/catalog.h"
 #include "tools/programs/cli/inventory.h"
 #include "tools/programs/cli/table.h"
+#include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
 
@@ -40,8 +41,27 @@ void explain_hold(const ordered_json& retention) {
     const ordered_json reason = field_or_null(retention, "hold_reason");
     if (!reason.is_string()) return;
     const ordered_json group = field_or_null(retention, "held_by");
-    fmt::print(stderr, "messages are kept beyond the retention policy: {}\n",
-               hold_text(reason.get<std::string>(), group.is_null() ? "" : as_column(group)));
+    print_stderr("messages are kept beyond the retention policy: {}\n",
+                 hold_text(reason.get<std::string>(), group.is_null() ? "" : as_column(group),
+                           policy_of(retention).drops_unsettled));
+}
+
+// The broker reports no hold for this. The description is printed, so a query that fails only costs this note.
+void explain_missing_groups(Fiber& fiber, const Session& session, const std::string& topic) {
+    GlobalOptions options = session.options;
+    options.connect_timeout = std::min(options.connect_timeout, seconds(3));
+    Session brief{options, session.env, session.loop, session.token, session.answered_by};
+    brief.is_quiet = true;
+    const AdminPage page = fetch_group_names(fiber, brief);
+    const auto* groups = std::get_if<ordered_json>(&page);
+    if (groups == nullptr) return;
+    for (const ordered_json& group : *groups) {
+        if (group.at("topic") == topic) return;
+    }
+    const bool may_be_hidden = !brief.answered_by.is_admin && !session.token.empty();
+    print_stderr(
+        "the topic has no groups{}; --when-settled removes nothing until a group has settled it\n",
+        may_be_hidden ? " that this token may see" : "");
 }
 
 // Only the leader knows held_by. A follower's list is still worth printing when the leader does not answer.
@@ -63,7 +83,7 @@ void prefer_leaders_list(Fiber& fiber, const Session& session, ordered_json& top
             return;
         }
     }
-    fmt::print(stderr, "mortarmq: held_by is unknown: the leader's admin server was not reached\n");
+    print_stderr("mortarmq: held_by is unknown: the leader's admin server was not reached\n");
 }
 
 ordered_json topic_row(const ordered_json& topic, bool is_json) {
@@ -129,7 +149,11 @@ int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& argume
         session.options,
         {"partition", "first", "last", "messages", is_terminal ? "size" : "size_bytes", "state"},
         rows);
-    explain_hold(field_or_null(topic, "retention"));
+    const ordered_json retention = field_or_null(topic, "retention");
+    explain_hold(retention);
+    if (total > 0 && policy_of(retention).when_settled &&
+        field_or_null(retention, "hold_reason").is_null())
+        explain_missing_groups(fiber, session, arguments.name);
     return EXIT_DONE;
 }
 

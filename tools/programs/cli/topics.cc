@@ -8,6 +8,7 @@
 #include "core/meta/catalog.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
+#include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
 
@@ -33,11 +34,10 @@ int set_first_policy(Fiber& fiber, Session& session, client::Link& link,
         return EXIT_DONE;
     }
     const int exit_code = report(altered.error());
-    fmt::print(stderr,
-               "mortarmq: {0} was created, but {1}; set it with `mortarmq topics alter {0}`\n",
-               arguments.name,
-               altered.is(ErrorCode::UPGRADE_REQUIRED) ? "without retention"
-                                                       : "its retention may not be set");
+    print_stderr("mortarmq: {0} was created, but {1}; set it with `mortarmq topics alter {0}`\n",
+                 arguments.name,
+                 altered.is(ErrorCode::UPGRADE_REQUIRED) ? "without retention"
+                                                         : "its retention may not be set");
     return exit_code;
 }
 
@@ -56,10 +56,10 @@ int compare_policy(Fiber& fiber, Session& session, client::Link& link,
     const bool matches = arguments.retention.applied_to(present) == present;
     print_result(session, matches ? "existed" : "mismatch", topic_id.value);
     if (matches) return EXIT_DONE;
-    fmt::print(stderr,
-               "mortarmq: {0} exists with retention {1}, and was not changed; `mortarmq topics "
-               "alter {0}` changes it\n",
-               arguments.name, policy_text(present));
+    print_stderr(
+        "mortarmq: {0} exists with retention {1}, and was not changed; `mortarmq topics "
+        "alter {0}` changes it\n",
+        arguments.name, policy_text(present));
     return EXIT_REFUSED;
 }
 
@@ -67,7 +67,7 @@ int compare_policy(Fiber& fiber, Session& session, client::Link& link,
 
 int topics_create(Fiber& fiber, Session& session, const TopicsCreate& arguments) {
     if (drops_without_limit(arguments.retention.applied_to({}))) {
-        fmt::print(stderr, "mortarmq: --drop-unsettled needs --max-age or --max-size\n");
+        print_stderr("mortarmq: --drop-unsettled needs --max-age or --max-size\n");
         return EXIT_ARGUMENTS;
     }
     return with_link(fiber, session, [&](client::Link& link) {

@@ -7,7 +7,7 @@
 
 namespace mortar::dump {
 
-bool is_data_directory(const std::string& path);
-Dumped dump_directory(const std::string& path);
+// path: a file, a data directory, or topics, topics/T or topics/T/P in one.
+Dumped dump_file_or_directory(const std::string& path);
 
 }  // namespace mortar::dump

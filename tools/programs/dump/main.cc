@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
+#include "tools/programs/cli/text.h"
 #include "tools/programs/common/program.h"
 #include "tools/programs/dump/directory_dump.h"
-#include "tools/programs/dump/file_dump.h"
 #include "tools/programs/dump/record_dump.h"
 
 namespace {
@@ -25,7 +25,8 @@ Prints MortarMQ files as text and verifies their checksums. It never modifies a 
 running broker may end in a partly written batch.
 
   DATA_DIR    the data directory of a broker that is not running. Prints each log with the records
-              that are only in the journal, and checks that no log ends before it should
+              that are only in the journal, and checks that no log ends before it should.
+              DATA_DIR/topics/T and DATA_DIR/topics/T/P select a topic or a partition
   FILE        topics/T/P/:  N.seg segment, N.idx sparse index, checkpoint.mqc, producers.mqp,
                             start.mqs. The newest records may not be in a segment yet
               journal/:     N.jnl recent records of all logs, manifest
@@ -44,8 +45,8 @@ examples:
   mortarmq-dump data | grep 'DAMAGE\|^end log'            verify a data directory
   mortarmq-dump --values data | grep '^record'            every record, once
   mortarmq-dump data/topics/1/0/00000000000000000001.seg
-  mortarmq-dump data/topics/1/0/*.seg | grep -c '^record'
-  mortarmq-dump --values data/topics/1/0/*.seg | grep 'value=.*apple'
+  mortarmq-dump data/topics/1/0 | grep -c '^record'
+  mortarmq-dump --values data/topics/1 | grep 'value=.*apple'
   mortarmq-dump data/topics/2/0/*.seg | grep death=       the origin of each dead letter
   mortarmq-dump data/metadata/* | grep -i topic          topic names and ids
   mortarmq-dump data/topics/65535/*/*.seg | grep ' ack '   acknowledgements of all groups
@@ -55,8 +56,7 @@ exit status: 0 intact, 1 corruption found, 2 invalid arguments, 3 a read or the 
 )";
 
 int dump_path(const std::string& path) {
-    const dump::Dumped dumped =
-        dump::is_data_directory(path) ? dump::dump_directory(path) : dump::dump_file(path);
+    const dump::Dumped dumped = dump::dump_file_or_directory(path);
     if (!dumped.readable) return EXIT_UNREADABLE;
     return dumped.sound ? EXIT_SOUND : EXIT_DAMAGE;
 }
@@ -77,7 +77,8 @@ int run(const std::vector<std::string>& words) {
             return EXIT_SOUND;
         }
         if (word.starts_with("-")) {
-            std::cerr << "mortarmq-dump: unknown option " << word << "; see --help\n";
+            std::cerr << "mortarmq-dump: unknown option " << cli::displayable(word)
+                      << "; see --help\n";
             return EXIT_ARGUMENTS;
         }
         paths.push_back(word);

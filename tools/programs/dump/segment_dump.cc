@@ -4,6 +4,7 @@
 #include <iostream>
 
 #include "core/log/segment.h"
+#include "tools/programs/cli/text.h"
 #include "tools/programs/dump/input.h"
 #include "tools/programs/dump/record_dump.h"
 
@@ -92,7 +93,7 @@ bool is_unfinished(ByteSpan bytes, std::size_t start, const Layout& layout, cons
 Dumped walk_segment(ByteSpan bytes, const std::string& path, const PlaceInLog* place, LogEnd& end) {
     const Result<std::optional<Layout>> head = decode_segment_head(bytes, path);
     if (!head.ok()) {
-        std::cerr << head.error().to_string() << "\n";
+        std::cerr << cli::displayable(head.error().to_string()) << "\n";
         return {false, false};
     }
     const bool ends_log = place != nullptr && !place->next_base;

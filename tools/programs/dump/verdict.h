@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "core/base/result.h"
+#include "tools/programs/cli/text.h"
 
 namespace mortar::dump {
 
@@ -25,7 +26,7 @@ inline Dumped report_damage(const std::string& what) {
 }
 
 inline Dumped report_unreadable(const std::string& why) {
-    std::cerr << "mortarmq-dump: " << why << "\n";
+    std::cerr << "mortarmq-dump: " << cli::displayable(why) << "\n";
     return {true, false};
 }
 

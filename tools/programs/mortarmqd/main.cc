@@ -16,6 +16,8 @@
 #include "core/replica/promise.h"
 #include "io-real/disk_error.h"
 #include "io-real/real_env.h"
+#include "io-real/tls/pem_file.h"
+#include "tools/programs/cli/text.h"
 #include "tools/programs/common/command_line.h"
 #include "tools/programs/common/program.h"
 #include "tools/programs/mortarmqd/crash_log.h"
@@ -82,10 +84,9 @@ int fail(const Error& error) {
     if (error.code == ErrorCode::DAMAGED || error.code == ErrorCode::CHECKSUM_MISMATCH)
         advice = DAMAGE_ADVICE;
     if (error.code == ErrorCode::INVALID_CONFIG) {
-        std::fprintf(stderr, "mortarmqd: %s\n", error.detail.c_str());
+        mortar::cli::print_stderr("mortarmqd: {}\n", error.detail);
     } else {
-        std::fprintf(stderr, "mortarmqd: %s (%.*s)\n", error.to_string().c_str(),
-                     static_cast<int>(advice.size()), advice.data());
+        mortar::cli::print_stderr("mortarmqd: {} ({})\n", error.to_string(), advice);
     }
     return exit_code_of(error.code);
 }
@@ -95,8 +96,8 @@ bool check_data_dir(const std::string& path) {
     std::error_code failed;
     const std::filesystem::file_status status = std::filesystem::status(path, failed);
     if (!std::filesystem::exists(status) || std::filesystem::is_directory(status)) return true;
-    std::fprintf(stderr, "mortarmqd: data_dir %s: it is a file; give the path of a folder\n",
-                 path.c_str());
+    mortar::cli::print_stderr("mortarmqd: data_dir {}: it is a file; give the path of a folder\n",
+                              path);
     return false;
 }
 
@@ -112,7 +113,7 @@ int check_config(const Config& config) {
     const Result<mortar::LoadedTls> tls = mortar::load_tls(config, mortar::TlsLoad::CHECK);
     if (!tls.ok()) return fail(tls.error());
     for (const std::string& warning : tls->warnings)
-        std::fprintf(stderr, "mortarmqd: warning: %s\n", warning.c_str());
+        mortar::cli::print_stderr("mortarmqd: warning: {}\n", warning);
     Result<std::unique_ptr<mortar::RealEnv>> created = mortar::RealEnv::create(env_options(config));
     if (!created.ok()) return fail(created.error());
     mortar::RealEnv& env = **created;
@@ -125,7 +126,12 @@ int check_config(const Config& config) {
                                                 return mortar::read_secret_file(path);
                                             }));
             MORTAR_TRY(mortar::refuse_newer_formats(fiber, disk));
-            MORTAR_TRY(mortar::load_promise(fiber, disk));
+            const auto state = mortar::load_promise(fiber, disk);
+            if (state.ok()) return {};
+            if (!state.is(ErrorCode::DAMAGED) || config.peers.size() <= 1) return state.error();
+            mortar::cli::print_stderr(
+                "mortarmqd: warning: replica/state is corrupt; the node will rejoin like a new "
+                "one\n");
             return {};
         };
         const Result<void> checked = check();
@@ -134,6 +140,8 @@ int check_config(const Config& config) {
     });
     env.run();
     env.shutdown();
+    if (refused && refused->detail.starts_with(config.data_dir + "/"))
+        refused->detail += mortar::tls::relative_path_note(config.data_dir);
     if (refused) return fail(*refused);
     std::fputs(mortar::print_config(config).c_str(), stdout);
     return EXIT_STOPPED;

@@ -12,6 +12,7 @@
 
 #include "core/base/quantity.h"
 #include "core/base/text_input.h"
+#include "tools/programs/cli/text.h"
 #include "tools/programs/common/program.h"
 
 namespace mortar {
@@ -55,8 +56,8 @@ std::vector<ConfigOverride> read_variables() {
         if (closest == key) {
             variables.push_back({std::string(name), key, std::string(value)});
         } else {
-            fmt::print(stderr, "mortarmqd: warning: {} is ignored (did you mean {}{}?)\n", name,
-                       VARIABLE_PREFIX, with_case(closest, ::toupper));
+            cli::print_stderr("mortarmqd: warning: {} is ignored (did you mean {}{}?)\n", name,
+                              VARIABLE_PREFIX, with_case(closest, ::toupper));
         }
     }
     return variables;

@@ -222,7 +222,7 @@ void Partition::quarantine(Quarantine reason) {
          {"folder", partition_folder(key_)},
          {"faulty_from", std::to_string(faulty_from().value_or(flushed().next()).value)},
          {"commit_seq", std::to_string(commit_seq().value)},
-         {"advice", "unless log_repaired follows, keep a copy of the directory (runbook RB-1)"}});
+         {"advice", "unless a peer repairs it, keep a copy of the directory (runbook RB-1)"}});
     parts_.listener.on_state_changed(*this);
 }
 

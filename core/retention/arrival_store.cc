@@ -80,9 +80,9 @@ void ArrivalStore::restore(Fiber& fiber, PartitionKey key, LogEnd saved_end,
     if (partition == nullptr || partition->is_closed() || partition->is_quarantined()) return;
     const std::shared_ptr<PartitionLog> log = partition->shared_log();
     if (saved_end.last <= log->trimmed().last || saved_end.last > partition->flushed()) return;
-    const Result<LeaderEpoch> epoch = log->epoch_at(fiber, saved_end.last);
+    const Result<LeaderEpoch> found = log->epoch_at(fiber, saved_end.last);
     partition = partitions_.find(key);
-    if (!epoch.ok() || *epoch != saved_end.leader_epoch) return;
+    if (!found.ok() || *found != saved_end.leader_epoch) return;
     if (partition != nullptr && &partition->log() == log.get()) partition->restore_arrivals(marks);
 }
 

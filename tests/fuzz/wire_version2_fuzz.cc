@@ -31,11 +31,13 @@ void check_round_trip(testing::Reencoder reencode, ByteSpan input) {
         return;
     }
     MORTAR_ASSERT(encoded->size() <= input.size());
-    // A query ends with flags, which are ignored and encoded as 0.
+    // Only the two bytes of a query's flags may differ: all but the lowest bit are ignored, and encoded as 0.
+    std::size_t flags_at = encoded->size();
     for (std::size_t i = 0; i < encoded->size(); ++i) {
-        const bool may_be_flags =
-            i + sizeof(std::uint16_t) >= encoded->size() && (*encoded)[i] == std::byte{0};
-        MORTAR_ASSERT(may_be_flags || (*encoded)[i] == input[i]);
+        if ((*encoded)[i] == input[i]) continue;
+        flags_at = std::min(flags_at, i);
+        MORTAR_ASSERT(i < flags_at + sizeof(std::uint16_t));
+        MORTAR_ASSERT((*encoded)[i] <= (input[i] & std::byte{1}));
     }
     const Result<ByteVector> again = reencode(*encoded);
     MORTAR_ASSERT(again.ok() && *again == *encoded);

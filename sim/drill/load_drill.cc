@@ -10,6 +10,8 @@ namespace {
 constexpr std::size_t BUSY_FIBERS = 64;
 constexpr std::uint64_t BYTES_PER_TURN = 16u << 20;
 constexpr Duration BUSY_FOR = seconds(15);
+// A leader hands over for a disk error of the last five seconds.
+constexpr Duration DISK_ERRORS_FORGOTTEN_AFTER = seconds(7);
 constexpr Duration PREFERRED_LEADS_WITHIN = seconds(60);
 
 void keep_busy(SimNode& node, MonoTime until) {
@@ -27,6 +29,7 @@ void keep_busy(SimNode& node, MonoTime until) {
 
 Result<void> drill_busy_nodes(const DrillScene& scene) {
     DrillCluster& cluster = scene.cluster;
+    cluster.wait(DISK_ERRORS_FORGOTTEN_AFTER);
     // Any other leader would hand over in the meantime.
     BrokerNode& preferred = *cluster.brokers().front();
     MORTAR_TRY(cluster.await("the preferred node leads", PREFERRED_LEADS_WITHIN,

@@ -5,8 +5,8 @@
 // Owns:      the members, subscription ids and notice ids. Fibers hold groups by shared_ptr and check them again after every
 //            suspension.
 // Errors:    through the request's Reply: METADATA_QUARANTINED (SUB, before anything else), UNKNOWN_TOPIC, UNKNOWN_PARTITION,
-//            INVALID_TOPIC, GROUP_EXISTS_MISMATCH, GROUP_MEMBER_LIMIT, QUOTA_EXCEEDED, DIVERGENT_COMMITTED, QUORUM_LOST (SUB with
-//            LATEST: the end of a partition is unknown or uncommitted), and those of member.h, Storage and
+//            INVALID_TOPIC, GROUP_EXISTS_MISMATCH, GROUP_MEMBER_LIMIT, QUOTA_EXCEEDED, DIVERGENT_COMMITTED, QUORUM_LOST (SUB: the
+//            topic is not open, or for LATEST a partition's end is unknown or uncommitted), and those of member.h, Storage and
 //            MetadataLog::propose. A cancelled fiber sends no response, because the node is stopping.
 // Suspends:  what takes Fiber&.
 // Durable:   a SUB that got OK, and every assignment before its NOTICE.

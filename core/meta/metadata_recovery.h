@@ -44,6 +44,7 @@ struct RecoveredMetadata {
     std::vector<std::string> damaged_snapshots;  // names of files that were not needed
 };
 
+// writes_blocks: the directory has storage format 3, in which a snapshot without its log is corruption.
 Result<RecoveredMetadata> recover_metadata(Fiber& fiber, Env& env, const std::string& folder,
                                            bool writes_blocks = false);
 // Moves the named files of folder into a new folder below quarantine/. They are evidence, never garbage.

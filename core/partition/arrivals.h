@@ -1,4 +1,5 @@
-// arrivals: what came into a partition's log in this life of the process: when, and how much.
+// arrivals: what came into a partition's log in this life of the process: when, and how much. Restored marks give
+//            the least age of earlier records.
 // Shape:     records that came one after the other are a span; inside it they count as evenly spread. Of more than SPANS_MAX two
 //            neighbours become one: those whose common length is the smallest part of their age. So the time of a record is
 //            known the less exactly the longer ago it is, and memory does not grow.

@@ -107,7 +107,7 @@ class TopicKeeper {
     std::set<PartitionKey> ledgers_;            // the same for the logs of the delivery ledger
     std::deque<Change> changes_;
     MutationId done_through_;
-    std::optional<Catalog> at_start_;  // until the leftovers of earlier lives are gone
+    std::optional<Catalog> at_start_;  // what the pending sweep of leftovers goes by
     MonoTime sweep_at_ = NEVER;        // after a removal has left files
     bool is_waiting_for_sync_ = false;
     bool stopping_ = false;

@@ -5,6 +5,7 @@
 
 #include "core/fiber/concurrently.h"
 #include "core/fiber/deadline.h"
+#include "core/log/block_layout.h"
 #include "core/log/journal.h"
 #include "core/retention/trim_log.h"
 
@@ -14,6 +15,8 @@ namespace {
 // Whole segments go without being copied, so a topic with a size limit needs several in each partition.
 constexpr std::uint64_t SEGMENTS_PER_SIZE_LIMIT = 8;
 constexpr std::uint64_t SMALL_SEGMENT_BYTES = 64u << 10;
+// The header takes a whole block, and so does a batch. With less room, each record would get a file of its own.
+constexpr std::uint64_t LIMITED_SEGMENT_BYTES_MIN = 4 * BLOCK_BYTES;
 // A trim costs several syncs. After one that freed less than this, a log without a size limit waits for some intervals.
 constexpr std::uint64_t WORTHWHILE_TRIM_BYTES = 1u << 20;
 constexpr std::int64_t PAUSE_INTERVALS = 5;
@@ -34,8 +37,9 @@ std::uint64_t small_segment_bytes(const PartitionLog& log) {
 std::uint64_t limited_segment_bytes(const Topic& topic, const PartitionLog& log) {
     const std::uint64_t max_bytes = topic.retention.policy.max_bytes;
     if (max_bytes == 0) return log.segment_max_bytes();
-    return std::clamp(max_bytes / topic.partition_count / SEGMENTS_PER_SIZE_LIMIT,
-                      small_segment_bytes(log), log.segment_max_bytes());
+    const std::uint64_t share = max_bytes / topic.partition_count / SEGMENTS_PER_SIZE_LIMIT;
+    return std::min(std::max({share, small_segment_bytes(log), LIMITED_SEGMENT_BYTES_MIN}),
+                    log.segment_max_bytes());
 }
 
 namespace {

@@ -125,6 +125,30 @@ Result<void> limit_equal_partitions(DrillCluster& cluster, TestClient& client) {
     return cluster.expect(least >= Sequence(10), "equal partitions share a size limit");
 }
 
+// Each file costs three syncs, and time at every start.
+Result<void> limit_smallest_segments(Site& site, TestClient& client) {
+    constexpr std::size_t MESSAGE_COUNT = 12;
+    DrillCluster& cluster = site.cluster();
+    for (const auto& broker : cluster.brokers()) {
+        broker->configure = [](BrokerOptions& options) {
+            options.config.segment_max_bytes = 16u << 10;
+        };
+    }
+    MORTAR_TRY(site.restart_all());
+    const PartitionKey log = MORTAR_TRY(client.create_topic("tiny"));
+    MORTAR_TRY(client.seek("tiny", "holder", Sequence(1)));
+    MORTAR_TRY(client.set_policy("tiny", {.max_bytes = 16u << 10}));
+    cluster.wait(RETENTION_EVERY);
+    MORTAR_TRY(client.publish(log, MESSAGE_COUNT));
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    MORTAR_TRY(site.stop(leader));
+    std::vector<std::string> segments =
+        leader.cached_image().names(partition_folder(log.topic_id.value, 0));
+    std::erase_if(segments, [](const std::string& name) { return !name.ends_with(".seg"); });
+    return cluster.expect(segments.size() <= MESSAGE_COUNT / 2,
+                          "small messages share a segment under any size limit");
+}
+
 }  // namespace
 
 Result<void> accept_age_limit(Site& site) {
@@ -207,8 +231,10 @@ Result<void> accept_size_limit(Site& site) {
     const Sequence resent = MORTAR_TRY(client.resend(log));
     MORTAR_TRY(
         cluster.expect(resent == Sequence(75), "a resent message is recognized after its removal"));
-    return cluster.expect(MORTAR_TRY(client.publish(log)) == Sequence(76),
-                          "an empty partition keeps its sequence numbers");
+    const Sequence next = MORTAR_TRY(client.publish(log));
+    MORTAR_TRY(
+        cluster.expect(next == Sequence(76), "an empty partition keeps its sequence numbers"));
+    return limit_smallest_segments(site, client);
 }
 
 }  // namespace mortar::sim

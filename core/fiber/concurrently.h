@@ -16,6 +16,11 @@ inline std::size_t disk_fibers_for(std::size_t item_count) {
     return std::clamp<std::size_t>(item_count / ITEMS_PER_FIBER, 1, FIBERS_MAX);
 }
 
+// For the files of one log. Fewer, because many logs may be read at once and each fiber holds a file open.
+inline std::size_t file_fibers_for(std::size_t file_count) {
+    return (disk_fibers_for(file_count) + 1) / 2;
+}
+
 // Starts no further job after an error, and returns the first one when all have ended. With fiber_count 1 the caller runs them.
 inline Result<void> run_concurrently(
     Fiber& fiber, Scheduler& scheduler, const std::string& name, std::size_t item_count,

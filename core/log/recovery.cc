@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/env/raise_alarm.h"
+#include "core/fiber/concurrently.h"
 #include "core/log/checkpoint.h"
 #include "core/log/log_start.h"
 #include "core/log/whole_file.h"
@@ -218,20 +219,24 @@ class Recovery {
     }
 
     Result<void> check_heads(Fiber& fiber) {
-        for (std::size_t i = 0; i < listed_.size(); ++i) {
-            const std::string path = log_.segments[i]->path();
-            std::shared_ptr<File> file = MORTAR_TRY(env_.disk.open(fiber, path, OpenMode::READ));
-            // The last segment is read next.
-            if (journaled_.entry != nullptr && i + 1 == listed_.size())
-                log_.segments[i]->set_file(file);
-            ByteVector head(BLOCK_SEGMENT_HEAD_BYTES);
-            head.resize(MORTAR_TRY(file->read_at(fiber, 0, head)));
-            log_.read_bytes += std::min<std::uint64_t>(head.size(), SEGMENT_HEAD_BYTES);
-            std::optional<Layout> layout = MORTAR_TRY(decode_segment_head(head, path));
-            listed_[i].has_head = layout.has_value();
-            // Another file's records may stand in the place of a lost head, so in format 3 only marks are believed then.
-            log_.segments[i]->set_layout(layout.value_or(new_layout(listed_[i].base_sequence)));
-        }
+        return run_concurrently(fiber, env_.scheduler, "log.headers", listed_.size(),
+                                file_fibers_for(listed_.size()),
+                                [this](Fiber& own, std::size_t i) { return check_head(own, i); });
+    }
+
+    Result<void> check_head(Fiber& fiber, std::size_t i) {
+        const std::string path = log_.segments[i]->path();
+        std::shared_ptr<File> file = MORTAR_TRY(env_.disk.open(fiber, path, OpenMode::READ));
+        // The last segment is read next.
+        if (journaled_.entry != nullptr && i + 1 == listed_.size())
+            log_.segments[i]->set_file(file);
+        ByteVector head(BLOCK_SEGMENT_HEAD_BYTES);
+        head.resize(MORTAR_TRY(file->read_at(fiber, 0, head)));
+        log_.read_bytes += std::min<std::uint64_t>(head.size(), SEGMENT_HEAD_BYTES);
+        std::optional<Layout> layout = MORTAR_TRY(decode_segment_head(head, path));
+        listed_[i].has_head = layout.has_value();
+        // Another file's records may stand in the place of a lost head, so in format 3 only marks are believed then.
+        log_.segments[i]->set_layout(layout.value_or(new_layout(listed_[i].base_sequence)));
         return {};
     }
 

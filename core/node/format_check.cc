@@ -87,6 +87,20 @@ class NewerFiles {
     std::map<std::string_view, Files> matters_;
 };
 
+// A file that cannot be read is left to recovery.
+Result<void> note_if_newer(Fiber& fiber, Disk& disk, const std::string& path, NewerFiles& newer) {
+    for (const Format& format : FORMATS) {
+        if (!path.ends_with(format.name_ending)) continue;
+        const Result<void> checked = check_file(fiber, disk, path, format);
+        if (checked.is(ErrorCode::UNSUPPORTED_FORMAT)) {
+            newer.add(path, checked.error());
+        } else if (!checked.is(ErrorCode::IO_ERROR) && !checked.is(ErrorCode::NOT_FOUND)) {
+            MORTAR_TRY(checked);
+        }
+    }
+    return {};
+}
+
 // Depth first. With may_spread, many subdirectories are checked concurrently.
 Result<void> check_directories(Fiber& fiber, Disk& disk, std::vector<std::string> folders,
                                bool may_spread, NewerFiles& newer) {
@@ -104,20 +118,12 @@ Result<void> check_directories(Fiber& fiber, Disk& disk, std::vector<std::string
         const Result<std::vector<DirEntry>> entries = disk.list(fiber, folder);
         if (entries.is(ErrorCode::NOT_FOUND) || entries.is(ErrorCode::IO_ERROR)) continue;
         if (!entries.ok()) return entries.error();
-        for (const DirEntry& entry : *entries) {
-            const std::string path = join_path(folder, entry.name);
-            if (entry.is_folder) folders.push_back(path);
-            for (const Format& format : FORMATS) {
-                if (entry.is_folder || !entry.name.ends_with(format.name_ending)) continue;
-                Result<void> checked = check_file(fiber, disk, path, format);
-                if (checked.is(ErrorCode::UNSUPPORTED_FORMAT)) {
-                    newer.add(path, checked.error());
-                } else if (!checked.ok() && !checked.is(ErrorCode::IO_ERROR) &&
-                           !checked.is(ErrorCode::NOT_FOUND)) {
-                    return checked;
-                }
-            }
-        }
+        std::vector<std::string> files;
+        for (const DirEntry& entry : *entries)
+            (entry.is_folder ? folders : files).push_back(join_path(folder, entry.name));
+        MORTAR_TRY(run_concurrently(
+            fiber, fiber.scheduler(), "broker.formats", files.size(), file_fibers_for(files.size()),
+            [&](Fiber& own, std::size_t i) { return note_if_newer(own, disk, files[i], newer); }));
     }
     return {};
 }

@@ -16,14 +16,6 @@ constexpr std::uint64_t LAGGING_BYTES_PER_SECOND = 4u << 10;
 constexpr std::uint64_t LOW_DISK_FREE_BYTES = 128u << 20;
 constexpr ProducerId UNREPLICATED_PRODUCER{0xD2};
 
-// Recovery takes as long as the run's disk and files need, and is no part of the failover that follows.
-Result<void> restart_both(DrillCluster& cluster, BrokerNode& one, BrokerNode& other) {
-    cluster.restart(one);
-    cluster.restart(other);
-    return cluster.await("restarted nodes recover", DrillCluster::CALL_PATIENCE,
-                         [&] { return one.is_ready() && other.is_ready(); });
-}
-
 }  // namespace
 
 Result<void> drill_lost_node(const DrillScene& scene) {
@@ -76,7 +68,8 @@ Result<void> drill_deposed_leader(const DrillScene& scene) {
     MORTAR_TRY(cluster.expect(!cluster.publish_first_of(UNREPLICATED_PRODUCER, log, LEASE / 4).ok(),
                               "a leader acknowledges nothing alone"));
     cluster.kill(deposed);
-    MORTAR_TRY(restart_both(cluster, one, other));
+    cluster.restart(one);
+    cluster.restart(other);
     MORTAR_TRY(cluster.await_leader(FAILOVER_WITHIN));
     // A small journal would be cleaned before the crash.
     deposed.configure = [](BrokerOptions& options) { options.journal = {}; };
@@ -109,7 +102,8 @@ Result<void> drill_deposed_mutation(const DrillScene& scene) {
     MORTAR_TRY(cluster.expect(!cluster.create_topic("drill.lost", 1, LEASE / 4).ok(),
                               "a leader creates no topic alone"));
     const std::vector<PathFaultId> cuts = cluster.isolate(deposed);
-    MORTAR_TRY(restart_both(cluster, one, other));
+    cluster.restart(one);
+    cluster.restart(other);
     MORTAR_TRY(cluster.await("another node leads", FAILOVER_WITHIN, [&] {
         return cluster.leader() != nullptr && cluster.leader() != &deposed;
     }));

@@ -371,6 +371,17 @@ TEST_F(AckedStaysAcked, forgives_what_a_deposed_leader_had_sent_before) {
     EXPECT_TRUE(fired(6));
 }
 
+TEST_F(AckedStaysAcked, forgives_an_older_copy_in_the_connection_of_an_expelled_member) {
+    MsgSent to_successor = msg(1, 2, 2);
+    to_successor.conn = 2;
+    checker(6).on_msg(to_successor);
+    checker(6).on_ack_ok(WHERE, Sequence(1), DeliveryId(2));
+    checker(6).on_msg(msg(1, 1));
+    ASSERT_TRUE(clean(6));
+    checker(6).on_msg(to_successor);
+    EXPECT_TRUE(fired(6));
+}
+
 TEST_F(AckedStaysAcked, tells_groups_and_messages_apart) {
     checker(6).on_ack_ok(WHERE, Sequence(1), DeliveryId(1));
     checker(6).on_msg(msg(2, 1));

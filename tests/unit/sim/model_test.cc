@@ -155,6 +155,24 @@ TEST_F(Model, rejects_a_pull_that_waits_beside_a_message) {
     EXPECT_EQ(broken, "C1, D5");
 }
 
+TEST_F(Model, lets_a_pull_ignore_another_frame_only_while_its_backlog_is_paced) {
+    ask(Pull{MEMBER, {}, 0, 0, 0, SECOND});
+    term->on_paced(MEMBER.member, 100 * MILLISECOND);
+    term->on_other_frame(CONNECTION);
+    time += 100 * MILLISECOND;
+    term->check_timers();
+    ASSERT_EQ(broken, "");
+    time += 50 * MILLISECOND;
+    term->check_timers();
+    EXPECT_EQ(broken, "C1, C3");
+}
+
+TEST_F(Model, rejects_a_backlog_pause_of_more_than_100_ms) {
+    ask(Pull{MEMBER, {}, 0, 0, 0, SECOND});
+    term->on_paced(MEMBER.member, 101 * MILLISECOND);
+    EXPECT_EQ(broken, "a backlog pauses for at most 100 ms at a time");
+}
+
 TEST_F(Model, rejects_ok_before_the_commit) {
     acknowledge_first();
     respond({});

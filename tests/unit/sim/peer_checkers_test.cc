@@ -95,7 +95,8 @@ class PeerChecker : public ::testing::Test {
                     return names;
                 },
                 [&files](const std::string& path, std::uint64_t offset, std::uint64_t count) {
-                    ByteSpan part = files[path];
+                    if (!files.contains(path)) return ByteVector();
+                    ByteSpan part = files.at(path);
                     part = part.subspan(std::min(offset, part.size()));
                     part = part.first(std::min(count, part.size()));
                     return ByteVector(part.begin(), part.end());
@@ -257,6 +258,16 @@ TEST_F(ElectionSound, fires_when_a_new_disk_follows_an_older_election) {
     expect_broken_by([&] { say(2, 0, peer::Installed{OLD, {}}); }, "a new disk");
 }
 
+TEST_F(ElectionSound, tells_two_candidates_of_one_epoch_apart) {
+    save_state(2, NEW);
+    say(2, 0, peer::Prepare{NEW});  // never arrives
+    checker_->on_disk_replaced(2);
+    elect(0, 1, NEW);
+    say(2, 0, peer::Installed{NEW, {}});
+    checker_->on_disk_replaced(2);
+    expect_broken_by([&] { say(2, 0, peer::Installed{NEW, {}}); }, "a new disk");
+}
+
 TEST_F(ElectionSound, fires_for_a_vote_that_hides_a_lost_end) {
     elect(0, 1, OLD);
     say(1, 0, flushed(5));
@@ -345,6 +356,19 @@ TEST_F(VoteChecker, a_vote_names_a_confirmed_log_unless_it_is_deleted) {
     say(1, 0, vote(NEW));
     is_deleted_ = false;
     expect_broken_by([&] { say(1, 0, vote(NEW)); }, "a vote names every log");
+}
+
+TEST_F(VoteChecker, a_vote_omits_a_lost_log_only_if_a_later_election_discarded_it) {
+    const auto vote_after = [&](const peer::Install& installed) {
+        say(0, 1, installed);
+        peer::PromiseGiven promise = vote(installed.leader_epoch.next());
+        promise.installed_epoch = installed.leader_epoch;
+        say(1, 0, promise);
+    };
+    save_metadata(1, {TopicCreated{"a", 1}});
+    confirm(1, KEY);  // the disk has no file of this log
+    vote_after({NEW, {}, {}, {}, {}});
+    expect_broken_by([&] { vote_after(install(NEW.next(), 1)); }, "a vote names every log");
 }
 
 TEST_F(VoteChecker, a_vote_after_the_removal_of_a_log_knows_that_the_deletion_is_committed) {

@@ -6,6 +6,7 @@
 
 #include "core/log/record.h"
 #include "core/log/segment.h"
+#include "core/replica/promise.h"
 #include "sim/checkers/checkers.h"
 
 namespace mortar::sim::replica_checkers_test {
@@ -13,6 +14,7 @@ namespace {
 
 constexpr PartitionKey KEY{TopicId(1), PartitionIndex(0)};
 constexpr std::size_t BROKERS = 3;
+constexpr std::size_t REMOVED_DISK = BROKERS;  // an image that no broker has any more
 
 class ReplicaCheckers : public ::testing::Test {
   protected:
@@ -115,7 +117,7 @@ class ReplicaCheckers : public ::testing::Test {
                              result);
     }
 
-    std::map<std::string, ByteVector> files_[BROKERS];
+    std::map<std::string, ByteVector> files_[BROKERS + 1];
     Violations violations_{[] { return MonoTime{}; }};
     WorldView view_;
     std::vector<std::unique_ptr<Checker>> checkers_;
@@ -152,6 +154,19 @@ TEST_F(ReplicaCheckers, acked_durable_fires_when_a_disk_that_held_it_was_replace
     EXPECT_TRUE(clean(1));
     files_[1].clear();
     checker(1).on_disk_replaced(1);
+    answer(1, "value");
+    EXPECT_TRUE(fired(1));
+}
+
+TEST_F(ReplicaCheckers, acked_durable_counts_a_replaced_disk_only_while_its_broker_is_blank) {
+    make_durable(0, 1, "value");
+    make_durable(REMOVED_DISK, 1, "value");
+    view_.replaced[1].logs = image_of(REMOVED_DISK);
+    checker(1).on_disk_replaced(1);
+    answer(1, "value");
+    ASSERT_TRUE(clean(1));
+    files_[1]["replica/state"] =
+        encode_promise({{}, {}, LeaderEpoch(2), {}, LeaderEpoch(2), 3, {}});
     answer(1, "value");
     EXPECT_TRUE(fired(1));
 }
@@ -229,6 +244,21 @@ TEST_F(ReplicaCheckers,
     checker(8).on_pub_ok({2, KEY, ProducerId(7), ProducerSeq(1), 100}, result);
     EXPECT_TRUE(clean(8));
     checker(8).on_pub_ok({1, KEY, ProducerId(7), ProducerSeq(1), 100}, result);
+    EXPECT_TRUE(fired(8));
+}
+
+TEST_F(ReplicaCheckers, never_back_lets_only_another_broker_answer_a_sub_with_an_older_epoch) {
+    const auto answer_sub = [&](std::size_t broker, ConnId conn, MembershipEpoch membership_epoch) {
+        view_.broker_of[conn] = broker;
+        wire::SubResult result;
+        result.member_id = MemberId(conn);
+        result.membership_epoch = membership_epoch;
+        checker(8).on_sub_ok(conn, "g", KEY.topic_id, result);
+    };
+    answer_sub(1, 2, MembershipEpoch(5));
+    answer_sub(0, 1, MembershipEpoch(4));
+    ASSERT_TRUE(clean(8));
+    answer_sub(1, 3, MembershipEpoch(4));
     EXPECT_TRUE(fired(8));
 }
 

@@ -1,0 +1,73 @@
+// Three brokers without faults or a workload, for tests of the parts of the harness that look into a broker.
+// Nothing observes them, so the part under test gets only the events that the test gives it.
+#pragma once
+
+#include <gtest/gtest.h>
+
+#include "io-sim/stack_pool.h"
+#include "sim/drill/site.h"
+#include "sim/state/run_state.h"
+
+namespace mortar::sim {
+
+class ClusterFixture : public ::testing::Test {
+  protected:
+    explicit ClusterFixture(std::uint64_t format = FORMAT_STARTS_AT_3)
+        : options(options_for(format)) {
+        state.checkers.clear();
+        state.removals = nullptr;
+    }
+    ~ClusterFixture() override {
+        for (const auto& each : state.brokers)
+            Site::power_off(*each);
+    }
+
+    Result<BrokerNode*> start_brokers() {
+        for (const auto& each : state.brokers) {
+            each->on_wiped();
+            each->start();
+        }
+        return cluster.await_healthy();
+    }
+    // The promises that were broken.
+    std::string broken() const {
+        std::string text;
+        for (const Violation& violation : state.violations.all())
+            text += violation.promise;
+        return text;
+    }
+
+    HeapStackPool stacks;
+    RunOptions options;
+    RunState state{options, stacks, [](BrokerNode& ended, const Result<void>&) {
+                       ADD_FAILURE() << ended.name() << " exited";
+                   }};
+    DrillCluster cluster{state.world, state.brokers, control()};
+
+  private:
+    static RunOptions options_for(std::uint64_t format) {
+        RunOptions made;
+        made.pins = {{"nodes", 3},
+                     {"format", format},
+                     {"segment_max_bytes", 16384},
+                     {"scrub_pause_ms", 1000},
+                     {"max_attempts", 5}};
+        return made;
+    }
+    DrillCluster::Control control() {
+        DrillCluster::Control made;
+        made.run_while = [this](const std::function<bool()>& goes_on, MonoTime limit) {
+            state.run_while(goes_on, limit);
+        };
+        made.kill = Site::power_off;
+        made.start = [](BrokerNode& stopped, bool is_wiped) {
+            ASSERT_FALSE(is_wiped);
+            stopped.node().restart();
+            stopped.start();
+        };
+        made.tell = [](const std::string&) {};
+        return made;
+    }
+};
+
+}  // namespace mortar::sim

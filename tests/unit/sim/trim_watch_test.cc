@@ -1,0 +1,42 @@
+#include "sim/observe/trim_watch.h"
+
+#include "sim/acceptance/test_client.h"
+#include "sim/checkers/retention_checker.h"
+#include "tests/unit/sim/cluster_fixture.h"
+
+namespace mortar::sim::trim_watch_test {
+namespace {
+
+using TrimObserver = ClusterFixture;
+
+TEST_F(TrimObserver, sees_a_trim_whose_topic_is_deleted_before_the_next_look) {
+    ASSERT_TRUE(start_brokers().ok());
+    // Only metadata writes are passed on, as if no broker wrote the log's new start before the deletion.
+    for (const auto& broker : state.brokers) {
+        broker->node().disk().set_operation_hook(
+            [this, &broker](OperationPoint point, const DiskOperation& done) {
+                if (point == OperationPoint::AFTER && done.op == DiskOp::WRITE &&
+                    done.path.starts_with("metadata/"))
+                    state.trims.on_written(*broker, done.path);
+            });
+    }
+    TestClient admin(cluster);
+    const PartitionKey log = admin.create_topic("t").value();
+    ASSERT_TRUE(admin.publish(log, 3).ok());
+    ASSERT_TRUE(admin.purge("t", true).ok());
+    ASSERT_TRUE(admin.publish(log).ok());
+    ASSERT_TRUE(cluster.delete_topic("t").ok());
+    for (const auto& broker : state.brokers)
+        ASSERT_TRUE(
+            cluster.await("the deletion", seconds(30), [&] { return broker->has_deleted(log); })
+                .ok());
+
+    RetentionChecker checker(state.view, state.world, state.violations);
+    checker.on_log_trimmed(0, log, Sequence(3));
+    ASSERT_EQ(broken(), "");
+    checker.on_log_trimmed(0, log, Sequence(4));
+    EXPECT_EQ(broken(), "a broker removes records only after that is committed");
+}
+
+}  // namespace
+}  // namespace mortar::sim::trim_watch_test

@@ -1,7 +1,9 @@
 // When the age limit and the size limit remove messages, and how many.
 #include <algorithm>
 
+#include "core/log/checked_file.h"
 #include "core/log/whole_file.h"
+#include "core/replica/promise.h"
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/test_client.h"
 #include "sim/base/phases.h"
@@ -70,6 +72,50 @@ Result<void> limit_after_restarts(Site& site, TestClient& client) {
     MORTAR_TRY(
         client.set_policy("restarted", {.max_age_ms = static_cast<std::uint64_t>(limit.to_ms())}));
     return expect_trimmed(cluster, log, 2, "a new age limit counts the time before a restart");
+}
+
+// Every node restarts with a replica/arrivals which says that the log's records through `end` are a day old.
+Result<void> plant_arrivals(Site& site, const peer::ClusterId& cluster_id, PartitionKey log,
+                            LogEnd end) {
+    ByteVector body;
+    ByteWriter writer(body);
+    writer.bytes(cluster_id);
+    writer.id(log.topic_id);
+    writer.id(log.partition);
+    writer.id(end.last);
+    writer.id(end.leader_epoch);
+    writer.u16(1);
+    writer.id(end.last);
+    writer.u64(86'400'000);
+    for (const auto& broker : site.cluster().brokers()) {
+        Site::power_off(*broker);
+        broker->node().restart();
+        const auto write = [&](Fiber& fiber) -> Result<void> {
+            MORTAR_TRY(replace_file(fiber, broker->node().disk(), "replica", "arrivals",
+                                    encode_checked_file({"MMAR"}, body)));
+            return {};
+        };
+        MORTAR_TRY(site.cluster().call(broker->node(), "arrivals are written", write));
+    }
+    return site.restart_all();
+}
+
+// A restore or a truncation can leave a file that describes other records at the same positions.
+Result<void> limit_with_stale_arrivals(Site& site, TestClient& client) {
+    DrillCluster& cluster = site.cluster();
+    const PartitionKey log = MORTAR_TRY(client.create_topic("stale"));
+    MORTAR_TRY(client.set_policy("stale", {.max_age_ms = 3'600'000}));
+    const Sequence last = MORTAR_TRY(client.publish(log));
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    const LeaderEpoch term = leader.replica_view().leader_epoch;
+    const ByteVector state = leader.durable_image().read("replica/state", 0, UINT32_MAX);
+    const peer::ClusterId own = MORTAR_TRY(decode_promise(state)).cluster_id;
+    MORTAR_TRY(plant_arrivals(site, {}, log, {last, term}));
+    MORTAR_TRY(expect_trimmed(cluster, log, 0, "the arrivals of another cluster age no message"));
+    MORTAR_TRY(plant_arrivals(site, own, log, {last, term.next()}));
+    MORTAR_TRY(expect_trimmed(cluster, log, 0, "the arrival of another record ages no message"));
+    MORTAR_TRY(plant_arrivals(site, own, log, {last, term}));
+    return expect_trimmed(cluster, log, 1, "a saved arrival counts");
 }
 
 std::uint64_t segment_bytes_of(BrokerNode& broker, TopicId topic_id,
@@ -192,7 +238,8 @@ Result<void> accept_age_limit(Site& site) {
     cluster.wait(seconds(8));
     MORTAR_TRY(
         expect_trimmed(cluster, log, message.value, "a limit that is lifted removes nothing"));
-    return limit_after_restarts(site, client);
+    MORTAR_TRY(limit_after_restarts(site, client));
+    return limit_with_stale_arrivals(site, client);
 }
 
 Result<void> accept_size_limit(Site& site) {

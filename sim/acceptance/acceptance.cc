@@ -32,17 +32,21 @@ Params quiet_params(const Params& of_run) {
 
 }  // namespace
 
-Result<std::uint64_t> run_acceptance_test(std::uint64_t number, const DrillScene& scene) {
-    MORTAR_SOMETIMES(true, "run: an acceptance test follows");
+Result<std::uint64_t> run_on_quiet_site(const DrillScene& scene,
+                                        const std::function<Result<void>(Site&)>& test) {
     const Params params = quiet_params(scene.params);
     const auto site =
         std::make_unique<Site>(DrillScene{scene.cluster, params, scene.stacks, nullptr});
-    const auto run = [&]() -> Result<void> {
-        MORTAR_TRY(site->restart_all());
-        return ACCEPTANCE_TESTS.at(number - 1)(*site);
-    };
-    MORTAR_TRY(site->finish(run()));
+    MORTAR_TRY(site->finish(test(*site)));
     return site->cluster().check_count();
+}
+
+Result<std::uint64_t> run_acceptance_test(std::uint64_t number, const DrillScene& scene) {
+    MORTAR_SOMETIMES(true, "run: an acceptance test follows");
+    return run_on_quiet_site(scene, [number](Site& site) -> Result<void> {
+        MORTAR_TRY(site.restart_all());
+        return ACCEPTANCE_TESTS.at(number - 1)(site);
+    });
 }
 
 }  // namespace mortar::sim

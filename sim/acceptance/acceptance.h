@@ -9,6 +9,9 @@ namespace mortar::sim {
 
 inline constexpr int ACCEPTANCE_CHECKER = 63;
 
+// The test gets brokers that are down. Returns the number of checks.
+Result<std::uint64_t> run_on_quiet_site(const DrillScene& scene,
+                                        const std::function<Result<void>(Site&)>& test);
 // number: the value of the parameter "acceptance", from 1. Returns the number of checks.
 Result<std::uint64_t> run_acceptance_test(std::uint64_t number, const DrillScene& scene);
 

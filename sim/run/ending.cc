@@ -15,7 +15,7 @@ void Ending::run() {
     heal_and_drain();
     judge_removals();
     if (state_.is_cluster() && !state_.violations.any()) judge_replicas();
-    if (state_.is_cluster() && !state_.violations.any() && drill_()) judge_replicas();
+    if (!state_.violations.any() && drill_() && state_.is_cluster()) judge_replicas();
     if (!state_.violations.any()) stop_gracefully();
     if (!state_.violations.any()) look_for_the_last_time();
 }

@@ -4,6 +4,7 @@
 
 #include "sim/acceptance/acceptance.h"
 #include "sim/drill/drills.h"
+#include "sim/regression/regression.h"
 
 namespace mortar::sim {
 
@@ -12,13 +13,15 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     const RunOptions& options = state.options;
     const bool has_faults = options.nemesis != "none" || !options.script.empty();
     const auto wanted = [&](const std::string& name) -> std::uint64_t {
-        return options.scenario == nullptr && (has_faults || options.pins.contains(name))
+        return state.is_cluster() && options.scenario == nullptr &&
+                       (has_faults || options.pins.contains(name))
                    ? state.params[name]
                    : 0;
     };
     const auto drill = static_cast<Drill>(wanted("drill"));
     const std::uint64_t test = wanted("acceptance");
-    if (drill == Drill::NONE && test == 0) return false;
+    const std::uint64_t script = state.params["regression"];
+    if (drill == Drill::NONE && test == 0 && script == 0) return false;
 
     DrillCluster::Control control;
     control.run_while = [&state](const std::function<bool()>& goes_on, MonoTime limit) {
@@ -46,14 +49,18 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     state.report.checks[checker_of(drill)] += cluster.check_count();
     if (!done.ok() && !state.violations.any())
         state.violations.report(checker_of(drill), "a drill goes as promised", done.error().detail);
-    if (test != 0 && !state.violations.any()) {
+    const auto run_scripted = [&](const char* kind, std::uint64_t number, const auto& run) {
+        if (number == 0 || state.violations.any()) return;
         const Result<std::uint64_t> checks =
-            run_acceptance_test(test, {cluster, state.params, state.stacks, nullptr});
+            run(number, {cluster, state.params, state.stacks, nullptr});
         state.report.checks[ACCEPTANCE_CHECKER] += checks.ok() ? *checks : 1;
         if (!checks.ok())
-            state.violations.report(ACCEPTANCE_CHECKER, "a feature works as documented",
-                                    fmt::format("test {}: {}", test, checks.error().to_string()));
-    }
+            state.violations.report(
+                ACCEPTANCE_CHECKER, "a feature works as documented",
+                fmt::format("{} {}: {}", kind, number, checks.error().to_string()));
+    };
+    run_scripted("test", test, run_acceptance_test);
+    run_scripted("regression script", script, run_regression_script);
     return !state.violations.any();
 }
 

@@ -18,5 +18,8 @@ for file in "$@"; do
     while read -r mutant; do
         [ -f "tests/mutants/$mutant.mutant" ] || fail "there is no mutant $mutant"
     done < <(sed -n 's/^mutant //p' "$file")
+    while read -r name; do
+        grep -rqw "$name" tests/unit || fail "there is no unit test $name"
+    done < <(sed -n 's/^unproven .* unit test [A-Za-z0-9]*\.//p' "$file")
 done
 exit "$status"

@@ -309,6 +309,24 @@ TEST(Contract, C8_a_pull_without_credit_does_not_use_up_a_turn) {
     EXPECT_EQ(partitions, (std::vector<int>{0, 1, 0, 1}));
 }
 
+TEST(Contract, C5_a_partition_that_becomes_ready_during_a_pull_displaces_no_other) {
+    DeliveryBench bench(3);
+    bench.publish("first", 0);
+    bench.publish("last", 2);
+    bench.kill();  // so that the messages are read from the disk
+    Reader client(bench, "g", wire::StartPolicy::EARLIEST, 100);
+    bench.disk().set_speed({.read = milliseconds(100), .hiccup_factor = 1});
+    client.link.pull(client.pull_of());
+    bench.run_for(milliseconds(5));
+    ASSERT_TRUE(client.link.got.empty());
+    bench.publish("new", 1);
+    bench.run_for(seconds(2));
+    std::vector<std::string> values;
+    for (const auto& message : client.messages())
+        values.push_back(message.value);
+    EXPECT_EQ(values, (std::vector<std::string>{"first", "new", "last"}));
+}
+
 // Another leader may know of an ACK that this one does not.
 TEST(Contract, D1_without_a_lease_nothing_is_delivered) {
     DeliveryBench bench;

@@ -1,0 +1,121 @@
+// A disk error strikes while a log is being recovered, or makes a node recover one.
+#include <utility>
+
+#include "core/replica/promise.h"
+#include "nemesis/log_files.h"
+#include "sim/acceptance/test_client.h"
+#include "sim/regression/regression.h"
+#include "sim/regression/steps.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr Duration REOPENED_WITHIN = seconds(12);
+
+void corrupt_last_record(SimDisk& disk, const std::string& path) {
+    disk.flip_bit(path, written_bytes(disk.durable_read_part(path, 0, UINT32_MAX)) - 1, 0);
+}
+
+void fail_next_sync(SimDisk& disk, const std::string& prefix, FailedSync effect) {
+    disk.faults().failed_sync = effect;
+    disk.faults().fails = [prefix, is_first = true](const DiskOperation& operation) mutable {
+        return operation.op == DiskOp::SYNC_DATA && operation.path.starts_with(prefix) &&
+               std::exchange(is_first, false);
+    };
+}
+
+}  // namespace
+
+Result<void> fail_to_save_a_mark(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, without_journaling));
+    SimDisk& disk = started.follower->node().disk();
+    started.follower->node().kill();
+    corrupt_last_record(disk, log_files(disk, started.directory, ".seg").at(0));
+    fail_next_sync(disk, "replica/state", FailedSync::PAGES_GONE);
+    // Its peers would repair the log and lift the mark.
+    cluster.isolate(*started.follower);
+    cluster.restart(*started.follower);
+    return cluster.await("the mark of a lost end is saved at the second try", REOPENED_WITHIN, [&] {
+        const Result<Promise> saved =
+            decode_promise(disk.durable_read_part("replica/state", 0, UINT32_MAX));
+        return saved.ok() && !saved->marks.empty();
+    });
+}
+
+Result<void> fail_a_log_while_it_reopens(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, [](BrokerOptions& options) {
+        options.journal = {.clean_interval = milliseconds(300)};
+        options.tail_cache_bytes = 0;
+    }));
+    cluster.wait(seconds(1));
+    SimDisk& disk = started.follower->node().disk();
+    // The journal's records are written back while the producer windows are still being read.
+    disk.set_speed({.read = milliseconds(400)});
+    disk.faults().failed_sync = FailedSync::PAGES_GONE;
+    disk.faults().failing_files = {
+        .prefix = started.directory, .error_per_mille = 1'000, .is_of_syncs_only = true};
+    MORTAR_TRY(site.publish(SCRIPT_TOPIC));
+    cluster.wait(REOPENED_WITHIN);
+    disk.faults() = {};
+    disk.set_speed({});
+    MORTAR_TRY(site.publish(SCRIPT_TOPIC));
+    return cluster.await("a log that failed twice catches up", DrillCluster::CALL_PATIENCE,
+                         [&] { return site.holds_acknowledged(*started.follower); });
+}
+
+Result<void> fail_metadata_with_a_corrupt_end(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(
+        site, [](BrokerOptions& options) { options.config.metadata_snapshot_records = 1'024; }));
+    SimDisk& disk = started.follower->node().disk();
+    corrupt_last_record(disk, newest_metadata_log(disk));
+    fail_next_sync(disk, "metadata/log", FailedSync::PAGES_GONE);
+    MORTAR_TRY(cluster.create_topic("later"));
+    MORTAR_TRY(site.publish("later"));
+    return cluster.await("a node reopens metadata that lost its end", REOPENED_WITHIN,
+                         [&] { return site.holds_acknowledged(*started.follower); });
+}
+
+Result<void> fail_a_partly_trimmed_log(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, [](BrokerOptions& options) {
+        without_journaling(options);
+        // The segment stays too small to be worth a split.
+        options.config.segment_max_bytes = 1u << 20;
+    }));
+    SimDisk& disk = started.follower->node().disk();
+    const std::string first = log_files(disk, started.directory, ".seg").at(0);
+    // The third record's sync fails after the trimmer has looked. Recovery copies that record to a new segment.
+    disk.faults().slow_files = {.prefix = started.directory,
+                                .stalled_until = cluster.world().now() + seconds(4),
+                                .is_of_syncs_only = true};
+    fail_next_sync(disk, started.directory, FailedSync::KEPT_DIRTY);
+    TestClient client(cluster);
+    const Sequence kept = MORTAR_TRY(client.publish(started.log));
+    MORTAR_TRY(client.seek(SCRIPT_TOPIC, "holder", kept));
+    MORTAR_TRY(client.purge(SCRIPT_TOPIC));
+    return cluster.await("a reopened log is trimmed again", REOPENED_WITHIN,
+                         [&] { return !disk.cached_read(first); });
+}
+
+Result<void> fail_to_open_a_consumed_log(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, without_journaling));
+    MORTAR_TRY(TestClient(cluster).consume(SCRIPT_TOPIC, "readers", "a"));
+    for (const auto& broker : cluster.brokers()) {
+        broker->node().disk().faults().fails =
+            [directory = started.directory](const DiskOperation& operation) {
+                return operation.path.starts_with(directory);
+            };
+        cluster.restart(*broker);
+    }
+    const Broker& leader = *MORTAR_TRY(cluster.await_leader(REOPENED_WITHIN))->broker();
+    cluster.wait(seconds(1));
+    const GroupId group_id = leader.catalog().find_group("readers")->group_id;
+    return cluster.expect(!leader.delivery()->group_state(group_id).at(0).last_seq,
+                          "the end of a log that cannot be opened is unknown");
+}
+
+}  // namespace mortar::sim

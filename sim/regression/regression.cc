@@ -1,0 +1,34 @@
+#include "sim/regression/regression.h"
+
+#include <array>
+
+#include "sim/acceptance/acceptance.h"
+
+namespace mortar::sim {
+namespace {
+
+// Seed files name them by position, so new ones go at the end.
+constexpr std::array REGRESSION_SCRIPTS = {
+    fail_to_save_a_mark,
+    fail_a_log_while_it_reopens,
+    fail_metadata_with_a_corrupt_end,
+    fail_a_partly_trimmed_log,
+    fail_to_open_a_consumed_log,
+    restart_with_a_corrupt_start_file,
+    restart_before_a_checkpoint_is_durable,
+    restart_before_a_repair_is_durable,
+    restart_after_a_deletion_on_a_full_disk,
+    lose_the_founder_with_the_only_record,
+    reuse_the_id_of_an_uncommitted_topic,
+    watch_an_uncommitted_expiry,
+    raise_the_format_while_a_backup_starts,
+    close_a_producer_before_its_retry,
+};
+
+}  // namespace
+
+Result<std::uint64_t> run_regression_script(std::uint64_t number, const DrillScene& scene) {
+    return run_on_quiet_site(scene, REGRESSION_SCRIPTS.at(number - 1));
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,30 @@
+// Regression scripts: each takes a new cluster step by step to a bug that random faults reach too rarely for a frozen seed to
+// find it again after a change of timing. A file in seeds/ selects each script and names the mutant that must fail it.
+#pragma once
+
+#include "sim/drill/site.h"
+
+namespace mortar::sim {
+
+// number: the value of the parameter "regression", from 1. Returns the number of checks.
+Result<std::uint64_t> run_regression_script(std::uint64_t number, const DrillScene& scene);
+
+// Each gets brokers that are down, with empty disks.
+Result<void> fail_to_save_a_mark(Site& site);
+Result<void> fail_a_log_while_it_reopens(Site& site);
+Result<void> fail_metadata_with_a_corrupt_end(Site& site);
+Result<void> fail_a_partly_trimmed_log(Site& site);
+Result<void> fail_to_open_a_consumed_log(Site& site);
+
+Result<void> restart_with_a_corrupt_start_file(Site& site);
+Result<void> restart_before_a_checkpoint_is_durable(Site& site);
+Result<void> restart_before_a_repair_is_durable(Site& site);
+Result<void> restart_after_a_deletion_on_a_full_disk(Site& site);
+
+Result<void> lose_the_founder_with_the_only_record(Site& site);
+Result<void> reuse_the_id_of_an_uncommitted_topic(Site& site);
+Result<void> watch_an_uncommitted_expiry(Site& site);
+Result<void> raise_the_format_while_a_backup_starts(Site& site);
+Result<void> close_a_producer_before_its_retry(Site& site);
+
+}  // namespace mortar::sim

@@ -1,0 +1,105 @@
+// A node restarts on files that an interrupted operation has left.
+#include <algorithm>
+
+#include "core/log/log_start.h"
+#include "core/log/whole_file.h"
+#include "nemesis/log_files.h"
+#include "sim/regression/regression.h"
+#include "sim/regression/steps.h"
+
+namespace mortar::sim {
+namespace {
+
+// The process dies before it has synced the directory, and the page cache keeps the new file.
+Result<void> kill_after_rename_to(DrillCluster& cluster, BrokerNode& broker,
+                                  const std::string& path) {
+    bool is_renamed = false;
+    broker.node().disk().set_operation_hook([&](OperationPoint point,
+                                                const DiskOperation& operation) {
+        is_renamed = is_renamed || (point == OperationPoint::AFTER && operation.to_path == path);
+    });
+    Result<void> renamed = step_until(cluster, path + " is replaced", [&] { return is_renamed; });
+    broker.node().disk().set_operation_hook(nullptr);
+    broker.node().kill();
+    return renamed;
+}
+
+}  // namespace
+
+// As a repair from a peer that has not trimmed yet leaves it: the log is whole again from its first record.
+Result<void> restart_with_a_corrupt_start_file(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, without_journaling));
+    SimDisk& disk = started.follower->node().disk();
+    const auto write = [&](Fiber& fiber) -> Result<void> {
+        MORTAR_TRY(replace_file(fiber, disk, started.directory, START_FILE_NAME, ByteVector(64)));
+        return {};
+    };
+    MORTAR_TRY(cluster.call(started.follower->node(), "a start file is written", write));
+    cluster.restart(*started.follower);
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.expect(!disk.durable_read(join_path(started.directory, START_FILE_NAME)),
+                          "a healthy node has no corrupt start file");
+}
+
+Result<void> restart_before_a_checkpoint_is_durable(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, in_format_1));
+    BrokerNode& killed = *started.follower;
+    killed.stop();
+    MORTAR_TRY(
+        kill_after_rename_to(cluster, killed, join_path(started.directory, "checkpoint.mqc")));
+    cluster.restart(*started.leader);
+    cluster.restart(killed);
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.expect(checkpointed_through(killed.durable_image(), started.log) == Sequence(2),
+                          "a durable checkpoint covers what a node was installed with");
+}
+
+Result<void> restart_before_a_repair_is_durable(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(
+        site, [](BrokerOptions& options) { options.care.scrub_pause = seconds(2); }));
+    BrokerNode& killed = *started.follower;
+    MORTAR_TRY(cluster.publish(SCRIPT_TOPIC, 128u << 10));
+    MORTAR_TRY(cluster.await_healthy());
+    MORTAR_TRY(site.stop(killed));
+    SimDisk& disk = killed.node().disk();
+    const std::string first = log_files(disk, started.directory, ".seg").at(0);
+    disk.flip_bit(first, PAGE_BYTES + 40, 0);
+    cluster.start(killed);
+    MORTAR_TRY(kill_after_rename_to(cluster, killed, first));
+    cluster.restart(killed);
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.expect(site.holds_acknowledged(killed),
+                          "the repair of a healthy node is durable");
+}
+
+// The node has saved the deletion's commit in a marker, and could store neither the deletion nor a new manifest.
+Result<void> restart_after_a_deletion_on_a_full_disk(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site));
+    BrokerNode& full = *started.follower;
+    MORTAR_TRY(site.stop(full));
+    cluster.start(full);
+    MORTAR_TRY(cluster.await_healthy());
+    SimDisk& disk = full.node().disk();
+    disk.faults().capacity_bytes = 0;
+    disk.faults().failed_sync = FailedSync::PAGES_GONE;
+    disk.faults().failing_files = {
+        .prefix = "metadata/log", .error_per_mille = 1'000, .is_of_syncs_only = true};
+    disk.faults().slow_files = {.prefix = "metadata/log", .delay = seconds(1)};
+    MORTAR_TRY(cluster.delete_topic(SCRIPT_TOPIC));
+    MORTAR_TRY(step_until(cluster, "a full node removes a deleted log",
+                          [&] { return disk.durable_names(started.directory).empty(); }));
+    cluster.kill(full);
+    disk.faults() = {};
+    cluster.isolate(full);
+    cluster.start(full);
+    MORTAR_TRY(step_until(cluster, "the node starts", [&] { return full.is_ready(); }));
+    const std::optional<TopicStatus> topic = full.broker()->topic(SCRIPT_TOPIC);
+    return cluster.expect(topic && !topic->partitions.at(0).is_quarantined,
+                          "a log that was removed is not reported as lost");
+}
+
+}  // namespace mortar::sim

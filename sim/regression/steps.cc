@@ -1,0 +1,42 @@
+#include "sim/regression/steps.h"
+
+namespace mortar::sim {
+
+Result<StartedCluster> start_for_script(Site& site,
+                                        const std::function<void(BrokerOptions&)>& configure) {
+    DrillCluster& cluster = site.cluster();
+    for (const auto& broker : cluster.brokers())
+        broker->configure = configure;
+    MORTAR_TRY(site.restart_all());
+    // The followers of a new cluster convert their directories a moment after the leader.
+    cluster.wait(seconds(2));
+    MORTAR_TRY(cluster.create_topic(SCRIPT_TOPIC));
+    MORTAR_TRY(site.publish(SCRIPT_TOPIC));
+    const PartitionKey log = MORTAR_TRY(site.publish(SCRIPT_TOPIC)).log;
+    BrokerNode* leader = MORTAR_TRY(cluster.await_healthy());
+    return StartedCluster{leader, &cluster.draw_other(*leader), log,
+                          partition_folder(log.topic_id.value, 0)};
+}
+
+void without_journaling(BrokerOptions& options) {
+    options.journal = {.direct_bytes = 1};
+}
+
+void in_format_1(BrokerOptions& options) {
+    options.initial_format = 1;
+}
+
+Result<void> step_until(DrillCluster& cluster, const std::string& what,
+                        const std::function<bool()>& is_met) {
+    const MonoTime limit = cluster.world().now() + DrillCluster::CALL_PATIENCE;
+    while (!is_met() && cluster.world().step(limit)) {
+    }
+    return cluster.expect(is_met(), what);
+}
+
+void heal_paths(DrillCluster& cluster, const std::vector<PathFaultId>& cuts) {
+    for (const PathFaultId cut : cuts)
+        cluster.world().network().heal_path(cut);
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,31 @@
+// Steps that the regression scripts share.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "sim/drill/site.h"
+
+namespace mortar::sim {
+
+inline constexpr const char* SCRIPT_TOPIC = "events";
+
+struct StartedCluster {
+    BrokerNode* leader = nullptr;
+    BrokerNode* follower = nullptr;
+    PartitionKey log;       // of SCRIPT_TOPIC, with two messages
+    std::string directory;  // of that log
+};
+
+// configure applies to every start of every broker.
+Result<StartedCluster> start_for_script(
+    Site& site, const std::function<void(BrokerOptions&)>& configure = nullptr);
+void without_journaling(BrokerOptions& options);
+void in_format_1(BrokerOptions& options);
+
+// Unlike DrillCluster::await, it stops at the very event that meets the condition.
+Result<void> step_until(DrillCluster& cluster, const std::string& what,
+                        const std::function<bool()>& is_met);
+void heal_paths(DrillCluster& cluster, const std::vector<PathFaultId>& cuts);
+
+}  // namespace mortar::sim

@@ -1,0 +1,137 @@
+// Something happens between a record's append and its commit.
+#include <optional>
+
+#include "core/replica/timing.h"
+#include "core/wire/admin_ops.h"
+#include "sim/acceptance/test_client.h"
+#include "sim/regression/regression.h"
+#include "sim/regression/steps.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr Duration ELECTED_WITHIN = seconds(10);
+
+void stall_files(DrillCluster& cluster, BrokerNode& broker, const std::string& prefix,
+                 Duration duration) {
+    broker.node().disk().faults().slow_files = {.prefix = prefix,
+                                                .stalled_until = cluster.world().now() + duration};
+}
+
+void stall_log_everywhere(DrillCluster& cluster, const std::string& directory, Duration duration) {
+    for (const auto& broker : cluster.brokers())
+        stall_files(cluster, *broker, directory, duration);
+}
+
+}  // namespace
+
+Result<void> lose_the_founder_with_the_only_record(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    for (const auto& broker : cluster.brokers()) {
+        // A later format is itself a record, which a majority holds before anybody leads.
+        broker->configure = in_format_1;
+        cluster.start(*broker);
+    }
+    MORTAR_TRY(step_until(cluster, "a node founds the cluster",
+                          [&] { return cluster.leader() != nullptr; }));
+    BrokerNode& founder = *MORTAR_TRY(cluster.await_leader({}));
+    BrokerNode& one = cluster.draw_other(founder);
+    const std::array others = {&one, &cluster.third(founder, one)};
+    for (BrokerNode* broker : others)
+        stall_files(cluster, *broker, "metadata/log", ELECTED_WITHIN);
+    (void)cluster.create_topic("lost", 1, seconds(1));
+    cluster.kill(founder);
+    for (BrokerNode* broker : others) {
+        broker->node().disk().faults() = {};
+        cluster.restart(*broker);
+    }
+    cluster.wait(ELECTED_WITHIN);
+    cluster.start(founder);
+    return cluster.expect(cluster.await_healthy().ok(), "the founder rejoins its cluster");
+}
+
+Result<void> reuse_the_id_of_an_uncommitted_topic(Site& site) {
+    constexpr std::uint32_t SNAPSHOT_RECORDS = 8;
+    DrillCluster& cluster = site.cluster();
+    const auto configure = [](BrokerOptions& options) {
+        options.config.metadata_snapshot_records = SNAPSHOT_RECORDS;
+    };
+    BrokerNode& deposed = *MORTAR_TRY(start_for_script(site, configure)).leader;
+    const std::vector<PathFaultId> cuts = cluster.isolate(deposed);
+    MORTAR_TRY(cluster.expect(!cluster.create_topic("lost", 2, LEASE / 4).ok(),
+                              "a leader creates no topic alone"));
+    // A start opens the partitions of uncommitted topics too.
+    cluster.restart(deposed);
+    MORTAR_TRY(cluster.await_leader(ELECTED_WITHIN));
+    const PartitionKey third{MORTAR_TRY(cluster.create_topic("kept", 3)), PartitionIndex(2)};
+    for (std::uint32_t i = 0; i < 4 * SNAPSHOT_RECORDS; ++i)
+        MORTAR_TRY(cluster.manage(SCRIPT_TOPIC, {wire::ManageAction::ALTER, UINT8_MAX}));
+    const DrillCluster::Stored stored =
+        MORTAR_TRY(cluster.publish_first_of(ProducerId(1), third, ELECTED_WITHIN));
+    // The next term begins with a snapshot that holds the other topic.
+    cluster.restart(*MORTAR_TRY(cluster.await_leader({})));
+    MORTAR_TRY(cluster.await_leader(ELECTED_WITHIN));
+    heal_paths(cluster, cuts);
+    return cluster.await("a node opens every partition of the committed topic",
+                         DrillCluster::CALL_PATIENCE, [&] { return has_synced(deposed, stored); });
+}
+
+Result<void> watch_an_uncommitted_expiry(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const Broker& leader = *MORTAR_TRY(start_for_script(site)).leader->broker();
+    TestClient client(cluster);
+    MORTAR_TRY(client.seek(SCRIPT_TOPIC, "holder", Sequence(1)));
+    MORTAR_TRY(client.set_policy(SCRIPT_TOPIC, {.max_age_ms = 3'000, .drops_unsettled = true}));
+    const GroupId group_id = leader.catalog().find_group("holder")->group_id;
+    const auto state = [&] { return leader.delivery()->group_state(group_id).at(0); };
+    MORTAR_TRY(step_until(cluster, "a message expires", [&] {
+        return state().ack_floor.value + state().settled_above_floor > 0;
+    }));
+    MORTAR_TRY(cluster.expect(state().ack_floor == Sequence(0),
+                              "the ack floor waits for the commit of an expiry"));
+    return step_until(cluster, "the ack floor passes expired messages",
+                      [&] { return state().ack_floor == Sequence(2); });
+}
+
+Result<void> raise_the_format_while_a_backup_starts(Site& site) {
+    constexpr std::uint64_t BACKUP_ID = 7;
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, in_format_1));
+    // The manifest waits for this record.
+    stall_log_everywhere(cluster, started.directory, seconds(1));
+    (void)cluster.publish_first_of(ProducerId(1), started.log, milliseconds(100));
+    TestClient admin(cluster);
+    admin.env().scheduler.spawn("app.upgrade", [&admin](Fiber& fiber) {
+        const MonoTime at = admin.env().clock.now() + milliseconds(300);
+        if (admin.env().scheduler.sleep_until(fiber, at).ok())
+            (void)client::manage(fiber, admin.env(), admin.link(), "",
+                                 {wire::ManageAction::RAISE_FORMAT}, at + ELECTED_WITHIN);
+    });
+    MORTAR_TRY(TestClient(cluster).send(
+        client::encoded(wire::BackupRequest{wire::BackupAction::MANIFEST, BACKUP_ID})));
+    return cluster.expect(started.leader->broker()->catalog().running_backups().contains(BACKUP_ID),
+                          "retention knows of a backup that got its manifest after the upgrade");
+}
+
+Result<void> close_a_producer_before_its_retry(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, without_journaling));
+    stall_log_everywhere(cluster, started.directory, DrillCluster::CALL_PATIENCE);
+    std::string outcome;
+    const auto publish_and_close = [&](Fiber& fiber, const client::QueryContext& context) {
+        client::Producer producer(context.env, cluster.link_options());
+        producer.start();
+        Result<void> taken = producer.publish_async(
+            fiber, SCRIPT_TOPIC, {}, "value", [&](const Result<client::Published>& result) {
+                outcome = result.ok() ? "OK" : result.error().detail;
+            });
+        (void)producer.flush(fiber, context.env.clock.now() + QUORUM_TIMEOUT + seconds(1));
+        producer.close(fiber);
+        return taken;
+    };
+    MORTAR_TRY(TestClient(cluster).run(publish_and_close));
+    return cluster.expect(outcome.ends_with("it may be stored"),
+                          "a closing producer reports an unknown outcome, but got: " + outcome);
+}
+
+}  // namespace mortar::sim

@@ -12,8 +12,8 @@ namespace mortar::sim {
 inline constexpr std::uint64_t RARE_EVENT_SEEDS = 5'000;
 
 struct RareEvent {
-    // Of which swarms a sweep expects it: with one broker, with three.
-    enum class Of : std::uint8_t { NONE, ONE, THREE, BOTH };
+    // Of which swarms a sweep expects it: with one broker, with three, or only with the longer runs of wide=1.
+    enum class Of : std::uint8_t { NONE, ONE, THREE, BOTH, WIDE };
     Of of;
     const char* name;
     const char* meaning;

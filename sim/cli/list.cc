@@ -57,11 +57,15 @@ std::string checkers() {
 }
 std::string rare() {
     std::string text = fmt::format(
-        "rare events (expected within {} swarm seeds: 1 = of one broker, 3 = of three):\n",
+        "rare events (expected within {} swarm seeds: 1 = of one broker, 3 = of three, w = with "
+        "wide=1):\n",
         RARE_EVENT_SEEDS);
     for (const RareEvent& event : rare_events()) {
         text += fmt::format("  {}{} {}\n      {}\n", event.is_of_one() ? '1' : ' ',
-                            event.is_of_three() ? '3' : ' ', event.name, event.meaning);
+                            event.is_of_three()               ? '3'
+                            : event.of == RareEvent::Of::WIDE ? 'w'
+                                                              : ' ',
+                            event.name, event.meaning);
     }
     return text;
 }

@@ -165,8 +165,9 @@ bool Tally::expects(const RareEvent& event) const {
         return has_clusters() &&
                std::find(families.begin(), families.end(), "upgrade") != families.end();
     }
-    return run_.nemesis.starts_with("swarm") &&
-           (has_clusters() ? event.is_of_three() : event.is_of_one());
+    if (!run_.nemesis.starts_with("swarm")) return false;
+    if (event.of == RareEvent::Of::WIDE) return draws_nodes(run_);
+    return has_clusters() ? event.is_of_three() : event.is_of_one();
 }
 
 std::vector<std::string> Tally::rare_missing() const {

@@ -103,6 +103,17 @@ TEST(Tally, expects_rare_events_of_swarms_only) {
     EXPECT_FALSE(Tally({}, true).rare_missing().empty());
 }
 
+TEST(Tally, expects_a_planned_handover_before_a_drill_of_the_wide_sweep) {
+    const auto misses_it = [](const RunOptions& run) {
+        return std::ranges::count(Tally(run, true).rare_missing(),
+                                  "drill: it waits for a planned handover") > 0;
+    };
+    RunOptions run;
+    EXPECT_FALSE(misses_it(run));
+    run.pins = {{"wide", 1}};
+    EXPECT_TRUE(misses_it(run));
+}
+
 // --- the result in files
 
 class SweepFiles : public ::testing::Test {

@@ -17,8 +17,10 @@ fail_exits=yes fail_fd=2
 cmake --install "$build" --prefix "$work/prefix" --component library >"$work/install.log" 2>&1 ||
     { cat "$work/install.log"; fail "the library cannot be installed"; }
 
-# block LANGUAGE: the first block of docs/cpp.md in it.
-block() { awk -v fence="\`\`\`$1" '$0 == fence { inside = 1; next } /^```/ { if (inside) exit } inside' "$root/docs/cpp.md"; }
+# block LANGUAGE [N]: the first or N-th block of docs/cpp.md in it.
+block() {
+    awk -v fence="\`\`\`$1" -v left="${2:-1}" '$0 == fence && --left == 0 { inside = 1; next } /^```/ { if (inside) exit } inside' "$root/docs/cpp.md"
+}
 
 # What that page tells an application to write, with the warnings that applications use.
 mkdir "$work/app"
@@ -29,6 +31,7 @@ mkdir "$work/app"
     echo 'target_compile_options(app PRIVATE -Wall -Wextra -Werror)'
 } >"$work/app/CMakeLists.txt"
 block cpp >"$work/app/main.cc"
+printf '#include <fstream>\nbool connect_to_cluster() {\n%s\nreturn client.ok();\n}\n' "$(block cpp 2)" >>"$work/app/main.cc"
 grep -q find_package "$work/app/CMakeLists.txt" || fail "docs/cpp.md shows no find_package"
 write_config
 sed -i "s/127\.0\.0\.1:7188/$addr/" "$work/app/main.cc"

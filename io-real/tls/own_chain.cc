@@ -121,6 +121,10 @@ bool ChainReport::is_trusted() const {
 }
 
 ChainReport verify_own_chain(const Context& context, Usage usage) {
+    return verify_chain_by(context, context, usage);
+}
+
+ChainReport verify_chain_by(const Context& verifier, const Context& context, Usage usage) {
     Verification verification{certificates_of_file(context), {}};
     const std::vector<X509*>& file = verification.file;
     STACK_OF(X509)* sent = nullptr;
@@ -128,7 +132,7 @@ ChainReport verify_own_chain(const Context& context, Usage usage) {
     const std::unique_ptr<X509_STORE_CTX, Releaser<X509_STORE_CTX_free>> store(
         X509_STORE_CTX_new());
     const bool is_ready =
-        store && X509_STORE_CTX_init(store.get(), SSL_CTX_get_cert_store(context.get()),
+        store && X509_STORE_CTX_init(store.get(), SSL_CTX_get_cert_store(verifier.get()),
                                      file.front(), sent) == 1;
     MORTAR_ASSERT(is_ready);
     // What libssl sets for a handshake.

@@ -43,8 +43,10 @@ struct ChainReport {
     bool is_trusted() const;
 };
 
-// All three need a context with a certificate.
+// All four need a context with a certificate.
 ChainReport verify_own_chain(const Context& context, Usage usage);
+// The same, with the authorities of another context.
+ChainReport verify_chain_by(const Context& verifier, const Context& context, Usage usage);
 // By the rule that Dialer applies: an IP address matches only an address entry.
 bool own_certificate_names(const Context& context, const std::string& host);
 // Its subject alternative names, separated by commas.

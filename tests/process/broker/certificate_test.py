@@ -74,6 +74,22 @@ class Certificates(Case):
 
 
 class Refusals(Certificates):
+    def test_the_node_and_its_clients_name_another_clusters_certificate(self):
+        self.make(3)
+        self.assert_cluster_works()
+        leader = next(node for node in self.nodes if " leader leader_epoch" in node.log.read_text())
+        self.install(leader, self.ca.issue("renewed"))
+        self.reload(leader)
+        self.assertNotIn("tls_certificate_problem", leader.log.read_text())
+        other = Authority(self.root, "other")
+        self.install(leader, other.issue("foreign"), other.file)
+        leader.process.send_signal(signal.SIGHUP)
+        leader.wait_for("its authority was not trusted before this reload")
+        command = [BIN / "mortarmq", "--addr", ",".join(node.client for node in self.nodes), "--ca-file", self.ca.file]
+        _, errors = run(*command, "produce", "t", "--timeout", "4", given=b"x\n")
+        self.assertRegex(errors, "waiting for .*TLS: the certificate of the broker is refused")
+        self.assertNotIn("waiting for the cluster to elect", errors)
+
     def test_the_check_and_a_reload_refuse_what_the_other_nodes_would(self):
         node = self.make(3)
         node.start()

@@ -64,15 +64,26 @@ void ConnectionNotes::look() {
         return;
     }
     if (is_told_) complain("connected to " + link_.broker());
-    is_told_ = is_election_told_ = false;
+    is_told_ = is_election_told_ = is_certificate_told_ = false;
     seen_session_ = link_.session();
     seen_broker_ = link_.broker();
     last_up_ = now;
 }
 
+// Followers then redirect to a leader that cannot be reached, which would look like an election.
+bool ConnectionNotes::tell_refused_certificate() {
+    const std::string tried = link_.tried();
+    if (tried.find("TLS: the certificate") == std::string::npos) return false;
+    if (!std::exchange(is_certificate_told_, true)) complain("waiting for " + tried);
+    is_told_ = true;
+    return true;
+}
+
 void ConnectionNotes::tell_loss() {
     seen_session_ = 0;
     const std::optional<Error>& error = link_.last_error();
+    // The command reports a refused token itself, and one outage needs one line.
+    if (is_told_ || (error && error->code == ErrorCode::AUTH_FAILED)) return;
     const std::string reason = last_reason(link_);
     // A later attempt, at another node, may have replaced the reason.
     const bool is_its_reason = error && error->detail.starts_with(seen_broker_ + ": ");
@@ -83,6 +94,7 @@ void ConnectionNotes::tell_loss() {
 }
 
 void ConnectionNotes::tell_wait() {
+    if (tell_refused_certificate()) return;
     if (mentions_lost_leader(link_.tried()) && !std::exchange(is_election_told_, true)) {
         complain(
             "no leader is reachable; waiting for the cluster to elect one, which takes two "

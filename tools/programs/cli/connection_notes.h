@@ -20,6 +20,7 @@ class ConnectionNotes {
     void look();
     void tell_loss();
     void tell_wait();
+    bool tell_refused_certificate();
 
     Session& session_;
     client::Link& link_;
@@ -29,6 +30,7 @@ class ConnectionNotes {
     std::uint64_t newest_session_ = 0;  // also if its loss has been reported
     std::string seen_broker_;
     bool is_told_ = false;  // that it is not there
+    bool is_certificate_told_ = false;
     bool is_election_told_ = false;
 };
 

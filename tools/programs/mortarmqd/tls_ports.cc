@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/wire/codec.h"
+#include "io-real/tls/own_chain.h"
 #include "tools/programs/mortarmqd/certificate_check.h"
 
 namespace mortar {
@@ -36,6 +37,12 @@ std::vector<std::string> other_nodes_hosts(const Config& config) {
     return hosts;
 }
 
+// Peers and clients probably trust what this node has trusted so far. The files may be replaced everywhere at once, so this is no error.
+bool changes_authority_at_once(const tls::Context& running, const tls::Context& next) {
+    return tls::verify_own_chain(running, tls::Usage::SERVER).is_trusted() &&
+           !tls::verify_chain_by(running, next, tls::Usage::SERVER).is_trusted();
+}
+
 }  // namespace
 
 void LoadedTls::log_warnings(Log& log) const {
@@ -61,6 +68,13 @@ Result<LoadedTls> load_tls(const Config& config, TlsLoad load, const tls::Contex
             (problem.severity == Severity::LIKELY && !is_tolerated))
             return make_error(ErrorCode::INVALID_CONFIG, problem.text);
         loaded.warnings.push_back(problem.text);
+    }
+    if (running != nullptr && changes_authority_at_once(*running, **context)) {
+        loaded.warnings.push_back(
+            config.tls_cert_file +
+            ": its authority was not trusted before this reload; nodes and clients that have the "
+            "previous CA file will refuse this node. Give them the new authority, or restore the "
+            "previous files and reload");
     }
     return loaded;
 }

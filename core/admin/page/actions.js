@@ -71,8 +71,9 @@ export function purgeDialog(cluster, name, refresh) {
         paragraph("Messages that are published from now on stay.")],
       async run() {
         const { removed, kept, hold } = await purge(cluster, topic, dropsUnsettled);
-        const why = hold ? holdText(hold.reason, hold.group).cause : "";
-        return notice(kept ? "warn" : "good", `${many(removed, "message")} removed`, kept ? `${number(kept)} kept. ${why}` : "");
+        const why = hold ? holdText(hold.reason, hold.group, dropsUnsettled).cause : "";
+        const expired = dropsUnsettled ? " Except where they are in flight, they have expired for every group." : "";
+        return notice(kept ? "warn" : "good", `${many(removed, "message")} removed`, kept ? `${number(kept)} kept. ${why}${expired}` : "");
       },
     };
   }, refresh);

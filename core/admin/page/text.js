@@ -68,13 +68,14 @@ export function policyText({ maxAgeMs, maxBytes, whenSettled, dropsUnsettled }) 
  * What keeps messages that retention or a purge would remove.
  * @param {string} reason as /stats names it
  * @param {string | null} group
+ * @param {boolean} dropsUnsettled
  * @returns {{ label: string, cause: string, advice: string }}
  */
-export function holdText(reason, group) {
+export function holdText(reason, group, dropsUnsettled) {
   const who = group ? `group ${visible(group)}` : "a group";
   const [label, cause, advice = ""] = {
-    unsettled: [`held by ${who}`, `${capital(who)} has not settled them.`, "If retention drops unsettled messages, one is in flight: stop the consumer that holds it. "
-      + "Otherwise turn that on, let the group catch up, or delete it."],
+    unsettled: [`held by ${who}`, `${capital(who)} has not settled them.`, dropsUnsettled
+      ? "One is in flight: stop the consumer that holds it." : "Let the group catch up, delete it, or let the limits remove unsettled messages."],
     parked: [`held by ${who}`, `${capital(who)} has parked a message.`, "Seek or delete the group, or purge the unsettled messages too."],
     dead_letter: [`held by ${who}`, `${capital(who)} of the source topic is writing a dead letter.`],
     backup: ["held by a backup", "A running backup has yet to copy them."],

@@ -54,7 +54,7 @@ export async function topicView(cluster, route, refresh) {
   const groups = await cluster.queries.listGroups();
   const { name, hold, partitions } = topic;
   const isLetters = isDeadLetterTopic(name);
-  const held = hold && holdText(hold.reason, hold.group);
+  const held = hold && holdText(hold.reason, hold.group, topic.retention.dropsUnsettled);
   return [
     heading(isLetters ? "Dead letters" : "Topic", name, button("Refresh", refresh),
       button("Change retention…", () => retentionDialog(cluster, topic, refresh)), button("Purge…", () => purgeDialog(cluster, name, refresh))),

@@ -160,6 +160,8 @@ class Tools(ClusterCase):
         self.cli("topics", "describe", "t", says="group slow has not settled them")
         token = self.cli("tokens", "create", "app", "--publish", "t").strip()
         self.cli("topics", "describe", "t", token=token, says="a group has not settled them")
+        token = self.cli("tokens", "create", "ops", "--administer", "t", "--group", "other").strip()
+        self.cli("topics", "purge", "t", "--yes", token=token, says="a group that this token may not see holds messages")
 
     def test_a_limit_that_cannot_be_kept_gets_a_warning(self):
         self.start(1)

@@ -204,6 +204,7 @@ def in_flight(broker):
         try:
             wait_until(lambda: any(g["in_flight"] == 5 for g in broker.get("/stats?group=*")["groups"]), "deliveries")
             expect(run(broker, "topics purge t --yes --drop-unsettled", says="in flight"), "purged\t0\t5\n")
+            run(broker, "topics purge t --yes --drop-unsettled", says="have expired for every group")
             run(broker, "topics alter t --max-age 1ms --drop-unsettled")
             wait_until(lambda: topic(broker)["retention"]["held_by"] == "g", "the holder is named")
             run(broker, "topics describe t", says="group g has a message that is in flight")

@@ -41,7 +41,7 @@ void add_global_options(cmdline::App& app, GlobalOptions& global) {
                   "MORTARMQ_ADDR, or 127.0.0.1:7188");
     add_addresses("--admin", global.admins,
                   "admin addresses, for leader, broker and more detail in lists; default: "
-                  "MORTARMQ_ADMIN, or the ports of --addr plus 2");
+                  "MORTARMQ_ADMIN, or for leader and broker the ports of --addr plus 2");
     app.add_option("--token-file", global.token_file,
                    "file that contains the client token; default: MORTARMQ_TOKEN_FILE, or the "
                    "token in MORTARMQ_TOKEN")

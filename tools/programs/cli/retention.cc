@@ -46,6 +46,11 @@ void explain_purge(Fiber& fiber, const Session& session, const TopicsPurge& argu
                    const wire::ManageResult& purged) {
     print_stderr("removed {} messages, kept {}\n", purged.removed_count, purged.kept_count);
     if (purged.kept_count == 0) return;
+    if (arguments.drops_unsettled) {
+        print_stderr(
+            "the kept messages have expired for every group, except where they are in flight: they "
+            "are not delivered again\n");
+    }
     using Kind = RetentionHold::Kind;
     if (purged.hold.kind == Kind::BACKUP || purged.hold.kind == Kind::DEAD_LETTER) {
         print_stderr("{}; purge again when it has ended\n",
@@ -62,6 +67,10 @@ void explain_purge(Fiber& fiber, const Session& session, const TopicsPurge& argu
             "parked; --drop-unsettled removes those too\n");
     }
     name_holding_groups(fiber, session, arguments.name);
+    const bool is_held_by_group =
+        purged.hold.kind == Kind::UNSETTLED || purged.hold.kind == Kind::PARKED;
+    if (is_held_by_group && purged.hold.group.empty())
+        print_stderr("a group that this token may not see holds messages\n");
 }
 
 }  // namespace

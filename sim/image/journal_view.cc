@@ -137,6 +137,18 @@ std::vector<PartitionKey> JournalView::logs() const {
     return {logs.begin(), logs.end()};
 }
 
+std::set<PartitionKey> JournalView::logs_after_corrupt_heads(const Image& image) {
+    refresh(image);
+    std::set<PartitionKey> logs;
+    for (const auto& [number, file] : files_) {
+        const std::vector<std::byte> head =
+            read_checked_file(image, paths_.at(number), JOURNAL_HEAD_SIZE);
+        if (head.empty() || ByteReader(head).u64() != number)
+            logs.insert(file.logs.begin(), file.logs.end());
+    }
+    return logs;
+}
+
 bool has_journal(const Image& image) {
     return image.stamp ? image.stamp(MANIFEST_PATH) != 0 : !image.read(MANIFEST_PATH, 0, 1).empty();
 }

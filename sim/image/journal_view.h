@@ -28,6 +28,8 @@ class JournalView {
     // Null unless a restart would find that record.
     const Entry* find(PartitionKey log, std::uint64_t cut_id, std::uint64_t sequence) const;
     std::vector<PartitionKey> logs() const;
+    // With records in a file whose head is corrupt, all of which a restart loses.
+    std::set<PartitionKey> logs_after_corrupt_heads(const Image& image);
 
   private:
     struct File {

@@ -233,6 +233,17 @@ class Run {
             checker->on_rot(broker.index());
     }
 
+    // A corrupt head also takes the records that were synced to its file afterwards.
+    void extend_journal_corruption(BrokerNode& broker) {
+        if (budget_.damaged() != &broker) return;
+        const Image image = broker.durable_image();
+        for (const PartitionKey log : image.journal->logs_after_corrupt_heads(image)) {
+            const bool is_new = state_.view.rotten.insert({broker.index(), log}).second;
+            MORTAR_SOMETIMES(is_new,
+                             "observer: a log is synced to a journal file with a corrupt head");
+        }
+    }
+
     void keep_replaced_disk(BrokerNode& broker) {
         ReplacedDisk disk{copy_logs(broker.durable_image()), {}};
         for (const auto& [index, key] : state_.view.rotten) {
@@ -374,6 +385,7 @@ class Run {
         leaders_.on_down(*broker);
         ++state_.report.broker_restarts;
         state_.rare_watch.on_down(broker->index(), broker->is_ready());
+        extend_journal_corruption(*broker);
         broker->on_down();
         watches_[broker->index()]->on_down();
         for (auto& checker : state_.checkers)

@@ -124,15 +124,29 @@ Result<MetadataFiles::LogFile> MetadataFiles::prepare(Fiber& fiber, const Catalo
     }
     end_metadata_log(log, 0, layout,
                      behind.empty() ? MutationId{} : mutation_of(covered.plus(behind.size())));
+    MORTAR_TRY(remove_abandoned_snapshots(fiber, covered));
     MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(folder_, METADATA_NEXT_LOG_NAME), log));
     if (!snapshot.empty()) {
         // A snapshot always has its log, under one name or the other, so recovery notices if that is lost.
         MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
         MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(folder_, SNAPSHOT_TMP), snapshot));
+        abandoned_snapshots_[covered] = snapshot_name;
         MORTAR_TRY(publish_file(fiber, env_.disk, folder_, SNAPSHOT_TMP, snapshot_name));
+        abandoned_snapshots_.erase(covered);
         snapshot_through_ = covered;
     }
     return next;
+}
+
+// A peer's snapshot that was never installed would otherwise outlast its log, which a start takes for a lost file.
+Result<void> MetadataFiles::remove_abandoned_snapshots(Fiber& fiber, Sequence after) {
+    for (auto at = abandoned_snapshots_.upper_bound(after); at != abandoned_snapshots_.end();
+         at = abandoned_snapshots_.erase(at)) {
+        const Result<void> removed = env_.disk.remove(fiber, join_path(folder_, at->second));
+        if (!removed.is(ErrorCode::NOT_FOUND)) MORTAR_TRY(removed);
+        MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
+    }
+    return {};
 }
 
 Result<void> MetadataFiles::publish(Fiber& fiber, LogFile next) {
@@ -145,6 +159,7 @@ Result<void> MetadataFiles::publish(Fiber& fiber, LogFile next) {
     // Others committed what was not written here yet: it stands in the snapshot only.
     if (!logs_.empty() && last().next() < next.first) forget_before(next.first);
     logs_.push_back(std::move(next));
+    abandoned_snapshots_.clear();
     has_unreadable_ = false;
     due_at_records_ = has_old_layout() ? 0 : snapshot_records_;
     return {};

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -91,6 +92,7 @@ class MetadataFiles {
     Error forget_file(Sequence sequence, Sequence committed);
 
   private:
+    Result<void> remove_abandoned_snapshots(Fiber& fiber, Sequence after);
     std::uint64_t committed_in_newest(Sequence committed) const;
     std::deque<LogFile>::const_iterator log_behind(Sequence sequence) const;
     Error only_in_snapshot(Sequence sequence) const;
@@ -107,6 +109,8 @@ class MetadataFiles {
     Sequence snapshot_through_;  // of the newest snapshot on disk
     Sequence generation_;        // what the newest durable generation's snapshot covers
     std::optional<Sequence> known_durable_ = Sequence{};  // as marked on disk
+    // By what they cover: names that may exist although their generation failed.
+    std::map<Sequence, std::string> abandoned_snapshots_;
 };
 
 }  // namespace mortar

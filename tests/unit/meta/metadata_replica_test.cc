@@ -472,6 +472,24 @@ TEST(MetadataReplica, filled_by_records_after_a_snapshot_that_failed_keeps_them_
     EXPECT_EQ(node.log->end().last, Sequence(12));
 }
 
+TEST(MetadataReplica, an_older_snapshot_replaces_one_whose_installation_failed) {
+    const Story story = story_of(12);
+    Node node;
+    node.hold(story, 3);
+    node.reopen();
+    const std::string abandoned =
+        "metadata/" + metadata_snapshot_name(MutationId(9), LeaderEpoch(2));
+    fail_once_behind_rename(node, abandoned);
+    ASSERT_TRUE(node.run([&](Fiber& fiber) {
+        ASSERT_TRUE(node.log->install_snapshot(fiber, story.snapshot(9)).is(ErrorCode::IO_ERROR));
+        ASSERT_TRUE(node.log->install_snapshot(fiber, story.snapshot(7)).ok());
+    }));
+    EXPECT_FALSE(node.node.disk().durable_read(abandoned));
+    node.reopen();
+    EXPECT_FALSE(node.log->is_quarantined());
+    EXPECT_EQ(node.log->end().last, Sequence(7));
+}
+
 TEST(MetadataReplica, a_cut_takes_back_a_durable_mark_whose_writing_failed) {
     const Story story = story_of(3);
     Node node;

@@ -21,7 +21,8 @@
 //           is bad up to there is damage, though it stand in the last batch, and what is torn behind it was never told.
 //           The journal may hold records that follow those of the segments. A torn tail that can have held only those is no
 //           loss. A log that ends before what the journal or its manifest claims is damaged.
-// Errors:   UNSUPPORTED_FORMAT (nothing on disk was changed), IO_ERROR, NO_SPACE, those of before_repair. Damage is a
+// Errors:   CANCELLED, while many segment headers are read concurrently.
+//           UNSUPPORTED_FORMAT (nothing on disk was changed), IO_ERROR, NO_SPACE, those of before_repair. Damage is a
 //           result, not an error.
 // Suspends: recover_log.   Durable: all of the recovered log, once it returns OK.
 // Source:   design 3, contract 7, cases DUR-09, COR-01, COR-07, COR-10 to COR-13.

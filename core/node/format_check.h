@@ -4,7 +4,7 @@
 //           ours; what is damaged, cut short, unknown or cannot be read is left to those who read it:
 //           one bad sector does not end the start of the node. A broker may use the folder meanwhile.
 // Errors:   UNSUPPORTED_FORMAT with path and version of the first such file, and what all of them hold, which an older program
-//           cannot undo; those of Disk, IO_ERROR aside.
+//           cannot undo; those of Disk, IO_ERROR aside; CANCELLED.
 // Suspends: all.
 // Source:   contract 7 (unknown version: refuse, naming path and version), 8 (F3, F4, R2).
 #pragma once

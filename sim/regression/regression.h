@@ -9,7 +9,7 @@ namespace mortar::sim {
 // number: the value of the parameter "regression", from 1. Returns the number of checks.
 Result<std::uint64_t> run_regression_script(std::uint64_t number, const DrillScene& scene);
 
-// Each gets brokers that are down, with empty disks.
+// Each gets brokers that are down, with empty disks: one for fail_to_open_a_consumed_log, and three for the others.
 Result<void> fail_to_save_a_mark(Site& site);
 Result<void> fail_a_log_while_it_reopens(Site& site);
 Result<void> fail_metadata_with_a_corrupt_end(Site& site);

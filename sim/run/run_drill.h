@@ -6,8 +6,8 @@
 
 namespace mortar::sim {
 
-// Runs the drill and the acceptance test that the parameters name, and reports a failure as a violation. False if the run has
-// neither: it was asked for no faults, or its clients are the user's. on_down: after a broker was killed.
+// Runs the drill, acceptance test and regression script that the parameters name, and reports a failure as a violation. False if
+// the run has none. The first two need a cluster and the built-in clients. on_down: after a broker was killed.
 bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
                const std::function<void(SimNode&)>& on_down);
 

@@ -28,7 +28,12 @@ constexpr std::array REGRESSION_SCRIPTS = {
 }  // namespace
 
 Result<std::uint64_t> run_regression_script(std::uint64_t number, const DrillScene& scene) {
-    return run_on_quiet_site(scene, REGRESSION_SCRIPTS.at(number - 1));
+    const auto script = REGRESSION_SCRIPTS.at(number - 1);
+    const std::size_t node_count = script == fail_to_open_a_consumed_log ? 1 : 3;
+    if (scene.cluster.brokers().size() != node_count)
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          "it needs --nodes " + std::to_string(node_count));
+    return run_on_quiet_site(scene, script);
 }
 
 }  // namespace mortar::sim

@@ -341,6 +341,8 @@ Result<void> PeerLinks::read_frames(Fiber& fiber, Channel& channel) {
                               std::string(op_name(frame.op)) + " behind the handshake");
         }
         MORTAR_TRY(handler_->on_frame(fiber, channel, frame.op, frame.payload));
+        // Buffered frames are read without a wait, and each may name every log.
+        env_.scheduler.yield_if_due(fiber);
     }
     return make_error(ErrorCode::CONNECTION_CLOSED, channel.closed_because());
 }

@@ -133,6 +133,7 @@ void Leader::on_installed(NodeId node, const peer::Installed& installed) {
     std::map<PartitionKey, LogEnd> positions;
     for (const peer::InstallBase& position : installed.positions)
         positions[position.log] = position.end;
+    std::vector<PartitionKey> uncommitted;
     for (const PartitionKey key : logs_.keys()) {
         ReplicatedLog* log = logs_.find(key);
         if (log == nullptr) continue;
@@ -176,9 +177,10 @@ void Leader::on_installed(NodeId node, const peer::Installed& installed) {
         follower->lag_records += sequence_distance(progress.flushed, confirmed);
         if (progress.sent < log->end().last) enqueue(index, key, progress);
         owe_commit(index, key, progress);
+        if (in_office_ && log->commit_seq() < base) uncommitted.push_back(key);
     }
     follower->work.notify_all();
-    for (const PartitionKey key : logs_.keys()) {
+    for (const PartitionKey key : uncommitted) {
         if (ReplicatedLog* log = logs_.find(key)) update_commit(*log);
     }
 }

@@ -343,8 +343,8 @@ Result<std::unique_ptr<File>> SimDisk::open(Fiber& fiber, const std::string& pat
     if (open_files_ >= faults_.open_files_max) {
         return make_error(ErrorCode::LIMIT_REACHED, "open of " + path + ": Too many open files");
     }
-    MORTAR_TRY(check_parent_folders(operation, path));
     std::optional<InodeNumber> inode = state_.find(path);
+    if (!inode) MORTAR_TRY(check_parent_folders(operation, path));
     if (inode && state_.inode(*inode).is_folder) return io_error(operation, "Is a directory");
     if (!inode) {
         const auto parent = parent_of(path);

@@ -194,6 +194,7 @@ std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const 
         for (; count - at >= sizeof(lanes); at += sizeof(lanes)) {
             std::uint64_t words[4];
             std::memcpy(words, bytes + at, sizeof(words));
+#pragma GCC unroll 4  // or gcc keeps the lanes in memory
             for (std::size_t i = 0; i < 4; ++i) {
                 lanes[i] = (lanes[i] ^ words[i]) * FACTOR;
                 lanes[i] ^= lanes[i] >> 32;

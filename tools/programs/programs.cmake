@@ -34,6 +34,7 @@ if(NOT MORTAR_ASAN AND NOT MORTAR_FUZZ)
   # Each run builds a world of small objects and takes it down: a sixth faster so. Sanitizers have a malloc of their own.
   find_library(MORTAR_MIMALLOC mimalloc REQUIRED)
   target_link_libraries(sim PRIVATE ${MORTAR_MIMALLOC})
+  target_sources(sim PRIVATE tools/programs/sim/huge_pages.cc)
 endif()
 mortar_library(mortar_dump tools/programs/dump)
 target_link_libraries(mortar_dump PUBLIC mortar_broker mortar_tools_common)

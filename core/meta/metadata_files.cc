@@ -12,6 +12,7 @@ namespace {
 constexpr const char* SNAPSHOT_TMP = "snapshot.tmp";
 // After a generation that could not be written, the next try.
 constexpr std::uint64_t RETRY_RECORDS = 64;
+constexpr std::size_t WRITE_PIECE_BYTES = 1u << 20;
 }  // namespace
 
 Result<void> MetadataFiles::begin(Fiber& fiber) {
@@ -114,18 +115,9 @@ Result<MetadataFiles::LogFile> MetadataFiles::prepare(Fiber& fiber, const Catalo
     if (covered != snapshot_through_ && covered != Sequence{})
         snapshot = encode_metadata_snapshot(state);
     const Layout layout = metadata_log_layout(writes_blocks_, mutation_of(covered.next()));
-    ByteVector log = encode_metadata_log_head(writes_blocks_);
     LogFile next{covered.next(), nullptr, {}, layout.unit_bytes(), layout};
-    for (const auto& record : behind) {
-        log.resize(next.end_offset);
-        next.offsets.push_back(log.size());
-        log.insert(log.end(), record->begin(), record->end());
-        next.end_offset = layout.ceil(log.size());
-    }
-    end_metadata_log(log, 0, layout,
-                     behind.empty() ? MutationId{} : mutation_of(covered.plus(behind.size())));
     MORTAR_TRY(remove_abandoned_snapshots(fiber, covered));
-    MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(folder_, METADATA_NEXT_LOG_NAME), log));
+    MORTAR_TRY(write_next_log(fiber, behind, next));
     if (!snapshot.empty()) {
         // A snapshot always has its log, under one name or the other, so recovery notices if that is lost.
         MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
@@ -136,6 +128,36 @@ Result<MetadataFiles::LogFile> MetadataFiles::prepare(Fiber& fiber, const Catalo
         snapshot_through_ = covered;
     }
     return next;
+}
+
+// In pieces: with a block for each record, a whole log is too large to build in one turn of the event loop.
+Result<void> MetadataFiles::write_next_log(Fiber& fiber, const MetadataRecords& records,
+                                           LogFile& log) {
+    const std::unique_ptr<File> file = MORTAR_TRY(
+        env_.disk.open(fiber, join_path(folder_, METADATA_NEXT_LOG_NAME), OpenMode::CREATE));
+    MORTAR_TRY(file->truncate(fiber, 0));
+    ByteVector piece = encode_metadata_log_head(log.layout.has_blocks());
+    std::uint64_t written = 0;
+    const auto write_piece = [&] {
+        const ByteSpan parts[] = {piece};
+        return file->write_at(fiber, written, parts);
+    };
+    for (const auto& record : records) {
+        piece.resize(log.end_offset - written);
+        if (piece.size() >= WRITE_PIECE_BYTES) {
+            MORTAR_TRY(write_piece());
+            written = log.end_offset;
+            piece.clear();
+        }
+        log.offsets.push_back(log.end_offset);
+        piece.insert(piece.end(), record->begin(), record->end());
+        log.end_offset = log.layout.ceil(written + piece.size());
+    }
+    end_metadata_log(
+        piece, written, log.layout,
+        records.empty() ? MutationId{} : mutation_of(log.first.plus(records.size() - 1)));
+    MORTAR_TRY(write_piece());
+    return file->sync_data(fiber);
 }
 
 // A peer's snapshot that was never installed would otherwise outlast its log, which a start takes for a lost file.

@@ -92,6 +92,7 @@ class MetadataFiles {
     Error forget_file(Sequence sequence, Sequence committed);
 
   private:
+    Result<void> write_next_log(Fiber& fiber, const MetadataRecords& records, LogFile& log);
     Result<void> remove_abandoned_snapshots(Fiber& fiber, Sequence after);
     std::uint64_t committed_in_newest(Sequence committed) const;
     std::deque<LogFile>::const_iterator log_behind(Sequence sequence) const;

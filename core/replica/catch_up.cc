@@ -272,6 +272,7 @@ Result<void> CatchUp::wait_until_flushed(Fiber& fiber, PartitionKey key) {
 
 Result<void> CatchUp::settle(Fiber& fiber) {
     for (const PartitionKey key : logs_.keys()) {
+        env_.scheduler.yield_if_due(fiber);
         const Result<void> flushed = wait_until_flushed(fiber, key);
         if (flushed.is(ErrorCode::CANCELLED)) return flushed;
     }

@@ -107,8 +107,11 @@ class CatchUp {
                              const CopySource& source);
     Result<Sequence> last_common_of_damaged(Fiber& fiber, PartitionKey key, const DamagedPart& part,
                                             const CopySource& source);
-    Result<void> repair_part(Fiber& fiber, PartitionKey key, Sequence through,
-                             const CopySource& source);
+    // With key and source bound, each is a FetchRecords. The second is only for a log that is known to match the source's.
+    Result<ByteVector> fetch_for_repair(PartitionKey key, const CopySource& source, Fiber& fiber,
+                                        Sequence from, Sequence through);
+    Result<ByteVector> fetch_or_read(PartitionKey key, const CopySource& source, Fiber& fiber,
+                                     Sequence from, Sequence through);
     Result<LogEnd> common_by_snapshot(Fiber& fiber, const CopySource& source);
     Result<FetchedRecords> fetch(Fiber& fiber, PartitionKey key, const CopySource& source,
                                  Sequence from, Sequence through);

@@ -1,9 +1,13 @@
 // Damaged logs made whole from a peer's copy: the second half of catch_up.h.
 #include <algorithm>
+#include <functional>
 
 #include "core/replica/catch_up.h"
 
 namespace mortar {
+namespace {
+constexpr std::uint64_t OWN_READ_BYTES = 1u << 20;
+}  // namespace
 
 Result<void> CatchUp::try_repair(Fiber& fiber, PartitionKey key, const CopySource& source) {
     while (true) {
@@ -23,7 +27,8 @@ Result<void> CatchUp::try_repair(Fiber& fiber, PartitionKey key, const CopySourc
             continue;
         }
         MORTAR_SOMETIMES(common < log->end().last, "catch_up: copies part behind damage");
-        MORTAR_TRY(repair_part(fiber, key, std::min(common, part->last), source));
+        MORTAR_TRY(log->repair(fiber, std::min(common, part->last),
+                               std::bind_front(&CatchUp::fetch_for_repair, this, key, source)));
         log = MORTAR_TRY(find(key));
         if (log->faulty_from() && *log->faulty_from() <= faulty_from)
             return make_error(ErrorCode::DAMAGED, log_name(key) + " is damaged again");
@@ -34,7 +39,7 @@ Result<void> CatchUp::try_repair_in_place(Fiber& fiber, PartitionKey key,
                                           const CopySource& source) {
     Sequence repaired_from;
     while (true) {
-        const ReplicatedLog* log = MORTAR_TRY(find(key));
+        ReplicatedLog* log = MORTAR_TRY(find(key));
         const std::optional<DamagedPart> part = log->damaged_part();
         if (!part) return {};
         if (part->first <= repaired_from)
@@ -44,20 +49,32 @@ Result<void> CatchUp::try_repair_in_place(Fiber& fiber, PartitionKey key,
                               log_name(key) + ": the peer does not have all of the damaged part");
         }
         repaired_from = part->first;
-        MORTAR_TRY(repair_part(fiber, key, part->last, source));
+        MORTAR_TRY(log->repair(fiber, part->last,
+                               std::bind_front(&CatchUp::fetch_or_read, this, key, source)));
     }
 }
 
-Result<void> CatchUp::repair_part(Fiber& fiber, PartitionKey key, Sequence through,
-                                  const CopySource& source) {
+Result<ByteVector> CatchUp::fetch_for_repair(PartitionKey key, const CopySource& source,
+                                             Fiber& fiber, Sequence from, Sequence through) {
+    FetchedRecords fetched = MORTAR_TRY(fetch(fiber, key, source, from, through));
+    MORTAR_TRY(keep_to_rate(fiber, fetched.bytes.size()));
+    return std::move(fetched.bytes);
+}
+
+// Corruption goes unnoticed until it is read, so the source may have some elsewhere in the same segment.
+Result<ByteVector> CatchUp::fetch_or_read(PartitionKey key, const CopySource& source, Fiber& fiber,
+                                          Sequence from, Sequence through) {
+    Result<ByteVector> fetched = fetch_for_repair(key, source, fiber, from, through);
+    if (!fetched.is(ErrorCode::DAMAGED)) return fetched;
     ReplicatedLog* log = MORTAR_TRY(find(key));
-    return log->repair(
-        fiber, through,
-        [this, key, source](Fiber& own, Sequence from, Sequence last) -> Result<ByteVector> {
-            FetchedRecords fetched = MORTAR_TRY(fetch(own, key, source, from, last));
-            MORTAR_TRY(keep_to_rate(own, fetched.bytes.size()));
-            return std::move(fetched.bytes);
-        });
+    if (through > log->end().last) return fetched;
+    const Result<RecordBytes> own = log->read_bytes(fiber, from, through, OWN_READ_BYTES);
+    if (own.is(ErrorCode::CANCELLED)) return own.error();
+    if (!own.ok()) return fetched;
+    ByteVector records;
+    for (const ByteSpan part : own->parts)
+        records.insert(records.end(), part.begin(), part.end());
+    return records;
 }
 
 // Up to where this copy may be the source's, its bad records being whatever the source has there: what is found to be the

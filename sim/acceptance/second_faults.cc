@@ -1,8 +1,10 @@
 // Two nodes hold the newest messages. One of them is down, and the other returns with a fault in any one of its files.
+// Then a node returns from an old disk image, and last every replica of a segment is corrupt in another place.
 #include <fmt/format.h>
 
 #include <algorithm>
 
+#include "nemesis/log_files.h"
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/test_client.h"
 
@@ -122,6 +124,38 @@ Result<void> return_from_old_image(Site& site, const std::string& topic) {
     return site.expect_acknowledged();
 }
 
+Result<void> corrupt_every_replica(Site& site) {
+    constexpr std::string_view VALUE_PREFIX = "drill:";
+    DrillCluster& cluster = site.cluster();
+    MORTAR_TRY(cluster.create_topic("rotting"));
+    PartitionKey log;
+    for (int i = 0; i < 4; ++i) {
+        log = MORTAR_TRY(site.publish("rotting")).log;
+        MORTAR_TRY(cluster.await_healthy());
+        // Afterwards the record has its own block of a segment, and is neither in the journal nor in a cache.
+        for (const auto& broker : cluster.brokers())
+            MORTAR_TRY(site.stop(*broker));
+        MORTAR_TRY(site.restart_all());
+    }
+    const std::uint64_t rotation = cluster.rng().below(3);
+    for (const auto& broker : cluster.brokers()) {
+        SimDisk& disk = broker->node().disk();
+        const std::string path =
+            log_files(disk, partition_folder(log.topic_id.value, 0), ".seg").at(0);
+        const ByteVector bytes = disk.durable_read(path).value();
+        std::size_t offset = 0;
+        for (std::uint64_t i = 0; i <= (broker->index() + rotation) % 3; ++i)
+            offset = as_string_view(bytes).find(VALUE_PREFIX, offset + 1);
+        disk.flip_bit(path, offset, 0);
+        MORTAR_TRY(cluster.expect(!site.holds_acknowledged(*broker), "a record is corrupted"));
+    }
+    cluster.wait(ELECTION_WAIT);
+    for (const auto& broker : cluster.brokers())
+        MORTAR_TRY(cluster.await("replicas that are corrupt in different places repair each other",
+                                 ELECTION_WAIT, [&] { return site.holds_acknowledged(*broker); }));
+    return site.fail_over();
+}
+
 }  // namespace
 
 Result<void> accept_second_faults(Site& site) {
@@ -152,7 +186,8 @@ Result<void> accept_second_faults(Site& site) {
         const auto damage = static_cast<FileDamage>(cluster.rng().below(DAMAGE_NAMES.size()));
         MORTAR_TRY(damage_one_file(site, topics, ending, damage));
     }
-    return return_from_old_image(site, topics.front());
+    MORTAR_TRY(return_from_old_image(site, topics.front()));
+    return corrupt_every_replica(site);
 }
 
 }  // namespace mortar::sim

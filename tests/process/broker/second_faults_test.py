@@ -119,6 +119,27 @@ class LostFiles(ClusterTest):
         cluster.kill(intact)
         self.assertEqual(cli(cluster, "consume", "young", "--from", "earliest"), "acknowledged\n")
 
+    def test_replicas_with_a_zeroed_block_in_different_places_repair_each_other(self):
+        cluster = self.cluster
+        cluster.start_new()
+        cluster.create_topic("t")
+        lines = "".join(f"line {number}\n" for number in range(20_000))
+        cli(cluster, "produce", "t", given=lines.encode())
+        wait_until_healthy(cluster)
+        for node, value in zip(cluster.nodes, (b"line 3000", b"line 6000", b"line 9000")):
+            node.process.terminate()
+            node.process.wait()
+            cluster.kill(node)
+            path, = (each for each in node.segments_with(value) if each.suffix == ".seg")
+            with path.open("r+b") as segment:
+                segment.seek(segment.read().index(value) // 4096 * 4096)
+                segment.write(bytes(4096))
+            cluster.start(node)
+            wait_until_healthy(cluster)
+        self.assertEqual(cli(cluster, "consume", "t", "--from", "earliest"), lines)
+        cluster.kill(wait_until_healthy(cluster))
+        self.assertEqual(cli(cluster, "consume", "t", "--from", "earliest"), lines)
+
     def test_a_node_with_a_corrupt_replica_state_rejoins(self):
         cluster = self.cluster
         leader, damaged, _ = cluster.start_new()

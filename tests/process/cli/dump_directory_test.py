@@ -4,6 +4,7 @@
 usage: dump_directory_test.py BIN_DIRECTORY
 """
 
+import os
 import pathlib
 import re
 import shutil
@@ -228,6 +229,39 @@ class DumpDirectory(unittest.TestCase):
                 output = self.dump(self.root / name / directory)
                 self.assertIn("directory format=1 ", output)
                 self.assertEqual(len(messages(output)), 60 + 25)
+
+    def test_a_write_that_a_kill_ended_while_it_extended_the_file_is_not_corruption(self):
+        broker = LocalBroker(sys.argv[1])
+        self.addCleanup(broker.close)
+        broker.start()
+        broker.cli("topics", "create", "t", "--partitions", "4")
+        values = ["first", "x" * 20_000]
+        for value in values:
+            (self.root / "line").write_text(f"key:{value}\n")
+            broker.cli("produce", "t", self.root / "line", "--key-sep", ":")
+        broker.stop()
+        killed = shutil.copytree(broker.data, self.root / "killed")
+        # A clean stop writes the records to their segment.
+        broker.start()
+        broker.process.terminate()
+        broker.process.wait()
+
+        def cut_inside_the_last_value(directory, pattern):
+            (path,) = (each for each in directory.glob(pattern) if b"x" * 100 in each.read_bytes())
+            os.truncate(path, (path.read_bytes().index(b"x" * 100) // 4096 + 2) * 4096)
+            return path
+
+        segment = cut_inside_the_last_value(broker.data, "topics/*/*/*.seg")
+        self.expect_damage("its segments end at record 1", broker.data)
+        copy = killed / segment.relative_to(broker.data)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(segment, copy)
+        self.assertIn("unfinished write", self.dump(killed))
+        self.assertEqual(messages(self.dump(killed)), values)
+        copy.unlink()
+        cut_inside_the_last_value(killed, "journal/*.jnl")
+        self.assertIn("unfinished write", self.dump(killed))
+        self.assertEqual(messages(self.dump(killed)), values[:1])
 
     def test_a_broker_killed_under_load_leaves_an_intact_directory(self):
         broker = LocalBroker(sys.argv[1])

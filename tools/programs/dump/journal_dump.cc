@@ -25,13 +25,14 @@ std::optional<std::uint64_t> end_from_next_file(const std::string& path, std::ui
 
 // True if a round starts there and its last sectors were never written.
 bool is_round_cut_short(ByteSpan bytes, std::size_t at, const JournalHead& head) {
-    // In the block layout, only the END marks that the file was grown by show that.
+    // In the block layout, it reaches into the END marks that the file was grown by, or past the end of the file.
     if (head.has_blocks) {
         std::size_t end = block_ceil(bytes.size());
         while (end > at &&
                head.layout().read_end_block(end - BLOCK_BYTES, bytes.subspan(end - BLOCK_BYTES)))
             end -= BLOCK_BYTES;
-        if (end >= bytes.size()) return false;
+        if (at >= bytes.size()) return false;
+        end = std::min(end, bytes.size());
         ByteReader round(bytes.subspan(at));
         return round.u64() == head.salt + at && end < at + ROUND_HEAD_BYTES + round.u32();
     }

@@ -86,7 +86,10 @@ bool is_unfinished(ByteSpan bytes, std::size_t start, const Layout& layout, cons
                (is_record_cut_short(bytes, start) || place.journal_end(end).last > end.last);
     }
     const std::optional<Sequence> marked = marked_end(bytes, layout);
-    return marked && *marked > end.last && *marked <= place.journal_end(end).last;
+    // A kill can end a write at any page, before its END mark. It leaves no zeroed block.
+    if (!marked)
+        return is_record_cut_short(bytes, start) && written_end(bytes) + BLOCK_BYTES > bytes.size();
+    return *marked > end.last && *marked <= place.journal_end(end).last;
 }
 
 // place: null for a segment by itself.

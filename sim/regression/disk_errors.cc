@@ -78,6 +78,37 @@ Result<void> fail_metadata_with_a_corrupt_end(Site& site) {
                          [&] { return site.holds_acknowledged(*started.follower); });
 }
 
+// Two nodes hold a message. One discards it as a torn tail, and the other discards the topic's creation.
+Result<void> corrupt_the_creation_of_a_log(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, [](BrokerOptions& options) {
+        in_format_1(options);
+        options.config.metadata_snapshot_records = 1'024;
+    }));
+    BrokerNode* behind = nullptr;
+    for (const auto& broker : cluster.brokers()) {
+        if (broker.get() != started.leader && broker.get() != started.follower)
+            behind = broker.get();
+    }
+    MORTAR_TRY(cluster.create_topic("young"));
+    const PartitionKey log = MORTAR_TRY(site.publish("young")).log;
+    MORTAR_TRY(cluster.await_healthy());
+    MORTAR_TRY(site.stop(*behind));
+    MORTAR_TRY(site.publish("young"));
+    Site::power_off(*started.leader);
+    Site::power_off(*started.follower);
+    SimDisk& disk = started.follower->node().disk();
+    corrupt_last_record(disk, newest_metadata_log(disk));
+    SimDisk& leaders_disk = started.leader->node().disk();
+    corrupt_last_record(
+        leaders_disk,
+        log_files(leaders_disk, partition_folder(log.topic_id.value, 0), ".seg").back());
+    for (const auto& broker : cluster.brokers())
+        cluster.start(*broker);
+    MORTAR_TRY(cluster.await_healthy());
+    return site.expect_acknowledged();
+}
+
 Result<void> fail_a_partly_trimmed_log(Site& site) {
     DrillCluster& cluster = site.cluster();
     const StartedCluster started = MORTAR_TRY(start_for_script(site, [](BrokerOptions& options) {

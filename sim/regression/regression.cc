@@ -23,6 +23,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     watch_an_uncommitted_expiry,
     raise_the_format_while_a_backup_starts,
     close_a_producer_before_its_retry,
+    corrupt_the_creation_of_a_log,
 };
 
 }  // namespace

@@ -56,6 +56,14 @@ class SteppedBackup {
     backup::Copier copier_;
 };
 
+// Each new leader times idle backups from its own start.
+Result<void> await_last_handover(DrillCluster& cluster) {
+    const auto is_over = [&] { return cluster.leader() == cluster.brokers().front().get(); };
+    if (is_over()) return {};
+    MORTAR_SOMETIMES(true, "acceptance: a handover comes while a backup is idle");
+    return cluster.await("the preferred node leads", BACKUP_IDLE_MAX, is_over);
+}
+
 // Two backups overtake each other within one partition.
 Result<void> hold_for_the_slower(DrillCluster& cluster, TestClient& client) {
     const PartitionKey log = MORTAR_TRY(client.create_topic("raced"));
@@ -180,6 +188,7 @@ Result<void> accept_backup_holds(Site& site) {
     MORTAR_TRY(site.restart_all());
     MORTAR_TRY(TestClient(cluster).purge("held", true));
     MORTAR_TRY(expect_trimmed(cluster, first, 0, "a new leader keeps what a backup may need"));
+    MORTAR_TRY(await_last_handover(cluster));
     for (int i = 0; i < 2; ++i) {
         cluster.wait(BACKUP_IDLE_MAX * 11 / 20);
         MORTAR_TRY(slow.step());

@@ -10,6 +10,8 @@ const std::vector<RareEvent>& rare_events() {
     using enum RareEvent::Of;
     static constexpr RareEvent TABLE[] = {
         // These show that a frozen seed still reaches its bug.
+        {NONE, "acceptance: a handover comes while a backup is idle",
+         "the preferred node lost the election after a restart"},
         {NONE, "log: a batch continues after a full write chunk",
          "the next chunk may be its neighbor in memory"},
         {NONE, "observer: a trim is first seen on a stopping broker",

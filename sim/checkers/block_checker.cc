@@ -7,6 +7,7 @@
 
 #include "sim/checkers/disk_checkers.h"
 #include "sim/image/journal_view.h"
+#include "sim/image/metadata_reader.h"
 
 namespace mortar::sim {
 namespace {
@@ -22,6 +23,13 @@ bool has_journaled_records(BrokerNode& broker) {
     JournalView journal;
     journal.refresh(broker.cached_image());
     return !journal.logs().empty();
+}
+
+// A candidate fetches its records before the catalog has it, and they may still wait for their directory.
+bool has_uncommitted_topic(BrokerNode& broker) {
+    const bool has_topic = read_created_logs(broker.cached_image()).last_topic_id > 0;
+    MORTAR_SOMETIMES(has_topic, "checker: a conversion meets a topic that has no files yet");
+    return has_topic;
 }
 
 class WholeBlocks final : public DiskChecker {
@@ -62,7 +70,7 @@ class WholeBlocks final : public DiskChecker {
                done.fiber != "metadata.writer" && done.fiber != "metadata.reopen" &&
                broker.is_ready() && !broker.broker()->catalog().was_given_out(TopicId(1)) &&
                broker.node().disk().cached_names("topics").empty() &&
-               !has_journaled_records(broker);
+               !has_journaled_records(broker) && !has_uncommitted_topic(broker);
     }
 
     bool wants_large_sectors_;

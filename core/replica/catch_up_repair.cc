@@ -73,7 +73,7 @@ Result<ByteVector> CatchUp::fetch_or_read(PartitionKey key, const CopySource& so
     if (!own.ok()) return fetched;
     ByteVector records;
     for (const ByteSpan part : own->parts)
-        records.insert(records.end(), part.begin(), part.end());
+        ByteWriter(records).bytes(part);
     return records;
 }
 

@@ -85,15 +85,10 @@ Result<void> corrupt_the_creation_of_a_log(Site& site) {
         in_format_1(options);
         options.config.metadata_snapshot_records = 1'024;
     }));
-    BrokerNode* behind = nullptr;
-    for (const auto& broker : cluster.brokers()) {
-        if (broker.get() != started.leader && broker.get() != started.follower)
-            behind = broker.get();
-    }
     MORTAR_TRY(cluster.create_topic("young"));
     const PartitionKey log = MORTAR_TRY(site.publish("young")).log;
     MORTAR_TRY(cluster.await_healthy());
-    MORTAR_TRY(site.stop(*behind));
+    MORTAR_TRY(site.stop(cluster.third(*started.leader, *started.follower)));
     MORTAR_TRY(site.publish("young"));
     Site::power_off(*started.leader);
     Site::power_off(*started.follower);

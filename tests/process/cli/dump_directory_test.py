@@ -246,6 +246,12 @@ class DumpDirectory(unittest.TestCase):
         broker.process.terminate()
         broker.process.wait()
 
+        (whole,) = broker.data.glob("topics/1/*/*.seg")
+        end_mark = whole.read_bytes().rindex(b"MMQ.")
+        self.flip(whole, end_mark)
+        self.expect_damage("no valid record", broker.data)
+        self.flip(whole, end_mark)
+
         def cut_inside_the_last_value(directory, pattern):
             (path,) = (each for each in directory.glob(pattern) if b"x" * 100 in each.read_bytes())
             os.truncate(path, (path.read_bytes().index(b"x" * 100) // 4096 + 2) * 4096)

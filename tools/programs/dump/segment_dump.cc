@@ -78,17 +78,19 @@ bool ends_at(ByteSpan bytes, std::size_t at, const Layout& layout, Sequence last
            is_all_zeros(bytes.subspan(at, mark_at - at));
 }
 
-// Whether what follows the log's last record at `start` was never acknowledged, or is in the journal.
-bool is_unfinished(ByteSpan bytes, std::size_t start, const Layout& layout, const PlaceInLog& place,
-                   const LogEnd& end) {
+// Whether what follows the log's last record looks like an interrupted write. That record ends at `at`, and the next belongs at `start`.
+bool is_unfinished(ByteSpan bytes, std::size_t at, std::size_t start, const Layout& layout,
+                   const PlaceInLog& place, const LogEnd& end) {
     if (!layout.has_blocks()) {
         return !has_later_batch(bytes, start) &&
                (is_record_cut_short(bytes, start) || place.journal_end(end).last > end.last);
     }
     const std::optional<Sequence> marked = marked_end(bytes, layout);
-    // A kill can end a write at any page, before its END mark. It leaves no zeroed block.
-    if (!marked)
+    if (!marked) {
+        // A kill can end a write at any page, before its END mark. It leaves no zeroed block and no corrupt mark.
+        if (start == bytes.size()) return layout.batch_start_after(at) >= bytes.size();
         return is_record_cut_short(bytes, start) && written_end(bytes) + BLOCK_BYTES > bytes.size();
+    }
     return *marked > end.last && *marked <= place.journal_end(end).last;
 }
 
@@ -129,7 +131,7 @@ Dumped walk_segment(ByteSpan bytes, const std::string& path, const PlaceInLog* p
             continue;
         }
         if (ends_at(bytes, at, layout, last.value_or(Sequence()), ends_log)) break;
-        if (ends_log && is_unfinished(bytes, start, layout, *place, end)) {
+        if (ends_log && is_unfinished(bytes, at, start, layout, *place, end)) {
             std::cout << "unfinished write offset=" << (start < bytes.size() ? start : at) << "\n";
             break;
         }

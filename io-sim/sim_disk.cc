@@ -349,6 +349,8 @@ Result<std::unique_ptr<File>> SimDisk::open(Fiber& fiber, const std::string& pat
     if (!inode) {
         const auto parent = parent_of(path);
         if (mode != OpenMode::CREATE || !parent) return make_error(ErrorCode::NOT_FOUND, path);
+        if (faults_.creation_needs_space && state_.used_bytes() >= faults_.capacity_bytes)
+            return make_error(ErrorCode::NO_SPACE, "creation of " + path);
         inode = state_.create(parent->first, parent->second, false);
     }
     std::unique_ptr<File> file =

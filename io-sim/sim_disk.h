@@ -111,6 +111,8 @@ struct DiskFaults {
     // A full file system: a write that does not fit leaves what fits (a short write) and says
     // NO_SPACE.
     std::uint64_t capacity_bytes = std::uint64_t{1} << 40;
+    // A full disk cannot create an empty file either, as on XFS.
+    bool creation_needs_space = false;
     // The descriptor limit of the process.
     std::size_t open_files_max = 1 << 20;
     // An aged or throttled device: every latency is multiplied.

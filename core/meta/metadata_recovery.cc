@@ -222,8 +222,14 @@ class Recovery {
 
     // A first start, or all that this node knew about its topics is gone.
     Result<RecoveredMetadata> run_without_files(Fiber& fiber) {
-        const auto set_aside_before = MORTAR_TRY(
-            list_if_present(fiber, env_.disk, join_path(folder_, std::string(QUARANTINE))));
+        const std::string quarantine = join_path(folder_, std::string(QUARANTINE));
+        const auto set_aside_before = MORTAR_TRY(list_if_present(fiber, env_.disk, quarantine));
+        // The process that moved the marker may have died before its sync. A power loss would then bring the marker back, and with
+        // it quarantine the metadata that has been fetched since.
+        for (const DirEntry& entry : set_aside_before) {
+            if (entry.is_folder)
+                MORTAR_TRY(env_.disk.sync_folder(fiber, join_path(quarantine, entry.name)));
+        }
         if (!set_aside_before.empty()) return quarantined("metadata is in quarantine");
         if (known_durable_ > MutationId{})
             return quarantined("there is no metadata, but it was durable up to mutation " +

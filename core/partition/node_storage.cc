@@ -24,7 +24,9 @@ Result<void> reuse_file_as_commit_marker(Fiber& fiber, Env& env, const MetadataL
     if (!file.ok()) return file.error();
     const std::string marker = commit_marker_name(metadata.catalog().last_mutation());
     MORTAR_TRY(env.disk.rename(fiber, *file, join_path(METADATA_DIRECTORY, marker)));
-    return env.disk.sync_folder(fiber, METADATA_DIRECTORY);
+    MORTAR_TRY(env.disk.sync_folder(fiber, METADATA_DIRECTORY));
+    // A rename is durable only once both of its directories are synced.
+    return env.disk.sync_folder(fiber, file->substr(0, file->rfind('/')));
 }
 
 // A commit marker beyond the metadata says that this node has removed logs whose deletion it has yet to fetch. Its votes carry that

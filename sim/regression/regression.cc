@@ -24,6 +24,8 @@ constexpr std::array REGRESSION_SCRIPTS = {
     raise_the_format_while_a_backup_starts,
     close_a_producer_before_its_retry,
     corrupt_the_creation_of_a_log,
+    restart_before_a_quarantine_is_durable,
+    lose_power_after_a_file_became_a_commit_marker,
 };
 
 }  // namespace

@@ -75,6 +75,38 @@ Result<void> restart_before_a_repair_is_durable(Site& site) {
                           "the repair of a healthy node is durable");
 }
 
+Result<void> restart_before_a_quarantine_is_durable(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(
+        site, [](BrokerOptions& options) { options.config.metadata_snapshot_records = 1'024; }));
+    BrokerNode& killed = *started.follower;
+    MORTAR_TRY(site.stop(killed));
+    SimDisk& disk = killed.node().disk();
+    for (const std::string& path : log_files(disk, "metadata", ".mml"))
+        disk.flip_bit(path, 0, 0);
+    cluster.start(killed);
+    MORTAR_TRY(kill_after_rename_to(cluster, killed, "metadata/quarantine/1/quarantine-1.txt"));
+    cluster.restart(killed);
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.expect(!disk.durable_read("metadata/quarantine-1.txt"),
+                          "a power loss cannot quarantine repaired metadata again");
+}
+
+// The disk cannot even create an empty file, so a file of the deleted log is renamed to the marker.
+Result<void> lose_power_after_a_file_became_a_commit_marker(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, without_journaling));
+    SimDisk& disk = started.follower->node().disk();
+    disk.faults().capacity_bytes = 0;
+    disk.faults().creation_needs_space = true;
+    MORTAR_TRY(cluster.delete_topic(SCRIPT_TOPIC));
+    MORTAR_TRY(step_until(cluster, "a full node removes a deleted log",
+                          [&] { return disk.durable_names(started.directory).empty(); }));
+    const auto is_marker = [](const std::string& name) { return name.starts_with("committed-"); };
+    return cluster.expect(std::ranges::any_of(disk.durable_names("metadata"), is_marker),
+                          "the commit of a deletion is durable before the log is removed");
+}
+
 // The node has saved the deletion's commit in a marker, and could store neither the deletion nor a new manifest.
 Result<void> restart_after_a_deletion_on_a_full_disk(Site& site) {
     DrillCluster& cluster = site.cluster();

@@ -9,6 +9,20 @@
 #include "sim/drill/drills.h"
 
 namespace mortar::sim {
+namespace {
+
+// What would keep a node that starts on this image from voting as intact.
+std::optional<std::string> obstacle_to_voting(const Image& image) {
+    const Result<Promise> promise = decode_promise(image.read("replica/state", 0, UINT32_MAX));
+    if (!promise.ok()) return "is blank";
+    if (!promise->marks.empty()) return "has a mark on " + log_name(promise->marks.front().log);
+    for (const std::string& name : image.names("metadata")) {
+        if (name.starts_with("quarantine-")) return "still has the marker metadata/" + name;
+    }
+    return std::nullopt;
+}
+
+}  // namespace
 
 void DamageBudget::use(BrokerNode& broker) {
     MORTAR_SOMETIMES(last_damaged_ != nullptr && last_damaged_ != &broker,
@@ -41,15 +55,12 @@ void DamageBudget::look() {
 void DamageBudget::check_no_marks() {
     for (const auto& broker : state_.brokers) {
         if (broker->is_on_old_image) continue;  // it has yet to hear from its peers
-        const Result<Promise> promise =
-            decode_promise(broker->durable_image().read("replica/state", 0, UINT32_MAX));
         ++state_.report.checks[HEALTH_CHECKER];
-        if (promise.ok() && promise->marks.empty()) continue;
-        state_.violations.report(
-            HEALTH_CHECKER, "while all brokers report healthy, each could vote as intact",
-            fmt::format("{} {}", broker->name(),
-                        promise.ok() ? "has a mark on " + log_name(promise->marks.front().log)
-                                     : "is blank"));
+        const std::optional<std::string> obstacle = obstacle_to_voting(broker->durable_image());
+        if (!obstacle) continue;
+        state_.violations.report(HEALTH_CHECKER,
+                                 "while all brokers report healthy, each could vote as intact",
+                                 fmt::format("{} {}", broker->name(), *obstacle));
     }
 }
 

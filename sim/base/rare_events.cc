@@ -78,6 +78,8 @@ const std::vector<RareEvent>& rare_events() {
         {NONE, "nemesis: no wipe while another broker is blank", "two blank brokers elect nobody"},
         {NONE, "checker: a vote covers a deletion that is not applied again yet",
          "only a commit marker outlived the restart"},
+        {NONE, "drain: corrupt metadata has not been read yet",
+         "that replica still counts as corrupt"},
         {NONE, "drain: it ends just after a failover", "the logs to check are the new leader's"},
         {NONE, "run: a start finds a metadata log whose name is not durable",
          "a kill between a rename and its sync"},

@@ -115,7 +115,9 @@ void Ending::judge_replicas() {
     judge_liveness(replicas_are_level(), "after the last fault every broker catches up",
                    "it does not: " + leaders_.logs().describe() + followers_behind());
     if (state_.violations.any() || !serving()) return;
-    state_.view.rotten.clear();  // all copies are whole again
+    // The partitions are intact again. Only a start reads the metadata's files, so they may still be corrupt.
+    std::erase_if(state_.view.rotten, [](const auto& copy) { return copy.second != METADATA_LOG; });
+    MORTAR_SOMETIMES(!state_.view.rotten.empty(), "drain: corrupt metadata has not been read yet");
     leaders_.logs().compare();
 }
 

@@ -275,6 +275,25 @@ TEST(BenchLoad, connections_share_the_partitions_and_each_is_a_producer_of_its_o
               (std::map<PartitionIndex, int>{{PartitionIndex(0), 2}, {PartitionIndex(1), 2}}));
 }
 
+TEST(BenchLoad, a_rotating_connection_visits_every_partition_and_numbers_each_from_one) {
+    ScriptedServer server(
+        [](const Got& got, std::size_t, ByteVector& out) { return answer_ok(got, out); });
+    LoadPlan plan = plan_for({server.address()});
+    plan.outstanding = 5;
+    plan.partition_count = 3;
+    plan.rotates = true;
+    auto load = Load::open(plan);
+    ASSERT_TRUE(load.ok()) << load.error().to_string();
+    Histogram latency;
+    ASSERT_TRUE((*load)->run(seconds(30), latency, 12).ok());
+    const std::vector<Got> got = server.got();
+    ASSERT_EQ(got.size(), 12u);
+    for (std::size_t i = 0; i < got.size(); ++i) {
+        EXPECT_EQ(got[i].pub.partition.value, i % 3);
+        EXPECT_EQ(got[i].pub.producer_seq.value, i / 3 + 1);
+    }
+}
+
 TEST(BenchLoad, an_interrupt_ends_a_run_at_once) {
     std::atomic<bool> interrupted = false;
     ScriptedServer server([&interrupted](const Got& got, std::size_t index, ByteVector& out) {

@@ -105,6 +105,9 @@ class Drive {
         plan.token = cluster_.token;
         plan.topic_id = topic_.topic_id;
         plan.partition_count = topic_.partition_count;
+        // With fewer connections than partitions, some partitions would otherwise stay empty.
+        plan.rotates =
+            options_.mode == DriveMode::END_TO_END || options_.connections < topic_.partition_count;
         plan.connections = options_.connections;
         plan.outstanding = options_.outstanding;
         plan.value_bytes = options_.value_bytes;
@@ -277,7 +280,8 @@ class Drive {
     Result<void> fill() {
         LoadPlan plan = load_plan();
         plan.per_second = 0;
-        plan.connections = topic_.partition_count;
+        plan.connections = std::min<std::size_t>(topic_.partition_count, CONNECTIONS_MAX);
+        plan.rotates = plan.connections < topic_.partition_count;
         plan.outstanding = FILL_OUTSTANDING;
         const auto load = MORTAR_TRY(Load::open(plan));
         Histogram ignored;

@@ -67,6 +67,7 @@ Result<SocketAddress> look_up(const std::string& address) {
 struct Load::Client {
     enum class State : std::uint8_t { DOWN, CONNECTING, GREETING, UP };
     struct Entry {
+        PartitionIndex partition;
         ProducerSeq producer_seq;
         std::int64_t intended_ns = 0;
         bool was_sent = false;
@@ -110,8 +111,9 @@ struct Load::Client {
     std::int64_t up_at_ns = 0;
     bool was_accepted = false;  // a PUB, in this session
 
-    wire::Pub pub;
-    // In the order of their numbers. The first sent_count were sent in this session, and the first answered_count of those
+    wire::Pub pub;                       // with the partition of the next message
+    std::vector<ProducerSeq> next_seqs;  // by partition
+    // In the order in which they were given. The first sent_count were sent in this session, and the first answered_count of those
     // answered; a done one stays while one before it is not.
     std::deque<Entry> entries;
     std::size_t sent_count = 0;
@@ -163,11 +165,10 @@ Result<std::unique_ptr<Load>> Load::open(const LoadPlan& plan) {
         client.pub.topic_id = plan.topic_id.value_or(TopicId(0));
         client.pub.partition = PartitionIndex(static_cast<std::uint16_t>(i % plan.partition_count));
         client.pub.producer_id = ProducerId(load->rng_.next() | 1);
-        client.pub.producer_seq = ProducerSeq(1);
+        client.next_seqs.assign(plan.partition_count, ProducerSeq(1));
         if (plan.spreads) {
             client.pub.partition = ANY_PARTITION;
             client.pub.producer_id = ProducerId(0);
-            client.pub.producer_seq = ProducerSeq(0);
         }
         client.pub.value = as_byte_span(load->value_);
     }
@@ -257,8 +258,15 @@ void Load::give_out(Run& run, std::int64_t now) {
 }
 
 void Load::give(Client& client, std::int64_t intended_ns) {
-    client.entries.push_back({client.pub.producer_seq, intended_ns});
-    if (!plan_.spreads) client.pub.producer_seq = client.pub.producer_seq.next();
+    const PartitionIndex partition = client.pub.partition;
+    if (plan_.spreads) return client.entries.push_back({partition, ProducerSeq(0), intended_ns});
+    ProducerSeq& seq = client.next_seqs[partition.value];
+    client.entries.push_back({partition, seq, intended_ns});
+    seq = seq.next();
+    if (plan_.rotates) {
+        client.pub.partition = PartitionIndex(
+            static_cast<std::uint16_t>((partition.value + 1) % plan_.partition_count));
+    }
 }
 
 Load::Client* Load::next_with_room() {
@@ -351,6 +359,7 @@ void Load::encode_next(Client& client) {
     if (entry.was_sent) ++totals_.resent;
     entry.was_sent = true;
     wire::Pub pub = client.pub;
+    pub.partition = entry.partition;
     pub.producer_seq = entry.producer_seq;
     wire::encode_head(client.out, pub);
     const std::size_t value_at = client.out.size();

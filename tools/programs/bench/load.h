@@ -2,7 +2,7 @@
 //       answered) or in an open one (they leave when the schedule says, see schedule.h).
 // Shape:    one thread, plain sockets and poll; PUBs that may leave together leave in one send. The same client for the
 //           broker and for the echo server, so that it cancels out of a comparison. Each connection is a producer of its
-//           own with consecutive numbers, and keeps to one partition. Of an open loop the next message goes to the next
+//           own with consecutive numbers in each partition. Of an open loop the next message goes to the next
 //           connection that has room; while none has, it waits, and its latency grows.
 //           What fails is counted by code and sent again as the client library does it: after a pause, from the first that
 //           failed, under the same numbers; leader hints are followed and lost connections made again by its routes.
@@ -41,6 +41,8 @@ struct LoadPlan {
     // None: an echo server, which knows no topics and needs no CONNECT.
     std::optional<TopicId> topic_id;
     std::uint16_t partition_count = 1;  // connection i keeps to partition i % partition_count
+    // Each connection starts there instead, and visits all partitions in turn, as traffic with many keys does.
+    bool rotates = false;
     // The broker chooses the partition of each message, in turn; a retry may then double it (contract P1).
     bool spreads = false;
     std::string token;

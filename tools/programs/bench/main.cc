@@ -24,6 +24,7 @@
 #include "tools/programs/bench/stamp.h"
 #include "tools/programs/bench/stopped_consumer.h"
 #include "tools/programs/bench/unsettled.h"
+#include "tools/programs/bench/versus/generator.h"
 #include "tools/programs/bench/workspace.h"
 #include "tools/programs/common/command_line.h"
 #include "tools/programs/common/program.h"
@@ -64,6 +65,8 @@ constexpr const char* EXAMPLES =
     "  mortarmq-bench compare --check               the bars on one node: what it adds to the "
     "disk\n"
     "  mortarmq-bench recovery --check              does recovery depend on the size of the log?\n"
+    "  mortarmq-bench versus --protocol kafka --topic t --partitions 16 --outstanding 256 \\\n"
+    "                 --addr 127.0.0.1:9092,127.0.0.1:9093,127.0.0.1:9094\n"
     "\nDurations: 500ms, 30s, 5m; a bare number is seconds.\n"
     "Exit codes: 0 done, 1 a bar was missed (--check), 2 arguments, 3 it could not be "
     "measured.\n";
@@ -87,6 +90,7 @@ struct Arguments {
     UnsettledOptions unsettled;
     ScrapeOptions scrape;
     ManyTopicsOptions many_topics;
+    versus::Options versus;
     std::string phase = "10m";
 };
 
@@ -197,10 +201,14 @@ void add_size_option(cmdline::App* command, Arguments& arguments) {
         ->capture_default_str();
 }
 
-void add_time_options(cmdline::App* command, Arguments& arguments) {
+void add_duration_option(cmdline::App* command, Arguments& arguments) {
     command->add_option("--duration", arguments.duration, "how long to measure")
         ->check(is_duration(milliseconds(1)), "DURATION")
         ->capture_default_str();
+}
+
+void add_time_options(cmdline::App* command, Arguments& arguments) {
+    add_duration_option(command, arguments);
     command->add_option("--warm-up", arguments.warm_up, "before that, not counted")
         ->check(is_duration({}), "DURATION")
         ->capture_default_str();
@@ -256,7 +264,7 @@ void add_partitions_option(cmdline::App* command, Arguments& arguments) {
         ->capture_default_str();
 }
 
-void add_produce_options(cmdline::App* command, Arguments& arguments) {
+void add_load_options(cmdline::App* command, Arguments& arguments) {
     add_connections_option(command, arguments);
     add_outstanding_option(command, arguments);
     add_partitions_option(command, arguments);
@@ -266,6 +274,10 @@ void add_produce_options(cmdline::App* command, Arguments& arguments) {
                      "messages a second on a fixed schedule, of all connections together; each "
                      "latency counts from it; without: a closed loop")
         ->range(std::uint64_t{1}, RATE_MAX);
+}
+
+void add_produce_options(cmdline::App* command, Arguments& arguments) {
+    add_load_options(command, arguments);
     command
         ->add_option("--shape", arguments.shape,
                      "1x1, 1x256 (on one partition) or 16x16 (on sixteen) instead of "
@@ -300,6 +312,50 @@ cmdline::App* add_many_topics_command(cmdline::App& app, Arguments& arguments) {
         ->range(std::uint64_t{1}, RATE_MAX)
         ->capture_default_str();
     return command;
+}
+
+cmdline::App* add_versus_command(cmdline::App& app, Arguments& arguments) {
+    cmdline::App* command = app.add_subcommand(
+        "versus", "the same load for a running cluster of MortarMQ, NATS or Kafka");
+    versus::Options& options = arguments.versus;
+    add_json_option(command, arguments);
+    command->add_option("--protocol", options.protocol, "of the cluster")
+        ->one_of({"mortarmq", "nats", "kafka"})
+        ->capture_default_str();
+    command->add_option("--addr", arguments.drive.cluster.addresses, "IP:PORT of every node")
+        ->delimiter(',')
+        ->required();
+    command->add_option("--topic", options.topic, "created if absent, and kept")->required();
+    command
+        ->add_option("--action", options.action,
+                     "consume reads a backlog, latency publishes and consumes at once, and drop "
+                     "deletes the topic")
+        ->one_of({"publish", "consume", "latency", "drop"})
+        ->capture_default_str();
+    add_load_options(command, arguments);
+    command
+        ->add_option("--run-length", options.run_length,
+                     "messages to one partition before a connection turns to the next")
+        ->range(1, 1'000'000)
+        ->capture_default_str();
+    add_duration_option(command, arguments);
+    command->add_option("--count", arguments.drive.count, "end after so many messages");
+    return command;
+}
+
+// The reason when what was given does not go together.
+std::string apply_versus(Arguments& arguments) {
+    const DriveOptions& shared = arguments.drive;
+    versus::Options& options = arguments.versus;
+    options.addresses = shared.cluster.addresses;
+    options.partitions = shared.partitions;
+    options.connections = shared.connections;
+    options.outstanding = shared.outstanding;
+    options.value_bytes = shared.value_bytes;
+    options.per_second = shared.per_second;
+    options.duration = shared.duration;
+    options.count = shared.count;
+    return versus::conflict_in(options);
 }
 
 void apply_shape(Arguments& arguments) {
@@ -483,6 +539,7 @@ int run(int argc, char** argv) {
         ->range(1, 1000)
         ->capture_default_str();
     const cmdline::App* many_topics_command = add_many_topics_command(app, arguments);
+    const cmdline::App* versus_command = add_versus_command(app, arguments);
     cmdline::App* mqtt_codec_command =
         app.add_subcommand("mqtt-codec", "CPU time to encode and to decode an MQTT PUBLISH");
     add_json_option(mqtt_codec_command, arguments);
@@ -495,12 +552,15 @@ int run(int argc, char** argv) {
     }
     if (*consume) arguments.drive.mode = DriveMode::CONSUME;
     if (*end_to_end) arguments.drive.mode = DriveMode::END_TO_END;
-    if (const std::string problem = apply(arguments); !problem.empty()) {
+    std::string problem = apply(arguments);
+    if (problem.empty() && *versus_command) problem = apply_versus(arguments);
+    if (!problem.empty()) {
         std::fprintf(stderr, "mortarmq-bench: %s\n", problem.c_str());
         return EXIT_ARGUMENTS;
     }
 
     if (*mqtt_codec_command) return print(mqtt_codec(), arguments);
+    if (*versus_command) return print(versus::generate(arguments.versus), arguments);
     Result<std::unique_ptr<Workspace>> created = Workspace::create(arguments.folder);
     if (!created.ok()) return print(created.error(), arguments);
     Workspace& workspace = **created;

@@ -9,4 +9,6 @@ add_test(NAME process.frozen_headers COMMAND ${OWN_NETWORK} python3 -B ${PROCESS
 set_tests_properties(process.frozen_headers PROPERTIES TIMEOUT 300)
 add_test(NAME process.mechanical_mutants COMMAND ${PROCESS_DIR}/tools/mechanical_mutants.py ${CMAKE_SOURCE_DIR} ${CMAKE_CXX_COMPILER})
 add_test(NAME process.nightly_tools COMMAND ${PROCESS_DIR}/tools/nightly_tools_test.py ${CMAKE_SOURCE_DIR})
+add_test(NAME process.compare COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/tools/compare_test.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.compare PROPERTIES TIMEOUT 900)
 mortar_process_suites(BenchProgram)

@@ -1,0 +1,1 @@
+"""The parts of tools/compare. tools/speed shares `builds` and `commands`."""

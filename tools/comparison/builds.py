@@ -1,0 +1,31 @@
+"""Builds the programs of this tree, and those of the last release from the git history."""
+import tempfile
+from pathlib import Path
+
+from .commands import Failed, Missing, call
+
+ROOT = Path(__file__).resolve().parents[2]
+RELEASE, RELEASE_COMMIT = "0.2.0", "664dbe9"
+
+
+def build(tree: Path, targets: set[str], jobs: int) -> Path:
+    """Returns the directory of the programs."""
+    if not (tree / "build/build.ninja").is_file():
+        call("cmake", "--preset", "release", cwd=tree)
+    call("cmake", "--build", "build", "-j", jobs, "--target", *sorted(targets), cwd=tree)
+    return tree / "build/bin"
+
+
+def build_release(targets: set[str], jobs: int) -> Path:
+    tree = ROOT / "build-baseline" / RELEASE_COMMIT
+    if not tree.is_dir():
+        try:
+            call("git", "cat-file", "-e", RELEASE_COMMIT, cwd=ROOT)
+        except Failed as failure:
+            raise Missing(f"needs commit {RELEASE_COMMIT}, release {RELEASE}: run git fetch --unshallow, or give --baseline") from failure
+        tree.parent.mkdir(exist_ok=True)
+        with tempfile.TemporaryDirectory(dir=tree.parent) as scratch:
+            call("git", "archive", "--prefix=tree/", "-o", f"{scratch}/tree.tar", RELEASE_COMMIT, cwd=ROOT)
+            call("tar", "-xf", "tree.tar", cwd=Path(scratch))
+            Path(scratch, "tree").rename(tree)
+    return build(tree, targets, jobs)

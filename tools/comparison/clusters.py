@@ -1,0 +1,192 @@
+"""Starts three nodes of a broker on loopback, and removes them with their data."""
+import base64
+import contextlib
+import ctypes
+import dataclasses
+import json
+import os
+import random
+import secrets
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import time
+import urllib.request
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+from .commands import OUTPUT_CHARACTERS_MAX, Failed, call
+
+NODES = 3
+HOST = "127.0.0.1"
+# Below the ports that the kernel gives to clients, which could otherwise take one before its node has started.
+PORTS = range(10_000, 32_000)
+START_SECONDS_MAX = 180
+STOP_SIGNALS = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
+PR_SET_PDEATHSIG = 1
+# What Kafka's own start scripts set.
+JVM_OPTIONS = ("-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
+               "-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Djava.awt.headless=true")
+
+
+@contextlib.contextmanager
+def uninterrupted() -> Iterator[None]:
+    """Ctrl-C takes effect afterwards."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
+def prepare_node_process() -> None:
+    """The node dies with this script, even if that is killed."""
+    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
+
+
+def free_addresses(count: int) -> list[str]:
+    addresses: list[str] = []
+    for port in random.sample(PORTS, len(PORTS)):
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind((HOST, port))
+            addresses.append(f"{HOST}:{port}")
+        if len(addresses) == count:
+            return addresses
+    raise Failed("no free ports")
+
+
+def is_healthy(address: str) -> bool:
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        with direct.open(f"http://{address}/healthz", timeout=5):
+            return True
+    except OSError:
+        return False
+
+
+class Cluster:
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        addresses = free_addresses(3 * NODES)
+        self.clients, self.peers, self.admins = addresses[0::3], addresses[1::3], addresses[2::3]
+        self.processes: list[subprocess.Popen[bytes]] = []
+
+    def data(self, node: int) -> Path:
+        return self.directory / f"data-{node}"
+
+    def write_settings(self, node: int, text: str) -> Path:
+        path = self.directory / f"settings-{node}"
+        path.write_text(text, encoding="utf-8")
+        return path
+
+    def log(self, node: int) -> str:
+        return (self.directory / f"log-{node}").read_text(encoding="utf-8", errors="replace")
+
+    def spawn(self, *command: str | Path) -> None:
+        # A variable would override a node's settings file.
+        env = {name: value for name, value in os.environ.items() if not name.startswith("MORTARMQ_")}
+        with uninterrupted(), open(self.directory / f"log-{len(self.processes)}", "wb") as log:
+            self.processes.append(subprocess.Popen(
+                command, cwd=self.directory, env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
+                preexec_fn=prepare_node_process))  # noqa: PLW1509 (the script has one thread)
+
+    def check_alive(self) -> None:
+        for node, process in enumerate(self.processes):
+            if process.poll() is not None:
+                raise Failed(f"node {node} ended with {process.returncode}:\n{self.log(node)[-OUTPUT_CHARACTERS_MAX:]}")
+
+    def wait_for_each(self, what: str, holds: Callable[[int], bool]) -> None:
+        deadline = time.monotonic() + START_SECONDS_MAX
+        for node in range(NODES):
+            while not holds(node):
+                self.check_alive()
+                if time.monotonic() > deadline:
+                    raise Failed(f"node {node} did not {what} in {START_SECONDS_MAX} s:\n{self.log(node)[-OUTPUT_CHARACTERS_MAX:]}")
+                time.sleep(0.1)
+
+
+@dataclasses.dataclass
+class Peer:
+    """A broker in one configuration."""
+
+    name: str
+    protocol: str
+    description: str
+    start: Callable[[Cluster], None]
+
+    @contextlib.contextmanager
+    def running(self, folder: Path) -> Iterator[Cluster]:
+        cluster = Cluster(Path(tempfile.mkdtemp(prefix="compare-", dir=folder)))
+        try:
+            self.start(cluster)
+            yield cluster
+        finally:
+            with uninterrupted():
+                for process in cluster.processes:
+                    process.kill()
+                    process.wait()
+                shutil.rmtree(cluster.directory)
+
+
+def mortarmq(name: str, program: Path) -> Peer:
+    def start(cluster: Cluster) -> None:
+        key = secrets.token_hex(32)
+        for node in range(NODES):
+            key_file = cluster.data(node) / "auth/peer.key"
+            key_file.parent.mkdir(parents=True)
+            key_file.touch(0o600)
+            key_file.write_text(key + "\n", encoding="utf-8")
+            cluster.spawn(program, "--config", cluster.write_settings(node, json.dumps({
+                "node_id": node, "data_dir": str(cluster.data(node)), "listen_client": cluster.clients[node],
+                "listen_peer": cluster.peers[node], "listen_admin": cluster.admins[node],
+                "peers": [{"node_id": other, "addr": address} for other, address in enumerate(cluster.peers)]})))
+        cluster.wait_for_each("become healthy", lambda node: is_healthy(cluster.admins[node]))
+
+    return Peer(name, "mortarmq", f"{call(program, '--version').strip()}; synced on a majority", start)
+
+
+def nats(program: Path) -> Peer:
+    def start(cluster: Cluster) -> None:
+        for node in range(NODES):
+            cluster.spawn(program, "--config", cluster.write_settings(node, json.dumps({
+                "server_name": f"node-{node}", "listen": cluster.clients[node], "http": cluster.admins[node],
+                "jetstream": {"store_dir": str(cluster.data(node))},
+                "cluster": {"name": "compare", "listen": cluster.peers[node], "routes": [f"nats://{peer}" for peer in cluster.peers]},
+            }, indent=1)))
+        cluster.wait_for_each("become healthy", lambda node: is_healthy(cluster.admins[node]))
+
+    version = call(program, "--version").split()[-1]
+    return Peer("nats", "nats", f"NATS JetStream {version}, one stream, defaults; written on a majority, not synced", start)
+
+
+def kafka(name: str, libraries: Path, java_version: int, heap_mib: int, syncs: bool) -> Peer:
+    java = ("java", "-cp", f"{libraries}/*")
+
+    def start(cluster: Cluster) -> None:
+        cluster_id = base64.urlsafe_b64encode(b"mortarmq-compare").decode().rstrip("=")
+        files = []
+        for node in range(NODES):
+            settings: dict[str, object] = {
+                "process.roles": "broker,controller", "node.id": node, "log.dirs": cluster.data(node),
+                "listeners": f"PLAINTEXT://{cluster.clients[node]},CONTROLLER://{cluster.peers[node]}",
+                "controller.listener.names": "CONTROLLER",
+                "controller.quorum.voters": ",".join(f"{other}@{address}" for other, address in enumerate(cluster.peers)),
+                "min.insync.replicas": 2,
+                # A cluster serves several runs, and the files of each must be gone before the next.
+                "log.segment.delete.delay.ms": 100, "log.initial.task.delay.ms": 100}
+            if syncs:
+                settings["log.flush.interval.messages"] = 1
+            files.append(cluster.write_settings(node, "".join(f"{key}={value}\n" for key, value in settings.items())))
+            call(*java, "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool", "format", "--cluster-id", cluster_id, "--config", files[node],
+                 cwd=cluster.directory)
+        for file in files:
+            cluster.spawn(*java, f"-Xms{heap_mib}m", f"-Xmx{heap_mib}m", *JVM_OPTIONS, "kafka.Kafka", file)
+        cluster.wait_for_each("start", lambda node: "Kafka Server started" in cluster.log(node))
+
+    version = next(libraries.glob("kafka_2*.jar")).stem.partition("-")[2]
+    durability = "each batch synced on all in-sync replicas" if syncs else "written on all in-sync replicas, not synced"
+    return Peer(name, "kafka", f"Apache Kafka {version}, Java {java_version}, {heap_mib} MiB heaps, acks=all, min.insync.replicas=2; "
+                f"{durability}", start)

@@ -1,0 +1,42 @@
+"""What the kernel counts: bytes written to a device, and the CPU time and memory of processes."""
+import ctypes
+import os
+import resource
+from pathlib import Path
+
+SECTOR_BYTES = 512
+
+
+def written_bytes(folder: Path) -> int | None:
+    """By anyone, to the device of `folder`. None if it has no block device of its own, as on overlayfs and Btrfs.
+
+    The file system is synced first, so that a broker that never syncs is charged for what it left in the page cache.
+    """
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        ctypes.CDLL(None).syncfs(descriptor)
+        device = os.fstat(descriptor).st_dev
+    finally:
+        os.close(descriptor)
+    counters = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+    return int(counters.read_text(encoding="utf-8").split()[6]) * SECTOR_BYTES if counters.exists() else None
+
+
+def cpu_seconds(pid: int) -> float:
+    """Of all its threads, in user and kernel mode."""
+    fields = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def ended_children_cpu_seconds() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def reset_peak_memory(pid: int) -> None:
+    Path(f"/proc/{pid}/clear_refs").write_text("5", encoding="utf-8")
+
+
+def peak_memory_mib(pid: int) -> float:
+    """Resident, so without the page cache."""
+    return int(Path(f"/proc/{pid}/status").read_text(encoding="utf-8").partition("VmHWM:")[2].split()[0]) / 1024

@@ -213,15 +213,9 @@ class Chooser {
             for (const CopyReport& report : promise->given.copies)
                 logs[report.log];
         for (const NodePromise* promise : heard_) {
-            // Without its metadata a node does not know its logs.
-            const bool knows_its_logs = !has_bad_metadata(*promise);
+            CopyReport unnamed = unnamed_copy_of(*promise);
             for (auto& [log, copies] : logs) {
-                CopyReport unnamed;  // empty and intact
                 unnamed.log = log;
-                if (log != METADATA_LOG && !knows_its_logs) {
-                    unnamed.state = CopyState::FAULTY_UNCERTAIN;
-                    unnamed.faulty_from = Sequence(1);
-                }
                 copies.push_back({promise->node_id, promise->given.installed_epoch, unnamed});
             }
         }
@@ -231,10 +225,18 @@ class Chooser {
         return logs;
     }
 
-    static bool has_bad_metadata(const NodePromise& promise) {
-        return std::ranges::any_of(promise.given.copies, [](const CopyReport& copy) {
-            return copy.log == METADATA_LOG && is_faulty(copy.state);
-        });
+    // A node knows its logs only as well as its metadata. A lost tail may have created one whose records are lost too.
+    static CopyReport unnamed_copy_of(const NodePromise& promise) {
+        const auto& copies = promise.given.copies;
+        const auto metadata = std::ranges::find(copies, METADATA_LOG, &CopyReport::log);
+        CopyReport unnamed;  // empty and intact
+        if (metadata == copies.end()) return unnamed;
+        if (is_uncertain(metadata->state)) unnamed.state = CopyState::UNCERTAIN;
+        if (is_faulty(metadata->state)) {
+            unnamed.state = CopyState::FAULTY_UNCERTAIN;
+            unnamed.faulty_from = Sequence(1);
+        }
+        return unnamed;
     }
 
     void choose(PartitionKey log, const std::vector<Copy>& copies) {

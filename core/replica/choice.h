@@ -1,7 +1,7 @@
 // choice: which node's copy of each log an election takes. Pure.
 // Shape:     One rule for every log, METADATA_LOG too. best = the highest (installed_epoch of the node, last) among copies
-//            that are intact or uncertain; a log that a promise does not name is empty and intact there, unless its metadata
-//            is faulty: then nobody knows. best is taken if
+//            that are intact or uncertain; a log that a promise does not name is empty there, and only as
+//            certain as that node's metadata. best is taken if
 //            - a majority of the configured nodes hold the log intact (then best is the best of these), or
 //            - no faulty copy claims more than best, and every uncertain one is older (installed_epoch) than best; one that
 //              is damaged and has lost its end besides is both, or

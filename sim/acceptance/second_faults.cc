@@ -1,9 +1,10 @@
 // Two nodes hold the newest messages. One of them is down, and the other returns with a fault in any one of its files.
-// Then a node returns from an old disk image, and last every replica of a segment is corrupt in another place.
+// Then it loses every trace of a new topic, a node returns from an old disk image, and last every replica of a segment is corrupt in another place.
 #include <fmt/format.h>
 
 #include <algorithm>
 
+#include "core/log/block_layout.h"
 #include "nemesis/log_files.h"
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/test_client.h"
@@ -32,6 +33,10 @@ std::optional<std::string> draw_file(Rng& rng, const SimDisk& disk, std::string_
     }
     if (paths.empty()) return std::nullopt;
     return paths[rng.below(paths.size())];
+}
+
+std::string newest_journal_file(const SimDisk& disk) {
+    return log_files(disk, "journal", ".jnl").back();
 }
 
 Result<void> damage_file(Site& site, BrokerNode& broker, const std::string& path,
@@ -98,6 +103,29 @@ Result<void> damage_one_file(Site& site, std::vector<std::string>& topics, std::
     cluster.wait(seconds(3));
     MORTAR_TRY(cluster.await_healthy());
     return cluster.expect(site.holds_acknowledged(damaged), "a node is repaired after " + fault);
+}
+
+// The topic's creation is the last record of the metadata, and its message the last round of the journal.
+Result<void> lose_every_trace_of_a_topic(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    BrokerNode& torn = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& behind = cluster.draw_other(torn);
+    BrokerNode& damaged = cluster.third(torn, behind);
+    cluster.kill(behind);
+    MORTAR_TRY(cluster.create_topic("young"));
+    MORTAR_TRY(site.publish("young"));
+    Site::power_off(torn);
+    Site::power_off(damaged);
+    SimDisk& disk = damaged.node().disk();
+    for (const std::string& path : {newest_metadata_log(disk), newest_journal_file(disk)})
+        disk.flip_bit(path, written_bytes(disk.durable_read(path).value()) - 1, 0);
+    // The other replica is uncertain too: the power failed as its next round began to overwrite the END mark.
+    SimDisk& torn_disk = torn.node().disk();
+    const std::string journal = newest_journal_file(torn_disk);
+    const std::uint64_t end = written_bytes(torn_disk.durable_read(journal).value());
+    torn_disk.flip_bit(journal, Layout::blocks(0).batch_start_after(end), 0);
+    return expect_no_leader_without_them(site, damaged, behind, {"young"},
+                                         "the tails of metadata and journal were lost");
 }
 
 // Its peers have restarted since they last heard from it, and it may first run alone for longer than it has forgotten.
@@ -186,6 +214,7 @@ Result<void> accept_second_faults(Site& site) {
         const auto damage = static_cast<FileDamage>(cluster.rng().below(DAMAGE_NAMES.size()));
         MORTAR_TRY(damage_one_file(site, topics, ending, damage));
     }
+    MORTAR_TRY(lose_every_trace_of_a_topic(site));
     MORTAR_TRY(return_from_old_image(site, topics.front()));
     return corrupt_every_replica(site);
 }

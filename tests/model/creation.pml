@@ -7,7 +7,8 @@
  *           node confirms a record when it syncs it, and the leader acknowledges as soon as a majority, which may or may not
  *           include the leader, has confirmed. Truncating, fetching, syncing, opening and installing are separate steps.
  * Faults:   any number of crashes, each of which drops what is not synced and may leave it as a torn tail. CORRUPTIONS times
- *           the last synced record of one copy is corrupted while its node is down.
+ *           the last synced record of one copy is corrupted while its node is down. With the creation, a node may also lose
+ *           partition records that only its journal held.
  * Bounds:   EPOCHS leaders take office; the election after the last one is checked too. METADATA_RECORDS and
  *           PARTITION_RECORDS, at most two each. No deletions, snapshots or blank nodes.
  * Checks:   keeps_acknowledged  no election, truncation or commit drops or replaces an acknowledged record
@@ -20,6 +21,7 @@
  * Guards:   compiled with -DNO_<guard> one rule is missing, and the search must find what it is for:
  *           NO_CREATION_FIRST  a node opens a log whose creation is committed but not synced on its own disk
  *           NO_ORPHAN_VOTE     a vote leaves out a log that has segments but that the node's metadata does not create
+ *           NO_UNNAMED_DOUBT   a log that a vote does not name is intact although that node's metadata is uncertain
  *           NO_ORPHAN_UNREAD   an orphan log counts as the one corrupt copy that an election among all nodes may ignore
  *           NO_OPEN_ORPHANS    a candidate with an orphan log does not take the chosen metadata after an unclean election
  */
@@ -125,6 +127,12 @@ hidden byte keeps_acknowledged, names_confirmed, elects_at_once, elects_with_all
 #define REPORTS_ORPHAN(n) false
 #else
 #define REPORTS_ORPHAN(n) node[n].is_orphan
+#endif
+
+#ifdef NO_UNNAMED_DOUBT
+#define UNNAMED_STATE(n) (COPY(n, METADATA).mark == FAULTY_UNCERTAIN -> FAULTY_UNCERTAIN : INTACT)
+#else
+#define UNNAMED_STATE(n) COPY(n, METADATA).mark
 #endif
 
 /* peer::NOT_OPENED: the copy may be whole, and the one corruption elsewhere. Quarantined metadata is that corruption. */
@@ -247,7 +255,7 @@ inline report(log) {
             state[n] = COPY(n, log).mark;
             length[n] = LENGTH(HELD(n, log))
         :: else ->
-            state[n] = (REPORTS_ORPHAN(n) || COPY(n, METADATA).mark == FAULTY_UNCERTAIN -> FAULTY_UNCERTAIN : INTACT);
+            state[n] = (REPORTS_ORPHAN(n) -> FAULTY_UNCERTAIN : UNNAMED_STATE(n));
             length[n] = 0
         fi;
         CHECK_MORE(names_confirmed, !VOTES(n) || length[n] >= COPY(n, log).confirmed || state[n] != INTACT)
@@ -405,6 +413,14 @@ end:
     :: d_step { !IS_SYNCED(me, PARTITION) -> restart(BIT(PARTITION)) }
     :: d_step { !IS_SYNCED(me, METADATA) && !IS_SYNCED(me, PARTITION) -> restart(BIT(METADATA) | BIT(PARTITION)) }
     :: d_step { corruptions < CORRUPTIONS && MINE(METADATA).synced > 0 -> corrupt_metadata() }
+    :: d_step {
+        (corruptions < CORRUPTIONS && MINE(METADATA).synced == 1 && node[me].known_durable == 0
+            && HELD(me, PARTITION).at[0] == node[me].installed) ->
+        MINE(PARTITION).synced = 0;
+        node[me].has_segment = false;
+        MARK(PARTITION, UNCERTAIN);
+        corrupt_metadata()
+    }
     /* Installing writes a checkpoint, so only a record of the installed epoch can pass for a torn tail. */
     :: d_step {
         (corruptions < CORRUPTIONS && MINE(PARTITION).synced > 0

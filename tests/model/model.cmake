@@ -33,8 +33,8 @@ add_creation_test(holds_over_three_epochs "EPOCHS=3;PARTITION_RECORDS=1")
 add_creation_test(holds_after_upgrade "UPGRADE;PARTITION_RECORDS=1")
 # Release 0.1.0 loses a record by a crash alone. Syncing the creation first still loses one when the creation is corrupted.
 add_creation_test(unsynced_creation_loses_a_record "ONLY_LOSS;CORRUPTIONS=0;NO_ORPHAN_VOTE" NO_CREATION_FIRST keeps_acknowledged)
-add_creation_test(corrupt_creation_loses_a_record ONLY_LOSS NO_ORPHAN_VOTE keeps_acknowledged)
-add_creation_test(orphan_vote_is_needed "" NO_ORPHAN_VOTE names_confirmed)
+add_creation_test(corrupt_creation_loses_a_record ONLY_LOSS NO_UNNAMED_DOUBT keeps_acknowledged)
+add_creation_test(unnamed_doubt_is_needed "" NO_UNNAMED_DOUBT names_confirmed)
 add_creation_test(orphan_vote_is_needed_after_upgrade "ONLY_LOSS;CORRUPTIONS=0;UPGRADE" NO_ORPHAN_VOTE keeps_acknowledged)
 add_creation_test(orphan_unread_is_needed "UPGRADE;PARTITION_RECORDS=1" NO_ORPHAN_UNREAD keeps_acknowledged)
 # These two guards keep elections going; no record depends on them.

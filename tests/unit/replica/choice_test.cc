@@ -203,6 +203,15 @@ TEST(Choice, knows_nothing_of_the_logs_of_a_node_without_metadata) {
               ChoiceOutcome::UNCLEAN);
 }
 
+// The tail held the log's creation, and the journal its records.
+TEST(Choice, is_uncertain_of_the_unnamed_logs_of_a_node_that_lost_its_metadata_tail) {
+    const NodePromise without_tail = promise(1, 5, {report(METADATA_LOG, {UNCERTAIN, 0})});
+    const NodePromise never_had_it = promise(3, 5, {});
+    EXPECT_EQ(taken(choose({without_tail, holds(2, 5, {UNCERTAIN, 2}), never_had_it})), "2:2");
+    // It blocks no election that the metadata itself would allow.
+    EXPECT_EQ(taken(choose({without_tail, holds(2, 6, {INTACT, 2})})), "2:2");
+}
+
 // A new disk in one node, and the power went in another: its torn end was never synced.
 TEST(Choice, goes_on_when_the_only_one_that_lost_anything_is_blank) {
     EXPECT_EQ(taken(choose({holds(1, 4, {UNCERTAIN, 5}), holds(2, 4, {INTACT, 6}), blank(3)})),

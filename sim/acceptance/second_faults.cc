@@ -1,4 +1,4 @@
-// Two nodes hold the newest messages. One of them is down, and the other returns with a fault in any one of its files.
+// Two nodes hold the newest messages. One of them is down, and the other returns with faults in any of its files.
 // Then it loses every trace of a new topic, a node returns from an old disk image, and last every replica of a segment is corrupt in another place.
 #include <fmt/format.h>
 
@@ -23,6 +23,17 @@ enum class FileDamage : std::uint8_t { REMOVED, TRUNCATED, ZEROED, FLIPPED };
 constexpr std::array DAMAGE_NAMES = {"removed", "truncated", "zeroed", "flipped"};
 constexpr std::array DAMAGED_ENDINGS = {".jnl", ".jnl", "manifest", ".seg", ".seg", ".mqs",
                                         ".mqc", ".mml", ".mml",     ".bin", ".mmd", "state"};
+
+struct FileFaultPlan {
+    std::string_view ending;
+    FileDamage damage = FileDamage::REMOVED;
+    bool operator==(const FileFaultPlan&) const = default;
+};
+
+FileFaultPlan draw_plan(Rng& rng) {
+    const char* ending = DAMAGED_ENDINGS[rng.below(DAMAGED_ENDINGS.size())];
+    return {ending, static_cast<FileDamage>(rng.below(DAMAGE_NAMES.size()))};
+}
 
 std::optional<std::string> draw_file(Rng& rng, const SimDisk& disk, std::string_view ending) {
     std::vector<std::string> paths;
@@ -75,29 +86,43 @@ Result<void> expect_no_leader_without_them(Site& site, BrokerNode& damaged, Brok
     return cluster.expect(site.expect_acknowledged().ok(), "no message is lost after " + fault);
 }
 
-Result<void> damage_one_file(Site& site, std::vector<std::string>& topics, std::string_view ending,
-                             FileDamage damage) {
+// As if the power had failed when the next round began to overwrite the END mark. All replicas of the node become uncertain.
+void tear_journal(BrokerNode& broker) {
+    SimDisk& disk = broker.node().disk();
+    const std::string path = newest_journal_file(disk);
+    const std::uint64_t end = written_bytes(disk.durable_read(path).value());
+    disk.flip_bit(path, Layout::blocks(0).batch_start_after(end), 0);
+}
+
+// One fault may destroy the evidence of another.
+Result<void> damage_files(Site& site, std::vector<std::string>& topics,
+                          const std::vector<FileFaultPlan>& plans) {
     DrillCluster& cluster = site.cluster();
     Rng& rng = cluster.rng();
     BrokerNode& behind = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
     BrokerNode& damaged = cluster.draw_other(behind);
+    BrokerNode& absent = cluster.third(damaged, behind);
     cluster.kill(behind);
-    if (ending == ".mml" || rng.one_in(2)) {
+    if (plans.front().ending == ".mml" || rng.one_in(2)) {
         topics.push_back(fmt::format("new{}", topics.size()));
         MORTAR_TRY(cluster.create_topic(topics.back()));
     }
     for (const std::string& topic : topics)
         MORTAR_TRY(site.publish(topic));
-    if (damage == FileDamage::REMOVED && ending == ".seg") cluster.wait(MANIFEST_WAIT);
-    cluster.kill(cluster.third(damaged, behind));
+    if (std::ranges::count(plans, FileFaultPlan{".seg", FileDamage::REMOVED}) > 0)
+        cluster.wait(MANIFEST_WAIT);
+    Site::power_off(absent);
+    if (rng.one_in(2)) tear_journal(absent);
     if (rng.one_in(4)) MORTAR_TRY(site.stop(damaged));
     cluster.kill(damaged);
-    const std::optional<std::string> path = draw_file(rng, damaged.node().disk(), ending);
-    const std::string fault =
-        fmt::format("{} of {} was {}", path.value_or("no file"), damaged.name(),
-                    DAMAGE_NAMES[static_cast<std::size_t>(damage)]);
+    std::string fault = "faults on " + damaged.name() + ":";
+    for (const FileFaultPlan& plan : plans) {
+        const std::optional<std::string> path = draw_file(rng, damaged.node().disk(), plan.ending);
+        if (!path) continue;
+        fault += fmt::format(" {} {}", *path, DAMAGE_NAMES[static_cast<std::size_t>(plan.damage)]);
+        MORTAR_TRY(damage_file(site, damaged, *path, plan.damage));
+    }
     cluster.tell(fault);
-    if (path) MORTAR_TRY(damage_file(site, damaged, *path, damage));
     MORTAR_TRY(expect_no_leader_without_them(site, damaged, behind, topics, fault));
     // The scrub finds what no start reads, and only then is the fault budget whole.
     cluster.wait(seconds(3));
@@ -117,13 +142,12 @@ Result<void> lose_every_trace_of_a_topic(Site& site) {
     Site::power_off(torn);
     Site::power_off(damaged);
     SimDisk& disk = damaged.node().disk();
-    for (const std::string& path : {newest_metadata_log(disk), newest_journal_file(disk)})
-        disk.flip_bit(path, written_bytes(disk.durable_read(path).value()) - 1, 0);
-    // The other replica is uncertain too: the power failed as its next round began to overwrite the END mark.
-    SimDisk& torn_disk = torn.node().disk();
-    const std::string journal = newest_journal_file(torn_disk);
-    const std::uint64_t end = written_bytes(torn_disk.durable_read(journal).value());
-    torn_disk.flip_bit(journal, Layout::blocks(0).batch_start_after(end), 0);
+    for (const std::string& path : {newest_metadata_log(disk), newest_journal_file(disk)}) {
+        const std::uint64_t end = written_bytes(disk.durable_read(path).value());
+        // A file that was just started has only its header.
+        if (end > PAGE_BYTES) disk.flip_bit(path, end - 1, 0);
+    }
+    tear_journal(torn);
     return expect_no_leader_without_them(site, damaged, behind, {"young"},
                                          "the tails of metadata and journal were lost");
 }
@@ -208,11 +232,11 @@ Result<void> accept_second_faults(Site& site) {
         broker->configure = [](BrokerOptions& options) { options.care.scrub_pause = seconds(2); };
     // These leave the least evidence.
     for (const char* ending : {".mml", ".jnl"})
-        MORTAR_TRY(damage_one_file(site, topics, ending, FileDamage::REMOVED));
-    for (int round = 0; round < 4; ++round) {
-        const char* ending = DAMAGED_ENDINGS[cluster.rng().below(DAMAGED_ENDINGS.size())];
-        const auto damage = static_cast<FileDamage>(cluster.rng().below(DAMAGE_NAMES.size()));
-        MORTAR_TRY(damage_one_file(site, topics, ending, damage));
+        MORTAR_TRY(damage_files(site, topics, {{ending, FileDamage::REMOVED}}));
+    for (const std::size_t file_count : {1u, 1u, 2u, 4u}) {
+        std::vector<FileFaultPlan> plans(file_count);
+        std::ranges::generate(plans, [&cluster] { return draw_plan(cluster.rng()); });
+        MORTAR_TRY(damage_files(site, topics, plans));
     }
     MORTAR_TRY(lose_every_trace_of_a_topic(site));
     MORTAR_TRY(return_from_old_image(site, topics.front()));

@@ -230,10 +230,10 @@ class Recovery {
             if (entry.is_folder)
                 MORTAR_TRY(env_.disk.sync_folder(fiber, join_path(quarantine, entry.name)));
         }
-        if (!set_aside_before.empty()) return quarantined("metadata is in quarantine");
         if (known_durable_ > MutationId{})
             return quarantined("there is no metadata, but it was durable up to mutation " +
                                std::to_string(known_durable_.value));
+        if (!set_aside_before.empty()) return quarantined("metadata is in quarantine");
         for (const char* sibling : {"topics", "groups", "journal"}) {
             const std::size_t slash = folder_.rfind('/');
             const std::string parent = slash == std::string::npos ? "" : folder_.substr(0, slash);

@@ -4,6 +4,7 @@
 // Source:   design 4.
 #pragma once
 
+#include <functional>
 #include <set>
 #include <utility>
 #include <vector>
@@ -31,8 +32,12 @@ class NodeLogs final : public ReplicatedLogs {
         keys.insert(keys.begin(), METADATA_LOG);
         return keys;
     }
-    // At the start, before the first vote.
-    void set_orphans(std::set<PartitionKey> orphans) { orphans_ = std::move(orphans); }
+    // At the start, before the first vote. on_known is called for each, once the node has fetched the metadata.
+    using OnOrphanKnown = std::function<void(Fiber&, PartitionKey)>;
+    void set_orphans(std::set<PartitionKey> orphans, OnOrphanKnown on_known) {
+        orphans_ = std::move(orphans);
+        on_orphan_known_ = std::move(on_known);
+    }
     std::vector<PartitionKey> orphans() const override {
         std::vector<PartitionKey> unopened;
         for (const PartitionKey key : orphans_) {
@@ -46,7 +51,8 @@ class NodeLogs final : public ReplicatedLogs {
     Result<void> wait_for_catalog(Fiber& fiber) override {
         MORTAR_TRY(keeper_.wait_done(fiber, metadata_.catalog().last_mutation()));
         MORTAR_TRY(keeper_.open_tail(fiber));
-        orphans_.clear();
+        for (const PartitionKey key : std::exchange(orphans_, {}))
+            on_orphan_known_(fiber, key);
         return {};
     }
     Result<MetadataSnapshot> metadata_snapshot(Fiber&) override { return metadata_.snapshot(); }
@@ -60,6 +66,7 @@ class NodeLogs final : public ReplicatedLogs {
     TopicKeeper& keeper_;
     const Journal* journal_;
     std::set<PartitionKey> orphans_;
+    OnOrphanKnown on_orphan_known_;
 };
 
 }  // namespace mortar

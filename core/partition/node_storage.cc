@@ -43,6 +43,18 @@ void forget_removed_logs(Fiber& fiber, Env& env, JournalTable& table) {
     table.forget_if([&removed](PartitionKey key) { return removed.contains(key); });
 }
 
+// The table knows no files of a log that it has never opened. It saves the deletion's commit, and drops the journal's records.
+Result<void> remove_orphan(Fiber& fiber, Env& env, PartitionTable& partitions, PartitionKey key) {
+    const bool is_ledger = key.topic_id == LEDGER_TOPIC;
+    MORTAR_TRY(is_ledger ? partitions.remove_ledger(fiber, key)
+                         : partitions.remove_topic(fiber, key.topic_id));
+    const std::string directory = partition_folder(key);
+    MORTAR_TRY(remove_log_files(fiber, env, directory));
+    // This succeeds after the topic's last partition.
+    if (!is_ledger) (void)env.disk.remove(fiber, directory.substr(0, directory.rfind('/')));
+    return {};
+}
+
 // The node then starts blank, and its peers install it again.
 Result<void> set_aside_corrupt_state(Fiber& fiber, Env& env) {
     const Result<std::optional<Promise>> state = load_promise(fiber, env.disk);
@@ -189,7 +201,13 @@ Result<void> NodeStorage::find_orphans(Fiber& fiber) {
                    {"reason",
                     "the metadata of this node does not create these logs; its votes report them "
                     "as unknown until it has fetched the metadata from a peer"}});
-    logs_->set_orphans(std::move(orphans));
+    logs_->set_orphans(std::move(orphans), [this](Fiber& own, PartitionKey key) {
+        if (!is_deleted_log(key, metadata_->catalog())) return;
+        const Result<void> removed = remove_orphan(own, env_, *partitions_, key);
+        if (!removed.ok())
+            env_.log.warn("leftover_not_removed", {{"path", partition_folder(key)},
+                                                   {"reason", removed.error().to_string()}});
+    });
     return {};
 }
 

@@ -26,6 +26,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     corrupt_the_creation_of_a_log,
     restart_before_a_quarantine_is_durable,
     lose_power_after_a_file_became_a_commit_marker,
+    restart_with_corrupt_metadata_after_a_deletion,
 };
 
 }  // namespace

@@ -22,6 +22,7 @@ Result<void> restart_before_a_checkpoint_is_durable(Site& site);
 Result<void> restart_before_a_repair_is_durable(Site& site);
 Result<void> restart_after_a_deletion_on_a_full_disk(Site& site);
 Result<void> restart_before_a_quarantine_is_durable(Site& site);
+Result<void> restart_with_corrupt_metadata_after_a_deletion(Site& site);
 Result<void> lose_power_after_a_file_became_a_commit_marker(Site& site);
 
 Result<void> lose_the_founder_with_the_only_record(Site& site);

@@ -24,6 +24,11 @@ Result<void> kill_after_rename_to(DrillCluster& cluster, BrokerNode& broker,
     return renamed;
 }
 
+void corrupt_metadata_logs(SimDisk& disk) {
+    for (const std::string& path : log_files(disk, "metadata", ".mml"))
+        disk.flip_bit(path, 0, 0);
+}
+
 }  // namespace
 
 // As a repair from a peer that has not trimmed yet leaves it: the log is whole again from its first record.
@@ -82,14 +87,29 @@ Result<void> restart_before_a_quarantine_is_durable(Site& site) {
     BrokerNode& killed = *started.follower;
     MORTAR_TRY(site.stop(killed));
     SimDisk& disk = killed.node().disk();
-    for (const std::string& path : log_files(disk, "metadata", ".mml"))
-        disk.flip_bit(path, 0, 0);
+    corrupt_metadata_logs(disk);
     cluster.start(killed);
     MORTAR_TRY(kill_after_rename_to(cluster, killed, "metadata/quarantine/1/quarantine-1.txt"));
     cluster.restart(killed);
     MORTAR_TRY(cluster.await_healthy());
     return cluster.expect(!disk.durable_read("metadata/quarantine-1.txt"),
                           "a power loss cannot quarantine repaired metadata again");
+}
+
+// The node learns of the topic's creation and its deletion together, and so never opens the log.
+Result<void> restart_with_corrupt_metadata_after_a_deletion(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site));
+    BrokerNode& corrupt = *started.follower;
+    MORTAR_TRY(site.stop(corrupt));
+    MORTAR_TRY(cluster.delete_topic(SCRIPT_TOPIC));
+    SimDisk& disk = corrupt.node().disk();
+    MORTAR_TRY(cluster.expect(!disk.cached_names(started.directory).empty(), "the log has files"));
+    corrupt_metadata_logs(disk);
+    cluster.start(corrupt);
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.await("a repaired node removes a deleted topic", seconds(5),
+                         [&] { return disk.cached_names(started.directory).empty(); });
 }
 
 // The disk cannot even create an empty file, so a file of the deleted log is renamed to the marker.

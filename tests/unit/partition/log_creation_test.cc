@@ -116,14 +116,18 @@ TEST_F(LogCreation, orphans_are_the_logs_on_disk_that_were_never_created) {
 TEST_F(LogCreation, an_orphan_counts_until_it_opens_or_the_metadata_is_known_to_be_complete) {
     as_follower([&](Fiber& fiber, TopicKeeper& keeper) {
         NodeLogs logs(*metadata_, table_, keeper);
-        logs.set_orphans({FIRST_TOPIC, SECOND_TOPIC});
+        std::vector<PartitionKey> known;
+        logs.set_orphans({FIRST_TOPIC, SECOND_TOPIC},
+                         [&known](Fiber&, PartitionKey key) { known.push_back(key); });
         receive(TopicCreated{"a", 1});
         commit_all();
         EXPECT_EQ(logs.orphans(), (std::vector{FIRST_TOPIC, SECOND_TOPIC}));
         ASSERT_TRUE(keeper.wait_done(fiber, metadata_->catalog().last_mutation()).ok());
         EXPECT_EQ(logs.orphans(), std::vector{SECOND_TOPIC});
+        EXPECT_TRUE(known.empty());
         ASSERT_TRUE(logs.wait_for_catalog(fiber).ok());
         EXPECT_TRUE(logs.orphans().empty());
+        EXPECT_EQ(known, (std::vector{FIRST_TOPIC, SECOND_TOPIC}));
     });
 }
 

@@ -183,7 +183,8 @@ bool RealScheduler::spin_for_thread(MonoTime now) {
             if (!is_answered) spin_step();
         }
         if (is_answered || poll(Duration{}) > 0) {
-            spin_credit_.on_end(true);
+            // Under load a socket ends nearly every spin, and the next batch would have come as soon without one.
+            spin_credit_.on_end(is_answered);
             return true;
         }
         const MonoTime round_ended = clock_.now();

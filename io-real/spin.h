@@ -1,7 +1,8 @@
 // spin: is it worth while to spin for an answer that a thread is about to give?
 // Shape:     a spin that got its answer earns credit, one in vain costs more than that; without credit nobody spins for a
-//            while, then one tries again. A spin is in vain when its time is over, and when a round of it took ROUND_MAX: other
-//            threads want the processor, and the one that is waited for may be among them.
+//            while, then one tries again. A spin is in vain when its time is over, when a socket event ends it, and when a
+//            round of it took ROUND_MAX: other threads want the processor, and the one that is waited for may be
+//            among them.
 //            Measured with three nodes on two cores, p50 of one PUB at a time over that of the bare disk: 1.28 without spins,
 //            1.37 with spins of 200 us, 2.3 with spins as long as a sync takes.
 // Owner:     one thread.

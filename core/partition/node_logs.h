@@ -32,8 +32,8 @@ class NodeLogs final : public ReplicatedLogs {
         keys.insert(keys.begin(), METADATA_LOG);
         return keys;
     }
-    // At the start, before the first vote. on_known is called for each, once the node has fetched the metadata.
     using OnOrphanKnown = std::function<void(Fiber&, PartitionKey)>;
+    // At the start, before the first vote. wait_for_catalog calls on_known once for each, and it may suspend.
     void set_orphans(std::set<PartitionKey> orphans, OnOrphanKnown on_known) {
         orphans_ = std::move(orphans);
         on_orphan_known_ = std::move(on_known);

@@ -444,6 +444,12 @@ void DiskState::lose_power(const PowerImage& image) {
     Chooser written_back(before);
     for (NameChange& change : pending_) {
         if (chooser.next(ItemKind::NAME) != Fate::KEPT) continue;
+        // A file that was renamed twice in one directory does not keep its first name beside its last.
+        if (change.edits.size() == 2 && change.edits[0].folder == change.edits[1].folder) {
+            const NameEdit& target = change.edits[1];
+            std::erase_if(inode(target.folder).durable_names,
+                          [&target](const auto& name) { return name.second == target.inode; });
+        }
         for (NameEdit& edit : change.edits)
             apply_durable(edit);
     }

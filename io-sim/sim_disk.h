@@ -195,6 +195,8 @@ class SimDisk : public Disk {
     void note_corrupt(const std::string& path, std::uint64_t file_offset);
     // Those of them that a program would still read, ascending.
     std::vector<std::uint64_t> corrupt_offsets(const std::string& path) const;
+    // The file's content no longer matters.
+    void forget_corrupt(const std::string& path);
     // What list tells of this path; without it a file is the owner's alone.
     void set_permissions(const std::string& path, std::uint32_t permissions) {
         permissions_[path] = permissions;

@@ -56,6 +56,11 @@ void SimDisk::note_corrupt(const std::string& path, std::uint64_t file_offset) {
         file.corrupt_bytes[file_offset] = cached_byte(file, file_offset);
 }
 
+void SimDisk::forget_corrupt(const std::string& path) {
+    if (const std::optional<InodeNumber> number = state_.find(path))
+        state_.inode(*number).corrupt_bytes.clear();
+}
+
 std::vector<std::uint64_t> SimDisk::corrupt_offsets(const std::string& path) const {
     std::vector<std::uint64_t> offsets;
     const std::optional<InodeNumber> number = state_.find(path);

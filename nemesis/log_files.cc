@@ -26,7 +26,7 @@ bool begins_with_blocks(ByteSpan file) {
     const std::string_view text = as_string_view(file);
     return text.starts_with("MMQS\1\2") || text.starts_with("MMML\1\2") ||
            (text.starts_with("MMQJ") && text.size() > JOURNAL_VERSION_AT &&
-            text[JOURNAL_VERSION_AT] == 2);
+            (text[JOURNAL_VERSION_AT] == 2 || text[JOURNAL_VERSION_AT] == 3));
 }
 
 std::uint64_t written_bytes(ByteSpan file) {

@@ -103,10 +103,12 @@ std::uint64_t Journal::draw_cut_id() {
 void Journal::on_appended(JournalLink& link, std::size_t bytes) {
     if (link.writer_.is_deferred()) enqueue(link);
     choose_hot_log(link, bytes);
+    cleaner_->on_appended(link, bytes);
 }
 
 void Journal::on_stored(const JournalLink& link) {
     if (is_hot(link)) ++window_syncs_;
+    if (!link.writer_.failure()) stats_.segment_syncs.add(link.writer_.stats().last_sync_time);
     progress_.notify_all();
 }
 
@@ -130,7 +132,10 @@ void Journal::choose_hot_log(JournalLink& link, std::size_t bytes) {
 
 void Journal::enqueue(JournalLink& link) {
     if (std::exchange(link.is_queued_, true)) return;
-    if (queue_.empty()) work_.notify_all();
+    if (queue_.empty()) {
+        queued_at_ = env_.clock.now();
+        work_.notify_all();
+    }
     queue_.push_back(&link);
 }
 
@@ -174,7 +179,8 @@ bool Journal::is_file_named() const {
 std::size_t Journal::take_round() {
     MORTAR_ASSERT(round_.empty());
     const bool takes_rounds = !file_->is_broken() && is_file_named();
-    const bool is_usable = takes_rounds && stats_.live_bytes < LIVE_FILES_MAX * options_.file_bytes;
+    const bool is_usable = takes_rounds && stats_.live_bytes + cleaner_->stale_bytes() <
+                                               LIVE_FILES_MAX * options_.file_bytes;
     MORTAR_SOMETIMES(!is_usable && takes_rounds, "journal: the cleaner is far behind");
     std::size_t bytes = 0;
     while (!queue_.empty() && bytes < ROUND_BYTES_MAX) {
@@ -206,6 +212,10 @@ void Journal::commit_round(Fiber& fiber) {
     // J2: if this file disappears, recovery notices.
     MORTAR_ASSERT(is_file_named());
     MORTAR_SOMETIMES(round_.size() > 1, "journal: a round holds several logs");
+    const MonoTime began_at = env_.clock.now();
+    stats_.round_waits.add(began_at - queued_at_);
+    // Logs that did not fit wait for the next round from here.
+    queued_at_ = began_at;
     const Result<void> written = write_round(fiber, bytes, [this](std::byte* at) {
         for (const Taken& taken : round_) {
             encode_section_head(at, taken.section, taken.bytes);
@@ -213,6 +223,7 @@ void Journal::commit_round(Fiber& fiber) {
             at += SECTION_HEAD_BYTES + taken.bytes;
         }
     });
+    stats_.round_syncs.add(env_.clock.now() - began_at);
     for (const Taken& taken : round_) {
         if (taken.link == nullptr) continue;
         taken.link->is_in_round_ = false;

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "core/base/features.h"
+#include "core/env/stage_histogram.h"
 #include "core/fiber/group.h"
 #include "core/log/journal_file.h"
 #include "core/log/journal_link.h"
@@ -28,7 +29,7 @@ struct JournalOptions {
     // The cleaner starts when the files hold this much, and otherwise after the interval.
     std::uint64_t file_bytes = 64u << 20;
     Duration clean_interval = seconds(30);
-    // A log writes its segment when this much waits for it.
+    // A log writes its segment when this much waits for it, as soon as the pace allows.
     std::uint64_t write_back_bytes = 1u << 20;
     // A batch of this size is worth a sync of its own.
     std::uint64_t direct_bytes = 256u << 10;
@@ -41,6 +42,9 @@ struct JournalStats {
     std::uint64_t written_bytes = 0;
     std::uint64_t live_bytes = 0;  // in files that are not freed
     std::uint64_t failure_count = 0;
+    StageHistogram round_waits;  // of each round's oldest record
+    StageHistogram round_syncs;
+    StageHistogram segment_syncs;  // of all logs
 };
 
 class Journal {
@@ -120,6 +124,7 @@ class Journal {
     JournalStats stats_;
 
     std::deque<JournalLink*> queue_;  // logs with records for the next round
+    MonoTime queued_at_;              // since when the first of them waits for it
     std::vector<Taken> round_;        // being written
     Mutex turn_;                      // at file_
     Event work_;

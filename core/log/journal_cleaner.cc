@@ -11,6 +11,8 @@ namespace {
 
 // More would take the disk's threads away from the rounds.
 constexpr std::size_t WRITE_BACKS_MAX = 4;
+// Without new appends, a full file is written back in this part of the interval.
+constexpr int WRITE_BACKS_PER_INTERVAL = 8;
 constexpr Duration CLEAN_RETRY = milliseconds(500);
 // After a start, which should not compete with the write-back.
 constexpr Duration FIRST_CLEAN_AFTER = seconds(3);
@@ -22,15 +24,48 @@ bool has_backlog(const JournalTable& table) {
 
 }  // namespace
 
+JournalCleaner::JournalCleaner(Env& env, Journal& journal)
+    : env_(env),
+      journal_(journal),
+      pacer_(journal.options().file_bytes,
+             journal.options().clean_interval / WRITE_BACKS_PER_INTERVAL) {}
+
 bool JournalCleaner::is_urgent() const {
     return journal_.file_->is_broken() ||
            (has_rounds_ &&
             journal_.stats_.live_bytes >= carried_bytes_ + journal_.options_.file_bytes);
 }
 
+// Whether the present file has filled up. One that has grown far beyond that would keep too much space.
+bool JournalCleaner::is_worth_reusing() const {
+    const JournalFile& file = *journal_.file_;
+    const JournalOptions& options = journal_.options_;
+    return !is_finishing_ && file.has_blocks() && !file.is_broken() &&
+           file.size_bytes() >= options.file_bytes &&
+           file.disk_bytes() <= options.file_bytes * 3 / 2;
+}
+
+void JournalCleaner::request() {
+    is_requested_ = true;
+    wanted_.notify_all();
+}
+
 void JournalCleaner::on_round() {
     has_rounds_ = true;
     if (is_urgent()) wanted_.notify_all();
+}
+
+void JournalCleaner::on_appended(JournalLink& link, std::size_t bytes) {
+    pacer_.on_appended(bytes);
+    if (link.deferred_bytes() >= journal_.options_.write_back_bytes && take_turn(link))
+        link.write_segment();
+}
+
+bool JournalCleaner::take_turn(const JournalLink& link) {
+    const MonoTime now = env_.clock.now();
+    if (now < pacer_.due_at()) return false;
+    pacer_.on_started(now, link.deferred_bytes());
+    return true;
 }
 
 void JournalCleaner::run(Fiber& fiber) {
@@ -41,6 +76,7 @@ void JournalCleaner::run(Fiber& fiber) {
         if (!is_urgent() && wanted_.wait(fiber, due).is(ErrorCode::CANCELLED)) return;
         const Result<void> cleaned = clean(fiber);
         if (cleaned.is(ErrorCode::CANCELLED)) return;
+        is_requested_ = false;
         due = deadline_after(env_.clock, cleaned.ok() ? interval : CLEAN_RETRY);
         const std::string reason = cleaned.ok() ? "" : cleaned.error().to_string();
         if (std::exchange(logged, reason) != reason && !cleaned.ok())
@@ -50,6 +86,9 @@ void JournalCleaner::run(Fiber& fiber) {
 }
 
 Result<void> JournalCleaner::finish(Fiber& fiber) {
+    is_finishing_ = true;
+    // After a failure the next start frees it.
+    if (journal_.file_->has_spare()) (void)journal_.file_->remove_spare(fiber);
     if (has_backlog(journal_.table_))
         return journal_.table_.save(fiber, journal_.first_file_, journal_.file_->number());
     if (pass_) MORTAR_TRY(clean(fiber));
@@ -59,6 +98,8 @@ Result<void> JournalCleaner::finish(Fiber& fiber) {
 Result<void> JournalCleaner::clean(Fiber& fiber) {
     // The logs whose records were carried are open again, or deleted.
     if (carried_bytes_ > 0 && !has_backlog(journal_.table_)) has_rounds_ = true;
+    // A pass also gives back the space that a busy time has left.
+    if (journal_.file_->has_spare() || journal_.file_->is_reused()) has_rounds_ = true;
     if (!pass_ && (has_rounds_ || journal_.file_->is_broken())) MORTAR_TRY(begin_pass(fiber));
     if (!pass_) {
         if (has_freed_files_) MORTAR_TRY(remove_freed_files(fiber));
@@ -71,17 +112,23 @@ Result<void> JournalCleaner::clean(Fiber& fiber) {
     journal_.first_file_ = pass_->first_file;
     MORTAR_ASSERT(pass_->freed_bytes <= journal_.stats_.live_bytes);
     journal_.stats_.live_bytes -= pass_->freed_bytes;
+    const bool keeps_spare = pass_->keeps_spare && !is_finishing_;
     pass_.reset();
     has_freed_files_ = true;
+    if (keeps_spare) MORTAR_TRY(keep_spare(fiber));
     return remove_freed_files(fiber);
 }
 
 Result<void> JournalCleaner::begin_pass(Fiber& fiber) {
     MORTAR_ASSERT(!pass_);
     const Mutex::Guard turn = MORTAR_TRY(journal_.turn_.lock(fiber));
+    JournalFile& file = *journal_.file_;
+    const bool keeps_spare = is_worth_reusing();
+    const std::uint64_t stale_bytes = file.disk_bytes() - file.size_bytes();
+    if (file.has_spare() && !is_urgent()) MORTAR_TRY(file.remove_spare(fiber));
     MORTAR_TRY(journal_.roll(fiber));
     has_rounds_ = false;
-    pass_ = {journal_.file_->number(), journal_.stats_.live_bytes, {}};
+    pass_ = {file.number(), journal_.stats_.live_bytes, stale_bytes, keeps_spare, {}};
     for (const auto& [log, entry] : journal_.table_.entries()) {
         const LogProgress& progress = entry.progress;
         if (progress.stored.last < progress.durable.last)
@@ -102,18 +149,32 @@ JournalLink* JournalCleaner::owing(const Target& target) const {
     return owes ? entry->link : nullptr;
 }
 
+// Not while someone waits for the pass, or once it is late.
+bool JournalCleaner::is_paced() const {
+    return !is_requested_ && !journal_.has_corrupt_file() && !journal_.file_->is_broken() &&
+           journal_.stats_.live_bytes < journal_.options_.file_bytes * 7 / 4;
+}
+
 Result<void> JournalCleaner::write_back(Fiber& fiber) {
     std::vector<Target> writing;
     auto next = pass_->targets.begin();
     while (next != pass_->targets.end() || !writing.empty()) {
+        MonoTime turn_at = NEVER;
         for (; next != pass_->targets.end() && writing.size() < WRITE_BACKS_MAX; ++next) {
-            if (owing(*next) != nullptr) writing.push_back(*next);
+            const JournalLink* link = owing(*next);
+            if (link == nullptr) continue;
+            if (is_paced() && !take_turn(*link)) {
+                turn_at = pacer_.due_at();
+                break;
+            }
+            writing.push_back(*next);
         }
         // A log that was opened again has forgotten the request.
         for (const Target& target : writing)
             owing(target)->write_segment_through(target.through);
-        if (writing.empty()) break;
-        MORTAR_TRY(journal_.progress_.wait(fiber));
+        if (writing.empty() && turn_at == NEVER) break;
+        Result<void> waited = journal_.progress_.wait(fiber, turn_at);
+        if (waited.is(ErrorCode::CANCELLED)) return waited;
         std::erase_if(writing, [this](const Target& each) { return owing(each) == nullptr; });
     }
     return {};
@@ -148,6 +209,13 @@ Result<void> JournalCleaner::carry_backlog(Fiber& fiber) {
     }));
     carried_bytes_ = journal_.stats_.live_bytes - live_before;
     return {};
+}
+
+Result<void> JournalCleaner::keep_spare(Fiber& fiber) {
+    const Mutex::Guard turn = MORTAR_TRY(journal_.turn_.lock(fiber));
+    // J1: a durable manifest says that it is not needed.
+    MORTAR_ASSERT(journal_.first_file_ <= journal_.table_.saved_first_file());
+    return journal_.file_->keep_as_spare(fiber, journal_.first_file_ - 1);
 }
 
 Result<void> JournalCleaner::remove_freed_files(Fiber& fiber) {

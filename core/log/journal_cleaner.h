@@ -1,5 +1,6 @@
 // JournalCleaner frees the journal's files. It starts a new file, has the logs write the older files' records to their segments,
 // saves a manifest that names the new file as the first, and only then removes the older ones.
+// While files fill up before their interval ends, it keeps the latest for reuse. The first other pass frees that space.
 // The records of a log that is closed or corrupt are written to the new file again, so that one such log does not keep all files.
 // Errors: those of Disk, CANCELLED. run retries.
 #pragma once
@@ -8,17 +9,22 @@
 #include <vector>
 
 #include "core/log/journal.h"
+#include "core/log/write_back_pacer.h"
 
 namespace mortar {
 
 class JournalCleaner {
   public:
-    JournalCleaner(Env& env, Journal& journal) : env_(env), journal_(journal) {}
+    JournalCleaner(Env& env, Journal& journal);
 
     // Until it is cancelled.
     void run(Fiber& fiber);
     void on_round();
-    void request() { wanted_.notify_all(); }
+    // Starts the log's write-back if it is due.
+    void on_appended(JournalLink& link, std::size_t bytes);
+    void request();
+    // What a reused file that is being freed holds after its rounds.
+    std::uint64_t stale_bytes() const { return pass_ ? pass_->stale_bytes : 0; }
     // When all logs are closed: leaves an empty journal if their segments hold everything.
     Result<void> finish(Fiber& fiber);
 
@@ -32,24 +38,34 @@ class JournalCleaner {
     struct Pass {
         std::uint64_t first_file = 0;
         std::uint64_t freed_bytes = 0;
+        std::uint64_t stale_bytes = 0;
+        bool keeps_spare = false;  // the last of those files
         std::vector<Target> targets;
     };
 
     bool is_urgent() const;
+    bool is_worth_reusing() const;
     Result<void> clean(Fiber& fiber);
     Result<void> begin_pass(Fiber& fiber);
     // The log, if it is open and has yet to store the target's records.
     JournalLink* owing(const Target& target) const;
+    bool is_paced() const;
+    // False if the pace does not allow the log's write-back yet.
+    bool take_turn(const JournalLink& link);
     Result<void> write_back(Fiber& fiber);
     Result<void> carry_backlog(Fiber& fiber);
+    Result<void> keep_spare(Fiber& fiber);
     Result<void> remove_freed_files(Fiber& fiber);
 
     Env& env_;
     Journal& journal_;
+    WriteBackPacer pacer_;
     std::optional<Pass> pass_;
     bool has_rounds_ = true;           // since the last pass began
     std::uint64_t carried_bytes_ = 0;  // by the last pass
     bool has_freed_files_ = false;     // that are still to be removed
+    bool is_requested_ = false;
+    bool is_finishing_ = false;
     Event wanted_;
 };
 

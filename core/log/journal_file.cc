@@ -12,7 +12,9 @@ JournalFile::JournalFile(Env& env, std::uint64_t number, std::uint64_t end_offse
 Result<void> JournalFile::roll(Fiber& fiber, std::uint64_t grow_bytes_max, ByteSpan first_round) {
     // Even a failed attempt may leave the new file, whose head ends this one.
     close(fiber);
-    const JournalHead head{head_.number + 1, salts_.next(), end_offset_, wants_blocks_};
+    // After a failed attempt, the next one writes a new file.
+    const bool reuses = std::exchange(has_spare_, false);
+    const JournalHead head{head_.number + 1, salts_.next(), end_offset_, wants_blocks_, reuses};
     ByteVector bytes = encode_journal_head(head);
     if (!first_round.empty()) {
         // J6: only recovery repeats a round, before this process has written any.
@@ -23,22 +25,70 @@ Result<void> JournalFile::roll(Fiber& fiber, std::uint64_t grow_bytes_max, ByteS
     }
     const std::uint64_t end_offset = head.layout().batch_start_after(bytes.size());
     head.layout().end_batch(bytes, 0, 0);
-    std::shared_ptr<File> file = MORTAR_TRY(
-        replace_file(fiber, env_.disk, JOURNAL_DIRECTORY, journal_file_name(head.number), bytes));
+    if (reuses) bytes.resize(block_ceil(bytes.size()));
+    std::shared_ptr<File> file =
+        MORTAR_TRY(reuses ? reuse_spare(fiber, bytes)
+                          : replace_file(fiber, env_.disk, JOURNAL_DIRECTORY,
+                                         journal_file_name(head.number), bytes));
+    if (!reuses) reused_bytes_ = 0;
     head_ = head;
     end_offset_ = end_offset;
     writer_ = std::make_unique<LogWriter>(env_, "journal");
-    writer_->switch_file({[file](Fiber&) -> Result<std::shared_ptr<File>> { return file; },
-                          end_offset_, grow_bytes_max, head.layout()});
+    writer_->switch_file({.open = [file](Fiber&) -> Result<std::shared_ptr<File>> { return file; },
+                          .first_offset = end_offset_,
+                          .grow_bytes_max = grow_bytes_max,
+                          .layout = head.layout(),
+                          .overwrites = reuses});
     is_broken_ = false;
     return {};
+}
+
+Result<void> JournalFile::keep_as_spare(Fiber& fiber, std::uint64_t freed_number) {
+    MORTAR_ASSERT(wants_blocks_ && freed_number < head_.number && !has_spare_);
+    // Not synced: recovery reads the file under neither name.
+    MORTAR_TRY(publish_file(fiber, env_.disk, JOURNAL_DIRECTORY, journal_file_name(freed_number),
+                            spare_name(), Durability::UNSYNCED));
+    has_spare_ = true;
+    return {};
+}
+
+Result<void> JournalFile::remove_spare(Fiber& fiber) {
+    has_spare_ = false;
+    // While it is open, its blocks are freed by the close, for which no round waits.
+    const std::unique_ptr<File> spare = MORTAR_TRY(open_spare(fiber));
+    return env_.disk.remove(fiber, join_path(JOURNAL_DIRECTORY, spare_name()));
+}
+
+std::string JournalFile::spare_name() const {
+    return journal_file_name(head_.number + 1) + std::string(TMP_SUFFIX);
+}
+
+Result<std::unique_ptr<File>> JournalFile::open_spare(Fiber& fiber) const {
+    return env_.disk.open(fiber, join_path(JOURNAL_DIRECTORY, spare_name()), OpenMode::READ_WRITE);
+}
+
+Result<std::unique_ptr<File>> JournalFile::reuse_spare(Fiber& fiber, ByteSpan start) {
+    MORTAR_SOMETIMES(true, "journal: a freed file is reused");
+    std::unique_ptr<File> spare = MORTAR_TRY(open_spare(fiber));
+    reused_bytes_ = MORTAR_TRY(spare->size(fiber));
+    // J7: the new salt and its END mark are durable before the file has a name that recovery reads.
+    MORTAR_TRY(spare->write_and_sync(fiber, 0, std::span(&start, 1)));
+    MORTAR_TRY(publish_file(fiber, env_.disk, JOURNAL_DIRECTORY, spare_name(),
+                            journal_file_name(head_.number + 1)));
+    return spare;
 }
 
 Result<void> JournalFile::write(Fiber& fiber, std::size_t sections_bytes,
                                 const std::function<void(std::byte*)>& fill) {
     // J4: the previous round is synced.
     MORTAR_ASSERT(!is_broken_ && writer_->unflushed_bytes() == 0);
-    is_broken_ = true;
+    Result<void> written = append_and_sync(fiber, sections_bytes, fill);
+    is_broken_ = !written.ok();
+    return written;
+}
+
+Result<void> JournalFile::append_and_sync(Fiber& fiber, std::size_t sections_bytes,
+                                          const std::function<void(std::byte*)>& fill) {
     const LogWriter::Appended round =
         MORTAR_TRY(writer_->append_space(ROUND_HEAD_BYTES + sections_bytes));
     MORTAR_ASSERT(round.file_offset == end_offset_);
@@ -46,7 +96,6 @@ Result<void> JournalFile::write(Fiber& fiber, std::size_t sections_bytes,
     seal_round(round.bytes, head_.salt, round.file_offset);
     MORTAR_TRY(writer_->flush(fiber));
     end_offset_ = head_.layout().batch_start_after(round.file_offset + round.bytes.size());
-    is_broken_ = false;
     return {};
 }
 

@@ -1,10 +1,12 @@
 // JournalFile writes rounds to the newest file of the journal, one at a time, and starts the next file.
+// The next file can be a freed one, the spare. A sync of blocks that a file already has writes no file system metadata.
 // Errors:   those of Disk. After any error the file is broken: what the disk holds after its last good round is unknown, so
 //           nothing more is written until roll has fenced that off.
 // Suspends: what takes Fiber&. The caller allows one such call at a time.
 // Durable:  a round once write returned OK; a file and its name once roll did.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 
@@ -21,6 +23,9 @@ class JournalFile {
 
     std::uint64_t number() const { return head_.number; }
     std::uint64_t size_bytes() const { return end_offset_; }
+    bool is_reused() const { return head_.is_reused; }
+    // With what a reused file still holds after its rounds.
+    std::uint64_t disk_bytes() const { return std::max(end_offset_, reused_bytes_); }
     bool is_broken() const { return is_broken_; }
     bool has_blocks() const { return head_.has_blocks; }
     // From the next roll on.
@@ -33,12 +38,26 @@ class JournalFile {
                        const std::function<void(std::byte*)>& fill);
     void close(Fiber& fiber);
 
+    // Makes that file the spare. A durable manifest has freed it.
+    Result<void> keep_as_spare(Fiber& fiber, std::uint64_t freed_number);
+    bool has_spare() const { return has_spare_; }
+    Result<void> remove_spare(Fiber& fiber);
+
   private:
+    Result<void> append_and_sync(Fiber& fiber, std::size_t sections_bytes,
+                                 const std::function<void(std::byte*)>& fill);
+    // The spare has the next file's temporary name, so the first roll of a later process frees its space.
+    std::string spare_name() const;
+    Result<std::unique_ptr<File>> open_spare(Fiber& fiber) const;
+    Result<std::unique_ptr<File>> reuse_spare(Fiber& fiber, ByteSpan start);
+
     Env& env_;
     Rng salts_;
     JournalHead head_;
     bool wants_blocks_ = false;
     std::uint64_t end_offset_;  // after the last synced round
+    std::uint64_t reused_bytes_ = 0;
+    bool has_spare_ = false;
     bool is_broken_ = true;
     std::unique_ptr<LogWriter> writer_;
 };

@@ -40,14 +40,18 @@ std::optional<std::uint64_t> parse_journal_file_name(std::string_view name) {
     return number ? std::optional(number->value) : std::nullopt;
 }
 
+FileKind JournalHead::kind() const {
+    if (is_reused) return REUSED_JOURNAL_FILE;
+    return has_blocks ? BLOCK_JOURNAL_FILE : JOURNAL_FILE;
+}
+
 ByteVector encode_journal_head(const JournalHead& head) {
     ByteVector body;
     ByteWriter writer(body);
     writer.u64(head.number);
     writer.u64(head.salt);
     writer.u64(head.previous_end);
-    ByteVector sector =
-        encode_checked_file(head.has_blocks ? BLOCK_JOURNAL_FILE : JOURNAL_FILE, body);
+    ByteVector sector = encode_checked_file(head.kind(), body);
     sector.resize(head.first_round_offset());
     return sector;
 }
@@ -56,8 +60,9 @@ Result<JournalHead> decode_journal_head(ByteSpan file, const std::string& path) 
     const ByteSpan start = file.first(std::min(file.size(), JOURNAL_HEAD_BYTES));
     JournalHead head;
     head.has_blocks = !decode_checked_file(JOURNAL_FILE, start, path).ok();
-    ByteReader reader(MORTAR_TRY(
-        decode_checked_file(head.has_blocks ? BLOCK_JOURNAL_FILE : JOURNAL_FILE, start, path)));
+    head.is_reused = head.has_blocks && start.size() >= CHECKED_FILE_HEAD_BYTES &&
+                     start[CHECKED_FILE_HEAD_BYTES - 1] != std::byte{BLOCK_JOURNAL_FILE.version};
+    ByteReader reader(MORTAR_TRY(decode_checked_file(head.kind(), start, path)));
     head.number = reader.u64();
     head.salt = reader.u64();
     head.previous_end = reader.u64();
@@ -109,14 +114,22 @@ std::optional<JournalRound> parse_round(ByteSpan file, std::uint64_t file_offset
     return round;
 }
 
-bool is_clean_journal_end(ByteSpan file, std::uint64_t file_offset, const Layout& layout) {
+bool is_clean_journal_end(ByteSpan file, std::uint64_t file_offset, const JournalHead& head) {
+    const Layout layout = head.layout();
     if (file_offset >= file.size()) return !layout.has_blocks();
     if (!layout.has_blocks()) return is_all_zeros(file.subspan(file_offset));
     for (std::uint64_t at = file_offset; at < file.size(); at += BLOCK_BYTES) {
         const ByteSpan block = file.subspan(at, std::min(BLOCK_BYTES, file.size() - at));
-        // After the first END mark, zeros are growth that a power loss interrupted.
-        if (!layout.read_end_block(at, block) && (at == file_offset || !is_all_zeros(block)))
+        const bool is_end = layout.read_end_block(at, block).has_value();
+        if (at == file_offset) {
+            if (!is_end) return false;
+        } else if (head.is_reused) {
+            // A second END mark belongs to a round whose first block is missing.
+            if (is_end) return false;
+        } else if (!is_end && !is_all_zeros(block)) {
+            // Zeros are growth that a power loss interrupted.
             return false;
+        }
     }
     return true;
 }

@@ -19,6 +19,7 @@ inline constexpr const char* JOURNAL_DIRECTORY = "journal";
 inline constexpr const char* MANIFEST_NAME = "manifest";
 inline constexpr FileKind JOURNAL_FILE{"MMQJ"};
 inline constexpr FileKind BLOCK_JOURNAL_FILE{"MMQJ", 2};
+inline constexpr FileKind REUSED_JOURNAL_FILE{"MMQJ", 3};
 inline constexpr FileKind MANIFEST_FILE{"MMQM"};
 inline constexpr std::uint64_t FIRST_ROUND_OFFSET = SECTOR_BYTES;  // in the sector layout
 inline constexpr std::size_t ROUND_HEAD_BYTES = 16;
@@ -29,12 +30,15 @@ std::optional<std::uint64_t> parse_journal_file_name(std::string_view name);
 
 struct JournalHead {
     std::uint64_t number = 0;
-    // Random, so that a message cannot imitate a round.
+    // Random, so that neither a message nor what a reused file held before can pass for a round.
     std::uint64_t salt = 0;
     // Where the rounds of the previous file end. Whatever follows there was never confirmed, or is repeated in this file.
     std::uint64_t previous_end = 0;
     bool has_blocks = false;
+    // Only with blocks: the rounds overwrite those of a freed file, whose rest follows the END mark.
+    bool is_reused = false;
 
+    FileKind kind() const;
     Layout layout() const { return has_blocks ? Layout::blocks(salt) : Layout(); }
     std::uint64_t first_round_offset() const { return layout().unit_bytes(); }
 };
@@ -65,7 +69,7 @@ std::optional<JournalRound> parse_round(ByteSpan file, std::uint64_t file_offset
                                         std::uint64_t salt);
 
 // Whether the file shows that no round was ever synced from this offset on. In the sector layout, one that turned to zeros may have.
-bool is_clean_journal_end(ByteSpan file, std::uint64_t file_offset, const Layout& layout);
+bool is_clean_journal_end(ByteSpan file, std::uint64_t file_offset, const JournalHead& head);
 
 // How far a log was synced. It holds only for the log's present cut_id, which every truncation changes.
 struct LogProgress {

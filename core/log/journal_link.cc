@@ -60,7 +60,6 @@ void JournalLink::on_appended(const LogEnd& record, const LogWriter::Appended& a
         durable_mark_ = appended.mark;
     } else if (is_enabled()) {
         journal_->on_appended(*this, appended.bytes.size());
-        if (writer_.deferred_bytes() >= journal_->options().write_back_bytes) write_segment();
     }
 }
 

@@ -59,6 +59,8 @@ class JournalLink {
     std::size_t describe_pending(JournalSection& section, std::size_t bytes_max) const;
     void copy_pending(const JournalSection& section, std::byte* to) const;
     void on_journaled(const JournalSection& section);
+    // Appended, and not on their way to the segment yet.
+    std::uint64_t deferred_bytes() const { return writer_.deferred_bytes(); }
     // Starts writing all appended records to the segment.
     void write_segment() { writer_.write_now(); }
     // The same, unless the record at this sequence is on its way already.

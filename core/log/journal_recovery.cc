@@ -136,7 +136,8 @@ class JournalReader {
         found_.end_offset = last.file_offset;
         // J6: exactly what the next file repeats is left out of this one.
         MORTAR_ASSERT(found_.last_round.empty() == (found_.end_offset == last.next_offset));
-        if (is_clean_journal_end(*file.bytes, last.next_offset, file.head.layout())) return;
+        MORTAR_SOMETIMES(file.head.is_reused, "journal: a start finds a reused file");
+        if (is_clean_journal_end(*file.bytes, last.next_offset, file.head)) return;
         MORTAR_SOMETIMES(true, "journal: the last round is torn");
         note(JournalLoss::TORN_TAIL,
              file.path + " ends with a torn round at offset " + std::to_string(last.next_offset));

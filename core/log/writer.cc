@@ -20,7 +20,10 @@ ByteSpan zeros(std::uint64_t count) {
 }  // namespace
 
 LogWriter::LogWriter(Env& env, std::string name)
-    : name_(std::move(name)), scheduler_(env.scheduler), fibers_(env.scheduler) {}
+    : name_(std::move(name)),
+      clock_(env.clock),
+      scheduler_(env.scheduler),
+      fibers_(env.scheduler) {}
 
 void LogWriter::switch_file(NextFile next) {
     MORTAR_ASSERT(!closing_);
@@ -28,7 +31,7 @@ void LogWriter::switch_file(NextFile next) {
     place_offset_ = next.first_offset;
     place_layout_ = next.layout;
     marks_records_ = next.marks_records && next.layout.has_blocks();
-    if (marks_records_) next.grow_bytes_max = 0;
+    if (marks_records_ || next.overwrites) next.grow_bytes_max = 0;
     has_file_ = true;
     Step step;
     step.next_file = std::move(next);
@@ -277,6 +280,7 @@ Result<void> LogWriter::run_switch(Fiber& fiber, NextFile next) {
     const std::uint64_t size_bytes = MORTAR_TRY(file->size(fiber));
     file_ = std::move(file);
     file_layout_ = next.layout;
+    overwrites_ = next.overwrites;
     write_end_ = next.first_offset;
     grown_end_ = std::max(size_bytes, next.first_offset);
     grow_bytes_max_ = next.grow_bytes_max;
@@ -303,12 +307,15 @@ Result<void> LogWriter::run_batch(Fiber& fiber, Step batch) {
             batch.parts.emplace_back(batch.marks.emplace_front(
                 file_layout_.mark(MarkKind::END, batch_end, batch.last_sequence)));
         }
+        if (overwrites_) batch.parts.push_back(zeros(BLOCK_BYTES - MARK_BYTES));
         grown_end_ = std::max(grown_end_, needed_end);
     }
     is_worth_growing_ = batch.size_bytes <= GROWN_BATCH_BYTES_MAX;
+    const MonoTime began_at = clock_.now();
     ++stats_.write_count;
     MORTAR_TRY(file_->write_and_sync(fiber, batch.file_offset, batch.parts));
     ++stats_.sync_count;
+    stats_.last_sync_time = clock_.now() - began_at;
     grown_end_ = std::max(grown_end_, batch_end);
     if (wants_growth()) grow_changed_.notify_all();
     return {};

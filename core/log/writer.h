@@ -53,6 +53,7 @@ struct WriteChunk {
 struct WriterStats {
     std::uint64_t write_count = 0;  // of batches
     std::uint64_t sync_count = 0;   // of batches
+    Duration last_sync_time;        // with its write
 };
 
 class LogWriter {
@@ -68,6 +69,9 @@ class LogWriter {
         // In the block layout: the appends are records, which get BATCH and INNER marks. Each END mark then names the last
         // record, so the file is never grown ahead.
         bool marks_records = false;
+        // In the block layout: the file holds old data from first_offset on. Each batch then ends with a whole END block, and
+        // the file is never grown ahead.
+        bool overwrites = false;
     };
     struct Appended {
         std::uint64_t file_offset =
@@ -152,6 +156,7 @@ class LogWriter {
     Error closed_error() const;
 
     std::string name_;
+    Clock& clock_;
     Scheduler& scheduler_;
     Group fibers_;
     std::deque<Step> steps_;  // the last one is the open batch when batch_is_open_
@@ -177,6 +182,7 @@ class LogWriter {
 
     std::shared_ptr<File> file_;
     Layout file_layout_;
+    bool overwrites_ = false;
     std::uint64_t grow_bytes_max_ = 0;
     std::uint64_t write_end_ = 0;  // end of what is written or being written to file_
     std::uint64_t grown_end_ = 0;  // the file's size: zeros from write_end_ to here

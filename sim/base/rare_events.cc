@@ -305,6 +305,8 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "log: it goes on in the block layout", "the storage format was raised to 3"},
         {BOTH, "log: its END mark is missing", "its last batch is torn, zeroed or cut off"},
         {BOTH, "journal: a busy log goes direct", "its records are written once"},
+        {BOTH, "journal: a freed file is reused", "new rounds overwrite old ones"},
+        {BOTH, "journal: a start finds a reused file", "old rounds follow its END mark"},
         {NONE, "journal: a log ends before what is claimed", "synced records have disappeared"},
         {NONE, "journal: it names a log whose deletion is not fetched yet",
          "the log is not reported as lost"},

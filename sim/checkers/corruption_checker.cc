@@ -125,6 +125,9 @@ class CorruptionReported final : public DiskChecker {
 
     void on_disk(BrokerNode& broker, const DiskOperation& done) override {
         if (done.op == DiskOp::READ) return on_read(broker, done);
+        // Nobody reads what a journal file held before it was reused.
+        if (done.op == DiskOp::RENAME && done.path.ends_with(".jnl"))
+            broker.node().disk().forget_corrupt(std::string(done.to_path));
         if (done.op != DiskOp::LOCK && done.op != DiskOp::SYNC_DATA) return;
         Life& life = lives_[broker.index()];
         if (done.op == DiskOp::LOCK) {

@@ -23,7 +23,8 @@ class FilesInOrder final : public DiskChecker {
     }
 
     void on_disk(BrokerNode& broker, const DiskOperation& done) override {
-        if (done.op != DiskOp::REMOVE || disks_[broker.index()].has_rotted) return;
+        const bool is_reuse = done.op == DiskOp::RENAME && done.path.ends_with(".jnl");
+        if ((done.op != DiskOp::REMOVE && !is_reuse) || disks_[broker.index()].has_rotted) return;
         const std::string path(done.path);
         if (path.ends_with(".seg")) on_segment_removed(broker, path);
         if (path.ends_with(".jnl") && done.fiber == "journal.clean") on_journal_freed(broker, path);

@@ -42,7 +42,7 @@ add_creation_test(creation_first_is_needed CORRUPTIONS=0 NO_CREATION_FIRST elect
 add_creation_test(holds_records_without_creation_first "ONLY_LOSS;NO_CREATION_FIRST;PARTITION_RECORDS=1")
 add_creation_test(open_orphans_is_needed "CORRUPTIONS=0;UPGRADE" NO_OPEN_ORPHANS elects_at_once)
 
-# A test of journal.pml or trim.pml. A search that ends at the first failure is not worth optimizing.
+# A test of a model of storage. A search that ends at the first failure is not worth optimizing.
 function(add_storage_test model name options)
   list(TRANSFORM options PREPEND -D)
   set(optimization -O1)
@@ -91,6 +91,13 @@ add_storage_test(journal fence_is_needed "${ONE_SOUND_LOG};ONLY=keeps_confirmed"
 add_storage_test(journal reopen_wait_is_needed "${ONE_SOUND_LOG};ONLY=never_returns" NO_REOPEN_WAIT never_returns)
 # A limit, not a guard: a torn round makes the node uncertain even if direct writes have confirmed all of its records.
 add_storage_test(journal overtaken_round_leaves_doubt "${ONE_SOUND_LOG}" STRICT_CAUSE uncertain_has_cause)
+
+# The model of a reused journal file.
+add_storage_test(journal_reuse holds "")
+add_storage_test(journal_reuse new_salt_is_needed ONLY=never_returns NO_NEW_SALT never_returns)
+add_storage_test(journal_reuse header_first_is_needed "" NO_HEADER_FIRST uncertain_has_cause)
+add_storage_test(journal_reuse end_mark_is_needed "" NO_END_MARK uncertain_has_cause)
+add_storage_test(journal_reuse second_end_is_needed "" NO_SECOND_END keeps_confirmed)
 
 # The model of trimming.
 add_storage_test(trim holds UNSYNCED)

@@ -185,7 +185,7 @@ class DumpDirectory(unittest.TestCase):
     def test_newer_versions_are_unreadable(self):
         for path, size in ((JOURNAL, 33), (MANIFEST, None), (START, None)):
             original = (self.data / path).read_bytes()
-            self.write(path, 0, checked_file(original[:4], original[9:size], version=3))
+            self.write(path, 0, checked_file(original[:4], original[9:size], version=4))
             self.dump(status=3)
             self.dump(path, status=3)
             self.write(path, 0, original)

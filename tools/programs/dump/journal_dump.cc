@@ -25,7 +25,16 @@ std::optional<std::uint64_t> end_from_next_file(const std::string& path, std::ui
 
 // True if a round starts there and its last sectors were never written.
 bool is_round_cut_short(ByteSpan bytes, std::size_t at, const JournalHead& head) {
-    // In the block layout, it reaches into the END marks that the file was grown by, or past the end of the file.
+    // In a reused file, its END mark is missing.
+    if (head.is_reused) {
+        if (at >= bytes.size() || ByteReader(bytes.subspan(at)).u64() != head.salt + at)
+            return false;
+        for (; at < bytes.size(); at += BLOCK_BYTES) {
+            if (head.layout().read_end_block(at, bytes.subspan(at))) return false;
+        }
+        return true;
+    }
+    // Otherwise in the block layout, it reaches into the END marks that the file was grown by, or past the end of the file.
     if (head.has_blocks) {
         std::size_t end = block_ceil(bytes.size());
         while (end > at &&
@@ -62,8 +71,7 @@ Dumped walk_rounds(ByteSpan bytes, const std::string& path, const SectionVisitor
     const Result<JournalHead> head = decode_journal_head(bytes, path);
     if (!head.ok()) return bad_file("journal", head.error(), path);
     const Layout layout = head->layout();
-    const FileKind kind = head->has_blocks ? BLOCK_JOURNAL_FILE : JOURNAL_FILE;
-    std::cout << "journal version=" << int{kind.version} << " number=" << head->number
+    std::cout << "journal version=" << int{head->kind().version} << " number=" << head->number
               << " previous_end=" << head->previous_end << " file_bytes=" << bytes.size() << "\n";
     const std::optional<std::uint64_t> end = end_from_next_file(path, head->number);
     const std::uint64_t limit = std::min<std::uint64_t>(end.value_or(UINT64_MAX), bytes.size());
@@ -92,7 +100,7 @@ Dumped walk_rounds(ByteSpan bytes, const std::string& path, const SectionVisitor
     }
     if (end) {
         if (expected < *end) dumped.add(report_hole(path, expected));
-    } else if (!is_clean_journal_end(bytes, expected, layout)) {
+    } else if (!is_clean_journal_end(bytes, expected, *head)) {
         if (is_round_cut_short(bytes, expected, *head)) {
             std::cout << "unfinished write offset=" << expected << "\n";
         } else {

@@ -1,5 +1,7 @@
 #include "core/admin/metrics.h"
 
+#include <fmt/format.h>
+
 #include <map>
 #include <optional>
 #include <utility>
@@ -59,6 +61,8 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
      "Longest time that the event loop ran without checking sockets and timers, since the start."},
     {"mortarmq_loop_longest_turn_cpu_seconds", "gauge",
      "Most CPU time that one turn of the event loop used, since the start."},
+    {"mortarmq_stage_duration_seconds", "histogram",
+     "Time that a batch of messages spent in one stage of publishing."},
 }};
 
 namespace {
@@ -99,9 +103,10 @@ std::string thousandths(std::uint64_t count) {
 // The samples of each metric: they must stand together.
 class Samples {
   public:
-    void add(Metric metric, std::string_view labels, std::string_view value) {
+    void add(Metric metric, std::string_view labels, std::string_view value,
+             std::string_view suffix = "") {
         std::string& text = texts_[static_cast<std::size_t>(metric)];
-        text.append(METRICS[static_cast<std::size_t>(metric)].name);
+        text.append(METRICS[static_cast<std::size_t>(metric)].name).append(suffix);
         if (!labels.empty()) text.append("{").append(labels).append("}");
         text.append(" ").append(value).append("\n");
     }
@@ -114,7 +119,32 @@ class Samples {
     std::array<std::string, METRIC_COUNT> texts_;
 };
 
+// Without trailing zeros, as queries name a bucket.
+std::string seconds_of(std::uint64_t us) {
+    std::string text = fmt::format("{}.{:06}", us / 1'000'000, us % 1'000'000);
+    text.erase(text.find_last_not_of('0') + 1);
+    if (text.back() == '.') text.pop_back();
+    return text;
+}
+
+void add_stage(Samples& samples, const NodeStatus::Stage& stage) {
+    const auto& bounds = StageHistogram::UPPER_BOUNDS;
+    const std::string labels = label("stage", stage.name);
+    std::uint64_t count = 0;
+    for (std::size_t i = 0; i <= bounds.size(); ++i) {
+        count += stage.times.counts[i];
+        const std::string bound =
+            i < bounds.size() ? seconds_of(static_cast<std::uint64_t>(bounds[i].to_us())) : "+Inf";
+        samples.add(Metric::STAGE_DURATION, labels + "," + label("le", bound),
+                    std::to_string(count), "_bucket");
+    }
+    samples.add(Metric::STAGE_DURATION, labels, seconds_of(stage.times.sum_us), "_sum");
+    samples.add(Metric::STAGE_DURATION, labels, std::to_string(count), "_count");
+}
+
 void add_node(Samples& samples, const NodeStatus& node) {
+    for (const NodeStatus::Stage& stage : node.stages)
+        add_stage(samples, stage);
     samples.add(Metric::UPTIME, "", thousandths(node.uptime_ms));
     samples.add(Metric::LONGEST_TURN, "",
                 thousandths(static_cast<std::uint64_t>(node.longest_turn.elapsed.to_ms())));

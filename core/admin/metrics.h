@@ -53,8 +53,9 @@ enum class Metric : std::uint8_t {
     STALLED,
     LONGEST_TURN,
     LONGEST_TURN_CPU,
+    STAGE_DURATION,
 };
-inline constexpr std::size_t METRIC_COUNT = 29;
+inline constexpr std::size_t METRIC_COUNT = 30;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

@@ -19,6 +19,7 @@
 #include "core/base/retention_policy.h"
 #include "core/deliver/conservation.h"
 #include "core/env/scheduler.h"
+#include "core/env/stage_histogram.h"
 #include "core/http/http_server.h"
 #include "core/node/run_marker.h"
 
@@ -100,6 +101,11 @@ struct NodeStatus {
     bool is_publishing_stopped = false;
     bool is_consuming_stopped = false;
     LongestTurn longest_turn;
+    struct Stage {
+        std::string_view name;
+        StageHistogram times;
+    };
+    std::vector<Stage> stages;
 };
 
 struct PartitionStatus {

@@ -63,7 +63,13 @@ NodeStatus StatusReporter::node_status() const {
                           disk.sync_ms,
                           sources_.journal->stats().live_bytes,
                           sources_.journal->stats().round_count};
+        const JournalStats& journal = sources_.journal->stats();
+        status.stages = {{"journal_wait", journal.round_waits},
+                         {"journal_sync", journal.round_syncs},
+                         {"segment_sync", journal.segment_syncs}};
     }
+    if (sources_.office != nullptr && sources_.office->serving() != nullptr)
+        status.stages.push_back({"commit", sources_.office->serving()->publisher.commit_times()});
     status.connection_count = sources_.server != nullptr ? sources_.server->connection_count() : 0;
     if (sources_.metadata != nullptr && !sources_.is_ready) {
         for (const auto& [topic_id, topic] : sources_.metadata->catalog().topics()) {

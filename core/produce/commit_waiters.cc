@@ -19,15 +19,18 @@ void CommitWaiters::add(PartitionKey key, Waiter&& waiter) {
     queue.insert(newer, std::move(waiter));
 }
 
-void CommitWaiters::complete(PartitionKey key, PublishReceipt committed) {
+MonoTime CommitWaiters::complete(PartitionKey key, PublishReceipt committed) {
     const auto found = queues_.find(key);
-    if (found == queues_.end()) return;
+    if (found == queues_.end()) return NEVER;
     Queue& queue = found->second;
+    MonoTime first_deadline = NEVER;
     while (!queue.empty() && queue.front().sequence <= committed.commit_seq) {
+        first_deadline = std::min(first_deadline, queue.front().deadline);
         committed.sequence = queue.front().sequence;
         committed.is_duplicate = queue.front().is_duplicate;
         complete_first(queue, committed);
     }
+    return first_deadline;
 }
 
 void CommitWaiters::fail(PartitionKey key, const Error& error) {

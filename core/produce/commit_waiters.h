@@ -24,7 +24,8 @@ class CommitWaiters {
     // Its deadline is not before that of any earlier waiter.
     void add(PartitionKey key, Waiter&& waiter);
     // Completes those up to committed.commit_seq, in order. Each receipt is `committed` with its own sequence.
-    void complete(PartitionKey key, PublishReceipt committed);
+    // Returns the deadline of the first, or NEVER.
+    MonoTime complete(PartitionKey key, PublishReceipt committed);
     void fail(PartitionKey key, const Error& error);
     void fail_all(const Error& error);
     // Ascending.

@@ -121,7 +121,9 @@ void Publisher::wait_for_commit(const Partition& partition, CommitWaiters::Waite
 }
 
 void Publisher::on_committed(Partition& partition) {
-    waiters_.complete(partition.key(), receipt_of(partition, partition.commit_seq()));
+    const MonoTime deadline =
+        waiters_.complete(partition.key(), receipt_of(partition, partition.commit_seq()));
+    if (deadline != NEVER) commit_times_.add(env_.clock.now() + QUORUM_TIMEOUT - deadline);
 }
 
 PublishReceipt Publisher::receipt_of(const Partition& partition, Sequence sequence) const {

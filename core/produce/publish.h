@@ -15,6 +15,7 @@
 #include <functional>
 
 #include "core/env/env.h"
+#include "core/env/stage_histogram.h"
 #include "core/fiber/group.h"
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
@@ -49,6 +50,8 @@ class Publisher : public PartitionObserver {
     bool has_pending() const { return waiters_.count() > 0; }
     BacklogPace& backlog_pace() { return backlog_pace_; }
     const Admission& admission() const { return admission_; }
+    // From append to commit, of the oldest message of each commit.
+    const StageHistogram& commit_times() const { return commit_times_; }
 
     void on_committed(Partition& partition) override;
     void on_log_failed(Partition& partition) override;
@@ -73,6 +76,7 @@ class Publisher : public PartitionObserver {
     Admission admission_;
     BacklogPace backlog_pace_;
     CommitWaiters waiters_;
+    StageHistogram commit_times_;
     Event first_waits_;  // waiters_ had no partition
 };
 

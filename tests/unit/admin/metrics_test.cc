@@ -73,6 +73,20 @@ class Metrics : public sim::SimFixture {
     FakeState state;
 };
 
+TEST_F(Metrics, show_a_stage_in_cumulative_buckets) {
+    StageHistogram times;
+    for (const Duration time : {microseconds(250), microseconds(251), seconds(10)})
+        times.add(time);
+    state.node.stages = {{"commit", times}};
+    const std::string text = samples();
+    for (const std::string sample :
+         {R"(bucket{stage="commit",le="0.0001"} 0)", R"(bucket{stage="commit",le="0.00025"} 1)",
+          R"(bucket{stage="commit",le="1"} 2)", R"(bucket{stage="commit",le="+Inf"} 3)",
+          R"(sum{stage="commit"} 10.000501)", R"(count{stage="commit"} 3)"})
+        EXPECT_NE(text.find("mortarmq_stage_duration_seconds_" + sample + "\n"), std::string::npos)
+            << sample;
+}
+
 // Contract 5, to the letter: names, types, labels, escapes.
 TEST_F(Metrics, of_a_small_broker_read_like_this) {
     const TopicStatus orders = topic_of(1, "orders", 2);
@@ -190,6 +204,8 @@ mortarmq_loop_longest_turn_seconds 0.000
 # HELP mortarmq_loop_longest_turn_cpu_seconds Most CPU time that one turn of the event loop used, since the start.
 # TYPE mortarmq_loop_longest_turn_cpu_seconds gauge
 mortarmq_loop_longest_turn_cpu_seconds 0.000
+# HELP mortarmq_stage_duration_seconds Time that a batch of messages spent in one stage of publishing.
+# TYPE mortarmq_stage_duration_seconds histogram
 )");
 }
 
@@ -252,7 +268,7 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     });
     const std::string text = page();
     is_done = true;
-    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 58 + 8 + 100 * 7 + 100 * 100 * 2);
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 60 + 8 + 100 * 7 + 100 * 100 * 2);
     EXPECT_LE(at_once_max, 30u);
 }
 
@@ -301,7 +317,7 @@ TEST(MetricsDocs, list_exactly_what_there_is) {
     std::vector<std::string> metrics;
     for (const MetricInfo& metric : METRICS)
         metrics.push_back(std::string(metric.name) + "` | " + std::string(metric.type));
-    EXPECT_EQ(find_all(docs, R"(\n\| `(mortarmq_[a-z0-9_]+` \| (gauge|counter)) \|)"), metrics);
+    EXPECT_EQ(find_all(docs, R"(\n\| `(mortarmq_[a-z0-9_]+` \| (gauge|counter|histogram)) \|)"), metrics);
     EXPECT_EQ(find_all(docs, R"(\n\| (Mortarmq[A-Za-z]+) \|)"),
               find_all(text_of("tools/observe/alerts.yml"), R"(alert: ([A-Za-z]+))"));
 }

@@ -55,9 +55,12 @@ def freeze(broker, storage_format, archive):
     broker.stop()
     assert removed == fixture.TRIMMED_THROUGH, f"{removed} messages were removed"
     assert not (broker.data / "topics/7/0").exists(), "the journal was cleaned too early"
+    pack(broker.data, archive)
 
+
+def pack(data, archive):
     archive.parent.mkdir(exist_ok=True)
-    subprocess.run(["tar", "-C", broker.data, "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0",
+    subprocess.run(["tar", "-C", data, "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0",
                     "--exclude=auth", "--exclude=LOCK", "--exclude=reserve", "-cJf", archive, "."], check=True)
 
 

@@ -1,6 +1,8 @@
 // What a running backup holds, and what a restore brings back or refuses: the rules of docs/backup.md.
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "core/backup/backup_source.h"
 #include "core/backup/copier.h"
 #include "core/client/tokens.h"
@@ -85,6 +87,62 @@ Result<void> hold_for_the_slower(DrillCluster& cluster, TestClient& client) {
     return {};
 }
 
+// The ledger moves to a new log between the manifest and its copy.
+Result<void> hold_for_one_attempt(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    for (const auto& broker : cluster.brokers())
+        broker->configure = [](BrokerOptions& options) { options.ledger_bytes_min = 1024; };
+    MORTAR_TRY(site.restart_all());
+    const Catalog& catalog = cluster.brokers().front()->broker()->catalog();
+    TestClient client(cluster);
+    const PartitionKey log = MORTAR_TRY(client.create_topic("moving"));
+    const auto running_before = catalog.running_backups();
+    SteppedBackup backup(cluster);
+    MORTAR_TRY(backup.step());
+    const std::uint64_t generation = catalog.ledger().last;
+    for (int i = 0; i < 20 && catalog.ledger().first <= generation; ++i) {
+        MORTAR_TRY(client.publish(log, 10));
+        MORTAR_TRY(client.consume("moving", "mover", "aaaaaaaaaa"));
+    }
+    MORTAR_TRY(cluster.expect(catalog.ledger().first > generation, "the ledger moves"));
+    MORTAR_TRY(backup.finish());
+    return cluster.await("a backup that started again ends each of its attempts", seconds(1), [&] {
+        return std::ranges::includes(running_before, catalog.running_backups());
+    });
+}
+
+// A crash can end a restore at any operation. Leaves the node's directory without data.
+Result<void> expect_all_or_nothing(Site& site, BrokerNode& broker, ByteSpan archive) {
+    DrillCluster& cluster = site.cluster();
+    SimDisk& disk = broker.node().disk();
+    DiskState interrupted;
+    std::uint64_t operation_count = 0;
+    bool is_finished = false;
+    bool changes_afterwards = false;
+    disk.set_operation_hook([&](OperationPoint point, const DiskOperation& operation) {
+        if (point != OperationPoint::AFTER) return;
+        if (is_finished) {
+            changes_afterwards |= operation.op != DiskOp::SYNC_FOLDER || !operation.path.empty();
+            return;
+        }
+        is_finished = as_string_view(disk.cached_read_part("identity", 0, 64))
+                          .starts_with("mortarmq identity");
+        if (!is_finished && cluster.rng().one_in(++operation_count)) interrupted = disk.image();
+    });
+    const Result<void> restored = site.restore(broker, archive);
+    disk.set_operation_hook(nullptr);
+    MORTAR_TRY(restored);
+    MORTAR_TRY(cluster.expect(is_finished && !changes_afterwards,
+                              "the identity file is the last step of a restore"));
+    interrupted.lose_power(PowerImage::random(cluster.rng().next(), true));
+    disk.restore(std::move(interrupted));
+    MORTAR_TRY(cluster.expect(site.restore(broker, archive).ok(),
+                              "a restore can be repeated after a power loss"));
+    disk.wipe();
+    broker.on_wiped();
+    return {};
+}
+
 // Leaves the node's directory without data.
 Result<void> expect_bad_archives_refused(Site& site, BrokerNode& broker,
                                          const SteppedBackup& backup) {
@@ -157,6 +215,7 @@ Result<void> restore_everywhere(Site& site, const SteppedBackup& backup) {
         broker->on_wiped();
     }
     MORTAR_TRY(expect_bad_archives_refused(site, *brokers[0], backup));
+    MORTAR_TRY(expect_all_or_nothing(site, *brokers[1], backup.archive()));
     for (const auto& broker : brokers)
         MORTAR_TRY(restore_despite_disk_error(site, *broker, backup.archive()));
     return site.restart_all();
@@ -203,8 +262,9 @@ Result<void> accept_backup_holds(Site& site) {
     MORTAR_TRY(slow.finish());
     MORTAR_TRY(expect_trimmed(cluster, sibling(first, 3), 2, "a finished backup holds nothing"));
     cluster.wait(seconds(3));
-    return cluster.expect(abandoned.finish().is(ErrorCode::OUT_OF_RANGE),
-                          "a backup fails if its messages are gone");
+    MORTAR_TRY(cluster.expect(abandoned.finish().is(ErrorCode::OUT_OF_RANGE),
+                              "a backup fails if its messages are gone"));
+    return hold_for_one_attempt(site);
 }
 
 Result<void> accept_restore(Site& site) {

@@ -82,13 +82,28 @@ Result<void> fail_journal_removal(Site& site, TestClient& client) {
                           "old journal files go once removals work again");
 }
 
+// The preferred node stays in sync meanwhile, for longer than it needs to take over.
+Result<void> slow_down_preferred_node(DrillCluster& cluster) {
+    BrokerNode& preferred = *cluster.brokers().front();
+    const auto leads = [&] { return cluster.leader() == &preferred; };
+    DiskFaults& faults = preferred.node().disk().faults();
+    faults.slow_files = {.prefix = "replica/probe", .delay = seconds(1), .is_of_syncs_only = true};
+    cluster.wait(seconds(40));
+    faults.slow_files = {};
+    cluster.wait(seconds(25));
+    MORTAR_TRY(
+        cluster.expect(!leads(), "a node leads again only after its disk has been well for 30 s"));
+    return cluster.await("the preferred node leads again", seconds(20), leads);
+}
+
 }  // namespace
 
 Result<void> accept_failed_operations(Site& site) {
     TestClient client(site.cluster());
     MORTAR_TRY(fail_topic_removal(site, client));
     MORTAR_TRY(fail_topic_opening(site.cluster(), client));
-    return fail_journal_removal(site, client);
+    MORTAR_TRY(fail_journal_removal(site, client));
+    return slow_down_preferred_node(site.cluster());
 }
 
 }  // namespace mortar::sim

@@ -195,6 +195,40 @@ Result<void> limit_smallest_segments(Site& site, TestClient& client) {
                           "small messages share a segment under any size limit");
 }
 
+// Traffic fills the journal's files several times, and then ends.
+Result<void> free_busy_journal(Site& site, TestClient& client) {
+    constexpr std::uint64_t FILE_BYTES = 128u << 10;
+    static constexpr Duration INTERVAL = seconds(3);
+    DrillCluster& cluster = site.cluster();
+    for (const auto& broker : cluster.brokers()) {
+        broker->configure = [](BrokerOptions& options) {
+            options.journal = {.file_bytes = FILE_BYTES, .clean_interval = INTERVAL};
+        };
+    }
+    MORTAR_TRY(site.restart_all());
+    const auto journal_bytes = [image = cluster.brokers().front()->cached_image()] {
+        std::uint64_t bytes = 0;
+        for (const std::string& name : image.names("journal")) {
+            if (name.find(".jnl") != std::string::npos)
+                bytes += image.read(join_path("journal", name), 0, UINT32_MAX).size();
+        }
+        return bytes;
+    };
+    const PartitionKey log = MORTAR_TRY(client.create_topic("busy"));
+    MORTAR_TRY(client.publish(log, 7 * FILE_BYTES / 2 / PAGE_BYTES));
+    // Two nodes that took their old rounds for a torn tail could elect nobody.
+    BrokerNode& absent = *MORTAR_TRY(cluster.await_healthy());
+    for (const auto& broker : cluster.brokers())
+        cluster.restart(*broker);
+    cluster.kill(absent);
+    MORTAR_TRY(cluster.await_leader(HEALED_SERVICE_WITHIN));
+    MORTAR_TRY(site.restart_all());
+    MORTAR_TRY(client.publish(log, 4 * FILE_BYTES / PAGE_BYTES));
+    cluster.wait(INTERVAL * 2 + seconds(1));
+    return cluster.expect(journal_bytes() < FILE_BYTES,
+                          "an idle journal frees the files that it reused");
+}
+
 }  // namespace
 
 Result<void> accept_age_limit(Site& site) {
@@ -281,7 +315,8 @@ Result<void> accept_size_limit(Site& site) {
     const Sequence next = MORTAR_TRY(client.publish(log));
     MORTAR_TRY(
         cluster.expect(next == Sequence(76), "an empty partition keeps its sequence numbers"));
-    return limit_smallest_segments(site, client);
+    MORTAR_TRY(limit_smallest_segments(site, client));
+    return free_busy_journal(site, client);
 }
 
 }  // namespace mortar::sim

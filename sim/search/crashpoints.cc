@@ -25,7 +25,7 @@ namespace {
 
 // Small enough to be crashed everywhere, rich enough to reach every sync: segments roll, checkpoints and snapshots are
 // written, the ledger moves to its next log, members come and go.
-RunOptions scenario() {
+RunOptions scenario(std::uint64_t format) {
     RunOptions options;
     options.seed = 1;
     options.nemesis = "none";
@@ -70,8 +70,8 @@ RunOptions scenario() {
                     {"lease_ms", 2000},
                     {"max_attempts", 5},
                     {"scrub_pause_ms", 3600000},
-                    {"format", FORMAT_RAISED_LATER},
-                    {"journal_file_bytes", 16384},
+                    {"format", format == 2 ? FORMAT_RAISED_LATER : FORMAT_RAISED_FROM_1_TO_3},
+                    {"journal_file_bytes", format == 2 ? 16384 : 65536},
                     {"journal_clean_ms", 3000},
                     {"journal_batch_bytes", 2048},
                     {"retention", 1},
@@ -81,13 +81,15 @@ RunOptions scenario() {
 
 // Three brokers: the third goes away and misses records; then the leader dies, and one of the other two is elected; the third
 // comes back into a term whose base it does not have, and catches up.
-RunOptions cluster_scenario() {
-    RunOptions options = scenario();
+RunOptions cluster_scenario(std::uint64_t format) {
+    RunOptions options = scenario(format);
     options.pins["nodes"] = 3;
     options.pins["duration_s"] = 8;
     options.pins["churn"] = 1;
     options.pins["retention"] = 0;  // the third would adopt a start, and fetch nothing
     options.pins["partitions"] = 2;
+    // It would run on a second cluster, which no crash reaches.
+    options.pins["acceptance"] = 0;
     const auto at_ms = [](std::int64_t ms) { return MonoTime{} + milliseconds(ms); };
     options.script = {
         {at_ms(4'200), "kill", broker_name(2, 3), milliseconds(3'200), 0},
@@ -145,13 +147,14 @@ class Explorer {
 
     int run() {
         if (options_.nodes > 1) return run_cluster();
-        RunOptions options = scenario();
+        RunOptions options = scenario(options_.format);
         options.record_syncs = true;
         const RunReport calm = run_seed(options, stacks_);
         if (calm.exit_code != EXIT_CLEAN) {
             describe(options, calm);
             return calm.exit_code;
         }
+        if (lacks_part(calm)) return EXIT_VACUOUS;
         operations_ = calm.disk_operations;
         if (options_.list_syncs) {
             for (const auto& [site, calls] : calm.sync_sites)
@@ -187,6 +190,18 @@ class Explorer {
     }
 
   private:
+    bool lacks_part(const RunReport& calm) const {
+        std::vector<const char*> parts;
+        if (options_.nodes > 1) parts = {ELECTED_AGAIN, CAUGHT_UP};
+        if (options_.format >= 3) parts.push_back("journal: a freed file is reused");
+        for (const char* part : parts) {
+            if (calm.rare.contains(part)) continue;
+            fmt::print(stderr, "sim: the scenario lacks '{}'\n", part);
+            return true;
+        }
+        return false;
+    }
+
     int run_cluster() {
         if (options_.list_syncs || options_.prove || !options_.drop_sync.empty()) {
             fmt::print(stderr,
@@ -195,18 +210,14 @@ class Explorer {
             return EXIT_ARGUMENTS;
         }
         for (std::size_t broker = 0; broker < options_.nodes; ++broker) {
-            RunOptions options = cluster_scenario();
+            RunOptions options = cluster_scenario(options_.format);
             options.crash.broker = broker;
             const RunReport calm = run_seed(options, stacks_);
             if (calm.exit_code != EXIT_CLEAN) {
                 describe(options, calm);
                 return calm.exit_code;
             }
-            for (const char* part : {ELECTED_AGAIN, CAUGHT_UP}) {
-                if (calm.rare.contains(part)) continue;
-                fmt::print(stderr, "sim: the scenario lacks '{}'\n", part);
-                return EXIT_VACUOUS;
-            }
+            if (lacks_part(calm)) return EXIT_VACUOUS;
             operations_ = calm.disk_operations;
             std::fflush(stdout);
             const int ended =
@@ -327,7 +338,7 @@ class Explorer {
         for (std::uint64_t at = 1; at <= operations_; at += options_.every) {
             if (!behind.contains(at)) others.insert(at);
         }
-        RunOptions without = scenario();
+        RunOptions without = scenario(options_.format);
         without.drop_sync = site;
         Tally tally = explore(without, {}, true);
         if (!tally.has_failed()) tally.add(explore(without, behind, true));
@@ -345,7 +356,7 @@ class Explorer {
         const std::string same_path = site.substr(0, site.rfind(' ') + 1);
         const std::uint64_t operations_of_one = operations_;
         Tally tally;
-        RunOptions without = cluster_scenario();
+        RunOptions without = cluster_scenario(options_.format);
         without.drop_sync = site;
         for (std::size_t broker = 0; broker < 3 && !tally.has_failed(); ++broker) {
             without.crash.broker = broker;

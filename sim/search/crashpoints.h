@@ -15,7 +15,8 @@
 namespace mortar::sim {
 
 struct CrashpointOptions {
-    std::uint64_t nodes = 1;  // or 3
+    std::uint64_t nodes = 1;   // or 3
+    std::uint64_t format = 3;  // or 2: the scenario raises the storage format from 1 to this
     std::uint64_t images_per_point = 6;
     std::uint64_t every = 1;
     unsigned jobs = 1;  // processes; the result does not depend on it

@@ -341,6 +341,11 @@ void Parser::add_crashpoints() {
         ->one_of({1, 3})
         ->capture_default_str();
     command
+        ->add_option("--format", args_.crash.format,
+                     "the scenario raises the storage format from 1 to this")
+        ->one_of({2, 3})
+        ->capture_default_str();
+    command
         ->add_option("--images", args_.crash.images_per_point,
                      "distinct power-loss images tried at a point")
         ->range(0, 1'000'000)

@@ -221,9 +221,7 @@ Result<void> restore_everywhere(Site& site, const SteppedBackup& backup) {
     return site.restart_all();
 }
 
-}  // namespace
-
-Result<void> accept_backup_holds(Site& site) {
+Result<void> hold_while_copying(Site& site) {
     DrillCluster& cluster = site.cluster();
     TestClient client(cluster);
     MORTAR_TRY(hold_for_the_slower(cluster, client));
@@ -262,8 +260,14 @@ Result<void> accept_backup_holds(Site& site) {
     MORTAR_TRY(slow.finish());
     MORTAR_TRY(expect_trimmed(cluster, sibling(first, 3), 2, "a finished backup holds nothing"));
     cluster.wait(seconds(3));
-    MORTAR_TRY(cluster.expect(abandoned.finish().is(ErrorCode::OUT_OF_RANGE),
-                              "a backup fails if its messages are gone"));
+    return cluster.expect(abandoned.finish().is(ErrorCode::OUT_OF_RANGE),
+                          "a backup fails if its messages are gone");
+}
+
+}  // namespace
+
+Result<void> accept_backup_holds(Site& site) {
+    MORTAR_TRY(hold_while_copying(site));
     return hold_for_one_attempt(site);
 }
 

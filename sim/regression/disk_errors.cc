@@ -1,4 +1,5 @@
 // A disk error strikes while a log is being recovered, or makes a node recover one.
+#include <algorithm>
 #include <utility>
 
 #include "core/replica/promise.h"
@@ -22,6 +23,17 @@ void fail_next_sync(SimDisk& disk, const std::string& prefix, FailedSync effect)
         return operation.op == DiskOp::SYNC_DATA && operation.path.starts_with(prefix) &&
                std::exchange(is_first, false);
     };
+}
+
+// Leadership moves by a handover, so that no node restarts.
+Result<void> move_leadership(DrillCluster& cluster, BrokerNode& from, BrokerNode& to) {
+    to.node().disk().faults().slow_files = {};
+    from.node().disk().faults().slow_files = {
+        .prefix = "replica/probe", .delay = seconds(1), .is_of_syncs_only = true};
+    MORTAR_TRY(cluster.await("the leader hands over", seconds(60),
+                             [&] { return cluster.leader() == &to; }));
+    cluster.wait(seconds(3));
+    return {};
 }
 
 }  // namespace
@@ -124,6 +136,47 @@ Result<void> fail_a_partly_trimmed_log(Site& site) {
     MORTAR_TRY(client.purge(SCRIPT_TOPIC));
     return cluster.await("a reopened log is trimmed again", REOPENED_WITHIN,
                          [&] { return !disk.cached_read(first); });
+}
+
+// Each leader keeps offering the snapshot that it first made, so the follower meets a newer one and then an older one.
+Result<void> fail_to_install_a_newer_snapshot(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    MORTAR_TRY(start_for_script(
+        site, [](BrokerOptions& options) { options.config.metadata_snapshot_records = 1'024; }));
+    BrokerNode& older = *cluster.brokers()[0];
+    BrokerNode& newer = *cluster.brokers()[1];
+    BrokerNode& behind = *cluster.brokers()[2];
+    cluster.kill(behind);
+    // A deletion writes a snapshot, and a restart forgets the records before it.
+    MORTAR_TRY(cluster.delete_topic(SCRIPT_TOPIC));
+    cluster.wait(seconds(1));
+    cluster.restart(older);
+    cluster.restart(newer);
+    MORTAR_TRY(move_leadership(cluster, newer, older));
+    DiskFaults& faults = behind.node().disk().faults();
+    faults.fails = [](const DiskOperation& operation) {
+        return operation.path == "metadata/snapshot.tmp";
+    };
+    cluster.start(behind);
+    cluster.wait(seconds(3));
+    MORTAR_TRY(cluster.create_topic("later"));
+    MORTAR_TRY(move_leadership(cluster, older, newer));
+    faults.fails = [&behind, before = behind.node().disk().cached_names("metadata")](
+                       const DiskOperation& operation) {
+        const auto is_new_snapshot = [&before](const std::string& name) {
+            return name.ends_with(".bin") && std::ranges::count(before, name) == 0;
+        };
+        return operation.path.starts_with("metadata") &&
+               std::ranges::any_of(behind.node().disk().cached_names("metadata"), is_new_snapshot);
+    };
+    cluster.wait(seconds(6));
+    MORTAR_TRY(move_leadership(cluster, newer, older));
+    faults.fails = nullptr;
+    newer.node().disk().faults().slow_files = {};
+    MORTAR_TRY(cluster.await_healthy());
+    MORTAR_TRY(site.restart_all());
+    return cluster.expect(behind.durable_image().names("metadata/quarantine").empty(),
+                          "a failed installation is no corruption");
 }
 
 Result<void> fail_to_open_a_consumed_log(Site& site) {

@@ -27,6 +27,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     restart_before_a_quarantine_is_durable,
     lose_power_after_a_file_became_a_commit_marker,
     restart_with_corrupt_metadata_after_a_deletion,
+    fail_to_install_a_newer_snapshot,
 };
 
 }  // namespace

@@ -185,8 +185,9 @@ mq topics create unsure >"$work/output" 2>&1 || fail "no topic"
 
 for name in mq1 mq2 mq3; do on $name 'fallocate -l 200M /var/other-files'; done
 for _ in $(seq 300); do
-    # Only a leader that refuses messages logs this.
-    for name in mq1 mq2 mq3; do on $name 'journalctl -u mortarmqd'; done | grep 'error disk_full' >/dev/null && break
+    # Only a leader that refuses messages logs this. It may have handed over to a node that was not full yet.
+    for name in mq1 mq2 mq3; do on $name 'journalctl -u mortarmqd' | grep -E 'error disk_full|leader_steps_down' | tail -n 1; done |
+        grep 'error disk_full' >/dev/null && break
     sleep 0.1
 done
 refused STORAGE_HIGH_WATERMARK produce unsure --timeout 2 <<<"a line"

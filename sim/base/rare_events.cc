@@ -368,6 +368,8 @@ const std::vector<RareEvent>& rare_events() {
         // Faults that last, and second faults.
         {NONE, "observer: a log is synced to a journal file with a corrupt head",
          "the next start finds that copy corrupt"},
+        {NONE, "observer: a segment holds a misdirected record",
+         "only the mark before it shows that"},
         {NONE, "observer: a journal file has another one's head",
          "the broker goes on writing with its own salt"},
         {NONE, "leader: a follower refuses a log that is deleted",

@@ -1,10 +1,12 @@
 #include "sim/image/image_reader.h"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <cstdlib>
 #include <cstring>
 
+#include "core/base/assert.h"
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
 #include "core/replica/replicated_log.h"
@@ -72,6 +74,17 @@ std::uint64_t skip_gap_and_mark(std::uint64_t here, std::uint64_t len) {
     const std::uint64_t block =
         (here + GAP_BYTES_MIN + MARKED_BLOCK_BYTES - 1) / MARKED_BLOCK_BYTES;
     return block * MARKED_BLOCK_BYTES + BLOCK_MARK_BYTES;
+}
+
+// Whether the mark was written at this offset of this segment.
+bool is_own_mark(ByteSpan mark, const std::string& directory, std::uint64_t base_sequence,
+                 std::uint64_t offset) {
+    std::array<std::byte, 32> covered{};
+    store_be(covered.data(),
+             (std::uint64_t{crc32c(as_byte_span(directory))} << 32) ^ base_sequence);
+    store_be(&covered[8], offset);
+    store_be(&covered[16], std::uint64_t{number<std::uint32_t>(mark, 0)});
+    return crc32c(covered) == number<std::uint32_t>(mark, 4);
 }
 
 // Behind magic, version and checksum.
@@ -382,9 +395,18 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
             if (segment.has_blocks) {
                 const std::uint64_t next = skip_gap_and_mark(offset + in, len) - offset;
                 if (next + 4 > window.size()) break;
+                const bool follows_mark = next != in;
                 in = static_cast<std::size_t>(next);
                 len = number<std::uint32_t>(window, in);
-                is_at_end = len == 0;
+                // The records of a misdirected block are valid, and may even have the expected sequences.
+                const bool is_foreign =
+                    len != 0 && follows_mark &&
+                    !is_own_mark(ByteSpan(window).subspan(in - BLOCK_MARK_BYTES), folder_,
+                                 segment.base_sequence, offset + in - BLOCK_MARK_BYTES);
+                MORTAR_SOMETIMES(
+                    is_foreign && parse_seen_record(ByteSpan(window).subspan(in)).has_value(),
+                    "observer: a segment holds a misdirected record");
+                is_at_end = len == 0 || is_foreign;
                 if (is_at_end) break;
             }
             if (len == 0) {

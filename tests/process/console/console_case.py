@@ -10,7 +10,7 @@ ROOT = Path(__file__).resolve().parents[3]
 sys.path[:0] = [str(ROOT / "tests/process/lib"), str(ROOT / "tools/python")]
 from cluster_case import ClusterCase
 from declare_manage import CONNECT, request
-from local_cluster import ROOT_TOKEN
+from local_cluster import ROOT_TOKEN, wait_until
 from mortarmq import Client
 
 
@@ -53,4 +53,9 @@ class ConsoleCase(ClusterCase):
             return [message.value for message in reader]
 
     def audited(self, action):
-        return [line for line in self.cluster.logs().splitlines() if "audit" in line and action in line]
+        """Waits for the first line, because a thread of its own writes the log after the response."""
+        def lines():
+            return [line for line in self.cluster.logs().splitlines() if "audit" in line and action in line]
+
+        wait_until(lines, f"the audit log has '{action}'")
+        return lines()

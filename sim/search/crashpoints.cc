@@ -165,6 +165,12 @@ class Explorer {
         for (const auto& [site, calls] : calm.sync_sites)
             sites.push_back(site);
         if (!options_.drop_sync.empty() && !calm.sync_sites.contains(options_.drop_sync)) {
+            // Released commands may name a site that only format 2 reaches.
+            if (options_.format > 2) {
+                CrashpointOptions older = options_;
+                older.format = 2;
+                return Explorer(older).run();
+            }
             fmt::print(stderr,
                        "sim: the scenario has no sync '{}'; see sim crashpoints --list-syncs\n",
                        options_.drop_sync);

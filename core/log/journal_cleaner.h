@@ -1,6 +1,6 @@
 // JournalCleaner frees the journal's files. It starts a new file, has the logs write the older files' records to their segments,
 // saves a manifest that names the new file as the first, and only then removes the older ones.
-// While files fill up before their interval ends, it keeps the latest for reuse. The first other pass frees that space.
+// While files fill up before their interval ends, it keeps the latest for reuse. A pass that comes on time or on request frees that space.
 // The records of a log that is closed or corrupt are written to the new file again, so that one such log does not keep all files.
 // Errors: those of Disk, CANCELLED. run retries.
 #pragma once

@@ -11,7 +11,7 @@ namespace mortar {
 
 class WriteBackPacer {
   public:
-    // Write-back may be so much faster than appends. A file is then freed before the next is half full.
+    // Write-back may be so much faster than appends. A file is then freed before the next is full.
     static constexpr std::uint64_t SPEED_FACTOR = 2;
 
     // Without appends, it allows `bytes` in `time`.

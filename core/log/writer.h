@@ -62,7 +62,7 @@ class LogWriter {
         // Runs in the writer's fiber once all before it is flushed. What it returns must have a durable name.
         std::function<Result<std::shared_ptr<File>>(Fiber&)> open;
         // Where the first batch starts: the head's size in a new file, else batch_start_after(end of records).
-        // From here on the file holds nothing but zeros.
+        // From here on the file holds nothing but zeros, unless `overwrites` is set.
         std::uint64_t first_offset = 0;
         std::uint64_t grow_bytes_max = UINT64_MAX;  // the file is not grown ahead beyond this size
         Layout layout = {};

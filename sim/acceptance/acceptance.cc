@@ -12,7 +12,8 @@ constexpr std::array ACCEPTANCE_TESTS = {
     accept_reader_holds,      accept_permissions,      accept_revocation,
     accept_backup_holds,      accept_restore,          accept_deposed_leader,
     accept_repaired_follower, accept_unreadable_files, accept_election_rules,
-    accept_failed_operations, accept_second_faults,    accept_deduplication};
+    accept_failed_operations, accept_second_faults,    accept_deduplication,
+    accept_full_disks};
 
 Params quiet_params(const Params& of_run) {
     std::map<std::string, std::uint64_t> pins = {{"format", FORMAT_STARTS_AT_3},

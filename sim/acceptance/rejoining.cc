@@ -1,6 +1,7 @@
 // A node that was deposed, full or corrupt becomes a whole member again: the rules of docs/replication.md.
 #include <algorithm>
 
+#include "core/log/writer.h"
 #include "core/produce/admission.h"
 #include "core/replica/timing.h"
 #include "nemesis/log_files.h"
@@ -136,6 +137,34 @@ Result<void> depose_and_trim(Site& site) {
     return expect_whole_in_this_term(site);
 }
 
+// It truncates a log whose last records are in memory. Each is larger than the one before, so that they lie in different buffers.
+Result<void> depose_and_read(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    BrokerNode& deposed = *cluster.brokers().front();
+    const auto await_its_lead = [&] {
+        return cluster.await("the preferred node leads", seconds(60),
+                             [&] { return cluster.leader() == &deposed; });
+    };
+    MORTAR_TRY(await_its_lead());
+    TestClient client(cluster);
+    const PartitionKey log = MORTAR_TRY(client.create_topic("cached"));
+    MORTAR_TRY(client.publish(log));
+    MORTAR_TRY(client.publish(log, 1, WRITE_CHUNK_BYTES_MIN));
+    const std::vector<PathFaultId> cuts = cluster.isolate(deposed);
+    MORTAR_TRY(cluster.expect(!cluster.publish_first_of(ProducerId(103), log, LEASE / 4).ok(),
+                              "a leader acknowledges nothing alone"));
+    cluster.wait(LEASE);
+    const Sequence last = MORTAR_TRY(site.publish("cached")).sequence;
+    for (const PathFaultId cut : cuts)
+        cluster.world().network().heal_path(cut);
+    MORTAR_TRY(await_its_lead());
+    for (Sequence each(1); each <= last; each = each.next()) {
+        const bool is_readable = MORTAR_TRY(cluster.can_read("cached", each));
+        MORTAR_TRY(cluster.expect(is_readable, "a node serves the records around a truncation"));
+    }
+    return {};
+}
+
 // The follower is installed without the log, because its first repairs fail.
 Result<void> repair_late(Site& site) {
     DrillCluster& cluster = site.cluster();
@@ -208,7 +237,8 @@ Result<void> accept_deposed_leader(Site& site) {
     for (std::uint64_t count = 0; count < 3; ++count)
         MORTAR_TRY(depose_and_reelect(site, count));
     MORTAR_TRY(depose_and_stop(site));
-    return depose_and_trim(site);
+    MORTAR_TRY(depose_and_trim(site));
+    return depose_and_read(site);
 }
 
 Result<void> accept_repaired_follower(Site& site) {

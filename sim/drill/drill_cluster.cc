@@ -255,6 +255,8 @@ Result<bool> DrillCluster::can_read(const std::string& topic, Sequence sequence)
         const Result<std::vector<client::Message>> messages =
             reader.ok() ? reader->read(fiber, context, {}, 1) : reader.error();
         is_stored = messages.ok() && !messages->empty();
+        if (is_stored)
+            MORTAR_TRY(expect(messages->front().sequence == sequence, "a READ skips no message"));
         return messages.ok() || messages.is(ErrorCode::OUT_OF_RANGE) ? Result<void>()
                                                                      : messages.error();
     };

@@ -19,8 +19,14 @@ class SeekHolds : public Checker {
         : Checker(33, violations), world_(world) {}
 
     void on_query(const Query& query) override {
-        if (const auto* seek = std::get_if<wire::Seek>(&query.request))
-            names_[{seek->group, seek->topic_id}].possible[query.id] = seek->positions;
+        const auto* seek = std::get_if<wire::Seek>(&query.request);
+        if (seek == nullptr) return;
+        Name& name = names_[{seek->group, seek->topic_id}];
+        name.possible[query.id] = seek->positions;
+        if (name.ids.empty()) return;
+        for (auto& [key, cursor] : cursors_) {
+            if (key.first == *name.ids.rbegin()) cursor.floor_at_seek = cursor.floor.value_or(0);
+        }
     }
     void on_query_error(const Query& query, ErrorCode code) override {
         const auto* seek = std::get_if<wire::Seek>(&query.request);
@@ -96,6 +102,7 @@ class SeekHolds : public Checker {
     struct Cursor {
         std::unordered_set<std::uint64_t> may_be_settled;
         std::optional<std::uint64_t> floor;  // in the latest view
+        std::uint64_t floor_at_seek = 0;     // when the latest SEEK of this group was sent
         std::uint64_t missed = 0;
     };
 
@@ -162,7 +169,12 @@ class SeekHolds : public Checker {
         MORTAR_SOMETIMES(start > 0, "checker: a SEEK keeps the place in a partition");
         const char* const promise =
             "a partition without a position continues at its first unsettled message";
-        expect(start >= *old.floor, promise, where, start + 1, "was settled, and comes again");
+        // Retention goes on expiring messages for the old group until the SEEK is committed. The new group may still get those.
+        for (std::uint64_t sequence = start + 1; sequence <= *old.floor; ++sequence) {
+            expect(may_expire_ && sequence > old.floor_at_seek &&
+                       !old.may_be_settled.contains(sequence),
+                   promise, where, sequence, "was settled, and comes again");
+        }
         for (std::uint64_t sequence = *old.floor + 1; sequence <= start && !may_expire_; ++sequence)
             expect(old.may_be_settled.contains(sequence), promise, where, sequence, "is skipped");
     }

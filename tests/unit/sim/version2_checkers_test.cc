@@ -73,7 +73,7 @@ class Version2Checkers : public ::testing::Test {
         respond(wire::Ok{wire::Op::SEEK, wire::encode_result(wire::SeekResult{GroupId(group_id)})});
     }
     void show_group(std::uint16_t group_id, std::uint64_t start, std::uint64_t floor,
-                    std::uint64_t second_start = 0) {
+                    std::uint64_t second_start = 0, std::uint64_t second_expired = 0) {
         GroupView group;
         group.group = "g";
         group.group_id = GroupId(group_id);
@@ -82,7 +82,8 @@ class Version2Checkers : public ::testing::Test {
         group.partitions.resize(2);
         group.partitions[0].ack_floor = Sequence(floor);
         group.partitions[1].partition = SECOND;
-        group.partitions[1].ack_floor = Sequence(second_start);
+        group.partitions[1].ack_floor = Sequence(second_start + second_expired);
+        group.partitions[1].expired = second_expired;
         checkers.back()->on_group_view(group);
     }
     // The promise that was broken first, or nothing.
@@ -181,6 +182,20 @@ TEST_F(Version2Checkers, a_partition_without_a_position_must_not_skip_ahead) {
     EXPECT_EQ(broken(), "");
     seek(1, 3);
     show_group(3, 0, 0, 6);
+    EXPECT_EQ(broken(), "a partition without a position continues at its first unsettled message");
+}
+
+TEST_F(Version2Checkers, a_seek_may_bring_back_only_what_expired_while_it_was_pending) {
+    checkers.back()->on_expiry_allowed();
+    seek(1, 1);
+    show_group(1, 0, 0, 5);
+    ask_to_seek(1);
+    show_group(1, 0, 0, 5, 2);
+    respond(wire::Ok{wire::Op::SEEK, wire::encode_result(wire::SeekResult{GroupId(2)})});
+    show_group(2, 0, 0, 5, 1);
+    EXPECT_EQ(broken(), "");
+    seek(1, 3);
+    show_group(3, 0, 0, 5);
     EXPECT_EQ(broken(), "a partition without a position continues at its first unsettled message");
 }
 

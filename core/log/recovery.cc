@@ -7,6 +7,7 @@
 #include "core/fiber/concurrently.h"
 #include "core/log/checkpoint.h"
 #include "core/log/log_start.h"
+#include "core/log/segment_owner.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
@@ -234,6 +235,10 @@ class Recovery {
         head.resize(MORTAR_TRY(file->read_at(fiber, 0, head)));
         log_.read_bytes += std::min<std::uint64_t>(head.size(), SEGMENT_HEAD_BYTES);
         std::optional<Layout> layout = MORTAR_TRY(decode_segment_head(head, path));
+        if (layout && belongs_to_another_log(*layout, folder_, listed_[i].base_sequence)) {
+            env_.log.warn("segment_of_another_log", {{"path", path}});
+            layout.reset();
+        }
         listed_[i].has_head = layout.has_value();
         // Another file's records may stand in the place of a lost head, so in format 3 only marks are believed then.
         log_.segments[i]->set_layout(layout.value_or(new_layout(listed_[i].base_sequence)));

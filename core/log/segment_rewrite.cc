@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/log/checkpoint.h"
+#include "core/log/segment_owner.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
@@ -33,6 +34,7 @@ Result<SegmentRewrite> SegmentRewrite::begin(Fiber& fiber, Env& env, std::string
     if (old.ok()) {
         Layout layout;
         if (has_blocks) layout = MORTAR_TRY(read_layout(fiber, **old, rewrite.layout_));
+        if (belongs_to_another_log(layout, rewrite.folder_, part.first)) layout = rewrite.layout_;
         rewrite.old_.emplace(std::move(old).value(), SEGMENT_HEAD_BYTES, SCAN_BLOCK_BYTES_MAX,
                              layout);
     } else if (old.is(ErrorCode::NOT_FOUND)) {

@@ -75,7 +75,8 @@ Result<void> accept_full_disks(Site& site) {
     MORTAR_TRY(site.restart_all());
     cluster.wait(SPACE_SAMPLE_INTERVAL * 2);
 
-    const std::uint64_t free_bytes = FREE_BYTES_WHEN_FULL.at(rng.below(FREE_BYTES_WHEN_FULL.size()));
+    const std::uint64_t free_bytes =
+        FREE_BYTES_WHEN_FULL.at(rng.below(FREE_BYTES_WHEN_FULL.size()));
     for (const auto& broker : cluster.brokers()) {
         SimDisk& disk = broker->node().disk();
         disk.faults().capacity_bytes = disk.used_bytes() + free_bytes;

@@ -1,6 +1,7 @@
-// Faults that no nemesis injects: failing reads, and corruption of the files that hold no records.
+// Faults that no nemesis injects: failing reads, corruption of the files that hold no records, and a misplaced segment.
 #include <fmt/format.h>
 
+#include "nemesis/log_files.h"
 #include "sim/acceptance/acceptance.h"
 #include "sim/base/phases.h"
 
@@ -68,11 +69,35 @@ Result<void> fail_reads(Site& site) {
                          [&leader] { return leader.is_healthy(); });
 }
 
+// Header, marks and records are all valid, and have the expected sequences and sizes.
+Result<void> misplace_a_segment(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const auto create_log = [&](const std::string& topic,
+                                ProducerId producer) -> Result<DrillCluster::Stored> {
+        const PartitionKey log{MORTAR_TRY(cluster.create_topic(topic)), PartitionIndex(0)};
+        return cluster.publish_first_of(producer, log, DrillCluster::CALL_PATIENCE);
+    };
+    const DrillCluster::Stored source = MORTAR_TRY(create_log("source", ProducerId(1)));
+    const DrillCluster::Stored target = MORTAR_TRY(create_log("target", ProducerId(2)));
+    MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& corrupt = *cluster.brokers().at(cluster.rng().below(3));
+    MORTAR_TRY(site.stop(corrupt));
+    SimDisk& disk = corrupt.node().disk();
+    const auto segment_of = [&disk](PartitionKey log) {
+        return log_files(disk, partition_folder(log.topic_id.value, 0), ".seg").at(0);
+    };
+    disk.overwrite(segment_of(target.log), 0, disk.durable_read(segment_of(source.log)).value());
+    cluster.start(corrupt);
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.expect(has_synced(corrupt, target), "a segment of another log is replaced");
+}
+
 }  // namespace
 
 Result<void> accept_unreadable_files(Site& site) {
     MORTAR_TRY(corrupt_side_files(site));
-    return fail_reads(site);
+    MORTAR_TRY(fail_reads(site));
+    return misplace_a_segment(site);
 }
 
 }  // namespace mortar::sim

@@ -269,6 +269,23 @@ class DumpDirectory(unittest.TestCase):
         self.assertIn("unfinished write", self.dump(killed))
         self.assertEqual(messages(self.dump(killed)), values[:1])
 
+    def test_the_dump_and_the_broker_report_a_segment_of_another_topic(self):
+        broker = LocalBroker(sys.argv[1])
+        self.addCleanup(broker.close)
+        broker.start()
+        for topic in ("source", "target"):
+            (self.root / "line").write_text(topic)
+            broker.cli("topics", "create", topic, "--partitions", "1")
+            broker.cli("produce", topic, self.root / "line")
+        broker.process.terminate()
+        broker.process.wait()
+        source, target = sorted(broker.data.glob("topics/[13]/0/*.seg"))
+        shutil.copy(source, target)
+        self.assertEqual(messages(self.expect_damage("another log", broker.data)), ["source"])
+        broker.start()
+        wait_until(lambda: "partition_quarantined partition=3/0" in broker.log.read_text(), "the partition is quarantined")
+        self.assertIn("segment_of_another_log", broker.log.read_text())
+
     def test_a_broker_killed_under_load_leaves_an_intact_directory(self):
         broker = LocalBroker(sys.argv[1])
         self.addCleanup(broker.close)

@@ -9,6 +9,7 @@
 #include "core/log/journal_replay.h"
 #include "core/log/log_start.h"
 #include "core/log/segment.h"
+#include "core/log/segment_owner.h"
 #include "core/log/whole_file.h"
 #include "core/partition/partition.h"
 #include "tools/programs/dump/file_dump.h"
@@ -89,6 +90,12 @@ class LogDump {
                          [this](const LogEnd& end) { return replay_.after(end).end; }};
         if (i + 1 < bases_.size()) place.next_base = bases_[i + 1];
         std::cout << "# " << path << "\n";
+        const Result<std::optional<Layout>> head = decode_segment_head(*bytes, path);
+        if (head.ok() &&
+            belongs_to_another_log(head->value_or(Layout()), partition_folder(key_), bases_[i])) {
+            dumped_.add(report_damage(path + " has the header of another log's segment"));
+            return;
+        }
         dumped_.add(dump_segment_of_log(*bytes, path, place, end_));
     }
 

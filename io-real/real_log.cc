@@ -6,6 +6,7 @@
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/stdout_sinks.h>
 
+#include "core/base/utf8.h"
 #include "io-real/threads.h"
 
 namespace mortar {
@@ -27,11 +28,10 @@ const char* level_name(LogLevel level) {
 
 bool needs_quotes(std::string_view value) {
     if (value.empty()) return true;
-    for (const char c : value) {
-        if (static_cast<unsigned char>(c) <= ' ' || c == '"' || c == '=' || c == '\\' || c == 0x7f)
-            return true;
+    for (std::uint32_t c = 0; take_code_point(value, c);) {
+        if (c <= ' ' || c == '"' || c == '=' || c == '\\' || c == 0x7f) return true;
     }
-    return false;
+    return !value.empty();
 }
 
 }  // namespace
@@ -98,14 +98,16 @@ void append_log_field(std::string& line, std::string_view key, std::string_view 
         return;
     }
     line += '"';
-    for (const char c : value) {
-        if (c == '"' || c == '\\') {
-            line.append({'\\', c});
-        } else if (static_cast<unsigned char>(c) < ' ' || c == 0x7f) {
-            line += fmt::format("\\x{:02x}", static_cast<unsigned>(c));
-        } else {
-            line += c;
+    while (!value.empty()) {
+        const std::string_view rest = value;
+        std::uint32_t c = 0;
+        if (!take_code_point(value, c) || c < ' ' || c == 0x7f) {
+            line += fmt::format("\\x{:02x}", static_cast<unsigned char>(rest.front()));
+            value = rest.substr(1);
+            continue;
         }
+        if (c == '"' || c == '\\') line += '\\';
+        line += rest.substr(0, rest.size() - value.size());
     }
     line += '"';
 }

@@ -21,6 +21,13 @@ TEST(RealLog, quotes_values_so_that_a_line_splits_again) {
     EXPECT_EQ(line, R"( a=plain-1.2:3 b="" c="two words" d="k=v \"x\"\\\x0a")");
 }
 
+TEST(RealLog, escapes_bytes_that_are_not_utf8) {
+    std::string line;
+    append_log_field(line, "a", "grün");
+    append_log_field(line, "b", "grün\xcd-");
+    EXPECT_EQ(line, R"( a=grün b="grün\xcd-")");
+}
+
 TEST(RealLog, writes_time_level_event_and_fields_and_limits_each_event) {
     testing::ManualClock clock;
     ::testing::internal::CaptureStderr();

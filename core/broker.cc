@@ -14,6 +14,7 @@
 #include "core/node/format_converter.h"
 #include "core/node/memory_budgets.h"
 #include "core/node/peer_settings.h"
+#include "core/node/reserving_disk.h"
 #include "core/partition/node_storage.h"
 #include "core/peer/cluster_id.h"
 #include "core/peer/peer_link.h"
@@ -56,13 +57,17 @@ StorageOptions storage_options(const BrokerOptions& options, const MemoryBudgets
 }
 
 // A start that fails half way through its repairs would leave another folder than it found.
-Result<void> check_space_to_start(Fiber& fiber, Disk& disk, const std::string& data_dir) {
+Result<void> check_space_to_start(Fiber& fiber, Disk& disk, const BrokerOptions& options) {
     DiskSpace space = MORTAR_TRY(disk.space(fiber));
-    if (space.free_bytes < START_FREE_BYTES_MIN && disk.remove(fiber, RESERVE_PATH).ok())
-        space = MORTAR_TRY(disk.space(fiber));
+    if (space.free_bytes < START_FREE_BYTES_MIN && disk.remove(fiber, RESERVE_PATH).ok()) {
+        // XFS reports the space of a removed file only a moment later.
+        space.free_bytes =
+            std::max(MORTAR_TRY(disk.space(fiber)).free_bytes, options.reserve_bytes / 2);
+    }
     if (space.free_bytes >= START_FREE_BYTES_MIN) return {};
     return make_error(ErrorCode::NO_SPACE,
-                      "data_dir " + data_dir + ": " + std::to_string(space.free_bytes) +
+                      "data_dir " + options.config.data_dir + ": " +
+                          std::to_string(space.free_bytes) +
                           " bytes are free, no space left to start: at least " +
                           std::to_string(START_FREE_BYTES_MIN) + " are needed");
 }
@@ -73,7 +78,9 @@ Result<void> check_space_to_start(Fiber& fiber, Disk& disk, const std::string& d
 struct BrokerParts {
     BrokerParts(Env& env, const BrokerOptions& options)
         : memory(divide_memory(options.config.memory_max_bytes)),
-          storage(env, storage_options(options, memory, catalog_listeners())),
+          disk(env.disk, options.reserve_bytes),
+          storage_env{env.clock, env.scheduler, env.net, disk, env.rng, env.log},
+          storage(storage_env, storage_options(options, memory, catalog_listeners())),
           frame_budget(memory.unfinished_frame_bytes),
           accepting(env.scheduler),
           keeping(env.scheduler),
@@ -98,6 +105,8 @@ struct BrokerParts {
     std::unique_ptr<HttpServer> admin;
     std::unique_ptr<DataFolder> folder;
     SecretKey peer_key{};
+    ReservingDisk disk;
+    Env storage_env;  // with that disk
     NodeStorage storage;
     std::unique_ptr<FormatConverter> converter;
     std::unique_ptr<LogTrimmer> trimmer;
@@ -166,7 +175,7 @@ Result<void> Broker::start(Fiber& fiber) {
     parts_->auth.token_digests = std::move(secrets.token_digests);
     parts_->peer_key = secrets.peer_key;
     MORTAR_TRY(env_.disk.make_folders(fiber, ""));
-    MORTAR_TRY(check_space_to_start(fiber, env_.disk, options_.config.data_dir));
+    MORTAR_TRY(check_space_to_start(fiber, env_.disk, options_));
     parts_->folder = MORTAR_TRY(DataFolder::open(fiber, env_, options_.config, options_.is_dev));
     // Recovery repairs one part after the other: what would refuse the last must be found first.
     MORTAR_TRY(refuse_newer_formats(fiber, env_.disk));
@@ -256,7 +265,7 @@ void Broker::build_maintenance() {
     monitor.on_space_sampled = [this](const SpaceSample& space) {
         parts_->replica->on_space_sampled(space);
     };
-    parts_->monitor = std::make_unique<DiskMonitor>(env_, std::move(monitor));
+    parts_->monitor = std::make_unique<DiskMonitor>(parts_->storage_env, std::move(monitor));
 }
 
 void Broker::start_maintenance() {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/log/segment_split.h"
+#include "core/log/whole_file.h"
 
 namespace mortar {
 namespace {
@@ -56,7 +57,18 @@ Result<void> PrefixTrimmer::trim_at_boundary(Fiber& fiber, Sequence through, Byt
     const bool is_stored = appender_.stored().sequence >= through;
     MORTAR_SOMETIMES(is_stored && roller_.will_open(through),
                      "log: a trim waits for the writer to open a segment");
-    if (!is_stored || roller_.will_open(through)) MORTAR_TRY(appender_.flush(fiber));
+    if (!is_stored || roller_.will_open(through)) {
+        const LogEnd end = appender_.last();
+        const Result<void> flushed = appender_.flush(fiber);
+        const std::optional<Error>& failure = status_.failure();
+        // A purge must not need room for what it removes. The failed log writes nothing more, and its next open removes the segments.
+        if (!flushed.ok() && failure && failure->code == ErrorCode::NO_SPACE &&
+            through == end.last && !status_.corrupt_from()) {
+            MORTAR_TRY(make_folders_durably(fiber, env_.disk, segments_.directory()));
+            MORTAR_TRY(write_log_start(fiber, env_.disk, segments_.directory(), {end, state}));
+        }
+        MORTAR_TRY(flushed);
+    }
     const LogEnd start{through, MORTAR_TRY(reader_.epoch_at(fiber, through))};
     MORTAR_TRY(write_log_start(fiber, env_.disk, segments_.directory(), {start, std::move(state)}));
     // Corruption that was found meanwhile is repaired with these segments in place.

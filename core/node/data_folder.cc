@@ -54,10 +54,11 @@ Result<NodeIdentity> create_identity(Fiber& fiber, Env& env, const Config& confi
 
 Result<void> check_identity(const NodeIdentity& identity, const Config& config) {
     if (identity.node_id != config.node_id) {
-        return make_error(ErrorCode::INVALID_CONFIG,
-                          "data_dir: it belongs to node " + std::to_string(identity.node_id.value) +
-                              ", this is node " + std::to_string(config.node_id.value) +
-                              "; use another data_dir, or that node_id");
+        return make_error(
+            ErrorCode::INVALID_CONFIG,
+            "data_dir: it belongs to node " + std::to_string(identity.node_id.value) +
+                ", this is node " + std::to_string(config.node_id.value) +
+                "; use another data_dir, or that node_id; restore a cluster node with --config");
     }
     if (identity.is_dev && config.peers.size() > 1) {
         return make_error(ErrorCode::INVALID_CONFIG,

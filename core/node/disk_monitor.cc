@@ -42,9 +42,9 @@ void DiskMonitor::sample_space(Fiber& fiber) {
     const Result<DiskSpace> space = env_.disk.space(fiber);
     if (!space.ok()) return;
     space_ = *space;
-    const std::uint64_t spoken_for = METADATA_SPACE_RESERVE_BYTES + options_.unwritten_bytes();
-    options_.on_space_sampled(
-        {space->free_bytes - std::min(space->free_bytes, spoken_for), space->free_bytes});
+    const std::uint64_t left =
+        space->free_bytes - std::min(space->free_bytes, options_.unwritten_bytes());
+    options_.on_space_sampled({left - std::min(left, METADATA_SPACE_RESERVE_BYTES), left});
 }
 
 peer::DiskReport DiskMonitor::report() const {

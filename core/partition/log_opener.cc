@@ -32,6 +32,10 @@ Result<OpenedLog> LogOpener::open(Fiber& fiber, PartitionKey key, const KnownSyn
         opened.windows = std::move(windows->windows);
         opened.known_committed = std::max(opened.known_committed, windows->known_committed);
     } else if (!opened.log->faulty_from().has_value()) {
+        // Reading replayed records may need their write-back. Its disk error is the cause, and must not stop the node.
+        if (const std::optional<Error> failure = opened.log->failure();
+            failure && windows.is(ErrorCode::LOG_CLOSED))
+            windows = *failure;
         // It may have begun to write what it replayed. The journal keeps whatever it has not stored.
         opened.log->skip_write_back();
         if (is_journaled()) (void)opened.log->close(fiber);

@@ -117,7 +117,8 @@ Result<PartitionTable::PartitionSet> PartitionTable::open_partitions(Fiber& fibe
         Result<OpenedLog> log = opener_.open(own, key, {});
         if (log.ok()) {
             partition = std::make_unique<Partition>(parts_, key, std::move(log).value());
-        } else if (log.is(ErrorCode::IO_ERROR) && on_disk_error == OnDiskError::LEAVE_CLOSED) {
+        } else if ((log.is(ErrorCode::IO_ERROR) || log.is(ErrorCode::NO_SPACE)) &&
+                   on_disk_error == OnDiskError::LEAVE_CLOSED) {
             partition =
                 std::make_unique<Partition>(parts_, key, opener_.placeholder(key, log.error()));
         } else {

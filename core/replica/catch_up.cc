@@ -203,15 +203,19 @@ Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, PartitionKey key, const Copy
     MORTAR_ASSERT(requests_ != nullptr && Sequence(0) < from && from <= through);
     if (env_.clock.now() >= source.give_up_at)
         return make_error(ErrorCode::TIMED_OUT, log_name(key) + " takes long to fetch");
-    if (space_ != nullptr && !space_->may_fetch(key)) {
+    const auto check_space = [&](std::size_t bytes) -> Result<void> {
+        if (space_ == nullptr || space_->may_fetch(key, bytes)) return {};
         MORTAR_SOMETIMES(true, "catch_up: out of space, it fetches no messages");
-        return make_error(
-            ErrorCode::STORAGE_HIGH_WATERMARK,
-            "the disk is too full to fetch messages: delete or purge topics, or free some space");
-    }
-    Result<FetchedRecords> fetched =
-        requests_->fetch(fiber, source.node, source.leader_epoch, key, from, through);
-    if (fetched.ok() && space_ != nullptr) space_->on_accepted(fetched->bytes.size());
+        return make_error(ErrorCode::STORAGE_HIGH_WATERMARK,
+                          "the disk is too full to fetch messages: free some space, or delete or "
+                          "purge topics while both other nodes run");
+    };
+    MORTAR_TRY(check_space(0));
+    FetchedRecords fetched =
+        MORTAR_TRY(requests_->fetch(fiber, source.node, source.leader_epoch, key, from, through));
+    // The fetches of other logs may have taken the space meanwhile.
+    MORTAR_TRY(check_space(fetched.bytes.size()));
+    if (space_ != nullptr) space_->on_accepted(fetched.bytes.size());
     return fetched;
 }
 

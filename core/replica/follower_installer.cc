@@ -101,6 +101,7 @@ void FollowerInstaller::run(Fiber& fiber, NodeId leader, const peer::Install& in
                                         : reconcile_all(fiber, leader, install);
         is_done = result.ok();
         if (result.ok() || result.is(ErrorCode::CANCELLED)) break;
+        last_error_ = result.error();
         const std::string reason = result.error().to_string();
         if (std::exchange(logged, reason) != reason) {
             env_.log.warn("not_installed", {{"leader_epoch", std::to_string(leader_epoch.value)},
@@ -111,6 +112,7 @@ void FollowerInstaller::run(Fiber& fiber, NodeId leader, const peer::Install& in
             result.is(ErrorCode::STORAGE_HIGH_WATERMARK) ? FULL_DISK_RETRY : RECONCILE_RETRY;
         if (!env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, pause)).ok()) break;
     }
+    last_error_.reset();
     if (in_progress_ == leader_epoch) in_progress_.reset();
     if (is_done && is_current() && store_.installed_epoch() == leader_epoch)
         confirm(leader, install);

@@ -34,6 +34,8 @@ class FollowerInstaller {
     // The BULK channels that peers have dialed, on which INSTALLED is sent.
     void on_channel_up(peer::PeerChannel& channel);
     void on_channel_down(const peer::PeerChannel& channel);
+    // Why the last attempt of the installation in progress failed.
+    const std::optional<Error>& last_error() const { return last_error_; }
     void close(Fiber& fiber) { fibers_.cancel_and_join(fiber); }
 
   private:
@@ -65,6 +67,7 @@ class FollowerInstaller {
 
     std::map<NodeId, peer::PeerChannel*> channels_;
     std::optional<LeaderEpoch> in_progress_;
+    std::optional<Error> last_error_;
     Group fibers_;
 };
 

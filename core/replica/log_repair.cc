@@ -34,7 +34,7 @@ LogRepair::LogRepair(Log& log, PromiseStore& store, ReplicatedLogs& logs, PeerRe
 
 Result<void> LogRepair::repair_as_follower(Fiber& fiber, PartitionKey key) {
     if (!follower_.follows(store_.promised_epoch()))
-        return make_error(ErrorCode::STALE_LEADER_EPOCH, "no leader to have it from");
+        return make_error(ErrorCode::STALE_LEADER_EPOCH, "the repair waits for a leader");
     if (is_excluded(key)) return reconcile_excluded(fiber, key);
     // The log matched the leader's at installation, and has received only that leader's records since.
     MORTAR_TRY(repair_from(fiber, key, store_.promised_to(), store_.promised_epoch()));

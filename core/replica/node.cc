@@ -139,8 +139,11 @@ Result<void> ReplicaNode::rejoin_as_blank(Fiber& fiber) {
     follower_.end();
     if (options_.forks != nullptr) MORTAR_TRY(options_.forks->forget(fiber));
     MORTAR_TRY(store_.become_blank(fiber));
-    env_.log.info("restored_node_rejoins",
-                  {{"reason", "the other two nodes have formed the cluster without this one"}});
+    env_.log.warn(
+        "restored_node_rejoins",
+        {{"reason", "the other two nodes have formed the cluster without this one"},
+         {"advice",
+          "it takes their data; to return to the archive, restore all nodes before starting any"}});
     if (options_.on_joined) options_.on_joined({});
     return {};
 }
@@ -358,7 +361,7 @@ ReplicaStatus ReplicaNode::status() const {
     status.leader_epoch = epochs_.current();
     status.is_blank = store_.is_blank();
     status.needs_repair = needs_repair();
-    status.trouble = elections_.last_error();
+    status.trouble = installer_.last_error() ? installer_.last_error() : elections_.last_error();
     if (heartbeats() != nullptr) status.lease_until = heartbeats()->lease().held_until();
     if (const std::optional<KnownLeader> known = tracker_.reachable(is_serving())) {
         status.leader = known->node;

@@ -7,7 +7,7 @@ namespace {
 
 // A record is written to the journal and to its segment.
 constexpr std::uint64_t WRITES_PER_RECORD = 2;
-// What an election leaves: room for one more fetch, and for a start.
+// What an election leaves: room for a deletion, and for a start.
 constexpr std::uint64_t ELECTION_RESERVE_BYTES = 4u << 20;
 
 bool holds_messages(PartitionKey log) {
@@ -26,9 +26,10 @@ bool SpaceBudget::may_append(PartitionKey log) const {
     return !sample_ || !holds_messages(log) || charged_bytes_ < sample_->spare_bytes;
 }
 
-bool SpaceBudget::may_fetch(PartitionKey log) const {
+bool SpaceBudget::may_fetch(PartitionKey log, std::size_t bytes) const {
     if (!sample_ || may_append(log)) return true;
-    return is_needed_() && charged_bytes_ + ELECTION_RESERVE_BYTES < sample_->free_bytes;
+    return is_needed_() && charged_bytes_ + bytes * WRITES_PER_RECORD + ELECTION_RESERVE_BYTES <
+                               sample_->free_bytes;
 }
 
 void SpaceBudget::on_accepted(std::size_t bytes) {

@@ -13,9 +13,9 @@
 
 namespace mortar {
 
+// Once everything that the node has accepted is written.
 struct SpaceSample {
-    // Beyond the reserve for metadata, once everything that the node has accepted is written.
-    std::uint64_t spare_bytes = 0;
+    std::uint64_t spare_bytes = 0;  // beyond the reserve for metadata
     std::uint64_t free_bytes = 0;
 };
 
@@ -28,7 +28,7 @@ class SpaceBudget {
     void on_sample(const SpaceSample& space);
     bool may_append(PartitionKey log) const;
     // An election may also use the reserve, because without a leader nothing can be deleted.
-    bool may_fetch(PartitionKey log) const;
+    bool may_fetch(PartitionKey log, std::size_t bytes = 0) const;
     void on_accepted(std::size_t bytes);
 
   private:

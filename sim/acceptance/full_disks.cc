@@ -1,4 +1,4 @@
-// The disks of all nodes stay full, so there is no better node to lead. Each remedy must still free space on each of them.
+// Disks that stay full until the operator removes data, with the production sizes of the reserve and the journal.
 #include <algorithm>
 #include <array>
 
@@ -21,6 +21,13 @@ constexpr Duration REMEDY_WORKS_WITHIN = seconds(30);
 void use_production_reserve(BrokerOptions& options) {
     options.reserve_bytes = RESERVE_BYTES_DEFAULT;
     options.journal = {};
+    options.tail_cache_bytes = TAIL_CACHE_BYTES_DEFAULT;
+}
+
+// As if the removed topics had been that large.
+void enlarge_disks(DrillCluster& cluster) {
+    for (const auto& broker : cluster.brokers())
+        broker->node().disk().faults().capacity_bytes = DiskFaults{}.capacity_bytes;
 }
 
 std::uint64_t largest_replica_bytes(DrillCluster& cluster, PartitionKey log) {
@@ -51,14 +58,13 @@ Result<void> apply_remedy(DrillCluster& cluster, TestClient& client, const std::
     return {};
 }
 
-}  // namespace
-
-Result<void> accept_full_disks(Site& site) {
+// There is no better node to lead.
+Result<void> fill_all_disks(Site& site) {
     DrillCluster& cluster = site.cluster();
     Rng& rng = cluster.rng();
     TestClient client(cluster);
     std::array<std::string, 3> topics = {"deleted", "purged", "limited"};
-    std::ranges::rotate(topics, topics.begin() + rng.below(topics.size()));
+    std::rotate(topics.begin(), topics.begin() + rng.below(topics.size()), topics.end());
     std::map<std::string, PartitionKey> logs;
     for (const std::string& topic : topics) {
         logs[topic] = MORTAR_TRY(client.create_topic(topic));
@@ -97,11 +103,85 @@ Result<void> accept_full_disks(Site& site) {
     MORTAR_TRY(client.seek("kept", "abandoned", first.next()));
     MORTAR_TRY(client.delete_group("abandoned"));
 
-    // As if the topics had been that large.
-    for (const auto& broker : cluster.brokers())
-        broker->node().disk().faults().capacity_bytes = DiskFaults{}.capacity_bytes;
+    enlarge_disks(cluster);
     MORTAR_TRY(site.publish("kept"));
-    MORTAR_TRY(site.fail_over());
+    return site.fail_over();
+}
+
+// 8 MiB, spread so that all of it waits in the journal for its write-back.
+Result<void> publish_spread(TestClient& client) {
+    constexpr std::uint16_t PARTITION_COUNT = 16;
+    const PartitionKey log = MORTAR_TRY(client.create_topic("spread", PARTITION_COUNT));
+    for (int round = 0; round < 8; ++round) {
+        for (std::uint16_t i = 0; i < PARTITION_COUNT; ++i)
+            MORTAR_TRY(client.publish(sibling(log, i), 1, 64u << 10));
+    }
+    return {};
+}
+
+bool fails_during_write_back(DrillCluster& cluster, BrokerNode& broker) {
+    const MonoTime limit = cluster.world().now() + JournalOptions().clean_interval + seconds(5);
+    while (cluster.world().now() < limit) {
+        cluster.wait(seconds(1));
+        if (!broker.is_ready()) return true;
+        const NodeStatus status = broker.broker()->node_status();
+        if (status.closed_partition_count > 0 || (status.storage && status.storage->is_failing))
+            return true;
+    }
+    return false;
+}
+
+Result<void> fill_before_the_write_back(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    TestClient client(cluster);
+    // The first cleaning after a start comes early.
+    cluster.wait(seconds(4));
+    MORTAR_TRY(publish_spread(client));
+    BrokerNode& full = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
+    SimDisk& disk = full.node().disk();
+    const std::uint64_t used_bytes = disk.faults().capacity_bytes = disk.used_bytes();
+    cluster.wait(JournalOptions().clean_interval + seconds(5));
+    if (cluster.rng().one_in(2)) {
+        MORTAR_TRY(client.purge("spread"));
+    } else {
+        // Replayed records that the cache cannot hold keep their log from opening.
+        full.configure = [](BrokerOptions& options) {
+            use_production_reserve(options);
+            options.tail_cache_bytes = 1;
+        };
+        if (cluster.rng().one_in(2)) cluster.restart(full);
+        MORTAR_TRY(cluster.delete_topic("spread"));
+    }
+    return cluster.await("a node is freed without room for its write-back", REMEDY_WORKS_WITHIN * 2,
+                         [&] { return disk.used_bytes() + RESERVE_BYTES_DEFAULT < used_bytes; });
+}
+
+// The follower lacks more than it has room for, and no leader serves without it.
+Result<void> elect_with_a_full_follower(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    BrokerNode& full = *cluster.brokers().back();
+    SimDisk& disk = full.node().disk();
+    disk.faults().capacity_bytes = disk.used_bytes() + (6u << 20);
+    cluster.wait(seconds(4));
+    TestClient client(cluster);
+    MORTAR_TRY(publish_spread(client));
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_leader(REMEDY_WORKS_WITHIN));
+    cluster.kill(leader);
+    MORTAR_TRY(cluster.expect(!fails_during_write_back(cluster, full),
+                              "a node fetches no more than it can write back"));
+    cluster.start(leader);
+    return cluster.delete_topic("spread");
+}
+
+}  // namespace
+
+Result<void> accept_full_disks(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    MORTAR_TRY(fill_all_disks(site));
+    MORTAR_TRY(cluster.rng().one_in(2) ? fill_before_the_write_back(site)
+                                       : elect_with_a_full_follower(site));
+    enlarge_disks(cluster);
+    MORTAR_TRY(cluster.await_healthy());
     return site.expect_acknowledged();
 }
 

@@ -83,12 +83,12 @@ if(NOT MORTAR_ASAN)
   add_test(NAME process.wall_clock COMMAND ${OWN_NETWORK}
     python3 -B ${PROCESS_DIR}/broker/wall_clock_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:shift_clock>)
   set_tests_properties(process.wall_clock PROPERTIES TIMEOUT 300)
-  foreach(suite Failover FullFollower LostFiles Restores)
+  foreach(suite Failover FullFollower FullJournal LostFiles Restores)
     add_test(NAME process.second_faults_${suite} COMMAND ${OWN_NETWORK}
       python3 -B ${PROCESS_DIR}/broker/second_faults_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:hold_writes> ${suite})
     set_tests_properties(process.second_faults_${suite} PROPERTIES TIMEOUT 600 SKIP_REGULAR_EXPRESSION "OK [(]skipped")
   endforeach()
-  set_tests_properties(process.second_faults_LostFiles PROPERTIES LABELS full)
+  set_tests_properties(process.second_faults_FullJournal process.second_faults_LostFiles PROPERTIES LABELS full)
   foreach(scenario held_writes held_writes_in_format_1 corrupt_creation frozen frozen_and_corrupt)
     add_test(NAME process.young_topic_${scenario} COMMAND ${OWN_NETWORK}
       ${PROCESS_DIR}/broker/young_topic_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:hold_writes> ${scenario})

@@ -3,7 +3,7 @@
 
 usage: second_faults_test.py BIN_DIRECTORY HOLD_WRITES_LIBRARY [TEST...]
 """
-import os
+import contextlib
 import shutil
 import subprocess
 import sys
@@ -163,7 +163,7 @@ class LostFiles(ClusterTest):
         self.assertIn("will rejoin", checked.stderr)
 
 
-class FullFollower(ClusterTest):
+class SmallDiskTest(ClusterTest):
     def setUp(self):
         super().setUp()
         self.full = self.cluster.nodes[2]
@@ -175,12 +175,24 @@ class FullFollower(ClusterTest):
         self.addCleanup(subprocess.run, ["umount", "--lazy", self.full.data], check=True)
         shutil.copytree(kept, self.full.data, dirs_exist_ok=True)
         self.cluster.start_new()
-        self.cluster.create_topic("large")
-        publish_bulk(self.cluster, "large", 200)
-        wait_until(lambda: self.free_bytes() < 2 * RESERVE_BYTES_MIN, "the follower is nearly full")
+        reserve = self.full.data / "journal/reserve"
+        wait_until(lambda: reserve.exists() and reserve.stat().st_size == 8 * MIB, "the follower has its reserve file")
 
     def free_bytes(self):
         return shutil.disk_usage(self.full.data).free
+
+    def fill(self, name):
+        with open(self.full.data / name, "wb", buffering=0) as file, contextlib.suppress(OSError):
+            while True:
+                file.write(bytes(MIB))
+
+
+class FullFollower(SmallDiskTest):
+    def setUp(self):
+        super().setUp()
+        self.cluster.create_topic("large")
+        publish_bulk(self.cluster, "large", 200)
+        wait_until(lambda: self.free_bytes() < 2 * RESERVE_BYTES_MIN, "the follower is nearly full")
 
     def elect(self):
         self.restart(wait_until(self.cluster.leader, "a node leads"))
@@ -211,20 +223,76 @@ class FullFollower(ClusterTest):
         self.expect_freed()
 
     def test_it_starts_and_is_freed_after_others_took_the_last_byte(self):
-        def fill(name):
-            with open(self.full.data / name, "wb", buffering=0) as file:
-                os.posix_fallocate(file.fileno(), 0, self.free_bytes())
-
-        fill("first")
+        self.fill("first")
         wait_until(lambda: "disk_reserve_released" in self.full.log(), "the reserve is released")
         self.cluster.kill(self.full)
-        if self.free_bytes() > 0:
-            fill("second")
+        self.fill("second")
         self.cluster.start(self.full)
         wait_until(lambda: self.full.status().get("leader_id"), "the follower has started")
         cli(self.cluster, "topics", "delete", "large", "--yes")
         wait_until(lambda: self.free_bytes() > RESERVE_BYTES_MIN, "the follower is freed")
         wait_until(lambda: is_level(self.cluster), "the follower has caught up")
+
+
+class FullJournal(SmallDiskTest):
+    """With several partitions, the journal holds records that have yet to be written to their segments."""
+
+    def publish(self, partition_count, mebibytes):
+        cli(self.cluster, "topics", "create", "large", "--partitions", partition_count)
+        lines = b"".join(b"%d:" % number + b"x" * (MIB // 64) + b"\n" for number in range(mebibytes * 64))
+        cli(self.cluster, "produce", "large", "--key-sep", ":", given=lines)
+
+    def expect_freed_by(self, remedy):
+        cli(self.cluster, "topics", remedy, "large", "--yes")
+        wait_until(lambda: self.free_bytes() > 24 * MIB, "the follower is freed")
+        wait_until(lambda: is_level(self.cluster), "the follower has caught up")
+
+    def fill_before_the_write_back(self):
+        self.publish(256, 32)
+        wait_until(lambda: is_level(self.cluster), "the follower has all records")
+        self.fill("other")
+        wait_until(lambda: "partition_log_closed" in self.full.log(), "the write-back fails")
+
+    def test_an_election_that_needs_the_follower_leaves_room_for_a_deletion(self):
+        self.publish(16, 250)
+        leader = wait_until(self.cluster.leader, "a node leads")
+        self.cluster.kill(leader)
+        wait_until(lambda: self.free_bytes() < RESERVE_BYTES_MIN, "the follower uses its reserve")
+        wait_until(lambda: "too full to fetch" in self.full.status().get("trouble", ""), "it says why there is no leader")
+        # A clean shutdown writes the journal back.
+        self.full.process.terminate()
+        self.full.process.wait()
+        self.assertNotIn("NO_SPACE", self.full.log())
+        self.restart(self.full)
+        self.cluster.start(leader)
+        self.expect_freed_by("delete")
+
+    def test_a_deletion_frees_it_after_others_took_the_room_for_the_write_back(self):
+        self.fill_before_the_write_back()
+        self.expect_freed_by("delete")
+
+    def test_a_deletion_frees_it_after_acknowledgements_took_what_they_could(self):
+        self.cluster.create_topic("small")
+        cli(self.cluster, "produce", "small", given=b"message\n" * 2000)
+        self.fill_before_the_write_back()
+        with self.cluster.client() as client, client.consume("small", group="g", prefetch=1) as consumer:
+            for _ in range(2000):
+                consumer.ack(consumer.receive(timeout=PATIENCE_SECONDS))
+        wait_until(lambda: "journal_write_failed" in self.full.log(), "the journal is refused")
+        self.assertGreater(self.free_bytes(), MIB)
+        self.expect_freed_by("delete")
+
+    def test_a_purge_frees_it_after_others_took_the_room_for_the_write_back(self):
+        self.fill_before_the_write_back()
+        self.expect_freed_by("purge")
+
+    def test_it_starts_again_and_again_without_room_for_the_write_back(self):
+        self.fill_before_the_write_back()
+        for _ in range(2):
+            self.restart(self.full)
+            wait_until(lambda: self.full.status().get("leader_id"), "the follower has started")
+            wait_until(lambda: "NO_SPACE" in self.full.log().rpartition(" ready ")[2], "the write-back fails again")
+        self.expect_freed_by("delete")
 
 
 class Restores(ClusterTest):

@@ -28,7 +28,8 @@ TEST(SpaceBudget, an_election_may_use_the_reserve_but_not_the_last_of_it) {
     SpaceBudget budget([] { return true; }, nullptr);
     budget.on_sample({0, 6 * MIB});
     EXPECT_FALSE(budget.may_append(MESSAGES));
-    EXPECT_TRUE(budget.may_fetch(MESSAGES));
+    EXPECT_TRUE(budget.may_fetch(MESSAGES, MIB / 2));
+    EXPECT_FALSE(budget.may_fetch(MESSAGES, MIB));
     budget.on_accepted(MIB);
     EXPECT_FALSE(budget.may_fetch(MESSAGES));
 }

@@ -384,10 +384,21 @@ Result<bool> Election::resolve_by_metadata(Fiber& fiber, LeaderEpoch leader_epoc
 Result<void> Election::take_copies_or_give_way(Fiber& fiber, const Choice& choice,
                                                ElectionWon& won) {
     const MonoTime now = env_.clock.now();
-    const std::optional<NodeId> nearer =
-        now < may_give_way_at_ ? std::nullopt : nearer_voter(choice, promises_, options_.self);
+    const auto find_nearer = [&](const Choice& among) {
+        return now < may_give_way_at_ ? std::nullopt
+                                      : nearer_voter(among, promises_, options_.self);
+    };
+    std::optional<NodeId> nearer = find_nearer(choice);
+    Result<void> taken = take_metadata(fiber, choice, won);
+    if (taken.ok() && !nearer) {
+        // A level voter seems to lack the logs whose deletion this node had missed.
+        Choice existing = choice;
+        std::erase_if(existing.logs,
+                      [this](const LogChoice& each) { return logs_.find(each.log) == nullptr; });
+        nearer = find_nearer(existing);
+    }
     give_up_at_ = nearer ? now + FETCH_PATIENCE : NEVER;
-    const Result<void> taken = take_copies(fiber, choice, won);
+    if (taken.ok()) taken = take_copies(fiber, choice, won);
     give_up_at_ = NEVER;
     const bool is_too_much =
         taken.is(ErrorCode::TIMED_OUT) || taken.is(ErrorCode::STORAGE_HIGH_WATERMARK);
@@ -415,7 +426,6 @@ Result<void> Election::take_metadata(Fiber& fiber, const Choice& choice, Electio
 }
 
 Result<void> Election::take_copies(Fiber& fiber, const Choice& choice, ElectionWon& won) {
-    MORTAR_TRY(take_metadata(fiber, choice, won));
     std::set<PartitionKey> keys;
     for (const auto& [node, given] : promises_) {
         for (const peer::CopyReport& copy : given.copies)

@@ -128,11 +128,11 @@ DiskState::DiskState() {
 }
 
 std::optional<InodeNumber> DiskState::find(const std::string& path) const {
-    return walk(path, false);
+    return cached_paths_.get(path, [&] { return walk(path, false); });
 }
 
 std::optional<InodeNumber> DiskState::find_durable(const std::string& path) const {
-    return walk(path, true);
+    return durable_paths_.get(path, [&] { return walk(path, true); });
 }
 
 std::optional<InodeNumber> DiskState::walk(const std::string& path, bool durable) const {
@@ -154,15 +154,15 @@ std::optional<InodeNumber> DiskState::walk(const std::string& path, bool durable
 }
 
 Inode& DiskState::inode(InodeNumber number) {
-    const auto found = inodes_.find(number);
-    MORTAR_ASSERT(found != inodes_.end());
-    return found->second;
+    return const_cast<Inode&>(std::as_const(*this).inode(number));
 }
 
 const Inode& DiskState::inode(InodeNumber number) const {
-    const auto found = inodes_.find(number);
-    MORTAR_ASSERT(found != inodes_.end());
-    return found->second;
+    return *recent_inodes_.get(number, [&] {
+        const auto found = inodes_.find(number);
+        MORTAR_ASSERT(found != inodes_.end());
+        return &found->second;
+    });
 }
 
 InodeNumber DiskState::create(InodeNumber folder, const std::string& name, bool is_folder) {
@@ -194,6 +194,7 @@ void DiskState::unlink(InodeNumber number) {
 }
 
 void DiskState::change_names(std::vector<NameEdit> edits) {
+    cached_paths_.clear();
     for (const NameEdit& edit : edits) {
         auto& names = inode(edit.folder).cached_names;
         if (edit.inode == NO_INODE) {
@@ -227,6 +228,7 @@ void DiskState::commit_folder(InodeNumber folder, std::uint64_t before_change) {
 }
 
 void DiskState::apply_durable(NameEdit& edit) {
+    durable_paths_.clear();
     const auto found = inodes_.find(edit.folder);
     if (found == inodes_.end()) return;  // the folder itself is gone
     found->second.durable_names_stamp = new_stamp();
@@ -454,6 +456,7 @@ void DiskState::lose_power(const PowerImage& image) {
             apply_durable(edit);
     }
     pending_.clear();
+    cached_paths_.clear();
     std::vector<InodeNumber> files;
     for (auto& [number, inode] : inodes_) {
         inode.open_count = 0;
@@ -582,6 +585,7 @@ void DiskState::collect_garbage() {
         for (const auto& [name, number] : folder.durable_names)
             reach(number);
     }
+    recent_inodes_.clear();
     std::erase_if(inodes_,
                   [&reached](const auto& entry) { return !reached.contains(entry.first); });
 }

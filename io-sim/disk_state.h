@@ -26,6 +26,7 @@
 
 #include "core/base/bytes.h"
 #include "core/env/rng.h"
+#include "io-sim/lookup_cache.h"
 
 namespace mortar::sim {
 
@@ -230,6 +231,10 @@ class DiskState {
     std::uint64_t next_change_ = 1;
     std::uint64_t used_bytes_ = 0;
     std::size_t names_gone_ = 0;  // since garbage was collected
+    // The checkers read the same few files after every operation.
+    mutable LookupCache<std::string, std::optional<InodeNumber>> cached_paths_;
+    mutable LookupCache<std::string, std::optional<InodeNumber>> durable_paths_;
+    mutable LookupCache<InodeNumber, const Inode*> recent_inodes_;
 };
 
 // Images that differ, for a state with this many unsynced items: at most bound, the extreme ones

@@ -367,9 +367,13 @@ Result<void> Broker::build_peer_checks(Fiber& fiber) {
     for (const PeerConfig& peer : options_.config.peers) {
         if (peer.node_id != options_.config.node_id) guard.peers.push_back(peer.node_id);
     }
-    guard.has_quorum = [&parts] {
-        return parts.replica->status().quorum_state != QuorumState::READ_ONLY;
+    guard.working_epoch = [&parts]() -> std::optional<LeaderEpoch> {
+        const ReplicaStatus status = parts.replica->status();
+        if (status.quorum_state == QuorumState::READ_ONLY) return std::nullopt;
+        return status.leader_epoch;
     };
+    // The term histories fork with that election, so the peer is also refused after a restart.
+    guard.on_copy = [&parts] { parts.replica->request_election(); };
     guard.on_outdated = [this] { stop(); };
     guard.is_restored = is_restored();
     guard.forks = parts.forks.get();

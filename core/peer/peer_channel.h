@@ -36,6 +36,8 @@ class PeerChannel {
     }
     // Not yet written to the socket.
     virtual std::size_t queued_bytes() const = 0;
+    // Also of a frame that is not complete yet.
+    virtual std::uint64_t received_bytes() const = 0;
     // Notified whenever queued_bytes has fallen, and when the channel has closed.
     virtual Event& drained() = 0;
     virtual bool is_closed() const = 0;

@@ -40,6 +40,7 @@ Result<void> PeerFrameReader::fill(Fiber& fiber, const ReadLimits& limits) {
     if (*received == 0) return make_error(ErrorCode::CONNECTION_CLOSED, "closed by the peer");
     MORTAR_ASSERT(*received <= room.size());
     end_ += *received;
+    received_bytes_ += *received;
     return {};
 }
 

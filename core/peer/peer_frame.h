@@ -29,6 +29,7 @@ class PeerFrameReader {
 
     Result<FrameView> read(Fiber& fiber, const ReadLimits& limits);
     std::size_t capacity_bytes() const { return capacity_bytes_; }
+    std::uint64_t received_bytes() const { return received_bytes_; }
 
     static constexpr std::size_t CAPACITY_BYTES_MIN = 4 * 1024;
     // More is kept only inside a frame that is larger.
@@ -47,6 +48,7 @@ class PeerFrameReader {
     std::size_t capacity_bytes_ = 0;
     std::size_t next_ = 0;  // first byte not handed out yet
     std::size_t end_ = 0;   // behind the last byte received
+    std::uint64_t received_bytes_ = 0;
 };
 
 }  // namespace mortar::peer

@@ -46,6 +46,7 @@ class Channel final : public PeerChannel {
         ready_.notify_one();
     }
     std::size_t queued_bytes() const override { return queued_bytes_; }
+    std::uint64_t received_bytes() const override { return reader_.received_bytes(); }
     Event& drained() override { return drained_; }
     bool is_closed() const override { return !closed_because_.empty(); }
     void close() override { close_because("closed by this node"); }

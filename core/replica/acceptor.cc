@@ -49,12 +49,15 @@ void Acceptor::on_pre_vote(peer::PeerChannel& channel, const peer::PreVote& pre_
     if (!epochs_.observe_from(channel.peer(), peer::Op::PRE_VOTE, previous)) return;
     peer::PreVoteReply reply;
     reply.candidate_epoch = pre_vote.candidate_epoch;
-    reply.is_yes = may_vote() && pre_vote.candidate_epoch > store_.promised_epoch();
+    // On slow disks or links, candidates would otherwise overtake each other for ever.
+    const bool is_busy = is_voting() || election_.is_gathering();
+    reply.is_yes = !is_busy && may_vote() && pre_vote.candidate_epoch > store_.promised_epoch();
     reply.is_blank = store_.is_blank();
     reply.promised_epoch = store_.promised_epoch();
     refused_pre_vote_.reset();
     if (!reply.is_yes) refused_pre_vote_ = RefusedPreVote{&channel, pre_vote};
     channel.send_message(reply);
+    election_.ask_again(channel.peer());
 }
 
 Result<void> Acceptor::on_prepare(Fiber& fiber, peer::PeerChannel& channel,
@@ -67,6 +70,14 @@ Result<void> Acceptor::on_prepare(Fiber& fiber, peer::PeerChannel& channel,
         refuse(channel, peer::Op::PREPARE);
         return {};
     }
+    ++voting_count_;
+    Result<void> voted = vote(fiber, channel, prepare);
+    --voting_count_;
+    return voted;
+}
+
+Result<void> Acceptor::vote(Fiber& fiber, peer::PeerChannel& channel,
+                            const peer::Prepare& prepare) {
     // Other saves may go first, and meanwhile the node may hear the leader or be elected itself.
     const auto leave_old_epoch = [&] {
         if (!may_vote()) return false;

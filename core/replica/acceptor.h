@@ -33,6 +33,9 @@ class Acceptor {
     // No lease is in force: neither one that this node granted nor its own.
     bool may_vote() const;
 
+    // A vote for another node is being saved.
+    bool is_voting() const { return voting_count_ > 0; }
+
     // From candidates.
     void on_pre_vote(peer::PeerChannel& channel, const peer::PreVote& pre_vote);
     Result<void> on_prepare(Fiber& fiber, peer::PeerChannel& channel, const peer::Prepare& prepare);
@@ -54,6 +57,7 @@ class Acceptor {
         peer::PreVote request;
     };
 
+    Result<void> vote(Fiber& fiber, peer::PeerChannel& channel, const peer::Prepare& prepare);
     Result<bool> adopt(Fiber& fiber, NodeId leader, LeaderEpoch leader_epoch);
     void refuse(peer::PeerChannel& channel, peer::Op op) const;
 
@@ -72,6 +76,7 @@ class Acceptor {
     const Lineage& lineage_;
     std::function<bool()> needs_repair_;
     std::optional<RefusedPreVote> refused_pre_vote_;  // the latest, while its channel is up
+    std::size_t voting_count_ = 0;
 };
 
 }  // namespace mortar

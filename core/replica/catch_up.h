@@ -84,6 +84,10 @@ class CatchUp {
     Result<void> settle(Fiber& fiber);
     // This node has promised a higher leader_epoch: who waits for a peer's answer does not any more.
     void on_promised();
+    // Requests to peers that are made from now on fail with TIMED_OUT at this time.
+    void limit_requests(MonoTime limit) {
+        if (requests_ != nullptr) requests_->set_limit(limit);
+    }
     // Nothing is changed for the sake of an epoch that is over: STALE_LEADER_EPOCH.
     Result<void> still(LeaderEpoch leader_epoch) const;
     // Of any log of the node.

@@ -18,6 +18,8 @@ namespace {
 
 // If the voter that it gave way to cannot lead either, a node fetches after all.
 constexpr Duration GIVE_WAY_SPACING = seconds(5);
+// For responses that are under way when a candidate's patience ends.
+constexpr Duration RESPONSE_PATIENCE = milliseconds(500);
 
 std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseStore& store) {
     std::vector<peer::CopyReport> reports;
@@ -201,7 +203,8 @@ std::string Election::missing_votes() const {
         is_all_blank = is_all_blank && vote->second.is_blank;
         if (vote->second.is_blank) add(others, node, " is blank");
         if (!vote->second.is_yes)
-            add(others, node, " votes for nobody: it hears a leader, or started a moment ago");
+            add(others, node,
+                " votes for nobody: it hears a leader, is in an election, or started a moment ago");
     }
     if (is_all_blank && !silent.empty())
         return fmt::format("the first start needs all {} nodes: {}", options_.nodes.size(), silent);
@@ -225,7 +228,7 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     promises_.clear();
     is_refused_ = false;
     successor_.reset();
-    MORTAR_TRY(store_.promise(fiber, leader_epoch, options_.self, may_vote));
+    MORTAR_TRY(vote_for_self(fiber, leader_epoch, may_vote));
     // What followed an older leader stops, and must have stopped: a cut that it had begun would take away what is chosen now.
     catch_up_.on_promised();
     const Mutex::Guard moving =
@@ -235,7 +238,9 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     promises_[options_.self] = own_promise(logs_, store_, leader_epoch);
     ask_all(peer::Prepare{leader_epoch});
 
+    is_gathering_ = true;
     Result<Choice> collected = collect(fiber, leader_epoch);
+    is_gathering_ = false;
     if (collected.is(ErrorCode::UNCLEAN_ELECTION_REJECTED)) {
         Choice rejected = choose();
         if (MORTAR_TRY(resolve_by_metadata(fiber, leader_epoch, rejected)))
@@ -271,8 +276,16 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     return won;
 }
 
+Result<void> Election::vote_for_self(Fiber& fiber, LeaderEpoch leader_epoch,
+                                     const std::function<bool()>& may_vote) {
+    is_gathering_ = true;
+    Result<void> promised = store_.promise(fiber, leader_epoch, options_.self, may_vote);
+    is_gathering_ = false;
+    return promised;
+}
+
 Result<Choice> Election::collect(Fiber& fiber, LeaderEpoch leader_epoch) {
-    const MonoTime deadline = deadline_after(env_.clock, ELECTION_TIMEOUT);
+    const MonoTime asked_at = env_.clock.now();
     while (true) {
         MORTAR_TRY(still(leader_epoch));
         Choice choice = choose();
@@ -280,16 +293,25 @@ Result<Choice> Election::collect(Fiber& fiber, LeaderEpoch leader_epoch) {
             choice.outcome == ChoiceOutcome::CHOSEN || choice.outcome == ChoiceOutcome::FIRST_START;
         if (is_settled) return choice;
         const bool all_answered = promises_.size() == options_.nodes.size();
-        Result<void> waited;
-        if (!all_answered) waited = changed_.wait(fiber, deadline);
-        if (waited.is(ErrorCode::CANCELLED)) return waited.error();
-        if (!all_answered && waited.ok()) continue;
+        const MonoTime deadline =
+            asked_at + (is_vote_being_saved() ? SLOW_VOTE_TIMEOUT : ELECTION_TIMEOUT);
+        if (!all_answered && env_.clock.now() < deadline) {
+            const Result<void> waited = changed_.wait(fiber, deadline);
+            if (waited.is(ErrorCode::CANCELLED)) return waited.error();
+            continue;
+        }
         MORTAR_SOMETIMES(choice.outcome == ChoiceOutcome::UNCLEAN, "election: unclean, rejected");
         return make_error(choice.outcome == ChoiceOutcome::UNCLEAN
                               ? ErrorCode::UNCLEAN_ELECTION_REJECTED
                               : ErrorCode::ELECTION_TIMEOUT,
                           choice.reason);
     }
+}
+
+bool Election::is_vote_being_saved() const {
+    return std::ranges::any_of(votes_, [this](const auto& each) {
+        return each.second.is_yes && !promises_.contains(each.first);
+    });
 }
 
 Choice Election::choose() const {
@@ -398,7 +420,10 @@ Result<void> Election::take_copies_or_give_way(Fiber& fiber, const Choice& choic
         nearer = find_nearer(existing);
     }
     give_up_at_ = nearer ? now + FETCH_PATIENCE : NEVER;
+    if (nearer)
+        catch_up_.limit_requests(std::max(give_up_at_, env_.clock.now()) + RESPONSE_PATIENCE);
     if (taken.ok()) taken = take_copies(fiber, choice, won);
+    catch_up_.limit_requests(NEVER);
     give_up_at_ = NEVER;
     const bool is_too_much =
         taken.is(ErrorCode::TIMED_OUT) || taken.is(ErrorCode::STORAGE_HIGH_WATERMARK);
@@ -412,6 +437,8 @@ Result<void> Election::take_copies_or_give_way(Fiber& fiber, const Choice& choic
 }
 
 Result<void> Election::take_metadata(Fiber& fiber, const Choice& choice, ElectionWon& won) {
+    if (options_.forks != nullptr && !choice.logs.empty())
+        MORTAR_TRY(options_.forks->before_fetch(fiber, choice.logs.front().node_id));
     if (!holds_metadata(logs_)) MORTAR_TRY(store_.join(fiber, won.cluster_id));
     MORTAR_TRY(take_copy(fiber, won.leader_epoch, METADATA_LOG, choice));
     for (const auto& [node, given] : promises_) {
@@ -490,6 +517,13 @@ Result<void> Election::keep_own_copy(const LogChoice& chosen) const {
                       log_name(chosen.log) + " was chosen here, but failed: it is read again");
 }
 
+void Election::ask_again(NodeId node) {
+    // This node's own vote is there once it is durable.
+    if (!is_gathering_ || !promises_.contains(options_.self) || promises_.contains(node)) return;
+    if (peer::PeerChannel* channel = peers_->channel(node, peer::Lane::CONTROL))
+        channel->send_message(peer::Prepare{asked_epoch_});
+}
+
 void Election::on_pre_vote_reply(NodeId node, const peer::PreVoteReply& reply) {
     if (reply.candidate_epoch != asked_epoch_) return;
     votes_[node] = reply;
@@ -502,8 +536,13 @@ void Election::on_promise(NodeId node, peer::PromiseGiven promise) {
     changed_.notify_all();
 }
 
-void Election::on_refused(NodeId, LeaderEpoch promised_epoch) {
+void Election::on_refused(NodeId node, LeaderEpoch promised_epoch) {
     if (promised_epoch > asked_epoch_) is_refused_ = true;
+    on_voter_lost(node);
+}
+
+void Election::on_voter_lost(NodeId node) {
+    votes_.erase(node);
     changed_.notify_all();
 }
 

@@ -36,6 +36,8 @@ namespace mortar {
 
 inline constexpr Duration PRE_VOTE_TIMEOUT = milliseconds(300);
 inline constexpr Duration ELECTION_TIMEOUT = milliseconds(1000);
+// For a voter that has agreed in the pre-vote and stays connected. Saving a vote takes three syncs.
+inline constexpr Duration SLOW_VOTE_TIMEOUT = seconds(5);
 // A candidate that is still fetching after this long gives way to a voter that lacks much less.
 inline constexpr Duration FETCH_PATIENCE = milliseconds(100);
 inline constexpr std::size_t DURABLE_FIBERS_MAX = 8;  // logs that are made durable at one time
@@ -108,16 +110,26 @@ class Election {
                             const std::function<bool()>& may_vote,
                             const std::function<void()>& on_majority);
 
+    // In run, until the votes are in.
+    bool is_gathering() const { return is_gathering_; }
+
+    // That node may vote now, but was away or inside a lease when it was asked.
+    void ask_again(NodeId node);
+
     void on_pre_vote_reply(NodeId node, const peer::PreVoteReply& reply);
     void on_promise(NodeId node, peer::PromiseGiven promise);
     void on_refused(NodeId node, LeaderEpoch promised_epoch);
+    void on_voter_lost(NodeId node);
     // Another candidate was promised more, or the node stops: the wait ends.
     void wake() { changed_.notify_all(); }
 
   private:
     template <class Message>
     void ask_all(const Message& message);
+    Result<void> vote_for_self(Fiber& fiber, LeaderEpoch leader_epoch,
+                               const std::function<bool()>& may_vote);
     Result<Choice> collect(Fiber& fiber, LeaderEpoch leader_epoch);
+    bool is_vote_being_saved() const;
     Choice choose() const;
     Result<void> still(LeaderEpoch leader_epoch) const;
     void log_votes(LeaderEpoch leader_epoch, const Choice& choice) const;
@@ -142,6 +154,7 @@ class Election {
     std::map<NodeId, peer::PreVoteReply> votes_;
     std::map<NodeId, peer::PromiseGiven> promises_;
     bool is_refused_ = false;
+    bool is_gathering_ = false;
     MonoTime give_up_at_ = NEVER;  // fetching
     std::optional<NodeId> successor_;
     MonoTime may_give_way_at_{};

@@ -144,6 +144,8 @@ Result<void> FollowerInstaller::reconcile_all(Fiber& fiber, NodeId leader,
                                               const peer::Install& install) {
     const LeaderEpoch leader_epoch = install.leader_epoch;
     const CopySource metadata{leader, leader_epoch, end_in(base_of(install), METADATA_LOG)};
+    if (options_.forks != nullptr && !install.base.empty())
+        MORTAR_TRY(options_.forks->before_fetch(fiber, leader));
     if (!holds_metadata(logs_)) MORTAR_TRY(store_.join(fiber, install.cluster_id));
     MORTAR_TRY(catch_up_.settle(fiber));
     MORTAR_TRY(catch_up_.reconcile(fiber, METADATA_LOG, metadata));
@@ -249,6 +251,7 @@ Result<void> FollowerInstaller::learn_commit(Fiber& fiber, const CopySource& sou
     const std::optional<KnownLeader> known = tracker_.last_known();
     if (!known || known->leader_epoch != leader_epoch) return {};
     const LogEnd committed{known->metadata_commit_seq, leader_epoch};
+    if (options_.forks != nullptr) MORTAR_TRY(options_.forks->before_fetch(fiber, source.node));
     MORTAR_TRY(catch_up_.fill(fiber, METADATA_LOG, {source.node, leader_epoch, committed}));
     MORTAR_TRY(catch_up_.still(leader_epoch));
     logs_.find(METADATA_LOG)->advance_commit(committed.last);

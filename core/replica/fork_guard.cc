@@ -100,20 +100,21 @@ Result<void> ForkGuard::on_terms(Fiber& fiber, peer::PeerChannel& channel,
 
 void ForkGuard::review(NodeId node, Peer& peer) {
     if (peer.refusal) return;
-    std::string cause;
     if (const std::optional<LeaderEpoch> fork = find_fork(own_, peer.history)) {
         MORTAR_SOMETIMES(true, "terms: a peer has forked");
-        cause = fmt::format(
-            "their histories differ in leader epoch {}, as after disks were put back to older "
-            "copies",
-            fork->value);
+        refuse(node, peer,
+               fmt::format("their histories differ in leader epoch {}, as after disks were put "
+                           "back to older copies",
+                           fork->value));
     } else if (store_.is_blank() && own_.cluster_id != peer.history.cluster_id &&
                has_established(own_) && !peer.history.terms.empty()) {
         MORTAR_SOMETIMES(true, "terms: a blank node holds the data of another cluster");
-        cause = "this node has no replica/state, but still holds the data of another cluster";
-    } else {
-        return;
+        refuse(node, peer,
+               "this node has no replica/state, but still holds the data of another cluster");
     }
+}
+
+void ForkGuard::refuse(NodeId node, Peer& peer, const std::string& cause) {
     peer.refusal =
         make_error(ErrorCode::INVALID_CONFIG,
                    fmt::format("node {} and this node are in different clusters: {}; "
@@ -121,6 +122,25 @@ void ForkGuard::review(NodeId node, Peer& peer) {
                                node.value, cause));
     env_.log.error("peer_forked",
                    {{"peer", std::to_string(node.value)}, {"reason", peer.refusal->detail}});
+}
+
+Error ForkGuard::refuse_copy(NodeId node) {
+    Peer& peer = peers_.at(node);
+    refuse(node, peer, "it has run in a copy of this cluster");
+    disconnect_(node);
+    return peer.refusal.value();
+}
+
+Result<void> ForkGuard::before_fetch(Fiber& fiber, NodeId source) {
+    const auto peer = peers_.find(source);
+    // Until a term is established, no node holds more than it started with.
+    if (!store_.is_blank() || peer == peers_.end() || !has_established(peer->second.history))
+        return {};
+    MORTAR_TRY(check_peer(source));
+    merge_terms(own_, peer->second.history);
+    if (own_ == saved_) return {};
+    MORTAR_TRY(make_folders_durably(fiber, env_.disk, "replica"));
+    return save(fiber);
 }
 
 Result<void> ForkGuard::check_peer(NodeId node) const {

@@ -38,6 +38,12 @@ class ForkGuard {
     Result<void> check_peer(NodeId node) const;
     Result<void> check_identity(const peer::Identity& identity) const;
 
+    // For a peer that is known by other means to come from a copy of this cluster.
+    Error refuse_copy(NodeId node);
+    // A blank node keeps what it fetches even if it is never installed, so it first saves the source's history.
+    // Errors: those of check_peer and Disk.
+    Result<void> before_fetch(Fiber& fiber, NodeId source);
+
     // A blank candidate may hear two voters that refuse each other.
     bool have_forked(const Votes& votes) const;
     // These follow PromiseStore::install.
@@ -54,6 +60,7 @@ class ForkGuard {
     };
 
     void review(NodeId node, Peer& peer);
+    void refuse(NodeId node, Peer& peer, const std::string& cause);
     void adopt(const peer::Terms& terms);
     Result<void> save(Fiber& fiber);
 

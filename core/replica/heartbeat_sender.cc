@@ -18,17 +18,18 @@ HeartbeatSender::HeartbeatSender(Env& env, peer::PeerRoster* peers, ReplicatedLo
     MORTAR_ASSERT(peers_ != nullptr || followers_.empty());
 }
 
-void HeartbeatSender::start() {
+void HeartbeatSender::start(std::function<bool()> is_stuck) {
     MORTAR_ASSERT(!is_running());
     if (followers_.empty()) return;
-    fibers_.spawn("replica.heartbeat", [this](Fiber& fiber) { run(fiber); });
+    fibers_.spawn("replica.heartbeat",
+                  [this, is_stuck = std::move(is_stuck)](Fiber& fiber) { run(fiber, is_stuck); });
 }
 
-void HeartbeatSender::run(Fiber& fiber) {
+void HeartbeatSender::run(Fiber& fiber, const std::function<bool()>& is_stuck) {
     fiber.set_urgent();
     while (!lease_.is_released()) {
         const MonoTime now = env_.clock.now();
-        send();
+        if (!is_stuck()) send();
         if (listener_ != nullptr) listener_->on_tick();
         if (!env_.scheduler.sleep_until(fiber, now + HEARTBEAT_INTERVAL).ok()) return;
     }

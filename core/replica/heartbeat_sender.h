@@ -5,6 +5,7 @@
 // Invariant: no heartbeat follows a RELEASE.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -31,7 +32,8 @@ class HeartbeatSender {
     HeartbeatSender(Env& env, peer::PeerRoster* peers, ReplicatedLogs& logs,
                     LeaderEpoch leader_epoch, std::vector<NodeId> followers);
 
-    void start();
+    // is_stuck: this node cannot finish its election. It then lets the lease end, so that the others can elect a leader.
+    void start(std::function<bool()> is_stuck);
     void set_listener(Listener& listener) { listener_ = &listener; }
     // Sends a heartbeat without waiting for the interval.
     void send();
@@ -45,7 +47,7 @@ class HeartbeatSender {
     const LeaderLease& lease() const { return lease_; }
 
   private:
-    void run(Fiber& fiber);
+    void run(Fiber& fiber, const std::function<bool()>& is_stuck);
     template <class Message>
     void broadcast(const Message& message);
 

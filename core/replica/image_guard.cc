@@ -39,7 +39,7 @@ Result<void> ImageGuard::load(Fiber& fiber) {
 void ImageGuard::run(Fiber& fiber) {
     std::string logged;
     while (!verdict_) {
-        const bool advances = !store_.is_blank() && options_.has_quorum();
+        const bool advances = !store_.is_blank() && is_working();
         const bool is_due = advances || (!store_.is_blank() && heard_ != saved_.peers);
         const Result<void> saved =
             is_due ? save(fiber, saved_.counter + (advances ? 1 : 0)) : Result<void>();
@@ -53,6 +53,12 @@ void ImageGuard::run(Fiber& fiber) {
         const Duration pause = is_due ? STAMP_INTERVAL : QUORUM_LOOK_INTERVAL;
         if (!env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, pause)).ok()) return;
     }
+}
+
+bool ImageGuard::is_working() {
+    const std::optional<LeaderEpoch> working = options_.working_epoch();
+    if (working) worked_in_ = working;
+    return working.has_value();
 }
 
 Result<void> ImageGuard::save(Fiber& fiber, std::uint64_t counter) {
@@ -107,6 +113,16 @@ bool ImageGuard::shares_history(NodeId node) const {
 
 Result<void> ImageGuard::on_stamps(NodeId node, const peer::Stamps& stamps) {
     if (!store_.is_blank() && own_stamp().is_before(stamps.yours)) {
+        // A majority that this process has worked in outweighs one peer that remembers this node in a later term.
+        const bool has_worked = is_working() || worked_in_.has_value();
+        accusers_.insert(node);
+        const bool is_alone = options_.forks != nullptr && accusers_.size() == 1;
+        if (is_alone && has_worked && worked_in_ < stamps.yours.installed_epoch) {
+            MORTAR_SOMETIMES(true, "stamps: a peer has run in a copy of the cluster");
+            const Error refusal = options_.forks->refuse_copy(node);
+            options_.on_copy();
+            return refusal;
+        }
         MORTAR_SOMETIMES(true, "stamps: a node finds its disk outdated");
         const Error verdict =
             make_error(ErrorCode::OUTDATED_DISK, "the data directory is an old copy: node " +
@@ -122,6 +138,7 @@ Result<void> ImageGuard::on_stamps(NodeId node, const peer::Stamps& stamps) {
         options_.on_outdated();
         return verdict;
     }
+    accusers_.erase(node);
     // What a blank or outdated peer says must not erase the evidence.
     if (stamps.own == peer::DiskStamp{}) return {};
     peer::DiskStamp& heard = heard_[node];

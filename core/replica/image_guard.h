@@ -11,6 +11,7 @@
 
 #include <functional>
 #include <optional>
+#include <set>
 
 #include "core/env/env.h"
 #include "core/peer/peer_channel.h"
@@ -26,8 +27,10 @@ class ImageGuard final : public peer::PeerHandler {
   public:
     struct Options {
         std::vector<NodeId> peers;
-        std::function<bool()> has_quorum;   // this node leads with a lease, or hears a leader
+        // The epoch in which this node leads with a lease, or hears a leader.
+        std::function<std::optional<LeaderEpoch>()> working_epoch;
         std::function<void()> on_outdated;  // the node must stop
+        std::function<void()> on_copy;      // a peer has run in a copy of this cluster
         bool is_restored = false;           // from an archive
         ForkGuard* forks = nullptr;  // asked first, because the stamps of a fork prove nothing
     };
@@ -49,6 +52,8 @@ class ImageGuard final : public peer::PeerHandler {
                           ByteSpan payload) override;
 
   private:
+    // Also keeps worked_in_ current.
+    bool is_working();
     peer::DiskStamp own_stamp() const;
     bool shares_history(NodeId node) const;
     void tell(peer::PeerChannel& channel);
@@ -62,6 +67,8 @@ class ImageGuard final : public peer::PeerHandler {
     Options options_;
     StampFile saved_;
     std::map<NodeId, peer::DiskStamp> heard_;
+    std::optional<LeaderEpoch> worked_in_;  // the latest working_epoch
+    std::set<NodeId> accusers_;             // they have seen a later state of this node
     std::optional<Error> verdict_;
 };
 

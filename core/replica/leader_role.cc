@@ -88,6 +88,7 @@ Result<void> LeaderRole::wait_for_majority(Fiber& fiber) {
         }
         const bool is_held = heartbeats_->lease().is_held(now);
         if (replication_.is_majority_installed() && is_held) return {};
+        if (request_ == Request::RESIGN) return resign(fiber);
         // The node that refuses this epoch may be level, while the other one is far behind.
         if (request_ == Request::NEW_ELECTION && now >= patient_until) {
             MORTAR_SOMETIMES(true, "node: a new election before a slow follower is installed");
@@ -119,6 +120,8 @@ Result<void> LeaderRole::serve(Fiber& fiber) {
         const Request request = std::exchange(request_, Request::NONE);
         if (request == Request::NEW_ELECTION) {
             force_election();
+        } else if (request == Request::RESIGN) {
+            MORTAR_TRY(resign(fiber));
         } else if (request == Request::HAND_OVER) {
             if (const auto successor = preferred_successor())
                 MORTAR_TRY(hand_over(fiber, successor));
@@ -155,12 +158,26 @@ Result<void> LeaderRole::hand_over(Fiber& fiber, std::optional<NodeId> successor
     return {};
 }
 
-// For a node that can follow only in a higher epoch.
+// With this node's vote, an election would choose its longer logs, which nobody can fetch.
+Result<void> LeaderRole::resign(Fiber& fiber) {
+    MORTAR_SOMETIMES(true, "node: resigns because its links carry no records");
+    env_.log.warn("leader_links_unwell",
+                  {{"reason", "heartbeats reach both followers, but records reach neither"}});
+    tracker_.lease().abstain_until(env_.clock.now() + RESIGNED_WAIT);
+    return hand_over(fiber, std::nullopt);
+}
+
+void LeaderRole::request_election() {
+    request_ = Request::NEW_ELECTION;
+    signal_.notify();
+}
+
+// For a node that can follow only in a higher epoch, or that must not follow at all.
 void LeaderRole::force_election() {
     MORTAR_SOMETIMES(true, "node: an election for a node that cannot follow in this epoch");
     enter(Phase::DRAINING);
     heartbeats_->release(options_.self);
-    step_down("a node can only be taken in by a new election");
+    step_down("a peer cannot follow in this epoch");
     elections_.start_at_once();
 }
 
@@ -197,6 +214,21 @@ void LeaderRole::on_tick() {
         request_ = std::max(request_, Request::HAND_OVER);
         signal_.notify();
     }
+    watch_links();
+}
+
+void LeaderRole::watch_links() {
+    if (options_.is_single() || phase_ > Phase::SERVING) return;
+    const MonoTime now = env_.clock.now();
+    // The followers can elect another leader only if both run.
+    const bool is_heard = holds_lease() && is_connected_to_all();
+    links_.on_look(is_heard && !(is_serving() && is_writable()), now);
+    const auto is_broken = [&](NodeId node) {
+        return links_.is_broken(node, peers_->channel(node, peer::Lane::BULK) != nullptr, now);
+    };
+    if (!std::ranges::all_of(replication_.term().followers, is_broken)) return;
+    request_ = std::max(request_, Request::RESIGN);
+    signal_.notify();
 }
 
 template <class Filter>
@@ -303,6 +335,11 @@ void LeaderRole::send_install(NodeId node) {
     channel->send_message(install);
 }
 
+void LeaderRole::on_channel_down(NodeId node) {
+    links_.on_lost(node);
+    replication_.on_channel_down(node);
+}
+
 void LeaderRole::on_installed(NodeId node, const peer::Installed& installed) {
     if (!is_leading()) return;
     replication_.on_installed(node, installed);
@@ -327,8 +364,7 @@ void LeaderRole::on_refused(NodeId node, const peer::Refused& refused) {
     } else if (refused.op == peer::Op::INSTALL) {
         // The node is blank and joins only through an election that began after its return, or it
         // has promised this same epoch to another candidate.
-        request_ = Request::NEW_ELECTION;
-        signal_.notify();
+        request_election();
     }
 }
 

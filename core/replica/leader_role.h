@@ -20,6 +20,7 @@
 #include "core/replica/leader.h"
 #include "core/replica/leader_tracker.h"
 #include "core/replica/leadership.h"
+#include "core/replica/link_watch.h"
 #include "core/replica/node_signal.h"
 #include "core/replica/stall_detector.h"
 
@@ -30,6 +31,8 @@ inline constexpr Duration PREFERRED_LEADER_WAIT = seconds(30);
 // A leader hands over after its disk has been unwell for this long.
 inline constexpr Duration BAD_DISK_WAIT = seconds(1);
 inline constexpr Duration HAND_OVER_TIMEOUT = milliseconds(500);
+// A leader that resigns neither votes nor stands for this long, so that the other two nodes elect one of themselves.
+inline constexpr Duration RESIGNED_WAIT = seconds(3);
 // A new leader gives up if no majority responds to its heartbeats for this long.
 inline constexpr Duration INSTALL_PATIENCE = seconds(2);
 
@@ -54,6 +57,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     bool is_closed() const { return phase_ == Phase::CLOSED; }
     bool holds_lease() const override;
     void step_down(std::string reason) override;
+    void request_election();
 
     LeaderEpoch leader_epoch() const { return won_.leader_epoch; }
     std::vector<FollowerStatus> followers() const { return replication_.followers(); }
@@ -70,7 +74,9 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
 
     // Events of the BULK channel to a follower, and its responses.
     void on_channel_up(NodeId node) { send_install(node); }
-    void on_channel_down(NodeId node) { replication_.on_channel_down(node); }
+    void on_channel_down(NodeId node);
+    // The channel on which that follower fetches.
+    void on_fetch_channel_down(NodeId node) { links_.on_lost(node); }
     void on_installed(NodeId node, const peer::Installed& installed);
     void on_flushed_by(NodeId node, const peer::Flushed& flushed);
     void on_log_gap(NodeId node, const peer::LogGap& gap);
@@ -98,10 +104,11 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
         CLOSED,      // its fibers have ended
     };
     // What other fibers ask serve to do. A later one overrides an earlier one.
-    enum class Request : std::uint8_t { NONE, HAND_OVER, NEW_ELECTION };
+    enum class Request : std::uint8_t { NONE, HAND_OVER, RESIGN, NEW_ELECTION };
 
     void enter(Phase next);
     void on_tick() override;
+    void watch_links();
     Result<void> wait_for_majority(Fiber& fiber);
     bool is_connected_to_all() const;
     void send_install(NodeId node);
@@ -110,6 +117,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     template <class Filter>
     std::optional<NodeId> best_in_sync(Filter is_eligible) const;
     Result<void> hand_over(Fiber& fiber, std::optional<NodeId> successor);
+    Result<void> resign(Fiber& fiber);
     void force_election();
 
     Env& env_;
@@ -127,6 +135,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     Leader replication_;
     StallDetector stalls_;
     DiskRanking disks_;
+    LinkWatch links_;
     Phase phase_ = Phase::INSTALLING;
     Request request_ = Request::NONE;
 };

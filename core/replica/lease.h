@@ -9,6 +9,7 @@
 // Source:    design 4 (Lease), contract 8.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 #include <span>
 #include <vector>
@@ -29,6 +30,8 @@ class FollowerLease {
     [[nodiscard]] bool on_heard(LeaderEpoch leader_epoch, MonoTime now);
     // By the leader itself.
     void on_release(LeaderEpoch leader_epoch, MonoTime now);
+
+    void abstain_until(MonoTime until) { expires_at_ = std::max(expires_at_, until); }
 
     bool may_vote(MonoTime now) const { return now >= expires_at_; }
     MonoTime expires_at() const { return expires_at_; }

@@ -4,6 +4,9 @@
 
 #include "core/env/raise_alarm.h"
 
+#include "core/fiber/concurrently.h"
+#include "core/replica/fiber_names.h"
+
 namespace mortar {
 namespace {
 
@@ -87,18 +90,27 @@ Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
 }
 
 Result<void> LogRepair::adopt_leader_starts(Fiber& fiber, const peer::Append& append) {
+    std::vector<const peer::AppendSection*> trimmed;
+    std::set<PartitionKey> keys;
     for (const peer::AppendSection& section : append.sections) {
-        if (section.previous.leader_epoch != peer::TRIMMED_EPOCH) continue;
-        const auto guard = MORTAR_TRY(reconciling_.lock(fiber));
+        if (section.previous.leader_epoch == peer::TRIMMED_EPOCH && keys.insert(section.log).second)
+            trimmed.push_back(&section);
+    }
+    if (trimmed.empty()) return {};
+    const auto guard = MORTAR_TRY(reconciling_.lock(fiber));
+    const auto adopt = [&](Fiber& own, std::size_t index) -> Result<void> {
+        const peer::AppendSection& section = *trimmed[index];
         const ReplicatedLog* log = logs_.find(section.log);
         if (!follower_.follows(append.leader_epoch) || log == nullptr || log->is_closed() ||
             log->faulty_from() || is_excluded(section.log) ||
             log->end().last >= section.previous.last)
-            continue;
-        MORTAR_TRY(catch_up_.adopt_start(fiber, section.log,
-                                         {store_.promised_to(), append.leader_epoch, {}}));
-    }
-    return {};
+            return {};
+        return catch_up_.adopt_start(own, section.log,
+                                     {store_.promised_to(), append.leader_epoch, {}});
+    };
+    // With one round trip after another, the leader would trim past the first log before the last one is done.
+    return run_concurrently(fiber, fiber.scheduler(), RECONCILING_FIBER, trimmed.size(),
+                            CATCH_UP_FIBERS, adopt);
 }
 
 void LogRepair::set_excluded(std::set<PartitionKey> keys) {

@@ -8,6 +8,8 @@
 namespace mortar {
 namespace {
 
+constexpr std::uint32_t HUNG_SYNC_MS = 5'000;
+
 CareOptions care_options(const ReplicaOptions& options) {
     CareOptions care = options.care;
     care.has_peers = options.nodes.size() > 1;
@@ -181,6 +183,12 @@ Result<bool> ReplicaNode::pre_vote(Fiber& fiber, const PreCandidateRole& role) {
                                 epochs_.highest_seen());
         return false;
     }
+    // On a slow disk, a vote for another candidate takes longer than that node's delay.
+    if (acceptor_.is_voting()) {
+        MORTAR_SOMETIMES(true, "node: does not stand while it saves a vote");
+        elections_.back_off();
+        return false;
+    }
     // A leader may have been heard while the votes came in.
     return acceptor_.may_vote() && !signal_.is_stopping();
 }
@@ -191,7 +199,7 @@ Result<ElectionWon> ReplicaNode::elect(Fiber& fiber, CandidateRole& role) {
         MORTAR_ASSERT(role.heartbeats == nullptr);
         role.heartbeats = std::make_unique<HeartbeatSender>(env_, peers_, logs_, role.leader_epoch,
                                                             options_.other_nodes());
-        role.heartbeats->start();
+        role.heartbeats->start([this] { return !is_serving() && has_hung_disk(); });
     };
     Result<ElectionWon> won = election_.run(fiber, role.leader_epoch, may_vote, on_majority);
     if (won.ok() || role.heartbeats == nullptr) return won;
@@ -249,6 +257,10 @@ bool ReplicaNode::holds_lease() const {
 
 void ReplicaNode::step_down(std::string reason) {
     if (leader() != nullptr) leader()->step_down(std::move(reason));
+}
+
+void ReplicaNode::request_election() {
+    if (leader() != nullptr) leader()->request_election();
 }
 
 // --- clients
@@ -355,6 +367,18 @@ MarkClearer::Hooks ReplicaNode::mark_hooks() {
     return hooks;
 }
 
+bool ReplicaNode::has_hung_disk() const {
+    return options_.disk && options_.disk().sync_ms >= HUNG_SYNC_MS;
+}
+
+// Followers use the link between them only once the leader has failed.
+bool ReplicaNode::reaches_all_peers() const {
+    return std::ranges::all_of(options_.nodes, [this](NodeId node) {
+        return node == options_.self || (peers_->channel(node, peer::Lane::CONTROL) != nullptr &&
+                                         peers_->channel(node, peer::Lane::BULK) != nullptr);
+    });
+}
+
 ReplicaStatus ReplicaNode::status() const {
     ReplicaStatus status;
     status.role = std::holds_alternative<FollowerRole>(role_) ? Role::FOLLOWER : Role::CANDIDATE;
@@ -366,7 +390,8 @@ ReplicaStatus ReplicaNode::status() const {
     if (const std::optional<KnownLeader> known = tracker_.reachable(is_serving())) {
         status.leader = known->node;
         status.leader_address = client_address_of(known->node);
-        const bool is_sound = follower_.follows(known->leader_epoch) && !status.needs_repair;
+        const bool is_sound =
+            follower_.follows(known->leader_epoch) && !status.needs_repair && reaches_all_peers();
         if (known->node != options_.self)
             status.quorum_state = is_sound ? QuorumState::HEALTHY : QuorumState::SOFT;
     }
@@ -410,6 +435,8 @@ void ReplicaNode::on_channel_up(peer::PeerChannel& channel) {
 
 void ReplicaNode::on_channel_down(peer::PeerChannel& channel) {
     acceptor_.on_channel_down(channel);
+    if (channel.lane() == peer::Lane::CONTROL && channel.is_dialed())
+        election_.on_voter_lost(channel.peer());
     if (channel.lane() == peer::Lane::BULK) {
         if (channel.is_dialed()) {
             requests_->on_channel_down(channel.peer());
@@ -417,6 +444,8 @@ void ReplicaNode::on_channel_down(peer::PeerChannel& channel) {
         } else {
             installer_.on_channel_down(channel);
             follower_.on_channel_down(channel);
+            reads_.on_channel_down(channel.peer());
+            if (leader() != nullptr) leader()->on_fetch_channel_down(channel.peer());
         }
     }
     elections_.end_unclean_backoff();

@@ -75,6 +75,8 @@ class ReplicaNode final : public peer::PeerHandler,
     void stop();
     // What this node has in its memory as leader is not what stands in its logs any more: it leads no more in this epoch.
     void leave_office(std::string why) { step_down(std::move(why)); }
+    // A leader ends its term and stands again at once.
+    void request_election();
 
     Result<void> check_leading() const;
     // And no other leader can be in office.
@@ -156,6 +158,8 @@ class ReplicaNode final : public peer::PeerHandler,
     std::string client_address_of(NodeId node) const;
     bool is_fetch_needed() const;
     bool needs_repair() const;
+    bool has_hung_disk() const;
+    bool reaches_all_peers() const;
     MarkClearer::Hooks mark_hooks();
 
     // Routing.

@@ -1,5 +1,6 @@
 #include "core/replica/peer_requests.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/fiber/deadline.h"
@@ -9,6 +10,8 @@ namespace {
 
 // More than one, or the first of another length: the peer's snapshot changed in between, from the start again.
 constexpr int SNAPSHOT_ATTEMPTS_MAX = 5;
+// Far more than the PINGs of a peer that is stuck.
+constexpr std::uint64_t PROGRESS_BYTES_MIN = 64u << 10;
 
 Error failed_there(peer::FetchOutcome outcome) {
     switch (outcome) {
@@ -122,14 +125,29 @@ Result<ByteVector> PeerRequests::ask(Fiber& fiber, NodeId node, peer::Op expecte
     waiting->expected = expected;
     waiting_.emplace(request_id, waiting);
     channel->send(std::move(frame));
-    const MonoTime deadline = deadline_after(env_.clock, PEER_REQUEST_TIMEOUT);
-    Result<void> waited;
-    while (waited.ok() && !waiting->is_answered)
-        waited = waiting->answered.wait(fiber, deadline);
+    const Result<void> waited = await_response(fiber, *waiting);
     waiting_.erase(request_id);
     if (!waited.ok()) return waited.error();
     if (waiting->failure) return *waiting->failure;
     return std::move(waiting->payload);
+}
+
+// Responses come in order, so on a slow link this one waits for earlier ones as well as for its own bytes.
+Result<void> PeerRequests::await_response(Fiber& fiber, Waiting& waiting) {
+    const auto received_bytes = [&]() -> std::uint64_t {
+        const peer::PeerChannel* channel = peers_.channel(waiting.node, peer::Lane::BULK);
+        return channel == nullptr ? 0 : channel->received_bytes();
+    };
+    while (true) {
+        const std::uint64_t before = received_bytes();
+        const MonoTime deadline =
+            std::min(limit_, deadline_after(env_.clock, PEER_REQUEST_TIMEOUT));
+        Result<void> waited;
+        while (waited.ok() && !waiting.is_answered)
+            waited = waiting.answered.wait(fiber, deadline);
+        if (!waited.is(ErrorCode::TIMED_OUT) || deadline == limit_) return waited;
+        if (received_bytes() < before + PROGRESS_BYTES_MIN) return waited;
+    }
 }
 
 Result<void> PeerRequests::on_reply(NodeId node, peer::Op op, ByteSpan payload) {

@@ -1,7 +1,7 @@
 // peer_requests: reads from another node's logs: asks over the BULK channel that this node dialed, waits for the answer.
 // Shape:    one question at a time a fiber; answers find their question by request_id.
 // Owns:     what it is answered, until the caller lets go.
-// Errors:   TIMED_OUT (no answer within PEER_REQUEST_TIMEOUT, or the snapshot kept changing), CONNECTION_CLOSED (no channel,
+// Errors:   TIMED_OUT (no progress for PEER_REQUEST_TIMEOUT, or the snapshot kept changing), CONNECTION_CLOSED (no channel,
 //           or it was lost), MALFORMED_PAYLOAD, STALE_LEADER_EPOCH (the peer, or this node meanwhile, has promised a higher
 //           epoch), CANCELLED; what the peer said of its log: NOT_FOUND (no such log, or below its snapshot), TRIMMED, DAMAGED,
 //           IO_ERROR.
@@ -43,6 +43,9 @@ class PeerRequests {
     Result<MetadataSnapshot> snapshot(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
                                       std::optional<PartitionKey> start_of = {});
 
+    // No response is awaited beyond this time, whatever its progress.
+    void set_limit(MonoTime limit) { limit_ = limit; }
+
     // FETCHED, EPOCH_END_REPLY, SNAPSHOT_REPLY of a dialed channel.
     Result<void> on_reply(NodeId node, peer::Op op, ByteSpan payload);
     void on_refused(NodeId node);
@@ -61,6 +64,7 @@ class PeerRequests {
     };
     Result<ByteVector> ask(Fiber& fiber, NodeId node, peer::Op expected, std::uint32_t request_id,
                            ByteVector frame);
+    Result<void> await_response(Fiber& fiber, Waiting& waiting);
     Result<peer::EpochEndReply> ask_epoch_end(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
                                               PartitionKey log, LeaderEpoch at_most);
     void fail_all(NodeId node, const Error& error);
@@ -69,6 +73,7 @@ class PeerRequests {
     Env& env_;
     peer::PeerRoster& peers_;
     std::uint32_t fetch_bytes_;
+    MonoTime limit_ = NEVER;
     std::uint32_t last_request_id_ = 0;
     std::map<std::uint32_t, std::shared_ptr<Waiting>> waiting_;
 };

@@ -6,8 +6,12 @@
 namespace mortar {
 namespace {
 
-Result<MetadataSnapshot> start_file(Fiber& fiber, ReplicatedLogs& logs, PartitionKey key) {
-    ReplicatedLog* log = logs.find(key);
+constexpr std::size_t FETCHED_QUEUE_BYTES = 16u << 20;
+
+Result<MetadataSnapshot> read_snapshot(Fiber& fiber, ReplicatedLogs& logs,
+                                       const peer::Snapshot& request) {
+    if (!request.start_of) return logs.metadata_snapshot(fiber);
+    ReplicatedLog* log = logs.find(*request.start_of);
     if (log == nullptr) return make_error(ErrorCode::NOT_FOUND);
     const LogStart start = MORTAR_TRY(log->read_start(fiber));
     return MetadataSnapshot{start.trimmed.last,
@@ -31,6 +35,9 @@ void ReadServer::refuse(peer::PeerChannel& channel, peer::Op op) const {
 
 Result<void> ReadServer::on_fetch(Fiber& fiber, peer::PeerChannel& channel,
                                   const peer::Fetch& request) {
+    // A peer fetches several logs at once, each response may hold a record of 16 MiB, and a full queue closes the channel.
+    while (channel.queued_bytes() > FETCHED_QUEUE_BYTES)
+        MORTAR_TRY(channel.drained().wait(fiber));
     if (!serves(request.leader_epoch)) {
         refuse(channel, peer::Op::FETCH);
         return {};
@@ -115,9 +122,10 @@ Result<void> ReadServer::on_snapshot(Fiber& fiber, peer::PeerChannel& channel,
         refuse(channel, peer::Op::SNAPSHOT);
         return {};
     }
-    const Result<MetadataSnapshot> snapshot = request.start_of
-                                                  ? start_file(fiber, logs_, *request.start_of)
-                                                  : logs_.metadata_snapshot(fiber);
+    const std::pair transfer(channel.peer(), request.start_of.value_or(METADATA_LOG));
+    const auto kept = transfers_.extract(transfer);
+    const Result<MetadataSnapshot> snapshot =
+        kept && request.file_offset > 0 ? kept.mapped() : read_snapshot(fiber, logs_, request);
     if (snapshot.is(ErrorCode::CANCELLED)) return snapshot.error();
     if (channel.is_closed()) return {};
     peer::SnapshotReply reply;
@@ -135,9 +143,14 @@ Result<void> ReadServer::on_snapshot(Fiber& fiber, peer::PeerChannel& channel,
         const ByteSpan rest =
             ByteSpan(*snapshot->bytes).subspan(static_cast<std::size_t>(request.file_offset));
         reply.bytes = rest.first(std::min<std::size_t>(rest.size(), SNAPSHOT_PART_BYTES_MAX));
+        if (reply.bytes.size() < rest.size()) transfers_.emplace(transfer, *snapshot);
     }
     channel.send_message(reply);
     return {};
+}
+
+void ReadServer::on_channel_down(NodeId node) {
+    std::erase_if(transfers_, [node](const auto& each) { return each.first.first == node; });
 }
 
 }  // namespace mortar

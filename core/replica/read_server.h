@@ -6,6 +6,9 @@
 //            leads.
 #pragma once
 
+#include <map>
+#include <utility>
+
 #include "core/peer/peer_channel.h"
 #include "core/replica/leadership.h"
 #include "core/replica/log_repair.h"
@@ -26,6 +29,7 @@ class ReadServer {
                               const peer::EpochEnd& request);
     Result<void> on_snapshot(Fiber& fiber, peer::PeerChannel& channel,
                              const peer::Snapshot& request);
+    void on_channel_down(NodeId node);
 
   private:
     bool serves(LeaderEpoch leader_epoch) const;
@@ -36,6 +40,8 @@ class ReadServer {
     ReplicatedLogs& logs_;
     const LogRepair& repair_;
     const Leadership& leadership_;
+    // Snapshots and start files that a peer has fetched in part. It gets the rest of the same one, however the log moves on.
+    std::map<std::pair<NodeId, PartitionKey>, MetadataSnapshot> transfers_;
 };
 
 }  // namespace mortar

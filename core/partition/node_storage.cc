@@ -195,6 +195,8 @@ Result<void> NodeStorage::find_orphans(Fiber& fiber) {
         MORTAR_TRY(find_orphan_logs(fiber, env_, *metadata_, journal_.table().written_logs()));
     if (orphans.empty()) return {};
     MORTAR_SOMETIMES(!metadata_->is_quarantined(), "broker: a log has lost its creation");
+    // In storage format 3 no log opens before its creation is synced. So the metadata has lost records, even if it looks whole.
+    if (journal_.features().block_layout) MORTAR_TRY(mark_metadata(fiber, Sequence(0)));
     env_.log.warn("orphan_logs",
                   {{"count", std::to_string(orphans.size())},
                    {"first", log_name(*orphans.begin())},

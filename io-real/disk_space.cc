@@ -23,7 +23,8 @@ Result<DiskSpace> space_at(const std::string& path) {
     struct statvfs status {};
     if (::statvfs(path.c_str(), &status) != 0)
         return disk_error(errno, "cannot read the free space of", path);
-    return DiskSpace{status.f_bavail * status.f_frsize, status.f_blocks * status.f_frsize};
+    return DiskSpace{status.f_bavail * status.f_frsize, status.f_blocks * status.f_frsize,
+                     status.f_files == 0 ? UINT64_MAX : status.f_favail};
 }
 
 }  // namespace
@@ -39,7 +40,10 @@ Result<DiskSpace> data_directory_space(const std::string& root) {
     const std::string topics = root + "/topics";
     struct stat status {};
     if (::lstat(topics.c_str(), &status) != 0 && errno == ENOENT) return of_root;
-    return closer_to_full(of_root, MORTAR_TRY(space_at(topics)));
+    const DiskSpace of_topics = MORTAR_TRY(space_at(topics));
+    DiskSpace space = closer_to_full(of_root, of_topics);
+    space.free_inodes = of_topics.free_inodes;
+    return space;
 }
 
 }  // namespace mortar

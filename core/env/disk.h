@@ -58,6 +58,7 @@ struct DirEntry {
 struct DiskSpace {
     std::uint64_t free_bytes = 0;  // to us, the root's reserve left out
     std::uint64_t total_bytes = 0;
+    std::uint64_t free_inodes = UINT64_MAX;  // the default: they are not limited
 };
 
 // Held until destroyed.

@@ -10,6 +10,9 @@ namespace mortar {
 namespace {
 
 constexpr std::size_t ROUND_BYTES_MAX = 4u << 20;  // one record more may be larger
+// A start copies the last round, and on a full disk it has room for only so much.
+constexpr std::size_t LAST_ROUND_BYTES_MAX = 2u << 20;
+constexpr Duration LARGE_ROUND_IDLE = milliseconds(100);
 // Beyond so many files' worth of live rounds, the logs write directly.
 constexpr std::uint64_t LIVE_FILES_MAX = 3;
 constexpr std::uint64_t HOT_SHARE_PERCENT = 75;
@@ -156,7 +159,7 @@ void Journal::wait_for_round(Fiber& fiber) {
 void Journal::run(Fiber& fiber) {
     while (true) {
         if (queue_.empty()) {
-            if (!work_.wait(fiber).ok()) return;
+            if (!await_work(fiber).ok()) return;
             // First those who can append more, and those who send the records to other nodes.
             env_.scheduler.yield(fiber);
             continue;
@@ -169,6 +172,18 @@ void Journal::run(Fiber& fiber) {
                               [this] { return is_file_named(); });
         commit_round(fiber);
     }
+}
+
+// CANCELLED is the only error.
+Result<void> Journal::await_work(Fiber& fiber) {
+    if (!is_last_round_large_) return work_.wait(fiber);
+    Result<void> woken = work_.wait(fiber, env_.clock.now() + LARGE_ROUND_IDLE);
+    if (!woken.is(ErrorCode::TIMED_OUT)) return woken;
+    const Mutex::Guard turn = MORTAR_TRY(turn_.lock(fiber));
+    if (std::exchange(is_last_round_large_, false) && roll(fiber).is(ErrorCode::CANCELLED))
+        return make_error(ErrorCode::CANCELLED);
+    if (file_->is_broken()) cleaner_->on_round();
+    return {};
 }
 
 bool Journal::is_file_named() const {
@@ -252,6 +267,8 @@ Result<void> Journal::write_round(Fiber& fiber, std::size_t bytes,
         return written;
     }
     ++stats_.round_count;
+    is_last_round_large_ = bytes > LAST_ROUND_BYTES_MAX;
+    if (is_last_round_large_) work_.notify_all();
     if (hot_ == nullptr) ++window_syncs_;
     stats_.written_bytes += file_->size_bytes() - size_before;
     stats_.live_bytes += file_->size_bytes() - size_before;
@@ -262,7 +279,7 @@ Result<void> Journal::roll(Fiber& fiber) {
     // J6: no round is under way, so the new file ends the old one at its last synced round.
     MORTAR_ASSERT(round_.empty() && (turn_.is_locked() || !is_enabled_));
     MORTAR_TRY(file_->roll(fiber, options_.file_bytes));
-    has_failed_round_ = false;
+    has_failed_round_ = is_last_round_large_ = false;
     return {};
 }
 

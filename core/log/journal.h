@@ -102,6 +102,7 @@ class Journal {
     void choose_hot_log(JournalLink& link, std::size_t bytes);
     void enqueue(JournalLink& link);
     void run(Fiber& fiber);
+    Result<void> await_work(Fiber& fiber);
     // In the block layout a file takes rounds only once the manifest names it. If it then disappears, that is no clean end.
     bool is_file_named() const;
     std::size_t take_round();
@@ -121,6 +122,7 @@ class Journal {
     std::uint64_t first_intact_file_ = 0;
     bool is_enabled_ = false;
     bool has_failed_round_ = false;  // since the last roll
+    bool is_last_round_large_ = false;
     JournalStats stats_;
 
     std::deque<JournalLink*> queue_;  // logs with records for the next round

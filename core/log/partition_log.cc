@@ -245,6 +245,9 @@ Result<std::unique_ptr<PartitionLog>> PartitionLog::open(Fiber& fiber, Env& env,
     }
     journaled.writes_blocks =
         options.journal != nullptr && options.journal->features().block_layout;
+    // Like a read, recovery holds a record of the largest size in memory.
+    Quota::Claim memory(options.shared.disk_reads, 1);
+    MORTAR_TRY(memory.wait(fiber));
     RecoveredLog recovered = MORTAR_TRY(recover_log(fiber, env, folder, options.before_repair,
                                                     options.known_synced, journaled, name));
     if (!recovered.cut_id) {

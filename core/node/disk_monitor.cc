@@ -39,7 +39,10 @@ void DiskMonitor::run(Fiber& fiber) {
 }
 
 void DiskMonitor::sample_space(Fiber& fiber) {
+    // A disk that hangs may stop this call, and the probe would never begin.
+    probing_since_ = env_.clock.now();
     const Result<DiskSpace> space = env_.disk.space(fiber);
+    probing_since_ = NEVER;
     if (!space.ok()) return;
     space_ = *space;
     const std::uint64_t left =

@@ -9,7 +9,7 @@
 
 namespace mortar {
 
-enum class LogFileKind : std::uint8_t { OTHER, JOURNAL, LEDGER, MESSAGES };
+enum class LogFileKind : std::uint8_t { OTHER, JOURNAL, LEDGER, MESSAGES, WINDOWS };
 
 namespace {
 
@@ -19,19 +19,29 @@ constexpr std::uint64_t KEPT_FROM_MESSAGES_BYTES = 3u << 20;
 constexpr std::uint64_t KEPT_FROM_UPKEEP_BYTES = 2u << 20;
 // To free its files, the journal starts a new one and writes the ledger back.
 constexpr std::uint64_t KEPT_FROM_CLEANING_BYTES = 1536u << 10;
+// A start file frees space, but with many producers it takes megabytes first.
+constexpr std::uint64_t KEPT_FROM_WINDOWS_BYTES = 1u << 20;
+// The directory of a segment that is then refused stays, so it must not take what the journal needs.
+constexpr std::uint64_t KEPT_FROM_DIRECTORIES_BYTES = 1792u << 10;
+constexpr std::uint64_t KEPT_FROM_MESSAGES_INODES = 96;
+constexpr std::uint64_t KEPT_FROM_UPKEEP_INODES = 32;
 // The first writes of a process to the journal and the ledger are never refused, because it cannot serve without them.
 constexpr std::uint64_t START_WRITES_BYTES = 128u << 10;
+
+bool is_of_ledger(std::string_view path) {
+    return path.starts_with("topics/" + std::to_string(LEDGER_TOPIC.value) + "/");
+}
 
 LogFileKind log_file_kind(std::string_view path) {
     if (path.ends_with(TMP_SUFFIX)) path.remove_suffix(TMP_SUFFIX.size());
     if (path.ends_with(".jnl")) return LogFileKind::JOURNAL;
+    if (path.ends_with(".mqs") || path.ends_with(".mqp")) return LogFileKind::WINDOWS;
     if (!path.ends_with(".seg")) return LogFileKind::OTHER;
-    return path.starts_with("topics/" + std::to_string(LEDGER_TOPIC.value) + "/")
-               ? LogFileKind::LEDGER
-               : LogFileKind::MESSAGES;
+    return is_of_ledger(path) ? LogFileKind::LEDGER : LogFileKind::MESSAGES;
 }
 
 std::uint64_t bytes_kept_from(LogFileKind kind, std::uint64_t file_offset) {
+    if (kind == LogFileKind::WINDOWS) return KEPT_FROM_WINDOWS_BYTES;
     if (kind == LogFileKind::MESSAGES)
         return file_offset == 0 ? KEPT_FROM_UPKEEP_BYTES : KEPT_FROM_MESSAGES_BYTES;
     if (kind == LogFileKind::LEDGER || file_offset == 0) return KEPT_FROM_CLEANING_BYTES;
@@ -74,14 +84,15 @@ class ReservingDisk::LogFile final : public File {
         // The first journal file repeats the last round, whatever its size.
         const std::uint64_t start_bytes =
             disk_.start_bytes_ == 0 ? BLOCK_BYTES : disk_.start_bytes_ + bytes;
-        if (kind_ != LogFileKind::MESSAGES && start_bytes <= START_WRITES_BYTES) {
+        const bool is_for_start = kind_ == LogFileKind::JOURNAL || kind_ == LogFileKind::LEDGER;
+        if (is_for_start && start_bytes <= START_WRITES_BYTES) {
             disk_.start_bytes_ = start_bytes;
         } else {
             MORTAR_TRY(disk_.check_room(fiber, bytes + bytes_kept_from(kind_, file_offset)));
         }
-        disk_.begun_bytes_ += bytes;
+        disk_.bytes_.begun += bytes;
         Result<void> written = (*file_.*call)(fiber, file_offset, parts);
-        disk_.ended_bytes_ += bytes;
+        disk_.bytes_.ended += bytes;
         return written;
     }
 
@@ -96,28 +107,62 @@ ReservingDisk::ReservingDisk(Disk& disk, std::uint64_t reserve_bytes)
 
 Result<std::unique_ptr<File>> ReservingDisk::open(Fiber& fiber, const std::string& path,
                                                   OpenMode mode) {
-    std::unique_ptr<File> file = MORTAR_TRY(disk_.open(fiber, path, mode));
+    const std::uint64_t inodes =
+        is_enabled_ && mode == OpenMode::CREATE && path.starts_with("topics/") ? 1 : 0;
+    if (inodes > 0) MORTAR_TRY(check_inodes(fiber, path));
+    inodes_.begun += inodes;
+    Result<std::unique_ptr<File>> opened = disk_.open(fiber, path, mode);
+    inodes_.ended += inodes;
+    std::unique_ptr<File> file = MORTAR_TRY(std::move(opened));
     if (is_enabled_ && mode != OpenMode::READ && log_file_kind(path) != LogFileKind::OTHER)
         file = std::make_unique<LogFile>(*this, std::move(file), path);
     return file;
 }
 
+Result<void> ReservingDisk::make_folders(Fiber& fiber, const std::string& folder) {
+    if (!is_enabled_ || !folder.starts_with("topics/") || is_of_ledger(folder))
+        return disk_.make_folders(fiber, folder);
+    Result<void> room = check_room(fiber, BLOCK_BYTES + KEPT_FROM_DIRECTORIES_BYTES);
+    if (room.ok()) room = check_inodes(fiber, folder);
+    if (!room.ok()) return disk_.list(fiber, folder).ok() ? Result<void>() : room;
+    bytes_.begun += BLOCK_BYTES;
+    ++inodes_.begun;
+    Result<void> made = disk_.make_folders(fiber, folder);
+    bytes_.ended += BLOCK_BYTES;
+    ++inodes_.ended;
+    return made;
+}
+
 Result<DiskSpace> ReservingDisk::space(Fiber& fiber) {
-    // Only these writes are certainly part of the sample.
-    const std::uint64_t ended_bytes = ended_bytes_;
+    // Only these are certainly part of the sample.
+    const std::uint64_t ended_bytes = bytes_.ended;
+    const std::uint64_t ended_inodes = inodes_.ended;
     const DiskSpace space = MORTAR_TRY(disk_.space(fiber));
-    full_at_bytes_ = ended_bytes + std::min(space.free_bytes, UINT64_MAX - ended_bytes);
+    bytes_.full_at = ended_bytes + std::min(space.free_bytes, UINT64_MAX - ended_bytes);
+    inodes_.full_at = ended_inodes + std::min(space.free_inodes, UINT64_MAX - ended_inodes);
     return space;
 }
 
-Result<void> ReservingDisk::check_room(Fiber& fiber, std::uint64_t bytes) {
-    const auto fits = [&] { return begun_bytes_ + bytes <= full_at_bytes_; };
+bool ReservingDisk::has_room(Fiber& fiber, const Usage& usage, std::uint64_t amount) {
+    const auto fits = [&] { return usage.begun + amount <= usage.full_at; };
     // If the disk cannot tell, the write will.
-    if (!fits() && space(fiber).ok() && !fits()) {
-        return make_error(ErrorCode::NO_SPACE,
-                          "the disk is full, and its last space is kept for deleting topics");
-    }
-    return {};
+    return fits() || !space(fiber).ok() || fits();
+}
+
+Result<void> ReservingDisk::check_room(Fiber& fiber, std::uint64_t bytes) {
+    if (has_room(fiber, bytes_, bytes)) return {};
+    return make_error(ErrorCode::NO_SPACE,
+                      "the disk is full, and its last space is kept for deleting topics");
+}
+
+Result<void> ReservingDisk::check_inodes(Fiber& fiber, const std::string& path) {
+    const bool is_upkeep =
+        is_of_ledger(path) || path.ends_with(".mqs.tmp") || path.ends_with(".mqc.tmp");
+    if (has_room(fiber, inodes_, is_upkeep ? KEPT_FROM_UPKEEP_INODES : KEPT_FROM_MESSAGES_INODES))
+        return {};
+    return make_error(
+        ErrorCode::NO_SPACE,
+        "the file system is out of inodes, and its last ones are kept for deleting topics");
 }
 
 }  // namespace mortar

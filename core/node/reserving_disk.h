@@ -1,4 +1,4 @@
-// ReservingDisk keeps the last free space from segments and the journal, so that a node can still record a deletion and start again.
+// ReservingDisk keeps the last free space and inodes from the logs and the journal, so that a node can still record a deletion and start again.
 // Refusing new messages is not enough: those in the journal have yet to be written to their segments, and another program may have
 // taken the room for that. Such a write fails with NO_SPACE before it begins.
 #pragma once
@@ -19,6 +19,7 @@ class ReservingDisk final : public Disk {
 
     Result<std::unique_ptr<File>> open(Fiber& fiber, const std::string& path,
                                        OpenMode mode) override;
+    Result<void> make_folders(Fiber& fiber, const std::string& folder) override;
     // Other programs' writes are noticed only here, so call it regularly.
     Result<DiskSpace> space(Fiber& fiber) override;
 
@@ -31,9 +32,6 @@ class ReservingDisk final : public Disk {
     Result<std::vector<DirEntry>> list(Fiber& fiber, const std::string& folder) override {
         return disk_.list(fiber, folder);
     }
-    Result<void> make_folders(Fiber& fiber, const std::string& folder) override {
-        return disk_.make_folders(fiber, folder);
-    }
     Result<void> sync_folder(Fiber& fiber, const std::string& folder) override {
         return disk_.sync_folder(fiber, folder);
     }
@@ -44,15 +42,22 @@ class ReservingDisk final : public Disk {
   private:
     class LogFile;
 
+    // Totals of what the logs and the journal take. Each write is assumed to extend its file, and each file to be new.
+    struct Usage {
+        std::uint64_t begun = 0;
+        std::uint64_t ended = 0;
+        std::uint64_t full_at = 0;  // the total at which nothing is left, by the latest sample
+    };
+
+    bool has_room(Fiber& fiber, const Usage& usage, std::uint64_t amount);
     Result<void> check_room(Fiber& fiber, std::uint64_t bytes);
+    Result<void> check_inodes(Fiber& fiber, const std::string& path);
 
     Disk& disk_;
     bool is_enabled_;
     std::uint64_t start_bytes_ = 0;  // written without a check
-    // Totals of the writes to segments and the journal. Each is assumed to extend its file.
-    std::uint64_t begun_bytes_ = 0;
-    std::uint64_t ended_bytes_ = 0;
-    std::uint64_t full_at_bytes_ = 0;  // the total at which the disk is full, by the latest sample
+    Usage bytes_;
+    Usage inodes_;
 };
 
 }  // namespace mortar

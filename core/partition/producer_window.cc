@@ -73,7 +73,12 @@ void ProducerWindows::remember(Producer& producer, ProducerSeq producer_seq, Seq
 }
 
 ByteVector ProducerWindows::encode(Sequence through) const {
+    constexpr std::size_t ENTRY_BYTES = 8 + 8 + 4;  // of a producer, and of a run
+    std::size_t size_bytes = CHECKED_FROM_BYTES + 8 + 4;
+    for (const Producer& producer : producers_)
+        size_bytes += ENTRY_BYTES * (1 + producer.runs.size());
     ByteVector file;
+    file.reserve(size_bytes);
     ByteWriter writer(file);
     writer.bytes(as_byte_span(PRODUCER_WINDOWS_MAGIC));
     writer.u8(PRODUCER_WINDOWS_VERSION);
@@ -84,10 +89,14 @@ ByteVector ProducerWindows::encode(Sequence through) const {
         writer.id(producer.producer_id);
         writer.id(producer.last_seq);
         writer.u32(static_cast<std::uint32_t>(producer.runs.size()));
+        // There may be four million runs.
+        std::size_t at = writer.size();
+        writer.zeros(ENTRY_BYTES * producer.runs.size());
         for (const Run& run : producer.runs) {
-            writer.id(run.first_seq);
-            writer.id(run.first_sequence);
-            writer.u32(run.count);
+            store_be(&file[at], run.first_seq.value);
+            store_be(&file[at + 8], run.first_sequence.value);
+            store_be(&file[at + 16], run.count);
+            at += ENTRY_BYTES;
         }
     }
     store_be(file.data() + CHECKED_FROM_BYTES - sizeof(std::uint32_t),

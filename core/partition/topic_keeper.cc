@@ -266,6 +266,7 @@ void TopicKeeper::run(Fiber& fiber) {
             env_.log.error("topic_change_failed",
                            {{"mutation_id", std::to_string(change.mutation_id.value)},
                             {"reason", done.error().to_string()}});
+            if (delete_ahead(fiber).is(ErrorCode::CANCELLED)) return;
             retry_at = deadline_after(env_.clock, backoff);
             backoff = std::min(backoff * 2, TOPIC_RETRY_BACKOFF_MAX);
             continue;
@@ -278,6 +279,19 @@ void TopicKeeper::run(Fiber& fiber) {
             done_through_ = std::max(done_through_, change.mutation_id);
         changed_.notify_all();
     }
+}
+
+// A creation may need the space that a later deletion frees. That deletion keeps its place in the queue, with nothing left to do.
+Result<void> TopicKeeper::delete_ahead(Fiber& fiber) {
+    if (changes_.front().created == TopicId(0) && !changes_.front().ledger_started) return {};
+    for (std::size_t i = 1; i < changes_.size() && !stopping_; ++i) {
+        if (changes_[i].deleted == TopicId(0)) continue;
+        MORTAR_SOMETIMES(true, "topic_keeper: a deletion passes a creation that fails");
+        const Change deletion = changes_[i];
+        MORTAR_TRY(remove(fiber, deletion));
+        changes_[i] = {deletion.mutation_id};
+    }
+    return {};
 }
 
 void TopicKeeper::stop() {

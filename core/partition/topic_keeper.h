@@ -92,6 +92,7 @@ class TopicKeeper {
     bool is_synced(MutationId mutation_id) const;
     bool waits_for_sync(const Change& change) const;
     Result<void> carry_out(Fiber& fiber, const Change& change);
+    Result<void> delete_ahead(Fiber& fiber);
     Result<void> open_pair(Fiber& fiber, TopicId topic_id);
     Result<void> remove(Fiber& fiber, const Change& change);
 

@@ -19,6 +19,8 @@ add_test(NAME process.topics_volume COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_
 set_tests_properties(process.topics_volume PROPERTIES TIMEOUT 300)
 add_test(NAME process.dismissal COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/dismissal_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dismissal PROPERTIES TIMEOUT 300)
+add_test(NAME process.full_disk COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/full_disk_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.full_disk PROPERTIES TIMEOUT 600 LABELS full SKIP_REGULAR_EXPRESSION "OK [(]skipped")
 add_test(NAME process.many_topics COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/many_topics_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.many_topics PROPERTIES TIMEOUT 600)
 foreach(load large_messages many_partitions)

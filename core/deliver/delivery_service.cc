@@ -32,11 +32,9 @@ DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable
 
 void DeliveryService::load(Fiber& fiber) {
     Result<Ledger::Cursors> cursors = store_.read_ledger(fiber);
-    if (!cursors.ok()) return;  // the term is over
-    for (const auto& [group_id, group] : metadata_.catalog().groups()) {
-        store_.restore_group(group, *cursors);
+    if (!cursors.ok() || !store_.restore_groups(fiber, *cursors).ok()) return;  // the term is over
+    for (const auto& [group_id, group] : metadata_.catalog().groups())
         coordinator_.restore_group(group);
-    }
     if (options_.observer != nullptr) options_.observer->on_term_loaded();
     coordinator_.start();
     store_.start(fibers_);
@@ -171,6 +169,7 @@ void DeliveryService::stop() {
 void DeliveryService::close(Fiber& fiber) {
     stop();
     fibers_.cancel_and_join(fiber);
+    store_.clear(fiber);
 }
 
 }  // namespace mortar

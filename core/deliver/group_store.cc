@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "core/base/assert.h"
+#include "core/base/work.h"
 #include "core/deliver/dead_letter.h"
 #include "core/fiber/deadline.h"
 #include "core/group/observer.h"
@@ -11,6 +12,8 @@ namespace mortar {
 namespace {
 
 constexpr Duration LEDGER_READ_RETRY_DELAY = seconds(1);
+// The work of building one.
+constexpr std::uint64_t RECORDS_PER_CURSOR = 2;
 
 }  // namespace
 
@@ -113,9 +116,23 @@ Result<Ledger::Cursors> GroupStore::read_ledger(Fiber& fiber) {
     }
 }
 
+// Groups may be deleted during a yield, but none is created before start.
+Result<void> GroupStore::restore_groups(Fiber& fiber, Ledger::Cursors& cursors) {
+    for (GroupId at; const ConsumerGroup* group = metadata_.catalog().group_after(at);) {
+        at = group->group_id;
+        restore_group(*group, cursors);
+        for (auto left = cursors.begin(); left != cursors.end() && left->first.group_id <= at;)
+            left = cursors.erase(left);
+        env_.scheduler.yield_if_due(fiber);
+        if (stopping_) return make_error(ErrorCode::CANCELLED);
+    }
+    return {};
+}
+
 void GroupStore::restore_group(const ConsumerGroup& group, Ledger::Cursors& cursors) {
     MORTAR_ASSERT(!is_loaded_);
     const GroupProgress& progress = add_group(group, cursors);
+    count_work(&WorkCounts::records, RECORDS_PER_CURSOR * progress.partition_count());
     // What was sent to a group was committed. A log that ends before is not torn but damaged.
     for (std::size_t i = 0; i < progress.partition_count(); ++i) {
         const PartitionKey key{group.topic_id, PartitionIndex(static_cast<std::uint16_t>(i))};
@@ -136,6 +153,14 @@ void GroupStore::stop() {
     stopping_ = true;
     ledger_.end_term();
     loaded_.notify_all();
+}
+
+void GroupStore::clear(Fiber& fiber) {
+    MORTAR_ASSERT(stopping_);
+    while (!groups_.empty()) {
+        groups_.erase(groups_.begin());
+        env_.scheduler.yield_if_due(fiber);
+    }
 }
 
 void GroupStore::note_unreadable_cursors() {

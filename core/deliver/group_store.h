@@ -56,13 +56,15 @@ class GroupStore final : public GroupCoordinator::Storage {
     GroupStore(Env& env, TimerQueue& timers, MetadataLog& metadata, PartitionTable& partitions,
                const DeliveryOptions& options, std::function<void(LedgerKey)> on_dying);
 
-    // Loading has three steps: read_ledger, which retries until it succeeds or is CANCELLED; restore_group for each group of the
-    // catalog; and start.
+    // Loading has three steps: read_ledger, which retries until it succeeds or is CANCELLED; restore_groups, whose only error
+    // is CANCELLED; and start.
     Result<Ledger::Cursors> read_ledger(Fiber& fiber);
-    void restore_group(const ConsumerGroup& group, Ledger::Cursors& cursors);
+    Result<void> restore_groups(Fiber& fiber, Ledger::Cursors& cursors);
     void start(Group& fibers);
     // Nothing more is written to the ledger.
     void stop();
+    // After stop. Freeing all cursors at once would hold the event loop.
+    void clear(Fiber& fiber);
 
     Result<void> wait_loaded(Fiber& fiber, MonoTime deadline) override;
     Result<void> open_group(const ConsumerGroup& group) override;
@@ -94,6 +96,7 @@ class GroupStore final : public GroupCoordinator::Storage {
 
   private:
     Ledger::Options ledger_options();
+    void restore_group(const ConsumerGroup& group, Ledger::Cursors& cursors);
     const GroupProgress& add_group(const ConsumerGroup& group, Ledger::Cursors& cursors);
     void note_unreadable_cursors();
     void add_totals(const GroupProgress& group, GroupTotals& totals) const;

@@ -56,7 +56,8 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
     const SubRequest request{std::string(sub.group),
                              sub.topic_id,
                              sub.start_policy,
-                             {sub.credit_count, sub.credit_bytes}};
+                             {sub.credit_count, sub.credit_bytes},
+                             deadline_after(env_.clock, JOIN_WAIT_MAX)};
     const bool renews = (sub.flags & wire::SUB_FLAG_RENEW) != 0;
     const bool wants_properties = (sub.flags & wire::SUB_FLAG_PROPERTIES) != 0;
     if (sub.partition != ANY_PARTITION)
@@ -110,7 +111,7 @@ Result<std::shared_ptr<GroupMember>> GroupCoordinator::join(
     MORTAR_TRY(storage_.open_group(*found));
     const std::shared_ptr<LiveGroup> state = open_group(*found);
     MORTAR_TRY(check_group(*state));
-    const MemberId member_id = MORTAR_TRY(commit_join(fiber, state));
+    const MemberId member_id = MORTAR_TRY(commit_join(fiber, state, request.proposed_by));
     // From here to the answer nothing suspends.
     MORTAR_TRY(check_group(*state));
     const ConsumerGroup* group = metadata_.catalog().find_group(state->group_id);

@@ -34,6 +34,8 @@ class PartitionTable;
 inline constexpr std::size_t SUBSCRIPTION_COUNT_MAX = 65'535;  // a node; 0 is never given
 // Contract R2: every request is answered in 2 s; before the session does that by its clock.
 inline constexpr Duration LEAVE_WAIT_MAX = milliseconds(1'900);
+// A SUB that has waited this long for the metadata log is refused, because its commit might come after its client has given up.
+inline constexpr Duration JOIN_WAIT_MAX = milliseconds(1'500);
 inline constexpr Duration CHANGE_RETRY_DELAY = seconds(1);
 // Contract G6: so long a new leader waits for as many members as a group had.
 inline constexpr Duration GATHERING_MAX = seconds(2);
@@ -131,6 +133,7 @@ class GroupCoordinator {
         TopicId topic_id;
         wire::StartPolicy start_policy;
         Listener::Credit credit;
+        MonoTime proposed_by;
     };
 
     // coordinator.cc
@@ -155,8 +158,9 @@ class GroupCoordinator {
     std::size_t members_max() const;
     Error group_is_full() const;
     Result<std::size_t> free_places(const LiveGroup& group) const;
-    Result<MemberId> commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group);
-    Result<MemberId> join_alone(Fiber& fiber, const LiveGroup& group);
+    Result<MemberId> commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group,
+                                 MonoTime proposed_by);
+    Result<MemberId> join_alone(Fiber& fiber, const LiveGroup& group, MonoTime proposed_by);
     Result<MemberId> join_together(Fiber& fiber, LiveGroup& group);
     void commit_batch(Fiber& fiber, LiveGroup& group, JoinBatch& batch);
 

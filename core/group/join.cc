@@ -38,14 +38,15 @@ Result<std::size_t> GroupCoordinator::free_places(const LiveGroup& group) const 
 }
 
 Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
-                                               const std::shared_ptr<LiveGroup>& group) {
+                                               const std::shared_ptr<LiveGroup>& group,
+                                               MonoTime proposed_by) {
     const MonoTime deadline = deadline_after(env_.clock, LEAVE_WAIT_MAX);
     while (group->consumers.size() < members_max()) {
         ++group->joining_count;
         const bool is_large = std::min(group->consumers.size() + group->joining_count,
                                        members_max()) > FORMAT_1_MEMBER_COUNT_MAX;
         Result<MemberId> joined =
-            is_large ? join_together(fiber, *group) : join_alone(fiber, *group);
+            is_large ? join_together(fiber, *group) : join_alone(fiber, *group, proposed_by);
         --group->joining_count;
         if (joined.ok()) return joined;
         // It may be committed yet, and others may have left the assignment to this one.
@@ -62,9 +63,15 @@ Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
     return group_is_full();
 }
 
-Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, const LiveGroup& group) {
+Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, const LiveGroup& group,
+                                              MonoTime proposed_by) {
     const auto make = [&](const Catalog& catalog) -> Result<MutationBody> {
         MORTAR_TRY(free_places(group));
+        // A member that nobody awaits costs a second mutation, and its SUB queues again.
+        if (env_.clock.now() > proposed_by) {
+            MORTAR_SOMETIMES(true, "SUB is refused after a long wait for the metadata log");
+            return make_error(ErrorCode::METADATA_READ_ONLY, "the metadata log is busy: retry");
+        }
         return make_join(group, catalog);
     };
     return joined_member_id(MORTAR_TRY(propose(fiber, make)), 0);

@@ -77,6 +77,8 @@ Result<void> Ledger::read_log(Fiber& fiber, PartitionKey key,
             MORTAR_TRY(on_record(record));
             next = record.sequence.next();
         }
+        // Records in the cache are read without a wait.
+        env_.scheduler.yield_if_due(fiber);
     }
 }
 

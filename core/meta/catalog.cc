@@ -373,6 +373,11 @@ const Topic* Catalog::topic_after(TopicId topic_id) const {
     return at == topics_.end() ? nullptr : &at->second;
 }
 
+const ConsumerGroup* Catalog::group_after(GroupId group_id) const {
+    const auto at = groups_.upper_bound(group_id);
+    return at == groups_.end() ? nullptr : &at->second;
+}
+
 const Topic* Catalog::find_topic(std::string_view name) const {
     const auto at = topic_by_name_.find(name);
     return at == topic_by_name_.end() ? nullptr : find_topic(at->second);

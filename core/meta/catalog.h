@@ -216,6 +216,7 @@ class Catalog {
     const Topic* topic_after(TopicId topic_id) const;  // null after the last one
     const ConsumerGroup* find_group(std::string_view name) const;
     const ConsumerGroup* find_group(GroupId group_id) const;
+    const ConsumerGroup* group_after(GroupId group_id) const;  // null after the last one
     // For a walk over all of them, which the simulator charges for. Twins are included.
     const std::map<TopicId, Topic>& topics() const;
     const std::map<GroupId, ConsumerGroup>& groups() const;

@@ -3,6 +3,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include <algorithm>
+
 #include "core/base/assert.h"
 
 namespace mortar {
@@ -11,11 +13,10 @@ namespace {
 // Linux 6.13; Debian's headers do not know it yet. Unlike mprotect it does not split the mapping,
 // of which a process may have 65,530.
 constexpr int MADV_GUARD_INSTALL_VALUE = 102;
-
-bool install_guard(std::byte* page, std::size_t page_bytes) {
-    return madvise(page, page_bytes, MADV_GUARD_INSTALL_VALUE) == 0 ||
-           mprotect(page, page_bytes, PROT_NONE) == 0;
-}
+// Each takes two mappings, and the rest of the process needs some too.
+constexpr std::size_t PROTECTED_GUARDS_MAX = 24'000;
+// Room for return addresses and saved registers, which a stack that overflows leaves there.
+constexpr std::size_t WATCHED_BYTES = 4096;
 
 }  // namespace
 
@@ -48,7 +49,22 @@ bool GuardedStackPool::reserve(std::size_t count) {
 
 void GuardedStackPool::release(FiberStack stack) {
     MORTAR_ASSERT(stack.size_bytes == STACK_BYTES && in_use() > 0);
+    if (unguarded_.contains(stack.base)) {
+        MORTAR_ASSERT(std::all_of(stack.base - WATCHED_BYTES, stack.base,
+                                  [](std::byte each) { return each == std::byte{0}; }));
+    }
     free_.push_back(stack.base);
+}
+
+bool GuardedStackPool::install_guard(std::byte* page) {
+    if (madvise(page, page_bytes_, MADV_GUARD_INSTALL_VALUE) == 0) return true;
+    if (protected_count_ == PROTECTED_GUARDS_MAX) {
+        unguarded_.insert(page + page_bytes_);
+        return true;
+    }
+    if (mprotect(page, page_bytes_, PROT_NONE) != 0) return false;
+    ++protected_count_;
+    return true;
 }
 
 bool GuardedStackPool::add_slab() {
@@ -57,7 +73,7 @@ bool GuardedStackPool::add_slab() {
     if (mapped == MAP_FAILED) return false;
     auto* slab = static_cast<std::byte*>(mapped);
     for (std::size_t i = 0; i < STACKS_PER_SLAB; ++i) {
-        if (install_guard(slab + i * slot_bytes_, page_bytes_)) continue;
+        if (install_guard(slab + i * slot_bytes_)) continue;
         munmap(slab, slab_bytes());
         return false;
     }

@@ -4,9 +4,12 @@
 // Owns:      the mappings, until destroyed: all stacks are back by then.
 // Errors:    reserve says when the system gives no more; acquire behind it asserts.
 // Invariant: an overflow that touches each page on its way (-fstack-clash-protection) hits the
-// guard page. Source:    ecosystem notes 1 (stack pool).
+//            guard page. Before Linux 6.13, a process has too few mappings for more than 24,000 guards. Further stacks lie
+//            above an ordinary page, and release asserts that it is untouched.
+// Source:    ecosystem notes 1 (stack pool).
 #pragma once
 
+#include <unordered_set>
 #include <vector>
 
 #include "core/env/fiber.h"
@@ -33,12 +36,15 @@ class GuardedStackPool final : public StackPool {
   private:
     // False when the system gives no more mappings or memory.
     bool add_slab();
+    bool install_guard(std::byte* page);
     std::size_t slab_bytes() const { return slot_bytes_ * STACKS_PER_SLAB; }
 
     std::size_t page_bytes_;
     std::size_t slot_bytes_;  // a guard and a stack, in whole pages
     std::vector<std::byte*> slabs_;
     std::vector<std::byte*> free_;  // lowest usable address of each
+    std::size_t protected_count_ = 0;
+    std::unordered_set<const std::byte*> unguarded_;
 };
 
 }  // namespace mortar

@@ -2,7 +2,11 @@
 
 #include <gtest/gtest.h>
 
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -105,6 +109,35 @@ void meet_the_limit_of_the_system() {
 TEST(GuardedStackPoolDeathTest, says_when_the_system_gives_no_more) {
     GTEST_FLAG_SET(death_test_style, "threadsafe");
     EXPECT_EXIT(meet_the_limit_of_the_system(), ::testing::ExitedWithCode(0), "");
+}
+
+// As a kernel before 6.13 does, for the rest of this process.
+bool refuse_guard_regions() {
+    constexpr unsigned MADV_GUARD_INSTALL_VALUE = 102;
+    sock_filter rules[] = {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr)),
+                           BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_madvise, 0, 3),
+                           BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, args[2])),
+                           BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, MADV_GUARD_INSTALL_VALUE, 0, 1),
+                           BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EINVAL),
+                           BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)};
+    const sock_fprog program{std::size(rules), rules};
+    return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+           prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
+}
+
+void take_more_stacks_than_mappings(bool does_overflow) {
+    GuardedStackPool pool;
+    if (!refuse_guard_regions() || !pool.reserve(70'000)) std::_Exit(1);
+    const FiberStack stack = pool.acquire();
+    if (does_overflow) stack.base[-8] = std::byte{1};
+    pool.release(stack);
+    std::_Exit(0);
+}
+
+TEST(GuardedStackPoolDeathTest, has_more_stacks_than_an_old_kernel_has_mappings) {
+    GTEST_FLAG_SET(death_test_style, "threadsafe");
+    EXPECT_EXIT(take_more_stacks_than_mappings(false), ::testing::ExitedWithCode(0), "");
+    EXPECT_DEATH(take_more_stacks_than_mappings(true), "MORTAR_ASSERT");
 }
 
 // Each frame takes a page; the compiler must not turn it into a loop.

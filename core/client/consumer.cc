@@ -333,6 +333,12 @@ void Consumer::disagree(const Error& why) {
     if (sub_.disagreement_count >= DISAGREEMENTS_MAX) rejoin(why);
 }
 
+// A broker that was only stalled would count the end of the connection as a failure of every message that the member holds.
+void Consumer::on_stalled(const Error& why) {
+    MORTAR_SOMETIMES(sub_.is_active, "client: a member leaves a silent broker");
+    if (sub_.is_active && !sub_.has_left) rejoin(why);
+}
+
 // The way out when the broker knows another thing than this side: all is negotiated anew. The member leaves first, so that
 // the broker counts no failure for what it holds (contract D3).
 void Consumer::rejoin(const Error& why) {

@@ -187,6 +187,7 @@ class Consumer : private LinkHandler {
 
     void on_up() override;
     void on_down(const Error& why) override;
+    void on_stalled(const Error& why) override;
     void on_frame_continues() override;
     void on_msg(const wire::Msg& msg) override;
     void on_notice(const wire::Notice& notice) override;

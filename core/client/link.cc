@@ -493,6 +493,7 @@ void Link::write_frames(Fiber& fiber) {
     std::vector<ByteSpan> parts;
     while (true) {
         while (out_.empty()) {
+            out_written_.notify_all();
             if (!out_ready_.wait(fiber).ok()) return;
         }
         batch.clear();
@@ -534,13 +535,7 @@ void Link::watch(Fiber& fiber) {
     while (true) {
         const MonoTime now = env_.clock.now();
         if (wanted != NEVER && now - wanted >= LOOP_STALL) not_before_ = now + LOOP_STALL;
-        if (!pending_.empty() && give_up_at() <= now) {
-            progress_.on_gave_up(pending_.front().bytes);
-            end_session(make_error(
-                ErrorCode::TIMED_OUT,
-                fmt::format("no answer to {} in time", wire::op_name(pending_.front().op))));
-            return;
-        }
+        if (!pending_.empty() && give_up_at() <= now) return give_up(fiber);
         if (up_ && ping_due() <= now) {
             ByteVector frame;
             wire::encode(frame, wire::Ping{});
@@ -551,6 +546,18 @@ void Link::watch(Fiber& fiber) {
         Result<void> waited = watch_changed_.wait(fiber, wanted);
         if (!waited.ok() && !waited.is(ErrorCode::TIMED_OUT)) return;
     }
+}
+
+void Link::give_up(Fiber& fiber) {
+    constexpr Duration LAST_WRITE_PATIENCE = milliseconds(50);
+    progress_.on_gave_up(pending_.front().bytes);
+    Error why = make_error(ErrorCode::TIMED_OUT, fmt::format("no answer to {} in time",
+                                                             wire::op_name(pending_.front().op)));
+    const std::size_t queued_count = out_.size();
+    if (up_ && handler_ != nullptr) handler_->on_stalled(why);
+    if (out_.size() > queued_count)
+        (void)out_written_.wait(fiber, env_.clock.now() + LAST_WRITE_PATIENCE);
+    end_session(std::move(why));
 }
 
 // contract R2: a broker that is there answers in time. covers NET-01

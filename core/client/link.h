@@ -99,6 +99,8 @@ class LinkHandler {
     virtual ~LinkHandler() = default;
     virtual void on_up() {}
     virtual void on_down(const Error& why) { (void)why; }
+    // The broker is silent, and the connection is about to be closed. It may still read what is sent now.
+    virtual void on_stalled(const Error& why) { (void)why; }
     // The link has ended for good.
     virtual void on_rejected(const Error& why) { (void)why; }
     // More of a frame arrived. On a slow link a frame takes many seconds.
@@ -184,6 +186,7 @@ class Link {
     void write_frames(Fiber& fiber);
     Result<void> write_parts(Fiber& fiber, std::span<ByteSpan> parts);
     void watch(Fiber& fiber);
+    void give_up(Fiber& fiber);
     void enqueue(wire::Op op, ByteVector frame, wire::SharedBytes tail, Duration extra_wait,
                  Answer answer);
     Pending take_oldest();
@@ -248,6 +251,7 @@ class Link {
     bool has_hit_frame_limit_ = false;
     MonoTime not_before_;  // that a silence counts, after a stall
     Event out_ready_;
+    Event out_written_;
     Event watch_changed_;
 };
 

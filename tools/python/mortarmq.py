@@ -1485,6 +1485,7 @@ class Dialer:
 """A connection to the leader that replaces itself: framing, matching responses to requests, and detecting a dead peer."""
 
 
+import contextlib
 import math
 import selectors
 import struct
@@ -1526,6 +1527,7 @@ class Link:
         self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
         self._admission = Admission(cluster)
         self.is_up = False
+        self.last_request: Callable[[], bytes] = bytes  # written before a silent connection is given up
         self.version = WIRE_VERSION  # of the current connection or attempt
         self.version_retries = 0  # so many refusals of the newest version lead to another attempt, not to version 1
         self.session = 0  # counts the connections
@@ -1663,6 +1665,9 @@ class Link:
             # A large request that times out is given longer next time, in case the link is slower than assumed.
             self._silences += end - start > _SMALL_REQUEST_BYTES
             advice = "" if self.is_up else " to CONNECT; is this the port of listen_client?"
+            if self.is_up and (frame := self.last_request()):
+                with contextlib.suppress(OSError):
+                    stream.send(self._output + frame)
             self._lose(f"no response in {limit:.0f} s{advice}", was_silent=True)
 
     def _on_ready(self, events: int) -> None:
@@ -2626,6 +2631,7 @@ class Membership:
         """on_trouble(error, is_fatal) is called when the member is out of its group."""
         self._loop, self._options, self._on_trouble = loop, options, on_trouble
         self.link = Link(loop, cluster, self)
+        self.link.last_request = lambda: encode_heartbeat(self.subscription, is_leaving=True) if self.subscription else b""
         self.holdings, self.settler = Holdings(), Settler(loop, self.link)
         self.assignment = Assignment(options.reports_changes)
         self.subscription: Subscription | None = None
@@ -3678,6 +3684,7 @@ _HURRY_SECONDS_MAX = 60.0
 _INTERRUPTS = (KeyboardInterrupt, SystemExit, asyncio.CancelledError)
 
 _watched_workers: set[int] = set()
+_exiting: set[int] = set()  # process ids whose exit handler has run
 _cleanups: set[CloseRequest] = set()  # the closes after an interrupt that are being waited for
 _given_up: dict[int, float] = {}  # by process id, the deadline of the latest close that was itself interrupted
 
@@ -3707,22 +3714,28 @@ def watch_worker_exit() -> None:
     process, util = sys.modules.get("multiprocessing.process"), sys.modules.get("multiprocessing.util")
     if process and util and process.parent_process() and os.getpid() not in _watched_workers:
         _watched_workers.add(os.getpid())
-        util.Finalize(None, _flush_at_worker_exit, exitpriority=0)
+        util.Finalize(None, lambda: _flush(_own_engines()), exitpriority=0)
 
 
 def _own_engines() -> list[Engine]:
     return [engine for engine in list(running_engines) if engine.pid == os.getpid() and engine.has_thread]
 
 
-def _flush_at_worker_exit() -> None:
-    """Closes nothing, because the worker's other threads may go on."""
+def flush_if_exiting(engine: Engine) -> None:
+    """An exit handler that was registered before this module's runs after it, and nothing else would wait for its messages."""
+    if engine.pid in _exiting and engine.has_thread:
+        _flush([engine])
+
+
+def _flush(engines: list[Engine]) -> None:
+    """Closes nothing, because other threads may go on."""
     start = time.monotonic()
-    for engine in _own_engines():
+    for engine in engines:
         engine.loop.post(engine.flush, start + engine.close_timeout, waiter := Waiter())
         try:
             waiter.wait()
         except TimedOut as error:
-            logger.error("the worker process is exiting, and may lose messages: %s", error)
+            logger.error("the process is exiting, and may lose messages: %s", error)
 
 
 def _close_at_exit() -> None:
@@ -3731,6 +3744,7 @@ def _close_at_exit() -> None:
         _close_all(_HURRIED_CLOSE_SECONDS if _is_hurried() or _cleanups else math.inf)
     except KeyboardInterrupt:
         _close_all(0.0)  # the remaining publishes get their errors
+    _exiting.add(os.getpid())
 
 
 def _close_all(seconds_max: float) -> None:
@@ -3846,6 +3860,7 @@ class BaseClient:
 
     def _engine(self) -> Engine:
         """Starts one at the first call, and at the first after close()."""
+        watch_worker_exit()  # a worker may have started its engine while it imported the main module
         if engine := self._running_engine():
             return engine
         with self._process_lock():
@@ -3853,7 +3868,6 @@ class BaseClient:
                 return engine
             for _, finalizer in list(self._engines.values()):
                 finalizer.detach()
-            watch_worker_exit()
             engine = Engine(self._cluster, Buffer(*self._buffer_limits), self._close_timeout)
             finalizer = weakref.finalize(self, engine.abandon)
             finalizer.atexit = False
@@ -3952,6 +3966,7 @@ def start_publish(engine: Engine, entry: Entry, make_room: Callable[[], Promise]
     """Returns make_room() if the entry may have to wait for room in the buffer."""
     room = entry.room = None if engine.buffer.reserve(entry.size) else make_room()
     engine.submit(engine.publish, entry)
+    flush_if_exiting(engine)
     return room
 
 

@@ -2,6 +2,8 @@
 """Connections that the broker ends: no message fails for it, and a revoked token gets nothing more. usage: dismissal_test.py BIN [TEST...]"""
 
 import json
+import os
+import signal
 import socket
 import struct
 import subprocess
@@ -59,6 +61,56 @@ class Failures(ClusterCase):
         self.cli("tokens", "revoke", "app", "--yes")
         self.assertEqual(consumer.wait(), 4)
         self.hold()
+
+    def stall_until_the_member_gives_up(self, start_member):
+        self.start(1)
+        node = self.cluster.nodes[0]
+        printed = self.cluster.root / "printed"
+        start_member(self.enterContext(printed.open("w")))
+        wait_until(printed.read_text, "a delivery")
+        node.process.send_signal(signal.SIGSTOP)
+        closed = ["ss", "--no-header", "--tcp", "state", "close-wait", "src", node.client]
+        wait_until(lambda: subprocess.check_output(closed), "the member closes its connection")
+        node.process.send_signal(signal.SIGCONT)
+        wait_until(lambda: printed.read_text() == "x\nx\n" or self.group().get("dropped"), "the next delivery")
+        self.assertEqual(self.group()["dropped"], 0)
+
+    def test_the_command_line_leaves_a_stalled_broker(self):
+        self.stall_until_the_member_gives_up(
+            lambda output: self.background("consume", "t", "--group", "g", "--no-ack", stdout=output, stderr=subprocess.DEVNULL))
+
+    def test_python_leaves_a_stalled_broker(self):
+        def start_member(output):
+            script = f"""if True:
+                import mortarmq
+                consumer = mortarmq.Client("{self.cluster.addresses}", "{ROOT_TOKEN}").consume("t", "g")
+                while True:
+                    print(consumer.receive().text, flush=True)
+            """
+            package = Path(__file__).resolve().parents[3] / "tools/python/src"
+            member = self.enterContext(subprocess.Popen([sys.executable, "-B", "-c", script], cwd=package, stdout=output))
+            self.addCleanup(member.kill)
+
+        self.stall_until_the_member_gives_up(start_member)
+
+    def test_a_closed_pipe_ends_the_command_line_in_order(self):
+        self.start(1)
+        reading, writing = os.pipe()
+        os.close(reading)
+        consumer = self.background("consume", "t", "--group", "g", stdout=writing, stderr=writing)
+        os.close(writing)
+        self.assertEqual(consumer.wait(), 2)
+        self.hold()
+
+    def test_acknowledgements_that_were_not_stored_fail_the_command(self):
+        self.start(1)
+        self.cli("produce", "t", given="x" * 1_000_000 + "\n")
+        consumer = self.background("consume", "t", "--group", "g", "--count", "2", stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        consumer.stdout.readline()
+        consumer.stdout.read(1)  # the rest does not fit into the pipe, so the message is not acknowledged yet
+        self.cluster.nodes[0].kill()
+        self.assertIn(b"may be delivered again", consumer.communicate()[1])
+        self.assertEqual(consumer.returncode, 3)
 
     def test_a_consumer_that_is_killed_still_counts(self):
         self.start(1)

@@ -6,9 +6,11 @@ usage: python_closing_test.py BIN_DIRECTORY [TEST...]
 
 import asyncio
 import concurrent.futures
+import pathlib
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import unittest
 
@@ -42,6 +44,33 @@ class Handlers(BrokerTest):
         """).wait(WAIT_SECONDS), 0)
         self.assertEqual(self.world.committed("results"), 300)
         self.world.expect_group(acknowledged=3)
+
+    def test_a_worker_that_connects_while_it_imports_flushes(self):
+        script = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "workers.py")
+        script.write_text(f"""if True:
+            import multiprocessing, mortarmq
+            client = mortarmq.Client("{self.broker.address}")
+            client.create_topic("imported", 1)
+            def work():
+                for _ in range(100):
+                    client.publish_async("imported", "a")
+            if __name__ == "__main__":
+                for method in "spawn", "forkserver", "forkserver":
+                    worker = multiprocessing.get_context(method).Process(target=work)
+                    worker.start()
+                    worker.join()
+        """)
+        self.assertEqual(self.python(f"import runpy; runpy.run_path('{script}', run_name='__main__')").wait(WAIT_SECONDS), 0)
+        self.assertEqual(self.world.committed("imported"), 300)
+
+    def test_an_exit_handler_that_runs_after_the_clients_own_flushes(self):
+        self.assertEqual(self.python("""if True:
+            import atexit, sys
+            atexit.register(lambda: client.publish_async("t", "a"))
+            import mortarmq
+            client = mortarmq.Client(sys.argv[1])
+        """).wait(WAIT_SECONDS), 0)
+        self.assertEqual(self.world.committed(), 1)
 
     def test_a_worker_that_cannot_flush_says_so(self):
         process = self.python(f"""if True:

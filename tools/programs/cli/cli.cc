@@ -200,6 +200,10 @@ std::string duration_text(Duration duration) {
     return exact_duration_text(static_cast<std::uint64_t>(duration.to_ms()));
 }
 
+void survive_closed_pipes() {
+    std::signal(SIGPIPE, SIG_IGN);
+}
+
 int hangup_signal() {
     struct sigaction present = {};
     const bool is_known = ::sigaction(SIGHUP, nullptr, &present) == 0;

@@ -95,6 +95,8 @@ int wait_connected(Fiber& fiber, const Session& session, client::Link& link,
 // To catch with SIGINT: whoever closes the terminal wants a member to leave its group, since one that only vanishes fails what it
 // holds, and after five times that is a dead letter. SIGTERM where SIGHUP is ignored (nohup).
 int hangup_signal();
+// For the same reason: the standard error may be a pipe that its reader has closed.
+void survive_closed_pipes();
 // From now on those signals only set session.is_interrupted.
 Result<void> catch_interrupt(Session& session);
 // Returns early once session.is_interrupted is set.

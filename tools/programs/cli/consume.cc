@@ -45,6 +45,7 @@ class Consumption {
           output_(session.loop) {}
 
     int run(Fiber& fiber) {
+        survive_closed_pipes();
         // Ctrl-C: what was printed is acknowledged, then the member leaves.
         const Result<void> caught = session_.loop.catch_signals({SIGINT, SIGTERM, hangup_signal()},
                                                                 [this](int) { interrupt(); });
@@ -59,11 +60,14 @@ class Consumption {
         const bool is_up = exit_code == EXIT_DONE;
         if (is_up) exit_code = consume_all(fiber);
         if (exit_code == EXIT_DONE) wait_for_dead_letters(fiber);
+        const MonoTime settle_by = deadline_after(session_.env.clock, client::CLOSE_PATIENCE);
+        const bool is_flushed = consumer_.flush(fiber, settle_by).ok() && consumer_.link().is_up();
         notes_.stop(fiber);
-        consumer_.close(fiber);
+        consumer_.close(fiber, settle_by, NEVER);
+        if (!is_flushed && report_unsettled() && exit_code == EXIT_DONE)
+            exit_code = EXIT_UNREACHABLE;
         if (is_up && isatty(STDERR_FILENO) == 1) {
-            print_stderr("{}, {} {}\n", counted(printed_count_, "message"),
-                         arguments_.reject ? consumer_.stats().nacked : consumer_.stats().acked,
+            print_stderr("{}, {} {}\n", counted(printed_count_, "message"), settled_count(),
                          arguments_.reject ? "rejected" : "acknowledged");
         }
         return exit_code == EXIT_DONE && is_refused_ ? EXIT_REFUSED : exit_code;
@@ -108,6 +112,18 @@ class Consumption {
         notes.stop(fiber);
         link.close(fiber);
         return exit_code;
+    }
+
+    std::uint64_t settled_count() const {
+        return arguments_.reject ? consumer_.stats().nacked : consumer_.stats().acked;
+    }
+
+    // False if there is nothing to report.
+    bool report_unsettled() const {
+        if (arguments_.no_ack || is_refused_ || settled_count() >= printed_count_) return false;
+        print_stderr("mortarmq: the broker went away, and {} may be delivered again\n",
+                     counted(printed_count_ - settled_count(), "printed message"));
+        return true;
     }
 
     // So that a `dlq list` that follows shows them.

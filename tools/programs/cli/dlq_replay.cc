@@ -162,6 +162,7 @@ class Replay {
 }  // namespace
 
 int dlq_replay(Fiber& fiber, Session& session, const DeadLetters& arguments) {
+    survive_closed_pipes();
     if (const Result<void> caught = catch_interrupt(session); !caught.ok())
         return report(caught.error());
     name_cluster(session);

@@ -48,7 +48,7 @@ from ._loop import Promise, logger
 from ._member import CloseRequest, Member, Receiver
 from ._membership import GroupOptions
 from ._messages import Message, StoredMessage
-from ._process import watch_worker_exit
+from ._process import flush_if_exiting, watch_worker_exit
 from ._route import Cluster, parse_addresses
 from ._settler import Settlement
 from ._start import StartPoint
@@ -134,6 +134,7 @@ class BaseClient:
 
     def _engine(self) -> Engine:
         """Starts one at the first call, and at the first after close()."""
+        watch_worker_exit()  # a worker may have started its engine while it imported the main module
         if engine := self._running_engine():
             return engine
         with self._process_lock():
@@ -141,7 +142,6 @@ class BaseClient:
                 return engine
             for _, finalizer in list(self._engines.values()):
                 finalizer.detach()
-            watch_worker_exit()
             engine = Engine(self._cluster, Buffer(*self._buffer_limits), self._close_timeout)
             finalizer = weakref.finalize(self, engine.abandon)
             finalizer.atexit = False
@@ -240,6 +240,7 @@ def start_publish(engine: Engine, entry: Entry, make_room: Callable[[], Promise]
     """Returns make_room() if the entry may have to wait for room in the buffer."""
     room = entry.room = None if engine.buffer.reserve(entry.size) else make_room()
     engine.submit(engine.publish, entry)
+    flush_if_exiting(engine)
     return room
 
 

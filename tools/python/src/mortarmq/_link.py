@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import selectors
 import struct
@@ -65,6 +66,7 @@ class Link:
         self._loop, self._cluster, self._owner, self._route = loop, cluster, owner, Route(cluster)
         self._admission = Admission(cluster)
         self.is_up = False
+        self.last_request: Callable[[], bytes] = bytes  # written before a silent connection is given up
         self.version = WIRE_VERSION  # of the current connection or attempt
         self.version_retries = 0  # so many refusals of the newest version lead to another attempt, not to version 1
         self.session = 0  # counts the connections
@@ -202,6 +204,9 @@ class Link:
             # A large request that times out is given longer next time, in case the link is slower than assumed.
             self._silences += end - start > _SMALL_REQUEST_BYTES
             advice = "" if self.is_up else " to CONNECT; is this the port of listen_client?"
+            if self.is_up and (frame := self.last_request()):
+                with contextlib.suppress(OSError):
+                    stream.send(self._output + frame)
             self._lose(f"no response in {limit:.0f} s{advice}", was_silent=True)
 
     def _on_ready(self, events: int) -> None:

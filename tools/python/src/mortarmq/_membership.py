@@ -54,6 +54,7 @@ class Membership:
         """on_trouble(error, is_fatal) is called when the member is out of its group."""
         self._loop, self._options, self._on_trouble = loop, options, on_trouble
         self.link = Link(loop, cluster, self)
+        self.link.last_request = lambda: encode_heartbeat(self.subscription, is_leaving=True) if self.subscription else b""
         self.holdings, self.settler = Holdings(), Settler(loop, self.link)
         self.assignment = Assignment(options.reports_changes)
         self.subscription: Subscription | None = None

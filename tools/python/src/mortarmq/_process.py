@@ -22,6 +22,7 @@ _HURRY_SECONDS_MAX = 60.0
 _INTERRUPTS = (KeyboardInterrupt, SystemExit, asyncio.CancelledError)
 
 _watched_workers: set[int] = set()
+_exiting: set[int] = set()  # process ids whose exit handler has run
 _cleanups: set[CloseRequest] = set()  # the closes after an interrupt that are being waited for
 _given_up: dict[int, float] = {}  # by process id, the deadline of the latest close that was itself interrupted
 
@@ -51,22 +52,28 @@ def watch_worker_exit() -> None:
     process, util = sys.modules.get("multiprocessing.process"), sys.modules.get("multiprocessing.util")
     if process and util and process.parent_process() and os.getpid() not in _watched_workers:
         _watched_workers.add(os.getpid())
-        util.Finalize(None, _flush_at_worker_exit, exitpriority=0)
+        util.Finalize(None, lambda: _flush(_own_engines()), exitpriority=0)
 
 
 def _own_engines() -> list[Engine]:
     return [engine for engine in list(running_engines) if engine.pid == os.getpid() and engine.has_thread]
 
 
-def _flush_at_worker_exit() -> None:
-    """Closes nothing, because the worker's other threads may go on."""
+def flush_if_exiting(engine: Engine) -> None:
+    """An exit handler that was registered before this module's runs after it, and nothing else would wait for its messages."""
+    if engine.pid in _exiting and engine.has_thread:
+        _flush([engine])
+
+
+def _flush(engines: list[Engine]) -> None:
+    """Closes nothing, because other threads may go on."""
     start = time.monotonic()
-    for engine in _own_engines():
+    for engine in engines:
         engine.loop.post(engine.flush, start + engine.close_timeout, waiter := Waiter())
         try:
             waiter.wait()
         except TimedOut as error:
-            logger.error("the worker process is exiting, and may lose messages: %s", error)
+            logger.error("the process is exiting, and may lose messages: %s", error)
 
 
 def _close_at_exit() -> None:
@@ -75,6 +82,7 @@ def _close_at_exit() -> None:
         _close_all(_HURRIED_CLOSE_SECONDS if _is_hurried() or _cleanups else math.inf)
     except KeyboardInterrupt:
         _close_all(0.0)  # the remaining publishes get their errors
+    _exiting.add(os.getpid())
 
 
 def _close_all(seconds_max: float) -> None:

@@ -32,5 +32,6 @@ Result<void> accept_failed_operations(Site& site);
 Result<void> accept_second_faults(Site& site);
 Result<void> accept_deduplication(Site& site);
 Result<void> accept_full_disks(Site& site);
+Result<void> accept_lasting_faults(Site& site);
 
 }  // namespace mortar::sim

@@ -201,8 +201,7 @@ Result<void> revoke_behind_a_partition(DrillCluster& cluster, TestClient& owner,
         client::encoded(wire::TokenRequest{wire::TokenAction::REVOKE, "waiting", token_id})));
     for (int i = 0; i < 32; ++i)
         MORTAR_TRY(owner.set_policy("shop", {}));
-    for (const PathFaultId cut : cuts)
-        cluster.world().network().heal_path(cut);
+    cluster.heal(cuts);
     MORTAR_TRY(cluster.await_healthy());
     return cluster.expect(!is_open(), "a revocation ends a connection to a follower");
 }

@@ -62,8 +62,7 @@ Result<void> depose_and_reelect(Site& site, std::uint64_t count) {
     MORTAR_TRY(cluster.await_leader(QUIET_FAILOVER_WITHIN));
     const bool is_readable = MORTAR_TRY(cluster.can_read(REJOINED_TOPIC, last.sequence));
     MORTAR_TRY(cluster.expect(is_readable, "a new leader commits the records of earlier terms"));
-    for (const PathFaultId cut : cuts)
-        cluster.world().network().heal_path(cut);
+    cluster.heal(cuts);
     MORTAR_TRY(site.publish(empty_topic));
     MORTAR_TRY(expect_whole_in_this_term(site));
 
@@ -89,8 +88,7 @@ Result<void> depose_and_stop(Site& site) {
                               "a leader acknowledges nothing alone"));
     MORTAR_TRY(site.stop(deposed));
     MORTAR_TRY(cluster.await_leader(QUIET_FAILOVER_WITHIN));
-    for (const PathFaultId cut : cuts)
-        cluster.world().network().heal_path(cut);
+    cluster.heal(cuts);
     const auto last_mutation = [&deposed] {
         return read_created_logs(deposed.durable_image()).last_mutation;
     };
@@ -132,8 +130,7 @@ Result<void> depose_and_trim(Site& site) {
         cluster.restart(*MORTAR_TRY(cluster.await_leader(QUIET_FAILOVER_WITHIN)));
         MORTAR_TRY(cluster.await_leader(QUIET_FAILOVER_WITHIN));
     }
-    for (const PathFaultId cut : cuts)
-        cluster.world().network().heal_path(cut);
+    cluster.heal(cuts);
     return expect_whole_in_this_term(site);
 }
 
@@ -155,8 +152,7 @@ Result<void> depose_and_read(Site& site) {
                               "a leader acknowledges nothing alone"));
     cluster.wait(LEASE);
     const Sequence last = MORTAR_TRY(site.publish("cached")).sequence;
-    for (const PathFaultId cut : cuts)
-        cluster.world().network().heal_path(cut);
+    cluster.heal(cuts);
     MORTAR_TRY(await_its_lead());
     for (Sequence each(1); each <= last; each = each.next()) {
         const bool is_readable = MORTAR_TRY(cluster.can_read("cached", each));

@@ -59,6 +59,11 @@ std::vector<PathFaultId> DrillCluster::isolate(BrokerNode& broker) {
     return cuts;
 }
 
+void DrillCluster::heal(const std::vector<PathFaultId>& faults) {
+    for (const PathFaultId fault : faults)
+        world_.network().heal_path(fault);
+}
+
 void DrillCluster::reset_connections(BrokerNode& broker) {
     for (const std::uint64_t connection : world_.network().connections(broker.name()))
         world_.network().reset(connection, rng_);

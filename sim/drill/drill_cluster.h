@@ -48,6 +48,7 @@ class DrillCluster {
     void restart(BrokerNode& broker);
     // Blocks the paths between it and its peers, until the caller heals them.
     std::vector<PathFaultId> isolate(BrokerNode& broker);
+    void heal(const std::vector<PathFaultId>& faults);
     void reset_connections(BrokerNode& broker);
     void wait(Duration duration);
     Result<void> expect(bool is_met, const std::string& what);

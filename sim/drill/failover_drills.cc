@@ -111,8 +111,7 @@ Result<void> drill_deposed_mutation(const DrillScene& scene) {
     // Heartbeats then arrive long before its log is truncated.
     FileFault& slow_files = deposed.node().disk().faults().slow_files;
     slow_files = {.prefix = "metadata", .delay = milliseconds(200)};
-    for (const PathFaultId cut : cuts)
-        cluster.world().network().heal_path(cut);
+    cluster.heal(cuts);
     const auto has = [&deposed](const char* topic) {
         return deposed.is_ready() && deposed.broker()->catalog().find_topic(topic) != nullptr;
     };

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
+#include "core/replica/image_guard.h"
 #include "core/replica/term_history.h"
 #include "sim/base/phases.h"
 #include "sim/drill/drills.h"
@@ -21,10 +22,18 @@ enum class Slip : std::uint8_t {
     TWO_AGAIN,          // two are restored again while the third is down
     TWO_AGAIN_RUNNING,  // the same while it runs
     TWO_DISK_COPIES,    // two go back to copies of their disks while the third is down
+    HALF_REBUILT,       // two are restored again while the third has begun to fetch their data
+    CLONED_NODE,        // one is replaced by its twin from a copy of the running cluster
 };
-constexpr Slip SLIPS[] = {Slip::NONE,           Slip::LATE_NODE,         Slip::ONE_AGAIN,
-                          Slip::TWO_AGAIN,      Slip::TWO_AGAIN_RUNNING, Slip::TWO_DISK_COPIES,
-                          Slip::TWO_DISK_COPIES};
+constexpr Slip SLIPS[] = {Slip::NONE,
+                          Slip::LATE_NODE,
+                          Slip::ONE_AGAIN,
+                          Slip::TWO_AGAIN,
+                          Slip::TWO_AGAIN_RUNNING,
+                          Slip::TWO_DISK_COPIES,
+                          Slip::TWO_DISK_COPIES,
+                          Slip::HALF_REBUILT,
+                          Slip::CLONED_NODE};
 
 bool has_saved_term(BrokerNode& broker, LeaderEpoch leader_epoch) {
     const Result<peer::Terms> history =
@@ -45,7 +54,8 @@ struct Original {
 class RestoredSite {
   public:
     RestoredSite(const DrillScene& scene, ByteVector archive)
-        : archive_(std::move(archive)),
+        : scene_(scene),
+          archive_(std::move(archive)),
           site_(scene),
           cluster_(site_.cluster()),
           brokers_(cluster_.brokers()) {}
@@ -77,6 +87,8 @@ class RestoredSite {
         if (slip == Slip::TWO_AGAIN || slip == Slip::TWO_AGAIN_RUNNING)
             MORTAR_TRY(restore_all_but(odd, slip == Slip::TWO_AGAIN_RUNNING));
         if (slip == Slip::TWO_DISK_COPIES) MORTAR_TRY(roll_back_all_but(odd));
+        if (slip == Slip::HALF_REBUILT) MORTAR_TRY(restore_beside_half_rebuilt(odd));
+        if (slip == Slip::CLONED_NODE) MORTAR_TRY(replace_follower_by_clone());
         cluster_.kill(*MORTAR_TRY(cluster_.await_healthy()));
         MORTAR_TRY(publish());
         return site_.expect_acknowledged();
@@ -138,6 +150,66 @@ class RestoredSite {
             if (broker.get() != &stray) MORTAR_TRY(restore(*broker));
         }
         return serve_beside(stray, of_stray);
+    }
+
+    Result<void> restore_beside_half_rebuilt(BrokerNode& stray) {
+        MORTAR_SOMETIMES(true, "drill: a rebuild is interrupted, and the other two are restored");
+        const DrillCluster::Stored of_stray = MORTAR_TRY(publish());
+        site_.forget_acknowledged();
+        MORTAR_TRY(cluster_.await_healthy());
+        cluster_.kill(stray);
+        // It fetches what the leader held at its election before it is installed.
+        MORTAR_TRY(replace_leaders(1));
+        MORTAR_TRY(publish());
+        site_.forget_acknowledged();
+        cluster_.start(stray, true);
+        const MonoTime limit = cluster_.world().now() + CATCH_UP_WITHIN;
+        for (std::uint64_t seen = 0; cluster_.world().step(limit);) {
+            const std::uint64_t count = stray.node().disk().operation_count();
+            if (std::exchange(seen, count) != count && has_synced(stray, of_stray)) break;
+        }
+        cluster_.kill(stray);
+        for (const auto& broker : brokers_) {
+            if (broker.get() != &stray) MORTAR_TRY(restore(*broker));
+        }
+        return serve_beside(stray, of_stray);
+    }
+
+    // The clone's history only extends this cluster's, which has had no election since the copy.
+    Result<void> replace_follower_by_clone() {
+        MORTAR_SOMETIMES(true, "drill: a node of a cloned cluster joins the original");
+        cluster_.wait(STAMP_INTERVAL);
+        BrokerNode& stray = cluster_.draw_other(*MORTAR_TRY(cluster_.await_healthy()));
+        const auto clone = std::make_unique<Site>(scene_);
+        const DrillCluster::Brokers& twins = clone->cluster().brokers();
+        for (const auto& broker : brokers_) {
+            DiskState copy = broker->node().disk().image();
+            copy.lose_power({.kind = PowerImage::Kind::ALL});
+            twins.at(broker->index())->node().disk().restore(std::move(copy));
+        }
+        MORTAR_TRY(clone->restart_all());
+        const DrillCluster::Stored of_stray = MORTAR_TRY(clone->publish(RESTORED_TOPIC));
+        BrokerNode& twin = *twins.at(stray.index());
+        // Until it has saved stamps of its peers.
+        clone->cluster().wait(STAMP_INTERVAL * 4);
+        MORTAR_TRY(clone->finish(clone->expect_acknowledged()));
+        Site::power_off(twin);
+        cluster_.kill(stray);
+        MORTAR_TRY(publish());
+        const LeaderEpoch before =
+            MORTAR_TRY(cluster_.await_leader(HEALED_SERVICE_WITHIN))->replica_view().leader_epoch;
+        stray.on_wiped();
+        stray.node().disk().restore(twin.node().disk().image());
+        cluster_.start(stray);
+        MORTAR_TRY(cluster_.await("the cluster forks from its clone", HEALED_SERVICE_WITHIN, [&] {
+            return std::ranges::all_of(brokers_, [&](const auto& broker) {
+                return broker.get() == &stray || has_saved_term(*broker, before.next());
+            });
+        }));
+        MORTAR_TRY(expect_refused(stray, of_stray));
+        cluster_.kill(stray);
+        cluster_.start(stray, true);
+        return {};
     }
 
     // The two histories have different numbers of elections, so that either may be in the later epoch.
@@ -218,6 +290,7 @@ class RestoredSite {
 
     Result<DrillCluster::Stored> publish() { return site_.publish(RESTORED_TOPIC); }
 
+    const DrillScene& scene_;
     ByteVector archive_;
     Site site_;
     DrillCluster& cluster_;

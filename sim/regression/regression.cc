@@ -28,6 +28,11 @@ constexpr std::array REGRESSION_SCRIPTS = {
     lose_power_after_a_file_became_a_commit_marker,
     restart_with_corrupt_metadata_after_a_deletion,
     fail_to_install_a_newer_snapshot,
+    fetch_large_messages_of_many_logs,
+    fetch_a_large_start_file_between_trims,
+    fail_over_with_many_cursors,
+    join_many_groups_at_once,
+    give_way_on_a_slow_link,
 };
 
 }  // namespace

@@ -32,4 +32,10 @@ Result<void> watch_an_uncommitted_expiry(Site& site);
 Result<void> raise_the_format_while_a_backup_starts(Site& site);
 Result<void> close_a_producer_before_its_retry(Site& site);
 
+Result<void> fetch_large_messages_of_many_logs(Site& site);
+Result<void> fetch_a_large_start_file_between_trims(Site& site);
+Result<void> fail_over_with_many_cursors(Site& site);
+Result<void> join_many_groups_at_once(Site& site);
+Result<void> give_way_on_a_slow_link(Site& site);
+
 }  // namespace mortar::sim

@@ -34,9 +34,4 @@ Result<void> step_until(DrillCluster& cluster, const std::string& what,
     return cluster.expect(is_met(), what);
 }
 
-void heal_paths(DrillCluster& cluster, const std::vector<PathFaultId>& cuts) {
-    for (const PathFaultId cut : cuts)
-        cluster.world().network().heal_path(cut);
-}
-
 }  // namespace mortar::sim

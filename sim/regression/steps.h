@@ -26,6 +26,5 @@ void in_format_1(BrokerOptions& options);
 // Unlike DrillCluster::await, it stops at the very event that meets the condition.
 Result<void> step_until(DrillCluster& cluster, const std::string& what,
                         const std::function<bool()>& is_met);
-void heal_paths(DrillCluster& cluster, const std::vector<PathFaultId>& cuts);
 
 }  // namespace mortar::sim

@@ -71,7 +71,7 @@ Result<void> reuse_the_id_of_an_uncommitted_topic(Site& site) {
     // The next term begins with a snapshot that holds the other topic.
     cluster.restart(*MORTAR_TRY(cluster.await_leader({})));
     MORTAR_TRY(cluster.await_leader(ELECTED_WITHIN));
-    heal_paths(cluster, cuts);
+    cluster.heal(cuts);
     return cluster.await("a node opens every partition of the committed topic",
                          DrillCluster::CALL_PATIENCE, [&] { return has_synced(deposed, stored); });
 }

@@ -1,0 +1,144 @@
+// Faults of one node or one link that do not heal, and that heartbeats do not show.
+#include <algorithm>
+#include <iterator>
+
+#include "sim/acceptance/acceptance.h"
+#include "sim/acceptance/test_client.h"
+#include "sim/base/phases.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr const char* LASTING_TOPIC = "events";
+constexpr Duration NOTICED_WITHIN = seconds(5);
+
+std::vector<PathFaultId> break_link(DrillCluster& cluster, BrokerNode& one, BrokerNode& other,
+                                    const PathFault& fault) {
+    SimNetwork& network = cluster.world().network();
+    return {network.break_path(one.node(), other.node(), fault),
+            network.break_path(other.node(), one.node(), fault)};
+}
+
+Result<void> separate_the_followers(DrillCluster& cluster) {
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& one = cluster.draw_other(leader);
+    BrokerNode& other = cluster.third(leader, one);
+    PathFault blocked;
+    blocked.is_blocked = true;
+    const std::vector<PathFaultId> cuts = break_link(cluster, one, other, blocked);
+    MORTAR_TRY(cluster.await("followers that cannot elect a leader are not healthy", NOTICED_WITHIN,
+                             [&] { return !one.is_healthy() && !other.is_healthy(); }));
+    cluster.heal(cuts);
+    return {};
+}
+
+// Commits take one of these syncs, and a vote takes three. Both followers may be slow, as on shared storage.
+Result<void> fail_over_with_a_slow_disk(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& one = cluster.draw_other(leader);
+    const FileFault slow{.prefix = "replica", .delay = milliseconds(cluster.rng().between(250, 600))};
+    one.node().disk().faults().slow_files = slow;
+    if (cluster.rng().one_in(2)) cluster.third(leader, one).node().disk().faults().slow_files = slow;
+    cluster.kill(leader);
+    MORTAR_TRY(cluster.await_leader(HEALED_SERVICE_WITHIN));
+    MORTAR_TRY(site.publish(LASTING_TOPIC));
+    for (const auto& broker : cluster.brokers())
+        broker->node().disk().faults().slow_files = {};
+    cluster.start(leader);
+    return {};
+}
+
+// Its heartbeats keep the other two from voting.
+Result<void> hang_the_disk_of_a_candidate(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode* candidate = nullptr;
+    cluster.kill(leader);
+    const MonoTime limit = cluster.world().now() + HEALED_SERVICE_WITHIN;
+    while (candidate == nullptr && cluster.world().step(limit)) {
+        for (const auto& broker : cluster.brokers()) {
+            if (broker->is_ready() && broker->broker()->replica_status().lease_until > broker->node().clock().now())
+                candidate = broker.get();
+        }
+    }
+    if (candidate == nullptr) return cluster.expect(false, "a node wins an election");
+    const MonoTime until = cluster.world().now() + seconds(20);
+    candidate->node().disk().faults().stalled_until = until;
+    cluster.start(leader);
+    MORTAR_TRY(cluster.await_leader(seconds(15)));
+    MORTAR_TRY(site.publish(LASTING_TOPIC));
+    cluster.wait(until - cluster.world().now());
+    return {};
+}
+
+Result<void> drop_large_packets_of_the_leader(DrillCluster& cluster) {
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    PathFault gray;
+    gray.crawls_above_bytes = 1'400;
+    std::vector<PathFaultId> faults;
+    for (const auto& peer : cluster.brokers()) {
+        if (peer.get() == &leader) continue;
+        std::ranges::copy(break_link(cluster, leader, *peer, gray), std::back_inserter(faults));
+    }
+    if (cluster.rng().one_in(2)) {
+        // It returns with the longest log, and wins the election.
+        TestClient client(cluster);
+        const TopicId topic_id = leader.broker()->catalog().find_topic(LASTING_TOPIC)->topic_id;
+        const ByteVector value(16u << 10);
+        const wire::Pub pub{topic_id, PartitionIndex(0), {}, {}, 0, {}, value};
+        const auto send = [&pub](Fiber& fiber, const client::QueryContext& context) {
+            return client::request_until(
+                fiber, context.env, context.link, wire::Op::PUB,
+                [&pub] { return client::encoded(pub); }, context.env.clock.now() + seconds(1));
+        };
+        MORTAR_TRY(cluster.expect(!client.run(send).ok(), "a large record reaches no follower"));
+        cluster.restart(leader);
+        MORTAR_TRY(cluster.await_leader(seconds(60)));
+    }
+    MORTAR_TRY(cluster.publish(LASTING_TOPIC, 64u << 10));
+    MORTAR_TRY(cluster.expect(cluster.leader() != &leader,
+                              "a leader whose links carry no records gives way"));
+    cluster.heal(faults);
+    return {};
+}
+
+Result<void> delete_after_a_failing_creation(Site& site, TopicId existing) {
+    DrillCluster& cluster = site.cluster();
+    // A clean shutdown moves the records from the journal to a segment.
+    BrokerNode& follower = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
+    MORTAR_TRY(site.stop(follower));
+    cluster.start(follower);
+    MORTAR_TRY(cluster.await_healthy());
+    const std::string directory = partition_folder(existing.value, 0);
+    MORTAR_TRY(cluster.expect(!follower.cached_image().names(directory).empty(),
+                              "the topic has files"));
+    const std::string failing = "topics/" + std::to_string(existing.value + 2);
+    DiskFaults& faults = follower.node().disk().faults();
+    faults.fails = [failing](const DiskOperation& each) { return each.path.starts_with(failing); };
+    MORTAR_TRY(cluster.create_topic("unopened"));
+    MORTAR_TRY(cluster.delete_topic(LASTING_TOPIC));
+    MORTAR_TRY(cluster.await("a deletion frees a node that cannot create a topic",
+                             HEALED_SERVICE_WITHIN,
+                             [&] { return follower.cached_image().names(directory).empty(); }));
+    faults.fails = nullptr;
+    MORTAR_TRY(cluster.publish("unopened", 0));
+    MORTAR_TRY(cluster.await_healthy());
+    return {};
+}
+
+}  // namespace
+
+Result<void> accept_lasting_faults(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const TopicId topic_id = MORTAR_TRY(cluster.create_topic(LASTING_TOPIC));
+    MORTAR_TRY(site.publish(LASTING_TOPIC));
+    MORTAR_TRY(separate_the_followers(cluster));
+    MORTAR_TRY(fail_over_with_a_slow_disk(site));
+    MORTAR_TRY(hang_the_disk_of_a_candidate(site));
+    MORTAR_TRY(drop_large_packets_of_the_leader(cluster));
+    MORTAR_TRY(site.expect_acknowledged());
+    return delete_after_a_failing_creation(site, topic_id);
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,168 @@
+// Messages, files and groups in sizes that a run cannot afford, and whose limits do not scale down.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/fiber/concurrently.h"
+#include "sim/acceptance/test_client.h"
+#include "sim/base/phases.h"
+#include "sim/checkers/turn_checker.h"
+#include "sim/regression/regression.h"
+#include "sim/regression/steps.h"
+
+namespace mortar::sim {
+namespace {
+
+void with_default_sizes(BrokerOptions& options) {
+    options.flow = {};
+    options.journal = {};
+    options.config.metadata_snapshot_records = Config{}.metadata_snapshot_records;
+}
+
+void narrow_links_to(DrillCluster& cluster, BrokerNode& broker, std::int64_t bytes_per_ms) {
+    PathFault narrow;
+    narrow.bytes_per_ms = bytes_per_ms;
+    for (const auto& peer : cluster.brokers()) {
+        if (peer.get() != &broker)
+            cluster.world().network().break_path(peer->node(), broker.node(), narrow);
+    }
+}
+
+// The producers take turns, so each record has an entry of its own in the start file.
+Result<void> publish_in_turns(Fiber& fiber, const client::QueryContext& context, PartitionKey log) {
+    constexpr std::size_t PRODUCER_COUNT = 200;
+    constexpr std::uint64_t RECORDS_EACH = 300;
+    const auto produce = [&](Fiber& own, std::size_t index) -> Result<void> {
+        for (std::uint64_t i = 1; i <= RECORDS_EACH; ++i) {
+            const wire::Pub pub{
+                log.topic_id, log.partition, ProducerId(1'000 + index), ProducerSeq(i), 0, {}, {}};
+            MORTAR_TRY(client::request_until(
+                own, context.env, context.link, wire::Op::PUB,
+                [&pub] { return client::encoded(pub); }, context.deadline));
+        }
+        return {};
+    };
+    return run_concurrently(fiber, fiber.scheduler(), "app.producer", PRODUCER_COUNT,
+                            PRODUCER_COUNT, produce);
+}
+
+Result<void> create_groups(TestClient& client, const std::string& topic, std::size_t count) {
+    for (std::size_t i = 0; i < count; ++i) {
+        MORTAR_TRY(client.run(client::seek_group, fmt::format("group{}", i), topic,
+                              client::StartPoint{wire::Origin::EARLIEST}));
+    }
+    return {};
+}
+
+}  // namespace
+
+// The responses exceed a channel's queue, and the last one comes long after its request.
+Result<void> fetch_large_messages_of_many_logs(Site& site) {
+    constexpr std::uint16_t PARTITION_COUNT = 16;
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, with_default_sizes));
+    TestClient client(cluster);
+    const PartitionKey log = MORTAR_TRY(client.create_topic("large", PARTITION_COUNT));
+    cluster.kill(*started.follower);
+    for (std::uint16_t i = 0; i < PARTITION_COUNT; ++i)
+        MORTAR_TRY(client.publish(sibling(log, i), 1, 5u << 20));
+    cluster.kill(*started.leader);
+    narrow_links_to(cluster, *started.follower, 800);
+    cluster.start(*started.follower);
+    MORTAR_TRY(cluster.await_leader(seconds(150)));
+    return site.expect_acknowledged();
+}
+
+// The preferred node stands first, and the responses to its fetches would take half a minute.
+Result<void> give_way_on_a_slow_link(Site& site) {
+    constexpr std::uint16_t PARTITION_COUNT = 16;
+    DrillCluster& cluster = site.cluster();
+    MORTAR_TRY(start_for_script(site, with_default_sizes));
+    BrokerNode& preferred = *cluster.brokers().front();
+    TestClient client(cluster);
+    const PartitionKey log = MORTAR_TRY(client.create_topic("large", PARTITION_COUNT));
+    cluster.kill(preferred);
+    for (std::uint16_t i = 0; i < PARTITION_COUNT; ++i)
+        MORTAR_TRY(client.publish(sibling(log, i), 1, 500u << 10));
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_leader(HEALED_SERVICE_WITHIN));
+    narrow_links_to(cluster, preferred, 250);
+    cluster.kill(leader);
+    cluster.start(preferred);
+    cluster.start(leader);
+    MORTAR_TRY(cluster.await_leader(seconds(5)));
+    return {};
+}
+
+Result<void> fetch_a_large_start_file_between_trims(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, with_default_sizes));
+    TestClient client(cluster);
+    cluster.kill(*started.follower);
+    MORTAR_TRY(client.run(publish_in_turns, started.log));
+    MORTAR_TRY(client.purge(SCRIPT_TOPIC));
+    const std::string path = started.directory + "/start.mqs";
+    MORTAR_TRY(cluster.await("the start file is sent in parts", HEALED_SERVICE_WITHIN, [&] {
+        return !started.leader->cached_image().read(path, SNAPSHOT_PART_BYTES_MAX, 1).empty();
+    }));
+    narrow_links_to(cluster, *started.follower, 250);
+    cluster.start(*started.follower);
+    const auto has_start = [&] {
+        return read_start_file(started.follower->cached_image(), path).sequence > 0;
+    };
+    for (int round = 0; round < 30 && !has_start(); ++round) {
+        MORTAR_TRY(client.publish(started.log, 2, 40'000));
+        MORTAR_TRY(client.purge(SCRIPT_TOPIC));
+        cluster.wait(seconds(1));
+    }
+    return cluster.expect(has_start(), "a follower fetches a start file while the log is trimmed");
+}
+
+Result<void> fail_over_with_many_cursors(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    MORTAR_TRY(start_for_script(site, with_default_sizes));
+    TestClient client(cluster);
+    MORTAR_TRY(client.create_topic("wide", 256));
+    MORTAR_TRY(create_groups(client, "wide", 256));
+    const auto longest = std::make_shared<Duration>();
+    for (const auto& broker : cluster.brokers()) {
+        broker->node().cpu().set_scale(1);
+        broker->node().cpu().set_on_turn(
+            [longest](const std::string&, Duration cost) { *longest = std::max(*longest, cost); });
+    }
+    MORTAR_TRY(site.fail_over());
+    MORTAR_TRY(cluster.settle_one(SCRIPT_TOPIC));
+    return cluster.expect(*longest <= TURN_COST_MAX, "a new leader loads groups in short turns");
+}
+
+// The metadata log needs several times as long for the joins as a SUB may take.
+Result<void> join_many_groups_at_once(Site& site) {
+    constexpr std::size_t GROUP_COUNT = 100;
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, with_default_sizes));
+    std::vector<std::unique_ptr<client::Consumer>> consumers;
+    TestClient client(cluster);  // its end stops their fibers
+    MORTAR_TRY(create_groups(client, SCRIPT_TOPIC, GROUP_COUNT));
+    for (const auto& broker : cluster.brokers()) {
+        broker->node().disk().faults().slow_files = {
+            .prefix = "metadata", .delay = milliseconds(60), .is_of_syncs_only = true};
+    }
+    for (std::size_t i = 0; i < GROUP_COUNT; ++i) {
+        client::ConsumerOptions options;
+        options.topic = SCRIPT_TOPIC;
+        options.group = fmt::format("group{}", i);
+        consumers.push_back(
+            std::make_unique<client::Consumer>(client.env(), cluster.link_options(), options));
+        consumers.back()->start();
+    }
+    const Catalog& catalog = started.leader->broker()->catalog();
+    const MutationId before = catalog.last_mutation();
+    MORTAR_TRY(cluster.await("every group has one member", seconds(15), [&] {
+        return std::ranges::all_of(
+            catalog.groups(), [](const auto& each) { return each.second.members.size() == 1; });
+    }));
+    cluster.wait(seconds(2));
+    return cluster.expect(catalog.last_mutation().value - before.value <= GROUP_COUNT,
+                          "each join takes one mutation");
+}
+
+}  // namespace mortar::sim

@@ -22,8 +22,7 @@ class LinkWatch {
     void on_lost(NodeId node) { lost_.insert(node); }
 
     bool is_broken(NodeId node, bool is_connected, MonoTime now) const {
-        return stuck_since_ <= now - BROKEN_LINK_WAIT &&
-               (!is_connected || lost_.contains(node));
+        return stuck_since_ <= now - BROKEN_LINK_WAIT && (!is_connected || lost_.contains(node));
     }
 
   private:

@@ -37,9 +37,11 @@ Result<void> fail_over_with_a_slow_disk(Site& site) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
     BrokerNode& one = cluster.draw_other(leader);
-    const FileFault slow{.prefix = "replica", .delay = milliseconds(cluster.rng().between(250, 600))};
+    const FileFault slow{.prefix = "replica",
+                         .delay = milliseconds(cluster.rng().between(250, 600))};
     one.node().disk().faults().slow_files = slow;
-    if (cluster.rng().one_in(2)) cluster.third(leader, one).node().disk().faults().slow_files = slow;
+    if (cluster.rng().one_in(2))
+        cluster.third(leader, one).node().disk().faults().slow_files = slow;
     cluster.kill(leader);
     MORTAR_TRY(cluster.await_leader(HEALED_SERVICE_WITHIN));
     MORTAR_TRY(site.publish(LASTING_TOPIC));
@@ -58,7 +60,8 @@ Result<void> hang_the_disk_of_a_candidate(Site& site) {
     const MonoTime limit = cluster.world().now() + HEALED_SERVICE_WITHIN;
     while (candidate == nullptr && cluster.world().step(limit)) {
         for (const auto& broker : cluster.brokers()) {
-            if (broker->is_ready() && broker->broker()->replica_status().lease_until > broker->node().clock().now())
+            if (broker->is_ready() &&
+                broker->broker()->replica_status().lease_until > broker->node().clock().now())
                 candidate = broker.get();
         }
     }
@@ -93,7 +96,11 @@ Result<void> drop_large_packets_of_the_leader(DrillCluster& cluster) {
                 [&pub] { return client::encoded(pub); }, context.env.clock.now() + seconds(1));
         };
         MORTAR_TRY(cluster.expect(!client.run(send).ok(), "a large record reaches no follower"));
+        BrokerNode& absent = cluster.draw_other(leader);
+        cluster.kill(absent);
         cluster.restart(leader);
+        cluster.wait(seconds(5));
+        cluster.start(absent);
         MORTAR_TRY(cluster.await_leader(seconds(60)));
     }
     MORTAR_TRY(cluster.publish(LASTING_TOPIC, 64u << 10));
@@ -111,8 +118,8 @@ Result<void> delete_after_a_failing_creation(Site& site, TopicId existing) {
     cluster.start(follower);
     MORTAR_TRY(cluster.await_healthy());
     const std::string directory = partition_folder(existing.value, 0);
-    MORTAR_TRY(cluster.expect(!follower.cached_image().names(directory).empty(),
-                              "the topic has files"));
+    MORTAR_TRY(
+        cluster.expect(!follower.cached_image().names(directory).empty(), "the topic has files"));
     const std::string failing = "topics/" + std::to_string(existing.value + 2);
     DiskFaults& faults = follower.node().disk().faults();
     faults.fails = [failing](const DiskOperation& each) { return each.path.starts_with(failing); };

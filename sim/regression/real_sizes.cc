@@ -86,9 +86,9 @@ Result<void> give_way_on_a_slow_link(Site& site) {
         MORTAR_TRY(client.publish(sibling(log, i), 1, 500u << 10));
     BrokerNode& leader = *MORTAR_TRY(cluster.await_leader(HEALED_SERVICE_WITHIN));
     narrow_links_to(cluster, preferred, 250);
-    cluster.kill(leader);
     cluster.start(preferred);
-    cluster.start(leader);
+    cluster.wait(seconds(3));
+    cluster.restart(leader);
     MORTAR_TRY(cluster.await_leader(seconds(5)));
     return {};
 }

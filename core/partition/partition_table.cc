@@ -240,6 +240,8 @@ Result<void> PartitionTable::close(Fiber& fiber) {
             }
         }
     }
+    // A log that failed meanwhile would be opened again while the journal closes.
+    reopener_.close(fiber);
     return first_failure;
 }
 

@@ -492,6 +492,25 @@ TEST(PartitionTable, does_not_reopen_the_successor_of_a_removed_partition_that_h
     EXPECT_EQ(world.only_answer().code, NO_ERROR);
 }
 
+TEST(PartitionTable, does_not_reopen_a_log_that_fails_while_it_closes) {
+    PublishWorld world;
+    world.metadata.state.apply({MutationId(2), LeaderEpoch(1), 0, TopicCreated{"other", 1}});
+    world.logs.is_opening_stalled = true;
+    world.in_fiber([&world](Fiber& fiber) {
+        EXPECT_TRUE(world.table.open_topic(fiber, *world.metadata.state.find_topic("other")).ok());
+    });
+    bool is_closed = false;
+    world.in_fiber([&](Fiber& fiber) { is_closed = world.table.close(fiber).ok(); });
+    ASSERT_FALSE(is_closed);
+    world.fake_log().fail();
+    world.logs.is_opening_stalled = false;
+    world.logs.opening_goes_on.notify_all();
+    world.scheduler.run_all(world.clock.time);
+    ASSERT_TRUE(is_closed);
+    world.pass(REOPEN_BACKOFF_MAX);
+    EXPECT_FALSE(world.log.saw("partition_reopened"));
+}
+
 TEST(PartitionTable, opens_all_partitions_of_a_topic_or_none) {
     PublishWorld world;
     world.metadata.state.apply({MutationId(2), LeaderEpoch(1), 0, TopicCreated{"other", 2}});

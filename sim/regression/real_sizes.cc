@@ -73,22 +73,35 @@ Result<void> fetch_large_messages_of_many_logs(Site& site) {
     return site.expect_acknowledged();
 }
 
-// The preferred node stands first, and the responses to its fetches would take half a minute.
+// The preferred node stands first, and the responses to its fetches would take half a minute. It also holds more records of a
+// deleted topic than it lacks of the other.
 Result<void> give_way_on_a_slow_link(Site& site) {
     constexpr std::uint16_t PARTITION_COUNT = 16;
     DrillCluster& cluster = site.cluster();
-    MORTAR_TRY(start_for_script(site, with_default_sizes));
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, with_default_sizes));
     BrokerNode& preferred = *cluster.brokers().front();
+    // Its copy of the deleted topic counts only if it has followed in the latest epoch.
+    cluster.kill(preferred);
+    MORTAR_TRY(cluster.await_leader(HEALED_SERVICE_WITHIN));
+    cluster.start(preferred);
+    MORTAR_TRY(cluster.await_healthy());
     TestClient client(cluster);
     const PartitionKey log = MORTAR_TRY(client.create_topic("large", PARTITION_COUNT));
+    MORTAR_TRY(client.publish(started.log, 64, 10));
     cluster.kill(preferred);
+    MORTAR_TRY(cluster.delete_topic(SCRIPT_TOPIC));
     for (std::uint16_t i = 0; i < PARTITION_COUNT; ++i)
         MORTAR_TRY(client.publish(sibling(log, i), 1, 500u << 10));
     BrokerNode& leader = *MORTAR_TRY(cluster.await_leader(HEALED_SERVICE_WITHIN));
     narrow_links_to(cluster, preferred, 250);
+    PathFault blocked;
+    blocked.is_blocked = true;
+    const PathFaultId cut =
+        cluster.world().network().break_path(leader.node(), preferred.node(), blocked);
     cluster.start(preferred);
     cluster.wait(seconds(3));
     cluster.restart(leader);
+    cluster.heal({cut});
     MORTAR_TRY(cluster.await_leader(seconds(5)));
     return {};
 }

@@ -49,7 +49,7 @@ class NodeLogs final : public ReplicatedLogs {
         return journal_ != nullptr && journal_->has_corrupt_file();
     }
     Result<void> wait_for_catalog(Fiber& fiber) override {
-        MORTAR_TRY(keeper_.wait_done(fiber, metadata_.catalog().last_mutation()));
+        MORTAR_TRY(keeper_.wait_unless_failing(fiber, metadata_.catalog().last_mutation()));
         MORTAR_TRY(keeper_.open_tail(fiber));
         for (const PartitionKey key : std::exchange(orphans_, {}))
             on_orphan_known_(fiber, key);

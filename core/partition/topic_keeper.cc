@@ -262,7 +262,9 @@ void TopicKeeper::run(Fiber& fiber) {
         const Change change = changes_.front();
         const Result<void> done = carry_out(fiber, change);
         if (done.is(ErrorCode::CANCELLED)) return;
+        failure_.reset();
         if (!done.ok()) {
+            failure_ = done.error();
             env_.log.error("topic_change_failed",
                            {{"mutation_id", std::to_string(change.mutation_id.value)},
                             {"reason", done.error().to_string()}});
@@ -317,11 +319,32 @@ Result<void> TopicKeeper::open_tail(Fiber& fiber) {
     return {};
 }
 
+// A replacement has changes for a number that was done before.
+bool TopicKeeper::is_done(MutationId through) const {
+    return done_through_ >= through && (changes_.empty() || changes_.front().mutation_id > through);
+}
+
 Result<void> TopicKeeper::wait_done(Fiber& fiber, MutationId through) {
-    // A replacement has changes for a number that was done before.
-    while (done_through_ < through ||
-           (!changes_.empty() && changes_.front().mutation_id <= through))
+    while (!is_done(through))
         MORTAR_TRY(changed_.wait(fiber));
+    return {};
+}
+
+Result<void> TopicKeeper::wait_unless_failing(Fiber& fiber, MutationId through) {
+    MonoTime check_at = deadline_after(env_.clock, TOPIC_FAILURE_PATIENCE);
+    while (!is_done(through)) {
+        if (env_.clock.now() >= check_at) {
+            if (failure_ || (is_waiting_for_sync_ && metadata_.is_closed())) {
+                return make_error(
+                    ErrorCode::READ_ONLY_DEGRADED,
+                    "this node cannot create or delete a log: " +
+                        (failure_ ? failure_->to_string() : "its metadata is closed"));
+            }
+            check_at = deadline_after(env_.clock, TOPIC_FAILURE_PATIENCE);
+        }
+        Result<void> woken = changed_.wait(fiber, check_at);
+        if (woken.is(ErrorCode::CANCELLED)) return woken;
+    }
     return {};
 }
 

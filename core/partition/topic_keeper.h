@@ -11,7 +11,7 @@
 //           says METADATA_READ_ONLY: its commit is not saved yet. Files that cannot be deleted are swept later.
 // Errors:   open_all, open_tail: those of PartitionTable (a topic of the tail that went meanwhile is removed). wait_done:
 //           CANCELLED.
-// Suspends: open_all, open_tail, release_delivery, run, wait_done.
+// Suspends: open_all, open_tail, release_delivery, run, wait_done, wait_unless_failing.
 // Source:   contract T4, E3.
 #pragma once
 
@@ -31,6 +31,7 @@ namespace mortar {
 
 inline constexpr Duration TOPIC_RETRY_BACKOFF_MIN = milliseconds(100);
 inline constexpr Duration TOPIC_RETRY_BACKOFF_MAX = seconds(5);
+inline constexpr Duration TOPIC_FAILURE_PATIENCE = seconds(2);
 
 // Neither may suspend.
 struct CatalogListeners {
@@ -70,6 +71,8 @@ class TopicKeeper {
     Result<void> open_tail(Fiber& fiber);
     // All effects up to this mutation are complete.
     Result<void> wait_done(Fiber& fiber, MutationId through);
+    // The same, but READ_ONLY_DEGRADED if the disk still fails after TOPIC_FAILURE_PATIENCE.
+    Result<void> wait_unless_failing(Fiber& fiber, MutationId through);
 
   private:
     struct GroupHooks {
@@ -90,6 +93,7 @@ class TopicKeeper {
     void forget_group(GroupId group_id);
     void end_service(const Change& change);
     bool is_synced(MutationId mutation_id) const;
+    bool is_done(MutationId through) const;
     bool waits_for_sync(const Change& change) const;
     Result<void> carry_out(Fiber& fiber, const Change& change);
     Result<void> delete_ahead(Fiber& fiber);
@@ -110,6 +114,7 @@ class TopicKeeper {
     MutationId done_through_;
     std::optional<Catalog> at_start_;  // what the pending sweep of leftovers goes by
     MonoTime sweep_at_ = NEVER;        // after a removal has left files
+    std::optional<Error> failure_;     // of the latest attempt
     bool is_waiting_for_sync_ = false;
     bool stopping_ = false;
     Event changed_;

@@ -449,7 +449,11 @@ Result<void> Election::take_metadata(Fiber& fiber, const Choice& choice, Electio
     }
     // Whoever has a record of a topic knew its creation committed. The rest of the metadata is committed with the office.
     logs_.find(METADATA_LOG)->advance_commit(won.metadata_commit_seq);
-    return logs_.wait_for_catalog(fiber);
+    Result<void> opened = logs_.wait_for_catalog(fiber);
+    // No other node can lead instead.
+    while (options_.nodes.size() == 1 && opened.is(ErrorCode::READ_ONLY_DEGRADED))
+        opened = logs_.wait_for_catalog(fiber);
+    return opened;
 }
 
 Result<void> Election::take_copies(Fiber& fiber, const Choice& choice, ElectionWon& won) {

@@ -47,8 +47,9 @@ void ElectionScheduler::back_off() {
 void ElectionScheduler::back_off_after(const Error& error) {
     back_off();
     if (error.code == ErrorCode::UNCLEAN_ELECTION_REJECTED) back_off_unclean(error);
-    // A node with intact replicas goes first.
-    if (error.code == ErrorCode::DAMAGED || error.code == ErrorCode::DIVERGENT_COMMITTED)
+    // A node with intact replicas and a working disk goes first.
+    if (error.code == ErrorCode::DAMAGED || error.code == ErrorCode::DIVERGENT_COMMITTED ||
+        error.code == ErrorCode::READ_ONLY_DEGRADED)
         set_delay(ELECTION_TIMEOUT * 2);
 }
 

@@ -485,7 +485,8 @@ Result<void> ReplicaNode::on_bulk_request(Fiber& fiber, peer::PeerChannel& chann
         case Op::INSTALL: {
             const auto install = MORTAR_TRY(decode<Install>(payload));
             const bool is_accepted = MORTAR_TRY(acceptor_.accept_install(fiber, channel, install));
-            if (is_accepted) installer_.on_install(channel.peer(), install);
+            if (is_accepted && !signal_.is_stopping())
+                installer_.on_install(channel.peer(), install);
             return {};
         }
         case Op::APPEND: {

@@ -64,7 +64,7 @@ Result<DeclareResult> DeclareHandler::create(Fiber& fiber, const DeclareRequest&
     if (committed.is(ErrorCode::ALREADY_EXISTS))
         return existing(fiber, found, request.partition_count);
     if (!committed.ok()) return committed.error();
-    MORTAR_TRY(keeper_.wait_done(fiber, *committed));
+    MORTAR_TRY(keeper_.wait_unless_failing(fiber, *committed));
     const Topic* topic = metadata_.catalog().find_topic(request.name);
     if (topic == nullptr)
         return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted again");
@@ -75,7 +75,7 @@ Result<DeclareResult> DeclareHandler::existing(Fiber& fiber, TopicId topic_id,
                                                std::uint16_t wanted_count) {
     // Another client's creation may still be opening files.
     if (partitions_.partition_count(topic_id) == 0) {
-        MORTAR_TRY(keeper_.wait_done(fiber, metadata_.catalog().last_mutation()));
+        MORTAR_TRY(keeper_.wait_unless_failing(fiber, metadata_.catalog().last_mutation()));
     }
     const Topic* topic = metadata_.catalog().find_topic(topic_id);
     if (topic == nullptr)

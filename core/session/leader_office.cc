@@ -26,7 +26,9 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     MORTAR_TRY(metadata_.begin_term(leader_epoch));
     MORTAR_TRY(raise_format_if_new(fiber));
     // Groups and topics that the catalog names are all there before anything is delivered from them.
-    MORTAR_TRY(keeper_.wait_done(fiber, metadata_.catalog().last_mutation()));
+    const MutationId last = metadata_.catalog().last_mutation();
+    MORTAR_TRY(replica_->is_single() ? keeper_.wait_done(fiber, last)
+                                     : keeper_.wait_unless_failing(fiber, last));
     build_services(leader_epoch);
     build_handlers();
     keeper_.set_delivery(delivery_.get());

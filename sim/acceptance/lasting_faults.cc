@@ -110,6 +110,14 @@ Result<void> drop_large_packets_of_the_leader(DrillCluster& cluster) {
     return {};
 }
 
+void fail_next_creation(BrokerNode& broker) {
+    const std::uint16_t last = broker.broker()->catalog().topics().rbegin()->first.value;
+    broker.node().disk().faults().fails =
+        [failing = "topics/" + std::to_string(last + 1)](const DiskOperation& each) {
+            return each.path.starts_with(failing);
+        };
+}
+
 Result<void> delete_after_a_failing_creation(Site& site, TopicId existing) {
     DrillCluster& cluster = site.cluster();
     // A clean shutdown moves the records from the journal to a segment.
@@ -120,16 +128,53 @@ Result<void> delete_after_a_failing_creation(Site& site, TopicId existing) {
     const std::string directory = partition_folder(existing.value, 0);
     MORTAR_TRY(
         cluster.expect(!follower.cached_image().names(directory).empty(), "the topic has files"));
-    const std::string failing = "topics/" + std::to_string(existing.value + 2);
-    DiskFaults& faults = follower.node().disk().faults();
-    faults.fails = [failing](const DiskOperation& each) { return each.path.starts_with(failing); };
+    fail_next_creation(follower);
     MORTAR_TRY(cluster.create_topic("unopened"));
     MORTAR_TRY(cluster.delete_topic(LASTING_TOPIC));
     MORTAR_TRY(cluster.await("a deletion frees a node that cannot create a topic",
                              HEALED_SERVICE_WITHIN,
                              [&] { return follower.cached_image().names(directory).empty(); }));
-    faults.fails = nullptr;
+    follower.node().disk().faults().fails = nullptr;
     MORTAR_TRY(cluster.publish("unopened", 0));
+    MORTAR_TRY(cluster.await_healthy());
+    return {};
+}
+
+// The follower that stands first would win, and wait for the topic.
+Result<void> fail_over_with_a_failing_creation(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& follower = *cluster.brokers()[cluster.brokers().front().get() == &leader ? 1 : 0];
+    fail_next_creation(follower);
+    MORTAR_TRY(cluster.create_topic("unopened-by-a-candidate"));
+    // It learns of the commit.
+    cluster.wait(seconds(1));
+    cluster.kill(leader);
+    cluster.wait(seconds(2));
+    cluster.start(leader);
+    MORTAR_TRY(cluster.await_leader(seconds(10)));
+    follower.node().disk().faults().fails = nullptr;
+    return {};
+}
+
+Result<void> stop_during_a_failing_creation(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    fail_next_creation(leader);
+    TestClient client(cluster);
+    const auto declare = [](Fiber& fiber, const client::QueryContext& context) {
+        return client::request_until(
+            fiber, context.env, context.link, wire::Op::DECLARE,
+            [] {
+                return client::encoded(wire::Declare{"unopened-by-a-leader", 1});
+            },
+            context.env.clock.now() + seconds(1));
+    };
+    MORTAR_TRY(
+        cluster.expect(!client.run(declare).ok(), "the creation waits for the leader's disk"));
+    MORTAR_TRY(site.stop(leader));
+    leader.node().disk().faults().fails = nullptr;
+    cluster.start(leader);
     MORTAR_TRY(cluster.await_healthy());
     return {};
 }
@@ -145,7 +190,9 @@ Result<void> accept_lasting_faults(Site& site) {
     MORTAR_TRY(hang_the_disk_of_a_candidate(site));
     MORTAR_TRY(drop_large_packets_of_the_leader(cluster));
     MORTAR_TRY(site.expect_acknowledged());
-    return delete_after_a_failing_creation(site, topic_id);
+    MORTAR_TRY(delete_after_a_failing_creation(site, topic_id));
+    MORTAR_TRY(fail_over_with_a_failing_creation(site));
+    return stop_during_a_failing_creation(site);
 }
 
 }  // namespace mortar::sim

@@ -67,6 +67,9 @@ class DiskMetadataLog final : public MetadataLog {
         return state_.unsynced_ledgers();
     }
     std::uint16_t format_with_tail() const override { return state_.format_with_tail(); }
+    bool is_revoked_in_tail(MutationId token_id) const override {
+        return state_.is_revoked_in_tail(token_id);
+    }
     bool is_quarantined() const override { return status_.is_quarantined(); }
     bool is_read_only() const override { return status_.is_read_only(); }
     void set_observer(ReplicatedLogObserver* observer) override { events_.set_observer(observer); }

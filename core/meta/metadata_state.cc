@@ -99,6 +99,13 @@ std::uint16_t MetadataState::format_with_tail() const {
     return format;
 }
 
+bool MetadataState::is_revoked_in_tail(MutationId token_id) const {
+    return std::ranges::any_of(records_, [token_id](const MetadataRecord& record) {
+        const auto* revoked = std::get_if<TokenRevoked>(&record.mutation.body);
+        return revoked != nullptr && revoked->token_id == token_id;
+    });
+}
+
 std::vector<std::uint64_t> MetadataState::unsynced_ledgers() const {
     std::vector<std::uint64_t> generations;
     for (const MetadataRecord& record : records_) {

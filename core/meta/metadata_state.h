@@ -57,6 +57,7 @@ class MetadataState {
     std::optional<Topic> next_topic_in_tail(TopicId after) const;
     LedgerGenerations ledger_with_tail() const;
     std::uint16_t format_with_tail() const;
+    bool is_revoked_in_tail(MutationId token_id) const;
     // The generations that only mutations after flushed() start.
     std::vector<std::uint64_t> unsynced_ledgers() const;
 

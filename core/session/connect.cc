@@ -38,7 +38,7 @@ std::optional<Principal> authenticate(const ClientAuth& auth, ByteSpan token) {
     // Applications pass the contents of a file, with its line end.
     const std::size_t size = as_string_view(token).find_last_not_of("\r\n") + 1;
     const NamedToken* named = auth.metadata->catalog().tokens().find(sha256(token.first(size)));
-    if (named == nullptr) return std::nullopt;
+    if (named == nullptr || auth.metadata->is_revoked_in_tail(named->token_id)) return std::nullopt;
     return Principal{named->grant.name, named->grant.digest, named->token_id,
                      std::make_shared<const Permissions>(named->grant.permissions)};
 }

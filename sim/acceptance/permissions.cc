@@ -165,6 +165,63 @@ Result<void> expect_admitted(DrillCluster& cluster, const std::string& secret, b
     return expect_admitted(cluster, holder, is_admitted, rule);
 }
 
+Result<std::unique_ptr<Conn>> connect_to(DrillCluster& cluster, TestClient& holder,
+                                         const BrokerNode& broker, const std::string& secret) {
+    std::unique_ptr<Conn> connection;
+    const auto connect = [&](Fiber& fiber, const client::QueryContext& context) -> Result<void> {
+        const std::string address = client_addresses(cluster.brokers().size()).at(broker.index());
+        connection = MORTAR_TRY(holder.env().net.connect(fiber, address, context.deadline));
+        const ByteVector frame = client::encoded(wire::Connect{.token = as_byte_span(secret)});
+        const ByteSpan parts[] = {frame};
+        return connection->write(fiber, parts, context.deadline);
+    };
+    MORTAR_TRY(holder.run(connect));
+    return connection;
+}
+
+bool is_open(TestClient& holder, Conn& connection) {
+    const auto read_to_the_end = [&](Fiber& fiber, const client::QueryContext&) -> Result<void> {
+        ByteVector response(256);
+        const MonoTime deadline = holder.env().clock.now() + seconds(1);
+        while (MORTAR_TRY(connection.read(fiber, response, deadline)) > 0) {
+        }
+        return {};
+    };
+    return holder.run(read_to_the_end).is(ErrorCode::TIMED_OUT);
+}
+
+// The node's snapshot has the token, and no leader tells it that the rest of its log is committed.
+Result<void> restart_alone_after_a_revocation(Site& site, TestClient& owner,
+                                              const Permissions& rights) {
+    DrillCluster& cluster = site.cluster();
+    const std::string secret = MORTAR_TRY(owner.create_token("restarted", rights));
+    const std::uint64_t token_id =
+        MORTAR_TRY(owner.run(client::list_tokens)).tokens.back().token_id;
+    MORTAR_TRY(cluster.create_topic("short-lived"));
+    MORTAR_TRY(cluster.delete_topic("short-lived"));
+    cluster.wait(seconds(1));
+    MORTAR_TRY(owner.send(
+        client::encoded(wire::TokenRequest{wire::TokenAction::REVOKE, "restarted", token_id})));
+    cluster.wait(seconds(1));
+    BrokerNode& alone = *MORTAR_TRY(cluster.await_healthy());
+    for (const auto& broker : cluster.brokers())
+        cluster.kill(*broker);
+    cluster.start(alone);
+    MORTAR_TRY(cluster.await("a node starts alone", seconds(30), [&] { return alone.is_ready(); }));
+    TestClient holder(cluster);
+    const std::unique_ptr<Conn> connection = MORTAR_TRY(connect_to(cluster, holder, alone, secret));
+    ByteVector head(wire::FRAME_HEAD_BYTES);
+    const auto read_head = [&](Fiber& fiber, const client::QueryContext& context) -> Result<void> {
+        for (std::size_t i = 0; i < head.size(); ++i)
+            MORTAR_TRY(connection->read(fiber, std::span(&head[i], 1), context.deadline));
+        return {};
+    };
+    MORTAR_TRY(holder.run(read_head));
+    MORTAR_TRY(cluster.expect(static_cast<wire::Op>(head.back()) == wire::Op::ERR,
+                              "a restart forgets no revocation"));
+    return site.restart_all();
+}
+
 // A follower holds a connection while it is cut off, and then learns of the revocation, perhaps from a snapshot.
 Result<void> revoke_behind_a_partition(DrillCluster& cluster, TestClient& owner,
                                        const Permissions& rights) {
@@ -174,27 +231,9 @@ Result<void> revoke_behind_a_partition(DrillCluster& cluster, TestClient& owner,
     cluster.wait(seconds(1));
     BrokerNode& follower = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
     TestClient holder(cluster);
-    std::unique_ptr<Conn> connection;
-    const auto connect = [&](Fiber& fiber, const client::QueryContext& context) -> Result<void> {
-        const std::string address = client_addresses(cluster.brokers().size()).at(follower.index());
-        connection = MORTAR_TRY(holder.env().net.connect(fiber, address, context.deadline));
-        const ByteVector frame = client::encoded(wire::Connect{.token = as_byte_span(secret)});
-        const ByteSpan parts[] = {frame};
-        return connection->write(fiber, parts, context.deadline);
-    };
-    MORTAR_TRY(holder.run(connect));
-    const auto is_open = [&] {
-        return holder
-            .run([&](Fiber& fiber, const client::QueryContext&) -> Result<void> {
-                ByteVector response(256);
-                const MonoTime deadline = holder.env().clock.now() + seconds(1);
-                while (MORTAR_TRY(connection->read(fiber, response, deadline)) > 0) {
-                }
-                return {};
-            })
-            .is(ErrorCode::TIMED_OUT);
-    };
-    MORTAR_TRY(cluster.expect(is_open(), "a follower admits a named token"));
+    const std::unique_ptr<Conn> connection =
+        MORTAR_TRY(connect_to(cluster, holder, follower, secret));
+    MORTAR_TRY(cluster.expect(is_open(holder, *connection), "a follower admits a named token"));
     const std::vector<PathFaultId> cuts = cluster.isolate(follower);
     cluster.wait(seconds(8));
     MORTAR_TRY(owner.send(
@@ -203,7 +242,8 @@ Result<void> revoke_behind_a_partition(DrillCluster& cluster, TestClient& owner,
         MORTAR_TRY(owner.set_policy("shop", {}));
     cluster.heal(cuts);
     MORTAR_TRY(cluster.await_healthy());
-    return cluster.expect(!is_open(), "a revocation ends a connection to a follower");
+    return cluster.expect(!is_open(holder, *connection),
+                          "a revocation ends a connection to a follower");
 }
 
 }  // namespace
@@ -296,7 +336,8 @@ Result<void> accept_revocation(Site& site) {
                                    "a repeated revocation spares a new token of that name"));
         MORTAR_TRY(expect_admitted(cluster, *holders[1], true, "a token outlasts failovers"));
     }
-    return revoke_behind_a_partition(cluster, owner, rights);
+    MORTAR_TRY(revoke_behind_a_partition(cluster, owner, rights));
+    return restart_alone_after_a_revocation(site, owner, rights);
 }
 
 }  // namespace mortar::sim

@@ -113,6 +113,7 @@ class Samples {
     void add(Metric metric, std::string_view labels, std::uint64_t value) {
         add(metric, labels, std::string_view(std::to_string(value)));
     }
+    void clear(Metric metric) { texts_[static_cast<std::size_t>(metric)].clear(); }
     const std::string& of(std::size_t metric) const { return texts_[metric]; }
 
   private:
@@ -276,12 +277,17 @@ Result<std::string> make_metrics(Fiber& fiber, Env& env, const AdminState& state
     Samples samples;
     for (std::size_t tries = 0; tries < TRIES_MAX; ++tries) {
         const std::optional<CountsBase> base = state.counts_base();
+        samples = {};
         if (!base) break;
         LeaderPage page(env, state);
         MORTAR_TRY(page.make(fiber));
-        if (state.counts_base() != base) continue;
+        const std::optional<CountsBase> base_after = state.counts_base();
+        if (!base_after || base_after->leader_epoch != base->leader_epoch) continue;
         samples = page.take_samples();
-        break;
+        if (base_after == base) break;
+        // These sums may count a deleted group twice or not at all. The rest is served if no attempt does better.
+        for (const Metric sum : {Metric::DELIVERED, Metric::DROPPED, Metric::DLQ})
+            samples.clear(sum);
     }
     add_node(samples, state.node_status());
     std::size_t size_bytes = SLICE_BYTES;  // room for HELP and TYPE

@@ -240,7 +240,10 @@ TEST_F(Metrics, are_counted_again_when_a_group_was_deleted_meanwhile) {
     EXPECT_NE(samples().find("delivered_total{topic=\"orders\"} 10\n"), std::string::npos);
     // Better none than a counter that goes back.
     state.on_next_topic = [&] { ++state.base.deleted_group_count; };
-    EXPECT_EQ(samples().find("topic"), std::string::npos);
+    const std::string unsettled = samples();
+    for (const char* sum : {"delivered_total{", "dropped_total{", "dlq_total{"})
+        EXPECT_EQ(unsettled.find(sum), std::string::npos) << sum;
+    EXPECT_NE(unsettled.find("produced_total{topic=\"orders\"}"), std::string::npos);
     state.on_next_topic = [&] { state.leads = false; };
     EXPECT_EQ(samples().find("topic"), std::string::npos);
 }

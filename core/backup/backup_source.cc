@@ -18,19 +18,8 @@ constexpr std::uint64_t BACKUP_COST_FACTOR = 8;
 ByteVector windows_through(const ProducerWindows& current, Sequence last) {
     constexpr std::size_t BYTES_MAX = std::size_t{8} << 20;
     constexpr std::size_t RUNS_KEPT = 256;
-    const ProducerWindows windows = current.through(last);
-    ByteVector encoded = windows.encode(last);
-    if (encoded.size() <= BYTES_MAX) return encoded;
-    std::map<ProducerId, std::size_t> runs_left;
-    windows.for_each_run(
-        [&](const ProducerWindows::RunView& run) { ++runs_left[run.producer_id]; });
-    ProducerWindows newest;
-    windows.for_each_run([&](const ProducerWindows::RunView& run) {
-        if (--runs_left[run.producer_id] >= RUNS_KEPT) return;
-        for (std::uint32_t i = 0; i < run.count; ++i)
-            newest.on_record(run.producer_id, run.first_seq.plus(i), run.first_sequence.plus(i));
-    });
-    return newest.encode(last);
+    const bool fits = current.bytes_through(last) <= BYTES_MAX;
+    return current.through(last, fits ? PRODUCER_WINDOW_COUNT : RUNS_KEPT).encode(last);
 }
 
 // A read may return a piece and then one more record, which together exceed a frame.
@@ -96,6 +85,7 @@ Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backu
         log.last = MORTAR_TRY(find_log(log.key))->end().last;
     const MonoTime deadline = deadline_after(env_.clock, QUORUM_TIMEOUT);
     for (const BackupManifest::Log& log : ends) {
+        env_.scheduler.yield_if_due(fiber);
         const Result<void> committed = wait_committed(fiber, log.key, log.last, deadline);
         if (!committed.is(ErrorCode::UNKNOWN_TOPIC) && !committed.is(ErrorCode::OUT_OF_RANGE))
             MORTAR_TRY(committed);

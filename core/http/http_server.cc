@@ -149,8 +149,9 @@ void ListeningServer::serve(Fiber& fiber, Visitor& visitor, bool is_full) {
         return;
     }
     ByteVector received;
-    while (serve_one(fiber, visitor, received)) {
-    }
+    // Pipelined requests are read without a wait.
+    while (serve_one(fiber, visitor, received))
+        fiber.scheduler().yield_if_due(fiber);
 }
 
 bool ListeningServer::serve_one(Fiber& fiber, Visitor& visitor, ByteVector& received) {

@@ -9,6 +9,8 @@ namespace mortar {
 namespace {
 
 constexpr std::size_t CHECKED_FROM_BYTES = 4 + 1 + 4;  // magic, version, crc32c
+constexpr std::size_t HEAD_BYTES = CHECKED_FROM_BYTES + 8 + 4;
+constexpr std::size_t ENTRY_BYTES = 8 + 8 + 4;  // of a producer, and of a run
 
 Error damaged(std::string_view path, std::string_view what) {
     return make_error(ErrorCode::DAMAGED, std::string(path).append(": ").append(what));
@@ -73,8 +75,7 @@ void ProducerWindows::remember(Producer& producer, ProducerSeq producer_seq, Seq
 }
 
 ByteVector ProducerWindows::encode(Sequence through) const {
-    constexpr std::size_t ENTRY_BYTES = 8 + 8 + 4;  // of a producer, and of a run
-    std::size_t size_bytes = CHECKED_FROM_BYTES + 8 + 4;
+    std::size_t size_bytes = HEAD_BYTES;
     for (const Producer& producer : producers_)
         size_bytes += ENTRY_BYTES * (1 + producer.runs.size());
     ByteVector file;
@@ -104,12 +105,27 @@ ByteVector ProducerWindows::encode(Sequence through) const {
     return file;
 }
 
-ProducerWindows ProducerWindows::through(Sequence last) const {
+std::size_t ProducerWindows::Producer::runs_through(Sequence last) const {
+    return static_cast<std::size_t>(std::ranges::upper_bound(runs, last, {}, &Run::first_sequence) -
+                                    runs.begin());
+}
+
+std::size_t ProducerWindows::bytes_through(Sequence last) const {
+    std::size_t size_bytes = HEAD_BYTES;
+    for (const Producer& producer : producers_) {
+        if (const std::size_t count = producer.runs_through(last); count > 0)
+            size_bytes += ENTRY_BYTES * (1 + count);
+    }
+    return size_bytes;
+}
+
+ProducerWindows ProducerWindows::through(Sequence last, std::size_t runs_max) const {
     ProducerWindows earlier;
     for (const Producer& producer : producers_) {
         Producer kept{producer.producer_id, {}, 0, {}};
-        for (Run run : producer.runs) {
-            if (run.first_sequence > last) break;
+        const std::size_t end = producer.runs_through(last);
+        for (std::size_t i = end - std::min(end, runs_max); i < end; ++i) {
+            Run run = producer.runs[i];
             run.count = static_cast<std::uint32_t>(std::min<std::uint64_t>(
                 run.count, sequence_distance(run.first_sequence, last) + 1));
             kept.last_seq = run.first_seq.plus(run.count - 1);

@@ -54,7 +54,10 @@ class ProducerWindows {
     // run count; per run u64 first producer_seq, u64 first sequence, u32 count.
     ByteVector encode(Sequence through) const;
     // These windows without the records after a sequence. Fed those records again, they become equal to these.
-    ProducerWindows through(Sequence last) const;
+    // With a lower runs_max, each producer keeps only its newest runs.
+    ProducerWindows through(Sequence last, std::size_t runs_max = PRODUCER_WINDOW_COUNT) const;
+    // The size of through(last), encoded.
+    std::size_t bytes_through(Sequence last) const;
     // For people who look at the file: every run, producers in the order of their last appends.
     struct RunView {
         ProducerId producer_id;
@@ -78,6 +81,8 @@ class ProducerWindows {
         ProducerSeq last_seq;
         std::uint64_t remembered_count = 0;  // over all runs
         std::deque<Run> runs;
+
+        std::size_t runs_through(Sequence last) const;
     };
     void remember(Producer& producer, ProducerSeq producer_seq, Sequence sequence);
 

@@ -27,6 +27,18 @@ TEST(Contract, P2_gap_names_what_is_expected) {
     EXPECT_EQ(verdict.expected, ProducerSeq(2));
 }
 
+TEST(ProducerWindow, an_earlier_state_can_keep_only_the_newest_runs) {
+    ProducerWindows windows;
+    for (std::uint64_t i = 1; i <= 10; ++i)
+        windows.on_record(P, ProducerSeq(i), Sequence(2 * i));
+    for (const Sequence last : {Sequence(1), Sequence(12), Sequence(30)})
+        EXPECT_EQ(windows.bytes_through(last), windows.through(last).encode(last).size());
+    const ProducerWindows newest = windows.through(Sequence(12), 2);
+    EXPECT_EQ(newest.check(P, ProducerSeq(4)).kind, Kind::EXPIRED);
+    EXPECT_EQ(newest.check(P, ProducerSeq(5)).sequence, Sequence(10));
+    EXPECT_EQ(newest.check(P, ProducerSeq(7)).kind, Kind::NEXT);
+}
+
 TEST(ProducerWindow, answers_duplicate_with_original_sequence) {
     ProducerWindows windows;
     // Two producers interleave, so that runs are short.

@@ -421,7 +421,7 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "node: resigns because its links carry no records", "the followers elect a leader"},
         {THREE, "node: does not stand while it saves a vote", "it would overtake that candidate"},
         {THREE, "topic_keeper: a deletion passes a creation that fails", "it may free the space"},
-        {BOTH, "SUB is refused after a long wait for the metadata log",
+        {THREE, "SUB is refused after a long wait for the metadata log",
          "its client sends it again"},
         {BOTH, "client: a member leaves a silent broker", "its messages have not failed"},
         {THREE, "drill: two nodes go back to copies of their disks", "the third must be refused"},

@@ -2,7 +2,7 @@
 // Shape:    METRICS is the table of all that there is; tests compare documentation, alerts and dashboard with it. Each node
 //           shows HELP and TYPE of all; samples of topics, partitions and groups, and latencies, come from the leader alone.
 //           The page is made in slices, between which the node's other work goes on. Counters must not go back, so a page
-//           whose sums changed their base meanwhile (a group was deleted, a new term began) is made anew.
+//           whose sums changed their base meanwhile (a group was deleted, a new term began) is made anew. After TRIES_MAX deletions only those sums are left out.
 // Errors:   make_metrics: CANCELLED.
 // Suspends: make_metrics.
 // Bounds:   SLICE_PARTITIONS and one group more, or SLICE_BYTES of each metric, between two pauses; TRIES_MAX.

@@ -10,7 +10,7 @@
 // Owns:     its queue. A creation that fails (disk) is tried again with backoff, and so is a removal that
 //           says METADATA_READ_ONLY: its commit is not saved yet. Files that cannot be deleted are swept later.
 // Errors:   open_all, open_tail: those of PartitionTable (a topic of the tail that went meanwhile is removed). wait_done:
-//           CANCELLED.
+//           CANCELLED. wait_unless_failing: also READ_ONLY_DEGRADED.
 // Suspends: open_all, open_tail, release_delivery, run, wait_done, wait_unless_failing.
 // Source:   contract T4, E3.
 #pragma once

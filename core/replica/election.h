@@ -6,7 +6,7 @@
 // Errors:   run: ELECTION_TIMEOUT (too few answers, or it gives way to successor()),
 //           UNCLEAN_ELECTION_REJECTED (the copies that answered may not be the best),
 //           STALE_LEADER_EPOCH (a higher one is promised, or a leader was heard before this node had voted for itself),
-//           LOG_CLOSED (a log of this node failed meanwhile), those of CatchUp and PromiseStore, CANCELLED.
+//           LOG_CLOSED (a log of this node failed meanwhile), those of CatchUp, PromiseStore and wait_for_catalog, CANCELLED.
 // Suspends: pre_vote, run.
 // Durable:  when run returns OK, this node's copy of every log is the chosen one, and says so. After
 //           UNCLEAN_ELECTION_REJECTED a node with orphan logs may have taken the chosen metadata, without being installed.

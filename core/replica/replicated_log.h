@@ -131,7 +131,7 @@ class ReplicatedLogs {
     virtual bool has_corrupt_journal() const { return false; }
     // Until every partition is there that the metadata names, the part included that is not known to be committed.
     // The caller has made the metadata equal to a chosen copy, so a log that it does not name has no committed record: no
-    // orphans remain. The files of those that it has deleted are removed; a failure of that is only logged.
+    // orphans remain. The files of those that it has deleted are removed; a failure of that is only logged. READ_ONLY_DEGRADED if the disk keeps failing.
     virtual Result<void> wait_for_catalog(Fiber& fiber) = 0;
     // The newest metadata snapshot, encoded, and what it covers; and to go on from one of a peer.
     virtual Result<MetadataSnapshot> metadata_snapshot(Fiber& fiber) = 0;

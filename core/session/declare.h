@@ -3,7 +3,7 @@
 //           mutation's turn comes.
 // Errors:   MUTATION_NOT_PACKABLE, INVALID_TOPIC, QUOTA_EXCEEDED, TOPIC_EXISTS_MISMATCH, UNKNOWN_TOPIC,
 //           GROUP_EXISTS_MISMATCH, METADATA_QUARANTINED, MALFORMED_PAYLOAD (flags that say nothing
-//           together), what propose says.
+//           together), READ_ONLY_DEGRADED (the topic is committed, but this disk cannot open it), what propose says.
 // Suspends: handle.
 // Durable:  what it answered OK; the topic's partitions are open then.
 // Source:   contract T1-T5, E4.

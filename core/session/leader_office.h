@@ -3,7 +3,7 @@
 // Shape:    take_office builds, leave_office shuts the door at once (who waits is told that the outcome is unknown),
 //           close_office ends what takes time, once the last request is out.
 // Owns:     Serving of the term under way. Metadata, partitions and keeper outlive it.
-// Errors:   take_office: those of MetadataLog::begin_term. check: as Gate.
+// Errors:   take_office: those of MetadataLog::begin_term and TopicKeeper::wait_unless_failing. check: as Gate.
 // Suspends: take_office, close_office, await_leader.
 // Source:   design 4 (lease), contract R2, R3, R4.
 #pragma once

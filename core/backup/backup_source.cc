@@ -19,7 +19,7 @@ ByteVector windows_through(const ProducerWindows& current, Sequence last) {
     constexpr std::size_t BYTES_MAX = std::size_t{8} << 20;
     constexpr std::size_t RUNS_KEPT = 256;
     const bool fits = current.bytes_through(last) <= BYTES_MAX;
-    return current.through(last, fits ? PRODUCER_WINDOW_COUNT : RUNS_KEPT).encode(last);
+    return current.encode_through(last, fits ? PRODUCER_WINDOW_COUNT : RUNS_KEPT);
 }
 
 // A read may return a piece and then one more record, which together exceed a frame.

@@ -75,9 +75,26 @@ void ProducerWindows::remember(Producer& producer, ProducerSeq producer_seq, Seq
 }
 
 ByteVector ProducerWindows::encode(Sequence through) const {
+    return encode_runs(through, false, PRODUCER_WINDOW_COUNT);
+}
+
+ByteVector ProducerWindows::encode_through(Sequence last, std::size_t runs_max) const {
+    return encode_runs(last, true, runs_max);
+}
+
+ByteVector ProducerWindows::encode_runs(Sequence through, bool ends_there,
+                                        std::size_t runs_max) const {
+    const auto available_runs = [&](const Producer& producer) {
+        return ends_there ? producer.runs_through(through) : producer.runs.size();
+    };
     std::size_t size_bytes = HEAD_BYTES;
-    for (const Producer& producer : producers_)
-        size_bytes += ENTRY_BYTES * (1 + producer.runs.size());
+    std::uint32_t producer_count = 0;
+    for (const Producer& producer : producers_) {
+        const std::size_t count = std::min(available_runs(producer), runs_max);
+        if (count == 0) continue;
+        size_bytes += ENTRY_BYTES * (1 + count);
+        ++producer_count;
+    }
     ByteVector file;
     file.reserve(size_bytes);
     ByteWriter writer(file);
@@ -85,18 +102,27 @@ ByteVector ProducerWindows::encode(Sequence through) const {
     writer.u8(PRODUCER_WINDOWS_VERSION);
     writer.u32(0);
     writer.id(through);
-    writer.u32(static_cast<std::uint32_t>(producers_.size()));
+    writer.u32(producer_count);
     for (const Producer& producer : producers_) {
+        const std::size_t available = available_runs(producer);
+        const std::size_t count = std::min(available, runs_max);
+        if (count == 0) continue;
+        const auto end = producer.runs.begin() + static_cast<std::ptrdiff_t>(available);
+        const Run& newest = *std::prev(end);
+        std::uint32_t newest_count = newest.count;
+        const std::uint64_t distance = sequence_distance(newest.first_sequence, through);
+        if (ends_there && distance < newest_count)
+            newest_count = static_cast<std::uint32_t>(distance + 1);
         writer.id(producer.producer_id);
-        writer.id(producer.last_seq);
-        writer.u32(static_cast<std::uint32_t>(producer.runs.size()));
+        writer.id(newest.first_seq.plus(newest_count - 1));
+        writer.u32(static_cast<std::uint32_t>(count));
         // There may be four million runs.
         std::size_t at = writer.size();
-        writer.zeros(ENTRY_BYTES * producer.runs.size());
-        for (const Run& run : producer.runs) {
-            store_be(&file[at], run.first_seq.value);
-            store_be(&file[at + 8], run.first_sequence.value);
-            store_be(&file[at + 16], run.count);
+        writer.zeros(ENTRY_BYTES * count);
+        for (auto run = end - static_cast<std::ptrdiff_t>(count); run != end; ++run) {
+            store_be(&file[at], run->first_seq.value);
+            store_be(&file[at + 8], run->first_sequence.value);
+            store_be(&file[at + 16], &*run == &newest ? newest_count : run->count);
             at += ENTRY_BYTES;
         }
     }
@@ -117,26 +143,6 @@ std::size_t ProducerWindows::bytes_through(Sequence last) const {
             size_bytes += ENTRY_BYTES * (1 + count);
     }
     return size_bytes;
-}
-
-ProducerWindows ProducerWindows::through(Sequence last, std::size_t runs_max) const {
-    ProducerWindows earlier;
-    for (const Producer& producer : producers_) {
-        Producer kept{producer.producer_id, {}, 0, {}};
-        const std::size_t end = producer.runs_through(last);
-        for (std::size_t i = end - std::min(end, runs_max); i < end; ++i) {
-            Run run = producer.runs[i];
-            run.count = static_cast<std::uint32_t>(std::min<std::uint64_t>(
-                run.count, sequence_distance(run.first_sequence, last) + 1));
-            kept.last_seq = run.first_seq.plus(run.count - 1);
-            kept.remembered_count += run.count;
-            kept.runs.push_back(run);
-        }
-        if (kept.runs.empty()) continue;
-        earlier.producers_.push_back(std::move(kept));
-        earlier.by_id_.emplace(producer.producer_id, std::prev(earlier.producers_.end()));
-    }
-    return earlier;
 }
 
 void ProducerWindows::for_each_run(const std::function<void(const RunView& run)>& see) const {

@@ -53,10 +53,10 @@ class ProducerWindows {
     // count; per producer in the order of last appends u64 producer_id, u64 last producer_seq, u32
     // run count; per run u64 first producer_seq, u64 first sequence, u32 count.
     ByteVector encode(Sequence through) const;
-    // These windows without the records after a sequence. Fed those records again, they become equal to these.
+    // The same without the records after a sequence. Decoded and fed those records again, they become equal to these windows.
     // With a lower runs_max, each producer keeps only its newest runs.
-    ProducerWindows through(Sequence last, std::size_t runs_max = PRODUCER_WINDOW_COUNT) const;
-    // The size of through(last), encoded.
+    ByteVector encode_through(Sequence last, std::size_t runs_max = PRODUCER_WINDOW_COUNT) const;
+    // The size of encode_through(last).
     std::size_t bytes_through(Sequence last) const;
     // For people who look at the file: every run, producers in the order of their last appends.
     struct RunView {
@@ -85,6 +85,7 @@ class ProducerWindows {
         std::size_t runs_through(Sequence last) const;
     };
     void remember(Producer& producer, ProducerSeq producer_seq, Sequence sequence);
+    ByteVector encode_runs(Sequence through, bool ends_there, std::size_t runs_max) const;
 
     std::list<Producer> producers_;  // front: appended longest ago
     std::unordered_map<ProducerId, std::list<Producer>::iterator> by_id_;

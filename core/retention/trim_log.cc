@@ -20,14 +20,6 @@ Result<void> wait_committed(Fiber& fiber, PartitionTable& partitions, PartitionK
     }
 }
 
-// Copying and encoding full windows take tens of milliseconds each.
-ByteVector encode_in_turn(Fiber& fiber, const ProducerWindows& copy, Sequence last) {
-    fiber.scheduler().yield_if_due(fiber);
-    ByteVector bytes = copy.encode(last);
-    fiber.scheduler().yield_if_due(fiber);
-    return bytes;
-}
-
 }  // namespace
 
 Result<std::uint64_t> trim_log(Fiber& fiber, const Clock& clock, PartitionTable& partitions,
@@ -45,7 +37,9 @@ Result<std::uint64_t> trim_log(Fiber& fiber, const Clock& clock, PartitionTable&
     MORTAR_ASSERT(last <= partition->commit_seq());  // T2
     // The windows have forgotten producers in favor of later records, so those must not be truncated afterwards.
     const LogEnd end = log->end();
-    ByteVector windows = encode_in_turn(fiber, partition->windows().through(last), last);
+    ByteVector windows = partition->windows().encode_through(last);
+    // Full windows take tens of milliseconds.
+    fiber.scheduler().yield_if_due(fiber);
     MORTAR_TRY(wait_committed(fiber, partitions, key, *log, end.last,
                               deadline_after(clock, TRIM_COMMIT_WAIT)));
     if (MORTAR_TRY(log->epoch_at(fiber, end.last)) != end.leader_epoch)

@@ -32,11 +32,25 @@ TEST(ProducerWindow, an_earlier_state_can_keep_only_the_newest_runs) {
     for (std::uint64_t i = 1; i <= 10; ++i)
         windows.on_record(P, ProducerSeq(i), Sequence(2 * i));
     for (const Sequence last : {Sequence(1), Sequence(12), Sequence(30)})
-        EXPECT_EQ(windows.bytes_through(last), windows.through(last).encode(last).size());
-    const ProducerWindows newest = windows.through(Sequence(12), 2);
+        EXPECT_EQ(windows.bytes_through(last), windows.encode_through(last).size());
+    const auto decoded = ProducerWindows::decode(windows.encode_through(Sequence(12), 2), "start");
+    ASSERT_TRUE(decoded.ok());
+    const ProducerWindows& newest = decoded->windows;
     EXPECT_EQ(newest.check(P, ProducerSeq(4)).kind, Kind::EXPIRED);
     EXPECT_EQ(newest.check(P, ProducerSeq(5)).sequence, Sequence(10));
     EXPECT_EQ(newest.check(P, ProducerSeq(7)).kind, Kind::NEXT);
+}
+
+TEST(ProducerWindow, an_earlier_state_may_end_inside_a_run) {
+    const ProducerId other(P.value + 1);
+    const auto feed = [&](std::uint64_t last) {
+        ProducerWindows windows;
+        for (std::uint64_t i = 1; i <= last; ++i)
+            windows.on_record(i <= 5 ? P : other, ProducerSeq(i <= 5 ? i : i - 5), Sequence(i));
+        return windows;
+    };
+    for (std::uint64_t last = 0; last <= 10; ++last)
+        EXPECT_EQ(feed(10).encode_through(Sequence(last)), feed(last).encode(Sequence(last)));
 }
 
 TEST(ProducerWindow, answers_duplicate_with_original_sequence) {

@@ -15,6 +15,7 @@
 #include "core/node/memory_budgets.h"
 #include "core/node/peer_settings.h"
 #include "core/node/reserving_disk.h"
+#include "core/node/timing_disk.h"
 #include "core/partition/node_storage.h"
 #include "core/peer/cluster_id.h"
 #include "core/peer/peer_link.h"
@@ -78,7 +79,8 @@ Result<void> check_space_to_start(Fiber& fiber, Disk& disk, const BrokerOptions&
 struct BrokerParts {
     BrokerParts(Env& env, const BrokerOptions& options)
         : memory(divide_memory(options.config.memory_max_bytes)),
-          disk(env.disk, options.reserve_bytes),
+          timing_disk(env.disk, env.clock),
+          disk(timing_disk, options.reserve_bytes),
           storage_env{env.clock, env.scheduler, env.net, disk, env.rng, env.log},
           storage(storage_env, storage_options(options, memory, catalog_listeners())),
           frame_budget(memory.unfinished_frame_bytes),
@@ -105,6 +107,7 @@ struct BrokerParts {
     std::unique_ptr<HttpServer> admin;
     std::unique_ptr<DataFolder> folder;
     SecretKey peer_key{};
+    TimingDisk timing_disk;
     ReservingDisk disk;
     Env storage_env;  // with that disk
     NodeStorage storage;
@@ -257,8 +260,9 @@ void Broker::build_maintenance() {
     monitor.has_journal = [&storage] { return storage.journal().is_enabled(); };
     monitor.has_failed_log = [&storage] {
         return storage.partitions()->closed_count() > 0 || storage.metadata()->is_closed() ||
-               storage.journal().is_broken();
+               storage.journal().is_broken() || storage.keeper()->keeps_failing();
     };
+    monitor.longest_wait = [&disk = parts_->timing_disk] { return disk.longest_wait(); };
     monitor.unwritten_bytes = [&storage] {
         return storage.journal().stats().live_bytes + 2 * storage.partitions()->unflushed_bytes();
     };
@@ -344,8 +348,8 @@ void Broker::build_replica() {
         };
         replica.disconnect = std::bind_front(&peer::PeerLinks::disconnect, parts.links.get());
         if (options_.peer_version_max >= peer::PEER_VERSION_OF_TERMS) {
-            parts.forks = std::make_unique<ForkGuard>(env_, *parts.storage.promises(), *parts.links,
-                                                      replica.disconnect);
+            parts.forks = std::make_unique<ForkGuard>(parts.storage_env, *parts.storage.promises(),
+                                                      *parts.links, replica.disconnect);
         }
         replica.forks = parts.forks.get();
     }
@@ -379,8 +383,8 @@ Result<void> Broker::build_peer_checks(Fiber& fiber) {
     guard.forks = parts.forks.get();
     if (parts.forks != nullptr)
         MORTAR_TRY(parts.forks->load(fiber, holds_metadata(*parts.storage.logs())));
-    parts.guard = std::make_unique<ImageGuard>(env_, *parts.storage.promises(), *parts.links,
-                                               *parts.settings, std::move(guard));
+    parts.guard = std::make_unique<ImageGuard>(parts.storage_env, *parts.storage.promises(),
+                                               *parts.links, *parts.settings, std::move(guard));
     return parts.guard->load(fiber);
 }
 

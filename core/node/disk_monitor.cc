@@ -15,6 +15,8 @@ constexpr const char* PROBE_PATH = "replica/probe";
 constexpr Duration FAILURE_MEMORY = seconds(5);
 // One probe that takes this long counts by itself.
 constexpr Duration PROBE_HANGS_AFTER = seconds(3);
+// So does any other operation. It gets longer, because it may have much more to write.
+constexpr Duration OPERATION_HANGS_AFTER = seconds(10);
 // This part of the reserve is released only by a start.
 constexpr std::uint64_t START_RESERVE_DIVISOR = 2;
 
@@ -56,6 +58,8 @@ peer::DiskReport DiskMonitor::report() const {
     Duration sync = *std::ranges::min_element(probes_);
     if (probing_since_ != NEVER && now - probing_since_ >= PROBE_HANGS_AFTER)
         sync = now - probing_since_;
+    if (const Duration wait = options_.longest_wait(); wait >= OPERATION_HANGS_AFTER)
+        sync = std::max(sync, wait);
     return {space_ && is_space_low(*space_), now < failing_until_,
             static_cast<std::uint32_t>(std::min<std::int64_t>(sync.to_ms(), UINT32_MAX))};
 }

@@ -25,8 +25,10 @@ class DiskMonitor {
         bool has_peers = false;
         std::uint64_t reserve_bytes = RESERVE_BYTES_DEFAULT;
         std::function<bool()> has_journal;
-        // True while one of this node's logs is closed after an error.
+        // True while one of this node's logs is closed after an error, or cannot be created.
         std::function<bool()> has_failed_log;
+        // Of the disk operations in progress.
+        std::function<Duration()> longest_wait;
         // An upper bound of what the node has accepted and will still write.
         std::function<std::uint64_t()> unwritten_bytes;
         std::function<void(const SpaceSample&)> on_space_sampled;

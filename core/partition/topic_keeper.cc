@@ -262,6 +262,7 @@ void TopicKeeper::run(Fiber& fiber) {
         const Change change = changes_.front();
         const Result<void> done = carry_out(fiber, change);
         if (done.is(ErrorCode::CANCELLED)) return;
+        if (!failure_) failing_since_ = env_.clock.now();
         failure_.reset();
         if (!done.ok()) {
             failure_ = done.error();
@@ -346,6 +347,10 @@ Result<void> TopicKeeper::wait_unless_failing(Fiber& fiber, MutationId through) 
         if (woken.is(ErrorCode::CANCELLED)) return woken;
     }
     return {};
+}
+
+bool TopicKeeper::keeps_failing() const {
+    return failure_ && env_.clock.now() - failing_since_ >= TOPIC_RETRY_BACKOFF_MAX;
 }
 
 Result<void> TopicKeeper::carry_out(Fiber& fiber, const Change& change) {

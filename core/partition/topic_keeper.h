@@ -73,6 +73,8 @@ class TopicKeeper {
     Result<void> wait_done(Fiber& fiber, MutationId through);
     // The same, but READ_ONLY_DEGRADED if the disk still fails after TOPIC_FAILURE_PATIENCE.
     Result<void> wait_unless_failing(Fiber& fiber, MutationId through);
+    // Every attempt at the oldest change has failed, for TOPIC_RETRY_BACKOFF_MAX or longer.
+    bool keeps_failing() const;
 
   private:
     struct GroupHooks {
@@ -115,6 +117,7 @@ class TopicKeeper {
     std::optional<Catalog> at_start_;  // what the pending sweep of leftovers goes by
     MonoTime sweep_at_ = NEVER;        // after a removal has left files
     std::optional<Error> failure_;     // of the latest attempt
+    MonoTime failing_since_{};         // with failure_
     bool is_waiting_for_sync_ = false;
     bool stopping_ = false;
     Event changed_;

@@ -51,8 +51,9 @@ Result<void> fail_over_with_a_slow_disk(Site& site) {
     return {};
 }
 
-// Its heartbeats keep the other two from voting.
-Result<void> hang_the_disk_of_a_candidate(Site& site) {
+// Its heartbeats keep the other two from voting. Without a prefix the whole disk hangs; with one, its probes still succeed.
+Result<void> hang_the_disk_of_a_candidate(Site& site, const char* topic,
+                                          const char* prefix = nullptr) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
     BrokerNode* candidate = nullptr;
@@ -67,11 +68,14 @@ Result<void> hang_the_disk_of_a_candidate(Site& site) {
     }
     if (candidate == nullptr) return cluster.expect(false, "a node wins an election");
     const MonoTime until = cluster.world().now() + seconds(20);
-    candidate->node().disk().faults().stalled_until = until;
+    DiskFaults& faults = candidate->node().disk().faults();
+    if (prefix == nullptr) faults.stalled_until = until;
+    if (prefix != nullptr) faults.slow_files = {.prefix = prefix, .stalled_until = until};
     cluster.start(leader);
     MORTAR_TRY(cluster.await_leader(seconds(15)));
-    MORTAR_TRY(site.publish(LASTING_TOPIC));
+    MORTAR_TRY(site.publish(topic));
     cluster.wait(until - cluster.world().now());
+    faults.slow_files = {};
     return {};
 }
 
@@ -179,6 +183,18 @@ Result<void> stop_during_a_failing_creation(Site& site) {
     return {};
 }
 
+// The new topic is committed, so only another leader can serve it.
+Result<void> hand_over_after_a_failing_creation(DrillCluster& cluster) {
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    fail_next_creation(leader);
+    MORTAR_TRY(cluster.create_topic(LASTING_TOPIC));
+    MORTAR_TRY(cluster.publish(LASTING_TOPIC, 0));
+    MORTAR_TRY(cluster.expect(cluster.leader() != &leader,
+                              "a leader that cannot create a topic hands over"));
+    leader.node().disk().faults().fails = nullptr;
+    return {};
+}
+
 }  // namespace
 
 Result<void> accept_lasting_faults(Site& site) {
@@ -187,12 +203,14 @@ Result<void> accept_lasting_faults(Site& site) {
     MORTAR_TRY(site.publish(LASTING_TOPIC));
     MORTAR_TRY(separate_the_followers(cluster));
     MORTAR_TRY(fail_over_with_a_slow_disk(site));
-    MORTAR_TRY(hang_the_disk_of_a_candidate(site));
+    MORTAR_TRY(hang_the_disk_of_a_candidate(site, LASTING_TOPIC));
     MORTAR_TRY(drop_large_packets_of_the_leader(cluster));
     MORTAR_TRY(site.expect_acknowledged());
     MORTAR_TRY(delete_after_a_failing_creation(site, topic_id));
     MORTAR_TRY(fail_over_with_a_failing_creation(site));
-    return stop_during_a_failing_creation(site);
+    MORTAR_TRY(stop_during_a_failing_creation(site));
+    MORTAR_TRY(hand_over_after_a_failing_creation(cluster));
+    return hang_the_disk_of_a_candidate(site, LASTING_TOPIC, "replica/state");
 }
 
 }  // namespace mortar::sim

@@ -170,7 +170,7 @@ Result<ByteVector> BackupSource::read_start(Fiber& fiber, const wire::BackupRequ
         if (!written_in.ok()) return unreadable(request, written_in.error());
         start.trimmed = {request.through, *written_in};
     }
-    return encode_log_start(start);
+    return encode_log_start(fiber, start);
 }
 
 Result<ByteVector> BackupSource::read_records(Fiber& fiber, const wire::BackupRequest& request) {

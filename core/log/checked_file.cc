@@ -13,13 +13,21 @@ constexpr std::size_t FILE_VERSION_AT = 8;
 
 ByteVector encode_checked_file(FileKind kind, ByteSpan body) {
     ByteVector file;
+    begin_checked_file(kind, file);
+    ByteWriter(file).bytes(body);
+    finish_checked_file(file);
+    return file;
+}
+
+void begin_checked_file(FileKind kind, ByteVector& file) {
     ByteWriter writer(file);
     writer.bytes(as_byte_span(kind.magic));
     writer.u32(0);
     writer.u8(kind.version);
-    writer.bytes(body);
+}
+
+void finish_checked_file(ByteVector& file) {
     store_be(&file[FILE_CHECKSUM_AT], crc32c(ByteSpan(file).subspan(FILE_VERSION_AT)));
-    return file;
 }
 
 Result<ByteSpan> decode_checked_file(FileKind kind, ByteSpan file, const std::string& path) {

@@ -19,6 +19,9 @@ struct FileKind {
 };
 
 ByteVector encode_checked_file(FileKind kind, ByteSpan body);
+// The same in two steps, for a body that is too large to copy: the caller appends it in between.
+void begin_checked_file(FileKind kind, ByteVector& file);
+void finish_checked_file(ByteVector& file);
 // Returns the body. CHECKSUM_MISMATCH or UNSUPPORTED_FORMAT, both with the path.
 Result<ByteSpan> decode_checked_file(FileKind kind, ByteSpan file, const std::string& path);
 

@@ -1,5 +1,6 @@
 #include "core/log/log_start.h"
 
+#include "core/fiber/large_buffer.h"
 #include "core/log/segment.h"
 #include "core/log/whole_file.h"
 
@@ -10,13 +11,15 @@ constexpr std::uint64_t START_FILE_BYTES_MAX = 256u << 20;
 
 }  // namespace
 
-ByteVector encode_log_start(const LogStart& start) {
-    ByteVector body;
-    ByteWriter writer(body);
+ByteVector encode_log_start(Fiber& fiber, const LogStart& start) {
+    ByteVector file = large_buffer(fiber, start.state.size());
+    begin_checked_file(START_FILE, file);
+    ByteWriter writer(file);
     writer.id(start.trimmed.last);
     writer.id(start.trimmed.leader_epoch);
     writer.bytes(start.state);
-    return encode_checked_file(START_FILE, body);
+    finish_checked_file(file);
+    return file;
 }
 
 Result<LogStart> decode_log_start(ByteSpan file, const std::string& path) {
@@ -38,7 +41,7 @@ Result<LogStart> read_log_start(Fiber& fiber, Disk& disk, const std::string& fol
 
 Result<void> write_log_start(Fiber& fiber, Disk& disk, const std::string& folder,
                              const LogStart& start) {
-    MORTAR_TRY(replace_file(fiber, disk, folder, START_FILE_NAME, encode_log_start(start)));
+    MORTAR_TRY(replace_file(fiber, disk, folder, START_FILE_NAME, encode_log_start(fiber, start)));
     return {};
 }
 

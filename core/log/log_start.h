@@ -21,7 +21,8 @@ struct LogStart {
     ByteVector state;  // the log's owner knows what it means
 };
 
-ByteVector encode_log_start(const LogStart& start);
+// Yields if the state is large.
+ByteVector encode_log_start(Fiber& fiber, const LogStart& start);
 Result<LogStart> decode_log_start(ByteSpan file, const std::string& path);
 
 Result<LogStart> read_log_start(Fiber& fiber, Disk& disk, const std::string& folder);

@@ -32,7 +32,7 @@ Result<void> SegmentSplit::write_files(Fiber& fiber, LogReader& log,
     }
     MORTAR_TRY(copy.sync(fiber));
     MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(folder_, NEXT_START_FILE_NAME),
-                              encode_log_start(start_)));
+                              encode_log_start(fiber, start_)));
     return may_go_on();
 }
 

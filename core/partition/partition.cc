@@ -6,6 +6,7 @@
 
 #include "core/base/work.h"
 #include "core/env/raise_alarm.h"
+#include "core/fiber/large_buffer.h"
 #include "core/partition/extensions.h"
 #include "core/partition/window_file.h"
 
@@ -166,14 +167,16 @@ void Partition::count_unflushed(std::uint64_t bytes) {
 }
 
 Result<void> Partition::save_current_windows(Fiber& fiber) {
+    ByteVector buffer = large_buffer(fiber, windows_.bytes_through(log_->last_sequence()));
     const std::shared_ptr<PartitionLog> log = log_;
     const Sequence through = log->last_sequence();
+    const auto fate = [&]() -> Result<WindowFate> {
+        if (log->failure().has_value()) return *log->failure();
+        if (readable_seq() >= through) return WindowFate::SAVE;
+        return hurry_count_ > 0 ? WindowFate::DROP : WindowFate::WAIT;
+    };
     return save_windows(fiber, parts_.env.disk, partition_folder(key_), windows_, through,
-                        committed_, [&]() -> Result<WindowFate> {
-                            if (log->failure().has_value()) return *log->failure();
-                            if (readable_seq() >= through) return WindowFate::SAVE;
-                            return hurry_count_ > 0 ? WindowFate::DROP : WindowFate::WAIT;
-                        });
+                        committed_, fate, std::move(buffer));
 }
 
 // --- commit and quarantine

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "core/base/hash.h"
 
@@ -74,16 +75,18 @@ void ProducerWindows::remember(Producer& producer, ProducerSeq producer_seq, Seq
     if (--oldest.count == 0) producer.runs.pop_front();
 }
 
-ByteVector ProducerWindows::encode(Sequence through) const {
-    return encode_runs(through, false, PRODUCER_WINDOW_COUNT);
+ByteVector ProducerWindows::encode(Sequence through, ByteVector buffer) const {
+    return encode_runs(through, false, PRODUCER_WINDOW_COUNT, std::move(buffer));
 }
 
-ByteVector ProducerWindows::encode_through(Sequence last, std::size_t runs_max) const {
-    return encode_runs(last, true, runs_max);
+ByteVector ProducerWindows::encode_through(Sequence last, std::size_t runs_max,
+                                           ByteVector buffer) const {
+    return encode_runs(last, true, runs_max, std::move(buffer));
 }
 
-ByteVector ProducerWindows::encode_runs(Sequence through, bool ends_there,
-                                        std::size_t runs_max) const {
+ByteVector ProducerWindows::encode_runs(Sequence through, bool ends_there, std::size_t runs_max,
+                                        ByteVector file) const {
+    MORTAR_ASSERT(file.empty());
     const auto available_runs = [&](const Producer& producer) {
         return ends_there ? producer.runs_through(through) : producer.runs.size();
     };
@@ -95,7 +98,6 @@ ByteVector ProducerWindows::encode_runs(Sequence through, bool ends_there,
         size_bytes += ENTRY_BYTES * (1 + count);
         ++producer_count;
     }
-    ByteVector file;
     file.reserve(size_bytes);
     ByteWriter writer(file);
     writer.bytes(as_byte_span(PRODUCER_WINDOWS_MAGIC));

@@ -52,10 +52,12 @@ class ProducerWindows {
     // MMPW: magic, u8 version, u32 crc32c of all after it, u64 through_sequence, u32 producer
     // count; per producer in the order of last appends u64 producer_id, u64 last producer_seq, u32
     // run count; per run u64 first producer_seq, u64 first sequence, u32 count.
-    ByteVector encode(Sequence through) const;
+    // buffer: empty, and used for the result.
+    ByteVector encode(Sequence through, ByteVector buffer = {}) const;
     // The same without the records after a sequence. Decoded and fed those records again, they become equal to these windows.
     // With a lower runs_max, each producer keeps only its newest runs.
-    ByteVector encode_through(Sequence last, std::size_t runs_max = PRODUCER_WINDOW_COUNT) const;
+    ByteVector encode_through(Sequence last, std::size_t runs_max = PRODUCER_WINDOW_COUNT,
+                              ByteVector buffer = {}) const;
     // The size of encode_through(last).
     std::size_t bytes_through(Sequence last) const;
     // For people who look at the file: every run, producers in the order of their last appends.
@@ -85,7 +87,8 @@ class ProducerWindows {
         std::size_t runs_through(Sequence last) const;
     };
     void remember(Producer& producer, ProducerSeq producer_seq, Sequence sequence);
-    ByteVector encode_runs(Sequence through, bool ends_there, std::size_t runs_max) const;
+    ByteVector encode_runs(Sequence through, bool ends_there, std::size_t runs_max,
+                           ByteVector file) const;
 
     std::list<Producer> producers_;  // front: appended longest ago
     std::unordered_map<ProducerId, std::list<Producer>::iterator> by_id_;

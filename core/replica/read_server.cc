@@ -15,7 +15,7 @@ Result<MetadataSnapshot> read_snapshot(Fiber& fiber, ReplicatedLogs& logs,
     if (log == nullptr) return make_error(ErrorCode::NOT_FOUND);
     const LogStart start = MORTAR_TRY(log->read_start(fiber));
     return MetadataSnapshot{start.trimmed.last,
-                            std::make_shared<const ByteVector>(encode_log_start(start))};
+                            std::make_shared<const ByteVector>(encode_log_start(fiber, start))};
 }
 
 }  // namespace

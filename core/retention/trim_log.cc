@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/fiber/large_buffer.h"
 
 namespace mortar {
 namespace {
@@ -20,13 +21,17 @@ Result<void> wait_committed(Fiber& fiber, PartitionTable& partitions, PartitionK
     }
 }
 
+bool is_trimmable(const Partition* partition) {
+    return partition != nullptr && !partition->is_closed() && !partition->is_quarantined();
+}
+
 }  // namespace
 
 Result<std::uint64_t> trim_log(Fiber& fiber, const Clock& clock, PartitionTable& partitions,
                                PartitionKey key, Sequence through, TrimAt boundary) {
     MORTAR_ASSERT(key.topic_id != LEDGER_TOPIC && key != METADATA_LOG);
     const Partition* partition = partitions.find(key);
-    if (partition == nullptr || partition->is_closed() || partition->is_quarantined()) return 0;
+    if (!is_trimmable(partition)) return 0;
     const std::shared_ptr<PartitionLog> log = partition->shared_log();
     const bool splits = boundary == TrimAt::RECORD;
     // What is not known to be committed here may be of a deposed leader.
@@ -35,9 +40,13 @@ Result<std::uint64_t> trim_log(Fiber& fiber, const Clock& clock, PartitionTable&
     if (last <= log->trimmed().last) return 0;
     MORTAR_ASSERT(last <= through);                  // T1
     MORTAR_ASSERT(last <= partition->commit_seq());  // T2
+    ByteVector buffer = large_buffer(fiber, partition->windows().bytes_through(last));
+    partition = partitions.find(key);
+    if (!is_trimmable(partition) || &partition->log() != log.get()) return changed_meanwhile(key);
     // The windows have forgotten producers in favor of later records, so those must not be truncated afterwards.
     const LogEnd end = log->end();
-    ByteVector windows = partition->windows().encode_through(last);
+    ByteVector windows =
+        partition->windows().encode_through(last, PRODUCER_WINDOW_COUNT, std::move(buffer));
     // Full windows take tens of milliseconds.
     fiber.scheduler().yield_if_due(fiber);
     MORTAR_TRY(wait_committed(fiber, partitions, key, *log, end.last,

@@ -528,7 +528,7 @@ void Producer::expire(Partition& partition, MonoTime now) {
 
 std::string Producer::why_late(const Partition* partition) const {
     if (!link_.is_up()) return "the broker cannot be reached: tried " + link_.tried();
-    std::string reason = "the broker did not accept it";
+    std::string reason = "the broker did not confirm it";
     if (partition == nullptr) return reason;
     if (partition->refusal) return reason + " (" + partition->refusal->to_string() + ")";
     if (!partition->loss.empty()) reason += ", and a connection was lost: " + partition->loss;

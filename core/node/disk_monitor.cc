@@ -20,14 +20,28 @@ constexpr Duration OPERATION_HANGS_AFTER = seconds(10);
 // This part of the reserve is released only by a start.
 constexpr std::uint64_t START_RESERVE_DIVISOR = 2;
 
+void log_space(Log& log, const DiskSpace& space) {
+    const std::string free_bytes = std::to_string(space.free_bytes);
+    if (is_space_low(space)) {
+        log.warn("disk_space_low", {{"free_bytes", free_bytes}});
+    } else {
+        log.info("disk_space_ok", {{"free_bytes", free_bytes}});
+    }
+}
+
 }  // namespace
 
 void DiskMonitor::run(Fiber& fiber) {
     // Otherwise a probe also measures the wait for a busy event loop, and load would make a leader hand over.
     fiber.set_urgent();
     Result<void> waited;
+    bool was_full = false;
     while (!waited.is(ErrorCode::CANCELLED)) {
         sample_space(fiber);
+        if (space_ && is_space_low(*space_) != was_full) {
+            was_full = !was_full;
+            log_space(env_.log, *space_);
+        }
         if (space_ && options_.has_journal()) keep_reserve(fiber);
         const Result<void> probed = options_.has_peers ? probe(fiber) : Result<void>();
         // A blank node has no directory for the probe yet.

@@ -209,6 +209,12 @@ class FullFollower(SmallDiskTest):
         cli(self.cluster, "topics", "delete", "large", "--yes")
         self.expect_freed()
 
+    def test_its_log_says_when_it_is_full_and_when_it_has_room(self):
+        wait_until(lambda: "disk_space_low" in self.full.log(), "the full disk is logged")
+        self.assertNotIn("disk_space_ok", self.full.log())
+        subprocess.run(["mount", "-o", "remount,size=1g", self.full.data], check=True)
+        wait_until(lambda: "disk_space_ok" in self.full.log(), "the enlarged disk is logged")
+
     def test_a_purge_frees_it_after_an_election(self):
         self.elect()
         self.restart(self.full)

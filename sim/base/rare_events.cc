@@ -36,6 +36,8 @@ const std::vector<RareEvent>& rare_events() {
          "its confirmation was on the way when the broker came back blank"},
         {NONE, "checker: a NACK names an earlier delivery of a settled message",
          "the library gives up the first delivery while it batches the ACK of the second"},
+        {NONE, "checker: an ACK names an earlier delivery of a refused message",
+         "the first lease ended on a slow link, so the application got both deliveries"},
         {NONE, "log: an interrupted removal is finished",
          "a crash left a renamed directory with files in it"},
         {NONE, "leftovers: a ledger log ended during the search",

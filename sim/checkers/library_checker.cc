@@ -137,7 +137,12 @@ void LibraryChecker::on_consumer_request(ConnId conn, const ConsumerRequest& req
             request.kind == NACK && request.delivery_id < unsent->second.delivery_id;
         MORTAR_SOMETIMES(is_older,
                          "checker: a NACK names an earlier delivery of a settled message");
-        if (is_older) continue;
+        // The application may acknowledge one delivery and refuse the next before the batch is sent.
+        const bool acks_older = request.kind == ACK && unsent->second.reason &&
+                                request.delivery_id < unsent->second.delivery_id;
+        MORTAR_SOMETIMES(acks_older,
+                         "checker: an ACK names an earlier delivery of a refused message");
+        if (is_older || acks_older) continue;
         if (!ending_.contains(conn)) {
             judge_sent(app, position, unsent->second);
             judge_batch(app);

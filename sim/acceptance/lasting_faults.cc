@@ -52,8 +52,7 @@ Result<void> fail_over_with_a_slow_disk(Site& site) {
 }
 
 // Its heartbeats keep the other two from voting. Without a prefix the whole disk hangs; with one, its probes still succeed.
-Result<void> hang_the_disk_of_a_candidate(Site& site, const char* topic,
-                                          const char* prefix = nullptr) {
+Result<void> hang_the_disk_of_a_candidate(Site& site, const char* prefix = nullptr) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
     BrokerNode* candidate = nullptr;
@@ -73,7 +72,7 @@ Result<void> hang_the_disk_of_a_candidate(Site& site, const char* topic,
     if (prefix != nullptr) faults.slow_files = {.prefix = prefix, .stalled_until = until};
     cluster.start(leader);
     MORTAR_TRY(cluster.await_leader(seconds(15)));
-    MORTAR_TRY(site.publish(topic));
+    MORTAR_TRY(site.publish(LASTING_TOPIC));
     cluster.wait(until - cluster.world().now());
     faults.slow_files = {};
     return {};
@@ -203,14 +202,14 @@ Result<void> accept_lasting_faults(Site& site) {
     MORTAR_TRY(site.publish(LASTING_TOPIC));
     MORTAR_TRY(separate_the_followers(cluster));
     MORTAR_TRY(fail_over_with_a_slow_disk(site));
-    MORTAR_TRY(hang_the_disk_of_a_candidate(site, LASTING_TOPIC));
+    MORTAR_TRY(hang_the_disk_of_a_candidate(site));
     MORTAR_TRY(drop_large_packets_of_the_leader(cluster));
     MORTAR_TRY(site.expect_acknowledged());
     MORTAR_TRY(delete_after_a_failing_creation(site, topic_id));
     MORTAR_TRY(fail_over_with_a_failing_creation(site));
     MORTAR_TRY(stop_during_a_failing_creation(site));
     MORTAR_TRY(hand_over_after_a_failing_creation(cluster));
-    return hang_the_disk_of_a_candidate(site, LASTING_TOPIC, "replica/state");
+    return hang_the_disk_of_a_candidate(site, "replica/state");
 }
 
 }  // namespace mortar::sim

@@ -270,6 +270,13 @@ TEST(FileCache, does_not_evict_a_file_in_use) {
         cache.drop(file);
 }
 
+// The sanitizer's type check opens a pipe, in any thread, and reports a valid object as invalid if it cannot.
+#ifdef __SANITIZE_ADDRESS__
+constexpr std::size_t SANITIZER_DESCRIPTORS = 2 * (RealDisk::THREADS + 1);
+#else
+constexpr std::size_t SANITIZER_DESCRIPTORS = 0;
+#endif
+
 // Lets the process open only so many more descriptors.
 class DescriptorLimit {
   public:
@@ -293,7 +300,8 @@ TEST(FileCache, serves_hundreds_of_fibers_with_dirty_files_within_its_limit) {
     constexpr int FIBERS = 300;
     int done = 0;
     with_limit(4, [&](const SmallDisk& small) {
-        const DescriptorLimit enforced(small.limit + RealDisk::OTHER_DESCRIPTORS_MAX);
+        const DescriptorLimit enforced(small.limit + RealDisk::OTHER_DESCRIPTORS_MAX +
+                                       SANITIZER_DESCRIPTORS);
         Group fibers(small.world.loop());
         for (int i = 0; i < FIBERS; ++i) {
             fibers.spawn("works", [&, name = std::to_string(i)](Fiber& own) {

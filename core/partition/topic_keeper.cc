@@ -139,8 +139,13 @@ void TopicKeeper::on_applied(const Mutation& mutation) {
         listeners_.on_revoked();
     }
     end_service(change);
-    changes_.push_back(std::move(change));
+    enqueue(std::move(change));
     changed_.notify_all();
+}
+
+void TopicKeeper::enqueue(Change change) {
+    change.queued_at = env_.clock.now();
+    changes_.push_back(std::move(change));
 }
 
 void TopicKeeper::add_group(const ConsumerGroup& group) {
@@ -215,8 +220,9 @@ void TopicKeeper::on_replaced() {
     for (Change& change : changes) {
         change.mutation_id = catalog.last_mutation();
         end_service(change);
-        changes_.push_back(std::move(change));
+        enqueue(std::move(change));
     }
+    commit_saved_through_ = {};
     for (const auto& [topic_id, partition_count] : wanted)
         sources_[topic_id] = partition_count;
     changed_.notify_all();
@@ -231,10 +237,19 @@ bool TopicKeeper::waits_for_sync(const Change& change) const {
     return creates_log && !is_synced(change.mutation_id);
 }
 
+// A change that fails, or whose sync does, may need the space that a removal frees.
+bool TopicKeeper::is_queue_waiting(MonoTime retry_at) const {
+    return changes_.empty() || waits_for_sync(changes_.front()) || retry_at != NEVER;
+}
+
 void TopicKeeper::run(Fiber& fiber) {
     Duration backoff = TOPIC_RETRY_BACKOFF_MIN;
     MonoTime retry_at = NEVER;
     for (; !stopping_; env_.scheduler.yield_if_due(fiber)) {
+        if (!postponed_.empty() && is_queue_waiting(retry_at)) {
+            if (remove_postponed(fiber).is(ErrorCode::CANCELLED)) return;
+            continue;
+        }
         // Every deletion in this catalog is carried out, so its logs are closed and its commit is saved.
         if (changes_.empty() && env_.clock.now() >= sweep_at_) {
             at_start_ = metadata_.catalog();
@@ -252,7 +267,7 @@ void TopicKeeper::run(Fiber& fiber) {
         }
         is_waiting_for_sync_ = !changes_.empty() && waits_for_sync(changes_.front());
         MORTAR_SOMETIMES(is_waiting_for_sync_, "topic_keeper: a creation waits for its sync");
-        if (changes_.empty() || is_waiting_for_sync_ || retry_at != NEVER) {
+        if (is_queue_waiting(retry_at)) {
             const Result<void> woken =
                 changed_.wait(fiber, changes_.empty() ? sweep_at_ : retry_at);
             if (woken.is(ErrorCode::CANCELLED)) return;
@@ -394,7 +409,32 @@ Result<void> TopicKeeper::remove(Fiber& fiber, const Change& change) {
         }
     }
     if (change.deleted == TopicId(0)) return {};
-    for (const TopicId id : {change.deleted, twin_of(change.deleted)}) {
+    if (!may_postpone_removal(change)) return remove_pair(fiber, change.deleted);
+    MORTAR_SOMETIMES(true, "topic_keeper: a removal is postponed");
+    postponed_.push_back(change.deleted);
+    return {};
+}
+
+// Only if a restart would not open these logs again, and no other topic can get their id.
+bool TopicKeeper::may_postpone_removal(const Change& change) const {
+    return env_.clock.now() - change.queued_at >= TOPIC_REMOVAL_PATIENCE &&
+           change.mutation_id <= commit_saved_through_ &&
+           is_deleted_log({change.deleted, {}}, metadata_.catalog());
+}
+
+// After a failure it returns to the queue, which retries with backoff.
+Result<void> TopicKeeper::remove_postponed(Fiber& fiber) {
+    const TopicId topic_id = postponed_.front();
+    postponed_.pop_front();
+    Result<void> removed = remove_pair(fiber, topic_id);
+    if (!removed.ok())
+        enqueue({.mutation_id = metadata_.catalog().last_mutation(), .deleted = topic_id});
+    return removed;
+}
+
+Result<void> TopicKeeper::remove_pair(Fiber& fiber, TopicId topic_id) {
+    const MutationId committed = metadata_.catalog().last_mutation();
+    for (const TopicId id : {topic_id, twin_of(topic_id)}) {
         Result<void> removed = partitions_.remove_topic(fiber, id);
         if (is_still_to_do(removed)) return removed;
         if (!removed.ok()) {
@@ -403,6 +443,7 @@ Result<void> TopicKeeper::remove(Fiber& fiber, const Change& change) {
                                                {"reason", removed.error().to_string()}});
         }
     }
+    commit_saved_through_ = std::min(committed, metadata_.catalog().last_mutation());
     return {};
 }
 

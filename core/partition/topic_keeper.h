@@ -4,7 +4,8 @@
 //           fiber works it off in order. Whoever promises a client that a topic works waits for its
 //           mutation. A catalog that was replaced as a whole (a snapshot of a peer), or whose tail
 //           was cut, is compared with what is open here. Once all is applied that the log held, what
-//           earlier lives left over goes (leftovers).
+//           earlier lives left over goes (leftovers). Elections and creations wait for this queue, so a deletion that has
+//           waited in it for TOPIC_REMOVAL_PATIENCE leaves its files until nothing else can be done.
 // Invariant: a log is opened only after the mutation that creates it is synced on this node. A restart therefore finds every
 //           log that this node has written to, and its next vote names it.
 // Owns:     its queue. A creation that fails (disk) is tried again with backoff, and so is a removal that
@@ -32,6 +33,7 @@ namespace mortar {
 inline constexpr Duration TOPIC_RETRY_BACKOFF_MIN = milliseconds(100);
 inline constexpr Duration TOPIC_RETRY_BACKOFF_MAX = seconds(5);
 inline constexpr Duration TOPIC_FAILURE_PATIENCE = seconds(2);
+inline constexpr Duration TOPIC_REMOVAL_PATIENCE = seconds(1);
 
 // Neither may suspend.
 struct CatalogListeners {
@@ -69,7 +71,7 @@ class TopicKeeper {
 
     // What the synced part of the metadata log's tail creates and is not open yet: its creation, and records, may be committed.
     Result<void> open_tail(Fiber& fiber);
-    // All effects up to this mutation are complete.
+    // All effects up to this mutation are complete, except that files of deleted topics may remain.
     Result<void> wait_done(Fiber& fiber, MutationId through);
     // The same, but READ_ONLY_DEGRADED if the disk still fails after TOPIC_FAILURE_PATIENCE.
     Result<void> wait_unless_failing(Fiber& fiber, MutationId through);
@@ -88,9 +90,11 @@ class TopicKeeper {
         std::vector<GroupId> deleted_groups{};
         std::optional<PartitionKey> ledger_started{};
         std::optional<PartitionKey> ledger_ended{};
+        MonoTime queued_at{};
     };
     void on_applied(const Mutation& mutation);
     void on_replaced();
+    void enqueue(Change change);
     void add_group(const ConsumerGroup& group);
     void forget_group(GroupId group_id);
     void end_service(const Change& change);
@@ -101,6 +105,10 @@ class TopicKeeper {
     Result<void> delete_ahead(Fiber& fiber);
     Result<void> open_pair(Fiber& fiber, TopicId topic_id);
     Result<void> remove(Fiber& fiber, const Change& change);
+    bool may_postpone_removal(const Change& change) const;
+    bool is_queue_waiting(MonoTime retry_at) const;
+    Result<void> remove_postponed(Fiber& fiber);
+    Result<void> remove_pair(Fiber& fiber, TopicId topic_id);
 
     Env& env_;
     MetadataLog& metadata_;
@@ -114,6 +122,8 @@ class TopicKeeper {
     std::set<PartitionKey> ledgers_;            // the same for the logs of the delivery ledger
     std::deque<Change> changes_;
     MutationId done_through_;
+    std::deque<TopicId> postponed_;    // deleted topics whose files are still to be removed
+    MutationId commit_saved_through_;  // by the last removal
     std::optional<Catalog> at_start_;  // what the pending sweep of leftovers goes by
     MonoTime sweep_at_ = NEVER;        // after a removal has left files
     std::optional<Error> failure_;     // of the latest attempt

@@ -42,6 +42,8 @@ const std::vector<RareEvent>& rare_events() {
          "a crash left a renamed directory with files in it"},
         {NONE, "leftovers: a ledger log ended during the search",
          "it may still be open, so it is no leftover"},
+        {NONE, "topic_keeper: a removal is postponed",
+         "an election or a creation would wait for the files of deleted topics"},
         {NONE, "topic_keeper: another topic has the same id",
          "a snapshot replaces a creation that was never committed"},
         {NONE, "install: a log failed before its checkpoint",

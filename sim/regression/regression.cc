@@ -33,6 +33,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     fail_over_with_many_cursors,
     join_many_groups_at_once,
     give_way_on_a_slow_link,
+    fail_over_after_many_deletions,
 };
 
 }  // namespace

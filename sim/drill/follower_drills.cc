@@ -96,6 +96,8 @@ Result<void> drill_full_follower(const DrillScene& scene) {
 Result<void> drill_stalled_follower(const DrillScene& scene) {
     DrillCluster& cluster = scene.cluster;
     MORTAR_TRY(cluster.create_topic("drill.old"));
+    // A follower that has not opened the log refuses its records, which then do not fill the window.
+    MORTAR_TRY(cluster.publish("drill.old", 0));
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
     BrokerNode& stalled = cluster.draw_other(leader);
     const LeaderEpoch leader_epoch = leader.replica_view().leader_epoch;

@@ -147,6 +147,9 @@ Result<void> survive_lost_tail(const DrillScene& scene, Tail tail) {
     };
     const auto run = [&]() -> Result<void> {
         MORTAR_TRY(start_with_topic(cluster));
+        // A log's first records go through the journal, which would reveal the loss of their block.
+        MORTAR_TRY(cluster.publish(REBUILT_TOPIC, 0));
+        MORTAR_TRY(cluster.await_healthy());
         return survive(*site, {}, lose);
     };
     return site->finish(run());

@@ -90,6 +90,8 @@ RunOptions cluster_scenario(std::uint64_t format) {
     options.pins["partitions"] = 2;
     // It would run on a second cluster, which no crash reaches.
     options.pins["acceptance"] = 0;
+    // A drill keeps one node down until the others lead, which they must refuse if a crash has torn a log.
+    options.pins["drill"] = 0;
     const auto at_ms = [](std::int64_t ms) { return MonoTime{} + milliseconds(ms); };
     options.script = {
         {at_ms(4'200), "kill", broker_name(2, 3), milliseconds(3'200), 0},

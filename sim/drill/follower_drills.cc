@@ -98,6 +98,9 @@ Result<void> drill_stalled_follower(const DrillScene& scene) {
     MORTAR_TRY(cluster.create_topic("drill.old"));
     // A follower that has not opened the log refuses its records, which then do not fill the window.
     MORTAR_TRY(cluster.publish("drill.old", 0));
+    MORTAR_TRY(cluster.await_healthy());
+    // This one is deleted while the follower opens it.
+    MORTAR_TRY(cluster.create_topic("drill.young"));
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
     BrokerNode& stalled = cluster.draw_other(leader);
     const LeaderEpoch leader_epoch = leader.replica_view().leader_epoch;
@@ -113,6 +116,7 @@ Result<void> drill_stalled_follower(const DrillScene& scene) {
             return has_failed_over() ||
                    stalled.broker()->catalog().find_topic("drill.new") != nullptr;
         }));
+    MORTAR_TRY(cluster.delete_topic("drill.young"));
     MORTAR_TRY(cluster.delete_topic("drill.old"));
     MORTAR_TRY(cluster.publish("drill.new", scene.window_of_records()));
     MORTAR_TRY(cluster.await_healthy());

@@ -114,7 +114,9 @@ Error PrefixTrimmer::changed_error() const {
 Result<std::uint64_t> PrefixTrimmer::bytes_through(Fiber& fiber, Sequence through) {
     if (through <= segments_.trimmed().last || through > appender_.durable()) return 0;
     if (appender_.stored().sequence < through) MORTAR_TRY(appender_.flush(fiber));
-    if (!status_.check_writable().ok() || through > appender_.stored().sequence) return 0;
+    // Not 0, which would say that a split frees nothing.
+    MORTAR_TRY(status_.check_writable());
+    if (through > appender_.stored().sequence) return changed_error();
     const std::shared_ptr<Segment> segment = segments_.find(through).segment;
     if (segment == nullptr || segment != segments_.all().front()) return 0;
     const auto found = MORTAR_TRY(locate_quietly(fiber, segment, through));

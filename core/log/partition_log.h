@@ -148,7 +148,7 @@ class PartitionLog {
     virtual Sequence plan_trim(Sequence through) = 0;
     // As plan_trim, but the log may start inside a segment, whose rest trim then copies. No further record is added to that one.
     virtual Sequence plan_split(Sequence through) = 0;
-    // How much of the first segment's file precedes the end of this record; 0 if the record is not there.
+    // How much of the first segment's file precedes the end of this record; 0 if it is not there. Fails while the log is not writable.
     virtual Result<std::uint64_t> bytes_through(Fiber& fiber, Sequence through) = 0;
     // through: committed, and from plan_trim or plan_split. LOG_CLOSED, DAMAGED, those of Disk.
     // An error may leave files before the new start. Another call with the same sequence removes them.

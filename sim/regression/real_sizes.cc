@@ -106,7 +106,7 @@ Result<void> give_way_on_a_slow_link(Site& site) {
     return {};
 }
 
-// The followers need half a minute to remove the files.
+// The removal of the files takes much longer than a failover may.
 Result<void> fail_over_after_many_deletions(Site& site) {
     constexpr std::size_t TOPIC_COUNT = 100;
     DrillCluster& cluster = site.cluster();

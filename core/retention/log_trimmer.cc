@@ -165,7 +165,9 @@ bool LogTrimmer::has_work(const Partition& partition, Sequence through, Progress
     if (has_new_start || was_level) progress.start_since = now;
     const bool is_reopened =
         std::exchange(progress.log, partition.shared_log()).lock().get() != &partition.log();
-    if (has_moved || has_new_start || is_reopened)
+    const std::uint64_t cut_id = partition.log().cut_id();
+    const bool was_truncated = std::exchange(progress.cut_id, cut_id) != cut_id;
+    if (has_moved || has_new_start || is_reopened || was_truncated)
         progress.is_trimmed = progress.is_weighed = progress.is_weighed_at_rest = false;
     if (now < progress.paused_until || partition.is_closed() || partition.is_quarantined())
         return false;

@@ -30,6 +30,7 @@ class LogTrimmer {
   private:
     struct Progress {
         std::weak_ptr<PartitionLog> log;  // opened again, it may have other segments
+        std::uint64_t cut_id = 0;         // a truncation ends a segment early
         Sequence through;                 // in the catalog
         MonoTime through_since;
         Sequence start;  // of the log on disk

@@ -480,7 +480,7 @@ void Catalog::encode(ByteVector& into) const {
     if (features().snapshot_features) encode_features(writer);
 }
 
-Result<Catalog> Catalog::decode(ByteSpan state) {
+Result<Catalog> Catalog::decode(ByteSpan state, const std::function<void()>& may_yield) {
     ByteReader reader(state);
     Catalog catalog;
     catalog.last_mutation_ = reader.id<MutationId>();
@@ -498,9 +498,13 @@ Result<Catalog> Catalog::decode(ByteSpan state) {
         return damaged("the state has an impossible ledger");
     for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
         MORTAR_TRY(catalog.decode_topic(reader));
+        count_work(&WorkCounts::entries, 2);  // with its twin
+        may_yield();
     }
     for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
         MORTAR_TRY(catalog.decode_group(reader));
+        count_work(&WorkCounts::entries, 1);
+        may_yield();
     }
     if (reader.remaining() > 0) MORTAR_TRY(catalog.decode_features(reader));
     if (!reader.finished()) return damaged("the state has the wrong length");
@@ -508,7 +512,6 @@ Result<Catalog> Catalog::decode(ByteSpan state) {
         if (group.members.size() > catalog.group_members_max())
             return damaged("the state holds an impossible group " + std::to_string(group_id.value));
     }
-    count_work(&WorkCounts::entries, catalog.topics_.size() + catalog.groups_.size());
     return catalog;
 }
 

@@ -11,6 +11,7 @@
 // Source:   contract T1-T5, G1-G5, design 5, wire-protocol 2.1.8.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -241,7 +242,9 @@ class Catalog {
 
     // The whole state (MMMS state part); decode(encode(x)) == x, byte for byte.
     void encode(ByteVector& into) const;
-    static Result<Catalog> decode(ByteSpan state);
+    // may_yield: called after each topic and group, so that a large state need not hold the event loop.
+    static Result<Catalog> decode(
+        ByteSpan state, const std::function<void()>& may_yield = [] {});
 
   private:
     Result<void> check(const TopicCreated& body) const;

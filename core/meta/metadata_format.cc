@@ -147,7 +147,8 @@ ByteVector encode_metadata_snapshot(const Catalog& catalog) {
     return bytes;
 }
 
-Result<Catalog> parse_metadata_snapshot(ByteSpan bytes, const std::string& path) {
+Result<Catalog> parse_metadata_snapshot(ByteSpan bytes, const std::string& path,
+                                        const std::function<void()>& may_yield) {
     if (bytes.size() < METADATA_SNAPSHOT_HEAD_BYTES || !has_magic(bytes, METADATA_SNAPSHOT_MAGIC)) {
         return make_error(ErrorCode::DAMAGED, path + " does not begin as a metadata snapshot");
     }
@@ -160,7 +161,7 @@ Result<Catalog> parse_metadata_snapshot(ByteSpan bytes, const std::string& path)
     ByteReader reader(bytes.subspan(CRC_AT_END));
     const auto offset = reader.id<MutationId>();
     const auto leader_epoch = reader.id<LeaderEpoch>();
-    Catalog catalog = MORTAR_TRY(Catalog::decode(reader.rest()));
+    Catalog catalog = MORTAR_TRY(Catalog::decode(reader.rest(), may_yield));
     if (catalog.last_mutation() != offset || catalog.last_leader_epoch() != leader_epoch) {
         return make_error(ErrorCode::DAMAGED, path + ": its head and its state disagree");
     }

@@ -16,6 +16,7 @@
 // Source:   contract 7 (MMML, MMMS).
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -73,7 +74,8 @@ ByteVector encode_metadata_durable(MutationId through);
 Result<MutationId> parse_metadata_durable(ByteSpan bytes, const std::string& path);
 
 ByteVector encode_metadata_snapshot(const Catalog& catalog);
-Result<Catalog> parse_metadata_snapshot(ByteSpan bytes, const std::string& path);
+Result<Catalog> parse_metadata_snapshot(
+    ByteSpan bytes, const std::string& path, const std::function<void()>& may_yield = [] {});
 
 std::string metadata_log_name(MutationId first);
 std::string metadata_snapshot_name(MutationId offset, LeaderEpoch leader_epoch);

@@ -204,7 +204,9 @@ Result<void> DiskMetadataLog::cut(Fiber& fiber, Sequence keep_through) {
 
 Result<void> DiskMetadataLog::install_snapshot(Fiber& fiber, ByteSpan snapshot) {
     MORTAR_ASSERT(!proposer_.is_leading());
-    Catalog state = MORTAR_TRY(parse_metadata_snapshot(snapshot, "the snapshot of a peer"));
+    const auto may_yield = [&fiber] { fiber.scheduler().yield_if_due(fiber); };
+    Catalog state =
+        MORTAR_TRY(parse_metadata_snapshot(snapshot, "the snapshot of a peer", may_yield));
     const Sequence through = sequence_of(state.last_mutation());
     const Mutex::Guard guard = MORTAR_TRY(store_.mutex().lock(fiber));
     MORTAR_TRY(status_.check_open());

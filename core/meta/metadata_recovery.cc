@@ -263,7 +263,8 @@ class Recovery {
             const std::string path = join_path(folder_, snapshot.name);
             const ByteVector bytes =
                 MORTAR_TRY(read_whole_file(fiber, env_.disk, path, SNAPSHOT_BYTES_MAX));
-            Result<Catalog> state = parse_metadata_snapshot(bytes, path);
+            Result<Catalog> state =
+                parse_metadata_snapshot(bytes, path, [&] { env_.scheduler.yield_if_due(fiber); });
             if (state.is(ErrorCode::UNSUPPORTED_FORMAT)) return std::move(state).error();
             if (state.ok() && state->last_mutation() == snapshot.offset) {
                 snapshot.state = std::move(state).value();
@@ -348,6 +349,7 @@ class Recovery {
         MutationId expected = log.first;
         // What stands behind the last record of an older file is a torn tail that a restart left there.
         while (expected != end) {
+            env_.scheduler.yield_if_due(fiber);
             const auto record = MORTAR_TRY(window.record_at(fiber, file_offset));
             if (record.has_value() && record->mutation_id == expected) {
                 if (expected == catalog.last_mutation().next()) {

@@ -231,6 +231,7 @@ Result<void> PartitionTable::close(Fiber& fiber) {
     for (const PartitionSets* sets : {&sets_, &retired_}) {
         for (const auto& [first, set] : *sets) {
             for (const std::unique_ptr<Partition>& partition : set.partitions) {
+                env_.scheduler.yield_if_due(fiber);
                 if (partition->has_log_ended()) continue;
                 if (partition->end().last > Sequence(0) &&
                     ++written_count > CLOSING_WRITE_BACKS_MAX)

@@ -76,8 +76,10 @@ Result<void> TopicKeeper::open_all(Fiber& fiber) {
     }
     // Nothing changes the catalog yet: the broker serves nobody before this returns.
     std::vector<Topic> topics;
-    for (const auto& [topic_id, topic] : metadata_.catalog().topics())
+    for (const auto& [topic_id, topic] : metadata_.catalog().topics()) {
         topics.push_back(topic);
+        env_.scheduler.yield_if_due(fiber);
+    }
     std::ranges::move(metadata_.topics_in_tail(), std::back_inserter(topics));
     MORTAR_TRY(partitions_.recover_topics(fiber, topics));
     for (const Topic& topic : topics) {
@@ -86,8 +88,10 @@ Result<void> TopicKeeper::open_all(Fiber& fiber) {
     env_.scheduler.yield_if_due(fiber);
     at_start_ = metadata_.catalog();
     done_through_ = metadata_.catalog().last_mutation();
-    for (const auto& [group_id, group] : metadata_.catalog().groups())
+    for (const auto& [group_id, group] : metadata_.catalog().groups()) {
+        env_.scheduler.yield_if_due(fiber);
         add_group(group);
+    }
     metadata_.set_on_applied([this](const Mutation& mutation) { on_applied(mutation); });
     metadata_.set_on_replaced([this] { on_replaced(); });
     metadata_.set_on_flushed([this] {

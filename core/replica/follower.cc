@@ -24,7 +24,7 @@ void FollowerSide::begin(LeaderEpoch leader_epoch, peer::PeerChannel& channel,
     leader_epoch_ = leader_epoch;
     channel_ = &channel;
     for (const PartitionKey key : logs_.keys())
-        to_confirm_.insert(key);
+        to_confirm_.insert(to_confirm_.end(), key);
     work_.notify_all();
 }
 

@@ -16,7 +16,7 @@ constexpr Duration FULL_DISK_RETRY = seconds(1);
 std::map<PartitionKey, LogEnd> base_of(const peer::Install& install) {
     std::map<PartitionKey, LogEnd> base;
     for (const peer::InstallBase& each : install.base)
-        base[each.log] = each.end;
+        base.insert_or_assign(base.end(), each.log, each.end);
     return base;
 }
 
@@ -265,11 +265,11 @@ void FollowerInstaller::confirm(NodeId leader, const peer::Install& install) {
     if (channel == channels_.end()) return;
     const std::map<PartitionKey, LogEnd> base = base_of(install);
     repair_.set_base(base);
-    std::set<PartitionKey> keys;
-    for (const PartitionKey key : logs_.keys())
-        keys.insert(key);
+    std::vector<PartitionKey> keys = logs_.keys();
     for (const auto& [key, end] : base)
-        keys.insert(key);
+        keys.push_back(key);
+    std::ranges::stable_sort(keys);  // two sorted runs are a bad case for quicksort
+    keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
     peer::Installed installed;
     installed.leader_epoch = install.leader_epoch;
     for (const PartitionKey key : keys) {

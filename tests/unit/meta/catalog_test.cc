@@ -388,6 +388,18 @@ TEST(Catalog, never_moves_an_epoch_back_nor_an_owner_without_one) {
     }
 }
 
+TEST(Catalog, may_yield_after_each_topic_and_group_that_it_decodes) {
+    Catalog catalog;
+    commit(catalog, TopicCreated{"a", 1});
+    commit(catalog, TopicCreated{"b", 1});
+    commit(catalog, GroupCreated{"g", catalog.find_topic("a")->topic_id, {Sequence(0)}});
+    int count = 0;
+    const Result<Catalog> decoded = Catalog::decode(catalog_bytes(catalog), [&count] { ++count; });
+    ASSERT_TRUE(decoded.ok());
+    EXPECT_EQ(catalog_bytes(*decoded), catalog_bytes(catalog));
+    EXPECT_EQ(count, 3);
+}
+
 TEST(Catalog, moves_the_ledger_from_one_log_to_the_next) {
     Catalog catalog;
     EXPECT_EQ(catalog.ledger(), (LedgerGenerations{1, 1}));

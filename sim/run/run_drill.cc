@@ -2,11 +2,63 @@
 
 #include <fmt/format.h>
 
+#include <utility>
+
 #include "sim/acceptance/acceptance.h"
 #include "sim/drill/drills.h"
 #include "sim/regression/regression.h"
 
 namespace mortar::sim {
+namespace {
+
+// Stops and starts nodes for a drill. A crash point's power loss may tear a log, and then the survivors must wait for the third
+// vote. So it ends the outage of the nodes that the drill keeps down.
+class Outages {
+  public:
+    Outages(RunState& state, FaultRunner& faults, const std::function<void(SimNode&)>& on_down)
+        : state_(state), faults_(faults), on_down_(on_down) {}
+
+    void kill(BrokerNode& broker) {
+        if (!broker.node().alive()) return;
+        broker.node().kill();
+        on_down_(broker.node());
+        down_.push_back(&broker);
+        expected_restarts_ = state_.report.broker_restarts;
+    }
+
+    void start(BrokerNode& broker, bool is_wiped) {
+        if (std::erase(ended_early_, &broker) != 0) return;
+        std::erase(down_, &broker);
+        if (is_wiped) faults_.lose_disk(broker.node());
+        faults_.bring_back(broker.node(), milliseconds(1));
+    }
+
+    void run_while(const std::function<bool()>& goes_on, MonoTime limit) {
+        if (!state_.options.choose_crash && !state_.options.crash.power)
+            return state_.run_while(goes_on, limit);
+        state_.run_while([&] { return goes_on() && !has_lost_power(); }, limit);
+        if (!has_lost_power()) return;
+        ended_early_ = std::exchange(down_, {});
+        for (BrokerNode* broker : ended_early_)
+            faults_.bring_back(broker->node(), milliseconds(1));
+        state_.run_while(goes_on, limit);
+    }
+
+  private:
+    bool has_lost_power() const {
+        return state_.options.crash.power && !down_.empty() &&
+               state_.report.broker_restarts != expected_restarts_;
+    }
+
+    RunState& state_;
+    FaultRunner& faults_;
+    const std::function<void(SimNode&)>& on_down_;
+    std::vector<BrokerNode*> down_;
+    std::vector<BrokerNode*> ended_early_;
+    std::uint64_t expected_restarts_ = 0;
+};
+
+}  // namespace
 
 bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
                const std::function<void(SimNode&)>& on_down) {
@@ -23,19 +75,11 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     const std::uint64_t script = state.params["regression"];
     if (drill == Drill::NONE && test == 0 && script == 0) return false;
 
+    Outages outages(state, faults, on_down);
     DrillCluster::Control control;
-    control.run_while = [&state](const std::function<bool()>& goes_on, MonoTime limit) {
-        state.run_while(goes_on, limit);
-    };
-    control.kill = [&on_down](BrokerNode& broker) {
-        if (!broker.node().alive()) return;
-        broker.node().kill();
-        on_down(broker.node());
-    };
-    control.start = [&faults](BrokerNode& broker, bool is_wiped) {
-        if (is_wiped) faults.lose_disk(broker.node());
-        faults.bring_back(broker.node(), milliseconds(1));
-    };
+    control.run_while = std::bind_front(&Outages::run_while, &outages);
+    control.kill = std::bind_front(&Outages::kill, &outages);
+    control.start = std::bind_front(&Outages::start, &outages);
     control.tell = [&state](const std::string& event) { state.tell(event); };
     DrillCluster cluster(state.world, state.brokers, std::move(control));
 

@@ -18,6 +18,7 @@
 #include "nemesis/fault.h"
 #include "sim/base/broker_node.h"
 #include "sim/base/checker_names.h"
+#include "sim/drill/drills.h"
 #include "sim/run/run.h"
 
 namespace mortar::sim {
@@ -80,7 +81,7 @@ RunOptions scenario(std::uint64_t format) {
 }
 
 // Three brokers: the third goes away and misses records; then the leader dies, and one of the other two is elected; the third
-// comes back into a term whose base it does not have, and catches up.
+// comes back into a term whose base it does not have, and catches up. At the end a node stays down until the others serve.
 RunOptions cluster_scenario(std::uint64_t format) {
     RunOptions options = scenario(format);
     options.pins["nodes"] = 3;
@@ -90,8 +91,7 @@ RunOptions cluster_scenario(std::uint64_t format) {
     options.pins["partitions"] = 2;
     // It would run on a second cluster, which no crash reaches.
     options.pins["acceptance"] = 0;
-    // A drill keeps one node down until the others lead, which they must refuse if a crash has torn a log.
-    options.pins["drill"] = 0;
+    options.pins["drill"] = static_cast<std::uint64_t>(Drill::LOST_NODE);
     const auto at_ms = [](std::int64_t ms) { return MonoTime{} + milliseconds(ms); };
     options.script = {
         {at_ms(4'200), "kill", broker_name(2, 3), milliseconds(3'200), 0},

@@ -99,5 +99,73 @@ TEST_F(TopicKeeperTest, is_not_done_with_a_deletion_before_its_commit_is_saved) 
     });
 }
 
+class PostponedRemovalTest : public TopicKeeperTest {
+  protected:
+    static constexpr Duration REMOVAL_TIME = TOPIC_REMOVAL_PATIENCE * 2;
+
+    // Deletes three topics on a slow disk and creates a fourth. The body runs as soon as that is open.
+    void after_creation(const std::function<void(Fiber&)>& body) {
+        with_keeper([&](Fiber& fiber, TopicKeeper& keeper) {
+            Group running(env.scheduler);
+            running.spawn("test.keeper", [&](Fiber& own) { keeper.run(own); });
+            const auto create = [&](const std::string& name) {
+                EXPECT_TRUE(metadata->propose(fiber, TopicCreated{name, 1}).ok());
+                EXPECT_TRUE(keeper.wait_done(fiber, metadata->catalog().last_mutation()).ok());
+                return metadata->catalog().find_topic(name)->topic_id;
+            };
+            for (const char* name : {"a", "b", "c"}) {
+                deleted.push_back(create(name));
+                EXPECT_TRUE(env.disk.make_folders(fiber, directory_of(deleted.back())).ok());
+            }
+            before_removal = [this]() -> Result<void> {
+                sleep(*node.scheduler().current(), REMOVAL_TIME);
+                if (failures_left == 0) return {};
+                --failures_left;
+                return make_error(ErrorCode::METADATA_READ_ONLY);
+            };
+            for (const TopicId topic_id : deleted)
+                EXPECT_TRUE(metadata->propose(fiber, TopicDeleted{topic_id}).ok());
+            EXPECT_NE(table.find({create("d"), PartitionIndex(0)}), nullptr);
+            body(fiber);
+            running.cancel_and_join(fiber);
+        });
+    }
+
+    static std::string directory_of(TopicId topic_id) {
+        return "topics/" + std::to_string(topic_id.value);
+    }
+    bool has_files(Fiber& fiber, TopicId topic_id) {
+        return env.disk.list(fiber, directory_of(topic_id)).ok();
+    }
+    void sleep(Fiber& fiber, Duration duration) {
+        EXPECT_TRUE(env.scheduler.sleep_until(fiber, env.clock.now() + duration).ok());
+    }
+
+    std::vector<TopicId> deleted;
+    int failures_left = 0;
+};
+
+TEST_F(PostponedRemovalTest, a_creation_overtakes_only_a_deletion_whose_commit_is_saved) {
+    after_creation([&](Fiber& fiber) {
+        EXPECT_FALSE(has_files(fiber, deleted[0]));
+        // It has waited long enough, but was committed after the first removal began.
+        EXPECT_FALSE(has_files(fiber, deleted[1]));
+        EXPECT_TRUE(has_files(fiber, deleted[2]));
+        sleep(fiber, REMOVAL_TIME * 3);
+        EXPECT_FALSE(has_files(fiber, deleted[2]));
+    });
+}
+
+TEST_F(PostponedRemovalTest, is_retried_after_a_failure) {
+    after_creation([&](Fiber& fiber) {
+        failures_left = 3;
+        sleep(fiber, REMOVAL_TIME * 3);
+        EXPECT_TRUE(has_files(fiber, deleted[2]));
+        sleep(fiber, REMOVAL_TIME * 4);
+        EXPECT_EQ(failures_left, 0);
+        EXPECT_FALSE(has_files(fiber, deleted[2]));
+    });
+}
+
 }  // namespace
 }  // namespace mortar::topic_keeper_test

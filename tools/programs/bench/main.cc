@@ -166,7 +166,11 @@ int print(const Result<Report>& measured, const Arguments& arguments) {
     }
     const std::string text = arguments.json ? measured->json() : measured->table();
     std::fputs(text.c_str(), stdout);
-    return arguments.check && !measured->holds() ? EXIT_BAR_MISSED : EXIT_OK;
+    const int verdict = arguments.check && !measured->holds() ? EXIT_BAR_MISSED : EXIT_OK;
+    // Flushed now, because removing the brokers' files can take many minutes.
+    const int exit_code = finish_output("mortarmq-bench", verdict, EXIT_FAILED);
+    std::clearerr(stdout);  // or main would report a failure again
+    return exit_code;
 }
 
 // --- arguments

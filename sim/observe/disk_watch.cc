@@ -155,7 +155,9 @@ void DiskWatch::judge_replacement(OperationPoint point, const DiskOperation& ope
     const SimDisk& disk = node_.disk();
     ++report_.checks[17];
     const auto seen = disk.cached_read_part(path, 0, WHOLE_FILE_BYTES_MAX);
-    if (disk.durable_read_part(path, 0, WHOLE_FILE_BYTES_MAX) == seen) return;
+    const auto durable = disk.durable_read_part(path, 0, WHOLE_FILE_BYTES_MAX);
+    // Vectors of std::byte are compared a byte at a time, strings with memcmp.
+    if (as_string_view(durable) == as_string_view(seen)) return;
     violations_.report(17, "a file that was replaced is durable once its folder is synced",
                        path + " is not what " + std::string(operation.fiber) + " wrote");
 }

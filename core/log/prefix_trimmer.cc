@@ -125,7 +125,13 @@ Result<std::uint64_t> PrefixTrimmer::bytes_through(Fiber& fiber, Sequence throug
 
 Result<std::vector<SegmentExtent>> PrefixTrimmer::pieces(Fiber& fiber, std::uint64_t piece_bytes) {
     const SegmentList::Segments segments = segments_.snapshot();
-    const std::vector<SegmentExtent> whole = segments_.extents(appender_.last().last);
+    std::vector<SegmentExtent> whole = segments_.extents(appender_.last().last);
+    const std::uint64_t truncation_count = segments_.truncation_count();
+    if (std::exchange(listed_at_, truncation_count) != truncation_count) {
+        unmeasured_.clear();
+        for (const auto& segment : segments)
+            unmeasured_.insert(segment->base_sequence());
+    }
     std::vector<SegmentExtent> pieces;
     for (std::size_t i = 0; i < segments.size(); ++i) {
         const Segment& segment = *segments[i];
@@ -138,11 +144,34 @@ Result<std::vector<SegmentExtent>> PrefixTrimmer::pieces(Fiber& fiber, std::uint
                 locate_quietly(fiber, segments[i], last).is(ErrorCode::CANCELLED))
                 return make_error(ErrorCode::CANCELLED);
             leading_bytes = add_leading_pieces(segment, whole[i].last, piece_bytes, pieces);
+            if (whole[i].size_bytes > leading_bytes + 2 * piece_bytes)
+                MORTAR_TRY(measure(fiber, segments[i], truncation_count, whole[i]));
         }
         pieces.push_back(
             {whole[i].last, std::max(whole[i].size_bytes, leading_bytes) - leading_bytes});
     }
     return pieces;
+}
+
+// Recovery takes a segment's size from its file, which may end in preallocated zeros or a torn batch, and a truncation leaves
+// the size as it was. A size limit would take those bytes for messages. After a failed read the size stays too large.
+Result<void> PrefixTrimmer::measure(Fiber& fiber, const std::shared_ptr<Segment>& segment,
+                                    std::uint64_t truncation_count, SegmentExtent& extent) {
+    const Sequence first = segment->base_sequence();
+    if (!unmeasured_.contains(first) || extent.last < first ||
+        extent.last > appender_.stored().sequence || !status_.check_writable().ok())
+        return {};
+    const auto found = locate_quietly(fiber, segment, extent.last);
+    if (found.is(ErrorCode::CANCELLED)) return found.error();
+    if (!found.ok() || segments_.truncation_count() != truncation_count) return {};
+    unmeasured_.erase(first);
+    // An append sets the size too.
+    const bool has_grown = appender_.last().last > extent.last &&
+                           segments_.find(extent.last.next()).segment == segment;
+    if (!*found || has_grown) return {};
+    extent.size_bytes = (*found)->end_offset;
+    segment->set_size(extent.size_bytes);
+    return {};
 }
 
 }  // namespace mortar

@@ -5,6 +5,8 @@
 // Durable:  the new start, before any segment is removed.
 #pragma once
 
+#include <optional>
+#include <set>
 #include <vector>
 
 #include "core/log/checkpointer.h"
@@ -35,6 +37,8 @@ class PrefixTrimmer {
     Result<void> trim_at_boundary(Fiber& fiber, Sequence through, ByteVector state);
     Result<void> trim_inside_segment(Fiber& fiber, Sequence through, ByteVector state);
     Error changed_error() const;
+    Result<void> measure(Fiber& fiber, const std::shared_ptr<Segment>& segment,
+                         std::uint64_t truncation_count, SegmentExtent& extent);
 
     Env& env_;
     LogStatus& status_;
@@ -43,6 +47,8 @@ class PrefixTrimmer {
     LogAppender& appender_;
     LogReader& reader_;
     Checkpointer& checkpointer_;
+    std::set<Sequence> unmeasured_;  // segments whose size may reach past their last record
+    std::optional<std::uint64_t> listed_at_;  // the truncation count when those were listed
 };
 
 }  // namespace mortar

@@ -135,6 +135,45 @@ TEST(PartitionLog, rolls_at_segment_max_bytes_and_gives_a_larger_record_its_own_
     world.close();
 }
 
+// What a size limit counts.
+std::uint64_t bytes_in_pieces(LogWorld& world) {
+    std::uint64_t bytes = 0;
+    EXPECT_TRUE(world.run([&](Fiber& fiber) {
+        const std::vector<SegmentExtent> pieces = world.log->pieces(fiber, 8u << 10).value();
+        for (const SegmentExtent& piece : pieces)
+            bytes += piece.size_bytes;
+    }));
+    return bytes;
+}
+
+TEST(PartitionLog, preallocated_zeros_do_not_count_toward_a_size_limit_after_a_crash) {
+    LogOptions options;
+    options.checkpoint_every_bytes = 1;  // or recovery moves the last batch and shortens the file
+    LogWorld world(1, options);
+    world.open();
+    world.append_batches({1, 1, 1, 1}, 1000);
+    const std::uint64_t before = bytes_in_pieces(world);
+    world.kill();
+    world.start();
+    world.open();
+    ASSERT_GE(world.disk.bytes(FIRST_SEGMENT).size(), GROW_BYTES_MIN);
+    EXPECT_LE(bytes_in_pieces(world), before + SECTOR_BYTES);
+    world.close();
+}
+
+TEST(PartitionLog, truncated_records_do_not_count_toward_a_size_limit) {
+    LogWorld world;
+    world.open();
+    world.append_batches({2}, 1000);
+    const std::uint64_t before = bytes_in_pieces(world);
+    world.append_batches({100}, 1000);
+    ASSERT_GT(bytes_in_pieces(world), 100'000u);
+    ASSERT_TRUE(
+        world.run([&](Fiber& fiber) { ASSERT_TRUE(world.log->cut(fiber, Sequence(2)).ok()); }));
+    EXPECT_LE(bytes_in_pieces(world), before + SECTOR_BYTES);
+    world.close();
+}
+
 // covers COR-16
 TEST(PartitionLog, recovery_reads_what_is_behind_the_checkpoint_and_not_the_whole_log) {
     LogOptions options;

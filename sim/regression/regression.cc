@@ -34,6 +34,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     join_many_groups_at_once,
     give_way_on_a_slow_link,
     fail_over_after_many_deletions,
+    truncate_a_partly_trimmed_log,
 };
 
 }  // namespace

@@ -3,6 +3,7 @@
 
 #include "core/replica/timing.h"
 #include "core/wire/admin_ops.h"
+#include "nemesis/log_files.h"
 #include "sim/acceptance/test_client.h"
 #include "sim/regression/regression.h"
 #include "sim/regression/steps.h"
@@ -74,6 +75,38 @@ Result<void> reuse_the_id_of_an_uncommitted_topic(Site& site) {
     cluster.heal(cuts);
     return cluster.await("a node opens every partition of the committed topic",
                          DrillCluster::CALL_PATIENCE, [&] { return has_synced(deposed, stored); });
+}
+
+Result<void> truncate_a_partly_trimmed_log(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, [](BrokerOptions& options) {
+        without_journaling(options);
+        // The segment stays too small to be worth a split.
+        options.config.segment_max_bytes = 1u << 20;
+    }));
+    BrokerNode& deposed = *started.leader;
+    const std::array others = {started.follower, &cluster.third(deposed, *started.follower)};
+    SimDisk& disk = deposed.node().disk();
+    const std::string first = log_files(disk, started.directory, ".seg").at(0);
+    for (BrokerNode* broker : others)
+        stall_files(cluster, *broker, started.directory, DrillCluster::CALL_PATIENCE);
+    MORTAR_TRY(cluster.expect(!cluster.publish_first_of(ProducerId(1), started.log, LEASE / 4).ok(),
+                              "a leader acknowledges nothing alone"));
+    MORTAR_TRY(TestClient(cluster).purge(SCRIPT_TOPIC));
+    cluster.wait(seconds(6));
+    MORTAR_TRY(cluster.expect(disk.cached_read(first).has_value(),
+                              "an uncommitted record keeps its segment"));
+    const std::vector<PathFaultId> cuts = cluster.isolate(deposed);
+    for (BrokerNode* broker : others) {
+        broker->node().disk().faults() = {};
+        cluster.restart(*broker);
+    }
+    MORTAR_TRY(cluster.await("another node leads", ELECTED_WITHIN, [&] {
+        return cluster.leader() != nullptr && cluster.leader() != &deposed;
+    }));
+    cluster.heal(cuts);
+    return cluster.await("a truncated log is trimmed again", DrillCluster::CALL_PATIENCE,
+                         [&] { return !disk.cached_read(first); });
 }
 
 Result<void> watch_an_uncommitted_expiry(Site& site) {

@@ -242,6 +242,10 @@ Result<std::unique_ptr<PartitionLog>> PartitionLog::open(Fiber& fiber, Env& env,
         // J6: the records of a failed round cannot come back after the log was opened without them.
         MORTAR_ASSERT(!options.journal->is_broken());
         journaled.entry = &options.journal->table().at(options.key);
+    } else if (options.journal != nullptr && options.journal->table().find(options.key)) {
+        // This recovery may copy stored records to a new segment, and fail before its name is durable. If the journal is enabled
+        // meanwhile, the next recovery must not infer from those records that the name is.
+        options.journal->table().at(options.key).progress.stored = {};
     }
     journaled.writes_blocks =
         options.journal != nullptr && options.journal->features().block_layout;

@@ -178,6 +178,47 @@ TEST_F(JournaledLogs, keep_a_corrupt_start_file_only_until_they_are_repaired) {
     EXPECT_EQ(std::ranges::count(node.disk().durable_files(directory), start), 0);
 }
 
+TEST_F(JournaledLogs, lose_nothing_when_the_journal_is_enabled_after_a_failed_recovery) {
+    const auto open = [this](Fiber& fiber) {
+        return PartitionLog::open(fiber, *env, "topics/1/0", "1/0", log_options,
+                                  std::make_shared<TailBudget>());
+    };
+    run([&](Fiber& fiber) {
+        for (const auto& log : logs)
+            ASSERT_TRUE(log->close(fiber).ok());
+        logs.clear();
+        ASSERT_TRUE(journal->close(fiber).ok());
+        journal = std::make_unique<Journal>(*env, journal_options);
+        log_options.journal = journal.get();
+        log_options.key = {TopicId(1), PartitionIndex(0)};
+        logs.push_back(open(fiber).value());
+    });
+    append_and_commit(0, "a");
+    append_and_commit(0, "b");
+    node.disk().faults().failed_sync = sim::FailedSync::PAGES_GONE;
+    node.disk().faults().fails = [](const sim::DiskOperation& operation) {
+        return operation.op == sim::DiskOp::SYNC_DATA;
+    };
+    run([&](Fiber& fiber) {
+        append(0, "lost");
+        ASSERT_FALSE(logs[0]->close(fiber).ok());
+        logs.clear();
+        // Recovery copies "b" to a new segment, whose name does not become durable.
+        node.disk().faults().fails = [is_renamed = false](const sim::DiskOperation& done) mutable {
+            is_renamed = is_renamed || done.op == sim::DiskOp::RENAME;
+            return is_renamed && done.op == sim::DiskOp::SYNC_FOLDER;
+        };
+        ASSERT_FALSE(open(fiber).ok());
+        node.disk().faults().fails = nullptr;
+        ASSERT_TRUE(journal->create(fiber).ok());
+        open_logs(fiber);
+    });
+    append_and_commit(0, "c");
+    clean();
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"a", "b", "c"}));
+}
+
 TEST_F(JournaledLogs, keep_a_record_s_extensions) {
     run([this](Fiber&) {
         Record record;

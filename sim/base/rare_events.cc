@@ -400,6 +400,7 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "run: an acceptance test follows", "one feature is checked on a new cluster"},
         {RareEvent::Of::WIDE, "drill: it waits for a planned handover",
          "the roles must not change"},
+        {NONE, "drill: it waits for the leader's disk", "a handover may still follow"},
         {THREE, "drill: a node is lost", "the other two must serve"},
         {THREE, "drill: the preferred node is far behind at a failover", "a level node must lead"},
         {THREE, "drill: the leader's disk stays bad", "it must hand over"},

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
+#include "core/replica/disk_ranking.h"
 #include "core/replica/leader_role.h"
 #include "sim/base/format_plan.h"
 
@@ -11,7 +12,22 @@ namespace {
 
 constexpr std::uint64_t DRILL_WINDOW_BYTES_MAX = 128u << 10;
 
-// A drill chooses its victims by their roles, so a handover to a preferred node must not come in between.
+// A drill chooses its victims by their roles. A leader is healthy again before its last disk fault stops counting against it,
+// and may still hand over.
+Result<void> let_disk_trouble_pass(DrillCluster& cluster) {
+    constexpr Duration FORGOTTEN_WITHIN = seconds(8);
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    const MonoTime limit = cluster.world().now() + FORGOTTEN_WITHIN;
+    const auto has_passed = [&] {
+        if (cluster.leader() != &leader || cluster.world().now() > limit) return true;
+        const auto storage = leader.broker()->node_status().storage;
+        return !storage || (!storage->is_failing && storage->sync_ms < SLOW_SYNC_MS);
+    };
+    MORTAR_SOMETIMES(!has_passed(), "drill: it waits for the leader's disk");
+    return cluster.await("the leader's disk trouble passes", FORGOTTEN_WITHIN * 2, has_passed);
+}
+
+// Neither must a handover to a preferred node come in between.
 Result<void> let_planned_handover_pass(DrillCluster& cluster) {
     constexpr Duration ROLES_NEEDED_FOR = seconds(10);
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
@@ -48,6 +64,7 @@ int checker_of(Drill drill) {
 }
 
 Result<void> run_drill(Drill drill, const DrillScene& scene) {
+    MORTAR_TRY(let_disk_trouble_pass(scene.cluster));
     MORTAR_TRY(let_planned_handover_pass(scene.cluster));
     // A drill that takes one node away needs the other two whole.
     const bool is_whole = scene.damaged == nullptr;

@@ -74,7 +74,7 @@ bool is_clean_journal_end(ByteSpan file, std::uint64_t file_offset, const Journa
 // How far a log was synced. It holds only for the log's present cut_id, which every truncation changes.
 struct LogProgress {
     std::uint64_t cut_id = 0;
-    LogEnd stored;   // in its segments
+    LogEnd stored;   // at least this much is in its segments, under durable names
     LogEnd durable;  // there or in the journal
     bool operator==(const LogProgress&) const = default;
 };

@@ -73,8 +73,8 @@ class TailBudget;
 
 struct LogStats {
     std::uint64_t segment_count = 0;
-    std::uint64_t size_bytes =
-        0;  // of the segments, from the files; zeros ahead of the writer aside
+    // Of the segments. After a recovery or a truncation it may include bytes past their last records; see pieces.
+    std::uint64_t size_bytes = 0;
     std::uint64_t recovered_bytes = 0;  // read by open behind the checkpoint
     std::uint64_t sync_count = 0;
     std::uint64_t write_count = 0;
@@ -156,6 +156,7 @@ class PartitionLog {
     // Oldest first.
     virtual std::vector<SegmentExtent> extents() const = 0;
     // The same, with segments of more than twice piece_bytes divided into pieces of about that size. CANCELLED.
+    // It may read a segment's last record, and then lowers that segment's size to the record's end.
     virtual Result<std::vector<SegmentExtent>> pieces(Fiber& fiber, std::uint64_t piece_bytes) = 0;
     virtual std::uint64_t segment_max_bytes() const = 0;
     // Has no effect above segment_max_bytes.

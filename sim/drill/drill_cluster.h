@@ -42,7 +42,7 @@ class DrillCluster {
     std::uint64_t check_count() const { return check_count_; }
     void tell(const std::string& event) const { control_.tell("drill: " + event); }
 
-    // The node stays down until start.
+    // The node stays down until start, or until a crash point cuts another node's power.
     void kill(BrokerNode& broker);
     void start(BrokerNode& broker, bool is_wiped = false);
     void restart(BrokerNode& broker);

@@ -103,6 +103,7 @@ Result<void> Acceptor::vote(Fiber& fiber, peer::PeerChannel& channel,
         refuse(channel, peer::Op::PREPARE);
         return {};
     }
+    MORTAR_ASSERT(store_.promised_to() == channel.peer());  // V1
     channel.send_message(own_promise(logs_, store_, prepare.leader_epoch));
     // This node does not stand while that election is in progress.
     elections_.extend_delay(ELECTION_TIMEOUT);

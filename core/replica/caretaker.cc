@@ -53,6 +53,7 @@ bool Caretaker::holds_damage() const {
 
 void Caretaker::on_lost(PartitionKey key, Sequence from) {
     lost_[key] = from;
+    store_.note_unsaved({key, true, from});  // the repair fiber may be busy with another log
     on_damaged(key);
 }
 

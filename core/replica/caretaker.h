@@ -58,11 +58,11 @@ class Caretaker {
     // It is faulty from now on.
     void on_damaged(PartitionKey key);
     // It ends in front of from, and is known to have held more.
+    void on_lost(PartitionKey key, Sequence from);
     // Of a log that is open here.
     bool holds_damage() const;
     // The last scrub of a log ended with an I/O error. It gets no mark, because such an error may pass, and hit all nodes at once.
     bool has_unreadable_log() const { return !unreadable_.empty(); }
-    void on_lost(PartitionKey key, Sequence from);
     void on_retired(PartitionKey key);
     // The node's part has changed: what could not be repaired perhaps can be.
     void wake() { wanted_.notify_all(); }

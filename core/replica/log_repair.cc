@@ -113,6 +113,14 @@ Result<void> LogRepair::adopt_leader_starts(Fiber& fiber, const peer::Append& ap
                             CATCH_UP_FIBERS, adopt);
 }
 
+// An election or an installation that fails may have repaired the log first.
+bool LogRepair::is_withheld(PartitionKey key) const {
+    if (!is_excluded(key)) return false;
+    const bool is_marked = store_.mark_of(key).faulty_from > Sequence(0);
+    MORTAR_SOMETIMES(!is_marked, "node: a log is served that a failed election repaired");
+    return is_marked;
+}
+
 void LogRepair::set_excluded(std::set<PartitionKey> keys) {
     MORTAR_ASSERT(!keys.contains(METADATA_LOG));
     excluded_ = std::move(keys);

@@ -6,7 +6,8 @@
 //            PeerRequests, CatchUp, Caretaker and PromiseStore.
 // Suspends:  what takes Fiber&.
 // Durable:   the mark of a log that an installation excludes, before the installed epoch.
-// Invariant: an excluded log is neither confirmed nor served to peers. The metadata log is never excluded.
+// Invariant: an excluded log is not confirmed, and not served to peers before it is repaired. The
+//            metadata log is never excluded.
 #pragma once
 
 #include <map>
@@ -36,6 +37,8 @@ class LogRepair {
 
     const std::set<PartitionKey>& excluded() const { return excluded_; }
     bool is_excluded(PartitionKey key) const { return excluded_.contains(key); }
+    // Excluded and not repaired since. This node's vote reports such a log as faulty, so no candidate chooses it.
+    bool is_withheld(PartitionKey key) const;
     // After an installation or an election has reconciled all other logs.
     void set_excluded(std::set<PartitionKey> keys);
     // Reconciling this log failed with that error. OK if the installation may go on without the log.

@@ -191,7 +191,16 @@ PromiseStore::PromiseStore(Disk& disk, NodeId node_id, std::uint16_t member_coun
 }
 
 LogMark PromiseStore::mark_of(PartitionKey log) const {
-    return has_mark(promise_.marks, log) ? *place_of(promise_.marks, log) : LogMark{log, {}, {}};
+    const LogMark saved =
+        has_mark(promise_.marks, log) ? *place_of(promise_.marks, log) : LogMark{log, {}, {}};
+    if (!has_mark(noted_, log)) return saved;
+    std::vector<LogMark> merged{*place_of(noted_, log)};
+    add_mark(merged, saved);
+    return merged.front();
+}
+
+void PromiseStore::note_unsaved(const LogMark& mark) {
+    add_mark(noted_, mark);
 }
 
 Result<void> PromiseStore::promise(Fiber& fiber, LeaderEpoch leader_epoch, NodeId candidate,
@@ -271,11 +280,16 @@ Result<void> PromiseStore::mark(Fiber& fiber, const std::vector<LogMark>& marks)
     const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
     if (std::ranges::any_of(marks, &LogMark::is_uncertain)) ++loss_count_;
     std::vector<LogMark> next = promise_.marks;
-    for (const LogMark& each : marks)
+    for (const LogMark& each : marks) {
         add_mark(next, each);
+        add_mark(next, mark_of(each.log));
+    }
     if (next.size() > LOG_MARK_COUNT_MAX) {
         return make_error(ErrorCode::LIMIT_REACHED, "replica/state: too many damaged logs");
     }
+    std::erase_if(noted_, [&marks](const LogMark& noted) {
+        return std::ranges::count(marks, noted.log, &LogMark::log) > 0;
+    });
     if (next == promise_.marks && !is_unsaved_) return {};
     promise_.marks = std::move(next);
     if (is_blank_) return {};
@@ -307,7 +321,9 @@ Result<void> PromiseStore::clear_faulty(Fiber& fiber, PartitionKey log) {
 Result<void> PromiseStore::forget(Fiber& fiber, PartitionKey log) {
     const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
     std::vector<LogMark> next = promise_.marks;
-    std::erase_if(next, [log](const LogMark& mark) { return mark.log == log; });
+    const auto is_of_log = [log](const LogMark& mark) { return mark.log == log; };
+    std::erase_if(next, is_of_log);
+    std::erase_if(noted_, is_of_log);
     return lift_marks(fiber, std::move(next));
 }
 
@@ -323,7 +339,10 @@ Result<void> PromiseStore::lift_marks(Fiber& fiber, std::vector<LogMark> left) {
 // With saving_ held: nobody changes promise_ meanwhile.
 Result<void> PromiseStore::save(Fiber& fiber, const Promise& next) {
     const LeaderEpoch promised_before = promise_.promised_epoch;
+    // V1: an epoch is promised once, to one candidate.
     MORTAR_ASSERT(next.promised_epoch >= promised_before);
+    MORTAR_ASSERT(next.promised_epoch > promised_before ||
+                  next.promised_to == promise_.promised_to);
     MORTAR_ASSERT(next.installed_epoch >= promise_.installed_epoch);
     is_unsaved_ = true;
     MORTAR_TRY(save_promise(fiber, disk_, next));

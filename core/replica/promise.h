@@ -42,7 +42,10 @@ struct LogMark {
     bool operator==(const LogMark&) const = default;
 };
 // What to say of the copy in a promise. end: of the log, as far as it can tell. A damage above it went with the end.
+// A partition stays faulty even then: an installation may have excluded it, so that what is left need not be the leader's.
 constexpr peer::CopyState copy_state(const LogMark& mark, Sequence end) {
+    if (mark.faulty_from > end && mark.log != METADATA_LOG)
+        return peer::CopyState::FAULTY_UNCERTAIN;
     if (mark.faulty_from > Sequence(0) && mark.faulty_from <= end) {
         return mark.is_uncertain ? peer::CopyState::FAULTY_UNCERTAIN : peer::CopyState::FAULTY;
     }
@@ -107,6 +110,8 @@ class PromiseStore {
     Result<void> join(Fiber& fiber, const peer::ClusterId& cluster_id);
     // Adds to what is marked already; of two damages the lower one counts. LIMIT_REACHED: too many marks.
     Result<void> mark(Fiber& fiber, const std::vector<LogMark>& marks);
+    // For a caller that cannot suspend: mark_of, and so the next vote, includes it until mark or forget is called for its log.
+    void note_unsaved(const LogMark& mark);
     // Counts the calls of mark that reported a lost end, also those that changed no mark.
     std::uint64_t loss_count() const { return loss_count_; }
     // Takes the uncertain marks away, because the logs again hold all that this node had confirmed when loss_count() was as given.
@@ -127,7 +132,8 @@ class PromiseStore {
     Disk& disk_;
     Promise promise_;
     bool is_blank_;
-    bool is_unsaved_ = false;  // the last save failed: the disk may lack marks that promise_ has
+    bool is_unsaved_ = false;     // the last save failed: the disk may lack marks that promise_ has
+    std::vector<LogMark> noted_;  // ascending by log
     std::uint64_t loss_count_ = 0;
     Mutex saving_;
 };

@@ -55,7 +55,7 @@ Result<void> ReadServer::on_fetch(Fiber& fiber, peer::PeerChannel& channel,
     }
     const Sequence through = std::min(request.through, log->flushed());
     // It is not part of what this node has installed.
-    if (repair_.is_excluded(request.log)) {
+    if (repair_.is_withheld(request.log)) {
         respond(peer::FetchOutcome::DAMAGED);
         return {};
     }
@@ -89,7 +89,7 @@ Result<void> ReadServer::on_epoch_end(Fiber& fiber, peer::PeerChannel& channel,
     peer::EpochEndReply reply;
     reply.request_id = request.request_id;
     const ReplicatedLog* log = logs_.find(request.log);
-    if (repair_.is_excluded(request.log)) {
+    if (repair_.is_withheld(request.log)) {
         reply.outcome = peer::FetchOutcome::DAMAGED;
     } else if (log != nullptr && log->is_closed()) {
         reply.outcome = peer::FetchOutcome::FAILED;  // its contents are unknown
@@ -112,6 +112,8 @@ Result<void> ReadServer::on_epoch_end(Fiber& fiber, peer::PeerChannel& channel,
             reply.outcome = is_gone ? peer::FetchOutcome::NO_SUCH_LOG : peer::FetchOutcome::FAILED;
         }
     }
+    // V7: the search may have suspended, and a deposed leader's end does not stand for its epoch.
+    MORTAR_ASSERT(serves(request.leader_epoch));
     channel.send_message(reply);
     return {};
 }

@@ -10,6 +10,8 @@ const std::vector<RareEvent>& rare_events() {
     using enum RareEvent::Of;
     static constexpr RareEvent TABLE[] = {
         // These show that a frozen seed still reaches its bug.
+        {NONE, "node: a log is served that a failed election repaired",
+         "its vote offers the log, which is still excluded"},
         {NONE, "checker: a conversion meets a topic that has no files yet",
          "its first records may already be placed in the sector layout"},
         {NONE, "acceptance: a handover comes while a backup is idle",

@@ -3,8 +3,10 @@
 #include <gtest/gtest.h>
 
 #include "core/partition/node_logs.h"
+#include "core/replica/election.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 #include "tests/unit/meta/open_alone.h"
+#include "tests/unit/replica/memory_log.h"
 
 namespace mortar::caretaker_test {
 namespace {
@@ -41,6 +43,30 @@ TEST_F(CaretakerTest, scrubs_each_record_once_in_a_walk) {
         caretaker.close(fiber);
         EXPECT_TRUE(table.close(fiber).ok());
         EXPECT_TRUE(metadata->close(fiber).ok());
+    });
+}
+
+TEST_F(CaretakerTest, a_vote_reports_a_loss_before_its_mark_is_saved) {
+    constexpr PartitionKey LOG{TopicId(1), PartitionIndex(0)};
+    sim::SimNode& node = world.add_node("broker");
+    run_on(node, [&](Fiber& fiber) {
+        Env env = node.env();
+        testing::MemoryLogs logs;
+        logs.add(LOG, milliseconds(1));
+        logs.logs.at(LOG)->records.assign(5, {LeaderEpoch(1), "m"});
+        const auto store = PromiseStore::open(fiber, env.disk, NodeId(1), 3).value();
+        CatchUp catch_up(env, *store, logs, nullptr);
+        Caretaker caretaker(env, logs, *store, catch_up, {}, {});
+        const auto voted = [&] { return own_promise(logs, *store, LeaderEpoch(2)).copies.at(0); };
+        EXPECT_EQ(voted().state, peer::CopyState::INTACT);
+
+        caretaker.on_lost(LOG, Sequence(6));
+
+        EXPECT_TRUE(store->marks().empty());
+        EXPECT_EQ(voted().state, peer::CopyState::FAULTY_UNCERTAIN);
+        ASSERT_TRUE(store->mark(fiber, {LogMark{LOG, true, Sequence(6)}}).ok());
+        ASSERT_TRUE(store->forget(fiber, LOG).ok());
+        EXPECT_EQ(voted().state, peer::CopyState::INTACT);
     });
 }
 

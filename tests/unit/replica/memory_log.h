@@ -132,6 +132,7 @@ class MemoryLog final : public ReplicatedLog {
     void lose_behind(Sequence kept) {
         records.resize(static_cast<std::size_t>(kept.value));
         flushed_ = std::min(flushed_, kept);
+        if (faulty_from_ > kept) faulty_from_.reset();
     }
     // Of a node that is down: its folder is gone.
     void lose_all() {
@@ -190,6 +191,7 @@ class MemoryLog final : public ReplicatedLog {
     }
     Result<void> cut(Fiber& fiber, Sequence keep_through) override {
         MORTAR_ASSERT(keep_through >= commit_);
+        if (cannot_truncate) return make_error(ErrorCode::IO_ERROR, "a failing disk");
         MORTAR_TRY(env_->scheduler.sleep_until(fiber, deadline_after(env_->clock, flush_time_)));
         records.resize(static_cast<std::size_t>(keep_through.value));
         flushed_ = std::min(flushed_, keep_through);
@@ -213,6 +215,7 @@ class MemoryLog final : public ReplicatedLog {
     int cut_count = 0;
     int repair_count = 0;
     bool cannot_repair = false;
+    bool cannot_truncate = false;
     mutable int reported_count = 0;  // in promises
     int read_count = 0;              // of bytes
     Sequence known_durable;          // as a checkpoint would say

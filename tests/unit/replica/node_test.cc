@@ -1154,6 +1154,72 @@ TEST(DamagedReplica, that_differs_in_what_was_committed_is_left_aside_alone) {
     EXPECT_EQ(log.records.size(), 20u);
 }
 
+// Node 0 is installed in the current epoch without its replica, which is corrupt at 31. Its records from 21 on are from an
+// earlier epoch, and were never acknowledged. The others hold 25 acknowledged records.
+void exclude_the_replica_of_node_0(Cluster& cluster) {
+    start_with_records(cluster);
+    cluster[1].kill(false);
+    cluster[2].kill(false);
+    for (int i = 0; i < 11; ++i)
+        cluster.publish();
+    cluster.world.run_for(milliseconds(10));
+    cluster[0].kill(false);
+    restart(cluster[1]);
+    restart(cluster[2]);
+    ASSERT_TRUE(cluster.run_until([&] { return cluster.leader() != nullptr; }, seconds(9)));
+    for (int i = 0; i < 5; ++i)
+        cluster.publish();
+    cluster[0].log().rot(Sequence(31));
+    cluster[0].log().cannot_truncate = true;
+    restart(cluster[0]);
+    cluster.world.run_for(seconds(3));
+    cluster.collect();
+    ASSERT_EQ(cluster.acknowledged.size(), 25u);
+    ASSERT_EQ(cluster[0].store->installed_epoch(), *cluster.leader()->office_epoch);
+    ASSERT_EQ(cluster[0].store->mark_of(LOG).faulty_from, Sequence(31));
+}
+
+TEST(DamagedReplica, that_is_excluded_is_not_chosen_after_a_partial_truncation) {
+    Cluster cluster;
+    ASSERT_NO_FATAL_FAILURE(exclude_the_replica_of_node_0(cluster));
+    for (auto& node : cluster.nodes)
+        node->kill(false);
+    cluster[0].log().lose_behind(Sequence(30));
+    cluster[0].log().cannot_truncate = false;
+    cluster[1].log().is_torn = true;  // so that no majority is intact
+    for (auto& node : cluster.nodes)
+        restart(*node);
+    ASSERT_TRUE(cluster.run_until([&] { return cluster.leader() != nullptr; }, seconds(9)));
+    cluster.world.run_for(seconds(3));
+    for (auto& node : cluster.nodes)
+        cluster.expect_all_kept(node->log());
+    EXPECT_TRUE(cluster[0].store->marks().empty());
+}
+
+// Its vote offers it from then on, although the election or installation that repaired it has not finished.
+TEST(DamagedReplica, that_is_excluded_is_served_once_its_mark_is_cleared) {
+    Cluster cluster;
+    ASSERT_NO_FATAL_FAILURE(exclude_the_replica_of_node_0(cluster));
+    peer::Fetch fetch;
+    fetch.leader_epoch = cluster[0].store->promised_epoch();
+    fetch.log = LOG;
+    fetch.from = fetch.through = Sequence(7);
+    fetch.bytes_max = 1000;
+    const auto is_served = [&] {
+        cluster[0].log().read_count = 0;
+        cluster[2].links->channel(NodeId(0), peer::Lane::BULK)->send_message(fetch);
+        cluster.world.run_for(milliseconds(50));
+        return cluster[0].log().read_count > 0;
+    };
+    EXPECT_FALSE(is_served());
+    cluster[0].log().lose_behind(Sequence(20));
+    cluster[0].sim.env().scheduler.spawn("repair", [&](Fiber& fiber) {
+        EXPECT_TRUE(cluster[0].store->clear_faulty(fiber, LOG).ok());
+    });
+    cluster.world.run_for(milliseconds(50));
+    EXPECT_TRUE(is_served());
+}
+
 // A whole copy is away: what is missing here is not given up for it.
 TEST(DamagedReplica, of_a_new_leader_is_named_and_waits_for_a_whole_one) {
     Cluster cluster;

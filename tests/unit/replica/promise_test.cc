@@ -125,12 +125,13 @@ TEST(Promise, refuses_what_contradicts_itself) {
     EXPECT_TRUE(with(MARK_FAULTY_LAST, 1).is(ErrorCode::DAMAGED));
 }
 
-TEST(Promise, calls_a_copy_uncertain_whose_damage_went_with_its_end) {
+TEST(Promise, calls_a_partition_faulty_even_if_its_damage_went_with_its_end) {
     EXPECT_EQ(copy_state({LOW, false, Sequence(0)}, Sequence(5)), CopyState::INTACT);
     EXPECT_EQ(copy_state({LOW, true, Sequence(0)}, Sequence(5)), CopyState::UNCERTAIN);
     EXPECT_EQ(copy_state({LOW, false, Sequence(5)}, Sequence(5)), CopyState::FAULTY);
     EXPECT_EQ(copy_state({LOW, true, Sequence(5)}, Sequence(5)), CopyState::FAULTY_UNCERTAIN);
-    EXPECT_EQ(copy_state({LOW, false, Sequence(6)}, Sequence(5)), CopyState::UNCERTAIN);
+    EXPECT_EQ(copy_state({LOW, false, Sequence(6)}, Sequence(5)), CopyState::FAULTY_UNCERTAIN);
+    EXPECT_EQ(copy_state({METADATA_LOG, false, Sequence(6)}, Sequence(5)), CopyState::UNCERTAIN);
 }
 
 class PromiseStoreTest : public sim::SimFixture {
@@ -397,6 +398,17 @@ TEST_F(PromiseStoreTest, adds_marks_up_and_lifts_each_alone) {
         ASSERT_TRUE(store->forget(fiber, LOW).ok());
         EXPECT_TRUE(durable()->marks.empty());
     });
+}
+
+TEST_F(PromiseStoreTest, saves_a_noted_mark_with_the_next_mark_of_its_log) {
+    join();
+    store->note_unsaved({LOW, true, Sequence(9)});
+    run_on(node, [this](Fiber& fiber) {
+        ASSERT_TRUE(store->mark(fiber, {LogMark{LOW, false, Sequence(4)}}).ok());
+        EXPECT_EQ(durable()->marks, (std::vector<LogMark>{{LOW, true, Sequence(4)}}));
+        ASSERT_TRUE(store->clear_faulty(fiber, LOW).ok());
+    });
+    EXPECT_EQ(store->mark_of(LOW), (LogMark{LOW, true, {}}));
 }
 
 TEST_F(PromiseStoreTest, refuses_more_marks_than_it_can_keep) {

@@ -19,7 +19,8 @@ Result<void> MetadataFiles::begin(Fiber& fiber) {
     MORTAR_TRY(make_folders_durably(fiber, env_.disk, folder_));
     // Of a try that failed at its last sync. A start would go on with it, and not with what is written from here on.
     for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, folder_))) {
-        if (parse_metadata_log_name(entry.name) > MutationId(1))
+        if (parse_metadata_log_name(entry.name) > MutationId(1) ||
+            parse_metadata_snapshot_name(entry.name))
             MORTAR_TRY(env_.disk.remove(fiber, join_path(folder_, entry.name)));
     }
     MORTAR_TRY(mark_durable(fiber, Sequence{}));

@@ -100,7 +100,7 @@ class Node {
     }
     void open(Fiber& fiber) {
         log.reset();
-        auto opened = MetadataLog::open(fiber, env, "metadata", SNAPSHOT_RECORDS);
+        auto opened = MetadataLog::open(fiber, env, "metadata", SNAPSHOT_RECORDS, {}, features);
         if (!opened.ok()) FAIL() << opened.error().to_string();
         log = std::move(opened).value();
         replaced = 0;
@@ -145,6 +145,7 @@ class Node {
     SimWorld world;
     SimNode& node;
     Env env;
+    Features features;  // from the next open on
     std::unique_ptr<MetadataLog> log;
     int replaced = 0;
 };
@@ -450,13 +451,14 @@ void fail_once_behind_rename(Node& node, const std::string& to_path) {
     };
 }
 
-TEST(MetadataReplica, filled_by_records_after_a_snapshot_that_failed_keeps_them_over_a_restart) {
+void fill_by_records_after_a_failed_snapshot(const Features& features) {
     const Story story = story_of(12);
     Node node;
     node.hold(story, 10);
     node.node.kill();
     ASSERT_TRUE(node.node.disk().flip_bit("metadata/log-1.mml", 512 + 20, 1));
     node.restart();
+    node.features = features;
     node.reopen();
     fail_once_behind_rename(node, "metadata/log-8.mml");
     ASSERT_TRUE(node.run([&](Fiber& fiber) {
@@ -470,6 +472,35 @@ TEST(MetadataReplica, filled_by_records_after_a_snapshot_that_failed_keeps_them_
     node.reopen();
     EXPECT_FALSE(node.log->is_quarantined());
     EXPECT_EQ(node.log->end().last, Sequence(12));
+}
+
+TEST(MetadataReplica, filled_by_records_after_a_snapshot_that_failed_keeps_them_over_a_restart) {
+    fill_by_records_after_a_failed_snapshot(Features(1));
+    fill_by_records_after_a_failed_snapshot(Features(3));
+}
+
+TEST(MetadataReplica, does_not_take_its_uncommitted_mutation_for_a_corrupt_snapshot_of_a_peer) {
+    const Story own = story_of(3);
+    Story committed = own.branch(2);
+    Rng rng(8);
+    committed.grow(rng, LeaderEpoch(2));
+    Node node;
+    node.hold(own, 3);
+    node.reopen();
+    node.node.disk().faults().fails = [](const DiskOperation& operation) {
+        return operation.op == sim::DiskOp::REMOVE;
+    };
+    ASSERT_TRUE(node.run([&](Fiber& fiber) {
+        ASSERT_TRUE(node.log->install_snapshot(fiber, committed.snapshot(3)).ok());
+    }));
+    node.node.kill();
+    node.node.disk().faults().fails = nullptr;
+    ASSERT_TRUE(node.node.disk().durable_read("metadata/log-1.mml"));
+    ASSERT_TRUE(node.node.disk().flip_bit(
+        "metadata/" + metadata_snapshot_name(MutationId(3), LeaderEpoch(2)), 20, 1));
+    node.restart();
+    node.reopen();
+    EXPECT_TRUE(node.log->is_quarantined());
 }
 
 TEST(MetadataReplica, an_older_snapshot_replaces_one_whose_installation_failed) {

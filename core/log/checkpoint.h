@@ -23,6 +23,11 @@ inline constexpr std::string_view CHECKPOINT_MAGIC = "MMQC";
 inline constexpr std::string_view CHECKPOINT_FILE_NAME = "checkpoint.mqc";
 
 struct Checkpoint {
+    // As durable_offset, from a truncation in storage format 3: a segment begins at next_sequence.
+    static constexpr std::uint32_t SEGMENT_BEGINS = 0;
+    // As durable_offset: the log has held what is before next_sequence, but recovery must read all of it.
+    static constexpr std::uint32_t OFFSET_UNKNOWN = UINT32_MAX;
+
     Sequence next_sequence{1};
     std::uint32_t durable_offset = 0;
     // Drawn anew at each truncation while the journal is enabled. The journal's records of other ids are void.

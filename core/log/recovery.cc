@@ -56,6 +56,7 @@ class Recovery {
             claim_known();
             return finish();
         }
+        if (checkpoint) MORTAR_TRY(finish_truncation(fiber, *checkpoint));
         MORTAR_TRY(find_start(fiber, checkpoint));
         while (!log_.faulty_from && !finished_)
             MORTAR_TRY(walk_segment(fiber));
@@ -249,6 +250,25 @@ class Recovery {
         return new_segment_layout(journaled_.writes_blocks, folder_, base_sequence);
     }
 
+    // J3: without the segment that a truncation began, the removed records would follow the kept ones again.
+    Result<void> finish_truncation(Fiber& fiber, const Checkpoint& checkpoint) {
+        const Sequence base = checkpoint.next_sequence;
+        if (checkpoint.durable_offset != Checkpoint::SEGMENT_BEGINS ||
+            listed_.back().base_sequence >= base)
+            return {};
+        // Once the manifest has the cut id, the segment has existed, and nobody knows how much it held.
+        const bool is_lost = !replay_.is_cut_id_new();
+        MORTAR_SOMETIMES(is_lost, "log: the segment of a truncation is gone");
+        MORTAR_SOMETIMES(!is_lost, "log: recovery finishes a truncation");
+        if (is_lost) {
+            raise_alarm(
+                env_.log, Alarm::LOG_TAIL_CUT,
+                {{"log", name_}, {"next_sequence", std::to_string(base.value)}, {"bytes", "0"}});
+            if (!known_.is_all && before_repair_) MORTAR_TRY(before_repair_(fiber));
+        }
+        return add_empty_segment(fiber, base, false);
+    }
+
     // The checkpoint is believed if the record before it ends where it says; else everything is read.
     Result<void> find_start(Fiber& fiber, const std::optional<Checkpoint>& checkpoint) {
         if (listed_.front().base_sequence != next_) {
@@ -269,7 +289,10 @@ class Recovery {
         const std::size_t holder = segment_of(last_durable);
         if (!listed_[holder].has_head) return {};
         const auto last = MORTAR_TRY(log_.segments[holder]->locate(fiber, last_durable));
-        if (!last || last->end_offset != SEGMENT_HEAD_BYTES + checkpoint->durable_offset) {
+        const bool fits =
+            last && (checkpoint->durable_offset == Checkpoint::SEGMENT_BEGINS ||
+                     last->end_offset == SEGMENT_HEAD_BYTES + checkpoint->durable_offset);
+        if (!fits) {
             MORTAR_SOMETIMES(true, "log: checkpoint does not fit, all is read");
             return {};
         }
@@ -423,12 +446,17 @@ class Recovery {
 
     // The remains, by an empty segment: in the place of theirs when that holds no record.
     Result<void> leave_behind(Fiber& fiber, bool is_empty) {
-        const Layout layout = new_layout(next_);
-        MORTAR_TRY(create_segment(fiber, env_.disk, folder_, next_, {}, layout));
-        if (is_empty) drop_last_segment();
-        log_.segments.push_back(std::make_shared<Segment>(env_.disk, folder_, next_, layout));
-        listed_.push_back({next_, SEGMENT_HEAD_BYTES, true});
-        log_.append_offset = first_batch_offset(layout);
+        MORTAR_TRY(add_empty_segment(fiber, next_, is_empty));
+        log_.append_offset = first_batch_offset(log_.segments.back()->layout());
+        return {};
+    }
+
+    Result<void> add_empty_segment(Fiber& fiber, Sequence base, bool replaces_last) {
+        const Layout layout = new_layout(base);
+        MORTAR_TRY(create_segment(fiber, env_.disk, folder_, base, {}, layout));
+        if (replaces_last) drop_last_segment();
+        log_.segments.push_back(std::make_shared<Segment>(env_.disk, folder_, base, layout));
+        listed_.push_back({base, SEGMENT_HEAD_BYTES, true});
         return {};
     }
 

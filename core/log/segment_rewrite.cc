@@ -103,8 +103,12 @@ Result<void> SegmentRewrite::sync(Fiber& fiber) {
 Result<void> SegmentRewrite::put_in_place(Fiber& fiber) {
     MORTAR_ASSERT(last_ >= part_.first && last_ <= part_.last);
     Disk& disk = env_->disk;
-    if (ends_earlier())
-        MORTAR_TRY(write_checkpoint(fiber, disk, folder_, {Sequence(1), 0, cut_id_}));
+    // V5: a new cut id voids what the journal claims, and the old file may lack records that only the journal held.
+    const bool keeps_claim = ends_earlier() && cut_id_ != 0;
+    if (ends_earlier()) {
+        const Checkpoint claim{last_.next(), Checkpoint::OFFSET_UNKNOWN, cut_id_};
+        MORTAR_TRY(write_checkpoint(fiber, disk, folder_, keeps_claim ? claim : Checkpoint{}));
+    }
     // A hint to places in the old file.
     const Result<void> removed =
         disk.remove(fiber, join_path(folder_, index_file_name(part_.first)));
@@ -115,7 +119,7 @@ Result<void> SegmentRewrite::put_in_place(Fiber& fiber) {
         MORTAR_TRY(create_segment(fiber, disk, folder_, last_.next(), {},
                                   new_segment_layout(layout_.has_blocks(), folder_, last_.next())));
     }
-    if (!part_.is_at_end || last_ < part_.last) return {};
+    if (!keeps_claim && (!part_.is_at_end || last_ < part_.last)) return {};
     // Where recovery would start has moved with the records.
     return write_checkpoint(
         fiber, disk, folder_,

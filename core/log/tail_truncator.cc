@@ -17,12 +17,21 @@ Result<void> TailTruncator::truncate(Fiber& fiber, Sequence keep_through) {
     if (keep_through == appender_.last().last && !corrupt_from) return {};
     status_.begin_truncation();
     Result<void> done = appender_.release_file(fiber);
-    if (done.ok()) {
-        done = truncate_files(fiber, keep_through);
-        // The next open finds out where it stopped.
-        if (!done.ok()) status_.fail(done.error());
-    }
+    if (done.ok()) done = locate_and_truncate(fiber, keep_through);
     status_.end_truncation();
+    return done;
+}
+
+Result<void> TailTruncator::locate_and_truncate(Fiber& fiber, Sequence keep_through) {
+    const Result<LogPosition> kept = locate(fiber, keep_through);
+    // An open would not find this corruption again, because it reads nothing below the checkpoint.
+    if (kept.is(ErrorCode::CHECKSUM_MISMATCH) || kept.is(ErrorCode::NOT_FOUND)) {
+        status_.mark_corrupt(keep_through, kept.error());
+        return status_.corrupt_error();
+    }
+    Result<void> done = kept.ok() ? truncate_files(fiber, *kept) : kept.error();
+    // The next open finds out where it stopped.
+    if (!done.ok()) status_.fail(done.error());
     return done;
 }
 
@@ -39,14 +48,17 @@ Result<LogPosition> TailTruncator::locate(Fiber& fiber, Sequence sequence) {
     return LogPosition{sequence, found->leader_epoch, segment.get(), found->end_offset};
 }
 
-Result<void> TailTruncator::truncate_files(Fiber& fiber, Sequence keep_through) {
-    const LogPosition kept = MORTAR_TRY(locate(fiber, keep_through));
+Result<void> TailTruncator::truncate_files(Fiber& fiber, const LogPosition& kept) {
+    const Sequence keep_through = kept.sequence;
     appender_.expect_truncation(kept.log_end());
     MORTAR_TRY(segments_.create_directory(fiber));
     const std::uint64_t cut_id = link_.begin_cut(kept.log_end());
     MORTAR_ASSERT(!link_.is_enabled() || cut_id != link_.cut_id());  // J3
+    // The removed records stay in their file for now. Without a segment, the checkpoint says that the next one hides them.
+    const LogPosition covered =
+        link_.writes_blocks() ? LogPosition{kept.sequence, kept.leader_epoch} : kept;
     // Even if the last known checkpoint covers less: one whose write failed may be on disk all the same.
-    MORTAR_TRY(checkpointer_.write_at(fiber, kept, cut_id));
+    MORTAR_TRY(checkpointer_.write_at(fiber, covered, cut_id));
     segments_.begin_truncation(keep_through.next());
     const Layout layout = roller_.new_layout(keep_through.next());
     MORTAR_TRY(replace_segments(fiber, keep_through.next(), layout));

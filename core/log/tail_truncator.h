@@ -25,7 +25,8 @@ class TailTruncator {
 
   private:
     Result<LogPosition> locate(Fiber& fiber, Sequence sequence);
-    Result<void> truncate_files(Fiber& fiber, Sequence keep_through);
+    Result<void> locate_and_truncate(Fiber& fiber, Sequence keep_through);
+    Result<void> truncate_files(Fiber& fiber, const LogPosition& kept);
     Result<void> replace_segments(Fiber& fiber, Sequence first_removed, const Layout& layout);
 
     LogStatus& status_;

@@ -10,6 +10,9 @@ const std::vector<RareEvent>& rare_events() {
     using enum RareEvent::Of;
     static constexpr RareEvent TABLE[] = {
         // These show that a frozen seed still reaches its bug.
+        {NONE, "log: the segment of a truncation is gone",
+         "the removed records are still in the segment before it"},
+        {NONE, "log: recovery finishes a truncation", "it was interrupted after its checkpoint"},
         {NONE, "node: a log is served that a failed election repaired",
          "its vote offers the log, which is still excluded"},
         {NONE, "checker: a conversion meets a topic that has no files yet",

@@ -1,0 +1,143 @@
+// Truncations, and repairs that end earlier, when they are interrupted or meet corruption.
+#include "core/log/segment_rewrite.h"
+#include "tests/unit/storage/journaled_logs.h"
+
+namespace mortar::journal_test {
+namespace {
+
+class Truncation : public JournaledLogs {
+  protected:
+    static constexpr const char* DIRECTORY = "topics/1/0";
+
+    Truncation() {
+        features = Features(3);
+        log_options.segment_max_bytes = 1u << 20;
+        log_options.before_repair = [this](Fiber&) {
+            ++uncertain_count;
+            return Result<void>();
+        };
+        journal_options.window_bytes = 1u << 20;
+        crash_and_recover();
+        for (const char* value : {"first", "second", "third"})
+            append_and_commit(0, value);
+        clean();
+    }
+
+    static std::string segment(std::uint64_t base) {
+        return std::string(DIRECTORY) + "/" + segment_file_name(Sequence(base));
+    }
+    void corrupt(std::string_view value) {
+        const ByteVector file = node.disk().durable_read(segment(1)).value();
+        ASSERT_TRUE(node.disk().flip_bit(segment(1), as_string_view(file).find(value), 0));
+    }
+    void fail_renames_to(const std::string& path) {
+        node.disk().faults().fails = [path](const sim::DiskOperation& operation) {
+            return operation.op == sim::DiskOp::RENAME && operation.to_path == path;
+        };
+    }
+    void truncate_after_the_first() {
+        run([this](Fiber& fiber) {
+            ASSERT_TRUE(logs[0]->cut(fiber, Sequence(1)).ok());
+            ASSERT_TRUE(logs[0]->make_durable(fiber).ok());
+        });
+    }
+    void lose(const std::string& path) {
+        run([&](Fiber& fiber) {
+            ASSERT_TRUE(node.disk().remove(fiber, path).ok());
+            ASSERT_TRUE(node.disk().sync_folder(fiber, DIRECTORY).ok());
+        });
+    }
+    // Records 4 to 6 are only in the journal, and the rewrite ends at 5.
+    Result<void> repair_through_the_fifth() {
+        for (const char* value : {"fourth", "fifth", "sixth"})
+            append_and_commit(0, value);
+        ByteVector records;
+        run([&](Fiber& fiber) {
+            for (Sequence at(1); at <= Sequence(5); at = at.next())
+                encode_record(records, logs[0]->read(fiber, at, at, 1)->records.front());
+        });
+        corrupt("second");
+        crash_and_recover();
+        EXPECT_EQ(logs[0]->end().last, Sequence(6));
+        Result<void> placed;
+        run([&](Fiber& fiber) {
+            SegmentRewrite rewrite =
+                SegmentRewrite::begin(fiber, *env, DIRECTORY, logs[0]->damaged_part().value(),
+                                      journal->draw_cut_id(), true)
+                    .value();
+            ASSERT_TRUE(rewrite.add(fiber, records).ok());
+            ASSERT_TRUE(rewrite.sync(fiber).ok());
+            ASSERT_TRUE(logs[0]->close(fiber).ok());
+            placed = rewrite.put_in_place(fiber);
+        });
+        return placed;
+    }
+
+    int uncertain_count = 0;
+};
+
+TEST_F(Truncation, does_not_come_undone_when_its_empty_segment_is_lost) {
+    truncate_after_the_first();
+    lose(segment(2));
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), Values{"first"});
+    EXPECT_EQ(uncertain_count, 1);
+}
+
+TEST_F(Truncation, keeps_later_records_of_the_journal_when_its_segment_is_lost) {
+    truncate_after_the_first();
+    append_and_commit(0, "later", 2);
+    lose(segment(2));
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"first", "later"}));
+}
+
+TEST_F(Truncation, that_was_interrupted_is_finished_by_recovery) {
+    fail_renames_to(segment(2));
+    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    node.disk().faults().fails = nullptr;
+    crash_and_recover();
+    append_and_commit(0, "later", 2);
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"first", "later"}));
+    EXPECT_EQ(uncertain_count, 0);
+}
+
+TEST_F(Truncation, reports_the_corruption_of_its_last_kept_record) {
+    corrupt("second");
+    run([this](Fiber& fiber) {
+        EXPECT_TRUE(logs[0]->cut(fiber, Sequence(2)).is(ErrorCode::DAMAGED));
+    });
+    EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
+    EXPECT_FALSE(logs[0]->failure());
+    truncate_after_the_first();
+    append_and_commit(0, "later", 2);
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"first", "later"}));
+}
+
+TEST_F(Truncation, that_met_corruption_leaves_a_log_that_closes_for_its_repair) {
+    corrupt("second");
+    run([this](Fiber& fiber) {
+        EXPECT_TRUE(logs[0]->cut(fiber, Sequence(2)).is(ErrorCode::DAMAGED));
+        EXPECT_TRUE(logs[0]->close(fiber).ok());
+    });
+}
+
+TEST_F(Truncation, by_a_repair_keeps_the_records_up_to_its_end) {
+    ASSERT_TRUE(repair_through_the_fifth().ok());
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"first", "second", "third", "fourth", "fifth"}));
+}
+
+TEST_F(Truncation, by_an_interrupted_repair_still_claims_what_only_the_journal_held) {
+    fail_renames_to(segment(1));
+    ASSERT_FALSE(repair_through_the_fifth().ok());
+    node.disk().faults().fails = nullptr;
+    crash_and_recover();
+    EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
+    EXPECT_EQ(logs[0]->end().last, Sequence(5));
+}
+
+}  // namespace
+}  // namespace mortar::journal_test

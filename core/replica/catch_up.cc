@@ -107,9 +107,7 @@ Result<void> CatchUp::check_not_committed(const ReplicatedLog& log, Sequence com
     return make_error(ErrorCode::DIVERGENT_COMMITTED, detail);
 }
 
-Result<void> CatchUp::cut(Fiber& fiber, PartitionKey key, Sequence common,
-                          const CopySource& source) {
-    const LogEnd ours = MORTAR_TRY(find(key))->end();
+Result<void> CatchUp::check_source_end(Fiber& fiber, PartitionKey key, const CopySource& source) {
     // A copy that has lost its end since it was chosen answers with the end that is left, and this one may hold what was
     // there. Copies do not grow back: what it still holds now it held at all questions before.
     const LogEnd theirs = MORTAR_TRY(asked_end(fiber, key, source.leader_epoch, source));
@@ -119,7 +117,13 @@ Result<void> CatchUp::cut(Fiber& fiber, PartitionKey key, Sequence common,
                                                      std::to_string(source.node.value) +
                                                      " has lost its end meanwhile");
     }
-    MORTAR_TRY(still(source.leader_epoch));
+    return still(source.leader_epoch);
+}
+
+Result<void> CatchUp::cut(Fiber& fiber, PartitionKey key, Sequence common,
+                          const CopySource& source) {
+    const LogEnd ours = MORTAR_TRY(find(key))->end();
+    MORTAR_TRY(check_source_end(fiber, key, source));
     ReplicatedLog* log = MORTAR_TRY(find(key));
     if (log->end() != ours)
         return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
@@ -156,6 +160,9 @@ Result<LogEnd> CatchUp::asked_end(Fiber& fiber, PartitionKey key, LeaderEpoch at
 Result<LogEnd> CatchUp::last_common(Fiber& fiber, PartitionKey key, LogEnd ours,
                                     const CopySource& source) {
     while (ours.last > Sequence(0)) {
+        // Left from before the log adopted a peer's start, which a corrupt log does without a truncation.
+        const LogEnd trimmed = MORTAR_TRY(find(key))->trimmed();
+        if (ours.leader_epoch < trimmed.leader_epoch) return trimmed;
         const LogEnd theirs = MORTAR_TRY(asked_end(fiber, key, ours.leader_epoch, source));
         if (theirs.leader_epoch == ours.leader_epoch)
             return LogEnd{std::min(ours.last, theirs.last), ours.leader_epoch};

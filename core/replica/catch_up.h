@@ -103,6 +103,8 @@ class CatchUp {
     Result<void> try_repair_in_place(Fiber& fiber, PartitionKey key, const CopySource& source);
     // DIVERGENT_COMMITTED when the log, equal to the source's up to common, would lose what was committed.
     Result<void> check_not_committed(const ReplicatedLog& log, Sequence common) const;
+    // Before any record is removed for the source's sake. LOG_CLOSED if it has lost records since it was chosen.
+    Result<void> check_source_end(Fiber& fiber, PartitionKey key, const CopySource& source);
     Result<void> cut(Fiber& fiber, PartitionKey key, Sequence common, const CopySource& source);
     Result<ReplicatedLog*> find(PartitionKey key) const;
     Result<LogEnd> last_common(Fiber& fiber, PartitionKey key, LogEnd ours,

@@ -16,6 +16,11 @@ Result<void> CatchUp::try_repair(Fiber& fiber, PartitionKey key, const CopySourc
         if (!part) return {};
         const Sequence common = MORTAR_TRY(last_common_of_damaged(fiber, key, *part, source));
         log = MORTAR_TRY(find(key));
+        // V8: a rewrite that ends earlier is a truncation too.
+        if (log->faulty_from() <= common && common < part->last) {
+            MORTAR_TRY(check_source_end(fiber, key, source));
+            log = MORTAR_TRY(find(key));
+        }
         if (log->damaged_part() != part)
             return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
         const Sequence faulty_from = *log->faulty_from();
@@ -85,6 +90,9 @@ Result<Sequence> CatchUp::last_common_of_damaged(Fiber& fiber, PartitionKey key,
     ReplicatedLog* log = MORTAR_TRY(find(key));
     const LogEnd claim = log->end();
     if (claim == source.end) return claim.last;
+    // A record of an older epoch than an adopted start shows that the copies part before that start.
+    const LogEnd trimmed = log->trimmed();
+    if (claim.leader_epoch < trimmed.leader_epoch) return trimmed.last;
     const LogEnd theirs = MORTAR_TRY(asked_end(fiber, key, claim.leader_epoch, source));
     if (theirs.leader_epoch == claim.leader_epoch && theirs.last >= claim.last) return claim.last;
 
@@ -93,6 +101,7 @@ Result<Sequence> CatchUp::last_common_of_damaged(Fiber& fiber, PartitionKey key,
     Sequence next_other =
         claim.last.next();  // the first record known to be another one, or the end
     for (auto run = runs.rbegin(); run != runs.rend(); ++run) {
+        if (run->leader_epoch < trimmed.leader_epoch) return trimmed.last;
         const LogEnd there = MORTAR_TRY(asked_end(fiber, key, run->leader_epoch, source));
         if (there.leader_epoch == run->leader_epoch && there.last >= run->first) {
             if (there.last < run->last) return there.last;

@@ -67,6 +67,7 @@ class MemoryLog final : public ReplicatedLog {
         if (faulty_from_ && from <= *faulty_from_ && through >= *faulty_from_)
             return make_error(ErrorCode::CHECKSUM_MISMATCH, "rotten");
         if (from <= snapshot_through_) return make_error(ErrorCode::NOT_FOUND, "in a snapshot");
+        if (from <= trimmed_.last) return make_error(ErrorCode::NOT_FOUND, "trimmed");
         return encode(from, through, max_bytes);
     }
     RecordBytes encode(Sequence from, Sequence through, std::uint64_t max_bytes) const {
@@ -105,6 +106,22 @@ class MemoryLog final : public ReplicatedLog {
         faulty_from_.reset();
         flushed_ = commit_ = snapshot_through_ = end().last;
         observer_->on_flushed(*this);
+        return {};
+    }
+    void trim(Sequence through) {
+        trimmed_ = {through, records.at(through.value - 1).leader_epoch};
+    }
+    LogEnd trimmed() const override { return trimmed_; }
+    Result<LogStart> read_start(Fiber&) override { return LogStart{trimmed_, {}}; }
+    // As on disk, a corrupt log still claims what it held after the start, and has lost the first record of that.
+    Result<void> adopt_start(Fiber&, const LogStart& start) override {
+        trimmed_ = start.trimmed;
+        const auto count = static_cast<std::size_t>(trimmed_.last.value);
+        records.resize(std::max(records.size(), count));
+        std::fill_n(records.begin(), count, Record{trimmed_.leader_epoch, "trimmed"});
+        flushed_ = end().last;
+        faulty_from_.reset();
+        if (records.size() > count && loses_segment_of_start) faulty_from_ = trimmed_.last.next();
         return {};
     }
     // A write failed: until it is opened again it claims what it was given, and then has what was flushed.
@@ -152,7 +169,8 @@ class MemoryLog final : public ReplicatedLog {
     }
     std::optional<DamagedPart> damaged_part() const override {
         if (!faulty_from_) return std::nullopt;
-        return DamagedPart{*faulty_from_, *faulty_from_, false};
+        return DamagedPart{*faulty_from_, is_one_segment ? end().last : *faulty_from_,
+                           is_one_segment};
     }
     Result<std::vector<EpochRun>> runs_behind_damage(Fiber&) override {
         std::vector<EpochRun> runs;
@@ -170,6 +188,7 @@ class MemoryLog final : public ReplicatedLog {
         if (cannot_repair) return make_error(ErrorCode::NO_SPACE, "a full disk");
         records[first.value - 1] = MORTAR_TRY(parse(bytes, first, LeaderEpoch())).at(0);
         faulty_from_.reset();
+        if (is_one_segment) lose_behind(through);
         ++repair_count;
         if (observer_ != nullptr) observer_->on_state_changed(*this);
         return {};
@@ -216,6 +235,8 @@ class MemoryLog final : public ReplicatedLog {
     int repair_count = 0;
     bool cannot_repair = false;
     bool cannot_truncate = false;
+    bool is_one_segment = false;  // from the corrupt record on, so that a repair may end earlier
+    bool loses_segment_of_start = true;
     mutable int reported_count = 0;  // in promises
     int read_count = 0;              // of bytes
     Sequence known_durable;          // as a checkpoint would say
@@ -249,6 +270,7 @@ class MemoryLog final : public ReplicatedLog {
     bool is_closed_ = false;
     std::optional<Sequence> faulty_from_;
     Sequence snapshot_through_;
+    LogEnd trimmed_;
 };
 
 class MemoryLogs final : public ReplicatedLogs {

@@ -1154,9 +1154,8 @@ TEST(DamagedReplica, that_differs_in_what_was_committed_is_left_aside_alone) {
     EXPECT_EQ(log.records.size(), 20u);
 }
 
-// Node 0 is installed in the current epoch without its replica, which is corrupt at 31. Its records from 21 on are from an
-// earlier epoch, and were never acknowledged. The others hold 25 acknowledged records.
-void exclude_the_replica_of_node_0(Cluster& cluster) {
+// Node 0 is down. Its records 21 to 31 are from an earlier epoch, and were never acknowledged. The others get 25 records.
+void let_node_0_diverge(Cluster& cluster) {
     start_with_records(cluster);
     cluster[1].kill(false);
     cluster[2].kill(false);
@@ -1169,6 +1168,31 @@ void exclude_the_replica_of_node_0(Cluster& cluster) {
     ASSERT_TRUE(cluster.run_until([&] { return cluster.leader() != nullptr; }, seconds(9)));
     for (int i = 0; i < 5; ++i)
         cluster.publish();
+}
+
+TEST(DamagedReplica, that_diverged_before_the_start_of_the_leader_is_installed) {
+    for (const bool loses_segment : {true, false}) {
+        Cluster cluster;
+        ASSERT_NO_FATAL_FAILURE(let_node_0_diverge(cluster));
+        cluster.world.run_for(seconds(1));
+        Cluster::Node& leader = *cluster.leader();
+        leader.log().trim(Sequence(24));
+        MemoryLog& log = cluster[0].log();
+        log.rot(Sequence(7));
+        log.loses_segment_of_start = loses_segment;
+        restart(cluster[0]);
+        cluster.world.run_for(seconds(3));
+        EXPECT_EQ(cluster[0].store->installed_epoch(), *leader.office_epoch) << loses_segment;
+        EXPECT_TRUE(cluster[0].store->marks().empty());
+        EXPECT_EQ(log.trimmed(), leader.log().trimmed());
+        EXPECT_EQ(log.end(), leader.log().end());
+        EXPECT_EQ(log.records.back(), leader.log().records.back());
+    }
+}
+
+// Node 0 is installed in the current epoch without its replica, which is corrupt at 31.
+void exclude_the_replica_of_node_0(Cluster& cluster) {
+    ASSERT_NO_FATAL_FAILURE(let_node_0_diverge(cluster));
     cluster[0].log().rot(Sequence(31));
     cluster[0].log().cannot_truncate = true;
     restart(cluster[0]);
@@ -1254,7 +1278,7 @@ TEST(DamagedReplica, of_a_new_leader_is_named_and_waits_for_a_whole_one) {
 
 // The copy that was chosen has lost its end before it is asked where it parts from the candidate's: what the candidate would cut
 // for it may be committed.
-TEST(ReplicaNode, cuts_nothing_for_a_copy_that_has_lost_its_end) {
+void lose_the_end_of_the_chosen_copy(bool is_candidate_corrupt) {
     int tried = 0;
     for (std::uint64_t seed = 1; seed <= 8; ++seed) {
         Cluster cluster(3, seed);
@@ -1271,6 +1295,7 @@ TEST(ReplicaNode, cuts_nothing_for_a_copy_that_has_lost_its_end) {
         for (const std::size_t i : {1u, 2u})
             cluster[i].kill(false);
         ASSERT_EQ(chosen.log().records.size(), 25u);
+        cluster[0].log().is_one_segment = true;
         restart(cluster[0]);
         cluster.world.run_for(milliseconds(300));
         restart(chosen);
@@ -1284,10 +1309,19 @@ TEST(ReplicaNode, cuts_nothing_for_a_copy_that_has_lost_its_end) {
         if (!has_promised()) continue;  // it stood itself
         ++tried;
         chosen.log().lose_behind(Sequence(15));
+        if (is_candidate_corrupt) cluster[0].log().rot(Sequence(7));
         cluster.world.run_for(milliseconds(20));
         EXPECT_EQ(cluster[0].log().records.size(), 20u) << seed;
     }
     EXPECT_GT(tried, 0);
+}
+
+TEST(ReplicaNode, cuts_nothing_for_a_copy_that_has_lost_its_end) {
+    lose_the_end_of_the_chosen_copy(false);
+}
+
+TEST(DamagedReplica, is_not_shortened_by_a_repair_from_a_copy_that_has_lost_its_end) {
+    lose_the_end_of_the_chosen_copy(true);
 }
 
 // Nobody knows what it holds, or held: it may not pass for an empty copy that is only torn.

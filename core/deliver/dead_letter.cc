@@ -115,6 +115,8 @@ Result<Sequence> DeadLetterWriter::find_letter(Fiber& fiber, const Death& death,
         Partition* twin = MORTAR_TRY(find_served(twin_key));
         // Opened again meanwhile, it may end earlier.
         const Sequence end = std::min(through, twin->end().last);
+        // Retention keeps every letter that may have to be found, but none is written for a message that is being parked.
+        from = std::max(from, twin->trimmed().last.next());
         if (from > end) break;
         const Result<RecordBytes> records = twin->read_bytes(fiber, from, end, SCAN_BYTES);
         if (!records.ok()) return read_failed(twin_key, records.error());

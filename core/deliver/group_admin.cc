@@ -105,8 +105,15 @@ Result<Sequence> GroupAdmin::kept_start(const ConsumerGroup& group, PartitionInd
     const DeliveryBook& book = store_.find(group.group_id)->partition(partition).book();
     const Sequence trimmed =
         MORTAR_TRY(view_.find(group.topic_id))->retention.trimmed_through(partition.value);
-    if (book.settled().count_above_floor() == 0 && book.parked_above(trimmed, 1).empty())
-        return book.settled().ack_floor();
+    if (book.settled().count_above_floor() == 0 && book.parked_above(trimmed, 1).empty()) {
+        if (book.unsettled_count() == book.ready_count() + book.waiting_count())
+            return book.settled().ack_floor();
+        // The old group would finish that, and the new one deliver the message again.
+        return make_error(ErrorCode::MUTATION_FENCED,
+                          "partition " + std::to_string(partition.value) +
+                              " is still settling a message: send the seek again, or give it a "
+                              "position too");
+    }
     return make_error(ErrorCode::GROUP_EXISTS_MISMATCH,
                       "partition " + std::to_string(partition.value) +
                           " has parked messages, or messages settled out of order, which a seek "

@@ -163,9 +163,8 @@ Result<void> Checkpointer::write(Fiber& fiber) {
 Result<void> Checkpointer::write_at(Fiber& fiber, const LogPosition& through,
                                     std::uint64_t cut_id) {
     MORTAR_ASSERT(files_.is_locked() && through.sequence <= appender_.stored().sequence);
-    const std::uint64_t durable_offset = through.segment == nullptr
-                                             ? Checkpoint::SEGMENT_BEGINS
-                                             : through.end_offset - SEGMENT_HEAD_BYTES;
+    const std::uint64_t durable_offset =
+        through.segment == nullptr ? 0 : through.end_offset - SEGMENT_HEAD_BYTES;
     if (durable_offset > std::numeric_limits<std::uint32_t>::max()) {
         return make_error(ErrorCode::LIMIT_REACHED,
                           status_.name() + ": segment too large for a checkpoint");

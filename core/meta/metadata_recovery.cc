@@ -26,7 +26,6 @@ struct LogFile {
 
 struct SnapshotFile {
     MutationId offset;
-    LeaderEpoch leader_epoch;  // of that mutation
     std::string name;
     std::optional<Catalog> state;  // absent when damaged
 };
@@ -184,8 +183,7 @@ class Recovery {
             } else if (const auto first = parse_metadata_log_name(entry.name)) {
                 inventory_.logs.push_back({*first, join_path(folder_, entry.name)});
             } else if (const auto snapshot = parse_metadata_snapshot_name(entry.name)) {
-                inventory_.snapshots.push_back(
-                    {snapshot->offset, snapshot->leader_epoch, entry.name, {}});
+                inventory_.snapshots.push_back({snapshot->offset, entry.name, {}});
             } else if (const auto n =
                            parse_number_between(entry.name, MARKER_PREFIX, MARKER_SUFFIX)) {
                 inventory_.unfinished_quarantine = n;
@@ -339,16 +337,6 @@ class Recovery {
         return std::move(recovered);
     }
 
-    // The log from before a peer's snapshot may end in a mutation that was never committed.
-    Result<void> check_leads_to_snapshots(const Catalog& catalog, const std::string& path) const {
-        for (const SnapshotFile& snapshot : inventory_.snapshots) {
-            if (snapshot.offset == catalog.last_mutation() &&
-                snapshot.leader_epoch != catalog.last_leader_epoch())
-                return damaged_files(path + " does not lead to " + snapshot.name);
-        }
-        return {};
-    }
-
     // end: the mutation with which the next file begins; 0 for the last file. True when the file holds nothing yet.
     Result<bool> replay_file(Fiber& fiber, const LogFile& log, MutationId end, Replay& replay) {
         const Catalog& catalog = replay.end;
@@ -366,7 +354,6 @@ class Recovery {
             if (record.has_value() && record->mutation_id == expected) {
                 if (expected == catalog.last_mutation().next()) {
                     MORTAR_TRY(take_record(*record, log.path, replay));
-                    MORTAR_TRY(check_leads_to_snapshots(catalog, log.path));
                 }
                 file_offset += log.layout.ceil(record->record_bytes());
                 expected = expected.next();

@@ -164,6 +164,27 @@ TEST(Contract, L2_while_the_twin_takes_no_letter_the_message_stays) {
     EXPECT_EQ(bench.state().ack_floor, Sequence(1));
 }
 
+TEST(Seek, that_keeps_a_position_waits_for_the_dead_letter_there) {
+    DeliveryBench bench;
+    bench.run([&](Fiber& fiber) {
+        const auto raise = [](const Catalog&) { return MutationBody(FormatRaised{2}); };
+        ASSERT_TRUE(bench.metadata().propose(fiber, raise).ok());
+    });
+    bench.publish("poison");
+    Reader client(bench, "g");
+    bench.refuses_append = [](PartitionKey key) { return key.topic_id == TOPIC.next(); };
+    for (int attempt = 1; attempt <= 5; ++attempt)
+        ASSERT_TRUE(client.nack(client.pull().at(0), wire::NackReason::REQUEUE));
+    client.link.close();
+    bench.run_for(seconds(20));
+    EXPECT_TRUE(bench.seek({"g", TOPIC, {}}).is(ErrorCode::MUTATION_FENCED));
+    bench.refuses_append = nullptr;
+    bench.run_for(seconds(31));
+    EXPECT_TRUE(bench.seek({"g", TOPIC, {}}).ok());
+    EXPECT_EQ(bench.state().ack_floor, Sequence(1));
+    EXPECT_EQ(bench.letters().size(), 1u);
+}
+
 // covers DLQ-02, DUP-08
 TEST(Contract, L3_what_dies_among_dead_letters_is_parked) {
     DeliveryBench bench;

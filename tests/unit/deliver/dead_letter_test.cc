@@ -254,6 +254,18 @@ TEST(DeadLetter, is_looked_for_from_the_first_uncommitted_place_on) {
     EXPECT_EQ(world.writer.twin_next_sequence(SOURCE).value(), Sequence(2));
 }
 
+TEST(DeadLetter, is_looked_for_only_in_what_retention_has_kept) {
+    LetterWorld world;
+    const Sequence sequence = world.publish("v");
+    (void)world.start_write(death_of(sequence, GroupId(8)));
+    world.log(TWIN_FOLDER).flush();
+    world.logs.disks[TWIN_FOLDER].trimmed = {Sequence(1), LeaderEpoch(9)};
+    const auto answer = world.start_write(death_of(sequence), Try::LOOK_FOR_IT, Sequence(1));
+    world.log(TWIN_FOLDER).flush();
+    world.in_fiber([](Fiber&) {});
+    EXPECT_TRUE(is_fate(answer, Fate::WRITTEN));
+}
+
 TEST(DeadLetter, is_not_vouched_for_after_the_term) {
     LetterWorld world;
     const LetterWorld::Answer answer = world.start_write(death_of(world.publish("v")));

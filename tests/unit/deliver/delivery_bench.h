@@ -207,6 +207,11 @@ class DeliveryBench : public LoneStore {
         for (int i = 0; i < count; ++i)
             publish("m" + std::to_string(i), partition);
     }
+    Result<wire::SeekResult> seek(const wire::Seek& request) {
+        Result<wire::SeekResult> result = make_error(ErrorCode::TIMED_OUT);
+        run([&](Fiber& fiber) { result = delivery_->seek(fiber, request); });
+        return result;
+    }
     Link& connect() {
         owned_.push_back(std::make_unique<Link>(*delivery_, env().scheduler));
         links_.push_back(owned_.back().get());

@@ -96,6 +96,7 @@ struct StoredRecord {
 struct FakeLogDisk {
     std::vector<StoredRecord> records;
     std::size_t flushed_count = 0;
+    LogEnd trimmed;
 };
 
 class FakeLog : public PartitionLog {
@@ -139,6 +140,7 @@ class FakeLog : public PartitionLog {
     const std::optional<Error>& failure() const override { return failure_; }
     std::optional<Sequence> faulty_from() const override { return faulty; }
     Result<RecordBatch> read(Fiber&, Sequence from, Sequence through, std::uint64_t) override {
+        if (from <= disk_.trimmed.last) return make_error(ErrorCode::NOT_FOUND, "trimmed");
         RecordBatch batch;
         for (std::uint64_t s = from.value; s <= through.value && batch.records.size() < 100; ++s) {
             StoredRecord& stored = disk_.records[s - 1];
@@ -173,7 +175,7 @@ class FakeLog : public PartitionLog {
         return std::vector<EpochRun>{};
     }
     Result<Scrubbed> scrub(Fiber&, Sequence, std::uint64_t) override { return Scrubbed{}; }
-    LogEnd trimmed() const override { return {}; }
+    LogEnd trimmed() const override { return disk_.trimmed; }
     Result<LogStart> read_start(Fiber&) override { return make_error(ErrorCode::NOT_FOUND); }
     Sequence plan_trim(Sequence) override { return {}; }
     Sequence plan_split(Sequence) override { return {}; }

@@ -196,7 +196,12 @@ Result<void> MetadataStore::write_snapshot(Fiber& fiber, const Catalog& catalog)
     if (status_.is_quarantined() || !files_.is_open()) MORTAR_TRY(files_.begin(fiber));
     // Records after the snapshot would be taken for its continuation. Those that it covers stay until it is durable,
     // because a majority may count on this replica.
-    if (!status_.is_quarantined() && last() > through) MORTAR_TRY(truncate(fiber, through));
+    // One of another epoch in its last place was never committed, and would pass for the snapshot if that were lost.
+    const bool is_other = through > state_.committed() && last() >= through &&
+                          state_.epoch_at(through) != catalog.last_leader_epoch();
+    const Sequence keep_through = is_other ? Sequence(through.value - 1) : through;
+    if (!status_.is_quarantined() && last() > keep_through)
+        MORTAR_TRY(truncate(fiber, keep_through));
     return write_generation(fiber, catalog, {});
 }
 

@@ -479,7 +479,7 @@ TEST(MetadataReplica, filled_by_records_after_a_snapshot_that_failed_keeps_them_
     fill_by_records_after_a_failed_snapshot(Features(3));
 }
 
-TEST(MetadataReplica, does_not_take_its_uncommitted_mutation_for_a_corrupt_snapshot_of_a_peer) {
+void harm_a_snapshot_that_replaced_an_uncommitted_mutation(bool is_removed) {
     const Story own = story_of(3);
     Story committed = own.branch(2);
     Rng rng(8);
@@ -496,11 +496,22 @@ TEST(MetadataReplica, does_not_take_its_uncommitted_mutation_for_a_corrupt_snaps
     node.node.kill();
     node.node.disk().faults().fails = nullptr;
     ASSERT_TRUE(node.node.disk().durable_read("metadata/log-1.mml"));
-    ASSERT_TRUE(node.node.disk().flip_bit(
-        "metadata/" + metadata_snapshot_name(MutationId(3), LeaderEpoch(2)), 20, 1));
+    const std::string snapshot =
+        "metadata/" + metadata_snapshot_name(MutationId(3), LeaderEpoch(2));
+    ASSERT_TRUE(node.node.disk().flip_bit(snapshot, 20, 1));
     node.restart();
+    ASSERT_TRUE(node.run([&](Fiber& fiber) {
+        if (is_removed) {
+            ASSERT_TRUE(node.node.disk().remove(fiber, snapshot).ok());
+        }
+    }));
     node.reopen();
     EXPECT_TRUE(node.log->is_quarantined());
+}
+
+TEST(MetadataReplica, does_not_take_its_uncommitted_mutation_for_a_corrupt_or_lost_snapshot) {
+    harm_a_snapshot_that_replaced_an_uncommitted_mutation(false);
+    harm_a_snapshot_that_replaced_an_uncommitted_mutation(true);
 }
 
 TEST(MetadataReplica, an_older_snapshot_replaces_one_whose_installation_failed) {

@@ -106,8 +106,10 @@ Result<void> JournalCleaner::clean(Fiber& fiber) {
         if (!journal_.table_.has_changed()) return {};
         return journal_.table_.save(fiber, journal_.first_file_, journal_.file_->number());
     }
-    MORTAR_TRY(write_back(fiber));
-    MORTAR_TRY(carry_backlog(fiber));
+    if (!pass_->has_carried) {
+        MORTAR_TRY(write_back(fiber));
+        MORTAR_TRY(carry_backlog(fiber));
+    }
     MORTAR_TRY(journal_.table_.save(fiber, pass_->first_file, journal_.file_->number()));
     journal_.first_file_ = pass_->first_file;
     MORTAR_ASSERT(pass_->freed_bytes <= journal_.stats_.live_bytes);
@@ -208,6 +210,7 @@ Result<void> JournalCleaner::carry_backlog(Fiber& fiber) {
         }
     }));
     carried_bytes_ = journal_.stats_.live_bytes - live_before;
+    pass_->has_carried = true;
     return {};
 }
 

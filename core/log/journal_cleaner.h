@@ -41,6 +41,7 @@ class JournalCleaner {
         std::uint64_t stale_bytes = 0;
         bool keeps_spare = false;  // the last of those files
         std::vector<Target> targets;
+        bool has_carried = false;  // so a retry does not copy the backlog again
     };
 
     bool is_urgent() const;

@@ -14,7 +14,12 @@ Result<void> JournalFile::roll(Fiber& fiber, std::uint64_t grow_bytes_max, ByteS
     close(fiber);
     // After a failed attempt, the next one writes a new file.
     const bool reuses = std::exchange(has_spare_, false);
-    const JournalHead head{head_.number + 1, salts_.next(), end_offset_, wants_blocks_, reuses};
+    // Never after an attempt at the next file, which may have left a head that ends this one.
+    is_replaceable_ = is_replaceable_ && !reuses && wants_blocks_ == head_.has_blocks;
+    MORTAR_SOMETIMES(is_replaceable_, "journal: a file without rounds is replaced");
+    const JournalHead head{is_replaceable_ ? head_.number : head_.number + 1, salts_.next(),
+                           is_replaceable_ ? head_.previous_end : end_offset_, wants_blocks_,
+                           reuses};
     ByteVector bytes = encode_journal_head(head);
     if (!first_round.empty()) {
         // J6: only recovery repeats a round, before this process has written any.
@@ -39,7 +44,7 @@ Result<void> JournalFile::roll(Fiber& fiber, std::uint64_t grow_bytes_max, ByteS
                           .grow_bytes_max = grow_bytes_max,
                           .layout = head.layout(),
                           .overwrites = reuses});
-    is_broken_ = false;
+    is_broken_ = is_replaceable_ = false;
     return {};
 }
 
@@ -84,6 +89,9 @@ Result<void> JournalFile::write(Fiber& fiber, std::size_t sections_bytes,
     MORTAR_ASSERT(!is_broken_ && writer_->unflushed_bytes() == 0);
     Result<void> written = append_and_sync(fiber, sections_bytes, fill);
     is_broken_ = !written.ok();
+    const std::optional<Error>& failure = writer_->failure();
+    is_replaceable_ = failure && failure->code == ErrorCode::NO_SPACE && !head_.is_reused &&
+                      end_offset_ == head_.first_round_offset();
     return written;
 }
 

@@ -59,6 +59,8 @@ class JournalFile {
     std::uint64_t reused_bytes_ = 0;
     bool has_spare_ = false;
     bool is_broken_ = true;
+    // Its first round found no space. A further file for each attempt would use up what is kept for freeing the disk.
+    bool is_replaceable_ = false;
     std::unique_ptr<LogWriter> writer_;
 };
 

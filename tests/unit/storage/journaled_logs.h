@@ -8,6 +8,7 @@
 #include "core/log/journal.h"
 #include "core/log/partition_log.h"
 #include "core/log/tail_cache.h"
+#include "core/node/reserving_disk.h"
 #include "io-sim/node.h"
 #include "io-sim/stack_pool.h"
 
@@ -57,7 +58,9 @@ class JournaledLogs : public ::testing::Test {
         logs.clear();
         journal.reset();
         node.restart();
-        env.emplace(node.env());
+        const Env plain = node.env();
+        Disk& disk = reserve_bytes > 0 ? reserving.emplace(plain.disk, reserve_bytes) : plain.disk;
+        env.emplace(Env{plain.clock, plain.scheduler, plain.net, disk, plain.rng, plain.log});
         run([this](Fiber& fiber) {
             journal = std::make_unique<Journal>(*env, journal_options);
             journal->set_features(features);
@@ -111,6 +114,8 @@ class JournaledLogs : public ::testing::Test {
     sim::HeapStackPool stacks;
     sim::SimWorld world{1, stacks};
     sim::SimNode& node = world.add_node("node");
+    std::uint64_t reserve_bytes = 0;  // from the next recovery on
+    std::optional<ReservingDisk> reserving;
     std::optional<Env> env{node.env()};
     JournalOptions journal_options;
     LogOptions log_options;

@@ -154,7 +154,8 @@ Result<void> Caretaker::note_whole(Fiber& fiber, PartitionKey key) {
     MORTAR_TRY(log->make_durable(fiber));
     MORTAR_TRY(store_.clear_faulty(fiber, key));
     log = logs_.find(key);
-    if (log == nullptr || log->faulty_from()) return {};  // tended to again
+    // Tended to again. The repair may have shown that the log has lost records too.
+    if (log == nullptr || log->faulty_from() || has_mark(key) || lost_.contains(key)) return {};
     damaged_.erase(key);
     scrub_soon_.insert(key);
     scrub_wanted_.notify_all();

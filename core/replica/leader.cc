@@ -592,6 +592,17 @@ bool Leader::has_all(NodeId node) const {
            followers_[index]->lag_records == 0;
 }
 
+bool Leader::is_only_here(PartitionKey key, Sequence sequence) const {
+    const auto state = states_.find(key);
+    if (state == states_.end()) return false;
+    for (std::size_t i = 0; i < followers_.size(); ++i) {
+        const Progress& progress = state->second.progress[i];
+        if (!followers_[i]->is_installed || progress.takes_nothing || progress.sent >= sequence)
+            return false;
+    }
+    return true;
+}
+
 Sequence Leader::appended_through(PartitionKey key) const {
     const auto found = states_.find(key);
     return found == states_.end() ? base_of(key).last : found->second.counted_end;

@@ -92,6 +92,8 @@ class Leader {
     std::vector<FollowerStatus> followers() const;
     // Everything appended here is confirmed by this follower.
     bool has_all(NodeId node) const;
+    // All followers take this log, and none has been sent this record.
+    bool is_only_here(PartitionKey key, Sequence sequence) const;
     // The last record that this leader has had of the log.
     Sequence appended_through(PartitionKey key) const;
 

@@ -58,7 +58,8 @@ Result<void> LeaderRole::take_office(Fiber& fiber) {
     if (!is_leading() || signal_.is_stopping()) return {};
     if (options_.forks != nullptr) options_.forks->on_established(leader_epoch());
     replication_.take_office();
-    if (!is_leading()) return {};
+    if (!options_.is_single()) MORTAR_TRY(wait_for_metadata_commit(fiber));
+    if (!is_leading() || signal_.is_stopping()) return {};
     MORTAR_TRY(office_.take_office(fiber, leader_epoch()));
     MORTAR_SOMETIMES(!is_leading(), "node: the office was lost while it was taken");
     if (!is_leading()) return {};
@@ -103,6 +104,21 @@ Result<void> LeaderRole::wait_for_majority(Fiber& fiber) {
         }
         Result<void> waited = signal_.wait(fiber, now + HEARTBEAT_INTERVAL);
         if (waited.is(ErrorCode::CANCELLED)) return waited;
+    }
+    return {};
+}
+
+// A follower whose metadata log failed during its installation has not confirmed it. The ledger must not be read against a
+// catalog that lacks groups.
+Result<void> LeaderRole::wait_for_metadata_commit(Fiber& fiber) {
+    const MonoTime give_up_at = env_.clock.now() + INSTALL_PATIENCE;
+    while (is_leading() && !signal_.is_stopping()) {
+        const ReplicatedLog* metadata = logs_.find(METADATA_LOG);
+        if (metadata->commit_seq() >= metadata->end().last) break;
+        MORTAR_SOMETIMES(true, "node: a new leader waits for its metadata to commit");
+        Result<void> waited = signal_.wait(fiber, give_up_at);
+        if (waited.is(ErrorCode::CANCELLED)) return waited;
+        if (!waited.ok()) step_down("no follower has confirmed the metadata");
     }
     return {};
 }
@@ -170,6 +186,17 @@ Result<void> LeaderRole::resign(Fiber& fiber) {
 void LeaderRole::request_election() {
     request_ = Request::NEW_ELECTION;
     signal_.notify();
+}
+
+// A corrupt record that no follower has received cannot be repaired. It is not committed, so an election removes it.
+void LeaderRole::on_repair_failed(PartitionKey key) {
+    const ReplicatedLog* log = logs_.find(key);
+    const std::optional<Sequence> corrupt = log == nullptr ? std::nullopt : log->faulty_from();
+    if (!is_serving() || !corrupt || *corrupt <= log->commit_seq() ||
+        !replication_.is_only_here(key, *corrupt))
+        return;
+    MORTAR_SOMETIMES(true, "node: only the leader had a corrupt record");
+    request_election();
 }
 
 // For a node that can follow only in a higher epoch, or that must not follow at all.

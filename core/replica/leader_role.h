@@ -58,6 +58,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     bool holds_lease() const override;
     void step_down(std::string reason) override;
     void request_election();
+    void on_repair_failed(PartitionKey key);
 
     LeaderEpoch leader_epoch() const { return won_.leader_epoch; }
     std::vector<FollowerStatus> followers() const { return replication_.followers(); }
@@ -110,6 +111,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     void on_tick() override;
     void watch_links();
     Result<void> wait_for_majority(Fiber& fiber);
+    Result<void> wait_for_metadata_commit(Fiber& fiber);
     bool is_connected_to_all() const;
     void send_install(NodeId node);
     std::optional<NodeId> best_successor() const;

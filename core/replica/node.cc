@@ -627,7 +627,10 @@ void ReplicaNode::on_retired(PartitionKey key) {
 // The role may end while a repair is in progress, so the repair gets copies of its state.
 Result<void> ReplicaNode::repair(Fiber& fiber, PartitionKey key) {
     if (leader() == nullptr) return repair_.repair_as_follower(fiber, key);
-    return repair_.repair_as_leader(fiber, key, leader()->leader_epoch(), leader()->followers());
+    Result<void> repaired =
+        repair_.repair_as_leader(fiber, key, leader()->leader_epoch(), leader()->followers());
+    if (!repaired.ok() && leader() != nullptr) leader()->on_repair_failed(key);
+    return repaired;
 }
 
 }  // namespace mortar

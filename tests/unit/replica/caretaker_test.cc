@@ -70,5 +70,32 @@ TEST_F(CaretakerTest, a_vote_reports_a_loss_before_its_mark_is_saved) {
     });
 }
 
+TEST_F(CaretakerTest, still_repairs_a_loss_that_a_repair_has_revealed) {
+    constexpr PartitionKey LOG{TopicId(1), PartitionIndex(0)};
+    sim::SimNode& node = world.add_node("broker");
+    run_on(node, [&](Fiber& fiber) {
+        Env env = node.env();
+        testing::MemoryLogs logs;
+        logs.add(LOG, milliseconds(1));
+        const auto store = PromiseStore::open(fiber, env.disk, NodeId(1), 3).value();
+        CatchUp catch_up(env, *store, logs, nullptr);
+        int repair_count = 0;
+        Caretaker caretaker(env, logs, *store, catch_up, {.has_peers = true},
+                            [&](Fiber& own, PartitionKey key) {
+                                if (++repair_count == 1) caretaker.on_lost(key, Sequence(1));
+                                return caretaker.note_whole(own, key);
+                            });
+        ASSERT_TRUE(store->mark(fiber, {LogMark{LOG, false, Sequence(1)}}).ok());
+        caretaker.on_damaged(LOG);
+
+        caretaker.start();
+        EXPECT_TRUE(env.scheduler.sleep_until(fiber, env.clock.now() + REPAIR_RETRY * 3).ok());
+
+        EXPECT_EQ(repair_count, 2);
+        EXPECT_EQ(store->mark_of(LOG).faulty_from, Sequence(0));
+        caretaker.close(fiber);
+    });
+}
+
 }  // namespace
 }  // namespace mortar::caretaker_test

@@ -1099,6 +1099,46 @@ TEST(DamagedReplica, of_a_leader_is_repaired_from_a_follower) {
     }
 }
 
+TEST(DamagedReplica, of_a_leader_loses_a_corrupt_record_that_no_follower_has) {
+    Cluster cluster;
+    start_with_records(cluster);
+    cluster.publish();
+    cluster[0].log().rot(Sequence(21));
+    cluster.world.run_for(seconds(3));
+    cluster.publish();
+    cluster.world.run_for(seconds(1));
+    cluster.collect();
+    EXPECT_EQ(cluster.acknowledged.size(), 21u);
+    for (auto& node : cluster.nodes) {
+        EXPECT_FALSE(node->log().faulty_from());
+        cluster.expect_all_kept(node->log());
+    }
+}
+
+TEST(ReplicaNode, takes_office_only_when_the_inherited_metadata_is_committed) {
+    Cluster cluster;
+    start_with_records(cluster);
+    metadata_of(cluster[0]).append(*cluster[0].office_epoch, "a group");
+    cluster.world.run_for(seconds(1));
+    for (auto& node : cluster.nodes)
+        node->kill(false);
+    MemoryLog& failing = metadata_of(cluster[1]);
+    failing.known_durable = Sequence(0);
+    restart(cluster[0]);
+    restart(cluster[1]);
+    const MonoTime end = cluster.world.now() + seconds(5);
+    while (failing.known_durable == Sequence(0) && cluster.world.now() < end)
+        cluster.world.run_for(microseconds(10));
+    failing.fail();
+    cluster.world.run_for(milliseconds(300));
+    ASSERT_TRUE(cluster[0].replica->status().followers[0].is_installed);
+    ASSERT_EQ(metadata_of(cluster[0]).commit_seq(), Sequence(0));
+    EXPECT_FALSE(cluster[0].office_epoch);
+    failing.reopen();
+    ASSERT_TRUE(cluster.run_until([&] { return cluster.leader() != nullptr; }, seconds(1)));
+    EXPECT_EQ(metadata_of(cluster[0]).commit_seq(), Sequence(1));
+}
+
 TEST(DamagedReplica, is_whole_before_its_node_leads) {
     Cluster cluster;
     start_with_records(cluster);

@@ -5,18 +5,31 @@
 
 namespace mortar {
 namespace {
+
 constexpr std::size_t CHECKED_OFFSET = 9;
+constexpr std::size_t FILE_BYTES_MAX =
+    CHECKPOINT_BYTES + sizeof(std::uint64_t) * (1 + TRUNCATION_POINTS_MAX);
+
+std::uint8_t version_of(const Checkpoint& checkpoint) {
+    if (!checkpoint.truncation_points.empty()) return CHECKPOINT_VERSION_WITH_TRUNCATIONS;
+    return checkpoint.cut_id != 0 ? CHECKPOINT_VERSION_WITH_CUT_ID : CHECKPOINT_VERSION;
 }
 
+}  // namespace
+
 void encode_checkpoint(ByteVector& into, const Checkpoint& checkpoint) {
+    MORTAR_ASSERT(checkpoint.truncation_points.size() <= TRUNCATION_POINTS_MAX);
+    const std::uint8_t version = version_of(checkpoint);
     ByteVector checked;
     ByteWriter body(checked);
     body.id(checkpoint.next_sequence);
     body.u32(checkpoint.durable_offset);
-    if (checkpoint.cut_id != 0) body.u64(checkpoint.cut_id);
+    if (version != CHECKPOINT_VERSION) body.u64(checkpoint.cut_id);
+    for (const Sequence point : checkpoint.truncation_points)
+        body.id(point);
     ByteWriter writer(into);
     writer.bytes(as_byte_span(CHECKPOINT_MAGIC));
-    writer.u8(checkpoint.cut_id != 0 ? CHECKPOINT_VERSION_WITH_CUT_ID : CHECKPOINT_VERSION);
+    writer.u8(version);
     writer.u32(crc32c(checked));
     writer.bytes(checked);
 }
@@ -29,16 +42,20 @@ Result<Checkpoint> decode_checkpoint(ByteSpan bytes, const std::string& path) {
     Checkpoint checkpoint;
     checkpoint.next_sequence = reader.id<Sequence>();
     checkpoint.durable_offset = reader.u32();
-    const bool has_cut_id = version == CHECKPOINT_VERSION_WITH_CUT_ID;
+    const bool has_points = version == CHECKPOINT_VERSION_WITH_TRUNCATIONS;
+    const bool has_cut_id = version == CHECKPOINT_VERSION_WITH_CUT_ID || has_points;
     if (has_cut_id) checkpoint.cut_id = reader.u64();
+    while (has_points && !reader.failed() && reader.remaining() > 0 &&
+           checkpoint.truncation_points.size() < TRUNCATION_POINTS_MAX)
+        checkpoint.truncation_points.push_back(reader.id<Sequence>());
     if (as_string_view(magic) != CHECKPOINT_MAGIC) {
         return make_error(ErrorCode::CHECKSUM_MISMATCH, path + ": not a checkpoint");
     }
     if (bytes.size() > CHECKPOINT_MAGIC.size() && version != CHECKPOINT_VERSION && !has_cut_id) {
-        return unsupported_version(path, version, CHECKPOINT_VERSION_WITH_CUT_ID);
+        return unsupported_version(path, version, CHECKPOINT_VERSION_WITH_TRUNCATIONS);
     }
     if (!reader.finished() || crc32c(bytes.subspan(CHECKED_OFFSET)) != crc ||
-        checkpoint.next_sequence.value == 0) {
+        checkpoint.next_sequence.value == 0 || has_points == checkpoint.truncation_points.empty()) {
         return make_error(ErrorCode::CHECKSUM_MISMATCH, path + ": damaged checkpoint");
     }
     return checkpoint;
@@ -48,8 +65,7 @@ Result<std::optional<Checkpoint>> read_checkpoint(Fiber& fiber, Disk& disk,
                                                   const std::string& folder) {
     const std::string path = folder + "/" + std::string(CHECKPOINT_FILE_NAME);
     // One byte more than it has, to see that it ends there.
-    Result<ByteVector> bytes =
-        read_file_start(fiber, disk, path, CHECKPOINT_BYTES + sizeof(std::uint64_t) + 1);
+    Result<ByteVector> bytes = read_file_start(fiber, disk, path, FILE_BYTES_MAX + 1);
     if (bytes.is(ErrorCode::NOT_FOUND)) return std::optional<Checkpoint>();
     if (!bytes.ok()) return std::move(bytes).error();
     Result<Checkpoint> checkpoint = decode_checkpoint(*bytes, path);

@@ -1,7 +1,7 @@
 // checkpoint: MMQC, where recovery starts: everything before it is known durable.
 // Shape:   21 bytes: magic, u8 version 1, u32 crc32c of the 12 bytes after it, u64 next_sequence, u32 durable_offset: where
 //          record next_sequence - 1 ends, counted from the end of the head of the segment that holds it.
-//          Version 2, for a log with a cut_id, appends that as a u64.
+//          Version 2, for a log with a cut_id, appends that as a u64. Version 3 appends each truncation point as a u64 too.
 // Owns:    nothing.
 // Errors:  read_checkpoint: UNSUPPORTED_FORMAT naming path and version, IO_ERROR. A damaged file reads as absent: it only
 //          costs a longer recovery.
@@ -11,6 +11,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "core/env/disk.h"
 
@@ -19,12 +20,12 @@ namespace mortar {
 inline constexpr std::size_t CHECKPOINT_BYTES = 21;
 inline constexpr std::uint8_t CHECKPOINT_VERSION = 1;
 inline constexpr std::uint8_t CHECKPOINT_VERSION_WITH_CUT_ID = 2;
+inline constexpr std::uint8_t CHECKPOINT_VERSION_WITH_TRUNCATIONS = 3;
+inline constexpr std::size_t TRUNCATION_POINTS_MAX = 500;  // the file stays within a block
 inline constexpr std::string_view CHECKPOINT_MAGIC = "MMQC";
 inline constexpr std::string_view CHECKPOINT_FILE_NAME = "checkpoint.mqc";
 
 struct Checkpoint {
-    // As durable_offset, from a truncation in storage format 3: a segment begins at next_sequence.
-    static constexpr std::uint32_t SEGMENT_BEGINS = 0;
     // As durable_offset: the log has held what is before next_sequence, but recovery must read all of it.
     static constexpr std::uint32_t OFFSET_UNKNOWN = UINT32_MAX;
 
@@ -32,6 +33,9 @@ struct Checkpoint {
     std::uint32_t durable_offset = 0;
     // Drawn anew at each truncation while the journal is enabled. The journal's records of other ids are void.
     std::uint64_t cut_id = 0;
+    // In storage format 3, the bases of the segments that truncations began, ascending. Only such a segment's name hides the
+    // removed records in the file before it, so recovery must notice if it is gone.
+    std::vector<Sequence> truncation_points = {};
     bool operator==(const Checkpoint&) const = default;
 };
 

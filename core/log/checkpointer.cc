@@ -169,9 +169,9 @@ Result<void> Checkpointer::write_at(Fiber& fiber, const LogPosition& through,
         return make_error(ErrorCode::LIMIT_REACHED,
                           status_.name() + ": segment too large for a checkpoint");
     }
-    return write_checkpoint(
-        fiber, segments_.disk(), segments_.directory(),
-        {through.sequence.next(), static_cast<std::uint32_t>(durable_offset), cut_id});
+    return write_checkpoint(fiber, segments_.disk(), segments_.directory(),
+                            {through.sequence.next(), static_cast<std::uint32_t>(durable_offset),
+                             cut_id, segments_.truncation_points()});
 }
 
 // The index is only a hint: losing it costs a scan.

@@ -6,7 +6,9 @@ namespace {
 // It reads on after a corrupt record. If an older epoch follows, the records before it never belonged to this log.
 Result<void> add_epoch_runs(Fiber& fiber, Segment& segment, Sequence last,
                             std::vector<EpochRun>& runs) {
-    RecordScan scan = MORTAR_TRY(segment.scan(fiber));
+    Result<RecordScan> opened = segment.scan(fiber);
+    if (opened.is(ErrorCode::NOT_FOUND)) return {};  // that is the corruption
+    RecordScan scan = MORTAR_TRY(std::move(opened));
     Sequence expected = segment.base_sequence();
     while (expected <= last) {
         auto found = MORTAR_TRY(scan.next(fiber, expected));

@@ -44,7 +44,7 @@ void JournalTable::forget_if(const std::function<bool(PartitionKey)>& is_deleted
 
 bool JournalTable::is_saved(PartitionKey log, Sequence through) const {
     const JournalEntry* entry = find(log);
-    if (entry == nullptr || through == Sequence(0)) return true;
+    if (entry == nullptr) return true;
     return entry->saved.cut_id == entry->progress.cut_id && entry->saved.durable.last >= through;
 }
 

@@ -37,7 +37,8 @@ class LogOnDisk final : public PartitionLog {
           writer_(env, name),
           link_(options.journal, options.key, writer_, [this] { on_durable(); }),
           status_(env.log, name, writer_, corruption_of(recovered), [this] { notify_owner(); }),
-          segments_(env.disk, std::move(folder), recovered.trimmed, recovered.segments),
+          segments_(env.disk, std::move(folder), recovered.trimmed, recovered.segments,
+                    recovered.truncation_points),
           roller_(segments_, writer_, link_, options.segment_max_bytes, recovered.append_offset,
                   [this] { on_file_switched(); }),
           appender_(status_, roller_, writer_, link_, last_record_of(recovered), options,
@@ -137,6 +138,9 @@ class LogOnDisk final : public PartitionLog {
     std::uint64_t segment_max_bytes() const override { return roller_.segment_bytes_max(); }
     void limit_segments(std::uint64_t bytes) override { roller_.limit_segments(bytes); }
     std::uint64_t cut_id() const override { return link_.cut_id(); }
+    std::vector<Sequence> truncation_points() const override {
+        return segments_.truncation_points();
+    }
     bool writes_blocks() const override { return link_.writes_blocks(); }
     void skip_write_back() override { appender_.skip_write_back(); }
 

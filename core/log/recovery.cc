@@ -56,7 +56,7 @@ class Recovery {
             claim_known();
             return finish();
         }
-        if (checkpoint) MORTAR_TRY(finish_truncation(fiber, *checkpoint));
+        if (checkpoint) MORTAR_TRY(check_truncation_points(fiber, *checkpoint));
         MORTAR_TRY(find_start(fiber, checkpoint));
         while (!log_.faulty_from && !finished_)
             MORTAR_TRY(walk_segment(fiber));
@@ -251,22 +251,54 @@ class Recovery {
     }
 
     // J3: without the segment that a truncation began, the removed records would follow the kept ones again.
-    Result<void> finish_truncation(Fiber& fiber, const Checkpoint& checkpoint) {
-        const Sequence base = checkpoint.next_sequence;
-        if (checkpoint.durable_offset != Checkpoint::SEGMENT_BEGINS ||
-            listed_.back().base_sequence >= base)
-            return {};
-        // Once the manifest has the cut id, the segment has existed, and nobody knows how much it held.
-        const bool is_lost = !replay_.is_cut_id_new();
-        MORTAR_SOMETIMES(is_lost, "log: the segment of a truncation is gone");
-        MORTAR_SOMETIMES(!is_lost, "log: recovery finishes a truncation");
-        if (is_lost) {
+    Result<void> check_truncation_points(Fiber& fiber, const Checkpoint& checkpoint) {
+        for (const Sequence point : checkpoint.truncation_points) {
+            if (point <= listed_.front().base_sequence) continue;
+            log_.truncation_points.push_back(point);
+            if (listed_[segment_of(point)].base_sequence == point) continue;
+            // Until the manifest has its cut id, the node has confirmed nothing after the truncation.
+            const bool was_interrupted =
+                point == checkpoint.next_sequence && replay_.is_cut_id_new();
+            MORTAR_TRY(was_interrupted ? finish_truncation(fiber, point)
+                                       : stand_in_for_lost_segment(fiber, point));
+        }
+        return {};
+    }
+
+    Result<void> finish_truncation(Fiber& fiber, Sequence first_removed) {
+        MORTAR_SOMETIMES(true, "log: recovery finishes a truncation");
+        const Layout layout = new_layout(first_removed);
+        MORTAR_TRY(replace_segments(fiber, env_.disk, folder_, first_removed, layout));
+        while (listed_.back().base_sequence > first_removed)
+            drop_last_segment();
+        list_segment({first_removed, SEGMENT_HEAD_BYTES, true}, layout);
+        return {};
+    }
+
+    Result<void> stand_in_for_lost_segment(Fiber& fiber, Sequence base) {
+        MORTAR_SOMETIMES(true, "log: the segment of a truncation is gone");
+        const Layout layout = new_layout(base);
+        // Before other segments, one without a head makes the log corrupt from there on.
+        const bool is_last = base > listed_.back().base_sequence;
+        if (is_last) {
             raise_alarm(
                 env_.log, Alarm::LOG_TAIL_CUT,
                 {{"log", name_}, {"next_sequence", std::to_string(base.value)}, {"bytes", "0"}});
+            // V5: nobody knows how much it held.
             if (!known_.is_all && before_repair_) MORTAR_TRY(before_repair_(fiber));
+            MORTAR_TRY(create_segment(fiber, env_.disk, folder_, base, {}, layout));
         }
-        return add_empty_segment(fiber, base, false);
+        list_segment({base, is_last ? SEGMENT_HEAD_BYTES : 0, is_last}, layout);
+        return {};
+    }
+
+    // It is not the first.
+    void list_segment(const Listed& listed, const Layout& layout) {
+        const auto at = static_cast<std::ptrdiff_t>(segment_of(listed.base_sequence)) + 1;
+        log_.segments.insert(
+            log_.segments.begin() + at,
+            std::make_shared<Segment>(env_.disk, folder_, listed.base_sequence, layout));
+        listed_.insert(listed_.begin() + at, listed);
     }
 
     // The checkpoint is believed if the record before it ends where it says; else everything is read.
@@ -289,10 +321,7 @@ class Recovery {
         const std::size_t holder = segment_of(last_durable);
         if (!listed_[holder].has_head) return {};
         const auto last = MORTAR_TRY(log_.segments[holder]->locate(fiber, last_durable));
-        const bool fits =
-            last && (checkpoint->durable_offset == Checkpoint::SEGMENT_BEGINS ||
-                     last->end_offset == SEGMENT_HEAD_BYTES + checkpoint->durable_offset);
-        if (!fits) {
+        if (!last || last->end_offset != SEGMENT_HEAD_BYTES + checkpoint->durable_offset) {
             MORTAR_SOMETIMES(true, "log: checkpoint does not fit, all is read");
             return {};
         }
@@ -446,17 +475,12 @@ class Recovery {
 
     // The remains, by an empty segment: in the place of theirs when that holds no record.
     Result<void> leave_behind(Fiber& fiber, bool is_empty) {
-        MORTAR_TRY(add_empty_segment(fiber, next_, is_empty));
-        log_.append_offset = first_batch_offset(log_.segments.back()->layout());
-        return {};
-    }
-
-    Result<void> add_empty_segment(Fiber& fiber, Sequence base, bool replaces_last) {
-        const Layout layout = new_layout(base);
-        MORTAR_TRY(create_segment(fiber, env_.disk, folder_, base, {}, layout));
-        if (replaces_last) drop_last_segment();
-        log_.segments.push_back(std::make_shared<Segment>(env_.disk, folder_, base, layout));
-        listed_.push_back({base, SEGMENT_HEAD_BYTES, true});
+        const Layout layout = new_layout(next_);
+        MORTAR_TRY(create_segment(fiber, env_.disk, folder_, next_, {}, layout));
+        if (is_empty) drop_last_segment();
+        log_.segments.push_back(std::make_shared<Segment>(env_.disk, folder_, next_, layout));
+        listed_.push_back({next_, SEGMENT_HEAD_BYTES, true});
+        log_.append_offset = first_batch_offset(layout);
         return {};
     }
 

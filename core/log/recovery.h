@@ -55,10 +55,11 @@ struct RecoveredLog {
     std::uint64_t cut_tail_bytes = 0;  // left behind as torn
     std::uint64_t size_bytes = 0;
     std::uint64_t read_bytes = 0;
-    LogEnd trimmed;                       // the record before the first one
-    std::optional<std::uint64_t> cut_id;  // nothing if it was lost with the checkpoint
-    LogEnd known_stored;                  // as the journal knows it
-    JournalReplay::Records journaled;     // to be appended again
+    LogEnd trimmed;                           // the record before the first one
+    std::optional<std::uint64_t> cut_id;      // nothing if it was lost with the checkpoint
+    std::vector<Sequence> truncation_points;  // of the checkpoint, as far as they are in the log
+    LogEnd known_stored;                      // as the journal knows it
+    JournalReplay::Records journaled;         // to be appended again
 };
 
 // What a node with an enabled journal knows of the log.

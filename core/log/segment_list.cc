@@ -3,17 +3,19 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/log/checkpoint.h"
 #include "core/log/partition_log.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
 
 SegmentList::SegmentList(Disk& disk, std::string directory, const LogEnd& trimmed,
-                         Segments segments)
+                         Segments segments, std::vector<Sequence> truncation_points)
     : disk_(disk),
       directory_(std::move(directory)),
       trimmed_(trimmed),
       segments_(std::move(segments)),
+      truncation_points_(std::move(truncation_points)),
       is_directory_durable_(!segments_.empty()) {
     MORTAR_ASSERT(std::ranges::is_sorted(segments_, {}, &Segment::base_sequence));
 }
@@ -70,6 +72,15 @@ void SegmentList::trim(const LogEnd& last) {
     erase(segments_.begin(), first_after(last.last));
     MORTAR_ASSERT(empty() || segments_.front()->base_sequence() == last.last.next());
     MORTAR_SOMETIMES(empty(), "log: all of it is trimmed");
+}
+
+void SegmentList::add_truncation_point(Sequence first_removed) {
+    const Sequence first = trimmed_.last.next();
+    std::erase_if(truncation_points_,
+                  [&](Sequence point) { return point <= first || point >= first_removed; });
+    if (truncation_points_.size() == TRUNCATION_POINTS_MAX)
+        truncation_points_.erase(truncation_points_.begin());
+    if (first_removed > first) truncation_points_.push_back(first_removed);
 }
 
 void SegmentList::begin_truncation(Sequence first_removed) {

@@ -49,7 +49,8 @@ class SegmentList {
         }
     };
 
-    SegmentList(Disk& disk, std::string directory, const LogEnd& trimmed, Segments segments);
+    SegmentList(Disk& disk, std::string directory, const LogEnd& trimmed, Segments segments,
+                std::vector<Sequence> truncation_points = {});
 
     Disk& disk() const { return disk_; }
     const std::string& directory() const { return directory_; }
@@ -76,6 +77,9 @@ class SegmentList {
     // The log now starts after this record, which ends a segment.
     void trim(const LogEnd& last);
 
+    // As in the checkpoint. A new one replaces those after it.
+    const std::vector<Sequence>& truncation_points() const { return truncation_points_; }
+    void add_truncation_point(Sequence first_removed);
     // A truncation is about to replace the files of the segments from here on. If it fails, they stay in that state.
     void begin_truncation(Sequence first_removed);
     void end_truncation(const LogPosition& kept);
@@ -96,6 +100,7 @@ class SegmentList {
     std::string directory_;
     LogEnd trimmed_;
     Segments segments_;
+    std::vector<Sequence> truncation_points_;
     std::vector<Segment*> recently_read_;  // latest first
     bool is_directory_durable_;
     std::optional<Sequence> first_removed_;

@@ -106,7 +106,8 @@ Result<void> SegmentRewrite::put_in_place(Fiber& fiber) {
     // V5: a new cut id voids what the journal claims, and the old file may lack records that only the journal held.
     const bool keeps_claim = ends_earlier() && cut_id_ != 0;
     if (ends_earlier()) {
-        const Checkpoint claim{last_.next(), Checkpoint::OFFSET_UNKNOWN, cut_id_};
+        const Checkpoint claim{last_.next(), Checkpoint::OFFSET_UNKNOWN, cut_id_,
+                               truncation_points_};
         MORTAR_TRY(write_checkpoint(fiber, disk, folder_, keeps_claim ? claim : Checkpoint{}));
     }
     // A hint to places in the old file.
@@ -123,7 +124,8 @@ Result<void> SegmentRewrite::put_in_place(Fiber& fiber) {
     // Where recovery would start has moved with the records.
     return write_checkpoint(
         fiber, disk, folder_,
-        {last_.next(), static_cast<std::uint32_t>(end_offset_ - SEGMENT_HEAD_BYTES), cut_id_});
+        {last_.next(), static_cast<std::uint32_t>(end_offset_ - SEGMENT_HEAD_BYTES), cut_id_,
+         truncation_points_});
 }
 
 }  // namespace mortar

@@ -16,6 +16,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "core/env/env.h"
 #include "core/log/segment.h"
@@ -38,6 +39,9 @@ class SegmentRewrite {
     bool end_if_full(std::uint64_t segment_max_bytes);
     // Of the checkpoint that put_in_place writes. A rewrite that ends earlier is a truncation.
     void set_cut_id(std::uint64_t cut_id) { cut_id_ = cut_id; }
+    void keep_truncation_points(std::vector<Sequence> points) {
+        truncation_points_ = std::move(points);
+    }
     // Whole records, the next ones.
     Result<void> add(Fiber& fiber, ByteSpan records);
     // The file holds all that was added. Nobody sees it yet.
@@ -65,6 +69,7 @@ class SegmentRewrite {
     LeaderEpoch last_leader_epoch_;
     std::uint64_t end_offset_ = SEGMENT_HEAD_BYTES;
     std::uint64_t cut_id_ = 0;
+    std::vector<Sequence> truncation_points_;
     bool is_continued_ = false;
 };
 

@@ -70,6 +70,7 @@ Result<void> LogReopener::repair_part(Fiber& fiber, PartitionKey key, Sequence t
     if (!part || through < part->first || through > part->last) return changed_meanwhile(key);
     SegmentRewrite rewritten = MORTAR_TRY(SegmentRewrite::begin(
         fiber, env_, partition_folder(key), *part, log->cut_id(), log->writes_blocks()));
+    rewritten.keep_truncation_points(log->truncation_points());
     while (rewritten.last() < through &&
            !rewritten.end_if_full(opener_.options().segment_max_bytes)) {
         const ByteVector records = MORTAR_TRY(fetch(fiber, rewritten.last().next(), through));

@@ -90,7 +90,10 @@ TEST(StoredFormats, dead_letters_round_trip) {
 TEST(StoredFormats, fixed_size_files_round_trip) {
     Rng rng(3);
     for (int i = 0; i < 500; ++i) {
-        const Checkpoint checkpoint{Sequence(any<std::uint64_t>(rng) | 1), any<std::uint32_t>(rng)};
+        Checkpoint checkpoint{Sequence(any<std::uint64_t>(rng) | 1), any<std::uint32_t>(rng)};
+        if (i % 2 == 1) checkpoint.cut_id = any<std::uint64_t>(rng);
+        if (i % 3 == 1)
+            checkpoint.truncation_points.resize(static_cast<std::size_t>(i) + 1, Sequence(7));
         ByteVector bytes;
         encode_checkpoint(bytes, checkpoint);
         EXPECT_TRUE(decode_checkpoint(bytes, "file").value() == checkpoint);

@@ -92,6 +92,63 @@ TEST_F(Truncation, keeps_later_records_of_the_journal_when_its_segment_is_lost) 
     EXPECT_EQ(values_of(0), (Values{"first", "later"}));
 }
 
+TEST_F(Truncation, leaves_a_corrupt_log_when_its_segment_is_lost_after_a_later_checkpoint) {
+    truncate_after_the_first();
+    append_and_commit(0, "later", 2);
+    clean();
+    lose(segment(2));
+    crash_and_recover();
+    EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
+    EXPECT_EQ(logs[0]->end(), (LogEnd{Sequence(2), LeaderEpoch(2)}));
+    EXPECT_GE(uncertain_count, 1);
+}
+
+TEST_F(Truncation, leaves_a_repairable_log_when_its_segment_is_lost_before_later_ones) {
+    truncate_after_the_first();
+    append_and_commit(0, "later", 2);
+    append_and_commit(0, "removed too", 2);
+    ByteVector record;
+    run([&](Fiber& fiber) {
+        encode_record(record, logs[0]->read(fiber, Sequence(2), Sequence(2), 1)->records.front());
+        ASSERT_TRUE(logs[0]->cut(fiber, Sequence(2)).ok());
+    });
+    append_and_commit(0, "last", 3);
+    clean();
+    lose(segment(2));
+    crash_and_recover();
+    ASSERT_EQ(logs[0]->damaged_part(), (DamagedPart{Sequence(2), Sequence(2), false}));
+    run([&](Fiber& fiber) {
+        EXPECT_TRUE(logs[0]->runs_behind_damage(fiber).ok());
+        ASSERT_TRUE(create_segment(fiber, env->disk, DIRECTORY, Sequence(2), record).ok());
+    });
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"first", "later", "last"}));
+}
+
+TEST_F(Truncation, to_an_empty_log_does_not_come_undone_when_the_checkpoint_is_lost) {
+    append_and_commit(1, "removed");
+    run([this](Fiber& fiber) {
+        ASSERT_TRUE(logs[1]->cut(fiber, Sequence(0)).ok());
+        ASSERT_TRUE(logs[1]->make_durable(fiber).ok());
+    });
+    remove_files_in("topics/1/1");
+    crash_and_recover();
+    EXPECT_EQ(logs[1]->faulty_from(), Sequence(1));
+}
+
+TEST_F(Truncation, of_several_segments_that_was_interrupted_is_finished_by_recovery) {
+    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, Sequence(2)).ok()); });
+    append_and_commit(0, "removed too", 2);
+    fail_renames_to(segment(2));
+    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    node.disk().faults().fails = nullptr;
+    crash_and_recover();
+    clean();
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), Values{"first"});
+    EXPECT_EQ(uncertain_count, 0);
+}
+
 TEST_F(Truncation, that_was_interrupted_is_finished_by_recovery) {
     fail_renames_to(segment(2));
     run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });

@@ -29,6 +29,8 @@ Dumped dump_checkpoint(ByteSpan bytes, const std::string& path) {
               << " next_sequence=" << checkpoint->next_sequence.value
               << " durable_offset=" << checkpoint->durable_offset;
     if (checkpoint->cut_id != 0) std::cout << " cut_id=" << checkpoint->cut_id;
+    for (const Sequence point : checkpoint->truncation_points)
+        std::cout << " truncation_point=" << point.value;
     std::cout << "\n";
     return {};
 }

@@ -116,6 +116,13 @@ int FileCache::Use::sync() {
     return earlier != 0 ? earlier : failure;
 }
 
+int FileCache::Use::write_back() const {
+    const Descriptor own(
+        ::open(fmt::format("/proc/self/fd/{}", fd()).c_str(), O_RDONLY | O_CLOEXEC));
+    // Without a descriptor, the next sync does the work.
+    return own.get() < 0 || ::fdatasync(own.get()) == 0 ? 0 : errno;
+}
+
 void FileCache::set_limit(std::size_t descriptors_max) {
     const Lock lock(mutex_);
     MORTAR_ASSERT(descriptors_max >= DESCRIPTORS_MIN && descriptor_count_ == 0);

@@ -43,6 +43,9 @@ class FileCache {
         void note_write();
         // Blocks. Returns 0 or an errno.
         int sync();
+        // Like sync, but it may run beside one. Linux reports a write error once for each open of a file, so on the same descriptor
+        // it could take the error, and that sync would succeed for records that are not on the disk.
+        int write_back() const;
 
       private:
         friend class FileCache;

@@ -131,7 +131,13 @@ class RealFile final : public File {
     }
 
     // Only a sync makes the file system write sizes and blocks.
-    Result<void> write_back(Fiber& fiber) override { return sync_data(fiber); }
+    Result<void> write_back(Fiber& fiber) override {
+        return on_thread(fiber, [&](Use& use) -> Result<void> {
+            if (const int failure = use.write_back())
+                return disk_error(failure, "cannot sync", path_);
+            return {};
+        });
+    }
 
     Result<void> truncate(Fiber& fiber, std::uint64_t size_bytes) override {
         return on_thread(fiber, [&](Use& use) -> Result<void> {

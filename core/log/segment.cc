@@ -300,26 +300,6 @@ Result<NewSegment> create_segment(Fiber& fiber, Disk& disk, const std::string& f
     return made;
 }
 
-// It goes by what is on disk, because the segment of a torn tail is not in the list.
-Result<void> replace_segments(Fiber& fiber, Disk& disk, const std::string& directory,
-                              Sequence first_removed, const Layout& layout) {
-    std::vector<Sequence> bases{first_removed};
-    for (const DirEntry& entry : MORTAR_TRY(disk.list(fiber, directory))) {
-        const auto indexed = parse_log_file_name(entry.name, ".idx");
-        if (indexed && *indexed >= first_removed)
-            MORTAR_TRY(disk.remove(fiber, join_path(directory, entry.name)));
-        const auto base = parse_log_file_name(entry.name, ".seg");
-        if (base && *base > first_removed) bases.push_back(*base);
-    }
-    std::ranges::sort(bases);
-    MORTAR_TRY(create_segment(fiber, disk, directory, bases.back(), {}, layout));
-    for (std::size_t i = bases.size() - 1; i > 0; --i) {
-        MORTAR_TRY(publish_file(fiber, disk, directory, segment_file_name(bases[i]),
-                                segment_file_name(bases[i - 1])));
-    }
-    return {};
-}
-
 // --- Segment
 
 Result<std::shared_ptr<File>> Segment::file(Fiber& fiber) {

@@ -127,9 +127,6 @@ struct NewSegment {
 Result<NewSegment> create_segment(Fiber& fiber, Disk& disk, const std::string& folder,
                                   Sequence base_sequence, ByteSpan records,
                                   const Layout& layout = {});
-// Puts one empty segment in the place of all from first_removed on, in the steps that tail_truncator.h describes.
-Result<void> replace_segments(Fiber& fiber, Disk& disk, const std::string& directory,
-                              Sequence first_removed, const Layout& layout);
 
 // Records read together; the views borrow from owners, which hold a few blocks more than them at most, or memory that is shared.
 struct RecordBatch {

@@ -249,8 +249,28 @@ TEST(FileCache, syncs_a_dirty_file_that_must_go_and_reports_the_failure_later) {
         use.note_write();
     }
     crowd_out();
+    EXPECT_EQ(cache.use(file).value().write_back(), 0);  // it leaves the failure to the sync
     EXPECT_EQ(cache.use(file).value().sync(), EINVAL);
     EXPECT_EQ(cache.use(file).value().sync(), 0);
+    cache.drop(file);
+}
+
+// A descriptor with O_PATH fails every sync, and a new open of its file does not.
+TEST(FileCache, writes_back_through_a_descriptor_of_its_own) {
+    const testing::TempFolder folder;
+    FileCache cache;
+    const std::string path = folder.path + "/a";
+    const FileCache::Handle file = cache.open(path, O_RDWR | O_CREAT).value();
+    {
+        FileCache::Use use = cache.use(file).value();
+        const Descriptor only_path(::open(path.c_str(), O_PATH | O_CLOEXEC));
+        ASSERT_EQ(::dup2(only_path.get(), use.fd()), use.fd());
+        EXPECT_EQ(use.sync(), EBADF);
+        EXPECT_EQ(use.write_back(), 0);
+        const Descriptor failing(::open("/dev/null", O_RDWR | O_CLOEXEC));
+        ASSERT_EQ(::dup2(failing.get(), use.fd()), use.fd());
+        EXPECT_EQ(use.write_back(), EINVAL);
+    }
     cache.drop(file);
 }
 

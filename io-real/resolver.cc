@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <system_error>
 #include <utility>
 
 #include "io-real/threads.h"
@@ -64,16 +65,22 @@ Result<void> Resolver::start_lookup(const HostPort& where, const std::shared_ptr
         return make_error(ErrorCode::LIMIT_REACHED,
                           fmt::format("cannot look up {}: too many look-ups hang", where.host));
     }
+    try {
+        // Detached, because a lookup can hang for longer than the process wants to wait at its exit.
+        start_thread("resolve", [where, name, look_up = look_up_, inbox = loop_.inbox(),
+                                 loop = &loop_] {
+            inbox->post([name, loop, answer = look_up(where)] {
+                name->take(answer);
+                for (Fiber* waiter : std::exchange(name->waiters, {}))
+                    loop->wake(*waiter);
+            });
+        }).detach();
+    } catch (const std::system_error& error) {
+        return make_error(
+            ErrorCode::LIMIT_REACHED,
+            fmt::format("cannot start a thread to look up {}: {}", where.host, error.what()));
+    }
     name->is_being_looked_up = true;
-    // Detached, because a lookup can hang for longer than the process wants to wait at its exit.
-    start_thread("resolve", [where, name, look_up = look_up_, inbox = loop_.inbox(),
-                             loop = &loop_] {
-        inbox->post([name, loop, answer = look_up(where)] {
-            name->take(answer);
-            for (Fiber* waiter : std::exchange(name->waiters, {}))
-                loop->wake(*waiter);
-        });
-    }).detach();
     return {};
 }
 

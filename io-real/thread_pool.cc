@@ -1,5 +1,6 @@
 #include "io-real/thread_pool.h"
 
+#include <system_error>
 #include <utility>
 
 #include "io-real/threads.h"
@@ -53,7 +54,13 @@ void ThreadPool::submit(Job& job) {
         start = queue_.size() > asleep_ && threads_.size() < thread_count_;
     }
     if (wake) work_came_.notify_one();
-    if (start) threads_.push_back(start_thread("disk", [this] { thread_main(); }));
+    if (!start) return;
+    try {
+        threads_.push_back(start_thread("disk", [this] { thread_main(); }));
+    } catch (const std::system_error&) {
+        // At the limit of tasks, the job waits for a thread that exists.
+        if (threads_.empty()) throw;
+    }
 }
 
 void ThreadPool::thread_main() {

@@ -44,7 +44,8 @@ void JournalLink::attach(const LogProgress& progress) {
 
 void JournalLink::leave_detached(const LogProgress& claimed, const LogEnd& readable) {
     progress_ = {claimed.cut_id, readable, readable};
-    if (is_enabled()) journal_->table().at(log_).progress = claimed;
+    // Also before the journal is enabled: the log may adopt a peer's start, and lose its segments, without another open.
+    if (journal_ != nullptr) journal_->table().at(log_).progress = claimed;
 }
 
 void JournalLink::prepare_append() {

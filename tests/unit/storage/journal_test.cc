@@ -219,6 +219,32 @@ TEST_F(JournaledLogs, lose_nothing_when_the_journal_is_enabled_after_a_failed_re
     EXPECT_EQ(values_of(0), (Values{"a", "b", "c"}));
 }
 
+TEST_F(JournaledLogs, claim_in_the_manifest_what_a_corrupt_log_held_before_the_conversion) {
+    const std::string value(3000, 'x');  // one for each segment
+    for (int i = 0; i < 3; ++i)
+        append_and_commit(0, value);
+    run([&](Fiber& fiber) {
+        for (const auto& log : logs)
+            ASSERT_TRUE(log->close(fiber).ok());
+        logs.clear();
+        ASSERT_TRUE(journal->close(fiber).ok());
+        ASSERT_TRUE(node.disk().remove(fiber, "topics/1/0/" + segment_file_name(Sequence(1))).ok());
+        ASSERT_TRUE(node.disk().sync_folder(fiber, "topics/1/0").ok());
+        journal = std::make_unique<Journal>(*env, journal_options);
+        log_options.journal = journal.get();
+        log_options.key = {TopicId(1), PartitionIndex(0)};
+        logs.push_back(PartitionLog::open(fiber, *env, "topics/1/0", "1/0", log_options,
+                                          std::make_shared<TailBudget>())
+                           .value());
+        ASSERT_TRUE(journal->create(fiber).ok());
+        journal->enable();
+        ASSERT_TRUE(journal->save_progress(fiber, log_options.key, Sequence(3)).ok());
+    });
+    remove_files_in("topics/1/0");
+    crash_and_recover();
+    EXPECT_EQ(logs[0]->end().last, Sequence(3));
+}
+
 TEST_F(JournaledLogs, keep_a_record_s_extensions) {
     run([this](Fiber&) {
         Record record;

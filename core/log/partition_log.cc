@@ -263,7 +263,8 @@ Result<std::unique_ptr<PartitionLog>> PartitionLog::open(Fiber& fiber, Env& env,
         if (!recovered.faulty_from) {
             MORTAR_TRY(make_folders_durably(fiber, env.disk, folder));
             MORTAR_TRY(
-                write_checkpoint(fiber, env.disk, folder, {Sequence(1), 0, *recovered.cut_id}));
+                write_checkpoint(fiber, env.disk, folder,
+                                 {Sequence(1), 0, *recovered.cut_id, recovered.truncation_points}));
         }
     }
     if (recovered.faulty_from)

@@ -56,7 +56,7 @@ class Recovery {
             claim_known();
             return finish();
         }
-        if (checkpoint) MORTAR_TRY(check_truncation_points(fiber, *checkpoint));
+        MORTAR_TRY(check_truncation_points(fiber, checkpoint.value_or(Checkpoint{})));
         MORTAR_TRY(find_start(fiber, checkpoint));
         while (!log_.faulty_from && !finished_)
             MORTAR_TRY(walk_segment(fiber));
@@ -251,28 +251,34 @@ class Recovery {
     }
 
     // J3: without the segment that a truncation began, the removed records would follow the kept ones again.
-    Result<void> check_truncation_points(Fiber& fiber, const Checkpoint& checkpoint) {
+    Result<void> check_truncation_points(Fiber& fiber, Checkpoint checkpoint) {
+        bool was_interrupted = false;
         for (const Sequence point : checkpoint.truncation_points) {
             if (point <= listed_.front().base_sequence) continue;
+            if (listed_[segment_of(point)].base_sequence != point) {
+                // Until the manifest has its cut id, the node has confirmed nothing after the truncation.
+                was_interrupted = point == checkpoint.next_sequence && replay_.is_cut_id_new();
+                if (was_interrupted) break;
+                MORTAR_TRY(stand_in_for_lost_segment(fiber, point));
+            }
             log_.truncation_points.push_back(point);
-            if (listed_[segment_of(point)].base_sequence == point) continue;
-            // Until the manifest has its cut id, the node has confirmed nothing after the truncation.
-            const bool was_interrupted =
-                point == checkpoint.next_sequence && replay_.is_cut_id_new();
-            MORTAR_TRY(was_interrupted ? finish_truncation(fiber, point)
-                                       : stand_in_for_lost_segment(fiber, point));
         }
-        return {};
+        // The checkpoint is lost or of format 2, or has dropped points whose segments a truncation did not get to remove.
+        const bool are_unknown =
+            log_.truncation_points.empty() ? log_.cut_id != 0u : replay_.is_cut_id_new();
+        if (journaled_.writes_blocks && are_unknown) take_all_segments_for_truncation_points();
+        if (!was_interrupted) return {};
+        // To finish it would need space that a full disk does not give to segments.
+        MORTAR_SOMETIMES(true, "log: recovery abandons a truncation");
+        checkpoint.truncation_points = log_.truncation_points;
+        return write_checkpoint(fiber, env_.disk, folder_, checkpoint);
     }
 
-    Result<void> finish_truncation(Fiber& fiber, Sequence first_removed) {
-        MORTAR_SOMETIMES(true, "log: recovery finishes a truncation");
-        const Layout layout = new_layout(first_removed);
-        MORTAR_TRY(replace_segments(fiber, env_.disk, folder_, first_removed, layout));
-        while (listed_.back().base_sequence > first_removed)
-            drop_last_segment();
-        list_segment({first_removed, SEGMENT_HEAD_BYTES, true}, layout);
-        return {};
+    void take_all_segments_for_truncation_points() {
+        log_.truncation_points.clear();
+        const std::size_t count = std::min(listed_.size() - 1, TRUNCATION_POINTS_MAX);
+        for (const Listed& listed : std::span(listed_).last(count))
+            log_.truncation_points.push_back(listed.base_sequence);
     }
 
     Result<void> stand_in_for_lost_segment(Fiber& fiber, Sequence base) {
@@ -288,17 +294,11 @@ class Recovery {
             if (!known_.is_all && before_repair_) MORTAR_TRY(before_repair_(fiber));
             MORTAR_TRY(create_segment(fiber, env_.disk, folder_, base, {}, layout));
         }
-        list_segment({base, is_last ? SEGMENT_HEAD_BYTES : 0, is_last}, layout);
+        const auto at = static_cast<std::ptrdiff_t>(segment_of(base)) + 1;
+        log_.segments.insert(log_.segments.begin() + at,
+                             std::make_shared<Segment>(env_.disk, folder_, base, layout));
+        listed_.insert(listed_.begin() + at, {base, is_last ? SEGMENT_HEAD_BYTES : 0, is_last});
         return {};
-    }
-
-    // It is not the first.
-    void list_segment(const Listed& listed, const Layout& layout) {
-        const auto at = static_cast<std::ptrdiff_t>(segment_of(listed.base_sequence)) + 1;
-        log_.segments.insert(
-            log_.segments.begin() + at,
-            std::make_shared<Segment>(env_.disk, folder_, listed.base_sequence, layout));
-        listed_.insert(listed_.begin() + at, listed);
     }
 
     // The checkpoint is believed if the record before it ends where it says; else everything is read.

@@ -1,5 +1,10 @@
 #include "core/log/tail_truncator.h"
 
+#include <algorithm>
+#include <vector>
+
+#include "core/log/whole_file.h"
+
 namespace mortar {
 
 Result<void> TailTruncator::truncate(Fiber& fiber, Sequence keep_through) {
@@ -54,8 +59,7 @@ Result<void> TailTruncator::truncate_files(Fiber& fiber, const LogPosition& kept
     MORTAR_TRY(checkpointer_.write_at(fiber, kept, cut_id));
     segments_.begin_truncation(keep_through.next());
     const Layout layout = roller_.new_layout(keep_through.next());
-    MORTAR_TRY(replace_segments(fiber, segments_.disk(), segments_.directory(), keep_through.next(),
-                                layout));
+    MORTAR_TRY(replace_segments(fiber, keep_through.next(), layout));
 
     link_.end_cut(cut_id, kept.log_end());
     segments_.end_truncation(kept);
@@ -63,6 +67,28 @@ Result<void> TailTruncator::truncate_files(Fiber& fiber, const LogPosition& kept
     checkpointer_.on_truncated(keep_through);
     MORTAR_ASSERT(!appender_.cache().holds(keep_through.next()));
     status_.clear_corruption_after(keep_through);
+    return {};
+}
+
+// It goes by what is on disk, because the segment of a torn tail is not in the list.
+Result<void> TailTruncator::replace_segments(Fiber& fiber, Sequence first_removed,
+                                             const Layout& layout) {
+    Disk& disk = segments_.disk();
+    const std::string& directory = segments_.directory();
+    std::vector<Sequence> bases{first_removed};
+    for (const DirEntry& entry : MORTAR_TRY(disk.list(fiber, directory))) {
+        const auto indexed = parse_log_file_name(entry.name, ".idx");
+        if (indexed && *indexed >= first_removed)
+            MORTAR_TRY(disk.remove(fiber, join_path(directory, entry.name)));
+        const auto base = parse_log_file_name(entry.name, ".seg");
+        if (base && *base > first_removed) bases.push_back(*base);
+    }
+    std::ranges::sort(bases);
+    MORTAR_TRY(create_segment(fiber, disk, directory, bases.back(), {}, layout));
+    for (std::size_t i = bases.size() - 1; i > 0; --i) {
+        MORTAR_TRY(publish_file(fiber, disk, directory, segment_file_name(bases[i]),
+                                segment_file_name(bases[i - 1])));
+    }
     return {};
 }
 

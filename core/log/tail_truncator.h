@@ -27,6 +27,7 @@ class TailTruncator {
     Result<LogPosition> locate(Fiber& fiber, Sequence sequence);
     Result<void> locate_and_truncate(Fiber& fiber, Sequence keep_through);
     Result<void> truncate_files(Fiber& fiber, const LogPosition& kept);
+    Result<void> replace_segments(Fiber& fiber, Sequence first_removed, const Layout& layout);
 
     LogStatus& status_;
     SegmentList& segments_;

@@ -12,7 +12,7 @@ const std::vector<RareEvent>& rare_events() {
         // These show that a frozen seed still reaches its bug.
         {NONE, "log: the segment of a truncation is gone",
          "the removed records are still in the segment before it"},
-        {NONE, "log: recovery finishes a truncation", "it was interrupted after its checkpoint"},
+        {NONE, "log: recovery abandons a truncation", "it was interrupted after its checkpoint"},
         {NONE, "node: a new leader waits for its metadata to commit",
          "the metadata log of the installed follower has failed"},
         {NONE, "node: only the leader had a corrupt record", "an election removes it"},

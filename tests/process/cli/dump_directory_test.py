@@ -217,6 +217,14 @@ class DumpDirectory(unittest.TestCase):
         self.assertIn("checkpoint version=2 next_sequence=21 durable_offset=1291 cut_id=77\n", output)
         self.assertEqual(messages(output), [each for each in MESSAGES if each not in fixture.values("orders", 21, 30)])
 
+    def test_truncated_records_are_not_shown_when_the_segment_after_them_is_lost(self):
+        checkpoint = self.data / "topics/3/0/checkpoint.mqc"
+        body = checkpoint.read_bytes()[9:] + struct.pack(">QQ", 0, 11)
+        checkpoint.write_bytes(b"MMQC\3" + struct.pack(">I", crc32c(body)) + body)
+        output = self.expect_damage("00000000000000000011.seg is missing")
+        self.assertIn("truncation_point=11\n", output)
+        self.assertEqual(messages(output), [each for each in MESSAGES if each not in fixture.values("orders", 11, 30)])
+
     def test_a_segment_that_a_trim_has_left_is_ignored(self):
         shutil.copy(self.data / ORDERS_SEGMENT, self.data / "topics/1/0")
         self.assertEqual(messages(self.dump()), MESSAGES)

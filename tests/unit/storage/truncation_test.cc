@@ -136,27 +136,26 @@ TEST_F(Truncation, to_an_empty_log_does_not_come_undone_when_the_checkpoint_is_l
     EXPECT_EQ(logs[1]->faulty_from(), Sequence(1));
 }
 
-TEST_F(Truncation, of_several_segments_that_was_interrupted_is_finished_by_recovery) {
-    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, Sequence(2)).ok()); });
-    append_and_commit(0, "removed too", 2);
-    fail_renames_to(segment(2));
-    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
-    node.disk().faults().fails = nullptr;
+TEST_F(Truncation, is_remembered_after_the_corruption_of_its_checkpoint) {
+    truncate_after_the_first();
+    ASSERT_TRUE(node.disk().flip_bit(std::string(DIRECTORY) + "/checkpoint.mqc", 12, 0));
     crash_and_recover();
-    clean();
-    crash_and_recover();
-    EXPECT_EQ(values_of(0), Values{"first"});
-    EXPECT_EQ(uncertain_count, 0);
-}
-
-TEST_F(Truncation, that_was_interrupted_is_finished_by_recovery) {
-    fail_renames_to(segment(2));
-    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
-    node.disk().faults().fails = nullptr;
-    crash_and_recover();
+    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->make_durable(fiber).ok()); });
     append_and_commit(0, "later", 2);
+    lose(segment(2));
     crash_and_recover();
     EXPECT_EQ(values_of(0), (Values{"first", "later"}));
+}
+
+TEST_F(Truncation, that_was_interrupted_is_not_taken_for_a_loss) {
+    append_and_commit(0, "fourth");  // a batch of its own, which recovery copies
+    fail_renames_to(segment(2));
+    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    crash_and_recover();
+    append_and_commit(0, "later", 2);
+    clean();
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"first", "second", "third", "fourth", "later"}));
     EXPECT_EQ(uncertain_count, 0);
 }
 

@@ -4,6 +4,7 @@
 #include <functional>
 #include <iostream>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "core/log/journal_replay.h"
@@ -39,6 +40,7 @@ class LogDump {
         const Sequence first = end_.last.next();
         // A trim removes these after it has written the start file.
         std::erase_if(bases_, [first](Sequence base) { return base < first; });
+        add_lost_segments();
         for (std::size_t i = 0; i < bases_.size(); ++i)
             print_segment(i);
         require(replay_.stored().last, "its segments end", "the manifest has");
@@ -72,6 +74,20 @@ class LogDump {
         }
     }
 
+    // The file before the segment of a truncation still holds the removed records, which must not be shown.
+    void add_lost_segments() {
+        if (!checkpoint_ || bases_.empty()) return;
+        for (const Sequence point : checkpoint_->truncation_points) {
+            const auto at = std::ranges::lower_bound(bases_, point);
+            if (at == bases_.begin() || (at != bases_.end() && *at == point)) continue;
+            const bool was_interrupted =
+                point == checkpoint_->next_sequence && replay_.is_cut_id_new();
+            if (was_interrupted) continue;
+            bases_.insert(at, point);
+            lost_.insert(point);
+        }
+    }
+
     void print_segment(std::size_t i) {
         const Sequence before(bases_[i].value - 1);
         if (end_.last < before) {
@@ -81,6 +97,10 @@ class LogDump {
             end_.last = before;
         }
         const std::string path = join_path(directory_, segment_file_name(bases_[i]));
+        if (lost_.contains(bases_[i])) {
+            dumped_.add(report_damage(path + " is missing"));
+            return;
+        }
         const Result<ByteVector> bytes = read_whole(path);
         if (!bytes.ok()) {
             dumped_.add(report_unreadable(bytes.error().detail));
@@ -134,6 +154,7 @@ class LogDump {
     PartitionKey key_;
     const JournalContents& journal_;
     std::vector<Sequence> bases_;  // ascending
+    std::set<Sequence> lost_;
     std::optional<Checkpoint> checkpoint_;
     JournalReplay replay_;
     LogEnd end_;

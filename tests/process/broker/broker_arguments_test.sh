@@ -65,7 +65,8 @@ refused 2 "belongs to node 0" --config other.json
 [ "$before" = "$(tree)" ] || fail "a start that was refused changed the folder"
 
 cp -r data kept
-printf '\x63' | dd of=data/replica/state bs=1 seek=20 conv=notrunc status=none
+# In the epoch: a byte of the random cluster id may have this value already.
+printf '\x63' | dd of=data/replica/state bs=1 seek=27 conv=notrunc status=none
 before=$(tree)
 refused 4 "backup" --config broker.json
 [ "$before" = "$(tree)" ] || fail "a start on a damaged file changed the folder"

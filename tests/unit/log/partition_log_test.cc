@@ -309,14 +309,14 @@ TEST(Contract, F3_a_newer_segment_or_checkpoint_is_refused_and_nothing_is_change
         world.open();
         world.close();
         world.kill();
-        world.disk.bytes(path)[static_cast<std::size_t>(at)] = std::byte{3};
+        world.disk.bytes(path)[static_cast<std::size_t>(at)] = std::byte{4};
         const int writes = world.disk.write_count;
         world.start();
         ASSERT_TRUE(world.run([&](Fiber& fiber) {
             const auto opened = world.open_in(fiber);
             ASSERT_TRUE(opened.is(ErrorCode::UNSUPPORTED_FORMAT));
             EXPECT_NE(opened.error().detail.find(path), std::string::npos);
-            EXPECT_NE(opened.error().detail.find("version 3"), std::string::npos);
+            EXPECT_NE(opened.error().detail.find("version 4"), std::string::npos);
         }));
         EXPECT_EQ(world.disk.write_count, writes);
     }

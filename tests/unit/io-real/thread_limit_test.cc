@@ -51,8 +51,9 @@ TEST(ThreadLimit, a_disk_job_waits_for_a_thread_that_exists) {
 
 TEST(ThreadLimit, a_lookup_fails_or_gives_the_known_addresses) {
     testing::RealWorld world;
-    Resolver resolver{world.loop(),
-                      [](const HostPort&) { return NameAnswer{numeric_address({"127.0.0.2", 1})}; }};
+    Resolver resolver{world.loop(), [](const HostPort&) {
+                          return NameAnswer{numeric_address({"127.0.0.2", 1})};
+                      }};
     world.run_fiber([&](Fiber& fiber) {
         const auto resolve = [&](const char* host) {
             return resolver.resolve(fiber, {host, 1}, world.in(seconds(60)));

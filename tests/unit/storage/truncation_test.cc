@@ -159,6 +159,18 @@ TEST_F(Truncation, that_was_interrupted_is_not_taken_for_a_loss) {
     EXPECT_EQ(uncertain_count, 0);
 }
 
+// With 0 the trimmer would remember that a split frees nothing.
+TEST_F(Truncation, makes_the_log_refuse_to_weigh_a_split_meanwhile) {
+    run([this](Fiber& fiber) {
+        Result<std::uint64_t> meanwhile = 0;
+        node.scheduler().spawn(
+            "trimmer", [&](Fiber& own) { meanwhile = logs[0]->bytes_through(own, Sequence(1)); });
+        ASSERT_TRUE(logs[0]->cut(fiber, Sequence(2)).ok());
+        EXPECT_TRUE(meanwhile.is(ErrorCode::LOG_CLOSED));
+        EXPECT_GT(logs[0]->bytes_through(fiber, Sequence(1)).value(), 0u);
+    });
+}
+
 TEST_F(Truncation, reports_the_corruption_of_its_last_kept_record) {
     corrupt("second");
     run([this](Fiber& fiber) {

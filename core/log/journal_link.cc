@@ -86,6 +86,9 @@ Result<void> JournalLink::save_progress(Fiber& fiber) {
 std::uint64_t JournalLink::begin_cut(const LogEnd& kept) {
     MORTAR_ASSERT(unstored_.empty() && !is_cutting_ && kept.last <= stored().last);
     if (entry_ != nullptr) entry_->progress = {cut_id(), kept, kept};
+    // A corrupt log is detached. Without a new cut id, a manifest that is saved meanwhile would keep its old claim.
+    if (entry_ == nullptr && journal_ != nullptr && !is_enabled())
+        journal_->table().at(log_).progress = {cut_id(), {}, kept};
     is_cutting_ = true;
     return is_enabled() ? journal_->draw_cut_id() : cut_id();
 }

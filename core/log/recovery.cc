@@ -252,13 +252,13 @@ class Recovery {
 
     // J3: without the segment that a truncation began, the removed records would follow the kept ones again.
     Result<void> check_truncation_points(Fiber& fiber, Checkpoint checkpoint) {
-        bool was_interrupted = false;
         for (const Sequence point : checkpoint.truncation_points) {
             if (point <= listed_.front().base_sequence) continue;
             if (listed_[segment_of(point)].base_sequence != point) {
                 // Until the manifest has its cut id, the node has confirmed nothing after the truncation.
-                was_interrupted = point == checkpoint.next_sequence && replay_.is_cut_id_new();
-                if (was_interrupted) break;
+                was_truncation_interrupted_ =
+                    point == checkpoint.next_sequence && replay_.is_cut_id_new();
+                if (was_truncation_interrupted_) break;
                 MORTAR_TRY(stand_in_for_lost_segment(fiber, point));
             }
             log_.truncation_points.push_back(point);
@@ -267,7 +267,7 @@ class Recovery {
         const bool are_unknown =
             log_.truncation_points.empty() ? log_.cut_id != 0u : replay_.is_cut_id_new();
         if (journaled_.writes_blocks && are_unknown) take_all_segments_for_truncation_points();
-        if (!was_interrupted) return {};
+        if (!was_truncation_interrupted_) return {};
         // To finish it would need space that a full disk does not give to segments.
         MORTAR_SOMETIMES(true, "log: recovery abandons a truncation");
         checkpoint.truncation_points = log_.truncation_points;
@@ -442,7 +442,8 @@ class Recovery {
     Result<void> secure_last_batch(Fiber& fiber) {
         MORTAR_ASSERT(finished_ && segment_ + 1 == listed_.size() && batch_first_ <= next_);
         const bool is_known_durable = next_ == batch_first_ || next_ <= log_.checkpointed_next ||
-                                      next_ <= replay_.stored().last.next();
+                                      next_ <= replay_.stored().last.next() ||
+                                      was_truncation_interrupted_;
         const bool is_empty = listed_[segment_].base_sequence == next_;
         log_.next_sequence = next_;
         if (is_known_durable) {
@@ -571,6 +572,7 @@ class Recovery {
     bool has_trimmed_files_ = false;
     bool has_next_start_ = false;
     bool is_start_corrupt_ = false;
+    bool was_truncation_interrupted_ = false;  // it had synced all records, and none has followed
     RecoveredLog log_;
     std::vector<Listed> listed_;  // as log_.segments
     std::size_t segment_ = 0;     // being walked

@@ -69,6 +69,7 @@ void SegmentList::insert(std::shared_ptr<Segment> segment) {
 void SegmentList::trim(const LogEnd& last) {
     MORTAR_ASSERT(last.last > trimmed_.last);
     trimmed_ = last;
+    std::erase_if(truncation_points_, [&](Sequence point) { return point <= last.last.next(); });
     erase(segments_.begin(), first_after(last.last));
     MORTAR_ASSERT(empty() || segments_.front()->base_sequence() == last.last.next());
     MORTAR_SOMETIMES(empty(), "log: all of it is trimmed");

@@ -6,6 +6,23 @@
 #include "core/log/whole_file.h"
 
 namespace mortar {
+namespace {
+
+// The truncation drops the points from here on before it removes any file. If it is interrupted, an empty file must go on hiding
+// what a lost segment hid.
+Result<void> keep_names_of_lost_segments(Fiber& fiber, const SegmentList& segments,
+                                         Sequence first_removed) {
+    const std::vector<Sequence> points = segments.truncation_points();
+    if (points.empty() || points.back() < first_removed) return {};
+    for (const Sequence point : points) {
+        if (point < first_removed) continue;
+        const std::string path = join_path(segments.directory(), segment_file_name(point));
+        MORTAR_TRY(segments.disk().open(fiber, path, OpenMode::CREATE));
+    }
+    return segments.disk().sync_folder(fiber, segments.directory());
+}
+
+}  // namespace
 
 Result<void> TailTruncator::truncate(Fiber& fiber, Sequence keep_through) {
     if (status_.failure() || status_.is_closing()) return status_.closed_error();
@@ -50,11 +67,15 @@ Result<LogPosition> TailTruncator::locate(Fiber& fiber, Sequence sequence) {
 
 Result<void> TailTruncator::truncate_files(Fiber& fiber, const LogPosition& kept) {
     const Sequence keep_through = kept.sequence;
+    if (status_.corrupt_from())
+        MORTAR_TRY(keep_names_of_lost_segments(fiber, segments_, keep_through.next()));
     appender_.expect_truncation(kept.log_end());
     MORTAR_TRY(segments_.create_directory(fiber));
     const std::uint64_t cut_id = link_.begin_cut(kept.log_end());
     MORTAR_ASSERT(!link_.is_enabled() || cut_id != link_.cut_id());  // J3
-    if (link_.writes_blocks()) segments_.add_truncation_point(keep_through.next());
+    // Recovery tells an interrupted truncation by its new cut id, which needs the journal.
+    if (link_.writes_blocks() && link_.is_enabled())
+        segments_.add_truncation_point(keep_through.next());
     // Even if the last known checkpoint covers less: one whose write failed may be on disk all the same.
     MORTAR_TRY(checkpointer_.write_at(fiber, kept, cut_id));
     segments_.begin_truncation(keep_through.next());

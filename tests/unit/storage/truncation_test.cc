@@ -32,7 +32,7 @@ class Truncation : public JournaledLogs {
     }
     void fail_renames_to(const std::string& path) {
         node.disk().faults().fails = [path](const sim::DiskOperation& operation) {
-            return operation.op == sim::DiskOp::RENAME && operation.to_path == path;
+            return operation.op == sim::DiskOp::RENAME && operation.to_path.ends_with(path);
         };
     }
     void truncate_after_the_first() {
@@ -147,15 +147,29 @@ TEST_F(Truncation, is_remembered_after_the_corruption_of_its_checkpoint) {
     EXPECT_EQ(values_of(0), (Values{"first", "later"}));
 }
 
-TEST_F(Truncation, that_was_interrupted_is_not_taken_for_a_loss) {
-    append_and_commit(0, "fourth");  // a batch of its own, which recovery copies
-    fail_renames_to(segment(2));
+TEST_F(Truncation, that_was_interrupted_does_not_hide_a_lost_segment) {
+    truncate_after_the_first();
+    append_and_commit(0, "later", 2);
+    append_and_commit(0, "removed too", 2);
+    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, Sequence(2)).ok()); });
+    append_and_commit(0, "last", 3);
+    clean();
+    lose(segment(2));
+    crash_and_recover();
+    fail_renames_to(".seg");
+    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    crash_and_recover();
+    EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
+}
+
+TEST_F(Truncation, that_was_interrupted_is_no_loss_and_the_log_opens_without_a_new_segment) {
+    fail_renames_to(".seg");
     run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
     crash_and_recover();
     append_and_commit(0, "later", 2);
     clean();
     crash_and_recover();
-    EXPECT_EQ(values_of(0), (Values{"first", "second", "third", "fourth", "later"}));
+    EXPECT_EQ(values_of(0), (Values{"first", "second", "third", "later"}));
     EXPECT_EQ(uncertain_count, 0);
 }
 

@@ -448,6 +448,7 @@ void Consumer::on_msg(const wire::Msg& msg) {
     message.producer_id = msg.producer_id;
     message.producer_seq = msg.producer_seq;
     message.session = link_.session();
+    message.group_id = group_id_;
     message.key = as_string_view(msg.key);
     message.value = as_string_view(msg.value);
     if (msg.properties) {

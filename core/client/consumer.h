@@ -90,6 +90,7 @@ struct Message {
     std::string value;
     std::uint64_t timestamp_unix_ms = 0;  // when it was first stored; 0 from a 0.1.0 broker
     std::vector<wire::Header> headers = {};
+    GroupId group_id = {};  // changes when the group is moved
 };
 
 struct ConsumerStats {
@@ -241,6 +242,8 @@ class Consumer : private LinkHandler {
     void on_settle_refused(const Settlement& settlement, Delivery& delivery, Error why);
     void tell_refused(const Settlement& settlement, Error why);
     void confirm(const Settlement& settlement, const Delivery& delivery);
+    // The group has been moved since, and wants this message once more.
+    bool is_of_earlier_group(const Message& message) const;
     void remember_ack(PartitionIndex partition, Sequence sequence);
     static void answer_waiter(const Settlement& settlement, Result<void> result);
     // An answer of an ended session must not touch the present one.

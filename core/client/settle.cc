@@ -9,12 +9,12 @@
 namespace mortar::client {
 
 void Consumer::ack(const Message& message) {
-    remember_ack(message.partition, message.sequence);
+    if (!is_of_earlier_group(message)) remember_ack(message.partition, message.sequence);
     settle(message, {.delivery_id = message.delivery_id, .waiter = nullptr});
 }
 
 Result<void> Consumer::ack_and_wait(Fiber& fiber, const Message& message, MonoTime deadline) {
-    remember_ack(message.partition, message.sequence);
+    if (!is_of_earlier_group(message)) remember_ack(message.partition, message.sequence);
     auto waiter = std::make_shared<AckWaiter>();
     settle(message, {.delivery_id = message.delivery_id, .waiter = waiter});
     if (!waiter->result) flush_batch();
@@ -66,7 +66,7 @@ void Consumer::settle(const Message& message, Settlement settlement) {
             settlement,
             make_error(ErrorCode::CONNECTION_CLOSED,
                        "the delivery ended before it was settled; the message comes again"));
-        if (!settlement.is_nack) settle_queued_copy(message);
+        if (!settlement.is_nack && !is_of_earlier_group(message)) settle_queued_copy(message);
         return;
     }
     if (delivery->stage == Delivery::Stage::SETTLING) {
@@ -92,6 +92,10 @@ void Consumer::add_to_batch(Settlement settlement, std::size_t bytes) {
     } else if (was_empty) {
         work_.notify_one();
     }
+}
+
+bool Consumer::is_of_earlier_group(const Message& message) const {
+    return message.group_id != GroupId() && message.group_id != group_id_;
 }
 
 void Consumer::settle_queued_copy(const Message& message) {

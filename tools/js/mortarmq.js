@@ -1803,9 +1803,11 @@ class GroupMember {
     subscription.pull();
     if (!delivery) return null;
     const taken = delivery;
+    const groupId = this.#groupId;
     const message = new Message(taken.frame, (nackReason) => {
       this.#events.onSettling(message);
-      return this.#settle(deliveries, taken, nackReason);
+      // A group that was moved meanwhile wants the message once more, so this ack must not count for its copy.
+      return groupId === this.#groupId ? this.#settle(deliveries, taken, nackReason) : taken.settled ?? deliveries.settle(taken, nackReason);
     });
     return message;
   }

@@ -2639,6 +2639,8 @@ class Membership:
         self.joined_at = self.pulled_at = -math.inf  # pulled_at: when the latest PULL ended
         self.is_leaving = self._is_joining = self._is_pulling = self._is_pull_empty = False
         self._revoked: dict[int, tuple[Notice, float]] = {}
+        self._topic_id: int | None = None  # from the first subscription on
+        self._first_delivery_id = math.inf  # of this subscription
         self._failures = 0
         self._retry_at = self._renewed_at = self._sent_at = 0.0
 
@@ -2679,6 +2681,10 @@ class Membership:
         """Renews this lease alone, and makes the message count as failed if the process dies."""
         self._send(encode_settlement(delivery.message, delivery.latest_id, "progress"))
 
+    def has_delivered(self, message: Message) -> bool:
+        """A subscription to a moved group on a new leader can have the ids of an earlier one. Delivery ids only grow."""
+        return message.delivery_id >= self._first_delivery_id
+
     def leave(self, error: MortarError) -> None:
         """Ends the subscription without a failure for any message, and then the connection."""
         if self.subscription and not self.is_leaving:
@@ -2691,6 +2697,7 @@ class Membership:
             return
         if op == MSG:
             message, self._is_pull_empty = decode_message(payload), False
+            self._first_delivery_id = min(self._first_delivery_id, message.delivery_id)
             if message.partition not in self._revoked:
                 self.holdings.add(message)
             return
@@ -2716,7 +2723,7 @@ class Membership:
     def reset(self) -> None:
         self.subscription = None
         self.is_leaving = self._is_joining = self._is_pulling = False
-        self._retry_at = 0.0
+        self._retry_at, self._first_delivery_id = 0.0, math.inf
         self._revoked.clear()
         self.assignment.revoke_all()
         self.holdings.clear()
@@ -2747,15 +2754,19 @@ class Membership:
         self.link.send(self._revoked.pop(partition)[0].confirmation)
 
     def _on_looked_up(self, _context: Any, response: Response) -> None:
-        if isinstance(response, bytes):
-            self.has_reached_leader = True
-            frame = encode_sub(self._options.group, decode_topic(response).topic_id, self._options.start, self.link.version)
-            self.link.send(frame, self._on_subscribed)
-        else:
+        if not isinstance(response, bytes):
             self._on_join_failed(response)
+            return
+        self.has_reached_leader, topic_id = True, decode_topic(response).topic_id
+        # Each Client.receive names its topic anew.
+        if self._topic_id in (None, topic_id) or self._options.is_on_demand:
+            self.link.send(encode_sub(self._options.group, topic_id, self._options.start, self.link.version), self._on_subscribed, topic_id)
+        else:
+            self._on_join_failed(refusal("UNKNOWN_TOPIC", "the topic was deleted, and another one has its name"))
 
-    def _on_subscribed(self, _context: Any, response: Response) -> None:
+    def _on_subscribed(self, topic_id: int, response: Response) -> None:
         if isinstance(response, bytes):
+            self._topic_id = topic_id
             self.subscription = decode_subscription(response)
             self._is_joining, self._has_joined, self._failures = False, True, 0
             self.joined_at = self._sent_at = self._loop.now
@@ -2893,7 +2904,8 @@ class Member:
         delivery = self._group.holdings.remove(settlement.message)
         if delivery:
             settlement.delivery_id = delivery.latest_id
-        if self._group.subscription and not self._group.is_leaving and (delivery or not only_if_held):
+        may_count = delivery or (not only_if_held and self._group.has_delivered(settlement.message))
+        if self._group.subscription and not self._group.is_leaving and may_count:
             self.settler.start(settlement)
         elif settlement.promise:
             settlement.promise.set_result(False)
@@ -4056,17 +4068,16 @@ class BaseConsumer:
         callback = self._on_revoked if change.is_revoke else self._on_assigned
         return None if callback is None else callback(list(change.partitions))
 
-    def _on_handler_failed(self, error: BaseException, message: Message, on_error: ErrorHandler | None) -> bool:
-        """Counts the failure. Returns whether to go on with the next message."""
+    def _on_handler_failed(self, error: BaseException, message: Message, on_error: ErrorHandler | None) -> object:
+        """Counts the failure. Returns the result of `on_error`, or raises the error again if it ends the consumer."""
         self._handle.settle_if_held(message, "retry")
         if not isinstance(error, Exception):
-            return False
+            raise error
         if on_error:
-            on_error(error, message)
-        else:
-            logger.error("the handler failed on partition %d, sequence %d, attempt %d", message.partition, message.sequence,
-                         message.attempt, exc_info=error)
-        return True
+            return on_error(error, message)
+        logger.error("the handler failed on partition %d, sequence %d, attempt %d", message.partition, message.sequence,
+                     message.attempt, exc_info=error)
+        return None
 
 
 class LoopGuard:
@@ -4422,19 +4433,25 @@ class AsyncConsumer(BaseConsumer):
     """The calls of Consumer for asyncio, made by AsyncClient.consume."""
 
     _client: AsyncClient
+    _receive_count = 0  # that are waiting
 
     async def receive(self, timeout: float | None = None) -> Message | None:
         """The next message, or None after `timeout` seconds. Cancelling it loses no message."""
         deadline = deadline_after("timeout", timeout)
+        if self._receive_count:
+            await asyncio.sleep(0)  # one that was just cancelled runs first, and puts its message back
         while True:
             promise = self._client._promise()
             receiver = Receiver(task_taker(), deadline, promise)
+            self._receive_count += 1
             try:
                 self._handle.receive(receiver)
                 result = await promise.future
             except BaseException:
                 self._handle.withdraw(receiver)
                 raise
+            finally:
+                self._receive_count -= 1
             if not isinstance(result, Change):
                 return cast("Message | None", result)
             try:
@@ -4448,15 +4465,15 @@ class AsyncConsumer(BaseConsumer):
         return _AsyncMessageIterator(self)
 
     async def run(self, handler: Callable[[Message], object], on_error: ErrorHandler | None = None) -> None:
-        """Like Consumer.run. The handler may be a coroutine function."""
+        """Like Consumer.run. The handler and `on_error` may be coroutine functions."""
         async for message in self:
             with HandlerScope(self._handle.member):
                 try:
                     if inspect.isawaitable(result := handler(message)):
                         await result
                 except BaseException as error:
-                    if not self._on_handler_failed(error, message, on_error):
-                        raise
+                    if inspect.isawaitable(reported := self._on_handler_failed(error, message, on_error)):
+                        await reported
                 else:
                     self._handle.settle_if_held(message, "ack")
         await self.close()
@@ -4739,8 +4756,7 @@ class Consumer(BaseConsumer):
                 try:
                     _check_not_awaitable("the handler", handler(message))
                 except BaseException as error:
-                    if not self._on_handler_failed(error, message, on_error):
-                        raise
+                    self._on_handler_failed(error, message, on_error)
                 else:
                     self._handle.settle_if_held(message, "ack")
         self.close()

@@ -280,11 +280,41 @@ class Consuming(BrokerTest):
                 self.fill("a", "b")  # blocks the event loop, so the task cannot take its message
                 self.world.expect_group(in_flight=2)
                 task.cancel()
-                await asyncio.wait([task])
-                return [(await asyncio.wait_for(consumer.receive(), 60)).text for _ in range(2)]
+                return [(await consumer.receive(60)).text for _ in range(2)]
 
         self.assertEqual(asyncio.run(consume()), ["a", "b"])
         self.assertEqual(self.world.group()["dropped"], 0)
+
+    def test_on_error_may_be_a_coroutine_function(self):
+        async def consume():
+            async with mortarmq.AsyncClient(self.broker.address) as client, client.consume("t", "g") as consumer:
+                async def on_error(error, message):
+                    reported.append((type(error), message.text))
+                    await consumer.close()
+
+                await asyncio.wait_for(consumer.run(lambda _: 1 / 0, on_error), 60)
+
+        reported = []
+        self.fill("a")
+        asyncio.run(consume())
+        self.assertEqual(reported, [(ZeroDivisionError, "a")])
+
+    def test_an_ack_from_before_a_restart_and_a_seek_does_not_count(self):
+        with World(sys.argv[1], None) as world:
+            world.start()
+            world.fill("a")
+            proxy = world.proxy()
+            with mortarmq.Client(proxy.address) as client, client.consume("t", "g") as consumer:
+                earlier = consumer.receive(60)
+                proxy.outage()
+                world.nodes[0].stop()
+                world.nodes[0].start()
+                world.expect_members(0)
+                self.connect(world.nodes[0].address).seek_group("t", "g", start="earliest")
+                proxy.heal()
+                world.expect_group(in_flight=1)
+                self.assertFalse(consumer.ack(earlier))
+                self.assertTrue(consumer.ack(consumer.receive(60)))
 
     def test_the_manual(self):
         blocks = re.findall(r"^```python\n(.*?)^```", (ROOT / "docs/python.md").read_text(), re.MULTILINE | re.DOTALL)

@@ -572,6 +572,25 @@ TEST(Consumer, negotiates_anew_after_a_lost_connection_and_hands_out_no_acked_me
     EXPECT_EQ(world.partition().settled, (std::set<std::uint64_t>{1}));
 }
 
+TEST(Consumer, hands_out_a_rewound_message_although_the_earlier_one_is_acked_after_the_seek) {
+    ConsumerWorld world(1);
+    world.broker.script = [](wire::Op op, std::uint64_t number) {
+        return op == wire::Op::PULL && number == 2 ? Fault{Fault::Kind::DROP_BEFORE} : Fault{};
+    };
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        Consumer consumer(world.env(), world.link_options(), orders());
+        consumer.start();
+        const Message earlier = consumer.next(fiber).value();
+        world.broker.group_id = GroupId(2);
+        world.sleep(fiber, seconds(1));
+        EXPECT_EQ(consumer.stats().received, 2u);
+        consumer.ack(earlier);
+        EXPECT_TRUE(consumer.next(fiber, world.world.clock.now() + seconds(1)).ok());
+        EXPECT_EQ(consumer.stats().settled_again, 0u);
+        consumer.close(fiber);
+    }));
+}
+
 TEST(Consumer, subscribes_again_when_the_broker_no_longer_knows_the_member) {
     ConsumerWorld world(1);
     world.broker.script = [](wire::Op op, std::uint64_t number) {

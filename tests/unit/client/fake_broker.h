@@ -181,6 +181,7 @@ class FakeBroker {
     std::vector<wire::NackReason> nacks;
     std::uint64_t progress_count = 0;
     std::uint64_t leave_count = 0;
+    GroupId group_id{1};
     std::vector<wire::ControlAck> control_acks;
     Duration lease = seconds(30);
     std::optional<wire::SubTerms> terms;  // only reported: HEARTBEAT renews nothing here
@@ -548,7 +549,7 @@ class FakeBroker {
         wire::Notice notice;
         notice.notice_id = NoticeId(++notice_count_);
         notice.kind = kind;
-        notice.group_id = GroupId(1);
+        notice.group_id = group_id;
         notice.membership_epoch = MembershipEpoch(static_cast<std::uint32_t>(member_count_));
         notice.assignment_epoch = AssignmentEpoch(static_cast<std::uint32_t>(notice_count_));
         notice.ownership_epoch =

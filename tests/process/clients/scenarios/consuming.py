@@ -109,6 +109,20 @@ def end_of_a_consumer_reaches_the_application(world, style):
     assert consumer.expect("ended")[0]["error"]["name"] == "UNKNOWN_TOPIC"
 
 
+@scenario()
+def a_consumer_ends_although_its_deleted_topic_was_created_again(world):
+    world.start()
+    world.fill("1")
+    proxy = world.proxy()
+    consumer = world.consumer(proxy.address)
+    world.expect_group(acknowledged=1)
+    proxy.outage()
+    world.leader().cli("topics", "delete", "t", "--yes")
+    world.leader().cli("topics", "create", "t", "--partitions", "1")
+    proxy.heal()
+    assert consumer.expect("ended")[0]["error"]["name"] == "UNKNOWN_TOPIC"
+
+
 @scenario("full")
 def rolling_replacement_handles_each_message_once(world):
     world.start(partitions=16)
@@ -161,5 +175,22 @@ def a_rewound_message_is_handled_although_its_ack_was_unconfirmed(world):
     world.expect_members(0)
     world.client().call("seek", topic="t", group="g", origin="earliest")
     proxy.heal()
+    consumer.expect("message", 2)
+    world.expect_group(acknowledged=1)
+
+
+@scenario()
+def a_rewound_message_is_handled_although_its_earlier_handler_ends_after_the_seek(world):
+    world.start()
+    world.fill("hold")
+    proxy = world.proxy()
+    consumer = world.consumer(proxy.address)
+    consumer.expect_value("hold")
+    proxy.outage()
+    world.expect_members(0)
+    world.client().call("seek", topic="t", group="g", origin="earliest")
+    proxy.heal()
+    world.expect_group(in_flight=1)
+    consumer.call("release")
     consumer.expect("message", 2)
     world.expect_group(acknowledged=1)

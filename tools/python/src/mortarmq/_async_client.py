@@ -171,19 +171,25 @@ class AsyncConsumer(BaseConsumer):
     """The calls of Consumer for asyncio, made by AsyncClient.consume."""
 
     _client: AsyncClient
+    _receive_count = 0  # that are waiting
 
     async def receive(self, timeout: float | None = None) -> Message | None:
         """The next message, or None after `timeout` seconds. Cancelling it loses no message."""
         deadline = deadline_after("timeout", timeout)
+        if self._receive_count:
+            await asyncio.sleep(0)  # one that was just cancelled runs first, and puts its message back
         while True:
             promise = self._client._promise()
             receiver = Receiver(task_taker(), deadline, promise)
+            self._receive_count += 1
             try:
                 self._handle.receive(receiver)
                 result = await promise.future
             except BaseException:
                 self._handle.withdraw(receiver)
                 raise
+            finally:
+                self._receive_count -= 1
             if not isinstance(result, Change):
                 return cast("Message | None", result)
             try:
@@ -197,15 +203,15 @@ class AsyncConsumer(BaseConsumer):
         return _AsyncMessageIterator(self)
 
     async def run(self, handler: Callable[[Message], object], on_error: ErrorHandler | None = None) -> None:
-        """Like Consumer.run. The handler may be a coroutine function."""
+        """Like Consumer.run. The handler and `on_error` may be coroutine functions."""
         async for message in self:
             with HandlerScope(self._handle.member):
                 try:
                     if inspect.isawaitable(result := handler(message)):
                         await result
                 except BaseException as error:
-                    if not self._on_handler_failed(error, message, on_error):
-                        raise
+                    if inspect.isawaitable(reported := self._on_handler_failed(error, message, on_error)):
+                        await reported
                 else:
                     self._handle.settle_if_held(message, "ack")
         await self.close()

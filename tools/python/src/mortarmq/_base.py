@@ -330,17 +330,16 @@ class BaseConsumer:
         callback = self._on_revoked if change.is_revoke else self._on_assigned
         return None if callback is None else callback(list(change.partitions))
 
-    def _on_handler_failed(self, error: BaseException, message: Message, on_error: ErrorHandler | None) -> bool:
-        """Counts the failure. Returns whether to go on with the next message."""
+    def _on_handler_failed(self, error: BaseException, message: Message, on_error: ErrorHandler | None) -> object:
+        """Counts the failure. Returns the result of `on_error`, or raises the error again if it ends the consumer."""
         self._handle.settle_if_held(message, "retry")
         if not isinstance(error, Exception):
-            return False
+            raise error
         if on_error:
-            on_error(error, message)
-        else:
-            logger.error("the handler failed on partition %d, sequence %d, attempt %d", message.partition, message.sequence,
-                         message.attempt, exc_info=error)
-        return True
+            return on_error(error, message)
+        logger.error("the handler failed on partition %d, sequence %d, attempt %d", message.partition, message.sequence,
+                     message.attempt, exc_info=error)
+        return None
 
 
 class LoopGuard:

@@ -258,8 +258,7 @@ class Consumer(BaseConsumer):
                 try:
                     _check_not_awaitable("the handler", handler(message))
                 except BaseException as error:
-                    if not self._on_handler_failed(error, message, on_error):
-                        raise
+                    self._on_handler_failed(error, message, on_error)
                 else:
                     self._handle.settle_if_held(message, "ack")
         self.close()

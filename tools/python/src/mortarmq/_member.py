@@ -87,7 +87,8 @@ class Member:
         delivery = self._group.holdings.remove(settlement.message)
         if delivery:
             settlement.delivery_id = delivery.latest_id
-        if self._group.subscription and not self._group.is_leaving and (delivery or not only_if_held):
+        may_count = delivery or (not only_if_held and self._group.has_delivered(settlement.message))
+        if self._group.subscription and not self._group.is_leaving and may_count:
             self.settler.start(settlement)
         elif settlement.promise:
             settlement.promise.set_result(False)

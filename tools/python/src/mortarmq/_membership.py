@@ -10,6 +10,7 @@ from ._errors import JOIN_AGAIN, SEND_AGAIN, MortarError, Refused, describe, ref
 from ._holdings import Delivery, Holdings
 from ._link import NOT_LEADER, Link, Response
 from ._loop import Loop, logger, retry_pause
+from ._messages import Message
 from ._route import Cluster
 from ._settler import Settler
 from ._wire import (
@@ -62,6 +63,8 @@ class Membership:
         self.joined_at = self.pulled_at = -math.inf  # pulled_at: when the latest PULL ended
         self.is_leaving = self._is_joining = self._is_pulling = self._is_pull_empty = False
         self._revoked: dict[int, tuple[Notice, float]] = {}
+        self._topic_id: int | None = None  # from the first subscription on
+        self._first_delivery_id = math.inf  # of this subscription
         self._failures = 0
         self._retry_at = self._renewed_at = self._sent_at = 0.0
 
@@ -102,6 +105,10 @@ class Membership:
         """Renews this lease alone, and makes the message count as failed if the process dies."""
         self._send(encode_settlement(delivery.message, delivery.latest_id, "progress"))
 
+    def has_delivered(self, message: Message) -> bool:
+        """A subscription to a moved group on a new leader can have the ids of an earlier one. Delivery ids only grow."""
+        return message.delivery_id >= self._first_delivery_id
+
     def leave(self, error: MortarError) -> None:
         """Ends the subscription without a failure for any message, and then the connection."""
         if self.subscription and not self.is_leaving:
@@ -114,6 +121,7 @@ class Membership:
             return
         if op == MSG:
             message, self._is_pull_empty = decode_message(payload), False
+            self._first_delivery_id = min(self._first_delivery_id, message.delivery_id)
             if message.partition not in self._revoked:
                 self.holdings.add(message)
             return
@@ -139,7 +147,7 @@ class Membership:
     def reset(self) -> None:
         self.subscription = None
         self.is_leaving = self._is_joining = self._is_pulling = False
-        self._retry_at = 0.0
+        self._retry_at, self._first_delivery_id = 0.0, math.inf
         self._revoked.clear()
         self.assignment.revoke_all()
         self.holdings.clear()
@@ -170,15 +178,19 @@ class Membership:
         self.link.send(self._revoked.pop(partition)[0].confirmation)
 
     def _on_looked_up(self, _context: Any, response: Response) -> None:
-        if isinstance(response, bytes):
-            self.has_reached_leader = True
-            frame = encode_sub(self._options.group, decode_topic(response).topic_id, self._options.start, self.link.version)
-            self.link.send(frame, self._on_subscribed)
-        else:
+        if not isinstance(response, bytes):
             self._on_join_failed(response)
+            return
+        self.has_reached_leader, topic_id = True, decode_topic(response).topic_id
+        # Each Client.receive names its topic anew.
+        if self._topic_id in (None, topic_id) or self._options.is_on_demand:
+            self.link.send(encode_sub(self._options.group, topic_id, self._options.start, self.link.version), self._on_subscribed, topic_id)
+        else:
+            self._on_join_failed(refusal("UNKNOWN_TOPIC", "the topic was deleted, and another one has its name"))
 
-    def _on_subscribed(self, _context: Any, response: Response) -> None:
+    def _on_subscribed(self, topic_id: int, response: Response) -> None:
         if isinstance(response, bytes):
+            self._topic_id = topic_id
             self.subscription = decode_subscription(response)
             self._is_joining, self._has_joined, self._failures = False, True, 0
             self.joined_at = self._sent_at = self._loop.now

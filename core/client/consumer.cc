@@ -448,7 +448,6 @@ void Consumer::on_msg(const wire::Msg& msg) {
     message.producer_id = msg.producer_id;
     message.producer_seq = msg.producer_seq;
     message.session = link_.session();
-    message.group_id = group_id_;
     message.key = as_string_view(msg.key);
     message.value = as_string_view(msg.value);
     if (msg.properties) {
@@ -478,7 +477,10 @@ void Consumer::on_notice(const wire::Notice& notice) {
         return;
     }
     // The group was moved or created again, and wants those messages once more.
-    if (group_id_ != GroupId() && group_id_ != notice.group_id) unconfirmed_acks_.clear();
+    if (group_id_ != GroupId() && group_id_ != notice.group_id) {
+        unconfirmed_acks_.clear();
+        group_moved_in_session_ = link_.session();
+    }
     group_id_ = notice.group_id;
     sub_.membership_epoch = std::max(sub_.membership_epoch, notice.membership_epoch);
     sub_.assignment_epoch = std::max(sub_.assignment_epoch, notice.assignment_epoch);

@@ -90,7 +90,6 @@ struct Message {
     std::string value;
     std::uint64_t timestamp_unix_ms = 0;  // when it was first stored; 0 from a 0.1.0 broker
     std::vector<wire::Header> headers = {};
-    GroupId group_id = {};  // changes when the group is moved
 };
 
 struct ConsumerStats {
@@ -264,7 +263,8 @@ class Consumer : private LinkHandler {
     std::size_t prefetch_count_;  // so many may wait in queue_
     MonoTime prefetch_cut_at_;
     std::set<std::pair<PartitionIndex, Sequence>> unconfirmed_acks_;
-    GroupId group_id_;                   // to which they were sent
+    GroupId group_id_;  // to which they were sent
+    std::uint64_t group_moved_in_session_ = 0;
     std::size_t waiting_count_ = 0;      // fibers in next
     int subscribe_failure_count_ = 0;    // in a row
     std::optional<Error> join_refusal_;  // since the latest subscription

@@ -95,7 +95,7 @@ void Consumer::add_to_batch(Settlement settlement, std::size_t bytes) {
 }
 
 bool Consumer::is_of_earlier_group(const Message& message) const {
-    return message.group_id != GroupId() && message.group_id != group_id_;
+    return message.session < group_moved_in_session_;
 }
 
 void Consumer::settle_queued_copy(const Message& message) {

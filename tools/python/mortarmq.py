@@ -4069,10 +4069,10 @@ class BaseConsumer:
         return None if callback is None else callback(list(change.partitions))
 
     def _on_handler_failed(self, error: BaseException, message: Message, on_error: ErrorHandler | None) -> object:
-        """Counts the failure. Returns the result of `on_error`, or raises the error again if it ends the consumer."""
+        """Counts the failure. Returns the result of `on_error`, if that is called."""
         self._handle.settle_if_held(message, "retry")
         if not isinstance(error, Exception):
-            raise error
+            return None
         if on_error:
             return on_error(error, message)
         logger.error("the handler failed on partition %d, sequence %d, attempt %d", message.partition, message.sequence,
@@ -4472,7 +4472,10 @@ class AsyncConsumer(BaseConsumer):
                     if inspect.isawaitable(result := handler(message)):
                         await result
                 except BaseException as error:
-                    if inspect.isawaitable(reported := self._on_handler_failed(error, message, on_error)):
+                    reported = self._on_handler_failed(error, message, on_error)
+                    if not isinstance(error, Exception):
+                        raise
+                    if inspect.isawaitable(reported):
                         await reported
                 else:
                     self._handle.settle_if_held(message, "ack")
@@ -4757,6 +4760,8 @@ class Consumer(BaseConsumer):
                     _check_not_awaitable("the handler", handler(message))
                 except BaseException as error:
                     self._on_handler_failed(error, message, on_error)
+                    if not isinstance(error, Exception):
+                        raise
                 else:
                     self._handle.settle_if_held(message, "ack")
         self.close()

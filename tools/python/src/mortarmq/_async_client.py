@@ -210,7 +210,10 @@ class AsyncConsumer(BaseConsumer):
                     if inspect.isawaitable(result := handler(message)):
                         await result
                 except BaseException as error:
-                    if inspect.isawaitable(reported := self._on_handler_failed(error, message, on_error)):
+                    reported = self._on_handler_failed(error, message, on_error)
+                    if not isinstance(error, Exception):
+                        raise
+                    if inspect.isawaitable(reported):
                         await reported
                 else:
                     self._handle.settle_if_held(message, "ack")

@@ -331,10 +331,10 @@ class BaseConsumer:
         return None if callback is None else callback(list(change.partitions))
 
     def _on_handler_failed(self, error: BaseException, message: Message, on_error: ErrorHandler | None) -> object:
-        """Counts the failure. Returns the result of `on_error`, or raises the error again if it ends the consumer."""
+        """Counts the failure. Returns the result of `on_error`, if that is called."""
         self._handle.settle_if_held(message, "retry")
         if not isinstance(error, Exception):
-            raise error
+            return None
         if on_error:
             return on_error(error, message)
         logger.error("the handler failed on partition %d, sequence %d, attempt %d", message.partition, message.sequence,

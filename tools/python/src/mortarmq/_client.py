@@ -259,6 +259,8 @@ class Consumer(BaseConsumer):
                     _check_not_awaitable("the handler", handler(message))
                 except BaseException as error:
                     self._on_handler_failed(error, message, on_error)
+                    if not isinstance(error, Exception):
+                        raise
                 else:
                     self._handle.settle_if_held(message, "ack")
         self.close()

@@ -12,13 +12,14 @@ namespace {
 // what a lost segment hid.
 Result<void> keep_names_of_lost_segments(Fiber& fiber, const SegmentList& segments,
                                          Sequence first_removed) {
-    const std::vector<Sequence> points = segments.truncation_points();
-    if (points.empty() || points.back() < first_removed) return {};
-    for (const Sequence point : points) {
-        if (point < first_removed) continue;
-        const std::string path = join_path(segments.directory(), segment_file_name(point));
-        MORTAR_TRY(segments.disk().open(fiber, path, OpenMode::CREATE));
+    std::vector<std::string> paths;
+    for (const Sequence point : segments.truncation_points()) {
+        if (point >= first_removed)
+            paths.push_back(join_path(segments.directory(), segment_file_name(point)));
     }
+    if (paths.empty()) return {};
+    for (const std::string& path : paths)
+        MORTAR_TRY(segments.disk().open(fiber, path, OpenMode::CREATE));
     return segments.disk().sync_folder(fiber, segments.directory());
 }
 

@@ -1,7 +1,7 @@
 // Resolver looks up host names on threads of their own, and remembers each name's last addresses.
 // A name server that is slower than a caller's deadline must not keep nodes apart, so a late answer serves the next call, and
 // the last addresses stand in while a lookup is slow or fails temporarily. An answer that the name does not exist removes them.
-// Errors: ADDRESS_INVALID, TIMED_OUT, CANCELLED, and LIMIT_REACHED beyond LOOKUPS_MAX at a time.
+// Errors: ADDRESS_INVALID, TIMED_OUT, CANCELLED, and LIMIT_REACHED beyond LOOKUPS_MAX at a time or if no thread can start.
 #pragma once
 
 #include <functional>

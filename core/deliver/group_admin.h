@@ -1,6 +1,7 @@
 // GroupAdmin serves DESCRIBE of a group and SEEK.
 // A seek is decided at its mutation's turn, so it is atomic with respect to joining members and to retention.
-// Errors:   UNKNOWN_GROUP, GROUP_EXISTS_MISMATCH, those of TopicView, GroupStore and MetadataLog::propose.
+// Errors:   UNKNOWN_GROUP, GROUP_EXISTS_MISMATCH, MUTATION_FENCED (also while a partition without a position is settling a
+//           message), those of TopicView, GroupStore and MetadataLog::propose.
 // Suspends: describe, seek.
 // Durable:  a seek that returned OK.
 #pragma once

@@ -1,7 +1,8 @@
 // JournalFile writes rounds to the newest file of the journal, one at a time, and starts the next file.
 // The next file can be a freed one, the spare. A sync of blocks that a file already has writes no file system metadata.
 // Errors:   those of Disk. After a failed write or roll the file is broken: what the disk holds after its last good round is unknown, so
-//           nothing more is written until roll has fenced that off.
+//           nothing more is written until roll has fenced that off. If the file's first round found no space, roll replaces it
+//           under the same number.
 // Suspends: what takes Fiber&. The caller allows one such call at a time.
 // Durable:  a round once write returned OK; a file and its name once roll did.
 #pragma once

@@ -135,6 +135,7 @@ class PartitionLog {
     virtual Result<Scrubbed> scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes) = 0;
 
     // Takes away what stands behind keep_through (<= last_sequence()). Nobody else appends meanwhile.
+    // DAMAGED if a record that would stay is corrupt or its file is gone. The log is then faulty, and no file has changed.
     virtual Result<void> cut(Fiber& fiber, Sequence keep_through) = 0;
     // Flushes all and writes a checkpoint, or with a journal the manifest: what turns out bad later is damage. LOG_CLOSED, DAMAGED,
     // those of Disk.

@@ -2,7 +2,8 @@
 // Shape:    the records come from elsewhere, all of the segment, in order. They stand in the new file as one batch. The old
 //           file stays as it is until the new one is whole and synced, and is then replaced by its name: a crash leaves the
 //           one or the other. The new one may end earlier than the old one; then the checkpoint is taken back first, so that
-//           recovery reads everything and sees the gap to what the log still claims.
+//           recovery reads everything and sees the gap to what the log still claims. With a journal, that checkpoint still
+//           claims the records up to the new end.
 // Owns:     the new file under "<base>.seg.tmp", which the next rewrite of the segment or the log's removal clears away.
 // Errors:   add: CHECKSUM_MISMATCH (not the next records), DIVERGENT_COMMITTED (a sound record of the old file is another
 //           one), LIMIT_REACHED (the file would be too large); those of Disk. After an error of put_in_place either file may

@@ -41,8 +41,8 @@ struct LogMark {
     Sequence faulty_from;  // 0: not faulty
     bool operator==(const LogMark&) const = default;
 };
-// What to say of the copy in a promise. end: of the log, as far as it can tell. A damage above it went with the end.
-// A partition stays faulty even then: an installation may have excluded it, so that what is left need not be the leader's.
+// What to say of the copy in a promise. end: of the log, as far as it can tell. If the corrupt record went with the end, metadata is
+// uncertain. A partition stays faulty: an installation may have excluded it, so that what is left need not be the leader's.
 constexpr peer::CopyState copy_state(const LogMark& mark, Sequence end) {
     if (mark.faulty_from > end && mark.log != METADATA_LOG)
         return peer::CopyState::FAULTY_UNCERTAIN;

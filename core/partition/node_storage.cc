@@ -29,18 +29,16 @@ Result<void> reuse_file_as_commit_marker(Fiber& fiber, Env& env, const MetadataL
     return env.disk.sync_folder(fiber, file->substr(0, file->rfind('/')));
 }
 
-// A commit marker beyond the metadata says that this node has removed logs whose deletion it has yet to fetch. Its votes carry that
-// position, so these logs may look empty.
-void forget_removed_logs(Fiber& fiber, Env& env, JournalTable& table) {
-    std::set<PartitionKey> removed;
+// The logs that have no directory, although the journal says that their segments held records.
+std::set<PartitionKey> find_missing_logs(Fiber& fiber, Env& env, const JournalTable& table) {
+    std::set<PartitionKey> missing;
     for (const auto& [key, entry] : table.entries()) {
         const JournalReplay replay(entry, std::nullopt, false, true);
         if (replay.after({}).end.last >= replay.claimed().last) continue;
         if (env.disk.list(fiber, partition_folder(key)).is(ErrorCode::NOT_FOUND))
-            removed.insert(key);
+            missing.insert(key);
     }
-    MORTAR_SOMETIMES(!removed.empty(), "journal: it names a log whose deletion is not fetched yet");
-    table.forget_if([&removed](PartitionKey key) { return removed.contains(key); });
+    return missing;
 }
 
 // The table knows no files of a log that it has never opened. It saves the deletion's commit, and drops the journal's records.
@@ -101,8 +99,26 @@ Result<void> NodeStorage::open_journal(Fiber& fiber) {
     journal_.table().forget_if(
         [this](PartitionKey key) { return is_deleted_log(key, metadata_->catalog()); });
     if (metadata_->known_committed() > metadata_->end().last)
-        forget_removed_logs(fiber, env_, journal_.table());
+        MORTAR_TRY(forget_removed_logs(fiber));
     journal_.enable();
+    return {};
+}
+
+// A commit marker beyond the metadata says that this node has removed logs whose deletion it has yet to fetch. It does not say which,
+// so a missing log may also be lost: it opens empty and uncertain. If that cannot be saved, it opens as corrupt.
+Result<void> NodeStorage::forget_removed_logs(Fiber& fiber) {
+    const std::set<PartitionKey> missing = find_missing_logs(fiber, env_, journal_.table());
+    MORTAR_SOMETIMES(!missing.empty(), "journal: it names a log whose deletion is not fetched yet");
+    if (!missing.empty() && has_vote_in_cluster()) {
+        std::vector<LogMark> marks;
+        marks.reserve(missing.size());
+        for (const PartitionKey key : missing)
+            marks.push_back({key, true, {}});
+        Result<void> marked = promises_->mark(fiber, marks);
+        if (marked.is(ErrorCode::CANCELLED)) return marked;
+        if (!marked.ok()) return {};
+    }
+    journal_.table().forget_if([&missing](PartitionKey key) { return missing.contains(key); });
     return {};
 }
 

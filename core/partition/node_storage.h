@@ -62,6 +62,7 @@ class NodeStorage {
     bool has_vote_in_cluster() const;
     Result<void> mark_metadata(Fiber& fiber, Sequence faulty_from);
     Result<void> check_epoch_is_known() const;
+    Result<void> forget_removed_logs(Fiber& fiber);
     Result<void> mark_torn_tail(Fiber& fiber, PartitionKey key);
     Result<void> on_journal_loss(Fiber& fiber, JournalLoss loss, const std::string& damage);
     Result<void> save_deletion(Fiber& fiber);

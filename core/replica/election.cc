@@ -74,18 +74,20 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
     return reports;
 }
 
-Sequence metadata_commit_of(const peer::PromiseGiven& vote) {
+peer::CopyReport metadata_of(const peer::PromiseGiven& vote) {
     const auto copy = std::ranges::find(vote.copies, METADATA_LOG, &peer::CopyReport::log);
-    return copy == vote.copies.end() ? Sequence(0) : copy->commit_seq;
+    return copy == vote.copies.end() ? peer::CopyReport{} : *copy;
 }
 
-// Some voter does not have the log, and knows of later committed mutations than the one whose copy is in the way.
+// The voter whose copy is in the way has removed logs whose deletion it has yet to fetch.
+// Or another voter does not have the log, and knows of later committed mutations.
 bool may_be_deleted(const LogObstacle& obstacle,
                     const std::map<NodeId, peer::PromiseGiven>& votes) {
-    const Sequence known = metadata_commit_of(votes.at(obstacle.node_id));
+    const peer::CopyReport known = metadata_of(votes.at(obstacle.node_id));
+    if (known.commit_seq > known.end.last && !peer::is_faulty(known.state)) return true;
     return std::ranges::any_of(votes, [&](const auto& each) {
         const peer::PromiseGiven& vote = each.second;
-        return !vote.is_blank && metadata_commit_of(vote) > known &&
+        return !vote.is_blank && metadata_of(vote).commit_seq > known.commit_seq &&
                std::ranges::count(vote.copies, obstacle.log, &peer::CopyReport::log) == 0;
     });
 }

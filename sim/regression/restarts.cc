@@ -3,6 +3,7 @@
 
 #include "core/log/log_start.h"
 #include "core/log/whole_file.h"
+#include "core/replica/promise.h"
 #include "nemesis/log_files.h"
 #include "sim/regression/regression.h"
 #include "sim/regression/steps.h"
@@ -146,12 +147,21 @@ Result<void> restart_after_a_deletion_on_a_full_disk(Site& site) {
                           [&] { return disk.durable_names(started.directory).empty(); }));
     cluster.kill(full);
     disk.faults() = {};
-    cluster.isolate(full);
+    const std::vector<PathFaultId> isolation = cluster.isolate(full);
     cluster.start(full);
     MORTAR_TRY(step_until(cluster, "the node starts", [&] { return full.is_ready(); }));
     const std::optional<TopicStatus> topic = full.broker()->topic(SCRIPT_TOPIC);
-    return cluster.expect(topic && !topic->partitions.at(0).is_quarantined,
-                          "a log that was removed is not reported as lost");
+    MORTAR_TRY(cluster.expect(topic && !topic->partitions.at(0).is_quarantined,
+                              "a log that was removed is not reported as lost"));
+    const Promise state = MORTAR_TRY(decode_promise(disk.durable_read("replica/state").value()));
+    MORTAR_TRY(cluster.expect(std::ranges::count(state.marks, LogMark{started.log, true, {}}) == 1,
+                              "a missing log, which may be removed or lost, is uncertain"));
+    cluster.kill(*started.leader);
+    cluster.heal(isolation);
+    MORTAR_TRY(cluster.await_leader(seconds(10)));
+    cluster.start(*started.leader);
+    MORTAR_TRY(cluster.await_healthy());
+    return {};
 }
 
 }  // namespace mortar::sim

@@ -54,6 +54,12 @@ Result<void> Journal::recover(Fiber& fiber, const BeforeRepair& before_repair) {
     table_.load(found.manifest, std::move(found.sections));
     file_.emplace(env_, found.manifest.last_file, found.end_offset);
     file_->use_blocks(features_.block_layout);
+    Result<void> rolled = file_->roll(fiber, options_.file_bytes, found.last_round);
+    if (!rolled.is(ErrorCode::NO_SPACE)) return rolled;
+    // A round that carries records forward can be as large as the journal. Its originals either still count, or are freed.
+    MORTAR_SOMETIMES(true, "journal: a start has no space to repeat the last round");
+    MORTAR_TRY(remove_journal_files_before(fiber, env_.disk, first_file_));
+    if (found.is_last_round_redundant) found.last_round.clear();
     return file_->roll(fiber, options_.file_bytes, found.last_round);
 }
 

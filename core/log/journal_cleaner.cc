@@ -225,11 +225,7 @@ Result<void> JournalCleaner::remove_freed_files(Fiber& fiber) {
     // J1: a durable manifest says that these files are not needed, and the one being written is not among them.
     MORTAR_ASSERT(journal_.first_file_ <= journal_.table_.saved_first_file());
     MORTAR_ASSERT(journal_.first_file_ <= journal_.file_->number());
-    for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, JOURNAL_DIRECTORY))) {
-        const std::optional<std::uint64_t> number = parse_journal_file_name(entry.name);
-        if (number && *number < journal_.first_file_)
-            MORTAR_TRY(env_.disk.remove(fiber, join_path(JOURNAL_DIRECTORY, entry.name)));
-    }
+    MORTAR_TRY(remove_journal_files_before(fiber, env_.disk, journal_.first_file_));
     has_freed_files_ = false;
     return {};
 }

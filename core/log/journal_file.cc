@@ -115,4 +115,13 @@ void JournalFile::close(Fiber& fiber) {
     writer_.reset();
 }
 
+Result<void> remove_journal_files_before(Fiber& fiber, Disk& disk, std::uint64_t first_file) {
+    for (const DirEntry& entry : MORTAR_TRY(disk.list(fiber, JOURNAL_DIRECTORY))) {
+        const std::optional<std::uint64_t> number = parse_journal_file_name(entry.name);
+        if (number && *number < first_file)
+            MORTAR_TRY(disk.remove(fiber, join_path(JOURNAL_DIRECTORY, entry.name)));
+    }
+    return {};
+}
+
 }  // namespace mortar

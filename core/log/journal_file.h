@@ -65,4 +65,7 @@ class JournalFile {
     std::unique_ptr<LogWriter> writer_;
 };
 
+// first_file: that of a durable manifest.
+Result<void> remove_journal_files_before(Fiber& fiber, Disk& disk, std::uint64_t first_file);
+
 }  // namespace mortar

@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <memory>
 #include <optional>
+#include <set>
+#include <span>
+#include <tuple>
 #include <utility>
 
 #include "core/log/whole_file.h"
@@ -11,6 +14,20 @@ namespace mortar {
 namespace {
 
 constexpr std::uint64_t JOURNAL_READ_BYTES_MAX = std::uint64_t{4} << 30;
+
+// A log has one record for each cut id, sequence and epoch, so equal bounds mean equal records.
+bool are_last_redundant(std::span<const JournalSection> sections, std::size_t count) {
+    const auto bounds_of = [](const JournalSection& each) {
+        return std::tuple(each.log, each.cut_id, each.previous.last, each.last.last,
+                          each.last.leader_epoch);
+    };
+    std::set<decltype(bounds_of(sections.front()))> unmatched;
+    for (const JournalSection& section : sections.last(count))
+        unmatched.insert(bounds_of(section));
+    for (const JournalSection& section : sections.first(sections.size() - count))
+        unmatched.erase(bounds_of(section));
+    return unmatched.empty();
+}
 
 class JournalReader {
   public:
@@ -43,6 +60,7 @@ class JournalReader {
         std::uint64_t file_offset = 0;
         ByteSpan bytes;
         std::uint64_t next_offset = 0;
+        std::size_t section_count = 0;
     };
 
     void note(JournalLoss loss, std::string damage) {
@@ -115,7 +133,8 @@ class JournalReader {
             }
             found_.round_bytes +=
                 layout.has_blocks() ? block_ceil(round->bytes.size()) : round->bytes.size();
-            last = {at, round->bytes, layout.batch_start_after(at + round->bytes.size())};
+            last = {at, round->bytes, layout.batch_start_after(at + round->bytes.size()),
+                    round->sections.size()};
             MORTAR_ASSERT(last.next_offset > at && layout.is_aligned(last.next_offset));
             at = last.next_offset;
         }
@@ -134,6 +153,7 @@ class JournalReader {
         const LastRound last = read_rounds(file, UNKNOWN_END);
         found_.last_round.assign(last.bytes.begin(), last.bytes.end());
         found_.end_offset = last.file_offset;
+        found_.is_last_round_redundant = are_last_redundant(found_.sections, last.section_count);
         // J6: exactly what the next file repeats is left out of this one.
         MORTAR_ASSERT(found_.last_round.empty() == (found_.end_offset == last.next_offset));
         MORTAR_SOMETIMES(file.head.is_reused, "journal: a start finds a reused file");

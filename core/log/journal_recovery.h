@@ -26,6 +26,8 @@ struct RecoveredJournal {
     std::vector<JournalSection> sections;  // oldest first
     // The last round may be only in the page cache, so the next file must repeat it.
     ByteVector last_round;
+    // It only carries records forward that earlier rounds still hold.
+    bool is_last_round_redundant = false;
     // Where the last file ends without that round.
     std::uint64_t end_offset = FIRST_ROUND_OFFSET;
     std::uint64_t round_bytes = 0;

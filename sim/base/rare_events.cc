@@ -12,6 +12,9 @@ const std::vector<RareEvent>& rare_events() {
         // These show that a frozen seed still reaches its bug.
         {NONE, "log: the segment of a truncation is gone",
          "the removed records are still in the segment before it"},
+        {NONE, "log: its truncation points are lost", "the replica becomes uncertain"},
+        {NONE, "journal: a start has no space to repeat the last round",
+         "it frees old files, and leaves out a round that they hold"},
         {NONE, "log: recovery abandons a truncation", "it was interrupted after its checkpoint"},
         {NONE, "node: a new leader waits for its metadata to commit",
          "the metadata log of the installed follower has failed"},

@@ -37,6 +37,15 @@ class JournalBacklog : public JournaledLogs {
         EXPECT_GE(bytes, BACKLOG_BYTES);
     }
 
+    void crash_on_a_full_disk_after_a_copy() {
+        clean();
+        ASSERT_GE(journal->stats().written_bytes, BACKLOG_BYTES);
+        node.disk().faults() = {};
+        node.disk().faults().capacity_bytes = node.disk().used_bytes() + BACKLOG_BYTES * 9 / 10;
+        reserve_bytes = 0;
+        crash_and_recover();
+    }
+
     static constexpr PartitionKey KEY{TopicId(1), PartitionIndex(0)};
 };
 
@@ -57,6 +66,22 @@ TEST_F(JournalBacklog, is_copied_once_while_the_manifest_cannot_be_saved) {
     clean();
     EXPECT_GE(journal->stats().written_bytes, BACKLOG_BYTES);
     EXPECT_LT(journal->stats().written_bytes, 2 * BACKLOG_BYTES);
+    expect_nothing_lost();
+}
+
+TEST_F(JournalBacklog, does_not_keep_a_full_node_from_starting_before_the_manifest_is_saved) {
+    node.disk().faults().fails = [](const sim::DiskOperation& operation) {
+        return operation.op == sim::DiskOp::RENAME && operation.to_path.ends_with(MANIFEST_NAME);
+    };
+    crash_on_a_full_disk_after_a_copy();
+    expect_nothing_lost();
+}
+
+TEST_F(JournalBacklog, does_not_keep_a_full_node_from_starting_before_its_old_file_is_removed) {
+    node.disk().faults().fails = [](const sim::DiskOperation& operation) {
+        return operation.op == sim::DiskOp::REMOVE && operation.path.ends_with(".jnl");
+    };
+    crash_on_a_full_disk_after_a_copy();
     expect_nothing_lost();
 }
 

@@ -8,12 +8,9 @@ namespace mortar {
 
 JournalReplay::JournalReplay(const JournalEntry& entry, const std::optional<Checkpoint>& checkpoint,
                              bool has_checkpoint_file, bool may_be_truncated) {
-    const bool was_truncated =
-        entry.progress.cut_id != 0 ||
-        std::ranges::any_of(entry.backlog, [](const auto& section) { return section.cut_id != 0; });
     if (checkpoint) {
         cut_id_ = checkpoint->cut_id;
-    } else if (may_be_truncated && (has_checkpoint_file || was_truncated)) {
+    } else if (may_be_truncated && (has_checkpoint_file || entry.was_truncated())) {
         cut_id_.reset();
     }
     const auto counts = [this](std::uint64_t cut_id) { return cut_id_.value_or(cut_id) == cut_id; };

@@ -7,6 +7,11 @@
 
 namespace mortar {
 
+bool JournalEntry::was_truncated() const {
+    return progress.cut_id != 0 ||
+           std::ranges::any_of(backlog, [](const auto& section) { return section.cut_id != 0; });
+}
+
 void JournalTable::load(const Manifest& manifest, std::vector<JournalSection> sections) {
     for (const auto& [log, progress] : manifest.logs) {
         JournalEntry& entry = entries_[log];

@@ -23,6 +23,8 @@ struct JournalEntry {
     JournalLink* link = nullptr;
     // Otherwise they are here, oldest first.
     std::vector<JournalSection> backlog;
+
+    bool was_truncated() const;
 };
 
 class JournalTable {

@@ -263,22 +263,34 @@ class Recovery {
             }
             log_.truncation_points.push_back(point);
         }
+        if (!journaled_.writes_blocks) return {};
         // The checkpoint is lost or of format 2, or has dropped points whose segments a truncation did not get to remove.
-        const bool are_unknown =
+        const bool may_lack_points =
             log_.truncation_points.empty() ? log_.cut_id != 0u : replay_.is_cut_id_new();
-        if (journaled_.writes_blocks && are_unknown) take_all_segments_for_truncation_points();
-        if (!was_truncation_interrupted_) return {};
-        // To finish it would need space that a full disk does not give to segments.
-        MORTAR_SOMETIMES(true, "log: recovery abandons a truncation");
+        const bool has_added = may_lack_points && add_later_segments_as_truncation_points();
+        // V5: a lost segment would now go unnoticed, and removed records could stand in the place of confirmed ones.
+        const bool are_points_lost = !log_.cut_id && journaled_.entry->was_truncated();
+        MORTAR_SOMETIMES(are_points_lost, "log: its truncation points are lost");
+        if (are_points_lost && !known_.is_all && before_repair_) MORTAR_TRY(before_repair_(fiber));
+        // To finish the truncation would need space that a full disk does not give to segments.
+        MORTAR_SOMETIMES(was_truncation_interrupted_, "log: recovery abandons a truncation");
+        // Once the manifest has the cut id, the next recovery believes the checkpoint's points.
+        const bool must_save = has_added && replay_.is_cut_id_new();
+        if (!was_truncation_interrupted_ && !must_save) return {};
         checkpoint.truncation_points = log_.truncation_points;
         return write_checkpoint(fiber, env_.disk, folder_, checkpoint);
     }
 
-    void take_all_segments_for_truncation_points() {
-        log_.truncation_points.clear();
-        const std::size_t count = std::min(listed_.size() - 1, TRUNCATION_POINTS_MAX);
-        for (const Listed& listed : std::span(listed_).last(count))
-            log_.truncation_points.push_back(listed.base_sequence);
+    // Those after the last known point. False if there is none.
+    bool add_later_segments_as_truncation_points() {
+        std::vector<Sequence>& points = log_.truncation_points;
+        const Sequence last_known = points.empty() ? listed_.front().base_sequence : points.back();
+        for (const Listed& listed : listed_) {
+            if (listed.base_sequence > last_known) points.push_back(listed.base_sequence);
+        }
+        if (points.size() > TRUNCATION_POINTS_MAX)
+            points.erase(points.begin(), points.end() - TRUNCATION_POINTS_MAX);
+        return listed_.back().base_sequence > last_known;
     }
 
     Result<void> stand_in_for_lost_segment(Fiber& fiber, Sequence base) {

@@ -1,4 +1,5 @@
 // Truncations, and repairs that end earlier, when they are interrupted or meet corruption.
+#include "core/log/checkpoint.h"
 #include "core/log/segment_rewrite.h"
 #include "tests/unit/storage/journaled_logs.h"
 
@@ -145,6 +146,68 @@ TEST_F(Truncation, is_remembered_after_the_corruption_of_its_checkpoint) {
     lose(segment(2));
     crash_and_recover();
     EXPECT_EQ(values_of(0), (Values{"first", "later"}));
+}
+
+TEST_F(Truncation, makes_the_log_uncertain_when_its_segment_and_its_checkpoint_are_lost) {
+    truncate_after_the_first();
+    append_and_commit(0, "later", 2);
+    lose(segment(2));
+    lose(std::string(DIRECTORY) + "/checkpoint.mqc");
+    crash_and_recover();
+    EXPECT_EQ(uncertain_count, 1);
+}
+
+TEST_F(Truncation, is_remembered_after_an_earlier_cut_of_the_same_log_was_interrupted) {
+    truncate_after_the_first();
+    append_and_commit(0, "later", 2);
+    append_and_commit(0, "removed too", 2);
+    run([this](Fiber& fiber) {
+        ASSERT_TRUE(logs[0]->cut(fiber, Sequence(2)).ok());
+        ASSERT_TRUE(logs[0]->make_durable(fiber).ok());
+    });
+    fail_renames_to(".seg");
+    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    node.disk().faults().fails = nullptr;
+    crash_and_recover();
+    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->make_durable(fiber).ok()); });
+    lose(segment(3));
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"first", "later"}));
+    EXPECT_EQ(uncertain_count, 1);
+}
+
+TEST_F(Truncation, that_stopped_between_its_renames_leaves_an_intact_log) {
+    for (std::uint64_t kept = 3; kept <= 4; ++kept) {
+        append_and_commit(0, "removed", kept);
+        run([&](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, Sequence(kept)).ok()); });
+        append_and_commit(0, "kept", kept + 1);
+    }
+    fail_renames_to(segment(2));
+    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    node.disk().faults().fails = nullptr;
+    for (int start = 0; start < 2; ++start) {
+        crash_and_recover();
+        EXPECT_EQ(values_of(0), (Values{"first", "second", "third"}));
+        clean();
+    }
+    EXPECT_EQ(uncertain_count, 0);
+}
+
+TEST_F(Truncation, keeps_only_the_latest_points) {
+    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->make_durable(fiber).ok()); });
+    for (std::uint64_t kept = 4; kept <= TRUNCATION_POINTS_MAX + 4; ++kept) {
+        append_and_commit(0, "kept", kept);
+        append_and_commit(0, "removed", kept);
+        run([&](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, Sequence(kept)).ok()); });
+    }
+    crash_and_recover();
+    run([this](Fiber& fiber) {
+        const Checkpoint saved = read_checkpoint(fiber, env->disk, DIRECTORY).value().value();
+        ASSERT_EQ(saved.truncation_points.size(), TRUNCATION_POINTS_MAX);
+        EXPECT_EQ(saved.truncation_points.front(), Sequence(6));
+    });
+    EXPECT_EQ(logs[0]->end().last, Sequence(TRUNCATION_POINTS_MAX + 4));
+    EXPECT_EQ(uncertain_count, 0);
 }
 
 TEST_F(Truncation, that_was_interrupted_does_not_hide_a_lost_segment) {

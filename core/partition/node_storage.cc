@@ -105,7 +105,7 @@ Result<void> NodeStorage::open_journal(Fiber& fiber) {
 }
 
 // A commit marker beyond the metadata says that this node has removed logs whose deletion it has yet to fetch. It does not say which,
-// so a missing log may also be lost: it opens empty and uncertain. If that cannot be saved, it opens as corrupt.
+// so a missing log may also be lost: it opens empty and uncertain. If that cannot be saved, it counts as lost.
 Result<void> NodeStorage::forget_removed_logs(Fiber& fiber) {
     const std::set<PartitionKey> missing = find_missing_logs(fiber, env_, journal_.table());
     MORTAR_SOMETIMES(!missing.empty(), "journal: it names a log whose deletion is not fetched yet");

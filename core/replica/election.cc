@@ -79,16 +79,22 @@ peer::CopyReport metadata_of(const peer::PromiseGiven& vote) {
     return copy == vote.copies.end() ? peer::CopyReport{} : *copy;
 }
 
-// The voter whose copy is in the way has removed logs whose deletion it has yet to fetch.
-// Or another voter does not have the log, and knows of later committed mutations.
+// Its commit marker is beyond its metadata.
+bool has_removed_unknown_logs(const peer::CopyReport& metadata) {
+    return metadata.commit_seq > metadata.end.last && !peer::is_faulty(metadata.state);
+}
+
+// Some voter may have removed the log, or does not have it and knows of later committed mutations than the one whose copy is in the way.
 bool may_be_deleted(const LogObstacle& obstacle,
                     const std::map<NodeId, peer::PromiseGiven>& votes) {
-    const peer::CopyReport known = metadata_of(votes.at(obstacle.node_id));
-    if (known.commit_seq > known.end.last && !peer::is_faulty(known.state)) return true;
+    const Sequence known = metadata_of(votes.at(obstacle.node_id)).commit_seq;
     return std::ranges::any_of(votes, [&](const auto& each) {
         const peer::PromiseGiven& vote = each.second;
-        return !vote.is_blank && metadata_of(vote).commit_seq > known.commit_seq &&
-               std::ranges::count(vote.copies, obstacle.log, &peer::CopyReport::log) == 0;
+        const peer::CopyReport metadata = metadata_of(vote);
+        const bool lacks_log =
+            std::ranges::count(vote.copies, obstacle.log, &peer::CopyReport::log) == 0;
+        return !vote.is_blank &&
+               (has_removed_unknown_logs(metadata) || (lacks_log && metadata.commit_seq > known));
     });
 }
 

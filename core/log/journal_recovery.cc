@@ -1,11 +1,10 @@
 #include "core/log/journal_recovery.h"
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <span>
-#include <tuple>
 #include <utility>
 
 #include "core/log/whole_file.h"
@@ -15,18 +14,36 @@ namespace {
 
 constexpr std::uint64_t JOURNAL_READ_BYTES_MAX = std::uint64_t{4} << 30;
 
-// A log has one record for each cut id, sequence and epoch, so equal bounds mean equal records.
+// The records after the first sequence, up to the second.
+using Range = std::pair<Sequence, Sequence>;
+
+std::vector<Range> merge_ranges(std::vector<Range> ranges) {
+    std::ranges::sort(ranges);
+    std::vector<Range> merged;
+    for (const Range& range : ranges) {
+        if (merged.empty() || range.first > merged.back().second) merged.push_back(range);
+        merged.back().second = std::max(merged.back().second, range.second);
+    }
+    return merged;
+}
+
+// Whether the other sections hold every record of the last `count` ones, which may have other bounds.
 bool are_last_redundant(std::span<const JournalSection> sections, std::size_t count) {
-    const auto bounds_of = [](const JournalSection& each) {
-        return std::tuple(each.log, each.cut_id, each.previous.last, each.last.last,
-                          each.last.leader_epoch);
-    };
-    std::set<decltype(bounds_of(sections.front()))> unmatched;
-    for (const JournalSection& section : sections.last(count))
-        unmatched.insert(bounds_of(section));
-    for (const JournalSection& section : sections.first(sections.size() - count))
-        unmatched.erase(bounds_of(section));
-    return unmatched.empty();
+    using History = std::pair<PartitionKey, std::uint64_t>;  // a log and a cut id
+    std::map<History, std::vector<Range>> ranges;
+    for (const JournalSection& each : sections.last(count))
+        ranges.try_emplace({each.log, each.cut_id});
+    for (const JournalSection& each : sections.first(sections.size() - count)) {
+        if (const auto found = ranges.find({each.log, each.cut_id}); found != ranges.end())
+            found->second.emplace_back(each.previous.last, each.last.last);
+    }
+    for (auto& [history, earlier] : ranges)
+        earlier = merge_ranges(std::move(earlier));
+    return std::ranges::all_of(sections.last(count), [&ranges](const JournalSection& each) {
+        return std::ranges::any_of(ranges.at({each.log, each.cut_id}), [&each](const auto& range) {
+            return range.first <= each.previous.last && each.last.last <= range.second;
+        });
+    });
 }
 
 class JournalReader {
@@ -154,7 +171,7 @@ class JournalReader {
         found_.last_round.assign(last.bytes.begin(), last.bytes.end());
         found_.end_offset = last.file_offset;
         found_.is_last_round_redundant = are_last_redundant(found_.sections, last.section_count);
-        // J6: exactly what the next file repeats is left out of this one.
+        // J6: exactly the last round is left out of this file.
         MORTAR_ASSERT(found_.last_round.empty() == (found_.end_offset == last.next_offset));
         MORTAR_SOMETIMES(file.head.is_reused, "journal: a start finds a reused file");
         if (is_clean_journal_end(*file.bytes, last.next_offset, file.head)) return;

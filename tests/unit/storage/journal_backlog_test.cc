@@ -37,6 +37,12 @@ class JournalBacklog : public JournaledLogs {
         EXPECT_GE(bytes, BACKLOG_BYTES);
     }
 
+    void fail_to_save_the_manifest() {
+        node.disk().faults().fails = [](const sim::DiskOperation& operation) {
+            return operation.op == sim::DiskOp::RENAME &&
+                   operation.to_path.ends_with(MANIFEST_NAME);
+        };
+    }
     void crash_on_a_full_disk_after_a_copy() {
         clean();
         ASSERT_GE(journal->stats().written_bytes, BACKLOG_BYTES);
@@ -60,9 +66,7 @@ TEST_F(JournalBacklog, that_finds_no_space_does_not_use_up_the_rest) {
 }
 
 TEST_F(JournalBacklog, is_copied_once_while_the_manifest_cannot_be_saved) {
-    node.disk().faults().fails = [](const sim::DiskOperation& operation) {
-        return operation.op == sim::DiskOp::RENAME && operation.to_path.ends_with(MANIFEST_NAME);
-    };
+    fail_to_save_the_manifest();
     clean();
     EXPECT_GE(journal->stats().written_bytes, BACKLOG_BYTES);
     EXPECT_LT(journal->stats().written_bytes, 2 * BACKLOG_BYTES);
@@ -70,10 +74,23 @@ TEST_F(JournalBacklog, is_copied_once_while_the_manifest_cannot_be_saved) {
 }
 
 TEST_F(JournalBacklog, does_not_keep_a_full_node_from_starting_before_the_manifest_is_saved) {
-    node.disk().faults().fails = [](const sim::DiskOperation& operation) {
-        return operation.op == sim::DiskOp::RENAME && operation.to_path.ends_with(MANIFEST_NAME);
-    };
+    fail_to_save_the_manifest();
     crash_on_a_full_disk_after_a_copy();
+    expect_nothing_lost();
+}
+
+// Its records came in several rounds, and are carried as one section.
+TEST_F(JournalBacklog, of_a_closed_log_does_not_keep_a_full_node_from_starting) {
+    for (const char* value : {"first", "second"})
+        append_and_commit(2, value);
+    run([this](Fiber& fiber) {
+        logs[2]->skip_write_back();
+        ASSERT_TRUE(logs[2]->close(fiber).ok());
+    });
+    ASSERT_EQ(journal->table().find({TopicId(1), PartitionIndex(2)})->backlog.size(), 1u);
+    fail_to_save_the_manifest();
+    crash_on_a_full_disk_after_a_copy();
+    EXPECT_EQ(values_of(2), (Values{"first", "second"}));
     expect_nothing_lost();
 }
 

@@ -61,6 +61,7 @@ class Recovery {
         while (!log_.faulty_from && !finished_)
             MORTAR_TRY(walk_segment(fiber));
         if (!log_.faulty_from) take_journaled();
+        if (!log_.faulty_from && are_points_lost()) check_for_removed_records();
         if (log_.faulty_from) MORTAR_TRY(find_claim(fiber));
         MORTAR_SOMETIMES(has_remains_ && known_.is_all, "log: torn tail that was never told");
         MORTAR_SOMETIMES(has_remains_ && log_.faulty_from, "log: torn tail behind damage");
@@ -268,10 +269,10 @@ class Recovery {
         const bool may_lack_points =
             log_.truncation_points.empty() ? log_.cut_id != 0u : replay_.is_cut_id_new();
         const bool has_added = may_lack_points && add_later_segments_as_truncation_points();
-        // V5: a lost segment would now go unnoticed, and removed records could stand in the place of confirmed ones.
-        const bool are_points_lost = !log_.cut_id && journaled_.entry->was_truncated();
-        MORTAR_SOMETIMES(are_points_lost, "log: its truncation points are lost");
-        if (are_points_lost && !known_.is_all && before_repair_) MORTAR_TRY(before_repair_(fiber));
+        // V5: a lost segment would now go unnoticed.
+        MORTAR_SOMETIMES(are_points_lost(), "log: its truncation points are lost");
+        if (are_points_lost() && !known_.is_all && before_repair_)
+            MORTAR_TRY(before_repair_(fiber));
         // To finish the truncation would need space that a full disk does not give to segments.
         MORTAR_SOMETIMES(was_truncation_interrupted_, "log: recovery abandons a truncation");
         // Once the manifest has the cut id, the next recovery believes the checkpoint's points.
@@ -279,6 +280,22 @@ class Recovery {
         if (!was_truncation_interrupted_ && !must_save) return {};
         checkpoint.truncation_points = log_.truncation_points;
         return write_checkpoint(fiber, env_.disk, folder_, checkpoint);
+    }
+
+    bool are_points_lost() const {
+        return journaled_.writes_blocks && !log_.cut_id && journaled_.entry->was_truncated();
+    }
+
+    // Without the points, only the journal can show that the last records are not removed ones whose next segment is lost.
+    void check_for_removed_records() {
+        const JournalEntry& entry = *journaled_.entry;
+        const JournalReplay confirmed(entry, Checkpoint{.cut_id = entry.progress.cut_id}, true,
+                                      true);
+        const LogEnd end{Sequence(next_.value - 1), log_.last_leader_epoch};
+        if (end == confirmed.claimed() || end.last < listed_.back().base_sequence) return;
+        MORTAR_SOMETIMES(true, "log: it may end with truncated records");
+        found_damage(end.last,
+                     "its checkpoint is lost, and its last records may be truncated ones");
     }
 
     // Those after the last known point. False if there is none.

@@ -31,34 +31,49 @@ class TruncatedCluster(ClusterCase):
         (self.truncated,) = (log for log in logs if f"truncation_point={POINT}\n" in dump(log))
         self.segment = self.truncated / f"{POINT:020}.seg"
 
-    def stored(self):
-        return self.cli("consume", fixture.TOPIC, "--last", "10").splitlines()
+    def lose_segment_and_checkpoint(self):
+        self.segment.unlink()
+        (self.truncated / "checkpoint.mqc").unlink()
 
     def expect_all_replicas_whole(self):
-        self.cluster.start()
-        self.assertEqual(self.stored(), MESSAGES)
+        wait_until(lambda: all(node.status().get("status") == "healthy" for node in self.cluster.nodes), "healthy nodes")
+        self.assertEqual(self.cli("consume", fixture.TOPIC, "--last", "10").splitlines(), MESSAGES)
         for node in self.cluster.nodes:
             node.process.terminate()
             self.assertEqual(node.process.wait(), 0)
             self.assertEqual(re.findall(r"^record .* value=(.*)", dump(node.data / fixture.LOG_DIRECTORY), re.MULTILINE), MESSAGES)
 
     def test_they_open_whole(self):
+        self.cluster.start()
         self.expect_all_replicas_whole()
         self.assertNotIn("log_cut", self.cluster.logs())
 
     def test_the_removed_records_stay_away_when_the_next_segment_is_lost(self):
         self.segment.unlink()
+        self.cluster.start()
         self.expect_all_replicas_whole()
 
-    def test_the_replica_is_quarantined_when_its_checkpoint_is_lost_too(self):
-        self.segment.unlink()
-        (self.truncated / "checkpoint.mqc").unlink()
+    def test_an_election_repairs_the_replica_when_its_checkpoint_is_lost_too(self):
+        self.lose_segment_and_checkpoint()
+        self.cluster.start()
+        self.expect_all_replicas_whole()
+
+    def test_a_follower_that_returns_to_the_same_leader_quarantines_it_until_the_next_election(self):
+        (follower,) = (node for node in self.cluster.nodes if self.truncated.is_relative_to(node.data))
         for node in self.cluster.nodes:
-            node.start()
-        self.assertEqual(self.stored(), MESSAGES)
-        wait_until(lambda: "log_left_aside" in self.cluster.logs(), "the quarantine")
-        (quarantined,) = (node for node in self.cluster.nodes if self.truncated.is_relative_to(node.data))
-        self.assertEqual(quarantined.status()["status"], "soft")
+            if node is not follower:
+                node.start()
+        leader = self.cluster.leader()
+        follower.start()
+        wait_until(lambda: follower.status().get("status") == "healthy", "the third node")
+        follower.kill()
+        self.lose_segment_and_checkpoint()
+        follower.start()
+        wait_until(lambda: "IN_SYNC_REPLICAS_NOT_ENOUGH" in follower.log.read_text(), "the comparison with the leader")
+        wait_until(lambda: follower.status().get("status") == "soft", "the health of a node that needs repair")
+        leader.kill()
+        leader.start()
+        self.expect_all_replicas_whole()
 
 
 if __name__ == "__main__":

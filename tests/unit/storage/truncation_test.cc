@@ -148,13 +148,31 @@ TEST_F(Truncation, is_remembered_after_the_corruption_of_its_checkpoint) {
     EXPECT_EQ(values_of(0), (Values{"first", "later"}));
 }
 
-TEST_F(Truncation, makes_the_log_uncertain_when_its_segment_and_its_checkpoint_are_lost) {
+TEST_F(Truncation, leaves_a_corrupt_log_when_its_segment_and_its_checkpoint_are_lost) {
     truncate_after_the_first();
     append_and_commit(0, "later", 2);
     lose(segment(2));
     lose(std::string(DIRECTORY) + "/checkpoint.mqc");
     crash_and_recover();
+    EXPECT_EQ(logs[0]->faulty_from(), Sequence(3));
     EXPECT_EQ(uncertain_count, 1);
+}
+
+TEST_F(Truncation, without_later_records_leaves_a_corrupt_log_when_both_files_are_lost) {
+    truncate_after_the_first();
+    lose(segment(2));
+    lose(std::string(DIRECTORY) + "/checkpoint.mqc");
+    crash_and_recover();
+    EXPECT_EQ(logs[0]->faulty_from(), Sequence(3));
+}
+
+TEST_F(Truncation, leaves_a_usable_log_when_only_its_checkpoint_is_lost) {
+    truncate_after_the_first();
+    append_and_commit(0, "later", 2);
+    clean();
+    lose(std::string(DIRECTORY) + "/checkpoint.mqc");
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"first", "later"}));
 }
 
 TEST_F(Truncation, is_remembered_after_an_earlier_cut_of_the_same_log_was_interrupted) {

@@ -339,6 +339,24 @@ std::vector<SeenRecord> LogFollower::advance(const Image& image) {
     return found;
 }
 
+std::optional<std::uint64_t> LogFollower::masked_by_journal(const Image& image) const {
+    const auto last = std::find_if(segments_.rbegin(), segments_.rend(),
+                                   [](const auto& each) { return each.second.is_listed; });
+    if (last == segments_.rend() || !records_.contains(journaled_from_)) return std::nullopt;
+    const auto& [path, segment] = *last;
+    const std::uint64_t end_mark_at = skip_gap_and_mark(segment.offset, 0) - BLOCK_MARK_BYTES;
+    for (std::uint64_t offset = segment.offset;;) {
+        const std::vector<std::byte> window = image.read(path, offset, WINDOW_BYTES_MAX);
+        if (window.empty()) return std::nullopt;
+        for (const std::byte each : window) {
+            const bool is_mark = segment.has_blocks && offset >= end_mark_at &&
+                                 offset < end_mark_at + BLOCK_MARK_BYTES;
+            if (each != std::byte{0} && !is_mark) return journaled_from_;
+            ++offset;
+        }
+    }
+}
+
 void LogFollower::add_trimmed(const Image& image, std::vector<SeenRecord>& found) {
     if (start_.sequence == 0 || image.trimmed == nullptr) return;
     const auto removed = image.trimmed->find(log_of_folder(folder_).value());

@@ -95,6 +95,8 @@ class LogFollower {
     // Reads what is new in the image; returns the records found since.
     std::vector<SeenRecord> advance(const Image& image);
     const std::map<std::uint64_t, SeenRecord>& records() const { return records_; }
+    // The first record that was taken from the journal although the last segment goes on, unreadably, where it would be.
+    std::optional<std::uint64_t> masked_by_journal(const Image& image) const;
     void forget();
     void forget_from(std::uint64_t base_sequence);
     // Keeps the first segments, as long as the image has them as they were read last. Returns the sequence from which on it has

@@ -50,6 +50,10 @@ Sequence LogViews::durable_through(BrokerNode& broker, PartitionKey key) const {
             partition_folder(key.topic_id.value, key.partition.value) + "/start.mqs";
         if (!image.read(start, 0, 1).empty() && read_start_file(image, start).sequence == 0)
             return Sequence(0);
+        // The journal's copy of a corrupt record is no repair: the cleaner frees it, for the segment is believed to have it.
+        const auto masked = durable_copy(broker, key).log.masked_by_journal(image);
+        MORTAR_SOMETIMES(masked.has_value(), "observer: the journal masks a corrupt segment");
+        if (masked) return Sequence(*masked - 1);
     }
     std::uint64_t through = 0;
     for (const auto& [sequence, record] : durable_copy(broker, key).log.records()) {

@@ -25,6 +25,10 @@ std::string text_of(const Error& error) {
     return error.detail.empty() ? std::string(error_name(error.code)) : error.detail;
 }
 
+bool is_of_another(const Identity& identity, const ClusterId& cluster_id) {
+    return identity.cluster_id != ClusterId{} && identity.cluster_id != cluster_id;
+}
+
 }  // namespace
 
 class Channel final : public PeerChannel {
@@ -141,9 +145,8 @@ const Identity* PeerLinks::identity_of(NodeId peer) const {
 void PeerLinks::set_cluster_id(const ClusterId& cluster_id) {
     if (std::exchange(options_.identity.cluster_id, cluster_id) == cluster_id) return;
     for (const auto& [node_id, peer] : peers_) {
-        if (peer.identity == nullptr) continue;
-        const ClusterId& named = peer.identity->cluster_id;
-        if (named != ClusterId{} && named != cluster_id) disconnect(node_id);
+        if (peer.identity != nullptr && is_of_another(*peer.identity, cluster_id))
+            disconnect(node_id);
     }
 }
 
@@ -217,7 +220,7 @@ void PeerLinks::serve_accepted(Fiber& fiber, const std::shared_ptr<Conn>& conn,
     Peer& peer = peers_.at(channel.peer());
     ++peer.visits[index_of(channel.lane())];
     peer.came[index_of(channel.lane())].notify_all();
-    (void)serve(fiber, channel, agreed->identity);
+    (void)serve(fiber, channel, self.identity, agreed->identity);
 }
 
 // --- dialing
@@ -263,17 +266,23 @@ Result<void> PeerLinks::dial_once(Fiber& fiber, NodeId node_id, Lane lane, MonoT
                                      deadline_after(env_.clock, HANDSHAKE_TIMEOUT)));
     channel.become(node_id, true, agreed);
     up_since = env_.clock.now();
-    return serve(fiber, channel, agreed.identity);
+    return serve(fiber, channel, self.identity, agreed.identity);
 }
 
 // --- both
 
-Result<void> PeerLinks::serve(Fiber& fiber, Channel& channel, const Identity& identity) {
+Result<void> PeerLinks::serve(Fiber& fiber, Channel& channel, const Identity& own,
+                              const Identity& identity) {
     Peer& peer = peers_.at(channel.peer());
     const auto direction = channel.is_dialed() ? Direction::DIALED : Direction::ACCEPTED;
     Slot& slot = peer.slots[index_of(channel.lane())][static_cast<std::size_t>(direction)];
     MORTAR_TRY(take_slot(fiber, slot, channel));
     learn(peer, channel, identity);
+    // set_cluster_id could not close this channel, and the peer would keep the old id for as long as it is open.
+    const ClusterId& cluster_id = options_.identity.cluster_id;
+    const bool is_outdated = own.cluster_id != cluster_id && is_of_another(identity, cluster_id);
+    MORTAR_SOMETIMES(is_outdated, "peer: the cluster id changes during a handshake");
+    if (is_outdated) disconnect(channel.peer());
     Group writing(env_.scheduler);
     writing.spawn("peer.write", [this, &channel](Fiber& writer) { write_frames(writer, channel); });
     handler_->on_channel_up(channel);

@@ -94,7 +94,9 @@ class PeerLinks : public PeerRoster {
     void dial_forever(Fiber& fiber, NodeId node_id, Lane lane);
     // When it was up, since when.
     Result<void> dial_once(Fiber& fiber, NodeId node_id, Lane lane, MonoTime& up_since);
-    Result<void> serve(Fiber& fiber, Channel& channel, const Identity& identity);
+    // own: as the handshake has sent it.
+    Result<void> serve(Fiber& fiber, Channel& channel, const Identity& own,
+                       const Identity& identity);
     Result<void> take_slot(Fiber& fiber, Slot& slot, Channel& channel);
     Result<void> read_frames(Fiber& fiber, Channel& channel);
     void write_frames(Fiber& fiber, Channel& channel);

@@ -14,6 +14,7 @@ const std::vector<RareEvent>& rare_events() {
          "the removed records are still in the segment before it"},
         {NONE, "log: its truncation points are lost", "the replica becomes uncertain"},
         {NONE, "observer: the journal masks a corrupt segment", "the run waits for the repair"},
+        {NONE, "peer: the cluster id changes during a handshake", "the peers connect again"},
         {NONE, "log: it may end with truncated records", "its checkpoint is lost"},
         {NONE, "journal: a start has no space to repeat the last round",
          "it frees old files, and leaves out a round that they hold"},

@@ -4,7 +4,7 @@
 //          Version 2, for a log with a cut_id, appends that as a u64. Version 3 appends each truncation point as a u64 too.
 // Owns:    nothing.
 // Errors:  read_checkpoint: UNSUPPORTED_FORMAT naming path and version, IO_ERROR. A damaged file reads as absent:
-//          recovery then reads the whole log, and a log that was truncated becomes uncertain.
+//          recovery then reads the whole log, and a log that was truncated becomes uncertain or corrupt.
 // Suspends: both.   Durable: the checkpoint once write_checkpoint returns OK; the old one stands until then.
 // Source:  contract 7 (MMQC), core-concepts 13.
 #pragma once

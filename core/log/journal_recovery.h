@@ -24,7 +24,7 @@ enum class JournalLoss : std::uint8_t {
 struct RecoveredJournal {
     Manifest manifest;                     // with the number of the last file that exists
     std::vector<JournalSection> sections;  // oldest first
-    // The last round may be only in the page cache, so the next file must repeat it.
+    // The last round may be only in the page cache, so the next file must repeat it, unless it is redundant.
     ByteVector last_round;
     // It only carries records forward that earlier rounds still hold.
     bool is_last_round_redundant = false;

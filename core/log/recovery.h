@@ -70,7 +70,7 @@ struct JournaledLog {
 };
 
 // before_repair, if any, is called when something stands behind the last record that is not one and may have been synced:
-// once, before anything on disk changes. name: of the log, for the report of a torn tail.
+// perhaps more than once, and before the files hide the loss. name: of the log, for the report of a torn tail.
 // It is also called when the newest segments are gone, or may be, because they may have held more than is known.
 Result<RecoveredLog> recover_log(Fiber& fiber, Env& env, const std::string& folder,
                                  const std::function<Result<void>(Fiber&)>& before_repair = {},

@@ -8,6 +8,7 @@
 #include "core/log/checkpoint.h"
 #include "core/log/log_start.h"
 #include "core/log/segment_owner.h"
+#include "core/log/truncation_points.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
@@ -253,32 +254,23 @@ class Recovery {
 
     // J3: without the segment that a truncation began, the removed records would follow the kept ones again.
     Result<void> check_truncation_points(Fiber& fiber, Checkpoint checkpoint) {
-        for (const Sequence point : checkpoint.truncation_points) {
-            if (point <= listed_.front().base_sequence) continue;
-            if (listed_[segment_of(point)].base_sequence != point) {
-                // Until the manifest has its cut id, the node has confirmed nothing after the truncation.
-                was_truncation_interrupted_ =
-                    point == checkpoint.next_sequence && replay_.is_cut_id_new();
-                if (was_truncation_interrupted_) break;
-                MORTAR_TRY(stand_in_for_lost_segment(fiber, point));
-            }
-            log_.truncation_points.push_back(point);
-        }
+        std::vector<Sequence> bases(listed_.size());
+        std::ranges::transform(listed_, bases.begin(), &Listed::base_sequence);
+        TruncationPoints found(checkpoint, std::move(bases), replay_);
+        was_truncation_interrupted_ = found.was_interrupted();
+        for (const Sequence point : found.lost())
+            MORTAR_TRY(stand_in_for_lost_segment(fiber, point));
+        if (journaled_.writes_blocks) found.complete();
+        log_.truncation_points = found.points();
         if (!journaled_.writes_blocks) return {};
-        // The checkpoint is lost or of format 2, or has dropped points whose segments a truncation did not get to remove.
-        const bool may_lack_points =
-            log_.truncation_points.empty() ? log_.cut_id != 0u : replay_.is_cut_id_new();
-        const bool has_added = may_lack_points && add_later_segments_as_truncation_points();
         // V5: a lost segment would now go unnoticed.
         MORTAR_SOMETIMES(are_points_lost(), "log: its truncation points are lost");
         if (are_points_lost() && !known_.is_all && before_repair_)
             MORTAR_TRY(before_repair_(fiber));
         // To finish the truncation would need space that a full disk does not give to segments.
         MORTAR_SOMETIMES(was_truncation_interrupted_, "log: recovery abandons a truncation");
-        // Once the manifest has the cut id, the next recovery believes the checkpoint's points.
-        const bool must_save = has_added && replay_.is_cut_id_new();
-        if (!was_truncation_interrupted_ && !must_save) return {};
-        checkpoint.truncation_points = log_.truncation_points;
+        if (!found.must_be_saved()) return {};
+        checkpoint.truncation_points = found.points();
         return write_checkpoint(fiber, env_.disk, folder_, checkpoint);
     }
 
@@ -296,18 +288,6 @@ class Recovery {
         MORTAR_SOMETIMES(true, "log: it may end with truncated records");
         found_damage(end.last,
                      "its checkpoint is lost, and its last records may be truncated ones");
-    }
-
-    // Those after the last known point. False if there is none.
-    bool add_later_segments_as_truncation_points() {
-        std::vector<Sequence>& points = log_.truncation_points;
-        const Sequence last_known = points.empty() ? listed_.front().base_sequence : points.back();
-        for (const Listed& listed : listed_) {
-            if (listed.base_sequence > last_known) points.push_back(listed.base_sequence);
-        }
-        if (points.size() > TRUNCATION_POINTS_MAX)
-            points.erase(points.begin(), points.end() - TRUNCATION_POINTS_MAX);
-        return listed_.back().base_sequence > last_known;
     }
 
     Result<void> stand_in_for_lost_segment(Fiber& fiber, Sequence base) {

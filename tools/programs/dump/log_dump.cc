@@ -11,6 +11,7 @@
 #include "core/log/log_start.h"
 #include "core/log/segment.h"
 #include "core/log/segment_owner.h"
+#include "core/log/truncation_points.h"
 #include "core/log/whole_file.h"
 #include "core/partition/partition.h"
 #include "tools/programs/dump/file_dump.h"
@@ -77,13 +78,9 @@ class LogDump {
     // The file before the segment of a truncation still holds the removed records, which must not be shown.
     void add_lost_segments() {
         if (!checkpoint_ || bases_.empty()) return;
-        for (const Sequence point : checkpoint_->truncation_points) {
-            const auto at = std::ranges::lower_bound(bases_, point);
-            if (at == bases_.begin() || (at != bases_.end() && *at == point)) continue;
-            const bool was_interrupted =
-                point == checkpoint_->next_sequence && replay_.is_cut_id_new();
-            if (was_interrupted) continue;
-            bases_.insert(at, point);
+        const TruncationPoints found(*checkpoint_, bases_, replay_);
+        for (const Sequence point : found.lost()) {
+            bases_.insert(std::ranges::lower_bound(bases_, point), point);
             lost_.insert(point);
         }
     }

@@ -11,6 +11,7 @@
 #include "core/fiber/deadline.h"
 #include "core/fiber/group.h"
 #include "core/replica/nearer_voter.h"
+#include "core/replica/unknown_deletion.h"
 
 namespace mortar {
 
@@ -72,30 +73,6 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
         reports.push_back({key, {}, {}, peer::CopyState::FAULTY_UNCERTAIN, orphan_from});
     std::ranges::sort(reports, {}, &peer::CopyReport::log);
     return reports;
-}
-
-peer::CopyReport metadata_of(const peer::PromiseGiven& vote) {
-    const auto copy = std::ranges::find(vote.copies, METADATA_LOG, &peer::CopyReport::log);
-    return copy == vote.copies.end() ? peer::CopyReport{} : *copy;
-}
-
-// Its commit marker is beyond its metadata.
-bool has_removed_unknown_logs(const peer::CopyReport& metadata) {
-    return metadata.commit_seq > metadata.end.last && !peer::is_faulty(metadata.state);
-}
-
-// Some voter may have removed the log, or does not have it and knows of later committed mutations than the one whose copy is in the way.
-bool may_be_deleted(const LogObstacle& obstacle,
-                    const std::map<NodeId, peer::PromiseGiven>& votes) {
-    const Sequence known = metadata_of(votes.at(obstacle.node_id)).commit_seq;
-    return std::ranges::any_of(votes, [&](const auto& each) {
-        const peer::PromiseGiven& vote = each.second;
-        const peer::CopyReport metadata = metadata_of(vote);
-        const bool lacks_log =
-            std::ranges::count(vote.copies, obstacle.log, &peer::CopyReport::log) == 0;
-        return !vote.is_blank &&
-               (has_removed_unknown_logs(metadata) || (lacks_log && metadata.commit_seq > known));
-    });
 }
 
 }  // namespace

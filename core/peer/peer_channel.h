@@ -10,6 +10,7 @@
 #pragma once
 
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "core/base/bytes.h"
@@ -53,6 +54,8 @@ class PeerRoster {
     virtual PeerChannel* channel(NodeId peer, Lane lane) const = 0;
     // The latest; nothing before the first handshake.
     virtual const Identity* identity_of(NodeId peer) const = 0;
+    // If the handshake of the last dial was refused, why: another key, version or cluster. Otherwise empty.
+    virtual std::string refusal_of(NodeId peer) const = 0;
 };
 
 class PeerHandler {

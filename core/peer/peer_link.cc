@@ -14,6 +14,7 @@ namespace {
 // Reader and writer.
 constexpr std::size_t CHANNEL_FIBERS = 2;
 constexpr Duration EVICTION_TOLD_EVERY = seconds(10);
+constexpr Duration SAME_REFUSAL_LOGGED_EVERY = seconds(60);
 
 constexpr std::size_t index_of(Lane lane) {
     return static_cast<std::size_t>(lane);
@@ -23,6 +24,12 @@ Duration silence_max(Lane lane) {
 }
 std::string text_of(const Error& error) {
     return error.detail.empty() ? std::string(error_name(error.code)) : error.detail;
+}
+
+// The peer answers, but trying again will not help.
+bool is_refusal(const Result<void>& dialed) {
+    return dialed.is(ErrorCode::AUTH_FAILED) || dialed.is(ErrorCode::UNSUPPORTED_VERSION) ||
+           dialed.is(ErrorCode::INVALID_CONFIG);
 }
 
 bool is_of_another(const Identity& identity, const ClusterId& cluster_id) {
@@ -142,6 +149,11 @@ const Identity* PeerLinks::identity_of(NodeId peer) const {
     return found == peers_.end() ? nullptr : found->second.identity.get();
 }
 
+std::string PeerLinks::refusal_of(NodeId peer) const {
+    const auto found = peers_.find(peer);
+    return found == peers_.end() ? std::string() : found->second.refusal;
+}
+
 void PeerLinks::set_cluster_id(const ClusterId& cluster_id) {
     if (std::exchange(options_.identity.cluster_id, cluster_id) == cluster_id) return;
     for (const auto& [node_id, peer] : peers_) {
@@ -210,10 +222,8 @@ void PeerLinks::serve_accepted(Fiber& fiber, const std::shared_ptr<Conn>& conn,
                             deadline_after(env_.clock, HANDSHAKE_TIMEOUT));
     const bool evicted = unauthenticated_.erase(number) == 0;
     if (!agreed.ok()) {
-        if (!evicted && !agreed.is(ErrorCode::CANCELLED)) {
-            env_.log.warn("peer_refused",
-                          {{"addr", conn->peer_address()}, {"reason", text_of(agreed.error())}});
-        }
+        if (!evicted && !agreed.is(ErrorCode::CANCELLED))
+            log_refusal(*conn, text_of(agreed.error()));
         return;
     }
     channel.become(agreed->identity.node_id, false, *agreed);
@@ -221,6 +231,15 @@ void PeerLinks::serve_accepted(Fiber& fiber, const std::shared_ptr<Conn>& conn,
     ++peer.visits[index_of(channel.lane())];
     peer.came[index_of(channel.lane())].notify_all();
     (void)serve(fiber, channel, self.identity, agreed->identity);
+}
+
+// A refused peer dials again and again, which would bury the line that names the cause.
+void PeerLinks::log_refusal(const Conn& conn, std::string reason) {
+    const MonoTime now = env_.clock.now();
+    if (reason == logged_refusal_ && now < refusal_logged_at_ + SAME_REFUSAL_LOGGED_EVERY) return;
+    logged_refusal_ = std::move(reason);
+    refusal_logged_at_ = now;
+    env_.log.warn("peer_refused", {{"addr", conn.peer_address()}, {"reason", logged_refusal_}});
 }
 
 // --- dialing
@@ -234,6 +253,7 @@ void PeerLinks::dial_forever(Fiber& fiber, NodeId node_id, Lane lane) {
         MonoTime up_since = NEVER;
         const Result<void> ended = dial_once(fiber, node_id, lane, up_since);
         if (fiber.is_cancelled()) return;
+        peer.refusal = up_since == NEVER && is_refusal(ended) ? text_of(ended.error()) : "";
         if (up_since != NEVER) {
             told.clear();
             if (env_.clock.now() - up_since >= BACKOFF_MAX) backoff = BACKOFF_MIN;
@@ -256,7 +276,7 @@ void PeerLinks::dial_forever(Fiber& fiber, NodeId node_id, Lane lane) {
 }
 
 Result<void> PeerLinks::dial_once(Fiber& fiber, NodeId node_id, Lane lane, MonoTime& up_since) {
-    const Peer& peer = peers_.at(node_id);
+    Peer& peer = peers_.at(node_id);
     const std::shared_ptr<Conn> conn =
         MORTAR_TRY(env_.net.connect(fiber, peer.addr, deadline_after(env_.clock, CONNECT_TIMEOUT)));
     Channel channel(conn, env_.clock);
@@ -266,6 +286,7 @@ Result<void> PeerLinks::dial_once(Fiber& fiber, NodeId node_id, Lane lane, MonoT
                                      deadline_after(env_.clock, HANDSHAKE_TIMEOUT)));
     channel.become(node_id, true, agreed);
     up_since = env_.clock.now();
+    peer.refusal.clear();
     return serve(fiber, channel, self.identity, agreed.identity);
 }
 

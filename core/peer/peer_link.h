@@ -66,6 +66,7 @@ class PeerLinks : public PeerRoster {
 
     PeerChannel* channel(NodeId peer, Lane lane) const override;
     const Identity* identity_of(NodeId peer) const override;
+    std::string refusal_of(NodeId peer) const override;
     // The node has joined a cluster, or become blank. Peers that named another cluster must shake hands again.
     void set_cluster_id(const ClusterId& cluster_id);
     // Closes all channels of a peer. They are dialed again.
@@ -81,6 +82,7 @@ class PeerLinks : public PeerRoster {
     struct Peer {
         std::string addr;
         std::unique_ptr<Identity> identity;
+        std::string refusal;
         std::uint16_t warned_version = 0;  // version_max of the peer when it was warned of
         Slot slots[2][2];                  // by lane, direction
         std::array<Event, 2> came;         // by lane: the peer has dialed us
@@ -91,6 +93,7 @@ class PeerLinks : public PeerRoster {
     void take(std::unique_ptr<Conn> conn);
     void evict_oldest();
     void serve_accepted(Fiber& fiber, const std::shared_ptr<Conn>& conn, std::uint64_t number);
+    void log_refusal(const Conn& conn, std::string reason);
     void dial_forever(Fiber& fiber, NodeId node_id, Lane lane);
     // When it was up, since when.
     Result<void> dial_once(Fiber& fiber, NodeId node_id, Lane lane, MonoTime& up_since);
@@ -115,6 +118,8 @@ class PeerLinks : public PeerRoster {
     std::uint64_t next_number_ = 1;
     MonoTime eviction_told_until_;
     bool eviction_told_ = false;
+    std::string logged_refusal_;
+    MonoTime refusal_logged_at_;
     Group fibers_;
 };
 

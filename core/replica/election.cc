@@ -182,7 +182,9 @@ std::string Election::missing_votes() const {
         if (node == options_.self) continue;
         const auto vote = votes_.find(node);
         if (vote == votes_.end()) {
-            add(silent, node, " does not answer");
+            const std::string refusal = peers_->refusal_of(node);
+            add(silent, node,
+                refusal.empty() ? " does not answer" : " cannot connect (" + refusal + ")");
             continue;
         }
         is_all_blank = is_all_blank && vote->second.is_blank;

@@ -342,6 +342,8 @@ class Restores(ClusterTest):
         if not does_stray_run:
             cluster.start(stray)
         wait_until(lambda: "another restore of the same backup" in stray.log(), "the stray node is refused")
+        if not does_stray_run:  # one that still leads, read-only, runs no election
+            wait_until(lambda: "another restore of the same backup" in stray.status().get("trouble", ""), "it says why it has no leader")
         for node in others:
             self.restart(node)
         self.assertEqual(self.messages(), ["archived"] + ["second"] * 50)

@@ -207,6 +207,14 @@ TEST(PeerLinks, refuse_a_node_with_another_key) {
     EXPECT_EQ(world[0].links->identity_of(NodeId(2)), nullptr);
     EXPECT_GT(world[0].log_count("auth/peer.key"), 0u) << world[0].log_text();
     EXPECT_EQ(world[0].down_count, 0) << "the others are not disturbed";
+    EXPECT_NE(world[0].links->refusal_of(NodeId(2)).find("auth/peer.key"), std::string::npos);
+    EXPECT_EQ(world[0].links->refusal_of(NodeId(1)), "");
+    EXPECT_EQ(world[0].log_count("peer_refused"), 1u) << "not at each try";
+    world.world.run_for(seconds(60));
+    EXPECT_EQ(world[0].log_count("peer_refused"), 2u);
+    world[2].kill(false);
+    world.world.run_for(seconds(10));
+    EXPECT_EQ(world[0].links->refusal_of(NodeId(2)), "") << "now it does not answer";
 }
 
 TEST(PeerLinks, refuse_an_unknown_node_id_and_their_own) {

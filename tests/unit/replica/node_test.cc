@@ -33,6 +33,7 @@ class Roster final : public peer::PeerRoster {
     const peer::Identity* identity_of(NodeId node) const override {
         return links_.identity_of(node);
     }
+    std::string refusal_of(NodeId node) const override { return links_.refusal_of(node); }
 
   private:
     peer::PeerLinks& links_;

@@ -54,7 +54,7 @@ class PeerRoster {
     virtual PeerChannel* channel(NodeId peer, Lane lane) const = 0;
     // The latest; nothing before the first handshake.
     virtual const Identity* identity_of(NodeId peer) const = 0;
-    // If the handshake of the last dial was refused, why: another key, version or cluster. Otherwise empty.
+    // If the handshake of the last dial was refused, why: another key, version, cluster or node id. Otherwise empty.
     virtual std::string refusal_of(NodeId peer) const = 0;
 };
 

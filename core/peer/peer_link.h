@@ -6,6 +6,7 @@
 //           nothing but a nonce and a version.
 // Owns:     all channels; PeerLinks must live until stop has returned (or its node is killed).
 // Errors:   none to callers: what goes wrong with a connection is in the log and ends that connection.
+//           A refusal with the same reason as the last one is logged once a minute.
 // Suspends: stop.
 // Source:   design 2 (gathered writes), 4; contract 4 (peer.key), F6.
 #pragma once

@@ -101,8 +101,8 @@ class Mutant:
     def __init__(self, path: pathlib.Path) -> None:
         self.name, self.root = path.stem, path.parents[2]
         head, _, self.change = path.read_text().partition("\n\n")
-        fields = dict(re.findall(r"^(Plants|Caught by|Unseen): (.+)$", head, re.MULTILINE))
-        self.plants, self.unseen = fields.get("Plants", ""), fields.get("Unseen", "")
+        fields = dict(re.findall(r"^(Plants|Caught by): (.+)$", head, re.MULTILINE))
+        self.plants = fields.get("Plants", "")
         self.catchers = re.split("; *", fields.get("Caught by", "").strip())
 
     def check(self) -> None:
@@ -115,8 +115,8 @@ class Mutant:
                 raise Broken("its catcher pins scenario_version; mutants run the current scenario")
             if catcher.startswith("replay ") and not (self.root / catcher.split()[1]).is_file():
                 raise Broken(f"there is no {catcher.split()[1]}")
-        if all(catcher.startswith("unit ") for catcher in self.catchers) and not self.unseen:
-            raise Broken("no line 'Unseen: ' says why the simulator cannot show it")
+        if all(catcher.startswith("unit ") for catcher in self.catchers):
+            raise Broken("only unit tests catch it; a mutant must prove a check of the simulator")
         self.mutated()
 
     def mutated(self) -> dict[str, str]:

@@ -55,6 +55,12 @@ class MutantFormat(InDirectory):
             with self.subTest(change), self.assertRaisesRegex(Broken, why):
                 self.mutant(change).check()
 
+    def test_refuses_a_mutant_that_only_unit_tests_catch(self):
+        self.write("core/a.cc", SOURCE)
+        self.mutant("-reply();\n", "unit A.*; sweep 1..200").check()
+        with self.assertRaisesRegex(Broken, "only unit tests"):
+            self.mutant("-reply();\n", "unit A.*").check()
+
     def test_the_list_ends_quietly_at_a_closed_pipe(self):
         with subprocess.Popen([ROOT / "tools/mutants", "--list"], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as listing:
             listing.stdout.close()

@@ -10,25 +10,28 @@ cd "$work"
 commit() { git add -A && git -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -q -m "$1"; }
 
 git init -q .
-mkdir tools tests
+mkdir -p tools/dev tests
 seq 100 >tools/old.py
 seq 200 300 >tools/before.py
+seq 400 500 >tools/linked.py
 commit release
-sed "s/^FIRST_RELEASE = .*/FIRST_RELEASE = \"$(git rev-parse HEAD)\"/" "$root/tools/check" >tools/check
+sed "s/^FIRST_RELEASE = .*/FIRST_RELEASE = \"$(git rev-parse HEAD)\"/" "$root/tools/check" >tools/dev/check
 git mv tools/before.py tools/moved.py
+git mv tools/linked.py tools/dev/linked.py
+ln -s dev/linked.py tools/linked.py
 commit move
 echo rewritten >tools/moved.py
 printf '#!/bin/sh\n' >tools/script
 commit rewrite
 touch tests/new.py tests/new.js tests/new_test.cc tools/new.js
 
-diff <(python3 tools/check --list --skip format) - <<'TXT'
+diff <(python3 tools/dev/check --list --skip format) - <<'TXT'
 shellcheck tools/script
 ruff tests/new.py
-ruff tools/check
+ruff tools/dev/check
 eslint tests/new.js
 eslint tools/new.js
-mypy tools/check
+mypy tools/dev/check
 tsc tools/new.js
 clang-tidy tests/new_test.cc
 TXT

@@ -14,7 +14,7 @@ import unittest
 
 ROOT, BIN = (pathlib.Path(sys.argv.pop(1)).resolve() for _ in range(2))
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(ROOT / "tools"))
+sys.path.insert(0, str(ROOT / "tools/dev"))
 from comparison import install, tables
 from comparison.shapes import SHAPES, Case
 

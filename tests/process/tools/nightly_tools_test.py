@@ -9,7 +9,7 @@ import unittest
 
 ROOT = pathlib.Path(sys.argv.pop(1)).resolve()
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(ROOT / "tools/mutation"))
+sys.path.insert(0, str(ROOT / "tools/dev/mutation"))
 from mutant_file import Broken, Mutant, Sources, describe_change, tokens
 from seed_search import Recipe, SeedFile, seeds_that_reach
 

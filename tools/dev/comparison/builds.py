@@ -4,7 +4,7 @@ from pathlib import Path
 
 from .commands import Failed, Missing, call
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 RELEASE, RELEASE_COMMIT = "0.2.0", "664dbe9"
 
 

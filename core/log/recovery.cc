@@ -6,6 +6,7 @@
 #include "core/env/raise_alarm.h"
 #include "core/fiber/concurrently.h"
 #include "core/log/checkpoint.h"
+#include "core/log/log_directory.h"
 #include "core/log/log_start.h"
 #include "core/log/segment_owner.h"
 #include "core/log/truncation_points.h"
@@ -36,23 +37,24 @@ class Recovery {
         // All heads first: a file of a newer program is refused before anything is changed.
         MORTAR_TRY(check_heads(fiber));
         std::optional<Checkpoint> checkpoint;
-        if (has_checkpoint_file_ || journaled_.entry == nullptr)
+        if (directory_.has_checkpoint || journaled_.entry == nullptr)
             checkpoint = MORTAR_TRY(read_checkpoint(fiber, env_.disk, folder_));
         if (checkpoint) log_.checkpointed_next = checkpoint->next_sequence;
-        if (has_checkpoint_file_ && !checkpoint && journaled_.entry == nullptr)
+        if (directory_.has_checkpoint && !checkpoint && journaled_.entry == nullptr)
             MORTAR_TRY(remove_corrupt_checkpoint(fiber));
         consult_journal(checkpoint);
         if (has_unsynced_name()) MORTAR_TRY(env_.disk.sync_folder(fiber, folder_));
-        if (has_trimmed_files_)
+        if (directory_.has_trimmed_segments)
             MORTAR_TRY(remove_trimmed_segments(fiber, env_.disk, folder_, log_.trimmed.last));
         if (listed_.empty()) {
-            if (log_.checkpointed_next > next_ || known_.end.last >= next_ || is_start_corrupt_)
+            if (log_.checkpointed_next > next_ || known_.end.last >= next_ ||
+                directory_.is_start_corrupt)
                 found_damage(next_, "all segments are gone");
-            // V5: the lost files may have held more than the checkpoint and the manifest know of.
-            if (log_.faulty_from && !is_start_corrupt_ && !known_.is_all && before_repair_)
-                MORTAR_TRY(before_repair_(fiber));
+            // The lost files may have held more than the checkpoint and the manifest know of.
+            if (log_.faulty_from && !directory_.is_start_corrupt)
+                MORTAR_TRY(report_uncertain_end(fiber));
             if (!log_.faulty_from) take_journaled();
-            if (is_start_corrupt_) claim(next_.next());
+            if (directory_.is_start_corrupt) claim(next_.next());
             claim(log_.checkpointed_next);
             claim_known();
             return finish();
@@ -71,9 +73,10 @@ class Recovery {
         // J5: unless this process knows better, only the journal's records make a torn tail harmless.
         MORTAR_ASSERT(!has_remains_ || is_tail_torn || known_.is_all ||
                       !log_.journaled.records.empty());
-        if (is_tail_torn && before_repair_) MORTAR_TRY(before_repair_(fiber));
+        if (is_tail_torn) MORTAR_TRY(report_uncertain_end(fiber));
         if (!log_.faulty_from) MORTAR_TRY(secure_last_batch(fiber));
-        if (!log_.faulty_from && is_start_corrupt_) MORTAR_TRY(remove_corrupt_start(fiber));
+        if (!log_.faulty_from && directory_.is_start_corrupt)
+            MORTAR_TRY(remove_corrupt_start(fiber));
         for (std::size_t i = 0; i < listed_.size(); ++i) {
             log_.size_bytes += listed_[i].size_bytes;
             log_.segments[i]->set_size(listed_[i].size_bytes);
@@ -99,42 +102,22 @@ class Recovery {
     }
 
     Result<void> list_segments(Fiber& fiber) {
-        const auto entries = env_.disk.list(fiber, folder_);
-        if (entries.is(ErrorCode::NOT_FOUND)) return {};
-        if (!entries.ok()) return entries.error();
-        has_directory_ = true;
-        has_next_start_ = std::ranges::count(*entries, NEXT_START_FILE_NAME, &DirEntry::name) > 0;
-        has_checkpoint_file_ =
-            std::ranges::count(*entries, CHECKPOINT_FILE_NAME, &DirEntry::name) > 0;
-        if (std::ranges::count(*entries, START_FILE_NAME, &DirEntry::name) > 0)
-            MORTAR_TRY(read_start(fiber));
-        for (const DirEntry& entry : *entries) {
-            const auto base =
-                entry.is_folder ? std::nullopt : parse_log_file_name(entry.name, ".seg");
-            has_trimmed_files_ = has_trimmed_files_ || (base && *base < next_);
-            if (base && *base >= next_) listed_.push_back({*base, entry.size_bytes, false});
-        }
-        std::sort(listed_.begin(), listed_.end(), [](const Listed& a, const Listed& b) {
-            return a.base_sequence < b.base_sequence;
-        });
-        for (const Listed& listed : listed_) {
+        directory_ = MORTAR_TRY(read_log_directory(fiber, env_.disk, folder_));
+        log_.trimmed = log_.claimed_end = directory_.trimmed;
+        log_.next_sequence = next_ = directory_.trimmed.last.next();
+        log_.last_leader_epoch = directory_.trimmed.leader_epoch;
+        for (const LogDirectory::SegmentFile& file : std::exchange(directory_.segments, {})) {
+            listed_.push_back({file.base_sequence, file.size_bytes, false});
             log_.segments.push_back(
-                std::make_shared<Segment>(env_.disk, folder_, listed.base_sequence));
+                std::make_shared<Segment>(env_.disk, folder_, file.base_sequence));
         }
         return {};
     }
 
-    // With a corrupt start the log seems to begin at 1, and lacks its first segments.
-    Result<void> read_start(Fiber& fiber) {
-        const Result<LogStart> start = read_log_start(fiber, env_.disk, folder_);
-        is_start_corrupt_ = start.is(ErrorCode::CHECKSUM_MISMATCH);
-        MORTAR_SOMETIMES(is_start_corrupt_, "log: its start file is corrupt");
-        if (is_start_corrupt_) return {};
-        if (!start.ok()) return start.error();
-        log_.trimmed = log_.claimed_end = start->trimmed;
-        log_.next_sequence = next_ = start->trimmed.last.next();
-        log_.last_leader_epoch = start->trimmed.leader_epoch;
-        return {};
+    // V5: the log may have held more than it does. A process that knows how far it had synced has no such doubt.
+    Result<void> report_uncertain_end(Fiber& fiber) {
+        if (known_.is_all || !before_repair_) return {};
+        return before_repair_(fiber);
     }
 
     // The log is intact from record 1, for example after a repair from a peer that has not trimmed yet.
@@ -156,7 +139,7 @@ class Recovery {
 
     void consult_journal(const std::optional<Checkpoint>& checkpoint) {
         if (journaled_.entry != nullptr) {
-            replay_ = JournalReplay(*journaled_.entry, checkpoint, has_checkpoint_file_,
+            replay_ = JournalReplay(*journaled_.entry, checkpoint, directory_.has_checkpoint,
                                     journaled_.may_be_truncated);
         }
         log_.cut_id = replay_.cut_id();
@@ -167,10 +150,11 @@ class Recovery {
     // A process that died between rename and sync left a name that a power loss still takes away, with all that would be
     // appended to the file. A checkpoint behind the last name says that the name was durable before it, and so does the journal.
     bool has_unsynced_name() const {
-        if (!has_directory_) return false;
-        if (has_next_start_) return true;  // see segment_split.h
+        if (!directory_.exists) return false;
+        if (directory_.has_next_start) return true;
         const Sequence stored = replay_.stored().last;
-        if (replay_.is_cut_id_new() || has_trimmed_files_ || stored < log_.trimmed.last)
+        if (replay_.is_cut_id_new() || directory_.has_trimmed_segments ||
+            stored < log_.trimmed.last)
             return true;
         if (listed_.empty()) return false;
         const Sequence last_base = listed_.back().base_sequence;
@@ -265,8 +249,7 @@ class Recovery {
         if (!journaled_.writes_blocks) return {};
         // V5: a lost segment would now go unnoticed.
         MORTAR_SOMETIMES(are_points_lost(), "log: its truncation points are lost");
-        if (are_points_lost() && !known_.is_all && before_repair_)
-            MORTAR_TRY(before_repair_(fiber));
+        if (are_points_lost()) MORTAR_TRY(report_uncertain_end(fiber));
         // To finish the truncation would need space that a full disk does not give to segments.
         MORTAR_SOMETIMES(was_truncation_interrupted_, "log: recovery abandons a truncation");
         if (!found.must_be_saved()) return {};
@@ -299,8 +282,8 @@ class Recovery {
             raise_alarm(
                 env_.log, Alarm::LOG_TAIL_CUT,
                 {{"log", name_}, {"next_sequence", std::to_string(base.value)}, {"bytes", "0"}});
-            // V5: nobody knows how much it held.
-            if (!known_.is_all && before_repair_) MORTAR_TRY(before_repair_(fiber));
+            // Nobody knows how much it held.
+            MORTAR_TRY(report_uncertain_end(fiber));
             MORTAR_TRY(create_segment(fiber, env_.disk, folder_, base, {}, layout));
         }
         const auto at = static_cast<std::ptrdiff_t>(segment_of(base)) + 1;
@@ -313,7 +296,7 @@ class Recovery {
     // The checkpoint is believed if the record before it ends where it says; else everything is read.
     Result<void> find_start(Fiber& fiber, const std::optional<Checkpoint>& checkpoint) {
         if (listed_.front().base_sequence != next_) {
-            found_damage(next_, is_start_corrupt_
+            found_damage(next_, directory_.is_start_corrupt
                                     ? join_path(folder_, START_FILE_NAME) + " is corrupt"
                                     : "the first segment is gone");
             return {};
@@ -576,11 +559,7 @@ class Recovery {
     KnownSynced known_;
     JournaledLog journaled_;
     JournalReplay replay_;
-    bool has_directory_ = false;
-    bool has_checkpoint_file_ = false;
-    bool has_trimmed_files_ = false;
-    bool has_next_start_ = false;
-    bool is_start_corrupt_ = false;
+    LogDirectory directory_;                   // as it was found; its segments move to listed_
     bool was_truncation_interrupted_ = false;  // it had synced all records, and none has followed
     RecoveredLog log_;
     std::vector<Listed> listed_;  // as log_.segments

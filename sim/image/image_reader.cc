@@ -76,6 +76,12 @@ std::uint64_t skip_gap_and_mark(std::uint64_t here, std::uint64_t len) {
     return block * MARKED_BLOCK_BYTES + BLOCK_MARK_BYTES;
 }
 
+// Without blocks, zeros fill up to the next sector; at a sector's start they set a later record of the same write apart.
+std::uint64_t skip_sector_gap(std::uint64_t here) {
+    if (here % SECTOR_BYTES == 0) return here + INNER_GAP_BYTES;
+    return (here + GAP_BYTES_MIN + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
+}
+
 // Whether the mark was written at this offset of this segment.
 bool is_own_mark(ByteSpan mark, const std::string& directory, std::uint64_t base_sequence,
                  std::uint64_t offset) {
@@ -389,6 +395,60 @@ void LogFollower::add_journaled(const Image& image, std::vector<SeenRecord>& fou
     }
 }
 
+void LogFollower::add_stored(const ParsedRecord& parsed, std::vector<SeenRecord>& found) {
+    const SeenRecord& record = parsed.record;
+    const bool was_journaled =
+        record.sequence >= journaled_from_ && records_.contains(record.sequence);
+    if (record.sequence >= journaled_from_) journaled_from_ = record.sequence + 1;
+    if (was_journaled) {
+        records_[record.sequence] = record;
+        return;
+    }
+    records_.emplace_hint(records_.end(), record.sequence, record);
+    found.push_back(record);
+    if (on_value_) on_value_(record, parsed.value);
+}
+
+LogFollower::WindowEnd LogFollower::read_window(ByteSpan window, Segment& segment,
+                                                std::uint64_t end_sequence,
+                                                std::vector<SeenRecord>& found) {
+    const std::uint64_t offset = segment.offset;
+    std::size_t zero_skipped_to = 0;
+    for (std::size_t in = 0; window.size() - in >= 4;) {
+        std::uint64_t len = number<std::uint32_t>(window, in);
+        if (segment.has_blocks) {
+            const std::uint64_t next = skip_gap_and_mark(offset + in, len) - offset;
+            if (next + 4 > window.size()) break;
+            const bool follows_mark = next != in;
+            in = static_cast<std::size_t>(next);
+            len = number<std::uint32_t>(window, in);
+            // The records of a misdirected block are valid, and may even have the expected sequences.
+            const bool is_foreign =
+                len != 0 && follows_mark &&
+                !is_own_mark(window.subspan(in - BLOCK_MARK_BYTES), folder_, segment.base_sequence,
+                             offset + in - BLOCK_MARK_BYTES);
+            MORTAR_SOMETIMES(is_foreign && parse_seen_record(window.subspan(in)).has_value(),
+                             "observer: a segment holds a misdirected record");
+            if (len == 0 || is_foreign) return WindowEnd::SEGMENT_ENDS;
+        } else if (len == 0) {
+            if (in == zero_skipped_to && in != 0) return WindowEnd::SEGMENT_ENDS;
+            const std::uint64_t next = skip_sector_gap(offset + in) - offset;
+            if (next > window.size()) break;
+            zero_skipped_to = in = static_cast<std::size_t>(next);
+            continue;
+        }
+        if (len + 4 > window.size() - in) return WindowEnd::RECORD_CONTINUES;
+        const std::optional<ParsedRecord> parsed = parse_seen_record(window.subspan(in));
+        // A misdirected block may bring records of an earlier segment, which would outlive the repair of this one.
+        if (!parsed || parsed->record.sequence < segment.base_sequence) break;
+        if (parsed->record.sequence < end_sequence) add_stored(*parsed, found);
+        in += parsed->size_bytes;
+        // Only up to the last intact record: the zeros after it may be filled later.
+        segment.offset = offset + in;
+    }
+    return WindowEnd::NO_RECORD;
+}
+
 void LogFollower::advance_segment(const Image& image, const std::string& path, Segment& segment,
                                   std::uint64_t end_sequence, std::vector<SeenRecord>& found) {
     const std::uint64_t stamp = image.stamp ? image.stamp(path) : 0;
@@ -396,86 +456,20 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
     segment.stamp = stamp;
     if (segment.offset <= HEAD_BYTES)
         segment.has_blocks = image.read(path, HEAD_BYTES - 1, 1) == std::vector{std::byte{2}};
-    std::uint64_t offset =
-        std::max(segment.offset, segment.has_blocks ? MARKED_BLOCK_BYTES : HEAD_BYTES);
+    segment.offset = std::max(segment.offset, segment.has_blocks ? MARKED_BLOCK_BYTES : HEAD_BYTES);
     // With blocks it reaches past the longest gap.
     std::uint64_t window_bytes = WINDOW_BYTES_MIN + (segment.has_blocks ? MARKED_BLOCK_BYTES : 0);
     while (true) {
+        const std::uint64_t offset = segment.offset;
         const std::vector<std::byte> window = image.read(path, offset, window_bytes);
-        std::size_t in = 0;
-        bool needs_more = false;
-        bool is_at_end = false;
-        std::size_t zero_skipped_to = 0;
-        // Up to the last intact record: the zeros behind it may be filled later.
-        std::uint64_t after_last = offset;
-        while (window.size() - in >= 4) {
-            std::uint64_t len = number<std::uint32_t>(window, in);
-            if (segment.has_blocks) {
-                const std::uint64_t next = skip_gap_and_mark(offset + in, len) - offset;
-                if (next + 4 > window.size()) break;
-                const bool follows_mark = next != in;
-                in = static_cast<std::size_t>(next);
-                len = number<std::uint32_t>(window, in);
-                // The records of a misdirected block are valid, and may even have the expected sequences.
-                const bool is_foreign =
-                    len != 0 && follows_mark &&
-                    !is_own_mark(ByteSpan(window).subspan(in - BLOCK_MARK_BYTES), folder_,
-                                 segment.base_sequence, offset + in - BLOCK_MARK_BYTES);
-                MORTAR_SOMETIMES(
-                    is_foreign && parse_seen_record(ByteSpan(window).subspan(in)).has_value(),
-                    "observer: a segment holds a misdirected record");
-                is_at_end = len == 0 || is_foreign;
-                if (is_at_end) break;
-            }
-            if (len == 0) {
-                // Zeros fill up to the next sector; at a sector's start they set a later record of the same write apart.
-                const std::uint64_t here = offset + in;
-                const std::uint64_t next =
-                    here % SECTOR_BYTES == 0
-                        ? here + INNER_GAP_BYTES
-                        : (here + GAP_BYTES_MIN + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
-                is_at_end = in == zero_skipped_to && in != 0;
-                if (is_at_end || next - offset > window.size()) break;
-                in = static_cast<std::size_t>(next - offset);
-                zero_skipped_to = in;
-                continue;
-            }
-            if (len + 4 > window.size() - in) {
-                needs_more = true;
-                break;
-            }
-            const std::optional<ParsedRecord> parsed =
-                parse_seen_record(ByteSpan(window).subspan(in));
-            // A misdirected block may bring records of an earlier segment, which would outlive the repair of this one.
-            if (!parsed || parsed->record.sequence < segment.base_sequence) break;
-            const SeenRecord& record = parsed->record;
-            if (record.sequence < end_sequence) {
-                const bool is_known =
-                    record.sequence >= journaled_from_ && records_.contains(record.sequence);
-                if (record.sequence >= journaled_from_) journaled_from_ = record.sequence + 1;
-                if (is_known) {
-                    records_[record.sequence] = record;
-                } else {
-                    records_.emplace_hint(records_.end(), record.sequence, record);
-                    found.push_back(record);
-                    if (on_value_) on_value_(record, parsed->value);
-                }
-            }
-            in += parsed->size_bytes;
-            after_last = offset + in;
-        }
-        const bool progressed = after_last != offset;
-        offset = after_last;
-        segment.offset = offset;
-        if (is_at_end) return;
-        if (window.size() < window_bytes && !needs_more) return;  // end of the file
-        if (needs_more && !progressed) {
-            if (window.size() < window_bytes) return;  // the record is cut by the end of the file
-            window_bytes *= 2;
-            continue;
-        }
-        if (!progressed) return;  // a whole window of zeros, or damage: nothing more is readable
-        window_bytes = std::min(window_bytes * 4, WINDOW_BYTES_MAX);
+        const WindowEnd end = read_window(window, segment, end_sequence, found);
+        const bool has_progressed = segment.offset != offset;
+        const bool is_file_end = window.size() < window_bytes;
+        if (end == WindowEnd::SEGMENT_ENDS) return;
+        if (end == WindowEnd::NO_RECORD && (is_file_end || !has_progressed)) return;
+        if (is_file_end && !has_progressed) return;  // the file ends inside the record
+        window_bytes =
+            has_progressed ? std::min(window_bytes * 4, WINDOW_BYTES_MAX) : window_bytes * 2;
     }
 }
 

@@ -112,10 +112,16 @@ class LogFollower {
         bool is_listed = false;
         bool has_blocks = false;
     };
+    enum class WindowEnd : std::uint8_t { SEGMENT_ENDS, RECORD_CONTINUES, NO_RECORD };
+
     void list_segments(const Image& image);
     std::uint64_t forget_changed_segments(const Image& image);
     void add_trimmed(const Image& image, std::vector<SeenRecord>& found);
     void add_journaled(const Image& image, std::vector<SeenRecord>& found);
+    void add_stored(const ParsedRecord& parsed, std::vector<SeenRecord>& found);
+    // The window begins at segment.offset, which moves past the records in it.
+    WindowEnd read_window(std::span<const std::byte> window, Segment& segment,
+                          std::uint64_t end_sequence, std::vector<SeenRecord>& found);
     void advance_segment(const Image& image, const std::string& path, Segment& segment,
                          std::uint64_t end_sequence, std::vector<SeenRecord>& found);
 

@@ -44,7 +44,7 @@ async function measure(publishAll) {
 }
 
 /** @param {number[]} values */
-const median = (values) => Math.round(values.sort((a, b) => a - b)[values.length >> 1]);
+const median = (values) => values.sort((a, b) => a - b)[values.length >> 1];
 
 try {
   fs.writeFileSync(`${directory}/lines`, `${VALUE}\n`.repeat(COUNT));
@@ -52,8 +52,10 @@ try {
   /** @type {number[][]} */
   const rounds = [];
   while (rounds.length < ROUNDS) rounds.push([await measure(withCli), await measure(withClient)]);
-  const [cliRate, clientRate] = [0, 1].map((column) => median(rounds.map((round) => round[column])));
-  console.log(`mortarmq produce ${cliRate} messages/s, this client ${clientRate} messages/s, ratio ${(clientRate / cliRate).toFixed(2)}`);
+  const [cliRate, clientRate] = [0, 1].map((column) => Math.round(median(rounds.map((round) => round[column]))));
+  const ratios = rounds.map(([ofCli, ofClient]) => ofClient / ofCli);
+  const [ratio, low, high] = [median(ratios), Math.min(...ratios), Math.max(...ratios)].map((each) => each.toFixed(2));
+  console.log(`mortarmq produce ${cliRate} messages/s, this client ${clientRate} messages/s, ratio ${ratio} (${low}-${high})`);
   console.log(`load average ${os.loadavg()[0].toFixed(1)} on ${os.cpus().length} CPUs`);
 } finally {
   fs.rmSync(directory, { recursive: true });

@@ -7,7 +7,10 @@ usage: lagging_failover.py BACKLOG_MIB BIN_DIRECTORY...
 import statistics
 import sys
 import time
+from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
+from figures import median_and_range
 from held_cluster import temporary_cluster, wait_until
 from partition_scale import seconds_until_acknowledged
 from second_faults_test import publish_bulk
@@ -36,14 +39,10 @@ def measure(programs, backlog_mib):
         return seconds_until_acknowledged(cluster, killed_at)
 
 
-def describe(seconds):
-    return f"{statistics.median(seconds):.2f} s ({min(seconds):.2f} to {max(seconds):.2f})"
-
-
 if __name__ == "__main__":
     if len(sys.argv) < 3:
         sys.exit(__doc__)
     for directory in sys.argv[2:]:
         level, lagging = zip(*((measure(directory, 0), measure(directory, int(sys.argv[1]))) for _ in range(ROUNDS)))
-        print(f"{directory}: level {describe(level)}, lagging {describe(lagging)}, "
+        print(f"{directory}: level {median_and_range(level)} s, lagging {median_and_range(lagging)} s, "
               f"ratio {statistics.median(lagging) / statistics.median(level):.2f}", flush=True)

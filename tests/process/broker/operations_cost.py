@@ -5,9 +5,7 @@ usage: operations_cost.py BIN_DIRECTORY tls|backup
 """
 import base64
 import contextlib
-import json
 import os
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -17,7 +15,8 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 from certificates import Authority
-from local_cluster import ROOT_TOKEN, LocalCluster
+from figures import median_and_range
+from local_cluster import LocalCluster
 
 ROUNDS = 3
 MESSAGES = 256_000
@@ -26,13 +25,10 @@ SHAPES = ((1, 256), (16, 16))
 
 @contextlib.contextmanager
 def running(programs, root, **settings):
-    cluster = LocalCluster(programs, root, **settings)
-    try:
+    with LocalCluster(programs, root, **settings) as cluster:
         for node in cluster.nodes:
             node.start()
         yield cluster
-    finally:
-        cluster.kill()
 
 
 def write_lines(path, count):
@@ -53,9 +49,8 @@ def publish_rate(cluster, options, lines, connections, outstanding):
 
 
 def report(what, pairs):
-    ratios = [with_it / without for without, with_it in pairs]
-    print(f"{what}: {statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f}) "
-          f"of {statistics.median(without for without, _ in pairs):,.0f} messages a second", flush=True)
+    print(f"{what}: {median_and_range(with_it / without for without, with_it in pairs)} "
+          f"of {median_and_range((without for without, _ in pairs), 0)} messages a second", flush=True)
 
 
 def measure_tls(programs, root):
@@ -76,12 +71,18 @@ def peak_memory_mib(process):
 
 
 def measure_backup(programs, root):
-    token, archive = root / "token", root / "archive"
-    token.write_text(ROOT_TOKEN)
+    archive = root / "archive"
 
     def bench(cluster, *arguments):
-        command = [programs / "mortarmq-bench", "produce", "--shape", "1x256", "--addr", cluster.addresses, "--token-file", token, "--json"]
-        return json.loads(subprocess.check_output([*command, *arguments]))["measured"][0]["per_second"]
+        return cluster.bench("produce", "--shape", "1x256", *arguments)
+
+    def save_and_restore(cluster):
+        began = time.monotonic()
+        saving = peak_memory_mib(cluster.popen("backup", "--overwrite", archive, stdout=subprocess.DEVNULL))
+        seconds = time.monotonic() - began
+        with tempfile.TemporaryDirectory(dir=root) as parent:
+            restore = cluster.popen("restore", archive, "--data-dir", f"{parent}/data", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            return seconds, saving, peak_memory_mib(restore)
 
     def bench_during_backup(cluster):
         with cluster.popen("backup", "-", stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as backup, open(os.devnull, "wb") as nowhere:
@@ -96,13 +97,10 @@ def measure_backup(programs, root):
     with running(programs, root / "cluster") as cluster:
         cluster.cli("topics", "create", "old", "--partitions", "1")
         for count in (100_000, 1_400_000):
-            bench(cluster, "--topic", "old", "--count", str(count), "--duration", "10m", "--warm-up", "0")
-            began = time.monotonic()
-            saving = peak_memory_mib(cluster.popen("backup", "--overwrite", archive, stdout=subprocess.DEVNULL))
-            seconds = time.monotonic() - began
-            restoring = peak_memory_mib(cluster.popen("restore", archive, "--data-dir", root / f"restored{count}",
-                                                      stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
-            print(f"{archive.stat().st_size >> 20} MiB: backup {seconds:.1f} s in {saving} MiB, restore in {restoring} MiB", flush=True)
+            bench(cluster, "--topic", "old", "--count", count, "--duration", "10m", "--warm-up", "0")
+            seconds, saving, restoring = zip(*(save_and_restore(cluster) for _ in range(ROUNDS)))
+            print(f"{archive.stat().st_size >> 20} MiB: backup {median_and_range(seconds, 1)} s in {median_and_range(saving, 0)} MiB, "
+                  f"restore in {median_and_range(restoring, 0)} MiB", flush=True)
         report("during a backup", [(bench(cluster, "--duration", "4s"), bench_during_backup(cluster)) for _ in range(ROUNDS)])
 
 

@@ -8,11 +8,12 @@ import itertools
 import os
 import re
 import resource
-import statistics
 import sys
 import time
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
+from figures import median_and_range
 from held_cluster import PATIENCE_SECONDS, Client, temporary_cluster, wait_until
 from mortarmq import MortarError, hash_key
 
@@ -59,8 +60,8 @@ def measure(programs, count):
         cluster.start_new()
         write_each_partition(cluster, count)
         wait_for_write_back(cluster)
-        memory = max(map(peak_mib, cluster.nodes))
-        descriptors = max(len(os.listdir(f"/proc/{node.process.pid}/fd")) for node in cluster.nodes)
+        memory = list(map(peak_mib, cluster.nodes))
+        descriptors = [len(os.listdir(f"/proc/{node.process.pid}/fd")) for node in cluster.nodes]
         failovers, restarts = [], []
         for _ in range(ROUNDS):
             cluster.kill(wait_until(lambda: cluster.leader(quorum_state=0), "all nodes are in sync"))
@@ -69,9 +70,9 @@ def measure(programs, count):
             started = time.monotonic()
             cluster.start(*cluster.nodes)
             restarts.append(seconds_until_acknowledged(cluster, started))
-        memory = max(memory, *map(peak_mib, cluster.nodes))
-    print(f"{count} partitions: failover {statistics.median(failovers):.2f} s, restart {statistics.median(restarts):.2f} s, "
-          f"{memory} MiB, {descriptors} descriptors", flush=True)
+        memory = list(map(max, memory, map(peak_mib, cluster.nodes)))
+    print(f"{count} partitions: failover {median_and_range(failovers)} s, restart {median_and_range(restarts)} s; "
+          f"a node has {median_and_range(memory, 0)} MiB and {median_and_range(descriptors, 0)} descriptors", flush=True)
 
 
 if __name__ == "__main__":

@@ -70,6 +70,12 @@ class LocalCluster:
                 "node_id": node.number, "peers": peers, "data_dir": str(node.data), "listen_client": node.client, "listen_peer": node.peer,
                 "listen_admin": node.admin, "client_digests_file": str(self.digests), "peer_key_file": str(key), **settings}))
 
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.kill()
+
     def set_file_tokens(self, *tokens):
         self.digests.write_text("".join(hashlib.sha256(token.encode()).hexdigest() + "\n" for token in tokens))
 
@@ -99,3 +105,10 @@ class LocalCluster:
             output, errors = process.communicate(given, timeout=120)
         assert process.returncode == code and says in errors, f"{arguments}: exit {process.returncode}: {errors}"
         return output
+
+    def bench(self, *arguments):
+        """Runs a load generator of mortarmq-bench, and returns its messages a second."""
+        token = self.root / "bench.token"
+        token.write_text(ROOT_TOKEN)
+        command = [self.programs / "mortarmq-bench", *arguments, "--addr", self.addresses, "--token-file", token, "--json"]
+        return json.loads(subprocess.check_output(list(map(str, command))))["measured"][0]["per_second"]

@@ -29,6 +29,23 @@ void BackupChecker::on_backup_failed(const Error& error) {
           [&] { return Seen{error.to_string()}; });
 }
 
+void BackupChecker::on_manifest(const BackupManifest& manifest, const AdminState& leader) {
+    for (const BackupManifest::Log& log : manifest.logs) {
+        const Topic* topic = manifest.catalog.find_topic(log.key.topic_id);
+        const std::optional<TopicStatus> status = topic ? leader.topic(topic->name) : std::nullopt;
+        if (!status || status->topic_id != log.key.topic_id) continue;
+        const auto partition =
+            std::ranges::find(status->partitions, log.key.partition, &PartitionStatus::partition);
+        if (partition == status->partitions.end()) continue;
+        const std::optional<Sequence> committed = partition->commit_seq;
+        judge(!committed || log.last <= *committed, "a backup holds only committed messages", [&] {
+            return Seen{fmt::format("it ends partition {} at {}, which is committed through {}",
+                                    name_of(log.key), log.last.value, committed->value),
+                        about(log.key, log.last.value)};
+        });
+    }
+}
+
 Result<void> BackupChecker::on_archive(Fiber& fiber, ByteSpan archive) {
     Restored restored;
     const auto visit = [&](Fiber&, const backup::Contents& contents,

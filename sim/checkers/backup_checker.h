@@ -1,8 +1,10 @@
-// 35: a backup holds every message and every ACK that was acknowledged before it began, and its cursors fit its logs.
+// 35: a backup holds every message and every ACK that was acknowledged before it began and nothing uncommitted, and its cursors
+//     fit its logs.
 #pragma once
 
 #include <vector>
 
+#include "core/admin/stats.h"
 #include "core/backup/archive.h"
 #include "core/ledger/ledger_event.h"
 #include "sim/base/checker.h"
@@ -19,6 +21,8 @@ class BackupChecker final : public Checker {
     void on_topic_delete_sent(TopicId topic_id) override { doomed_.insert(topic_id); }
 
     void on_backup_began();
+    // leader: the broker that took the manifest, in the same term.
+    void on_manifest(const BackupManifest& manifest, const AdminState& leader);
     Result<void> on_archive(Fiber& fiber, ByteSpan archive);
     // Its cause lies neither with the client nor with a change of the storage format.
     void on_backup_failed(const Error& error);

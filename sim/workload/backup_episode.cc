@@ -40,6 +40,15 @@ class BackupEpisode final : public Episode {
         return {};
     }
 
+    void check_manifest(const BackupManifest& manifest) {
+        for (const auto& broker : state_.brokers) {
+            if (!broker->is_ready()) continue;
+            const ReplicaView view = broker->replica_view();
+            if (view.is_leader && view.leader_epoch == manifest.leader_epoch)
+                checker_.on_manifest(manifest, *broker->broker());
+        }
+    }
+
     Result<void> take_backup(Fiber& fiber) {
         archive_.clear();
         backup::ArchiveWriter writer([this](Fiber&, ByteSpan bytes) -> Result<void> {
@@ -53,7 +62,9 @@ class BackupEpisode final : public Episode {
         checker_.on_backup_began();
         Result<void> copied;
         while (copied.ok() && !contents.is_complete()) {
+            const bool wants_manifest = contents.due().section == backup::Section::MANIFEST;
             copied = copier.copy_more(fiber);
+            if (copied.ok() && wants_manifest) check_manifest(contents.manifest());
             if (faults_on() && (!contents.may_restart() || rng_.one_in(4)))
                 MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, pause_ms_max))));
         }

@@ -311,10 +311,15 @@ TEST(Contract, C8_a_pull_without_credit_does_not_use_up_a_turn) {
 
 TEST(Contract, C5_a_partition_that_becomes_ready_during_a_pull_displaces_no_other) {
     DeliveryBench bench(3);
+    bench.publish("earlier", 0);
+    bench.publish("earlier", 2);
     bench.publish("first", 0);
     bench.publish("last", 2);
     bench.kill();  // so that the messages are read from the disk
     Reader client(bench, "g", wire::StartPolicy::EARLIEST, 100);
+    // These find that partition 1 is empty.
+    ASSERT_EQ(client.pull(1).size(), 1u);
+    ASSERT_EQ(client.pull(1).size(), 1u);
     bench.disk().set_speed({.read = milliseconds(100), .hiccup_factor = 1});
     client.link.pull(client.pull_of());
     bench.run_for(milliseconds(5));

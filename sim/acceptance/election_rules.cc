@@ -95,7 +95,8 @@ Result<void> accept_election_rules(Site& site) {
         MORTAR_TRY(cluster.expect(taken == documented_choice(votes),
                                   "an election takes the best replica, in the three cases only"));
     }
-    return expect_one_handover(site);
+    MORTAR_TRY(expect_one_handover(site));
+    return expect_late_votes_to_be_safe(site);
 }
 
 }  // namespace mortar::sim

@@ -1,7 +1,8 @@
-// Faults of one node or one link that do not heal, and that heartbeats do not show.
+// Faults of one node, link or consumer that do not heal, and that heartbeats do not show.
 #include <algorithm>
 #include <iterator>
 
+#include "core/replica/leader_role.h"
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/test_client.h"
 #include "sim/base/phases.h"
@@ -12,20 +13,11 @@ namespace {
 constexpr const char* LASTING_TOPIC = "events";
 constexpr Duration NOTICED_WITHIN = seconds(5);
 
-std::vector<PathFaultId> break_link(DrillCluster& cluster, BrokerNode& one, BrokerNode& other,
-                                    const PathFault& fault) {
-    SimNetwork& network = cluster.world().network();
-    return {network.break_path(one.node(), other.node(), fault),
-            network.break_path(other.node(), one.node(), fault)};
-}
-
 Result<void> separate_the_followers(DrillCluster& cluster) {
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
     BrokerNode& one = cluster.draw_other(leader);
     BrokerNode& other = cluster.third(leader, one);
-    PathFault blocked;
-    blocked.is_blocked = true;
-    const std::vector<PathFaultId> cuts = break_link(cluster, one, other, blocked);
+    const std::vector<PathFaultId> cuts = cluster.break_link(one, other);
     MORTAR_TRY(cluster.await("followers that cannot elect a leader are not healthy", NOTICED_WITHIN,
                              [&] { return !one.is_healthy() && !other.is_healthy(); }));
     cluster.heal(cuts);
@@ -85,7 +77,7 @@ Result<void> drop_large_packets_of_the_leader(DrillCluster& cluster) {
     std::vector<PathFaultId> faults;
     for (const auto& peer : cluster.brokers()) {
         if (peer.get() == &leader) continue;
-        std::ranges::copy(break_link(cluster, leader, *peer, gray), std::back_inserter(faults));
+        std::ranges::copy(cluster.break_link(leader, *peer, gray), std::back_inserter(faults));
     }
     if (cluster.rng().one_in(2)) {
         // It returns with the longest log, and wins the election.
@@ -194,6 +186,39 @@ Result<void> hand_over_after_a_failing_creation(DrillCluster& cluster) {
     return {};
 }
 
+// It has no partition until it confirms, so its PULL waits for as long as the broker allows.
+Result<void> leave_an_assignment_unconfirmed(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    // Short enough that the client sends no PING, which would end the PULL.
+    for (const auto& broker : cluster.brokers())
+        broker->configure = [](BrokerOptions& options) { options.config.poll_max_wait_ms = 1'000; };
+    MORTAR_TRY(site.restart_all());
+    MORTAR_TRY(cluster.await("the preferred node leads", PREFERRED_LEADER_WAIT * 2,
+                             [&] { return cluster.leader() == cluster.brokers().front().get(); }));
+    TestClient client(cluster);
+    const TopicId topic_id = MORTAR_TRY(client.create_topic("unconfirmed")).topic_id;
+    const ByteVector joined = MORTAR_TRY(client.send(client::encoded(wire::Sub{"deaf", topic_id})));
+    const wire::SubResult member = MORTAR_TRY(wire::decode_sub_result(joined));
+    const MonoTime joined_at = cluster.world().now();
+    const auto is_about = [&](Duration expected) {
+        const Duration passed = cluster.world().now() - joined_at;
+        return passed > expected - milliseconds(100) && passed < expected + milliseconds(500);
+    };
+    MORTAR_TRY(client.send(client::encoded(wire::Pull{.subscription_id = member.subscription_id,
+                                                      .member_id = member.member_id,
+                                                      .membership_epoch = member.membership_epoch,
+                                                      .assignment_epoch = member.assignment_epoch,
+                                                      .ownership_epochs = {},
+                                                      .wait_ms = 1'800})));
+    MORTAR_TRY(cluster.expect(is_about(seconds(1)), "a PULL waits for poll_max_wait_ms at most"));
+    const ByteVector heartbeat =
+        client::encoded(wire::Heartbeat{member.subscription_id, member.member_id,
+                                        member.membership_epoch, member.assignment_epoch});
+    while (cluster.world().now() < joined_at + seconds(12) && client.send(heartbeat).ok())
+        cluster.wait(milliseconds(200));
+    return cluster.expect(is_about(seconds(10)), "a member has 10 s to confirm an ASSIGN");
+}
+
 }  // namespace
 
 Result<void> accept_lasting_faults(Site& site) {
@@ -209,7 +234,8 @@ Result<void> accept_lasting_faults(Site& site) {
     MORTAR_TRY(fail_over_with_a_failing_creation(site));
     MORTAR_TRY(stop_during_a_failing_creation(site));
     MORTAR_TRY(hand_over_after_a_failing_creation(cluster));
-    return hang_the_disk_of_a_candidate(site, "replica/state");
+    MORTAR_TRY(hang_the_disk_of_a_candidate(site, "replica/state"));
+    return leave_an_assignment_unconfirmed(site);
 }
 
 }  // namespace mortar::sim

@@ -1,5 +1,6 @@
 // Two nodes hold the newest messages. One of them is down, and the other returns with faults in any of its files.
-// Then it loses every trace of a new topic, a node returns from an old disk image, and last every replica of a segment is corrupt in another place.
+// Then it loses every trace of a new topic, a node returns from an old disk image, every replica of a segment is corrupt in another
+// place, and last the newest metadata log is lost.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -208,6 +209,23 @@ Result<void> corrupt_every_replica(Site& site) {
     return site.fail_over();
 }
 
+// The log that a snapshot has just begun holds the newest topic, and no durable mark covers it yet.
+Result<void> lose_the_log_after_a_snapshot(Site& site, const std::string& altered) {
+    DrillCluster& cluster = site.cluster();
+    BrokerNode& behind = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
+    BrokerNode& damaged = cluster.draw_other(behind);
+    const SimDisk& disk = damaged.node().disk();
+    cluster.kill(behind);
+    for (const std::string before = newest_metadata_log(disk); newest_metadata_log(disk) == before;)
+        MORTAR_TRY(cluster.manage(altered, {wire::ManageAction::ALTER, UINT8_MAX}));
+    MORTAR_TRY(cluster.create_topic("newest"));
+    Site::power_off(cluster.third(damaged, behind));
+    cluster.kill(damaged);
+    MORTAR_TRY(site.remove(damaged, newest_metadata_log(disk)));
+    return expect_no_leader_without_them(site, damaged, behind, {"newest"},
+                                         "the newest metadata log was lost");
+}
+
 }  // namespace
 
 Result<void> accept_second_faults(Site& site) {
@@ -240,7 +258,8 @@ Result<void> accept_second_faults(Site& site) {
     }
     MORTAR_TRY(lose_every_trace_of_a_topic(site));
     MORTAR_TRY(return_from_old_image(site, topics.front()));
-    return corrupt_every_replica(site);
+    MORTAR_TRY(corrupt_every_replica(site));
+    return lose_the_log_after_a_snapshot(site, topics.back());
 }
 
 }  // namespace mortar::sim

@@ -47,14 +47,18 @@ void DrillCluster::restart(BrokerNode& broker) {
     start(broker);
 }
 
+std::vector<PathFaultId> DrillCluster::break_link(BrokerNode& one, BrokerNode& other,
+                                                  const PathFault& fault) {
+    return {world_.network().break_path(one.node(), other.node(), fault),
+            world_.network().break_path(other.node(), one.node(), fault)};
+}
+
 std::vector<PathFaultId> DrillCluster::isolate(BrokerNode& broker) {
-    PathFault blocked;
-    blocked.is_blocked = true;
     std::vector<PathFaultId> cuts;
     for (const auto& peer : brokers_) {
         if (peer.get() == &broker) continue;
-        cuts.push_back(world_.network().break_path(broker.node(), peer->node(), blocked));
-        cuts.push_back(world_.network().break_path(peer->node(), broker.node(), blocked));
+        const std::vector<PathFaultId> both_ways = break_link(broker, *peer);
+        cuts.insert(cuts.end(), both_ways.begin(), both_ways.end());
     }
     return cuts;
 }
@@ -88,6 +92,14 @@ Result<void> DrillCluster::await(const std::string& what, Duration within,
         if (world_.now() == before) break;
     }
     return expect(is_met(), fmt::format("{} within {} ms", what, within.to_ms()));
+}
+
+Result<void> DrillCluster::step_until(const std::string& what,
+                                      const std::function<bool()>& is_met) {
+    const MonoTime limit = world_.now() + CALL_PATIENCE;
+    while (!is_met() && world_.step(limit)) {
+    }
+    return expect(is_met(), what);
 }
 
 BrokerNode* DrillCluster::leader() const {

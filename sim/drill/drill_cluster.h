@@ -46,7 +46,11 @@ class DrillCluster {
     void kill(BrokerNode& broker);
     void start(BrokerNode& broker, bool is_wiped = false);
     void restart(BrokerNode& broker);
-    // Blocks the paths between it and its peers, until the caller heals them.
+    // Both directions, until the caller heals them.
+    std::vector<PathFaultId> break_link(BrokerNode& one, BrokerNode& other,
+                                        const PathFault& fault = {.is_blocked = true,
+                                                                  .latency = {}});
+    // Blocks the links to both of its peers.
     std::vector<PathFaultId> isolate(BrokerNode& broker);
     void heal(const std::vector<PathFaultId>& faults);
     void reset_connections(BrokerNode& broker);
@@ -54,6 +58,8 @@ class DrillCluster {
     Result<void> expect(bool is_met, const std::string& what);
     Result<void> await(const std::string& what, Duration within,
                        const std::function<bool()>& is_met);
+    // Unlike await, it stops at the very event that meets the condition.
+    Result<void> step_until(const std::string& what, const std::function<bool()>& is_met);
 
     // Null while nobody holds a lease.
     BrokerNode* leader() const;

@@ -19,7 +19,7 @@ Result<void> kill_after_rename_to(DrillCluster& cluster, BrokerNode& broker,
                                                 const DiskOperation& operation) {
         is_renamed = is_renamed || (point == OperationPoint::AFTER && operation.to_path == path);
     });
-    Result<void> renamed = step_until(cluster, path + " is replaced", [&] { return is_renamed; });
+    Result<void> renamed = cluster.step_until(path + " is replaced", [&] { return is_renamed; });
     broker.node().disk().set_operation_hook(nullptr);
     broker.node().kill();
     return renamed;
@@ -121,8 +121,8 @@ Result<void> lose_power_after_a_file_became_a_commit_marker(Site& site) {
     disk.faults().capacity_bytes = 0;
     disk.faults().creation_needs_space = true;
     MORTAR_TRY(cluster.delete_topic(SCRIPT_TOPIC));
-    MORTAR_TRY(step_until(cluster, "a full node removes a deleted log",
-                          [&] { return disk.durable_names(started.directory).empty(); }));
+    MORTAR_TRY(cluster.step_until("a full node removes a deleted log",
+                                  [&] { return disk.durable_names(started.directory).empty(); }));
     const auto is_marker = [](const std::string& name) { return name.starts_with("committed-"); };
     return cluster.expect(std::ranges::any_of(disk.durable_names("metadata"), is_marker),
                           "the commit of a deletion is durable before the log is removed");
@@ -143,13 +143,13 @@ Result<void> restart_after_a_deletion_on_a_full_disk(Site& site) {
         .prefix = "metadata/log", .error_per_mille = 1'000, .is_of_syncs_only = true};
     disk.faults().slow_files = {.prefix = "metadata/log", .delay = seconds(1)};
     MORTAR_TRY(cluster.delete_topic(SCRIPT_TOPIC));
-    MORTAR_TRY(step_until(cluster, "a full node removes a deleted log",
-                          [&] { return disk.durable_names(started.directory).empty(); }));
+    MORTAR_TRY(cluster.step_until("a full node removes a deleted log",
+                                  [&] { return disk.durable_names(started.directory).empty(); }));
     cluster.kill(full);
     disk.faults() = {};
     const std::vector<PathFaultId> isolation = cluster.isolate(full);
     cluster.start(full);
-    MORTAR_TRY(step_until(cluster, "the node starts", [&] { return full.is_ready(); }));
+    MORTAR_TRY(cluster.step_until("the node starts", [&] { return full.is_ready(); }));
     const std::optional<TopicStatus> topic = full.broker()->topic(SCRIPT_TOPIC);
     MORTAR_TRY(cluster.expect(topic && !topic->partitions.at(0).is_quarantined,
                               "a log that was removed is not reported as lost"));

@@ -26,12 +26,4 @@ void in_format_1(BrokerOptions& options) {
     options.initial_format = 1;
 }
 
-Result<void> step_until(DrillCluster& cluster, const std::string& what,
-                        const std::function<bool()>& is_met) {
-    const MonoTime limit = cluster.world().now() + DrillCluster::CALL_PATIENCE;
-    while (!is_met() && cluster.world().step(limit)) {
-    }
-    return cluster.expect(is_met(), what);
-}
-
 }  // namespace mortar::sim

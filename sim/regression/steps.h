@@ -23,8 +23,4 @@ Result<StartedCluster> start_for_script(
 void without_journaling(BrokerOptions& options);
 void in_format_1(BrokerOptions& options);
 
-// Unlike DrillCluster::await, it stops at the very event that meets the condition.
-Result<void> step_until(DrillCluster& cluster, const std::string& what,
-                        const std::function<bool()>& is_met);
-
 }  // namespace mortar::sim

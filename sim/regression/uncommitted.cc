@@ -33,8 +33,8 @@ Result<void> lose_the_founder_with_the_only_record(Site& site) {
         broker->configure = in_format_1;
         cluster.start(*broker);
     }
-    MORTAR_TRY(step_until(cluster, "a node founds the cluster",
-                          [&] { return cluster.leader() != nullptr; }));
+    MORTAR_TRY(cluster.step_until("a node founds the cluster",
+                                  [&] { return cluster.leader() != nullptr; }));
     BrokerNode& founder = *MORTAR_TRY(cluster.await_leader({}));
     BrokerNode& one = cluster.draw_other(founder);
     const std::array others = {&one, &cluster.third(founder, one)};
@@ -117,13 +117,13 @@ Result<void> watch_an_uncommitted_expiry(Site& site) {
     MORTAR_TRY(client.set_policy(SCRIPT_TOPIC, {.max_age_ms = 3'000, .drops_unsettled = true}));
     const GroupId group_id = leader.catalog().find_group("holder")->group_id;
     const auto state = [&] { return leader.delivery()->group_state(group_id).at(0); };
-    MORTAR_TRY(step_until(cluster, "a message expires", [&] {
+    MORTAR_TRY(cluster.step_until("a message expires", [&] {
         return state().ack_floor.value + state().settled_above_floor > 0;
     }));
     MORTAR_TRY(cluster.expect(state().ack_floor == Sequence(0),
                               "the ack floor waits for the commit of an expiry"));
-    return step_until(cluster, "the ack floor passes expired messages",
-                      [&] { return state().ack_floor == Sequence(2); });
+    return cluster.step_until("the ack floor passes expired messages",
+                              [&] { return state().ack_floor == Sequence(2); });
 }
 
 Result<void> raise_the_format_while_a_backup_starts(Site& site) {

@@ -218,6 +218,7 @@ class Explorer {
             return EXIT_ARGUMENTS;
         }
         for (std::size_t broker = 0; broker < options_.nodes; ++broker) {
+            if (options_.broker != 0 && options_.broker != broker + 1) continue;
             RunOptions options = cluster_scenario(options_.format);
             options.crash.broker = broker;
             const RunReport calm = run_seed(options, stacks_);
@@ -235,12 +236,16 @@ class Explorer {
         return EXIT_CLEAN;
     }
 
+    std::uint64_t shard_of(std::uint64_t operation) const {
+        return (operation - 1) * options_.shard_count / operations_;
+    }
+
     Tally explore_all(const RunOptions& calm) {
         return in_processes([&](unsigned job) {
             std::set<std::uint64_t> share;
             for (std::uint64_t at = 1 + job * options_.every; at <= operations_;
                  at += options_.every * options_.jobs) {
-                share.insert(at);
+                if (shard_of(at) == options_.shard_index) share.insert(at);
             }
             return explore(calm, share, false);
         });
@@ -248,6 +253,8 @@ class Explorer {
 
     int judge(const Tally& tally, const std::string& whose) const {
         const bool failed = tally.broken != 0;
+        if (options_.shard_count > 1)
+            fmt::print("shard {}/{} of ", options_.shard_index + 1, options_.shard_count);
         fmt::print(
             "{}{} disk operations, {} crashes explored, {} of them twice, {} before anything was "
             "acknowledged; {}\n",

@@ -14,6 +14,8 @@
 
 namespace mortar::sim {
 
+inline constexpr std::uint64_t CRASHPOINT_SHARDS_MAX = 1000;
+
 struct CrashpointOptions {
     std::uint64_t nodes = 1;   // or 3
     std::uint64_t format = 3;  // or 2: the scenario raises the storage format from 1 to this
@@ -23,6 +25,9 @@ struct CrashpointOptions {
     std::string drop_sync;
     bool list_syncs = false;
     bool prove = false;
+    std::uint64_t broker = 0;       // crash only this one, counted from 1; 0: each in turn
+    std::uint64_t shard_index = 0;  // only this one of shard_count consecutive ranges of operations
+    std::uint64_t shard_count = 1;
 };
 
 // 0 clean, 1 a promise was broken (prove: or a sync is not needed), 2 no such sync site, or syncs of three brokers asked for,

@@ -50,6 +50,15 @@ ends 0 "seeds 6 in 0 s, 6 of them before this start" sweep --seeds 1..6 $short -
 # One seed in two parts leaves nothing for the second.
 ends 3 "too gentle: no seed was run" sweep --seeds 1..1 --shard 2/2
 
+ends 2 "1 <= i <= n" crashpoints --shard 3/2
+ends 2 "needs --nodes 3" crashpoints --broker 2
+# crashed_twice SHARD: two for each operation that the shard takes
+crashed_twice() {
+    "$sim" crashpoints --every 500 --images 0 --jobs 1 --shard "$1" | sed -n 's/.* \([0-9]*\) of them twice.*/\1/p'
+}
+whole=$(crashed_twice 1/1) first=$(crashed_twice 1/2) second=$(crashed_twice 2/2)
+((first > 0 && second > 0 && first + second == whole)) || fail "shards of $first and $second crashes are not the whole $whole"
+
 # A sweep that was killed while it wrote leaves half a line, and a later one goes on behind it.
 head -c -30 state.1 >torn
 for known in 2 3; do

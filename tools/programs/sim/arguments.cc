@@ -61,7 +61,8 @@ bool parse_range(const std::string& text, std::uint64_t& first, std::uint64_t& l
 }
 
 // "1/4": the first of four
-bool parse_shard(const std::string& text, SweepOptions& options) {
+template <class Options>
+bool parse_shard(const std::string& text, Options& options) {
     const std::size_t slash = text.find('/');
     if (slash == std::string::npos) return false;
     const auto index = parse_number(std::string_view(text).substr(0, slash));
@@ -185,6 +186,7 @@ class Parser {
     // These turn the texts below into Arguments.
     Result<void> finish();
     Result<void> finish_run();
+    Result<void> finish_crashpoints();
     Result<void> finish_seeds();
 
     Arguments& args_;
@@ -353,6 +355,10 @@ void Parser::add_crashpoints() {
     command->add_option("--every", args_.crash.every, "take only each n-th operation")
         ->range(1, 1'000'000)
         ->capture_default_str();
+    command->add_option("--broker", args_.crash.broker, "with --nodes 3: crash only this broker")
+        ->range(1, 3);
+    command->add_option("--shard", shard_, "i/n: the i-th of n consecutive ranges of operations")
+        ->capture_default_str();
     command->add_option(
         "--drop-sync", args_.crash.drop_sync,
         "skip the sync calls of this site (see --list-syncs), which must fail the run");
@@ -430,6 +436,7 @@ std::optional<int> Parser::parse(int argc, char** argv) {
 
 Result<void> Parser::finish() {
     MORTAR_TRY(finish_run());
+    if (args_.command == Command::CRASHPOINTS) MORTAR_TRY(finish_crashpoints());
     if (lists_ && args_.command != Command::SERVE && args_.command != Command::BENCH)
         args_.command = Command::LIST;
     args_.limits.time = std::chrono::seconds(parse_span_s(minimize_for_));
@@ -457,6 +464,16 @@ Result<void> Parser::finish_run() {
         return invalid("--handler does not apply to " + app_.given_subcommand()->get_name());
     run.scenario = MORTAR_TRY(make_handler_scenario(handler_));
     if (stop_after_->count() == 0) args_.sweep.stop_after_failures = 1;
+    return {};
+}
+
+Result<void> Parser::finish_crashpoints() {
+    CrashpointOptions& crash = args_.crash;
+    if (!parse_shard(shard_, crash) || crash.shard_count > CRASHPOINT_SHARDS_MAX)
+        return invalid(
+            fmt::format("--shard takes i/n with 1 <= i <= n <= {}", CRASHPOINT_SHARDS_MAX));
+    if (crash.broker > crash.nodes) return invalid("--broker needs --nodes 3");
+    if (crash.prove && crash.shard_count > 1) return invalid("--prove does not take --shard");
     return {};
 }
 

@@ -12,9 +12,12 @@
 #include <charconv>
 #include <climits>
 #include <csignal>
+#include <shared_mutex>
 #include <utility>
 
 #include "io-real/descriptor.h"
+#include "io-real/direct_policy.h"
+#include "io-real/direct_writer.h"
 #include "io-real/disk_error.h"
 #include "io-real/disk_space.h"
 #include "io-real/file_cache.h"
@@ -84,11 +87,12 @@ Result<void> write_fully(int fd, const std::string& path, std::uint64_t file_off
 
 class RealFile final : public File {
   public:
-    RealFile(RealScheduler& loop, ThreadPool& threads, FileCache& cache, FileCache::Handle entry,
-             std::string path)
+    RealFile(RealScheduler& loop, ThreadPool& threads, FileCache& cache, DirectWriter& direct,
+             FileCache::Handle entry, std::string path)
         : loop_(loop),
           threads_(threads),
           cache_(cache),
+          direct_(direct),
           entry_(std::move(entry)),
           path_(std::move(path)) {}
     ~RealFile() override {
@@ -100,12 +104,15 @@ class RealFile final : public File {
                                 MutableByteSpan into) override {
         loop_.count_call(fiber);
         std::size_t done = 0;
+        direct_policy_.on_read();
         if (into.size() <= RealDisk::INLINE_READ_BYTES_MAX) {
-            if (const std::optional<Use> use = cache_.use_if_open(entry_))
+            const std::shared_lock access(access_, std::try_to_lock);
+            if (const std::optional<Use> use = access ? cache_.use_if_open(entry_) : std::nullopt)
                 done = read_cached(use->fd(), file_offset, into);
             if (done == into.size()) return done;
         }
         const auto read_rest = [&](Use& use) -> Result<void> {
+            const std::shared_lock access(access_);
             done += MORTAR_TRY(read_fully(use.fd(), path_, file_offset + done, into.subspan(done)));
             return {};
         };
@@ -124,11 +131,15 @@ class RealFile final : public File {
 
     Result<void> write_and_sync(Fiber& fiber, std::uint64_t file_offset,
                                 std::span<const ByteSpan> parts) override {
+        const bool is_direct = direct_policy_.on_write(parts);
         return on_thread(fiber, [&](Use& use) -> Result<void> {
-            MORTAR_TRY(write_now(use, file_offset, parts));
+            MORTAR_TRY(is_direct ? write_directly(use, file_offset, parts)
+                                 : write_now(use, file_offset, parts));
             return sync_now(use);
         });
     }
+
+    void allow_direct_writes() override { direct_policy_.allow(); }
 
     // Only a sync makes the file system write sizes and blocks.
     Result<void> write_back(Fiber& fiber) override {
@@ -175,11 +186,22 @@ class RealFile final : public File {
         return result;
     }
 
-    Result<void> write_now(Use& use, std::uint64_t file_offset,
-                           std::span<const ByteSpan> parts) const {
+    Result<void> write_now(Use& use, std::uint64_t file_offset, std::span<const ByteSpan> parts) {
+        const std::shared_lock access(access_);
         Result<void> written = write_fully(use.fd(), path_, file_offset, parts);
         use.note_write();
         return written;
+    }
+
+    Result<void> write_directly(Use& use, std::uint64_t file_offset,
+                                std::span<const ByteSpan> parts) {
+        int outcome = DirectWriter::USE_PAGE_CACHE;
+        if (const std::unique_lock access(access_, std::try_to_lock); access)
+            outcome = direct_.write(use.fd(), file_offset, parts);
+        if (outcome == DirectWriter::USE_PAGE_CACHE) return write_now(use, file_offset, parts);
+        use.note_write();
+        if (outcome == 0) return {};
+        return disk_error(outcome, fmt::format("cannot write at {} in", file_offset), path_);
     }
 
     // On a thread.
@@ -205,8 +227,12 @@ class RealFile final : public File {
     RealScheduler& loop_;
     ThreadPool& threads_;
     FileCache& cache_;
+    DirectWriter& direct_;
     FileCache::Handle entry_;
     std::string path_;
+    DirectPolicy direct_policy_;
+    // Exclusive during a direct write, when the descriptor takes only aligned calls.
+    std::shared_mutex access_;
 };
 
 class RealDiskLock final : public DiskLock {
@@ -325,6 +351,7 @@ RealDisk::RealDisk(RealScheduler& loop, std::string root)
     : loop_(loop),
       root_(std::move(root)),
       files_(std::make_unique<FileCache>()),
+      direct_(std::make_unique<DirectWriter>()),
       threads_(loop, THREADS) {
     while (root_.size() > 1 && root_.back() == '/')
         root_.pop_back();
@@ -337,6 +364,10 @@ void RealDisk::limit_open_files(std::size_t descriptors_max) {
     files_->set_limit(descriptors_max);
 }
 
+void RealDisk::disable_direct_writes() {
+    direct_->disable();
+}
+
 std::string RealDisk::full(const std::string& path) const {
     if (path.empty()) return root_;
     MORTAR_ASSERT(path.front() != '/' && !has_parent_component(path));
@@ -347,8 +378,8 @@ Result<std::unique_ptr<File>> RealDisk::open(Fiber& fiber, const std::string& pa
     const std::string where = full(path);
     Result<FileCache::Handle> opened = FileCache::Handle();
     threads_.run(fiber, [&] { opened = files_->open(where, flags_of(mode)); });
-    return std::unique_ptr<File>(
-        std::make_unique<RealFile>(loop_, threads_, *files_, MORTAR_TRY(std::move(opened)), where));
+    return std::unique_ptr<File>(std::make_unique<RealFile>(loop_, threads_, *files_, *direct_,
+                                                            MORTAR_TRY(std::move(opened)), where));
 }
 
 Result<void> RealDisk::rename(Fiber& fiber, const std::string& from, const std::string& to) {

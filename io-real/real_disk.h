@@ -20,6 +20,7 @@
 
 namespace mortar {
 
+class DirectWriter;
 class FileCache;
 
 class RealDisk final : public Disk {
@@ -37,6 +38,8 @@ class RealDisk final : public Disk {
 
     // Any number of Files then share so many descriptors (file_cache.h). Call it before the first open.
     void limit_open_files(std::size_t descriptors_max);
+    // All writes then go through the page cache.
+    void disable_direct_writes();
 
     Result<std::unique_ptr<File>> open(Fiber& fiber, const std::string& path,
                                        OpenMode mode) override;
@@ -58,6 +61,7 @@ class RealDisk final : public Disk {
     RealScheduler& loop_;
     std::string root_;
     std::unique_ptr<FileCache> files_;  // outlives the threads
+    std::unique_ptr<DirectWriter> direct_;
     ThreadPool threads_;
 };
 

@@ -1,6 +1,7 @@
 #include "io-sim/sim_disk.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "core/base/hash.h"
@@ -131,6 +132,18 @@ class SimFile final : public File {
         return {};
     }
 
+    void allow_direct_writes() override { allows_direct_ = true; }
+    Result<void> write_and_sync(Fiber& fiber, std::uint64_t file_offset,
+                                std::span<const ByteSpan> parts) override {
+        static constexpr std::array<std::byte, 4096> BLOCK{};
+        MORTAR_ASSERT(!allows_direct_ || file_offset % BLOCK.size() == 0);
+        if (!allows_direct_ || !disk_.pads_writes_ || ++direct_count_ % 2 == 0)
+            return File::write_and_sync(fiber, file_offset, parts);
+        std::vector<ByteSpan> padded(parts.begin(), parts.end());
+        padded.push_back(ByteSpan(BLOCK).first(-total_bytes(parts) % BLOCK.size()));
+        return File::write_and_sync(fiber, file_offset, padded);
+    }
+
     Result<void> sync_data(Fiber& fiber) override { return sync(fiber, DiskOp::SYNC_DATA); }
     Result<void> write_back(Fiber& fiber) override { return sync(fiber, DiskOp::WRITE_BACK); }
     Result<void> truncate(Fiber& fiber, std::uint64_t size_bytes) override {
@@ -218,6 +231,8 @@ class SimFile final : public File {
     InodeNumber inode_;
     std::string path_;
     bool writable_;
+    bool allows_direct_ = false;
+    std::uint64_t direct_count_ = 0;
     std::uint64_t life_;
 };
 

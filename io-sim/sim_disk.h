@@ -147,6 +147,8 @@ class SimDisk : public Disk {
     // How often the kernel has written a file back on its own before it is changed again: another file was synced, its pages had
     // grown old, memory was short. Of 1000 changes to files that have something to write. Only a loss of power tells.
     void set_write_backs(std::uint64_t per_mille) { write_backs_per_mille_ = per_mille; }
+    // Whether files use what File::allow_direct_writes permits.
+    void set_padded_writes(bool pads_writes) { pads_writes_ = pads_writes; }
     // For the files that are written from now on: a torn write may garble all of a 4 KiB sector.
     void set_large_sectors(bool has_large_sectors) { has_large_sectors_ = has_large_sectors; }
     bool has_large_sectors() const { return has_large_sectors_; }
@@ -233,6 +235,7 @@ class SimDisk : public Disk {
     Rng write_back_rng_;
     std::uint64_t write_backs_per_mille_ = 0;
     bool has_large_sectors_ = false;
+    bool pads_writes_ = false;
     DiskSpeed speed_;
     DiskFaults faults_;
     OperationHook hook_;

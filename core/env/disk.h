@@ -41,6 +41,9 @@ class File {
         MORTAR_TRY(write_at(fiber, file_offset, parts));
         return sync_data(fiber);
     }
+    // From now on each write_and_sync starts at a 4 KiB block, and may fill the rest of its last block with zeros. A disk can then
+    // bypass its page cache.
+    virtual void allow_direct_writes() {}
     // Has what was written carried to the disk, so that later syncs are short. Nothing is durable by it, also when it is OK;
     // an error means what one of sync_data means.
     virtual Result<void> write_back(Fiber& fiber) = 0;

@@ -280,6 +280,7 @@ Result<void> LogWriter::run_switch(Fiber& fiber, NextFile next) {
     const std::uint64_t size_bytes = MORTAR_TRY(file->size(fiber));
     file_ = std::move(file);
     file_layout_ = next.layout;
+    if (file_layout_.has_blocks()) file_->allow_direct_writes();
     overwrites_ = next.overwrites;
     write_end_ = next.first_offset;
     grown_end_ = std::max(size_bytes, next.first_offset);

@@ -485,6 +485,7 @@ constexpr Key KEYS[] = {
     number_key<&Config::metadata_snapshot_records>(
         "metadata_snapshot_records", "metadata changes between snapshots, 64..1048576",
         "64..1048576", 64, 1'048'576),
+    flag_key<&Config::direct_io>("direct_io", "busy logs bypass the page cache, true or false"),
     flag_key<&Config::metrics_enabled>("metrics_enabled", "serve /metrics, true or false"),
     plain_key<take_log_level>("log_level", "error, warn, info or debug", print_log_level,
                               LEVEL_SCHEMA),

@@ -41,6 +41,7 @@ struct Config {
     std::uint32_t group_members_max = 1'024;
     std::uint64_t memory_max_bytes = 2'147'483'648;
     std::uint32_t metadata_snapshot_records = 8'192;
+    bool direct_io = true;
     bool metrics_enabled = true;
     LogLevel log_level = LogLevel::INFO;
     std::string listen_ws;  // empty = off

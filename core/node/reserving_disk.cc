@@ -68,6 +68,7 @@ class ReservingDisk::LogFile final : public File {
         return file_->read_at(fiber, file_offset, into);
     }
     Result<void> sync_data(Fiber& fiber) override { return file_->sync_data(fiber); }
+    void allow_direct_writes() override { file_->allow_direct_writes(); }
     Result<void> write_back(Fiber& fiber) override { return file_->write_back(fiber); }
     Result<void> truncate(Fiber& fiber, std::uint64_t size_bytes) override {
         return file_->truncate(fiber, size_bytes);

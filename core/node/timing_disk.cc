@@ -50,6 +50,7 @@ class TimingDisk::TimedFile final : public File {
         const Call call(disk_);
         return file_->write_and_sync(fiber, file_offset, parts);
     }
+    void allow_direct_writes() override { file_->allow_direct_writes(); }
     Result<void> write_back(Fiber& fiber) override {
         const Call call(disk_);
         return file_->write_back(fiber);

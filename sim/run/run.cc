@@ -258,6 +258,7 @@ class Run {
         for (const auto& broker : state_.brokers) {
             broker->node().disk().set_speed(disk_speed(state_.params, rng));
             broker->node().disk().set_write_backs(state_.params["write_back_per_mille"]);
+            broker->node().disk().set_padded_writes(state_.params["padded_writes"] != 0);
         }
         state_.world.network().set_speed(net_speed(state_.params));
         if (state_.options.log) {

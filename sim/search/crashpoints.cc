@@ -76,6 +76,7 @@ RunOptions scenario(std::uint64_t format) {
                     {"journal_clean_ms", 3000},
                     {"journal_batch_bytes", 2048},
                     {"retention", 1},
+                    {"padded_writes", 1},
                     {"write_back_per_mille", 300}};
     return options;
 }
@@ -87,6 +88,7 @@ RunOptions cluster_scenario(std::uint64_t format) {
     options.pins["nodes"] = 3;
     options.pins["duration_s"] = 8;
     options.pins["churn"] = 1;
+    options.pins["padded_writes"] = 0;
     options.pins["retention"] = 0;  // the third would adopt a start, and fetch nothing
     options.pins["partitions"] = 2;
     // It would run on a second cluster, which no crash reaches.

@@ -28,7 +28,7 @@ TEST(Config, takes_every_key_and_prints_what_it_reads_back) {
         "listen_client": "10.0.0.1:1", "listen_peer": "[::]:2", "data_dir": "/d", "segment_max_bytes": 1048576,
         "partition_default_count": 1024, "delivery_max_attempts": 1, "delivery_lease_ms": 100,
         "poll_max_wait_ms": 0, "credit_initial_count": 65535, "metadata_snapshot_records": 64,
-        "metrics_enabled": false, "log_level": "debug", "listen_ws": "127.0.0.1:9", "listen_admin": "127.0.0.1:0",
+        "direct_io": false, "metrics_enabled": false, "log_level": "debug", "listen_ws": "127.0.0.1:9", "listen_admin": "127.0.0.1:0",
         "admin_requires_token": true, "admin_console": true, "admin_hosts": ["mq.example"], "ws_origins": []})";
     const Result<Config> config = parse_config(text);
     ASSERT_TRUE(config.ok()) << config.error().detail;
@@ -37,6 +37,7 @@ TEST(Config, takes_every_key_and_prints_what_it_reads_back) {
     EXPECT_EQ(config->leader_priority[0], NodeId(3));
     EXPECT_EQ(config->log_level, LogLevel::DEBUG);
     EXPECT_EQ(config->poll_max_wait_ms, 0u);
+    EXPECT_FALSE(config->direct_io);
     EXPECT_FALSE(config->metrics_enabled);
     EXPECT_TRUE(config->ws_origins.empty());
     EXPECT_TRUE(config->admin_requires_token);
@@ -46,7 +47,7 @@ TEST(Config, takes_every_key_and_prints_what_it_reads_back) {
     ASSERT_TRUE(again.ok()) << again.error().detail;
     EXPECT_EQ(*again, *config);
     EXPECT_EQ(*parse_config(print_config(dev_config())), dev_config());
-    EXPECT_EQ(parse_json(print_config(*config))->keys.size(), 23u);
+    EXPECT_EQ(parse_json(print_config(*config))->keys.size(), 24u);
 }
 
 // covers OPS-02, TIM-07

@@ -156,6 +156,7 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
     Result<std::unique_ptr<mortar::RealEnv>> created = mortar::RealEnv::create(env_options(config));
     if (!created.ok()) return fail(created.error());
     mortar::RealEnv& env = **created;
+    if (!config.direct_io) env.disk().disable_direct_writes();
     const Result<std::size_t> connections_max = mortar::budget_descriptors(env, config);
     if (!connections_max.ok()) return fail(connections_max.error());
     const Result<mortar::LoadedTls> certificates = mortar::load_tls(config, mortar::TlsLoad::START);

@@ -24,6 +24,7 @@ constexpr const char* NOT_HERE[] = {"bytes_per_ms",
                                     "poll_max_wait_ms",
                                     "wall_jumps",
                                     "retransmit_one_in",
+                                    "padded_writes",
                                     "write_back_per_mille"};
 
 bool is_here(const std::string& name) {

@@ -25,6 +25,7 @@ using mortar::realsim::DirtyRange;
 using mortar::realsim::SharedDisk;
 using mortar::realsim::UnsyncedName;
 
+constexpr std::int64_t DIRECT_BLOCK_BYTES = 4096;
 constexpr std::uint32_t MILLE = 1000;
 constexpr useconds_t STALL_POLL_US = 1000;
 
@@ -207,12 +208,15 @@ ssize_t write_with(ssize_t (*real)(int, const iovec*, int, off_t), int fd, const
         if (room < bytes) {
             // What fits is written; the next call finds nothing free.
             g_disk->room_bytes = 0;
-            const auto first = static_cast<std::int64_t>(parts[0].iov_len);
-            if (room <= 0 || first == 0) {
+            std::int64_t fitting_bytes =
+                std::min(room, static_cast<std::int64_t>(parts[0].iov_len));
+            if ((::fcntl(fd, F_GETFL) & O_DIRECT) != 0)
+                fitting_bytes -= fitting_bytes % DIRECT_BLOCK_BYTES;
+            if (fitting_bytes <= 0) {
                 errno = ENOSPC;
                 return -1;
             }
-            const iovec fitting{parts[0].iov_base, static_cast<std::size_t>(std::min(room, first))};
+            const iovec fitting{parts[0].iov_base, static_cast<std::size_t>(fitting_bytes)};
             note_write(fd, static_cast<std::uint64_t>(offset), fitting.iov_len);
             return real(fd, &fitting, 1, offset);
         }

@@ -68,7 +68,7 @@ class Socket final : public Watcher {
     RealScheduler& loop() const { return loop_; }
 
     Result<void> watch() {
-        return loop_.watch(fd_, EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLET, *this);
+        return loop_.watch(fd_, EPOLLIN | EPOLLOUT | EPOLLRDHUP | EPOLLPRI | EPOLLET, *this);
     }
     void close() {
         if (fd_ < 0) return;
@@ -77,8 +77,15 @@ class Socket final : public Watcher {
         wake(reader_);
         wake(writer_);
     }
+    // A read that leaves room has taken all there was, so another before the next event would only say so.
+    void on_read(bool is_short) { is_drained_ = is_short && trusts_short_reads_; }
+    bool is_drained() const { return is_drained_; }
     void on_ready(std::uint32_t events) override {
-        if ((events & (EPOLLIN | EPOLLRDHUP | EPOLLHUP | EPOLLERR)) != 0) wake(reader_);
+        if ((events & HIDDEN_BY_SHORT_READ) != 0) trusts_short_reads_ = false;
+        if ((events & (EPOLLIN | HIDDEN_BY_SHORT_READ)) != 0) {
+            is_drained_ = false;
+            wake(reader_);
+        }
         if ((events & (EPOLLOUT | EPOLLHUP | EPOLLERR)) != 0) wake(writer_);
     }
     static WakeReason wait_readable(const std::shared_ptr<Socket>& socket, Fiber& fiber,
@@ -91,6 +98,10 @@ class Socket final : public Watcher {
     }
 
   private:
+    // A read stops before the end of the stream, an error or urgent data, and no further event reports them.
+    static constexpr std::uint32_t HIDDEN_BY_SHORT_READ =
+        EPOLLRDHUP | EPOLLHUP | EPOLLERR | EPOLLPRI;
+
     // The slot is emptied also when the fiber is killed; the copy keeps it alive until then.
     struct Waiter {
         Waiter(std::shared_ptr<Socket> kept_socket, Fiber*& kept_slot, Fiber& fiber)
@@ -117,6 +128,8 @@ class Socket final : public Watcher {
     int fd_;
     Fiber* reader_ = nullptr;
     Fiber* writer_ = nullptr;
+    bool is_drained_ = false;
+    bool trusts_short_reads_ = true;
 };
 
 Error closed_error() {
@@ -179,10 +192,18 @@ Result<std::size_t> RealConn::read(Fiber& fiber, MutableByteSpan into, MonoTime 
     const std::shared_ptr<Socket> socket = socket_;  // this may be destroyed while the fiber waits
     if (fiber.is_cancelled()) return make_error(ErrorCode::CANCELLED);
     socket->loop().count_call(fiber);
+    bool must_wait = socket->is_drained();
     bool expired = false;
     while (!socket->is_closed()) {
+        if (std::exchange(must_wait, false)) {
+            const WakeReason reason = Socket::wait_readable(socket, fiber, deadline);
+            if (reason == WakeReason::CANCELLED) return make_error(ErrorCode::CANCELLED);
+            expired = reason == WakeReason::DEADLINE;
+            continue;
+        }
         const ssize_t count = ::recv(socket->fd(), into.data(), into.size(), 0);
         if (count >= 0) {
+            socket->on_read(count > 0 && std::cmp_less(count, into.size()));
             socket->loop().count_bytes(static_cast<std::size_t>(count));
             return static_cast<std::size_t>(count);
         }
@@ -191,9 +212,7 @@ Result<std::size_t> RealConn::read(Fiber& fiber, MutableByteSpan into, MonoTime 
         if (!would_block(failure))
             return make_error(ErrorCode::CONNECTION_CLOSED, os_reason(failure));
         if (expired) return make_error(ErrorCode::TIMED_OUT, "nothing to read");
-        const WakeReason reason = Socket::wait_readable(socket, fiber, deadline);
-        if (reason == WakeReason::CANCELLED) return make_error(ErrorCode::CANCELLED);
-        expired = reason == WakeReason::DEADLINE;
+        must_wait = true;
     }
     return closed_error();
 }

@@ -47,6 +47,37 @@ std::string read_all(Fiber& fiber, Conn& conn) {
     }
 }
 
+// The event that reported the data has also reported the end, and no other follows.
+TEST(RealNet, reads_the_end_that_arrived_together_with_the_last_bytes) {
+    RealWorld world;
+    world.run_fiber([&](Fiber& fiber) {
+        Pair pair(world, fiber);
+        world.loop().spawn("client", [&](Fiber& own) {
+            ASSERT_TRUE(write_text(own, *pair.client, "last").ok());
+            pair.client->shutdown_write();
+        });
+        std::byte buffer[16];
+        const MonoTime deadline = world.in(seconds(20));
+        EXPECT_EQ(pair.server->read(fiber, buffer, deadline).value(), 4u);
+        EXPECT_EQ(pair.server->read(fiber, buffer, deadline).value(), 0u);
+        EXPECT_LT(world.env().clock.now(), deadline);
+    });
+}
+
+TEST(RealNet, reads_what_arrives_after_a_short_read_even_at_a_past_deadline) {
+    RealWorld world;
+    world.run_fiber([&](Fiber& fiber) {
+        Pair pair(world, fiber);
+        std::byte buffer[16];
+        for (const MonoTime deadline : {NEVER, NEVER, world.in(Duration{})}) {
+            ASSERT_TRUE(write_text(fiber, *pair.client, "abc").ok());
+            EXPECT_EQ(pair.server->read(fiber, buffer, deadline).value(), 3u);
+        }
+        EXPECT_TRUE(
+            pair.server->read(fiber, buffer, world.in(Duration{})).is(ErrorCode::TIMED_OUT));
+    });
+}
+
 TEST(RealNet, echoes_and_ends_with_a_half_close) {
     RealWorld world;
     world.run_fiber([&](Fiber& fiber) {

@@ -10,8 +10,8 @@ namespace mortar {
 // Appends bytes to parts, and owner, which keeps them alive, to owners. The last part is extended
 // only within one owner's memory: two allocations may be neighbours by chance, and the number of
 // parts must not depend on the allocator, or a simulated run would not repeat.
-template <class Owner>
-void append_part(std::vector<ByteSpan>& parts, std::vector<Owner>& owners, ByteSpan bytes,
+template <class Kept, class Owner>
+void append_part(std::vector<ByteSpan>& parts, std::vector<Kept>& owners, ByteSpan bytes,
                  const Owner& owner) {
     if (owners.empty() || owners.back() != owner) {
         owners.push_back(owner);

@@ -12,7 +12,10 @@ bool before(const IndexEntry& entry, Sequence sequence) {
 }  // namespace
 
 bool SparseIndex::add(const IndexEntry& entry) {
-    const auto next = std::lower_bound(entries_.begin(), entries_.end(), entry.sequence, before);
+    const bool is_newest = entries_.empty() || before(entries_.back(), entry.sequence);
+    const auto next =
+        is_newest ? entries_.end()
+                  : std::lower_bound(entries_.begin(), entries_.end(), entry.sequence, before);
     if (next != entries_.end()) {
         if (next->file_offset < entry.file_offset + INDEX_EVERY_BYTES) return false;
     }

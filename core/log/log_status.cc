@@ -48,10 +48,6 @@ void LogStatus::begin_close() {
     phase_ = is_truncating() ? Phase::TRUNCATING_BEFORE_CLOSE : Phase::CLOSING;
 }
 
-std::optional<Sequence> LogStatus::corrupt_from() const {
-    return corruption_ ? std::optional(corruption_->from) : std::nullopt;
-}
-
 std::optional<LogEnd> LogStatus::claimed_end() const {
     return corruption_ ? corruption_->claimed_end : std::nullopt;
 }

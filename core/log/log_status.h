@@ -39,7 +39,9 @@ class LogStatus {
     const std::optional<Error>& failure() const { return writer_.failure(); }
     void fail(Error error) { writer_.fail(std::move(error)); }
 
-    std::optional<Sequence> corrupt_from() const;
+    std::optional<Sequence> corrupt_from() const {
+        return corruption_ ? std::optional(corruption_->from) : std::nullopt;
+    }
     std::optional<LogEnd> claimed_end() const;
     // A synced record differs from what was written. Raises the alarm, unless an earlier record is known to be corrupt.
     void mark_corrupt(Sequence sequence, const Error& found);

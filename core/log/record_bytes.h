@@ -59,7 +59,8 @@ struct RecordBytes {
     std::size_t size_bytes = 0;
 
     // The next record.
-    void add(Sequence sequence, ByteSpan record, const std::shared_ptr<const void>& owner) {
+    template <class Owner>
+    void add(Sequence sequence, ByteSpan record, const std::shared_ptr<Owner>& owner) {
         if (parts.empty()) first = sequence;
         last = sequence;
         size_bytes += record.size();

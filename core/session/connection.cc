@@ -87,7 +87,7 @@ void Connection::read_requests(Fiber& fiber) {
             context_.env.scheduler.yield(fiber);
         }
         if (fiber.is_cancelled()) return;  // a full buffer gives frames without a wait
-        const Result<wire::FrameView> frame = reader.read(fiber, read_limits());
+        const Result<wire::FrameView> frame = reader.read(fiber, read_limits(reader.frames()));
         if (frame.ok()) wait_for_disk(fiber, *frame);
         // A request that was started earlier may have been answered meanwhile by an ERR that closes.
         if (replies_->is_closing()) return begin_close();
@@ -142,8 +142,10 @@ void Connection::wait_for_disk(Fiber& fiber, const wire::FrameView& frame) {
     }
 }
 
-wire::ReadLimits Connection::read_limits() const {
+wire::ReadLimits Connection::read_limits(const wire::FrameReader& frames) const {
     if (!connected_) return {wire::PRE_CONNECT_FRAME_LEN_MAX, connect_deadline_};
+    // Most frames are buffered already, and need no look at the clock.
+    if (frames.has_complete_frame()) return {wire::MAX_FRAME_LEN, NEVER};
     return {wire::MAX_FRAME_LEN, deadline_after(context_.env.clock, wire::KEEPALIVE_LIMIT)};
 }
 

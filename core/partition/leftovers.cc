@@ -80,7 +80,7 @@ Result<void> remove_ended_ledgers(Fiber& fiber, Env& env, const std::string& fol
 }
 
 Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata,
-                          const Catalog& at_start) {
+                          const Catalog& at_start, const PostponeLeftover& postpone) {
     const std::string folder(TOPICS);
     const Result<std::vector<DirEntry>> entries = env.disk.list(fiber, folder);
     if (entries.is(ErrorCode::NOT_FOUND)) return {};
@@ -99,12 +99,10 @@ Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata,
         if (standing == Standing::UNKNOWN) report_unknown(env, path);
         if (standing_of(entry, at_start) != Standing::DELETED) continue;
         MORTAR_SOMETIMES(true, "leftovers: folder of a deleted topic");
-        const Result<void> removed = remove_tree(fiber, env, path);
-        if (!removed.ok())
-            env.log.warn("leftover_not_removed",
-                         {{"path", path}, {"reason", removed.error().to_string()}});
-        // A folder with unknown files stays.
-        if (!removed.ok() && !removed.is(ErrorCode::ALREADY_EXISTS)) swept = removed;
+        const TopicId topic_id = id_of<TopicId>(entry).value();
+        if (postpone && postpone(topic_id)) continue;
+        const Result<void> removed = remove_leftover_topic(fiber, env, topic_id);
+        if (!removed.ok()) swept = removed;
     }
     return swept;
 }
@@ -190,8 +188,18 @@ Result<std::string> find_file_of_deleted_log(Fiber& fiber, Env& env, const Metad
     return smallest->second;
 }
 
-bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata,
-                      const Catalog& at_start) {
+Result<void> remove_leftover_topic(Fiber& fiber, Env& env, TopicId topic_id) {
+    const std::string path = join_path(std::string(TOPICS), std::to_string(topic_id.value));
+    Result<void> removed = remove_tree(fiber, env, path);
+    if (!removed.ok())
+        env.log.warn("leftover_not_removed",
+                     {{"path", path}, {"reason", removed.error().to_string()}});
+    // A folder with unknown files stays.
+    return removed.is(ErrorCode::ALREADY_EXISTS) ? Result<void>() : removed;
+}
+
+bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const Catalog& at_start,
+                      const PostponeLeftover& postpone) {
     const auto note = [&env](std::string_view folder, const Result<void>& looked) {
         if (!looked.ok())
             env.log.warn("folder_not_looked_through",
@@ -199,7 +207,7 @@ bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata,
     };
     note(".", report_unknown_in_root(fiber, env));
     if (metadata.is_quarantined()) return true;
-    const Result<void> swept = sweep_topics(fiber, env, metadata, at_start);
+    const Result<void> swept = sweep_topics(fiber, env, metadata, at_start, postpone);
     note(TOPICS, swept);
     return swept.ok();
 }

@@ -11,6 +11,7 @@
 // Source:   contract T4, E3, 7 (data_dir).
 #pragma once
 
+#include <functional>
 #include <set>
 #include <string>
 
@@ -20,10 +21,15 @@
 
 namespace mortar {
 
+// Asked before each deleted topic's directory is removed. True: the caller will remove it later, with remove_leftover_topic.
+using PostponeLeftover = std::function<bool(TopicId)>;
+Result<void> remove_leftover_topic(Fiber& fiber, Env& env, TopicId topic_id);
+
 // While the metadata is quarantined nobody can tell what was deleted: then nothing goes.
 // at_start: the catalog as this process found it, or a later one whose deletions are all carried out. Only what that one knows
 // as deleted goes: all else may still be written to.
-bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const Catalog& at_start);
+bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const Catalog& at_start,
+                      const PostponeLeftover& postpone = {});
 
 // The logs on disk whose creation is neither in the catalog nor in the tail of the metadata log. This node may have confirmed
 // their records: the creation was corrupted, or version 0.1.0 wrote them before it had synced the creation.

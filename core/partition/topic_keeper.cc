@@ -254,6 +254,10 @@ void TopicKeeper::run(Fiber& fiber) {
             if (remove_postponed(fiber).is(ErrorCode::CANCELLED)) return;
             continue;
         }
+        if (!leftovers_.empty() && is_queue_waiting(retry_at)) {
+            remove_next_leftover(fiber);
+            continue;
+        }
         // Every deletion in this catalog is carried out, so its logs are closed and its commit is saved.
         if (changes_.empty() && env_.clock.now() >= sweep_at_) {
             at_start_ = metadata_.catalog();
@@ -262,7 +266,8 @@ void TopicKeeper::run(Fiber& fiber) {
         if (at_start_ && changes_.empty() &&
             (metadata_.is_all_applied() || metadata_.is_quarantined())) {
             const std::uint64_t first_ledger = metadata_.catalog().ledger().first;
-            if (!remove_leftovers(fiber, env_, metadata_, *at_start_))
+            if (!remove_leftovers(fiber, env_, metadata_, *at_start_,
+                                  [this](TopicId topic_id) { return postpone_leftover(topic_id); }))
                 sweep_at_ = next_sweep(env_.clock);
             MORTAR_SOMETIMES(metadata_.catalog().ledger().first != first_ledger,
                              "leftovers: a ledger log ended during the search");
@@ -301,6 +306,25 @@ void TopicKeeper::run(Fiber& fiber) {
             done_through_ = std::max(done_through_, change.mutation_id);
         changed_.notify_all();
     }
+}
+
+// Thousands of leftovers take minutes on a slow disk.
+bool TopicKeeper::postpone_leftover(TopicId topic_id) {
+    const bool is_change_overdue =
+        !changes_.empty() &&
+        env_.clock.now() - changes_.front().queued_at >= TOPIC_REMOVAL_PATIENCE;
+    if (!is_change_overdue && !stopping_) return false;
+    leftovers_.push_back(topic_id);
+    return true;
+}
+
+void TopicKeeper::remove_next_leftover(Fiber& fiber) {
+    const TopicId topic_id = leftovers_.front();
+    leftovers_.pop_front();
+    // A repair may have replaced the catalog since the sweep.
+    if (!is_deleted_log({topic_id, {}}, metadata_.catalog()) ||
+        !remove_leftover_topic(fiber, env_, topic_id).ok())
+        sweep_at_ = std::min(sweep_at_, next_sweep(env_.clock));
 }
 
 // A creation may need the space that a later deletion frees. That deletion keeps its place in the queue, with nothing left to do.

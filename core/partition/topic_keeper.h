@@ -108,6 +108,8 @@ class TopicKeeper {
     bool may_postpone_removal(const Change& change) const;
     bool is_queue_waiting(MonoTime retry_at) const;
     Result<void> remove_postponed(Fiber& fiber);
+    bool postpone_leftover(TopicId topic_id);
+    void remove_next_leftover(Fiber& fiber);
     Result<void> remove_pair(Fiber& fiber, TopicId topic_id);
 
     Env& env_;
@@ -123,6 +125,7 @@ class TopicKeeper {
     std::deque<Change> changes_;
     MutationId done_through_;
     std::deque<TopicId> postponed_;    // deleted topics whose files are still to be removed
+    std::deque<TopicId> leftovers_;    // directories that a sweep left for when the queue waits
     MutationId commit_saved_through_;  // by the last removal
     std::optional<Catalog> at_start_;  // what the pending sweep of leftovers goes by
     MonoTime sweep_at_ = NEVER;        // after a removal has left files

@@ -13,12 +13,6 @@
 namespace mortar::sim {
 namespace {
 
-void with_default_sizes(BrokerOptions& options) {
-    options.flow = {};
-    options.journal = {};
-    options.config.metadata_snapshot_records = Config{}.metadata_snapshot_records;
-}
-
 void narrow_links_to(DrillCluster& cluster, BrokerNode& broker, std::int64_t bytes_per_ms) {
     PathFault narrow;
     narrow.bytes_per_ms = bytes_per_ms;
@@ -104,42 +98,6 @@ Result<void> give_way_on_a_slow_link(Site& site) {
     cluster.heal({cut});
     MORTAR_TRY(cluster.await_leader(seconds(5)));
     return {};
-}
-
-// The removal of the files takes much longer than a failover may.
-Result<void> fail_over_after_many_deletions(Site& site) {
-    constexpr std::size_t TOPIC_COUNT = 100;
-    DrillCluster& cluster = site.cluster();
-    const StartedCluster started = MORTAR_TRY(start_for_script(site, [](BrokerOptions& options) {
-        with_default_sizes(options);
-        without_journaling(options);
-    }));
-    TestClient client(cluster);
-    std::vector<std::string> directories;
-    for (std::size_t i = 0; i < TOPIC_COUNT; ++i) {
-        const PartitionKey log = MORTAR_TRY(client.create_topic(fmt::format("old{}", i)));
-        MORTAR_TRY(client.publish(log));
-        directories.push_back(partition_folder(log.topic_id.value, 0));
-    }
-    for (const auto& broker : cluster.brokers())
-        broker->node().disk().faults().slow_files = {.prefix = "topics", .delay = milliseconds(50)};
-    for (std::size_t i = 0; i < TOPIC_COUNT; ++i)
-        MORTAR_TRY(cluster.delete_topic(fmt::format("old{}", i)));
-    cluster.kill(*started.leader);
-    BrokerNode& leader = *MORTAR_TRY(cluster.await_leader(seconds(5)));
-    MORTAR_TRY(cluster.create_topic("new", 1, seconds(3)));
-    MORTAR_TRY(site.publish("new"));
-    MORTAR_TRY(cluster.settle_one(SCRIPT_TOPIC));
-    const auto has_files = [&](BrokerNode& broker) {
-        return std::ranges::any_of(directories, [&](const std::string& directory) {
-            return !broker.cached_image().names(directory).empty();
-        });
-    };
-    MORTAR_TRY(
-        cluster.expect(has_files(leader), "the new leader serves before the files are gone"));
-    return cluster.await("the files of deleted topics are removed", seconds(90), [&] {
-        return !has_files(leader) && !has_files(cluster.third(leader, *started.leader));
-    });
 }
 
 Result<void> fetch_a_large_start_file_between_trims(Site& site) {

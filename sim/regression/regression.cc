@@ -35,6 +35,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     give_way_on_a_slow_link,
     fail_over_after_many_deletions,
     truncate_a_partly_trimmed_log,
+    restart_after_many_deletions,
 };
 
 }  // namespace

@@ -38,6 +38,8 @@ Result<void> fetch_a_large_start_file_between_trims(Site& site);
 Result<void> fail_over_with_many_cursors(Site& site);
 Result<void> join_many_groups_at_once(Site& site);
 Result<void> give_way_on_a_slow_link(Site& site);
+
 Result<void> fail_over_after_many_deletions(Site& site);
+Result<void> restart_after_many_deletions(Site& site);
 
 }  // namespace mortar::sim

@@ -18,6 +18,12 @@ Result<StartedCluster> start_for_script(Site& site,
                           partition_folder(log.topic_id.value, 0)};
 }
 
+void with_default_sizes(BrokerOptions& options) {
+    options.flow = {};
+    options.journal = {};
+    options.config.metadata_snapshot_records = Config{}.metadata_snapshot_records;
+}
+
 void without_journaling(BrokerOptions& options) {
     options.journal = {.direct_bytes = 1};
 }

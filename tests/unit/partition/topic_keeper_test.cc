@@ -99,6 +99,64 @@ TEST_F(TopicKeeperTest, is_not_done_with_a_deletion_before_its_commit_is_saved) 
     });
 }
 
+// A restart finds the directories of topics whose removal was postponed.
+class ManyLeftoversTest : public TopicKeeperTest {
+  protected:
+    static constexpr std::size_t COUNT = 20;
+
+    // The body runs once a keeper has begun to remove them, which takes many times its patience.
+    void during_sweep(const std::function<void(Fiber&, TopicKeeper&, Group&)>& body) {
+        with_keeper([&](Fiber& fiber, TopicKeeper&) {
+            for (std::size_t i = 0; i < COUNT; ++i) {
+                ASSERT_TRUE(metadata->propose(fiber, TopicCreated{"old", 1}).ok());
+                const TopicId topic_id = metadata->catalog().find_topic("old")->topic_id;
+                ASSERT_TRUE(metadata->propose(fiber, TopicDeleted{topic_id}).ok());
+                leftovers.push_back("topics/" + std::to_string(topic_id.value));
+                ASSERT_TRUE(env.disk.make_folders(fiber, leftovers.back()).ok());
+            }
+            TopicKeeper restarted(env, *metadata, table);
+            ASSERT_TRUE(restarted.open_all(fiber).ok());
+            node.disk().faults().slow_files = {.prefix = "topics/",
+                                               .delay = TOPIC_REMOVAL_PATIENCE / 2};
+            Group running(env.scheduler);
+            running.spawn("test.keeper", [&](Fiber& own) { restarted.run(own); });
+            sleep(fiber, TOPIC_REMOVAL_PATIENCE * 2);
+            body(fiber, restarted, running);
+            running.cancel_and_join(fiber);
+        });
+    }
+
+    std::size_t count_left(Fiber& fiber) {
+        const std::vector<DirEntry> entries = env.disk.list(fiber, "topics").value();
+        return static_cast<std::size_t>(std::ranges::count_if(entries, [&](const DirEntry& entry) {
+            return std::ranges::count(leftovers, "topics/" + entry.name) > 0;
+        }));
+    }
+    void sleep(Fiber& fiber, Duration duration) {
+        EXPECT_TRUE(env.scheduler.sleep_until(fiber, env.clock.now() + duration).ok());
+    }
+
+    std::vector<std::string> leftovers;
+};
+
+TEST_F(ManyLeftoversTest, a_creation_overtakes_them_and_they_still_go) {
+    during_sweep([&](Fiber& fiber, TopicKeeper& keeper, Group&) {
+        ASSERT_TRUE(metadata->propose(fiber, TopicCreated{"new", 1}).ok());
+        ASSERT_TRUE(keeper.wait_done(fiber, metadata->catalog().last_mutation()).ok());
+        EXPECT_GT(count_left(fiber), COUNT / 2);
+        sleep(fiber, TOPIC_REMOVAL_PATIENCE * 2 * COUNT);
+        EXPECT_EQ(count_left(fiber), 0u);
+    });
+}
+
+TEST_F(ManyLeftoversTest, a_stop_does_not_wait_for_them) {
+    during_sweep([&](Fiber& fiber, TopicKeeper& keeper, Group& running) {
+        keeper.stop();
+        EXPECT_TRUE(running.join(fiber).ok());
+        EXPECT_GT(count_left(fiber), COUNT / 2);
+    });
+}
+
 class PostponedRemovalTest : public TopicKeeperTest {
   protected:
     static constexpr Duration REMOVAL_TIME = TOPIC_REMOVAL_PATIENCE * 2;

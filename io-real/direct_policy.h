@@ -13,7 +13,7 @@ namespace mortar {
 
 class DirectPolicy {
   public:
-    // From its first write of this size on, a file is busy. Alternating between the two ways is slower than either.
+    // From its first write of this size on, a file is busy.
     static constexpr std::uint64_t BUSY_WRITE_BYTES = 32u << 10;
     static constexpr std::uint64_t CACHED_BYTES_AFTER_READ = 16u << 20;
 

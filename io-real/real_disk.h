@@ -1,7 +1,7 @@
 // real_disk: files under the root folder, by system calls on a few threads.
 // Shape:    each call hops to a thread and back; a read whose bytes lie in the page cache is
 // answered on the loop
-//           (RWF_NOWAIT), as that cannot block.
+//           (RWF_NOWAIT), as that cannot block, unless a direct write to that file is under way: it then waits on a thread.
 // Owns:     its threads. A descriptor is closed on a thread too: the last close of a removed file
 // frees its blocks. Errors:   see env/disk.h. lock: LOCKED names the path and the holder's pid. The
 // lock file holds the pid of the

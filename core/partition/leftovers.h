@@ -6,6 +6,7 @@
 //           An orphan is the opposite of a leftover: the directory of a log that the metadata has not created yet.
 // Owns:     nothing.
 // Errors:   remove_leftovers: none; what cannot be read or removed is logged, and it returns false if a retry may help.
+//           remove_leftover_topic: those of Disk, which it also logs; a directory with unknown files stays, without an error.
 //           The others: those of Disk.
 // Suspends: all.
 // Source:   contract T4, E3, 7 (data_dir).

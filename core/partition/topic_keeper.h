@@ -6,6 +6,7 @@
 //           was cut, is compared with what is open here. Once all is applied that the log held, what
 //           earlier lives left over goes (leftovers). Elections and creations wait for this queue, so a deletion that has
 //           waited in it for TOPIC_REMOVAL_PATIENCE leaves its files until nothing else can be done.
+//           So do the remaining leftovers, once any change has waited that long or the keeper is stopped.
 // Invariant: a log is opened only after the mutation that creates it is synced on this node. A restart therefore finds every
 //           log that this node has written to, and its next vote names it.
 // Owns:     its queue. A creation that fails (disk) is tried again with backoff, and so is a removal that

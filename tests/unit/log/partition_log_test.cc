@@ -135,6 +135,26 @@ TEST(PartitionLog, rolls_at_segment_max_bytes_and_gives_a_larger_record_its_own_
     world.close();
 }
 
+TEST(PartitionLog, gives_back_the_preallocated_space_of_a_segment_at_a_roll_and_at_close) {
+    constexpr std::uint64_t SEGMENT_BYTES = 16u << 10;
+    LogWorld world(1, small_segments(SEGMENT_BYTES));
+    world.open();
+    world.append_batches({1});
+    ASSERT_EQ(world.disk.bytes(FIRST_SEGMENT).size(), SEGMENT_BYTES);
+    world.append_batches({1}, SEGMENT_BYTES);
+    EXPECT_EQ(world.disk.bytes(FIRST_SEGMENT).size(), SECTOR_BYTES);
+    EXPECT_TRUE(world.disk.exists(FIRST_INDEX));
+    EXPECT_EQ(world.disk.open_file_count, 1u);
+
+    world.append_batches({1, 1});  // the second is left for the checkpoint at close
+    const std::string last = world.segments().back();
+    ASSERT_EQ(world.disk.bytes(last).size(), SEGMENT_BYTES);
+    world.close();
+    EXPECT_EQ(world.disk.bytes(last).size(), 2 * SECTOR_BYTES);
+    world.reopen(true);
+    world.expect_readable(4);
+}
+
 // What a size limit counts.
 std::uint64_t bytes_in_pieces(LogWorld& world) {
     std::uint64_t bytes = 0;

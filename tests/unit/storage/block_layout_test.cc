@@ -124,6 +124,27 @@ TEST_F(BlockLayout, does_not_serve_another_log_s_block) {
     EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
 }
 
+TEST_F(BlockLayout, reads_all_of_the_batch_that_follows_a_corrupt_record) {
+    for (const char* value : {"intact", "corrupt"}) {
+        append_and_commit(0, value);
+        clean();
+    }
+    append_and_commit(0, "after the mark", 2);
+    append_and_commit(0, "without a mark", 3);
+    append_and_commit(0, "last", 3);
+    clean();
+    ASSERT_EQ(block_with(FIRST_SEGMENT, "after the mark"), block_with(FIRST_SEGMENT, "last"));
+    node.disk().overwrite(FIRST_SEGMENT, block_with(FIRST_SEGMENT, "corrupt"),
+                          ByteVector(BLOCK_BYTES));
+    crash_and_recover();
+    ASSERT_EQ(logs[0]->faulty_from(), Sequence(2));
+    EXPECT_EQ(uncertain_count, 0);
+    const std::vector<EpochRun> readable{{LeaderEpoch(1), Sequence(1), Sequence(1)},
+                                         {LeaderEpoch(2), Sequence(3), Sequence(3)},
+                                         {LeaderEpoch(3), Sequence(4), Sequence(5)}};
+    run([&](Fiber& fiber) { EXPECT_EQ(logs[0]->runs_behind_damage(fiber).value(), readable); });
+}
+
 TEST_F(BlockLayout, does_not_take_a_segment_that_is_being_truncated_for_corrupt) {
     PartitionLog& log = *logs[0];
     log.limit_segments(LARGE.size());

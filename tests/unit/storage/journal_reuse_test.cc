@@ -54,6 +54,15 @@ TEST_F(JournalReuse, recovers_the_new_rounds_and_ignores_the_old) {
     EXPECT_EQ(values_of(0), values);
 }
 
+TEST_F(JournalReuse, reports_no_loss_after_a_crash_before_the_first_new_round) {
+    const ByteVector file = content();
+    const ByteSpan rounds = ByteSpan(file).subspan(BLOCK_BYTES);
+    ASSERT_TRUE(head().layout().read_mark(MarkKind::END, BLOCK_BYTES, rounds).has_value());
+    crash_and_recover();
+    EXPECT_EQ(loss, JournalLoss::NONE);
+    EXPECT_EQ(values_of(0), values);
+}
+
 TEST_F(JournalReuse, writes_rounds_without_growing_the_file) {
     const std::size_t size = content().size();
     publish(std::string(5 * BLOCK_BYTES, 'x'));

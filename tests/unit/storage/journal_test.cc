@@ -1,4 +1,7 @@
 // Several logs that share a journal, through crashes and corruption.
+#include <malloc.h>
+
+#include "core/log/whole_file.h"
 #include "tests/unit/storage/journaled_logs.h"
 
 namespace mortar::journal_test {
@@ -49,6 +52,33 @@ TEST_F(JournaledLogs, write_a_busy_log_only_once) {
     EXPECT_EQ(journal->stats().written_bytes, written_bytes);
     crash_and_recover();
     EXPECT_EQ(values_of(0), Values(40, value));
+}
+
+// A node has thousands of logs, and each may have had a burst once.
+TEST_F(JournaledLogs, keep_no_memory_for_the_records_of_a_burst_once_they_are_stored) {
+    const auto heap_bytes = [] {
+        const struct mallinfo2 info = mallinfo2();
+        return info.uordblks + info.hblkhd;
+    };
+    if (heap_bytes() == 0) GTEST_SKIP() << "this allocator does not count";
+    log_options.segment_max_bytes = 16u << 20;
+    log_options.tail_cache_bytes = 1;
+    journal_options.window_bytes = 1u << 30;
+    crash_and_recover();
+    run([this](Fiber&) {
+        for (int i = 0; i < 10'000; ++i)
+            append(0, "");
+        // The tail cache keeps its newest chunk, which is this record.
+        append(0, std::string(WRITE_CHUNK_BYTES_MAX, 'x'));
+    });
+    commit();
+    clean();
+    run([&](Fiber& fiber) {
+        const std::size_t with_log = heap_bytes();
+        ASSERT_TRUE(logs[0]->close(fiber).ok());
+        logs[0].reset();
+        EXPECT_LT(with_log, heap_bytes() + WRITE_CHUNK_BYTES_MAX + (128u << 10));
+    });
 }
 
 TEST_F(JournaledLogs, fall_back_to_their_segments_when_the_journal_fails) {
@@ -153,6 +183,106 @@ TEST_F(JournaledLogs, take_records_while_a_segment_is_split) {
         0);
     crash_and_recover();
     EXPECT_EQ(values_of(0), (Values{"b", "c", "d", "e"}));
+}
+
+TEST_F(JournaledLogs, remove_indexes_and_the_copy_of_a_failed_split_with_the_trimmed_segments) {
+    const auto count_of = [this](std::string_view suffix) {
+        return std::ranges::count_if(
+            node.disk().cached_names("topics/1/0"),
+            [suffix](const std::string& name) { return name.ends_with(suffix); });
+    };
+    const std::string value(3000, 'x');  // one for each segment
+    for (const std::string& each : Values{value, value, "third", "fourth"})
+        append_and_commit(0, each);
+    clean();
+    node.disk().faults().fails = [](const sim::DiskOperation& operation) {
+        return operation.op == sim::DiskOp::REMOVE ||
+               operation.path.ends_with(NEXT_START_FILE_NAME);
+    };
+    run([this](Fiber& fiber) {
+        ASSERT_EQ(logs[0]->plan_split(Sequence(3)), Sequence(3));
+        ASSERT_FALSE(logs[0]->trim(fiber, Sequence(3), {}).ok());
+    });
+    node.disk().faults().fails = nullptr;
+    ASSERT_EQ(count_of(".seg.tmp"), 1);
+    ASSERT_GT(count_of(".idx"), 0);
+    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->trim(fiber, Sequence(4), {}).ok()); });
+    for (const char* suffix : {".seg", ".idx", ".seg.tmp"})
+        EXPECT_EQ(count_of(suffix), 0) << suffix;
+}
+
+// The process is killed between a rename and the sync of the directory. The next one finds a name that a power loss would undo.
+class KilledLog : public JournaledLogs {
+  protected:
+    static constexpr const char* DIRECTORY = "topics/1/0";
+
+    void store_three_segments() {
+        for (int i = 0; i < 3; ++i)
+            append_and_commit(0, std::string(3000, 'x'));
+        clean();
+    }
+    void run_until_the_directory_sync(const std::function<Result<void>(Fiber&)>& change) {
+        node.disk().faults().fails = [](const sim::DiskOperation& operation) {
+            return operation.op == sim::DiskOp::SYNC_FOLDER && operation.path == DIRECTORY;
+        };
+        run([&](Fiber& fiber) { ASSERT_FALSE(change(fiber).ok()); });
+        node.disk().faults().fails = nullptr;
+    }
+    // The first operation of the recovery that changes or syncs anything in the directory.
+    std::optional<sim::DiskOp> kill_and_recover() {
+        using enum sim::DiskOp;
+        std::optional<sim::DiskOp> first;
+        node.kill();
+        node.disk().set_operation_hook(
+            [&first](sim::OperationPoint, const sim::DiskOperation& each) {
+                const bool only_reads =
+                    each.op == OPEN || each.op == READ || each.op == SIZE || each.op == LIST;
+                if (!first && !only_reads && each.path.starts_with(DIRECTORY)) first = each.op;
+            });
+        recover();
+        node.disk().set_operation_hook(nullptr);
+        return first;
+    }
+};
+
+TEST_F(KilledLog, opens_without_a_sync_when_all_its_names_are_durable) {
+    store_three_segments();
+    EXPECT_FALSE(kill_and_recover().has_value());
+    EXPECT_EQ(logs[0]->last_sequence(), Sequence(3));
+}
+
+TEST_F(KilledLog, makes_its_new_start_durable_before_it_removes_the_trimmed_segments) {
+    store_three_segments();
+    run_until_the_directory_sync(
+        [this](Fiber& fiber) { return logs[0]->trim(fiber, Sequence(2), {}); });
+    EXPECT_EQ(kill_and_recover(), sim::DiskOp::SYNC_FOLDER);
+    crash_and_recover();
+    EXPECT_EQ(logs[0]->trimmed().last, Sequence(2));
+}
+
+// As after a purge on a full disk.
+TEST_F(KilledLog, makes_a_start_durable_that_trims_records_which_only_the_journal_held) {
+    append_and_commit(0, "purged");
+    run_until_the_directory_sync([this](Fiber& fiber) -> Result<void> {
+        MORTAR_TRY(make_folders_durably(fiber, env->disk, DIRECTORY));
+        return write_log_start(fiber, env->disk, DIRECTORY, {logs[0]->end(), {}});
+    });
+    EXPECT_EQ(kill_and_recover(), sim::DiskOp::SYNC_FOLDER);
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), Values{});
+}
+
+TEST_F(KilledLog, makes_the_checkpoint_of_a_truncation_durable_before_it_uses_its_cut_id) {
+    for (const char* value : {"a", "b"})
+        append_and_commit(0, value);
+    clean();
+    const std::uint64_t old_cut_id = logs[0]->cut_id();
+    run_until_the_directory_sync([this](Fiber& fiber) { return logs[0]->cut(fiber, Sequence(1)); });
+    EXPECT_EQ(kill_and_recover(), sim::DiskOp::SYNC_FOLDER);
+    EXPECT_NE(logs[0]->cut_id(), old_cut_id);
+    append_and_commit(0, "c", 2);
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"a", "b", "c"}));
 }
 
 TEST_F(JournaledLogs, keep_a_corrupt_start_file_only_until_they_are_repaired) {

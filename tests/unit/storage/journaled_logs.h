@@ -55,6 +55,10 @@ class JournaledLogs : public ::testing::Test {
     // Loses everything that is not synced.
     void crash_and_recover() {
         node.power_loss({.kind = sim::PowerImage::Kind::NONE});
+        recover();
+    }
+    // The node is dead.
+    void recover() {
         logs.clear();
         journal.reset();
         node.restart();

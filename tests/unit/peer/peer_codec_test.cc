@@ -95,6 +95,9 @@ TEST(PeerCodec, control_lane_byte_for_byte) {
                  "0000000000000001 0000000000000002 01 0000000000000003");
     expect_bytes(HeartbeatOk{LeaderEpoch(1), MonoTime{-1}, LeaderEpoch(3)},
                  "0000000000000001 FFFFFFFFFFFFFFFF 0000000000000003");
+    expect_bytes(
+        HeartbeatOk{LeaderEpoch(1), MonoTime{2}, LeaderEpoch(3), DiskReport{true, false, 4}},
+        "0000000000000001 0000000000000002 0000000000000003 01 00 00000004");
     expect_bytes(Release{LeaderEpoch(5), NodeId(2)}, "0000000000000005 0002");
     expect_bytes(PreVote{LeaderEpoch(6)}, "0000000000000006");
     expect_bytes(PreVoteReply{LeaderEpoch(6), true, false, LeaderEpoch(5)},
@@ -157,6 +160,8 @@ TEST(PeerCodec, bulk_lane_byte_for_byte) {
     expect_bytes(EpochEndReply{1, FetchOutcome::NO_SUCH_LOG, end}, "00000001 01" + end_text);
     expect_bytes(Snapshot{1, LeaderEpoch(9), 16, Sequence(3)},
                  "00000001 0000000000000009 0000000000000010 0000000000000003");
+    expect_bytes(Snapshot{1, LeaderEpoch(9), 16, Sequence(3), log},
+                 "00000001 0000000000000009 0000000000000010 0000000000000003 00010002");
     expect_bytes(SnapshotReply{1, FetchOutcome::OK, Sequence(3), 17, as_byte_span("q")},
                  "00000001 00 0000000000000003 0000000000000011 00000001 71");
 }

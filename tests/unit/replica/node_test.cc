@@ -67,6 +67,7 @@ class Cluster {
                 options.self = NodeId(node_id);
                 options.incarnation = env.rng.stream("incarnation").next();
                 options.new_cluster_id.fill(std::byte{1});
+                options.flow = cluster.flow;
                 peer::PeerLinksOptions link_options;
                 link_options.key.fill(std::byte{7});
                 link_options.identity.node_id = NodeId(node_id);
@@ -116,6 +117,12 @@ class Cluster {
             has_ended = false;
         }
         MemoryLog& log() { return *logs.logs.at(LOG); }
+        // As when its topic is deleted.
+        void retire(PartitionKey key) {
+            retired.push_back(std::move(logs.logs.extract(key).mapped()));
+            retired.back()->detach();
+            replica->on_retired(key);
+        }
 
         Result<void> take_office(Fiber&, LeaderEpoch leader_epoch) override {
             const auto [at, is_first] = cluster.office_of.emplace(leader_epoch, node_id);
@@ -134,6 +141,7 @@ class Cluster {
         std::uint16_t node_id;
         SimNode& sim;
         MemoryLogs logs;
+        std::vector<std::unique_ptr<MemoryLog>> retired;  // their fibers still run
         std::unique_ptr<PromiseStore> store;
         std::unique_ptr<peer::PeerLinks> links;
         std::unique_ptr<Roster> roster;
@@ -216,6 +224,7 @@ class Cluster {
     HeapStackPool stacks;
     SimWorld world;
     Duration flush_time;
+    FlowLimits flow;  // of the nodes that start from now on
     std::size_t node_count;
     std::vector<std::unique_ptr<Node>> nodes;
     std::map<LeaderEpoch, std::uint16_t> office_of;
@@ -652,6 +661,71 @@ TEST(ReadOnly, lets_one_record_of_each_log_try) {
     EXPECT_TRUE(replica.check_append(log).ok());
 }
 
+// Records of OTHER_LOG that node 2 never confirms fill its window, and one record of LOG waits behind them.
+void expect_waiting_record_sent_after(const std::function<void(Cluster&)>& free_window) {
+    Cluster cluster;
+    cluster.flow.in_flight_bytes = 4096;
+    add_other_log(cluster);
+    ASSERT_NO_FATAL_FAILURE(start_with_records(cluster));
+    ASSERT_EQ(cluster.leader(), &cluster[0]);
+    cluster[2].logs.logs.at(OTHER_LOG)->set_flush_time(seconds(60));
+    MemoryLog& other = *cluster[0].logs.logs.at(OTHER_LOG);
+    other.append(*cluster[0].office_epoch, std::string(cluster.flow.in_flight_bytes, 'x'));
+    cluster.world.run_for(milliseconds(10));
+    cluster.publish();
+    other.append(*cluster[0].office_epoch, "waits too");
+    cluster.world.run_for(milliseconds(500));
+    ASSERT_EQ(cluster[2].log().records.size(), 20u);
+    free_window(cluster);
+    cluster.world.run_for(milliseconds(50));
+    EXPECT_EQ(cluster[2].log().records.size(), 21u);
+}
+
+TEST(SendWindow, is_freed_when_the_log_that_fills_it_is_deleted) {
+    expect_waiting_record_sent_after([](Cluster& cluster) { cluster[0].retire(OTHER_LOG); });
+}
+
+TEST(SendWindow, is_freed_when_the_follower_refuses_the_log_that_fills_it) {
+    expect_waiting_record_sent_after(
+        [](Cluster& cluster) { cluster[2].logs.logs.at(OTHER_LOG)->fail(); });
+}
+
+TEST(SendWindow, is_freed_when_the_follower_has_lost_the_records_that_fill_it) {
+    expect_waiting_record_sent_after(
+        [](Cluster& cluster) { cluster[2].logs.logs.at(OTHER_LOG)->reopen(); });
+}
+
+// Heartbeats pass and nothing commits. Each connection for records, from one node to another, is lost once and comes back.
+bool resigns_after_losing(const std::vector<std::pair<std::size_t, NodeId>>& connections) {
+    Cluster cluster;
+    start_with_records(cluster);
+    ReplicaNode& replica = *cluster[0].replica;
+    for (const std::size_t i : {1u, 2u})
+        cluster[i].log().set_flush_time(seconds(60));
+    cluster.publish();
+    replica.on_quorum_timeout(cluster[0].log());
+    cluster.world.run_for(seconds(1));
+    for (const auto& [from, to] : connections)
+        cluster[from].links->channel(to, peer::Lane::BULK)->close();
+    cluster.world.run_for(BROKEN_LINK_WAIT - seconds(2));
+    EXPECT_TRUE(replica.status().is_in_office);
+    EXPECT_EQ(replica.status().quorum_state, QuorumState::READ_ONLY);
+    for (const FollowerStatus& follower : replica.status().followers)
+        EXPECT_TRUE(follower.is_connected);
+    cluster.world.run_for(seconds(2));
+    const bool has_resigned = !replica.status().is_in_office;
+    EXPECT_EQ(count_of(cluster.lines, "leader_links_unwell"), has_resigned ? 1u : 0u);
+    return has_resigned;
+}
+
+// If only the followers' disks are slow, another leader would do no better.
+TEST(ReadOnly, makes_a_leader_resign_only_if_it_lost_a_connection_to_each_follower) {
+    EXPECT_FALSE(resigns_after_losing({}));
+    EXPECT_FALSE(resigns_after_losing({{0, NodeId(1)}, {1, NodeId(0)}}));
+    EXPECT_TRUE(resigns_after_losing({{0, NodeId(1)}, {0, NodeId(2)}}));
+    EXPECT_TRUE(resigns_after_losing({{1, NodeId(0)}, {2, NodeId(0)}}));
+}
+
 TEST(ReplicaNode, counts_what_a_follower_lacks_that_is_away) {
     Cluster cluster;
     start_with_records(cluster);
@@ -694,6 +768,25 @@ TEST(Trouble, is_none_where_a_leader_is_heard) {
             EXPECT_FALSE(status.trouble.has_value()) << step << " " << status.trouble->to_string();
         }
     }
+}
+
+// No election ends it: the leader has been in office all along.
+TEST(Trouble, of_a_node_that_was_cut_off_ends_when_it_hears_its_leader_again) {
+    Cluster cluster;
+    start_with_records(cluster);
+    ASSERT_EQ(cluster.leader(), &cluster[0]);
+    const LeaderEpoch before = *cluster[0].office_epoch;
+    const ReplicaNode& replica = *cluster[2].replica;
+    sim::SimNetwork& network = cluster.world.network();
+    const sim::PathFaultId cut =
+        network.break_path(cluster[0].sim, cluster[2].sim, {true, {}, 0, 0});
+    ASSERT_TRUE(
+        cluster.run_until([&] { return replica.status().trouble.has_value(); }, seconds(5)));
+    network.heal_path(cut);
+    ASSERT_TRUE(
+        cluster.run_until([&] { return replica.status().leader == NodeId(0); }, seconds(5)));
+    EXPECT_EQ(replica.status().leader_epoch, before);
+    EXPECT_FALSE(replica.status().trouble.has_value());
 }
 
 TEST(Trouble, of_a_first_start_names_the_node_that_is_missing) {
@@ -1024,6 +1117,76 @@ TEST(ReplicaNode, lets_nobody_read_for_an_epoch_that_it_has_not_promised) {
     }
 }
 
+// As if node 2 had dialed it. It keeps what is sent.
+class RecordingChannel final : public peer::PeerChannel {
+  public:
+    NodeId peer() const override { return NodeId(2); }
+    peer::Lane lane() const override { return peer::Lane::BULK; }
+    bool is_dialed() const override { return false; }
+    std::uint16_t version() const override { return peer::PEER_VERSION_MAX; }
+    void send(peer::PeerFrame frame) override {
+        sent = std::move(frame.head);
+        for (const ByteSpan part : frame.parts)
+            sent.insert(sent.end(), part.begin(), part.end());
+    }
+    std::size_t queued_bytes() const override { return 0; }
+    std::uint64_t received_bytes() const override { return 0; }
+    Event& drained() override { return drained_; }
+    bool is_closed() const override { return false; }
+    void close() override {}
+
+    ByteVector sent;  // the latest frame
+
+  private:
+    Event drained_;
+};
+
+// Nothing if the node does not answer with a Reply.
+template <class Reply, class Request>
+std::optional<peer::FetchOutcome> outcome_of(Cluster::Node& node, const Request& request) {
+    RecordingChannel channel;
+    const ByteVector frame = peer::encode(request);
+    node.sim.env().scheduler.spawn("peer", [&](Fiber& fiber) {
+        const ByteSpan payload = ByteSpan(frame).subspan(peer::PEER_HEAD_BYTES);
+        EXPECT_TRUE(node.replica->on_frame(fiber, channel, peer::OP_OF<Request>, payload).ok());
+    });
+    node.cluster.run_until([&] { return !channel.sent.empty(); }, seconds(1));
+    const Result<peer::FrameView> opened = peer::open_frame(channel.sent);
+    if (!opened.ok() || opened->op != peer::OP_OF<Reply>) return std::nullopt;
+    return peer::decode<Reply>(opened->payload).value().outcome;
+}
+
+std::optional<peer::FetchOutcome> fetch_outcome(Cluster::Node& node, PartitionKey key,
+                                                Sequence sequence) {
+    return outcome_of<peer::Fetched>(
+        node, peer::Fetch{1, node.store->promised_epoch(), key, sequence, sequence, 1000});
+}
+
+std::optional<peer::FetchOutcome> epoch_end_outcome(Cluster::Node& node, PartitionKey key,
+                                                    LeaderEpoch at_most) {
+    return outcome_of<peer::EpochEndReply>(
+        node, peer::EpochEnd{1, node.store->promised_epoch(), key, at_most});
+}
+
+// An OK without an end would pass for an empty log, and the peer would truncate its own to match.
+TEST(ReplicaNode, tells_a_peer_why_it_cannot_serve_a_read) {
+    using peer::FetchOutcome;
+    Cluster cluster;
+    start_with_records(cluster);
+    Cluster::Node& node = cluster[1];
+    const LeaderEpoch current = node.store->promised_epoch();
+    node.log().trim(Sequence(10));
+    EXPECT_EQ(fetch_outcome(node, LOG, Sequence(11)), FetchOutcome::OK);
+    EXPECT_EQ(epoch_end_outcome(node, LOG, current), FetchOutcome::OK);
+    EXPECT_EQ(fetch_outcome(node, LOG, Sequence(10)), FetchOutcome::BELOW_SNAPSHOT);
+    EXPECT_EQ(epoch_end_outcome(node, LOG, LeaderEpoch(0)), FetchOutcome::BELOW_SNAPSHOT);
+    EXPECT_EQ(fetch_outcome(node, OTHER_LOG, Sequence(1)), FetchOutcome::NO_SUCH_LOG);
+    EXPECT_EQ(epoch_end_outcome(node, OTHER_LOG, current), FetchOutcome::NO_SUCH_LOG);
+    EXPECT_EQ(fetch_outcome(node, LOG, Sequence(21)), FetchOutcome::FAILED);
+    node.log().fail();
+    EXPECT_EQ(epoch_end_outcome(node, LOG, current), FetchOutcome::FAILED);
+}
+
 // On a log of its own, in one fiber.
 Result<LogEnd> find_end_while(const std::function<void(MemoryLogs&)>& happens) {
     HeapStackPool stacks;
@@ -1098,6 +1261,45 @@ TEST(DamagedReplica, of_a_leader_is_repaired_from_a_follower) {
         EXPECT_FALSE(node->log().faulty_from().has_value());
         cluster.expect_all_kept(node->log());
     }
+}
+
+// Nothing is appended afterwards that would make the leader read the log again.
+TEST(DamagedReplica, of_a_leader_is_sent_on_once_it_is_repaired) {
+    Cluster cluster;
+    start_with_records(cluster);
+    ASSERT_EQ(cluster.leader(), &cluster[0]);
+    cluster[2].kill(false);
+    for (int i = 0; i < 5; ++i)
+        cluster.publish();
+    cluster.world.run_for(milliseconds(100));
+    MemoryLog& log = cluster[0].log();
+    log.cannot_repair = true;
+    log.rot(Sequence(21));
+    restart(cluster[2]);
+    cluster.world.run_for(seconds(2));
+    ASSERT_TRUE(cluster[0].replica->status().followers[1].is_installed);
+    ASSERT_EQ(cluster[2].log().records.size(), 20u);
+    log.cannot_repair = false;
+    ASSERT_TRUE(cluster.run_until([&] { return log.repair_count == 1; }, seconds(9)));
+    cluster.world.run_for(milliseconds(50));
+    EXPECT_EQ(cluster[2].log().records, log.records);
+}
+
+TEST(DamagedReplica, of_a_leader_counts_for_a_commit_once_it_is_repaired) {
+    Cluster cluster;
+    start_with_records(cluster);
+    ASSERT_EQ(cluster.leader(), &cluster[0]);
+    cluster[2].kill(false);
+    MemoryLog& log = cluster[0].log();
+    log.cannot_repair = true;
+    log.rot(Sequence(7));
+    cluster.publish();
+    cluster.world.run_for(milliseconds(100));
+    ASSERT_EQ(cluster[1].log().flushed(), Sequence(21));
+    EXPECT_EQ(log.commit_seq(), Sequence(20));
+    log.cannot_repair = false;
+    ASSERT_TRUE(cluster.run_until([&] { return log.repair_count == 1; }, seconds(9)));
+    EXPECT_EQ(log.commit_seq(), Sequence(21));
 }
 
 TEST(DamagedReplica, of_a_leader_loses_a_corrupt_record_that_no_follower_has) {
@@ -1265,24 +1467,16 @@ TEST(DamagedReplica, that_is_excluded_is_not_chosen_after_a_partial_truncation) 
 TEST(DamagedReplica, that_is_excluded_is_served_once_its_mark_is_cleared) {
     Cluster cluster;
     ASSERT_NO_FATAL_FAILURE(exclude_the_replica_of_node_0(cluster));
-    peer::Fetch fetch;
-    fetch.leader_epoch = cluster[0].store->promised_epoch();
-    fetch.log = LOG;
-    fetch.from = fetch.through = Sequence(7);
-    fetch.bytes_max = 1000;
-    const auto is_served = [&] {
-        cluster[0].log().read_count = 0;
-        cluster[2].links->channel(NodeId(0), peer::Lane::BULK)->send_message(fetch);
-        cluster.world.run_for(milliseconds(50));
-        return cluster[0].log().read_count > 0;
-    };
-    EXPECT_FALSE(is_served());
+    const LeaderEpoch current = cluster[0].store->promised_epoch();
+    EXPECT_EQ(fetch_outcome(cluster[0], LOG, Sequence(7)), peer::FetchOutcome::DAMAGED);
+    EXPECT_EQ(epoch_end_outcome(cluster[0], LOG, current), peer::FetchOutcome::DAMAGED);
     cluster[0].log().lose_behind(Sequence(20));
     cluster[0].sim.env().scheduler.spawn("repair", [&](Fiber& fiber) {
         EXPECT_TRUE(cluster[0].store->clear_faulty(fiber, LOG).ok());
     });
     cluster.world.run_for(milliseconds(50));
-    EXPECT_TRUE(is_served());
+    EXPECT_EQ(fetch_outcome(cluster[0], LOG, Sequence(7)), peer::FetchOutcome::OK);
+    EXPECT_EQ(epoch_end_outcome(cluster[0], LOG, current), peer::FetchOutcome::OK);
 }
 
 // A whole copy is away: what is missing here is not given up for it.

@@ -45,6 +45,24 @@ wire::Hop hop_of(const Death& death) {
             death.reason};
 }
 
+// Its reads take as long as the test says.
+class SlowLog : public testing::FakeLog {
+  public:
+    SlowLog(testing::FakeLogDisk& disk, Env& env, const Duration& read_time)
+        : FakeLog(disk), env_(env), read_time_(read_time) {}
+
+    Result<RecordBatch> read(Fiber& fiber, Sequence from, Sequence through,
+                             std::uint64_t max_bytes) override {
+        if (read_time_ > Duration{})
+            MORTAR_TRY(env_.scheduler.sleep_until(fiber, env_.clock.now() + read_time_));
+        return FakeLog::read(fiber, from, through, max_bytes);
+    }
+
+  private:
+    Env& env_;
+    const Duration& read_time_;
+};
+
 // One topic and its twin; logs flush when told.
 struct LetterWorld : FakeWorld {
     LetterWorld() {
@@ -88,9 +106,16 @@ struct LetterWorld : FakeWorld {
         return answer;
     }
     std::vector<StoredRecord>& letters() { return logs.disks[TWIN_FOLDER].records; }
+    Result<std::unique_ptr<PartitionLog>> open_log(Fiber& fiber, const std::string& folder) {
+        if (folder != SOURCE_FOLDER) return logs.open(fiber, folder);
+        auto source = std::make_unique<SlowLog>(logs.disks[folder], env, source_read_time);
+        logs.logs[folder] = source.get();
+        return std::unique_ptr<PartitionLog>(std::move(source));
+    }
 
+    Duration source_read_time{};
     PartitionTable table{env, [this](Fiber& fiber, const std::string& folder, const std::string&) {
-                             return logs.open(fiber, folder);
+                             return open_log(fiber, folder);
                          }};
     SoleNode sole_node;
     Admission admission{env, metadata, table, false};
@@ -226,6 +251,23 @@ TEST(DeadLetter, is_written_again_when_the_log_lost_it) {
     world.log(TWIN_FOLDER).flush();
     world.pass(milliseconds(1));
     EXPECT_TRUE(is_fate(second, Fate::WRITTEN));
+    EXPECT_EQ(world.letters().size(), 1u);
+}
+
+TEST(DeadLetter, is_written_to_a_log_that_was_opened_again_while_the_message_was_read) {
+    LetterWorld world;
+    const Death death = death_of(world.publish("v"));
+    world.source_read_time = seconds(2);
+    const LetterWorld::Answer answer = world.start_write(death);
+    world.log(TWIN_FOLDER).fail();
+    world.pass(seconds(1));
+    ASSERT_TRUE(world.writer.check_writable(SOURCE).ok());
+    ASSERT_TRUE(world.letters().empty());
+    world.pass(seconds(1));
+    EXPECT_FALSE(answer->has_value());  // appended, and not committed yet
+    world.log(TWIN_FOLDER).flush();
+    world.pass(milliseconds(1));
+    EXPECT_TRUE(is_fate(answer, Fate::WRITTEN));
     EXPECT_EQ(world.letters().size(), 1u);
 }
 

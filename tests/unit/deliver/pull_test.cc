@@ -525,5 +525,22 @@ TEST(Delivery, is_stalled_when_who_asks_and_has_credit_gets_nothing_for_ten_seco
     EXPECT_FALSE(is_stalled()) << "there is nothing to send";
 }
 
+TEST(Delivery, forgets_the_stall_of_a_group_whose_topic_is_deleted) {
+    DeliveryBench bench;
+    bench.publish_many(1);
+    bench.kill();  // the record is on the disk only
+    Reader client(bench, "g");
+    const GroupId group_id = client.notices[0].group_id;
+    bench.disk().faults().fails = [](const sim::DiskOperation& operation) {
+        return operation.op == sim::DiskOp::READ && operation.path.starts_with("topics/1/");
+    };
+    for (int i = 0; i < 22; ++i)
+        ASSERT_TRUE(client.pull(client.pull_of(0, 400), milliseconds(500)).empty());
+    ASSERT_TRUE(bench.delivery().is_stalled(group_id));
+    bench.propose(TopicDeleted{testing::TOPIC});
+    bench.run_for(milliseconds(50));
+    EXPECT_FALSE(bench.delivery().is_stalled(group_id));
+}
+
 }  // namespace
 }  // namespace mortar::pull_test

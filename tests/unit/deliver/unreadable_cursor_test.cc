@@ -91,8 +91,12 @@ TEST(UnreadableCursor, is_replaced_by_a_later_readable_one) {
     EXPECT_EQ(sequences(client.pull()), range(199, 200));
 }
 
-TEST(UnreadableCursor, is_never_written_and_keeps_the_old_log) {
+TEST(UnreadableCursor, is_never_written_keeps_the_old_log_and_is_reported_once) {
+    std::vector<std::string> errors;
     testing::LedgerBench bench({.ledger_bytes_min = 1024, .partition_count = 3});
+    bench.world().set_log_sink([&](const sim::SimNode&, LogLevel level, std::string_view line) {
+        if (level == LogLevel::ERROR) errors.emplace_back(line);
+    });
     bench.corrupts_cursor_of = PartitionIndex(1);
     for (std::uint64_t sequence = 1; sequence <= 50; ++sequence) {
         bench.deliver(sequence, 1);
@@ -102,6 +106,9 @@ TEST(UnreadableCursor, is_never_written_and_keeps_the_old_log) {
         ASSERT_TRUE(ack.is_ok());
     }
     EXPECT_EQ(bench.metadata().catalog().ledger(), (LedgerGenerations{1, 2}));
+    ASSERT_EQ(errors.size(), 1u) << "retries do not repeat the alarm";
+    EXPECT_TRUE(errors[0].starts_with("ledger_not_moved")) << errors[0];
+    EXPECT_NE(errors[0].find("partition 1"), std::string::npos) << errors[0];
     // Retries do not write the cursors before the bad one again.
     EXPECT_EQ(
         std::ranges::count(bench.synced_events(2), LedgerEventType::CURSOR, &LedgerEvent::type), 1);

@@ -199,6 +199,30 @@ TEST(Ledger, moves_to_its_next_log_and_leaves_nothing_behind) {
     consumer.expect_settled();
 }
 
+// Otherwise the log of a node that restarts often would grow without a bound.
+TEST(Ledger, counts_what_earlier_leaders_wrote_towards_its_move) {
+    LedgerBench bench(SMALL);
+    std::uint64_t sequence = 0;
+    // A little more than a third of ledger_bytes_min.
+    const auto settle_some_and_restart = [&] {
+        for (int i = 0; i < 8; ++i) {
+            bench.deliver(++sequence);
+            Answer ack;
+            bench.partition().ack(Sequence(sequence), ack.open(wire::Op::ACK));
+            bench.run_for(milliseconds(20));
+            ASSERT_TRUE(ack.is_ok());
+        }
+        bench.kill();
+        ASSERT_TRUE(bench.restart());
+        bench.run_for(milliseconds(100));
+    };
+    settle_some_and_restart();
+    settle_some_and_restart();
+    EXPECT_EQ(bench.metadata().catalog().ledger(), (LedgerGenerations{1, 1}));
+    settle_some_and_restart();
+    EXPECT_EQ(bench.metadata().catalog().ledger(), (LedgerGenerations{2, 2}));
+}
+
 TEST(Ledger, moves_through_a_crash_at_every_step) {
     // From the first record that is large enough to the end of the old log's files.
     std::uint64_t first_operation = 0;

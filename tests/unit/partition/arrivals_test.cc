@@ -36,6 +36,17 @@ TEST(Arrivals, stay_few_and_accurate_over_many_restarts) {
     EXPECT_EQ(arrivals.present_at(at_us(5'000'000)), Sequence(3));
 }
 
+TEST(Arrivals, take_restored_marks_in_place_of_earlier_ones_and_only_for_what_the_log_held) {
+    Arrivals arrivals;
+    arrivals.on_opened(Sequence(10), at_us(10'000));
+    arrivals.restore({{Sequence(8), at_us(1'000)}});
+    EXPECT_EQ(arrivals.present_at(at_us(2'000)), Sequence(8));
+    arrivals.restore({{Sequence(3), at_us(2'000)}, {Sequence(12), at_us(6'000)}});
+    EXPECT_EQ(arrivals.present_at(at_us(1'000)), Sequence(0));
+    EXPECT_EQ(arrivals.present_at(at_us(2'000)), Sequence(3));
+    EXPECT_EQ(arrivals.present_at(at_us(6'000)), Sequence(10));
+}
+
 TEST(Arrivals, never_take_a_record_for_older_than_it_is) {
     Arrivals arrivals;
     arrivals.on_opened(Sequence(5), at_us(10'000));

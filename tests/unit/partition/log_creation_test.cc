@@ -113,6 +113,20 @@ TEST_F(LogCreation, orphans_are_the_logs_on_disk_that_were_never_created) {
     });
 }
 
+TEST_F(LogCreation, a_log_that_only_the_journal_holds_is_an_orphan_until_it_is_created) {
+    as_follower([&](Fiber& fiber, TopicKeeper&) {
+        const std::vector journaled{FIRST_TOPIC, SECOND_TOPIC, ledger_log(1), ledger_log(2)};
+        receive(TopicCreated{"a", 1});
+        commit_all();
+        EXPECT_EQ(find_orphan_logs(fiber, env_, *metadata_, journaled).value(),
+                  (std::set{SECOND_TOPIC, ledger_log(2)}));
+
+        receive(TopicCreated{"b", 2});
+        receive(LedgerStarted{2});
+        EXPECT_TRUE(find_orphan_logs(fiber, env_, *metadata_, journaled).value().empty());
+    });
+}
+
 TEST_F(LogCreation, an_orphan_counts_until_it_opens_or_the_metadata_is_known_to_be_complete) {
     as_follower([&](Fiber& fiber, TopicKeeper& keeper) {
         NodeLogs logs(*metadata_, table_, keeper);

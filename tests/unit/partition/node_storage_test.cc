@@ -116,6 +116,26 @@ TEST_F(StorageRecovery, metadata_without_an_epoch_stops_a_single_node_but_not_a_
     EXPECT_TRUE(with_storage(3, expect_blank).ok());
 }
 
+TEST_F(StorageRecovery, a_corrupt_state_stops_a_single_node_and_is_set_aside_in_a_cluster) {
+    const auto install = [](Fiber& fiber, NodeStorage& storage) {
+        ASSERT_TRUE(storage.promises()->promise(fiber, LeaderEpoch(1), NodeId(2)).ok());
+        ASSERT_TRUE(storage.promises()->install(fiber, LeaderEpoch(1), {std::byte{1}}).ok());
+    };
+    ASSERT_TRUE(with_storage(3, install).ok());
+    ASSERT_TRUE(node_.disk().flip_bit("replica/state", 20, 0));
+    const std::optional<ByteVector> corrupt = node_.disk().cached_read("replica/state");
+    const auto expect_blank = [](Fiber&, NodeStorage& storage) {
+        EXPECT_TRUE(storage.promises()->is_blank());
+    };
+
+    EXPECT_TRUE(with_storage(1, expect_blank).is(ErrorCode::DAMAGED));
+    EXPECT_EQ(node_.disk().cached_read("replica/state"), corrupt);
+
+    EXPECT_TRUE(with_storage(3, expect_blank).ok());
+    EXPECT_FALSE(node_.disk().cached_read("replica/state").has_value());
+    EXPECT_EQ(node_.disk().cached_read("replica/state.corrupt"), corrupt);
+}
+
 TEST_F(StorageRecovery, orphan_logs_are_reported_once_the_vote_of_the_node_counts) {
     run_on(node_, [&](Fiber& fiber) {
         ASSERT_TRUE(env_.disk.make_folders(fiber, partition_folder(ORPHAN)).ok());

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "io-sim/sim_cpu.h"
 #include "tests/unit/log/fake_disk.h"
 #include "tests/unit/replica/sole_node.h"
 
@@ -161,6 +162,23 @@ TEST(Partition, counts_records_without_a_producer_id) {
         world.append();
     }));
     EXPECT_EQ(world.partition().non_idempotent_count(), 3u);
+}
+
+// Otherwise appends would take no simulated time, on a leader or on a follower.
+TEST(Partition, reports_the_work_of_copying_and_checksumming_each_appended_record) {
+    PartitionWorld world;
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        world.open(fiber);
+        WorkCounts work;
+        const sim::WorkScope scope(&work);
+        world.append(100);
+        EXPECT_EQ(work.records, 1u);
+        EXPECT_EQ(work.bytes, 2u * 100);
+        work = {};
+        world.append_bytes(3, 50);
+        EXPECT_EQ(work.records, 3u);
+        EXPECT_EQ(work.bytes, 2u * 3 * 50);
+    }));
 }
 
 // A creation that was cut away with the metadata's tail leaves its number to the next one.

@@ -98,6 +98,20 @@ TEST(Contract, P3_forgets_the_producer_that_appended_longest_ago) {
     EXPECT_EQ(windows.check(ProducerId(3), ProducerSeq(1)).kind, Kind::DUPLICATE);
 }
 
+// The log decides: a leader that had forgotten the producer let it start again.
+TEST(ProducerWindow, begins_anew_with_a_record_that_does_not_follow_the_last) {
+    ProducerWindows windows;
+    for (std::uint64_t seq = 1; seq <= PRODUCER_WINDOW_COUNT; ++seq)
+        windows.on_record(P, ProducerSeq(seq), Sequence(seq));
+    const Sequence again(PRODUCER_WINDOW_COUNT + 1);
+    windows.on_record(P, ProducerSeq(1), again);
+    windows.on_record(P, ProducerSeq(2), again.next());
+    EXPECT_EQ(windows.check(P, ProducerSeq(1)).sequence, again);
+    EXPECT_EQ(windows.check(P, ProducerSeq(2)).sequence, again.next());
+    EXPECT_EQ(windows.check(P, ProducerSeq(3)).kind, Kind::NEXT);
+    EXPECT_EQ(windows.check(P, ProducerSeq(4)).kind, Kind::GAP);
+}
+
 TEST(ProducerWindow, ignores_records_without_a_producer) {
     ProducerWindows windows;
     windows.on_record(ProducerId(0), ProducerSeq(0), Sequence(1));

@@ -1,6 +1,5 @@
 // What unsettled messages cost: memory by the allocator's own count, time as a curve over their number.
 #include <gtest/gtest.h>
-#include <malloc.h>
 
 #include <algorithm>
 #include <array>
@@ -11,15 +10,10 @@
 #include <vector>
 
 #include "core/deliver/redelivery.h"
+#include "tests/unit/base/heap_bytes.h"
 
 namespace mortar::redelivery_cost_test {
 namespace {
-
-// In use, with what the allocator adds to each block.
-std::size_t heap_bytes() {
-    const struct mallinfo2 info = mallinfo2();
-    return info.uordblks + info.hblkhd;
-}
 
 struct Book {
     Rng rng{3};

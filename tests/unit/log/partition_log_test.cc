@@ -1,11 +1,11 @@
 #include "core/log/partition_log.h"
 
 #include <gtest/gtest.h>
-#include <malloc.h>
 
 #include "core/log/checkpoint.h"
 #include "core/log/tail_cache.h"
 #include "core/log/writer.h"
+#include "tests/unit/base/heap_bytes.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 #include "tests/unit/log/log_world.h"
 
@@ -49,10 +49,6 @@ TEST(PartitionLog, many_appends_become_one_write_and_one_sync) {
 TEST(PartitionLog, a_record_read_alone_keeps_no_more_than_itself_in_memory) {
     constexpr std::uint64_t COUNT = 400;
     constexpr std::size_t VALUE_BYTES = 2000;
-    const auto heap_bytes = [] {
-        const struct mallinfo2 info = mallinfo2();
-        return info.uordblks + info.hblkhd;
-    };
     if (heap_bytes() == 0) GTEST_SKIP() << "this allocator does not count";
     LogWorld world;
     world.open();

@@ -1,7 +1,6 @@
 // Several logs that share a journal, through crashes and corruption.
-#include <malloc.h>
-
 #include "core/log/whole_file.h"
+#include "tests/unit/base/heap_bytes.h"
 #include "tests/unit/storage/journaled_logs.h"
 
 namespace mortar::journal_test {
@@ -56,10 +55,6 @@ TEST_F(JournaledLogs, write_a_busy_log_only_once) {
 
 // A node has thousands of logs, and each may have had a burst once.
 TEST_F(JournaledLogs, keep_no_memory_for_the_records_of_a_burst_once_they_are_stored) {
-    const auto heap_bytes = [] {
-        const struct mallinfo2 info = mallinfo2();
-        return info.uordblks + info.hblkhd;
-    };
     if (heap_bytes() == 0) GTEST_SKIP() << "this allocator does not count";
     log_options.segment_max_bytes = 16u << 20;
     log_options.tail_cache_bytes = 1;

@@ -46,17 +46,17 @@ sockaddr_in loopback(std::uint16_t port) {
     return address;
 }
 
-// Ports that nobody uses now; held together while they are chosen, so that they differ. Below those that the kernel gives to
-// clients: else one of them may have it when a broker comes back.
+// Ports that nobody uses now. They are taken in turn, because a broker that has not started yet, or is down, holds none of its own.
+// Below those that the kernel gives to clients: else one of them may have it when a broker comes back.
 Result<std::vector<std::uint16_t>> free_ports(std::size_t count) {
     constexpr std::int64_t FIRST = 10'000;
     constexpr std::int64_t LAST = 32'000;
     constexpr int TRIES_MAX = 1000;
-    Rng rng = RealRng().stream("bench.ports");
+    static std::int64_t turn = RealRng().stream("bench.ports").between(0, LAST - FIRST);
     std::vector<Socket> sockets(count);
     std::vector<std::uint16_t> ports;
     for (int tries = 0; ports.size() < count; ++tries) {
-        const auto port = static_cast<std::uint16_t>(rng.between(FIRST, LAST));
+        const auto port = static_cast<std::uint16_t>(FIRST + turn++ % (LAST - FIRST + 1));
         const sockaddr_in address = loopback(port);
         if (::bind(sockets[ports.size()].fd(), reinterpret_cast<const sockaddr*>(&address),
                    sizeof address) == 0) {

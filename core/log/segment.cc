@@ -412,18 +412,21 @@ Result<void> Segment::save_index(Fiber& fiber) {
 Result<RecordScan> Segment::scan_at(Fiber& fiber, Sequence from, std::size_t block_bytes) {
     const std::shared_ptr<File> opened = MORTAR_TRY(file(fiber));
     MORTAR_TRY(load_index(fiber));
-    for (const Position& position : recent_) {
-        if (position.sequence != from || position.file_offset == 0) continue;
-        return RecordScan(opened, position.file_offset, block_bytes, layout_);
-    }
     while (true) {
         const std::optional<IndexEntry> hint = index_.find(from);
         Sequence sequence = hint ? hint->sequence : base_sequence_;
         std::uint64_t start = hint ? hint->file_offset : SEGMENT_HEAD_BYTES;
         // Its mark is checked too. A record that only happens to start there costs the hint.
         if (layout_.has_blocks() && start % BLOCK_BYTES == MARK_BYTES) start -= MARK_BYTES;
-        RecordScan scan(opened, start, block_bytes, layout_);
         bool is_hint = hint.has_value();
+        // Also the end of a read before `from`: retries have gaps, and from the index each would pass hundreds of small records.
+        for (const Position& position : recent_) {
+            if (position.sequence < sequence || position.sequence > from) continue;
+            sequence = position.sequence;
+            start = position.file_offset;
+            is_hint = false;
+        }
+        RecordScan scan(opened, start, block_bytes, layout_);
         while (sequence < from) {
             const auto found = MORTAR_TRY(scan.next(fiber, sequence));
             if (found) {

@@ -213,6 +213,28 @@ TEST(PartitionLog, recovery_reads_what_is_behind_the_checkpoint_and_not_the_whol
     world.close();
 }
 
+// Retries are read like this.
+TEST(PartitionLog, a_read_after_a_gap_starts_where_the_previous_read_ended) {
+    LogWorld world;
+    world.open();
+    world.append_batches({600}, 16);  // less than the distance between two index entries
+    world.close();
+    world.reopen(false);
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        const auto bytes_read_for = [&](std::uint64_t s) {
+            world.disk.bytes_read = 0;
+            const Result<RecordBatch> batch = world.log->read(fiber, Sequence(s), Sequence(s), 1);
+            EXPECT_TRUE(batch.ok() &&
+                        as_string_view(batch->records.at(0).value) == testing::value_of(s, 16));
+            return world.disk.bytes_read;
+        };
+        const std::uint64_t from_index = bytes_read_for(590);
+        EXPECT_LT(bytes_read_for(595), from_index / 4);
+        EXPECT_LT(bytes_read_for(593), from_index / 4);
+        EXPECT_GT(bytes_read_for(589), from_index / 2);
+    }));
+}
+
 // covers COR-07, COR-12
 TEST(PartitionLog, keeps_few_segments_open_however_many_are_read) {
     LogWorld world(1, small_segments());

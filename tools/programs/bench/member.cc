@@ -77,11 +77,11 @@ Result<void> Member::ack(std::span<const Delivered> messages) {
     });
 }
 
-Result<void> Member::fail(std::span<const Delivered> messages) {
-    return settle(messages, [this](ByteVector& into, const Delivered& message) {
+Result<void> Member::fail(std::span<const Delivered> messages, wire::NackReason reason) {
+    return settle(messages, [this, reason](ByteVector& into, const Delivered& message) {
         wire::encode(into, wire::Nack{me_.subscription_id, plan_.topic_id, message.partition,
                                       message.sequence, message.delivery_id,
-                                      message.ownership_epoch, wire::NackReason::RETRY, 0});
+                                      message.ownership_epoch, reason, 0});
     });
 }
 

@@ -45,7 +45,8 @@ class Member {
     Result<std::vector<Delivered>> pull(std::uint16_t count_max, Duration wait);
     // Return when all are answered.
     Result<void> ack(std::span<const Delivered> messages);
-    Result<void> fail(std::span<const Delivered> messages);
+    Result<void> fail(std::span<const Delivered> messages,
+                      wire::NackReason reason = wire::NackReason::RETRY);
     // Asks for all that credit allows, and never reads again.
     Result<void> stop_reading();
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <algorithm>
 
+#include "core/base/assert.h"
 #include "tools/programs/bench/broker_process.h"
 #include "tools/programs/bench/cluster.h"
 #include "tools/programs/bench/load.h"
@@ -19,6 +20,8 @@ constexpr std::uint16_t CREDIT_COUNT = 65'535;
 constexpr std::uint32_t CREDIT_BYTES = 64u << 20;
 // None becomes a dead letter meanwhile.
 constexpr std::uint64_t ATTEMPTS_MAX = 1000;
+// No lease ends during a run.
+constexpr std::uint64_t LEASE_MS = 3'600'000;
 constexpr std::size_t VALUE_BYTES = 16;
 // Acknowledged first, so that what any traffic takes of memory is not counted.
 constexpr std::uint16_t WARM_UP_COUNT = 50'000;
@@ -28,6 +31,9 @@ constexpr std::uint64_t SPARE_COUNT = WARM_UP_COUNT + 50'000;
 constexpr int SINGLE_ROUNDS = 1000;
 constexpr int MANY_ROUNDS = 8;
 constexpr std::uint16_t MANY_COUNT = 500;
+// The lowest messages stay in flight until the timing begins; then every second one is requeued. A PULL returns the lowest
+// first, so every run times the same scattered retries, whichever backoffs end meanwhile.
+constexpr std::uint16_t HELD_COUNT = 2 * (SINGLE_ROUNDS + MANY_ROUNDS * MANY_COUNT);
 
 struct Level {
     explicit Level(std::uint64_t of)
@@ -66,8 +72,9 @@ class UnsettledRun {
   private:
     Result<void> start() {
         progress_.show("publishing");
-        broker_ = MORTAR_TRY(BrokerProcess::start(workspace_, options_.broker_program, "broker",
-                                                  {{"delivery_max_attempts", ATTEMPTS_MAX}}));
+        broker_ = MORTAR_TRY(BrokerProcess::start(
+            workspace_, options_.broker_program, "broker",
+            {{"delivery_max_attempts", ATTEMPTS_MAX}, {"delivery_lease_ms", LEASE_MS}}));
         MORTAR_TRY(broker_->wait_healthy(START_PATIENCE));
         cluster_.addresses = {broker_->client_address()};
         topic_id_ = MORTAR_TRY(declare_topic(cluster_, TOPIC, 1)).topic_id;
@@ -90,12 +97,18 @@ class UnsettledRun {
         std::unique_ptr<Member> member = MORTAR_TRY(join(group));
         const std::vector<Delivered> warm_up = MORTAR_TRY(take(*member, WARM_UP_COUNT));
         MORTAR_TRY(member->ack(warm_up));
+        const std::vector<Delivered> held = MORTAR_TRY(hold(*member));
         const std::uint64_t before_bytes = MORTAR_TRY(broker_->resident_bytes());
-        MORTAR_TRY(fail_many(*member, warm_up.back().sequence, count));
+        MORTAR_TRY(fail_many(*member, held.back().sequence, count));
         const std::uint64_t after_bytes = MORTAR_TRY(broker_->resident_bytes());
         level.memory_bytes = after_bytes - std::min(after_bytes, before_bytes);
+        std::vector<Delivered> retries;
+        for (std::size_t i = 0; i < held.size(); i += 2)
+            retries.push_back(held[i]);
+        MORTAR_TRY(member->fail(retries, wire::NackReason::REQUEUE));
         MORTAR_TRY(time_each(*member, 1, SINGLE_ROUNDS, level.pull, level.ack));
         MORTAR_TRY(time_each(*member, MANY_COUNT, MANY_ROUNDS, level.pull_many, level.ack_many));
+        MORTAR_ASSERT(last_timed_ == retries.back().sequence);
 
         std::vector<std::uint64_t> took_ms;
         for (std::size_t i = 0; i < options_.restarts; ++i) {
@@ -130,6 +143,16 @@ class UnsettledRun {
         return Member::join(plan);
     }
 
+    static Result<std::vector<Delivered>> hold(Member& member) {
+        std::vector<Delivered> held;
+        while (held.size() < HELD_COUNT) {
+            const auto wanted = static_cast<std::uint16_t>(HELD_COUNT - held.size());
+            const std::vector<Delivered> messages = MORTAR_TRY(take(member, wanted));
+            held.insert(held.end(), messages.begin(), messages.end());
+        }
+        return held;
+    }
+
     // Messages whose pause is over come first, and fail again.
     Result<void> fail_many(Member& member, Sequence behind, std::uint64_t count) {
         for (std::uint64_t touched = 0; touched < count;) {
@@ -151,6 +174,7 @@ class UnsettledRun {
             const std::vector<Delivered> messages = MORTAR_TRY(take(member, count));
             const std::int64_t got_ns = now_ns();
             MORTAR_TRY(member.ack(messages));
+            last_timed_ = messages.back().sequence;
             const auto add = [&messages](Measured& to, std::int64_t took_ns) {
                 to.latency.add(static_cast<std::uint64_t>(took_ns));
                 to.add({messages.size(), Duration{took_ns}});
@@ -216,6 +240,7 @@ class UnsettledRun {
     std::unique_ptr<BrokerProcess> broker_;
     Cluster cluster_;
     TopicId topic_id_;
+    Sequence last_timed_;
     std::vector<Level> levels_;
 };
 

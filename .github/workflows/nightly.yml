@@ -1,5 +1,6 @@
 # Each night: seeds of its own by the date, all mutants, crash points, determinism, kill rounds, the MQTT bridge. tools/nightly
-# does the work, here as at home; what fails is kept as .seed files that replay.
+# does the work, here as at home; what fails is kept as .seed files that replay. The speed steps are left out: they need a
+# machine that does nothing else.
 name: nightly
 
 on:

@@ -48,7 +48,7 @@ Result<void> PrefixTrimmer::trim(Fiber& fiber, Sequence through, ByteVector stat
         MORTAR_TRY(plan_trim(through) == through
                        ? trim_at_boundary(fiber, through, std::move(state))
                        : trim_inside_segment(fiber, through, std::move(state)));
-        MORTAR_ASSERT(segments_.trimmed().last == through);
+        MORTAR_ASSERT(segments_.trimmed().last == through);  // T3: set once the start is durable
     }
     return remove_trimmed_segments(fiber, env_.disk, segments_.directory(), through);
 }

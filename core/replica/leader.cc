@@ -110,7 +110,7 @@ void Leader::update_commit(ReplicatedLog& log) {
     const Sequence committed = flushed[majority_place];
     if (committed <= log.commit_seq()) return;
     MORTAR_SOMETIMES(committed > log.flushed(), "leader: committed before its own disk had it");
-    MORTAR_ASSERT(followers_.empty() || installed_count() > 1);  // V3
+    MORTAR_ASSERT(followers_.empty() || installed_count() > 1);  // V3, V4
     last_commit_at_ = env_.clock.now();
     const PartitionKey key = log.key();
     log.advance_commit(committed);

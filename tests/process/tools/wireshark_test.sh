@@ -69,7 +69,8 @@ text2pcap -q -T 40000,7188 "$work/clients.txt" "$work/clients.pcap" 2>"$work/out
 all_whole "$work/clients.pcap"
 all_whole "$work/peers.pcap"
 dissect "$work/peers.pcap" -Y 'mortarmq_peer.op == 39' -T fields -e _ws.col.Info
-[ "$(cat "$work/out")" = "SNAPSHOT through 3 from byte 16" ] || fail "the info column of peers"
+[ "$(cat "$work/out")" = "SNAPSHOT through 3 from byte 16"$'\n'"SNAPSHOT through 3 from byte 16, start of log 1/2" ] ||
+    fail "the info column of peers"
 dissect "$work/clients.pcap" -T fields -e mortarmq.op
 [ "$(sort -u "$work/out" | wc -l)" -eq 22 ] || fail "not all 22 ops"
 dissect "$work/clients.pcap" -Y 'mortarmq.op == 3 && mortarmq.producer_seq == 42' -T fields -e _ws.col.Info

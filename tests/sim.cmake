@@ -1,6 +1,17 @@
 # The simulator as a test: frozen seeds, fresh ones, crash points. Long sweeps are in tools/nightly.
 file(GLOB FROZEN_SEEDS CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/seeds/*.seed)
-add_test(NAME sim.frozen_seeds COMMAND sim replay ${FROZEN_SEEDS})
+# In parts, because with sanitizers they take over half an hour of one core.
+set(FROZEN_PART_COUNT 4)
+list(LENGTH FROZEN_SEEDS FROZEN_COUNT)
+foreach(part RANGE 1 ${FROZEN_PART_COUNT})
+  set(files)
+  foreach(number RANGE ${part} ${FROZEN_COUNT} ${FROZEN_PART_COUNT})
+    list(GET FROZEN_SEEDS -${number} file)
+    list(APPEND files ${file})
+  endforeach()
+  add_test(NAME sim.frozen_seeds_${part} COMMAND sim replay ${files})
+  list(APPEND FROZEN_SEED_TESTS sim.frozen_seeds_${part})
+endforeach()
 add_test(NAME sim.frozen_seed_files COMMAND ${CMAKE_SOURCE_DIR}/tests/process/lint/frozen_seeds.sh ${CMAKE_SOURCE_DIR})
 # Files that earlier releases saved, one of each scenario version, still open and run.
 file(GLOB RELEASED_SEEDS ${CMAKE_SOURCE_DIR}/tests/golden/seeds/*.seed)

@@ -30,4 +30,4 @@ add_dependencies(asan_tests unit_tests process_tests sim mortarmqd mortarmq mqtt
 
 # These start before the short unit tests, so that a run does not end with one long test on one core.
 set_property(TEST ${REGISTERED_TESTS} PROPERTY COST 100)
-set_property(TEST sim.frozen_seeds PROPERTY COST 200)
+set_property(TEST ${FROZEN_SEED_TESTS} PROPERTY COST 200)

@@ -34,8 +34,9 @@ class ManyTopicsRun {
         report_.figures.push_back({"longest_turn_cpu_us", turn_cpu_us_, {}});
         report_.bars.push_back(
             {"longest turn of the event loop", turn_us_ <= TURN_MS_MAX * 1000,
-             fmt::format("{} ms (at most {}); most CPU time {} ms, in {}", turn_us_ / 1000,
-                         TURN_MS_MAX, turn_cpu_us_ / 1000, turn_fiber_)});
+             fmt::format("{} ms (at most {}), while {}; most CPU time {} ms, in {}",
+                         turn_us_ / 1000, TURN_MS_MAX, turn_phase_, turn_cpu_us_ / 1000,
+                         turn_fiber_)});
         return std::move(report_);
     }
 
@@ -66,7 +67,7 @@ class ManyTopicsRun {
         MORTAR_TRY(create_topics(cluster_, count));
         MORTAR_TRY(wait_in_sync());
         MORTAR_TRY(wait_for_write_back());
-        MORTAR_TRY(sample());
+        MORTAR_TRY(sample("creating topics"));
         progress_.show(fmt::format("restarting with {} topics", count));
         stop_all();
         const std::int64_t began_ns = now_ns();
@@ -75,7 +76,8 @@ class ManyTopicsRun {
         MORTAR_TRY(publish_one(cluster_));
         const Duration first_pub{now_ns() - began_ns};
         MORTAR_TRY(wait_in_sync());
-        return Restart{static_cast<std::uint64_t>(first_pub.to_ms()), MORTAR_TRY(sample()).cpu_ms};
+        return Restart{static_cast<std::uint64_t>(first_pub.to_ms()),
+                       MORTAR_TRY(sample("restarting")).cpu_ms};
     }
 
     void stop_all() {
@@ -123,8 +125,8 @@ class ManyTopicsRun {
         });
     }
 
-    // Also notes the longest turns, which a restart forgets.
-    Result<Sample> sample() {
+    // Also notes the longest turns, which a restart forgets. `phase` is what happened since the last sample.
+    Result<Sample> sample(const std::string& phase) {
         Sample all;
         for (const auto& broker : brokers_) {
             all.cpu_ms += static_cast<std::uint64_t>(MORTAR_TRY(broker->cpu_time()).to_ms());
@@ -138,7 +140,9 @@ class ManyTopicsRun {
             const auto turn = node.find("longest_turn");
             if (turn == node.end())
                 return make_error(ErrorCode::UPGRADE_REQUIRED, "this broker measures no turns");
-            turn_us_ = std::max(turn_us_, turn->value("elapsed_us", std::uint64_t{0}));
+            const std::uint64_t elapsed_us = turn->value("elapsed_us", std::uint64_t{0});
+            if (elapsed_us > turn_us_) turn_phase_ = phase;
+            turn_us_ = std::max(turn_us_, elapsed_us);
             const std::uint64_t cpu_us = turn->value("cpu_us", std::uint64_t{0});
             if (cpu_us > turn_cpu_us_) turn_fiber_ = turn->value("fiber", "");
             turn_cpu_us_ = std::max(turn_cpu_us_, cpu_us);
@@ -163,9 +167,9 @@ class ManyTopicsRun {
 
     Result<void> run_phase(const std::string& name, const std::function<Result<void>()>& phase) {
         progress_.show(name);
-        const Sample before = MORTAR_TRY(sample());
+        const Sample before = MORTAR_TRY(sample("waiting for the preferred leader"));
         MORTAR_TRY(phase());
-        const Sample after = MORTAR_TRY(sample());
+        const Sample after = MORTAR_TRY(sample(name));
         const std::uint64_t elections = after.leader_epoch - before.leader_epoch;
         const std::uint64_t cpu_ms = after.cpu_ms - before.cpu_ms;
         report_.figures.push_back({name + "_elections", elections, {}});
@@ -223,6 +227,7 @@ class ManyTopicsRun {
     Report report_;
     std::uint64_t turn_us_ = 0;
     std::uint64_t turn_cpu_us_ = 0;
+    std::string turn_phase_;
     std::string turn_fiber_;
 };
 

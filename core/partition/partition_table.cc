@@ -13,6 +13,10 @@ namespace {
 
 constexpr std::size_t OPENING_FIBERS = 16;
 
+bool is_unserved(const Partition& partition) {
+    return partition.is_quarantined() || partition.is_closed();
+}
+
 }  // namespace
 
 PartitionTable::PartitionTable(Env& env, LogOptions options, PartitionHooks hooks,
@@ -97,7 +101,12 @@ Result<void> PartitionTable::open(Fiber& fiber, PartitionKey first, std::uint16_
 void PartitionTable::insert(PartitionKey first, PartitionSet opened) {
     const auto [at, is_new] = sets_.emplace(first, std::move(opened));
     MORTAR_ASSERT(is_new && !retired_.contains(first));
+    auto entry = index_.insert(std::ranges::lower_bound(index_, first, {}, &IndexEntry::key),
+                               at->second.partitions.size(), {});
+    for (const std::unique_ptr<Partition>& partition : at->second.partitions)
+        *entry++ = {partition->key(), partition.get()};
     for (const std::unique_ptr<Partition>& partition : at->second.partitions) {
+        note_state(*partition);
         if (replication_ != nullptr) replication_->on_opened(*partition);
         partition->report_early_failure();
     }
@@ -149,7 +158,10 @@ void PartitionTable::retire(PartitionKey first) {
     MORTAR_ASSERT(moved.inserted);
     const PartitionSet& retired = moved.position->second;
     MORTAR_ASSERT(opened_count_ >= retired.partitions.size());
+    const auto entry = std::ranges::lower_bound(index_, first, {}, &IndexEntry::key);
+    index_.erase(entry, entry + std::ssize(retired.partitions));
     for (const std::unique_ptr<Partition>& partition : retired.partitions) {
+        troubled_.erase(partition->key());
         if (observer_ != nullptr) observer_->on_removed(*partition);
         if (replication_ != nullptr) replication_->on_retired(partition->key());
         partition->committed().notify_all();
@@ -189,20 +201,15 @@ void PartitionTable::forget_in_journal(PartitionKey first) {
 }
 
 Partition* PartitionTable::find(PartitionKey key) {
-    const PartitionKey first = set_of(key);
-    const auto found = sets_.find(first);
-    if (found == sets_.end()) return nullptr;
-    const auto& partitions = found->second.partitions;
-    const std::size_t index = std::size_t{key.partition.value} - first.partition.value;
-    return index < partitions.size() ? partitions[index].get() : nullptr;
+    const auto found = std::ranges::lower_bound(index_, key, {}, &IndexEntry::key);
+    return found != index_.end() && found->key == key ? found->partition : nullptr;
 }
 
 std::vector<PartitionKey> PartitionTable::keys() const {
     std::vector<PartitionKey> keys;
-    for (const auto& [first, set] : sets_) {
-        for (const std::unique_ptr<Partition>& partition : set.partitions)
-            keys.push_back(partition->key());
-    }
+    keys.reserve(index_.size() + 1);  // callers add the metadata log
+    for (const IndexEntry& entry : index_)
+        keys.push_back(entry.key);
     count_work(&WorkCounts::entries, keys.size());
     return keys;
 }
@@ -251,9 +258,7 @@ void PartitionTable::note_committed(PartitionKey key, Sequence known) {
 }
 
 std::size_t PartitionTable::unserved_count() const {
-    return count_of([](const Partition& partition) {
-        return partition.is_quarantined() || partition.is_closed();
-    });
+    return count_of(is_unserved);
 }
 
 std::size_t PartitionTable::closed_count() const {
@@ -263,14 +268,19 @@ std::size_t PartitionTable::closed_count() const {
 }
 
 std::size_t PartitionTable::count_of(bool (*is_meant)(const Partition&)) const {
-    count_work(&WorkCounts::entries, opened_count_);
-    std::size_t count = 0;
-    for (const auto& [first, set] : sets_) {
-        for (const std::unique_ptr<Partition>& partition : set.partitions) {
-            if (is_meant(*partition)) ++count;
-        }
+    count_work(&WorkCounts::entries, troubled_.size());
+    return static_cast<std::size_t>(std::ranges::count_if(
+        troubled_, [is_meant](const auto& each) { return is_meant(*each.second); }));
+}
+
+void PartitionTable::note_state(const Partition& partition) {
+    // A partition also reports before it is inserted, and after it is retired.
+    if (find(partition.key()) != &partition) return;
+    if (is_unserved(partition)) {
+        troubled_.emplace(partition.key(), &partition);
+    } else {
+        troubled_.erase(partition.key());
     }
-    return count;
 }
 
 void PartitionTable::on_appended(Partition& partition) {
@@ -291,6 +301,7 @@ void PartitionTable::on_log_failed(Partition& partition) {
 }
 
 void PartitionTable::on_state_changed(Partition& partition) {
+    note_state(partition);
     if (replication_ != nullptr) replication_->on_state_changed(partition);
 }
 

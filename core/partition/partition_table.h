@@ -115,6 +115,10 @@ class PartitionTable final : private Partition::Listener {
     static PartitionKey set_of(PartitionKey key) {
         return key.topic_id == LEDGER_TOPIC ? key : PartitionKey{key.topic_id, {}};
     }
+    struct IndexEntry {
+        PartitionKey key;
+        Partition* partition = nullptr;
+    };
     enum class OnDiskError : std::uint8_t { FAIL, LEAVE_CLOSED };
 
     void on_appended(Partition& partition) override;
@@ -131,6 +135,7 @@ class PartitionTable final : private Partition::Listener {
     void retire(PartitionKey first);
     Result<void> remove(Fiber& fiber, PartitionKey first);
     void forget_in_journal(PartitionKey first);
+    void note_state(const Partition& partition);
     std::size_t count_of(bool (*is_meant)(const Partition&)) const;
 
     Env& env_;
@@ -143,10 +148,14 @@ class PartitionTable final : private Partition::Listener {
     LogReopener reopener_;
     Partition::Parts parts_;
     PartitionSets sets_;
+    // The partitions of sets_, ascending. An election looks up all of them in one turn, where a tree's cache misses add up.
+    std::vector<IndexEntry> index_;
     PartitionSets retired_;                // deleted; their files are still there
     std::optional<PartitionKey> opening_;  // until its partitions stand in sets_
     bool opening_is_retired_ = false;      // it was deleted meanwhile
     std::set<TopicId> grown_topics_;
+    // Every partition of sets_ that is quarantined or closed, and some that have recovered since.
+    std::map<PartitionKey, const Partition*> troubled_;
     std::size_t opened_count_ = 0;
 };
 

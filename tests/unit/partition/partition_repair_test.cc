@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "core/base/work.h"
 #include "core/log/whole_file.h"
 #include "core/partition/partition_table.h"
 #include "tests/unit/log/fake_disk.h"
@@ -112,6 +113,33 @@ TEST(PartitionRepair, puts_it_back_into_service_with_all_it_had) {
         for (std::uint64_t i = 1; i <= 31; ++i)
             expected.on_record(ProducerId(7), ProducerSeq(i), Sequence(i));
         EXPECT_EQ(world.partition().windows().encode(Sequence(31)), expected.encode(Sequence(31)));
+    }));
+}
+
+TEST(PartitionRepair, unserved_partitions_are_counted_without_visiting_the_others) {
+    RepairWorld world;
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        Topic healthy;
+        healthy.topic_id = TopicId(2);
+        healthy.partition_count = 50;
+        ASSERT_TRUE(world.table->open_topic(fiber, healthy).ok());
+        world.meet_damage(fiber);
+        WorkCounts work;
+        WorkCounts* const previous = set_work_counter(&work);
+        EXPECT_EQ(world.table->unserved_count(), 1u);
+        set_work_counter(previous);
+        EXPECT_EQ(work.entries, 1u);
+        EXPECT_EQ(world.table->closed_count(), 0u);
+    }));
+}
+
+TEST(PartitionRepair, a_deleted_partition_no_longer_counts_as_unserved) {
+    RepairWorld world;
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        world.meet_damage(fiber);
+        EXPECT_EQ(world.table->unserved_count(), 1u);
+        world.table->retire_topic(KEY.topic_id);
+        EXPECT_EQ(world.table->unserved_count(), 0u);
     }));
 }
 

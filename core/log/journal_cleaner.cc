@@ -107,9 +107,13 @@ Result<void> JournalCleaner::clean(Fiber& fiber) {
         return journal_.table_.save(fiber, journal_.first_file_, journal_.file_->number());
     }
     if (!pass_->has_carried) {
+        // Each step visits every log.
+        env_.scheduler.yield_if_due(fiber);
         MORTAR_TRY(write_back(fiber));
+        env_.scheduler.yield_if_due(fiber);
         MORTAR_TRY(carry_backlog(fiber));
     }
+    env_.scheduler.yield_if_due(fiber);
     MORTAR_TRY(journal_.table_.save(fiber, pass_->first_file, journal_.file_->number()));
     journal_.first_file_ = pass_->first_file;
     MORTAR_ASSERT(pass_->freed_bytes <= journal_.stats_.live_bytes);

@@ -155,7 +155,7 @@ Result<Manifest> decode_manifest(ByteSpan file, const std::string& path) {
     manifest.first_file = reader.u64();
     manifest.last_file = reader.u64();
     while (reader.remaining() > 0) {
-        LogProgress& progress = manifest.logs[read_key(reader)];
+        LogProgress& progress = manifest.logs.emplace_back(read_key(reader), LogProgress{}).second;
         progress.cut_id = reader.u64();
         progress.stored = read_end(reader);
         progress.durable = read_end(reader);

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "core/log/block_layout.h"
@@ -83,7 +83,7 @@ struct Manifest {
     // The journal files that must exist. There may be later ones.
     std::uint64_t first_file = 1;
     std::uint64_t last_file = 1;
-    std::map<PartitionKey, LogProgress> logs;
+    std::vector<std::pair<PartitionKey, LogProgress>> logs;  // ascending
 };
 ByteVector encode_manifest(const Manifest& manifest);
 Result<Manifest> decode_manifest(ByteSpan file, const std::string& path);

@@ -65,9 +65,9 @@ Result<void> JournalTable::save(Fiber& fiber, std::uint64_t first_file, std::uin
     first_file_ = std::max(first_file_, first_file);
     last_file_ = std::max(last_file_, last_file);
     Manifest manifest{first_file_, last_file_, {}};
+    manifest.logs.reserve(entries_.size());
     for (const auto& [log, entry] : entries_) {
-        if (entry.progress != LogProgress{})
-            manifest.logs.emplace_hint(manifest.logs.end(), log, entry.progress);
+        if (entry.progress != LogProgress{}) manifest.logs.emplace_back(log, entry.progress);
     }
     MORTAR_TRY(
         replace_file(fiber, disk_, JOURNAL_DIRECTORY, MANIFEST_NAME, encode_manifest(manifest)));
@@ -75,9 +75,13 @@ Result<void> JournalTable::save(Fiber& fiber, std::uint64_t first_file, std::uin
     MORTAR_ASSERT(manifest.first_file >= saved_first_file_);
     saved_first_file_ = manifest.first_file;
     saved_last_file_ = manifest.last_file;
+    // Logs may have been added or forgotten meanwhile. Both lists are ascending.
+    auto saved = manifest.logs.begin();
     for (auto& [log, entry] : entries_) {
-        const auto saved = manifest.logs.find(log);
-        entry.saved = saved == manifest.logs.end() ? LogProgress{} : saved->second;
+        while (saved != manifest.logs.end() && saved->first < log)
+            ++saved;
+        const bool is_listed = saved != manifest.logs.end() && saved->first == log;
+        entry.saved = is_listed ? saved->second : LogProgress{};
     }
     return {};
 }

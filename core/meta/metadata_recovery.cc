@@ -172,7 +172,13 @@ class Recovery {
             return run_without_files(fiber);
         MORTAR_TRY(check_log_heads(fiber));
         MORTAR_TRY(read_snapshots(fiber));
-        return choose(fiber);
+        Result<RecoveredMetadata> recovered = choose(fiber);
+        // Freeing a large catalog takes as long as copying it.
+        for (SnapshotFile& snapshot : inventory_.snapshots) {
+            env_.scheduler.yield_if_due(fiber);
+            snapshot.state.reset();
+        }
+        return recovered;
     }
 
   private:
@@ -279,7 +285,7 @@ class Recovery {
         std::string reason;
         for (auto at = inventory_.snapshots.rbegin(); at != inventory_.snapshots.rend(); ++at) {
             if (!at->state.has_value()) continue;
-            Result<RecoveredMetadata> recovered = replay(fiber, *at->state);
+            Result<RecoveredMetadata> recovered = replay(fiber, std::move(*at->state));
             if (recovered.ok() || !is_damage(recovered.error())) return recovered;
             if (reason.empty()) reason = recovered.error().detail;
         }
@@ -290,10 +296,11 @@ class Recovery {
         return quarantined(reason);
     }
 
-    // The state from base and all log behind it. DAMAGED when it may lack an acknowledged mutation.
-    Result<RecoveredMetadata> replay(Fiber& fiber, const Catalog& base) {
+    // The given state with all later mutations applied. DAMAGED when it may lack an acknowledged mutation.
+    Result<RecoveredMetadata> replay(Fiber& fiber, Catalog state) {
+        const MutationId base = state.last_mutation();
         Replay replay;
-        replay.end = base;
+        replay.end = std::move(state);
         // A snapshot and a new log file are begun with what is committed.
         if (!inventory_.snapshots.empty()) replay.committed = inventory_.snapshots.back().offset;
         if (!inventory_.logs.empty()) {
@@ -301,16 +308,16 @@ class Recovery {
                 std::max(replay.committed, MutationId(inventory_.logs.back().first.value - 1));
         }
         RecoveredMetadata& recovered = replay.result;
-        recovered.base = base.last_mutation();
+        recovered.base = base;
         recovered.known_durable = known_durable_;
         recovered.known_committed = inventory_.known_committed;
         const auto& logs = inventory_.logs;
         const auto first_behind = std::upper_bound(
-            logs.begin(), logs.end(), base.last_mutation().next(),
+            logs.begin(), logs.end(), base.next(),
             [](MutationId needed, const LogFile& log) { return needed < log.first; });
         if (first_behind == logs.begin()) {
             return damaged_files(folder_ + ": no log file holds mutation " +
-                                 std::to_string(base.last_mutation().next().value));
+                                 std::to_string(base.next().value));
         }
         for (auto log = first_behind - 1; log != logs.end(); ++log) {
             const bool is_last = log + 1 == logs.end();

@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
+#include <span>
 #include <tuple>
 
 #include "core/base/assert.h"
@@ -55,7 +55,7 @@ bool is_whole_or_torn(const Copy& copy) {
 }
 
 // Highest standing; of equals an intact one, then the candidate's own, then the lowest node id.
-const Copy* best_of(const std::vector<Copy>& copies, NodeId self, bool (*counts)(const Copy&)) {
+const Copy* best_of(std::span<const Copy> copies, NodeId self, bool (*counts)(const Copy&)) {
     const auto rank = [self](const Copy& copy) {
         return std::tuple(standing(copy), copy.report.state == CopyState::INTACT,
                           copy.node_id == self);
@@ -70,7 +70,7 @@ const Copy* best_of(const std::vector<Copy>& copies, NodeId self, bool (*counts)
 
 // Two nodes that installed one epoch hold its leader's log: at one place there is one record. Otherwise somebody was put
 // back to an older state, and neither copy can be believed.
-const Copy* contradicts(const Copy& best, const std::vector<Copy>& copies) {
+const Copy* contradicts(const Copy& best, std::span<const Copy> copies) {
     for (const Copy& copy : copies) {
         if (!is_faulty(copy.report.state) && standing(copy) == standing(best) &&
             copy.report.end != best.report.end) {
@@ -81,7 +81,7 @@ const Copy* contradicts(const Copy& best, const std::vector<Copy>& copies) {
 }
 
 // A copy of which best may lack something that a majority flushed.
-const Copy* may_hold_more(const Copy* best, const std::vector<Copy>& copies) {
+const Copy* may_hold_more(const Copy* best, std::span<const Copy> copies) {
     for (const Copy& copy : copies) {
         const bool claims_more = best == nullptr || standing(copy) > standing(*best);
         if (is_faulty(copy.report.state) && claims_more) return &copy;
@@ -144,8 +144,9 @@ class Chooser {
         if (blank_.size() == configured_.size()) return first_start();
         if (heard_.size() < majority_of(configured_.size())) return too_few();
         if (!have_one_cluster_id()) return std::move(choice_);
-        for (const auto& [log, copies] : all_logs())
-            choose(log, copies);
+        const std::vector<Copy> copies = all_copies();
+        for (std::size_t at = 0; at < copies.size(); at += heard_.size())
+            choose(copies[at].report.log, std::span(copies).subspan(at, heard_.size()));
         choice_.outcome =
             choice_.obstacles.empty() ? ChoiceOutcome::CHOSEN : ChoiceOutcome::UNCLEAN;
         if (!choice_.obstacles.empty()) tell_obstacles();
@@ -205,24 +206,36 @@ class Chooser {
         return true;
     }
 
-    // Of each log that occurs, one copy of every node heard.
-    std::map<PartitionKey, std::vector<Copy>> all_logs() const {
-        std::map<PartitionKey, std::vector<Copy>> logs;
-        logs[METADATA_LOG];
+    // Those that any node names, ascending.
+    std::vector<PartitionKey> all_logs() const {
+        std::vector<PartitionKey> logs{METADATA_LOG};
         for (const NodePromise* promise : heard_)
             for (const CopyReport& report : promise->given.copies)
-                logs[report.log];
-        for (const NodePromise* promise : heard_) {
-            CopyReport unnamed = unnamed_copy_of(*promise);
-            for (auto& [log, copies] : logs) {
-                unnamed.log = log;
-                copies.push_back({promise->node_id, promise->given.installed_epoch, unnamed});
+                logs.push_back(report.log);
+        std::ranges::stable_sort(logs);  // sorted runs are a bad case for quicksort
+        logs.erase(std::unique(logs.begin(), logs.end()), logs.end());
+        return logs;
+    }
+
+    // For each log in turn, one copy of every node heard.
+    std::vector<Copy> all_copies() const {
+        const std::vector<PartitionKey> logs = all_logs();
+        std::vector<Copy> copies(logs.size() * heard_.size());
+        for (std::size_t node = 0; node < heard_.size(); ++node) {
+            const NodePromise& promise = *heard_[node];
+            CopyReport unnamed = unnamed_copy_of(promise);
+            for (std::size_t i = 0; i < logs.size(); ++i) {
+                unnamed.log = logs[i];
+                copies[i * heard_.size() + node] = {promise.node_id, promise.given.installed_epoch,
+                                                    unnamed};
+            }
+            for (const CopyReport& report : promise.given.copies) {
+                const auto i = static_cast<std::size_t>(std::ranges::lower_bound(logs, report.log) -
+                                                        logs.begin());
+                copies[i * heard_.size() + node].report = report;
             }
         }
-        for (std::size_t index = 0; index < heard_.size(); ++index)
-            for (const CopyReport& report : heard_[index]->given.copies)
-                logs[report.log][index].report = report;
-        return logs;
+        return copies;
     }
 
     // A node knows its logs only as well as its metadata. A lost tail may have created one whose records are lost too.
@@ -239,7 +252,7 @@ class Chooser {
         return unnamed;
     }
 
-    void choose(PartitionKey log, const std::vector<Copy>& copies) {
+    void choose(PartitionKey log, std::span<const Copy> copies) {
         // A majority of intact copies holds what a majority flushed, whatever the others may have lost.
         const bool is_majority_intact = static_cast<std::size_t>(std::ranges::count_if(
                                             copies, is_intact)) >= majority_of(configured_.size());
@@ -271,7 +284,7 @@ class Chooser {
 
     // One damaged or lost copy among all leaves another of those that flushed a record whole: what the others miss had never
     // been synced. One that is only not open is not that one: a torn end elsewhere may be the damage, and this the last whole copy.
-    bool is_one_bad_of_all(const std::vector<Copy>& copies) const {
+    bool is_one_bad_of_all(std::span<const Copy> copies) const {
         if (copies.size() > 1 && std::ranges::any_of(copies, is_not_opened)) return false;
         const auto whole_or_torn = std::ranges::count_if(copies, is_whole_or_torn);
         const std::size_t bad_count =

@@ -58,6 +58,7 @@ Result<void> LeaderRole::take_office(Fiber& fiber) {
     if (!is_leading() || signal_.is_stopping()) return {};
     if (options_.forks != nullptr) options_.forks->on_established(leader_epoch());
     replication_.take_office();
+    env_.scheduler.yield_if_due(fiber);
     if (!options_.is_single()) MORTAR_TRY(wait_for_metadata_commit(fiber));
     if (!is_leading() || signal_.is_stopping()) return {};
     MORTAR_TRY(office_.take_office(fiber, leader_epoch()));

@@ -108,7 +108,11 @@ class UnsettledRun {
         MORTAR_TRY(member->fail(retries, wire::NackReason::REQUEUE));
         MORTAR_TRY(time_each(*member, 1, SINGLE_ROUNDS, level.pull, level.ack));
         MORTAR_TRY(time_each(*member, MANY_COUNT, MANY_ROUNDS, level.pull_many, level.ack_many));
-        MORTAR_ASSERT(last_timed_ == retries.back().sequence);
+        if (last_timed_ != retries.back().sequence) {
+            return make_error(ErrorCode::INTERNAL,
+                              "the broker delivered other messages before the requeued ones, so "
+                              "the timings are not comparable");
+        }
 
         std::vector<std::uint64_t> took_ms;
         for (std::size_t i = 0; i < options_.restarts; ++i) {

@@ -270,7 +270,7 @@ std::vector<Row> broker_rows() {
          0, 17,
          one_of({0, 0, 0, 0, 0, 0, 17, 16, 15, 14, 14, 13, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12})},
         {OPERATOR, "regression", "",
-         "a script that leads a new cluster to a fixed bug; files in seeds/ select it", 0, 27,
+         "a script that leads a new cluster to a fixed bug; files in seeds/ select it", 0, 28,
          one_of({0})},
         {OPERATOR, "graceful_restarts", "", "orderly restarts of a broker", 0, 100,
          one_of({0, 0, 1, 3})},

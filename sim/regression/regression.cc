@@ -36,6 +36,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     fail_over_after_many_deletions,
     truncate_a_partly_trimmed_log,
     restart_after_many_deletions,
+    vote_with_an_excluded_replica,
 };
 
 }  // namespace

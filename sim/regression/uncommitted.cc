@@ -1,6 +1,8 @@
 // Something happens between a record's append and its commit.
+#include <functional>
 #include <optional>
 
+#include "core/replica/promise.h"
 #include "core/replica/timing.h"
 #include "core/wire/admin_ops.h"
 #include "nemesis/log_files.h"
@@ -22,6 +24,21 @@ void stall_files(DrillCluster& cluster, BrokerNode& broker, const std::string& p
 void stall_log_everywhere(DrillCluster& cluster, const std::string& directory, Duration duration) {
     for (const auto& broker : cluster.brokers())
         stall_files(cluster, *broker, directory, duration);
+}
+
+// Leaves the node down.
+Result<void> edit_replica_state(DrillCluster& cluster, BrokerNode& broker,
+                                const std::function<void(Promise&)>& edit) {
+    Site::power_off(broker);
+    broker.node().restart();
+    SimDisk& disk = broker.node().disk();
+    Promise state = MORTAR_TRY(decode_promise(disk.durable_read("replica/state").value()));
+    edit(state);
+    Result<void> saved = cluster.call(broker.node(), "replica/state is edited", [&](Fiber& fiber) {
+        return save_promise(fiber, disk, state);
+    });
+    Site::power_off(broker);
+    return saved;
 }
 
 }  // namespace
@@ -107,6 +124,39 @@ Result<void> truncate_a_partly_trimmed_log(Site& site) {
     cluster.heal(cuts);
     return cluster.await("a truncated log is trimmed again", DrillCluster::CALL_PATIENCE,
                          [&] { return !disk.cached_read(first); });
+}
+
+// The deposed leader's replica has diverged, and the third node's is uncertain, so no two are intact.
+Result<void> vote_with_an_excluded_replica(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, without_journaling));
+    BrokerNode& deposed = *started.leader;
+    const std::vector<PathFaultId> cuts = cluster.isolate(deposed);
+    MORTAR_TRY(cluster.expect(!cluster.publish_first_of(ProducerId(1), started.log, LEASE / 4).ok(),
+                              "a leader acknowledges nothing alone"));
+    const Sequence end = deposed.broker()->topic(SCRIPT_TOPIC)->partitions.at(0).last_seq.value();
+    cluster.kill(deposed);
+    BrokerNode& successor = *MORTAR_TRY(cluster.await_leader(ELECTED_WITHIN));
+    const Sequence acknowledged = MORTAR_TRY(site.publish(SCRIPT_TOPIC)).sequence;
+    MORTAR_TRY(cluster.expect(acknowledged == end,
+                              "another record takes the place of the uncommitted one"));
+    Site::power_off(successor);
+    cluster.heal(cuts);
+    Promise term;
+    MORTAR_TRY(edit_replica_state(cluster, cluster.third(deposed, successor), [&](Promise& state) {
+        state.marks = {{started.log, true, {}}};
+        term = state;
+    }));
+    // It was installed without this log, after a failed truncation had removed a corrupt record at the end.
+    MORTAR_TRY(edit_replica_state(cluster, deposed, [&](Promise& state) {
+        state.promised_epoch = state.installed_epoch = term.installed_epoch;
+        state.promised_to = term.promised_to;
+        state.marks = {{started.log, false, end.next()}};
+    }));
+    for (const auto& broker : cluster.brokers())
+        cluster.start(*broker);
+    MORTAR_TRY(cluster.await_healthy());
+    return site.expect_acknowledged();
 }
 
 Result<void> watch_an_uncommitted_expiry(Site& site) {

@@ -163,7 +163,7 @@ class PartitionLog {
     // Has no effect above segment_max_bytes.
     virtual void limit_segments(std::uint64_t bytes) = 0;
     virtual std::uint64_t cut_id() const = 0;
-    virtual std::vector<Sequence> truncation_points() const { return {}; }
+    virtual std::vector<Sequence> truncation_points() const = 0;
     // Whether its new segments have the block layout.
     virtual bool writes_blocks() const = 0;
     // Makes close skip the checkpoint, and leave to the journal what is durable there.

@@ -188,6 +188,7 @@ class FakeLog : public PartitionLog {
     std::uint64_t segment_max_bytes() const override { return LogOptions{}.segment_max_bytes; }
     void limit_segments(std::uint64_t) override {}
     std::uint64_t cut_id() const override { return 0; }
+    std::vector<Sequence> truncation_points() const override { return {}; }
     bool writes_blocks() const override { return false; }
     void skip_write_back() override {}
     Result<void> cut(Fiber&, Sequence keep_through) override {

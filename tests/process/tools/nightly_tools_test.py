@@ -11,7 +11,7 @@ ROOT = pathlib.Path(sys.argv.pop(1)).resolve()
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(ROOT / "tools/dev/mutation"))
 from mutant_file import Broken, Mutant, Sources, describe_change, tokens
-from seed_search import Recipe, SeedFile, seeds_that_reach
+from seed_search import Recipe, SeedFile, ends_in_older_format, seeds_that_reach
 
 SOURCE = """void save() {
     write(file, "a // b");
@@ -76,6 +76,15 @@ class SeedRecipes(InDirectory):
     def test_an_old_file_keeps_its_single_broker(self):
         file = SeedFile.read(self.write("a.seed", "# bug\nversion 2\nseed 4\nnemesis none\ndrawn-from kill\npin groups 0\n"))
         self.assertEqual(file.recipe, Recipe.parse("sweep 1..9 --nemesis kill --nodes 1 --set groups=0"))
+
+    def test_a_run_that_is_raised_to_the_newest_format_counts_as_current(self):
+        report = "    a comment on format 1\n    scrub_pause_ms     500  ms       format          {}\n    1  format: a directory is converted\n"
+        self.assertEqual([ends_in_older_format(report.format(plan)) for plan in range(1, 7)], [True] * 3 + [False] * 3)
+        self.assertRaises(Broken, ends_in_older_format, "clean")
+
+    def test_only_the_pin_of_an_older_format_exempts_a_file(self):
+        options = ["", "--set format=2", "--set format=4", "--set format=5"]
+        self.assertEqual([Recipe.parse(each).pins_older_format() for each in options], [False, True, False, False])
 
     def test_only_clean_runs_with_every_whole_event_count(self):
         state = self.write("state", "sim-state 1 --nemesis swarm\n1 0 9 catch%5Fup%3A_a:1\n2 1 9 catch%5Fup%3A_a:1,b:1\n"

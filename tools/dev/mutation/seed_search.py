@@ -15,6 +15,7 @@ CLAIMS = ("reaches", "mutant", "unproven")
 SEEDS_AT_A_TIME = 20
 CANDIDATES_MAX = 3  # from each source of earlier runs, which may be of other code
 FAILED = (1, 4, 5, 134, 136, 139)  # exit codes
+STARTS_IN_NEWEST_FORMAT = 4  # as a value of the parameter `format`; higher ones are raised to it during the run
 
 
 @dataclasses.dataclass(frozen=True)
@@ -35,6 +36,12 @@ class Recipe:
 
     def options(self) -> list[str]:
         return ["--nemesis", self.nemesis, *(word for pin in self.pins for word in ("--set", "=".join(pin)))]
+
+    def in_newest_format(self) -> "Recipe":
+        return Recipe.of(self.nemesis, dict(self.pins) | {"format": str(STARTS_IN_NEWEST_FORMAT)})
+
+    def pins_older_format(self) -> bool:
+        return int(dict(self.pins).get("format", STARTS_IN_NEWEST_FORMAT)) < STARTS_IN_NEWEST_FORMAT
 
     def has_one_node(self) -> bool:
         return ("nodes", "1") in self.pins
@@ -79,6 +86,14 @@ def seeds_that_reach(state: pathlib.Path, events: list[str]) -> list[int]:
     return [int(line.split()[0]) for line in runs if all(event.search(line) for event in wanted)]
 
 
+def ends_in_older_format(report: str) -> bool:
+    """Reads the parameters in the output of `sim replay --verbose`."""
+    value = re.search(r"  format {2,}(\d+)\b", report)
+    if not value:
+        raise Broken(f"sim does not report the storage format:\n{report}")
+    return int(value[1]) < STARTS_IN_NEWEST_FORMAT
+
+
 def encoded(event: str) -> str:
     return re.sub(r"[%_:,]", lambda match: urllib.parse.quote(match[0]).replace("_", "%5F"), event).replace(" ", "_")
 
@@ -111,11 +126,13 @@ class Search:
         file = SeedFile.read(path)
         if file.version != self.version:
             return f"scenario version {file.version}"
-        code, text = self.runner.run(self.sim, "replay", "--expect-rare", path)
+        code, text = self.runner.run(self.sim, "replay", "--expect-rare", "--verbose", path)
         if code not in (0, 3):
             raise Broken(f"its run fails:\n{text}")
         if code != 0:
             return "; ".join(f"misses '{name}'" for name in re.findall("NO LONGER REACHES: (.*)", text)) or "the run is vacuous"
+        if not file.recipe.pins_older_format() and ends_in_older_format(text):
+            return "ends in an older storage format"
         for name in file.named("mutant") if with_mutants else []:
             if self.trial(name).run("sim", "replay", path)[0] not in FAILED:
                 return f"passes with the mutant {name}"
@@ -128,10 +145,17 @@ class Search:
         current = dataclasses.replace(file, version=self.version, recipe=Recipe.of(file.recipe.nemesis, pins))
         mutants = file.named("mutant")
         found = self.failing_runs(current, self.trial(mutants[0])) if mutants else self.reaching_runs(current)
-        for candidate in itertools.chain([current] * (current != file), found):
-            if text := self.frozen(candidate):
-                return mutants and self.minimized(text, self.trial(mutants[0])) or text
+        newest = current if file.recipe.pins_older_format() else dataclasses.replace(current, recipe=current.recipe.in_newest_format())
+        for candidate in itertools.chain((same for same in dict.fromkeys([current, newest]) if same != file), found):
+            text = self.frozen(candidate)
+            if text and self.may_replace(file, text):
+                small = self.minimized(text, self.trial(mutants[0])) if mutants else None
+                return small if small and self.may_replace(file, small) else text
         return None
+
+    def may_replace(self, file: SeedFile, text: str) -> bool:
+        """Only a file that pins an older storage format may end in one."""
+        return file.recipe.pins_older_format() or not ends_in_older_format(self.runner.run(self.sim, "replay", "--verbose", self.scratch(text))[1])
 
     def frozen(self, candidate: SeedFile) -> str | None:
         path = self.scratch(candidate)

@@ -37,7 +37,7 @@ topic() {
 }
 
 write_config
-start_broker || exit 3
+start_ready_broker || exit 3
 seq 1 3 >"$work/three"
 seq 1 500 >"$work/many"
 

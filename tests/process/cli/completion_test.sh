@@ -34,7 +34,7 @@ while read -r command; do
 done <"$work/commands"
 
 write_config
-start_broker || exit 3
+start_ready_broker || exit 3
 export MORTARMQ_ADMIN=$admin
 # A name that would run something, were it expanded. Nothing stands between its words, so that it is a name.
 hostile='orders$(touch${IFS}'$work'/pwned)'

@@ -33,7 +33,7 @@ listed() {
 }
 
 write_config
-start_broker || exit 3
+start_ready_broker || exit 3
 mq topics create orders --partitions 2 >/dev/null
 for i in 1 2 3 4 5 6; do printf 'key%d:value\t%d\n' $i $i; done >"$work/lines"
 mq produce orders --key-sep : "$work/lines" 2>/dev/null || fail "produce"
@@ -41,7 +41,7 @@ reject 6
 listed 6 1
 listed 6 1  # reading them settled nothing
 kill_broker
-start_broker || exit 3
+start_ready_broker || exit 3
 listed 6 1
 
 read -r partition sequence _ < <(grep '	key4$' "$work/out")

@@ -29,7 +29,7 @@ flip() {
 }
 
 write_config
-start_broker || exit 3
+start_ready_broker || exit 3
 mq topics create orders --partitions 2 >/dev/null
 seq 1 3000 | sed 's/.*/key&:value of an apple &/' | mq produce orders --key-sep : 2>/dev/null || fail "produce"
 mq consume orders --group billing --count 500 >/dev/null 2>&1 || fail "consume"
@@ -99,7 +99,7 @@ timeout 60 "$bin/mortarmq-dump" "$segment" >/dev/full 2>"$work/out"
 code=$?
 [ $code -eq 3 ] || fail "dump > /dev/full: exit $code"
 
-start_broker || exit 3
+start_ready_broker || exit 3
 seq 1 20000 >"$work/lines"
 mq produce orders "$work/lines" --ack-log "$work/acks" >/dev/null 2>&1 &
 producer_pid=$!

@@ -52,3 +52,9 @@ make_broker_work_dir() {
     . "$repo_root/tools/round.sh"
     at_exit stop_all
 }
+
+# start_broker returns when the port is bound, which is before recovery. This also waits until the broker serves, because a command
+# that has to wait a second says so on stderr.
+start_ready_broker() {
+    start_broker && "$bin/mortarmq" --addr "$addr" topics list >/dev/null 2>>"$work/broker.out"
+}

@@ -118,6 +118,7 @@ class Search {
         result_.before = size_of(best_);
         if (!differs(options_) && !differs(best_.options)) {
             shrink();
+            remove_needless_faults();
             if (!differs(best_.options)) {
                 result_.violation = best_.report.violations.front();
                 result_.after = size_of(best_);
@@ -157,15 +158,17 @@ class Search {
     }
 
     void shrink() {
+        // The last tenth of the time is for remove_needless_faults().
+        const Clock::time_point end = end_ - limits_.time / 10;
         std::uint64_t idle_tries = 0;
-        while (Clock::now() < end_ && g_interrupt == 0 && !has_tried_enough() &&
+        while (Clock::now() < end && g_interrupt == 0 && !has_tried_enough() &&
                idle_tries < idle_tries_max()) {
             while (pool_.has_idle()) {
                 pool_.give(shrinker_.propose(best_.options, best_.report.violations.front().time,
                                              best_.report.steps));
             }
             const auto left =
-                std::chrono::duration_cast<std::chrono::milliseconds>(end_ - Clock::now());
+                std::chrono::duration_cast<std::chrono::milliseconds>(end - Clock::now());
             for (RunPool::Ended& tried :
                  pool_.wait(std::clamp(left, std::chrono::milliseconds(0), TELL_EVERY))) {
                 if (may_signal_reach_runs()) break;
@@ -179,6 +182,17 @@ class Search {
             show_progress();
         }
         if (is_told_) fmt::print(stderr, "\r\033[K");
+    }
+
+    // The search keeps a fault that only makes the run shorter, but a reader takes each fault for a cause.
+    void remove_needless_faults() {
+        for (std::size_t i = best_.options.script.size(); i-- > 0;) {
+            if (Clock::now() >= end_ || g_interrupt != 0) return;
+            RunOptions without = best_.options;
+            without.script.erase(without.script.begin() + static_cast<std::ptrdiff_t>(i));
+            std::optional<RunPool::Ended> tried = run_alone(without);
+            if (tried && breaks_the_same(tried->report, best_.report)) best_ = std::move(*tried);
+        }
     }
 
     // Other seeds keep saving a few events, which is not worth more starts of the user's programs.

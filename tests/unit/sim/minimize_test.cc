@@ -54,6 +54,20 @@ TEST(Minimize, finds_a_small_run_that_breaks_the_same_promise) {
     EXPECT_EQ(report.steps, minimized.after.steps);
 }
 
+TEST(Minimize, removes_a_fault_that_the_failure_does_not_need) {
+    // Losing the only disk fails with or without the kills. One try of the search leaves them in.
+    const Result<SeedFile> file =
+        parse_seed_file("x.seed",
+                        "seed 3\npin nodes 1\npin duration_s 4\nfault 1300000 kill broker 20000 0\n"
+                        "fault 1500000 kill broker 20000 0\nfault 2000000 wipe broker 500000 0\n");
+    ASSERT_TRUE(file.ok()) << file.error().detail;
+    const Minimized minimized = minimize(file->options, limit_tries(1));
+    ASSERT_EQ(minimized.exit_code, EXIT_VIOLATION);
+    EXPECT_EQ(minimized.before.faults, 3u);
+    ASSERT_EQ(minimized.file.options.script.size(), 1u);
+    EXPECT_EQ(minimized.file.options.script.front().family, "wipe");
+}
+
 TEST(Minimize, has_nothing_to_do_for_a_clean_run) {
     RunOptions options = unsynced_log();
     options.drop_sync.clear();

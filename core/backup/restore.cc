@@ -67,10 +67,10 @@ class Restore {
         for (const char* directory : OTHER_DATA)
             holds_data = holds_data || !MORTAR_TRY(entries_of(fiber, disk_, directory)).empty();
         if (holds_data) {
-            return make_error(
-                ErrorCode::INVALID_CONFIG,
-                "data_dir " + config_.data_dir +
-                    " holds a broker's data; move it aside, or restore into another directory");
+            return make_error(ErrorCode::INVALID_CONFIG,
+                              "data_dir " + config_.data_dir +
+                                  " holds a broker's data; move everything in it except auth/ "
+                                  "aside, or restore into another directory");
         }
         return write_identity(fiber, UNFINISHED_RESTORE);
     }

@@ -67,7 +67,8 @@ class Backups(unittest.TestCase):
         single.cli("backup", "/dev/full", code=2, says="No space")
         single.cli("restore", self.archive, "--config", single.nodes[0].config, code=2, says="stop its broker")
         single.kill()
-        single.cli("restore", self.archive, "--config", single.nodes[0].config, code=2, says="holds a broker's data")
+        single.cli("restore", self.archive, "--config", single.nodes[0].config, code=2,
+                   says="holds a broker's data; move everything in it except auth/ aside")
         three = self.restored("three", 3, self.archive)
         three.cli("backup", self.archive, "--overwrite")
         three.leader().kill()

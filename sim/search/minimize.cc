@@ -246,7 +246,7 @@ Minimized minimize(const RunOptions& options, const MinimizeLimits& limits) {
     RunOptions without_commands = options;
     without_commands.scenario = nullptr;
     minimized.file.story =
-        marked_story(fmt::format("{}: {}\nminimised from {}\n{}", minimized.violation.promise,
+        marked_story(fmt::format("{}: {}\nminimized from {}\n{}", minimized.violation.promise,
                                  minimized.violation.seen, reproduce_line("sim", without_commands),
                                  describe_removed(minimized)),
                      options);
@@ -291,7 +291,7 @@ int minimize_to_file(const RunOptions& options, const MinimizeLimits& limits,
         return minimized.exit_code;
     }
     if (minimized.exit_code != EXIT_VIOLATION) {
-        say("seed {} does not fail: nothing to minimise\n", options.seed);
+        say("seed {} does not fail: nothing to minimize\n", options.seed);
         return minimized.exit_code;
     }
     const Violation& violation = minimized.violation;
@@ -329,7 +329,7 @@ void minimize_folder(const std::string& folder, const MinimizeLimits& limits,
             continue;  // somebody else's
         const std::string small = path.substr(0, path.rfind('.')) + std::string(SMALL);
         if (std::filesystem::exists(small, failed)) continue;
-        say("minimise {}\n", path);
+        say("minimize {}\n", path);
         minimize_to_file(file->options, limits, small, program);
         if (g_interrupt != 0) return;
     }

@@ -68,7 +68,7 @@ grep -q '^pin nodes' "$work/early.seed" || fail "an interrupted sim --minimize w
 
 short="--nodes 1 --set duration_s=1"
 # shellcheck disable=SC2086
-ends 0 "nothing to minimise" --seed 1 --minimize "$work/clean.seed" $short
+ends 0 "nothing to minimize" --seed 1 --minimize "$work/clean.seed" $short
 [ ! -e "$work/clean.seed" ] || fail "a clean seed leaves a file"
 # shellcheck disable=SC2086
 ends 0 "seeds 2 in" sweep --seeds 18446744073709551614..18446744073709551615 --jobs 1 $short

@@ -43,6 +43,7 @@ void PullModel::on_notice() {
 
 void PullModel::on_read_started() {
     if (waiting_) waiting_->is_reading = true;
+    forget_undeliverable();
 }
 
 void PullModel::on_read_ended(std::uint64_t partition, bool has_succeeded) {
@@ -122,6 +123,7 @@ std::uint64_t PullModel::largest_next_bytes() const {
 
 void PullModel::on_response(Code code) {
     using enum MemberModel::End;
+    forget_undeliverable();
     if (const std::optional<MemberModel::End> ended = member_.ended()) {
         const Code due = *ended == LEFT            ? OK
                          : *ended == TOPIC_DELETED ? "UNKNOWN_TOPIC"
@@ -199,8 +201,7 @@ void PullModel::check_fairness() const {
     for (const auto& [index, backlog] : backlogs_) {
         const PartitionModel& partition = *member_.holdings().at(index).partition;
         const std::uint64_t passed = pull_count_ - backlog.pull_count;
-        context_.expect(passed <= most_partitions_ * (OVERTAKING_PULLS + 1) ||
-                            !partition.is_deliverable(backlog.sequence),
+        context_.expect(passed <= most_partitions_ * (OVERTAKING_PULLS + 1),
                         "C8: no message waits without bound behind other partitions",
                         partition.place(backlog.sequence), "{} PULLs have passed it over", passed);
     }
@@ -227,6 +228,14 @@ void PullModel::check_timers() {
     context_.expect(false, "C1, D5: a PULL gets a message that is ready",
                     member_.holdings().at(index).partition->place(backlog.sequence),
                     "it goes on waiting");
+}
+
+// A partition that cannot be read when its turn comes loses the turn. A quarantine can be over before check_timers looks.
+void PullModel::forget_undeliverable() {
+    if (member_.ended()) return;
+    std::erase_if(backlogs_, [this](const auto& each) {
+        return !member_.holdings().at(each.first).partition->is_deliverable(each.second.sequence);
+    });
 }
 
 void PullModel::note_backlog(std::uint64_t index, const PartitionModel& partition) {

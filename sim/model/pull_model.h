@@ -53,6 +53,7 @@ class PullModel {
     void judge_ok();
     void judge_lack_of_credit(Code code);
     void check_fairness() const;
+    void forget_undeliverable();
     void note_backlog(std::uint64_t index, const PartitionModel& partition);
 
     Context& context_;

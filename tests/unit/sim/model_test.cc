@@ -197,5 +197,68 @@ TEST_F(Model, lets_a_new_leader_forget_only_what_was_not_committed) {
     EXPECT_EQ(broken, "D1, D4");
 }
 
+// The member owns two partitions with 30 messages each, and only partition 1 is served.
+class UnfairModel : public Model {
+  public:
+    std::optional<std::uint64_t> readable_end(std::uint64_t, std::uint64_t index) const override {
+        if (index == 0 && is_quarantined) return std::nullopt;
+        return 30;
+    }
+    std::optional<std::uint64_t> log_end(std::uint64_t, std::uint64_t) const override { return 30; }
+
+    void SetUp() override {
+        term = std::make_unique<TermModel>(*this, settings, history, 1);
+        term->on_group_opened({GROUP, "g", TOPIC, {0, 0}, {}}, 0);
+        term->on_restored(GROUP, {});
+        term->on_restored(GROUP, {});
+        term->on_loaded();
+        ask(Subscribe{.group = "g", .topic = TOPIC, .credit_count = 100, .credit_bytes = 1000},
+            {OK, Subscribed{MEMBER, {}}});
+        for (const std::uint64_t index : {0u, 1u}) {
+            term->on_notice(CONNECTION, {.id = 1 + index,
+                                         .group = GROUP,
+                                         .topic = TOPIC,
+                                         .partition = index,
+                                         .member = MEMBER.member,
+                                         .ownership_epoch = 1});
+            ask(Confirm{.notice = 1 + index, .group = GROUP, .ownership_epoch = 1}, {});
+        }
+        term->check_timers();
+    }
+    void pass_over(int pulls) {
+        for (int i = 0; i < pulls; ++i) {
+            ask(Pull{MEMBER, {}});
+            const std::vector<Record> records = {{++last_sequence, CONTENT, 0, {}}};
+            term->on_read_started(MEMBER.member);
+            is_quarantined = false;
+            term->on_read_ended(MEMBER.member, 1, &records);
+            term->on_delivery(CONNECTION, {MEMBER.subscription, TOPIC, 1, last_sequence,
+                                           ++delivery_id, 1, 1, false, CONTENT});
+            respond({});
+        }
+    }
+
+    bool is_quarantined = false;  // partition 0, until the next read has started
+    std::uint64_t last_sequence = 0;
+};
+
+TEST_F(UnfairModel, rejects_passing_over_a_partition_too_often) {
+    pass_over(18);
+    ASSERT_EQ(broken, "");
+    pass_over(1);
+    EXPECT_EQ(broken, "C8");
+}
+
+TEST_F(UnfairModel, counts_again_after_a_quarantine_between_two_idle_checks) {
+    pass_over(6);
+    is_quarantined = true;
+    pass_over(1);
+    term->check_timers();
+    pass_over(18);
+    ASSERT_EQ(broken, "");
+    pass_over(1);
+    EXPECT_EQ(broken, "C8");
+}
+
 }  // namespace
 }  // namespace mortar::sim::model_test

@@ -4,7 +4,8 @@
 //           The seed then only decides interleavings, and may be replaced as well.
 // Units:    an event is what a reader of the run sees (RunReport::events), a step one turn of the world.
 // Bounded:  by limits.time, by a number of tries in all and one of tries without progress; SIGINT and SIGTERM end it early, with the best so far.
-//           A run that the signal may have reached counts for nothing.
+//           A run that the signal may have reached counts for nothing. After the tries, and within limits.time, the result runs
+//           once without each fault, and loses those that it does not need.
 // Errors:   an exit code as of a run: 0 and 3 when the seed does not fail, 4 when it fails and does not do so twice. 130 or 143
 //           when a signal has spoiled the first run.
 // Source:   design 6 (results).

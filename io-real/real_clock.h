@@ -11,6 +11,8 @@ class RealClock final : public Clock {
   public:
     MonoTime now() const override;
     std::uint64_t wall_unix_ms() const override;
+    MonoTime recent() const override;
+    std::uint64_t recent_wall_unix_ms() const override;
 };
 
 }  // namespace mortar

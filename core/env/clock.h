@@ -48,6 +48,9 @@ class Clock {
     virtual ~Clock() = default;
     virtual MonoTime now() const = 0;
     virtual std::uint64_t wall_unix_ms() const = 0;
+    // Cheaper, for what is done with each message. They may be as old as this thread's last call of now(), so no lease may rest on them.
+    virtual MonoTime recent() const { return now(); }
+    virtual std::uint64_t recent_wall_unix_ms() const { return wall_unix_ms(); }
 };
 
 }  // namespace mortar

@@ -7,11 +7,11 @@
 namespace mortar {
 
 // From the tail cache, or else from the segment once the record is stored there.
-template <class Batch>
-Result<Batch> LogReader::read_as(
-    Fiber& fiber, Sequence from, Sequence through, std::uint64_t max_bytes,
-    Result<Batch> (TailCache::*cached)(Sequence, Sequence, std::uint64_t) const,
-    Result<Batch> (Segment::*stored)(Fiber&, Sequence, Sequence, std::uint64_t)) {
+template <class Batch, class ReadCached>
+Result<Batch> LogReader::read_as(Fiber& fiber, Sequence from, Sequence through,
+                                 std::uint64_t max_bytes, const ReadCached& read_cached,
+                                 Result<Batch> (Segment::*stored)(Fiber&, Sequence, Sequence,
+                                                                  std::uint64_t)) {
     MORTAR_ASSERT(from.value > 0 && from <= through);
     const std::uint64_t truncation_count = segments_.truncation_count();
     const auto was_truncated = [&] { return segments_.truncation_count() != truncation_count; };
@@ -19,7 +19,7 @@ Result<Batch> LogReader::read_as(
     while (!was_truncated()) {
         if (from <= segments_.trimmed().last) return trimmed_error(from);
         if (appender_.cache().holds(from)) {
-            Result<Batch> batch = (appender_.cache().*cached)(from, through, max_bytes);
+            Result<Batch> batch = read_cached();
             if (batch.is(ErrorCode::CHECKSUM_MISMATCH)) mark_corrupt(from, batch.error());
             return batch;
         }
@@ -54,14 +54,17 @@ Result<Batch> LogReader::read_as(
 Result<RecordBatch> LogReader::read(Fiber& fiber, Sequence from, Sequence through,
                                     std::uint64_t max_bytes) {
     MORTAR_ASSERT(through <= appender_.durable());
-    return read_as<RecordBatch>(fiber, from, through, max_bytes, &TailCache::read, &Segment::read);
+    const auto read_cached = [&] { return appender_.cache().read(from, through, max_bytes); };
+    return read_as<RecordBatch>(fiber, from, through, max_bytes, read_cached, &Segment::read);
 }
 
 Result<RecordBytes> LogReader::read_bytes(Fiber& fiber, Sequence from, Sequence through,
                                           std::uint64_t max_bytes) {
     MORTAR_ASSERT(through <= appender_.claimed_end().last);
-    return read_as<RecordBytes>(fiber, from, through, max_bytes, &TailCache::read_bytes,
-                                &Segment::read_bytes);
+    const auto read_cached = [&] {
+        return appender_.cache().read_bytes(from, through, max_bytes, appender_.durable());
+    };
+    return read_as<RecordBytes>(fiber, from, through, max_bytes, read_cached, &Segment::read_bytes);
 }
 
 Result<LeaderEpoch> LogReader::epoch_at(Fiber& fiber, Sequence sequence) {

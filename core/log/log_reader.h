@@ -31,10 +31,9 @@ class LogReader {
     Result<Scrubbed> scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes);
 
   private:
-    template <class Batch>
+    template <class Batch, class ReadCached>
     Result<Batch> read_as(Fiber& fiber, Sequence from, Sequence through, std::uint64_t max_bytes,
-                          Result<Batch> (TailCache::*cached)(Sequence, Sequence, std::uint64_t)
-                              const,
+                          const ReadCached& read_cached,
                           Result<Batch> (Segment::*stored)(Fiber&, Sequence, Sequence,
                                                            std::uint64_t));
     Result<void> scrub_head(Fiber& fiber, Segment& segment);

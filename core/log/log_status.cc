@@ -11,19 +11,20 @@ LogStatus::LogStatus(Log& log, std::string name, LogWriter& writer,
     : log_(log),
       name_(std::move(name)),
       writer_(writer),
-      corruption_(corruption),
+      corrupt_from_(corruption ? std::optional(corruption->from) : std::nullopt),
+      claimed_end_(corruption ? corruption->claimed_end : std::nullopt),
       on_corrupt_(std::move(on_corrupt)) {}
 
 Result<void> LogStatus::check_writable() const {
-    if (corruption_) return corrupt_error();
+    if (corrupt_from_) return corrupt_error();
     if (failure() || phase_ != Phase::OPEN) return closed_error();
     return {};
 }
 
 Error LogStatus::corrupt_error() const {
-    MORTAR_ASSERT(corruption_.has_value());
+    MORTAR_ASSERT(corrupt_from_.has_value());
     return make_error(ErrorCode::DAMAGED,
-                      name_ + ": damaged from " + std::to_string(corruption_->from.value));
+                      name_ + ": damaged from " + std::to_string(corrupt_from_->value));
 }
 
 bool LogStatus::is_truncating() const {
@@ -48,13 +49,9 @@ void LogStatus::begin_close() {
     phase_ = is_truncating() ? Phase::TRUNCATING_BEFORE_CLOSE : Phase::CLOSING;
 }
 
-std::optional<LogEnd> LogStatus::claimed_end() const {
-    return corruption_ ? corruption_->claimed_end : std::nullopt;
-}
-
 void LogStatus::mark_corrupt(Sequence sequence, const Error& found) {
-    if (corruption_ && corruption_->from <= sequence) return;
-    corruption_ = LogCorruption{sequence, claimed_end()};
+    if (corrupt_from_ && *corrupt_from_ <= sequence) return;
+    corrupt_from_ = sequence;
     MORTAR_SOMETIMES(true, "log: damage met by a read");
     report_corrupt_log(log_, name_, sequence, found.detail);
     on_corrupt_();
@@ -62,8 +59,8 @@ void LogStatus::mark_corrupt(Sequence sequence, const Error& found) {
 
 void LogStatus::clear_corruption_after(Sequence kept) {
     MORTAR_ASSERT(is_truncating());
-    if (corruption_ && corruption_->from > kept) corruption_.reset();
-    if (corruption_) corruption_->claimed_end.reset();
+    if (corrupt_from_ && *corrupt_from_ > kept) corrupt_from_.reset();
+    claimed_end_.reset();
 }
 
 void report_corrupt_log(Log& log, const std::string& name, Sequence from,

@@ -39,10 +39,9 @@ class LogStatus {
     const std::optional<Error>& failure() const { return writer_.failure(); }
     void fail(Error error) { writer_.fail(std::move(error)); }
 
-    std::optional<Sequence> corrupt_from() const {
-        return corruption_ ? std::optional(corruption_->from) : std::nullopt;
-    }
-    std::optional<LogEnd> claimed_end() const;
+    // By reference: GCC builds a returned optional on the stack and reads it back wider, which stalls each append.
+    const std::optional<Sequence>& corrupt_from() const { return corrupt_from_; }
+    const std::optional<LogEnd>& claimed_end() const { return claimed_end_; }
     // A synced record differs from what was written. Raises the alarm, unless an earlier record is known to be corrupt.
     void mark_corrupt(Sequence sequence, const Error& found);
     // At the end of a truncation. Corruption that a read has meanwhile found in the kept records remains.
@@ -55,7 +54,8 @@ class LogStatus {
     std::string name_;
     LogWriter& writer_;
     Phase phase_ = Phase::OPEN;
-    std::optional<LogCorruption> corruption_;
+    std::optional<Sequence> corrupt_from_;
+    std::optional<LogEnd> claimed_end_;  // only with corrupt_from_
     std::function<void()> on_corrupt_;
 };
 

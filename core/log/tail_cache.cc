@@ -3,6 +3,15 @@
 #include <algorithm>
 
 namespace mortar {
+namespace {
+
+Result<Record> parse_cached(Sequence sequence, ByteSpan bytes) {
+    Result<Record> record = parse_record(bytes);
+    if (!record.ok() || record->sequence == sequence) return record;
+    return make_error(ErrorCode::CHECKSUM_MISMATCH, "tail cache: wrong record");
+}
+
+}  // namespace
 
 TailBudget::Place TailBudget::add(TailCache& cache, std::uint64_t bytes) {
     const Place place = held_.insert(held_.end(), {&cache, bytes});
@@ -65,24 +74,27 @@ void TailCache::cut(Sequence last) {
 
 Result<RecordBatch> TailCache::read(Sequence from, Sequence last, std::uint64_t bytes_max) const {
     RecordBatch batch;
-    MORTAR_TRY(read_each(
-        from, last, bytes_max,
-        [&batch](const Record& record, ByteSpan, const std::shared_ptr<WriteChunk>& chunk) {
-            if (batch.owners.empty() || batch.owners.back() != chunk) batch.owners.push_back(chunk);
-            batch.records.push_back(record);
-        }));
+    const auto take = [&batch](Sequence sequence, ByteSpan bytes,
+                               const std::shared_ptr<WriteChunk>& chunk) -> Result<void> {
+        batch.records.push_back(MORTAR_TRY(parse_cached(sequence, bytes)));
+        if (batch.owners.empty() || batch.owners.back() != chunk) batch.owners.push_back(chunk);
+        return {};
+    };
+    MORTAR_TRY(read_each(from, last, bytes_max, take));
     return batch;
 }
 
-Result<RecordBytes> TailCache::read_bytes(Sequence from, Sequence last,
-                                          std::uint64_t bytes_max) const {
-    RecordBytes bytes;
-    MORTAR_TRY(read_each(from, last, bytes_max,
-                         [&bytes](const Record& record, ByteSpan record_bytes,
-                                  const std::shared_ptr<WriteChunk>& chunk) {
-                             bytes.add(record.sequence, record_bytes, chunk);
-                         }));
-    return bytes;
+Result<RecordBytes> TailCache::read_bytes(Sequence from, Sequence last, std::uint64_t bytes_max,
+                                          Sequence synced) const {
+    RecordBytes records;
+    const auto take = [&records, synced](Sequence sequence, ByteSpan bytes,
+                                         const std::shared_ptr<WriteChunk>& chunk) -> Result<void> {
+        if (sequence <= synced) MORTAR_TRY(parse_cached(sequence, bytes));
+        records.add(sequence, bytes, chunk);
+        return {};
+    };
+    MORTAR_TRY(read_each(from, last, bytes_max, take));
+    return records;
 }
 
 template <class Take>
@@ -97,12 +109,8 @@ Result<void> TailCache::read_each(Sequence from, Sequence last, std::uint64_t by
         for (std::size_t i = static_cast<std::size_t>(skip); i < chunk->records.size(); ++i) {
             const Sequence sequence = chunk->first.plus(i);
             if (sequence > last || (bytes >= bytes_max && sequence != from)) return {};
-            const Record record = MORTAR_TRY(parse_record(chunk->records[i]));
-            if (record.sequence != sequence) {
-                return make_error(ErrorCode::CHECKSUM_MISMATCH, "tail cache: wrong record");
-            }
+            MORTAR_TRY(take(sequence, chunk->records[i], chunk->chunk));
             bytes += chunk->records[i].size();
-            take(record, chunk->records[i], chunk->chunk);
         }
     }
     return {};

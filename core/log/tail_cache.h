@@ -58,8 +58,10 @@ class TailCache {
     bool holds(Sequence sequence) const;
     // from must be held. About bytes_max of records, at least one. CHECKSUM_MISMATCH if memory went bad.
     Result<RecordBatch> read(Sequence from, Sequence last, std::uint64_t bytes_max) const;
-    // The same records as spans into the writer's chunks.
-    Result<RecordBytes> read_bytes(Sequence from, Sequence last, std::uint64_t bytes_max) const;
+    // The same records as spans into the writer's chunks. Only those up to `synced` are verified: the others were just encoded
+    // or parsed, and are on their way to a peer that verifies them.
+    Result<RecordBytes> read_bytes(Sequence from, Sequence last, std::uint64_t bytes_max,
+                                   Sequence synced) const;
     // Forgets the records behind last.
     void cut(Sequence last);
 
@@ -72,7 +74,7 @@ class TailCache {
         TailBudget::Place place;
     };
     void drop_oldest();
-    // take(record, its bytes, the chunk that they are in) is called with each record in turn.
+    // take(sequence, bytes, the chunk that they are in) is called with each record in turn, until it fails.
     template <class Take>
     Result<void> read_each(Sequence from, Sequence last, std::uint64_t bytes_max,
                            const Take& take) const;

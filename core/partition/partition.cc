@@ -237,7 +237,7 @@ Result<Sequence> Partition::append(const Record& record) {
     MORTAR_ASSERT(state_ == State::OPEN);
     MORTAR_ASSERT(sequence > commit_seq());  // V3: nothing is committed before it is written
     windows_.on_record(record.producer_id, record.producer_seq, sequence);
-    note_arrival(record, sequence, parts_.env.clock.now());
+    note_arrival(record, sequence, parts_.env.clock.recent());
     // Not the maximum: a step from before storage format 3 has no mark, and later marks must not pretend otherwise.
     latest_unix_ms_ = latest_time_of(record);
     latest_time_epoch_ = record.leader_epoch;

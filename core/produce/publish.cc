@@ -54,7 +54,7 @@ void Publisher::publish(const PublishRequest& request, PublishCompletion&& compl
         return publish_duplicate(partition, verdict.sequence, std::move(completion));
     const Result<Appended> appended = append(partition, request, verdict);
     if (!appended.ok()) return completion.complete(appended.error());
-    const MonoTime now = env_.clock.now();
+    const MonoTime now = env_.clock.recent();
     backlog_pace_.on_published(now, appended->bytes, waiters_.count());
 
     // Stage 3 is the log writer's; stage 4 begins in on_committed.
@@ -78,7 +78,7 @@ Result<Publisher::Appended> Publisher::append(Partition& partition, const Publis
     Record record;
     record.producer_id = request.producer_id;
     record.producer_seq = request.producer_seq;
-    record.timestamp_unix_ms = env_.clock.wall_unix_ms();
+    record.timestamp_unix_ms = env_.clock.recent_wall_unix_ms();
     record.leader_epoch = term_.leader_epoch;
     record.kind = request.is_replay ? RecordKind::REPLAY : RecordKind::CLIENT;
     record.key = request.key;

@@ -192,7 +192,9 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
 // The subscriptions of a session end with the office that they were made in.
 std::shared_ptr<Serving> Dispatch::enter() {
     std::shared_ptr<Serving> serving = context_.gate.serving();
-    if (serving == nullptr || serving == entered_.lock()) return serving;
+    // Compares owners, because lock() would take two atomic operations for each frame.
+    if (serving == nullptr || (!serving.owner_before(entered_) && !entered_.owner_before(serving)))
+        return serving;
     leave();
     entered_ = serving;
     return serving;

@@ -41,16 +41,14 @@ class FieldReader {
     std::size_t length(const char* field, std::size_t length_max) {
         const std::size_t value = number<Length>(field);
         if (value > length_max) [[unlikely]] {
-            fail(field,
-                 std::to_string(value) + " is above the limit " + std::to_string(length_max));
+            fail_above_limit(field, value, length_max);
             return 0;
         }
         return value;
     }
     ByteSpan bytes(const char* field, std::size_t count) {
         if (count > left_) [[unlikely]] {
-            fail(field, "its length says " + std::to_string(count) + " bytes, the frame has " +
-                            std::to_string(left_) + " left");
+            fail_too_long(field, count);
             return {};
         }
         const ByteSpan view(at_, count);
@@ -94,13 +92,25 @@ class FieldReader {
     template <class T>
     T number(const char* field) {
         if (left_ < sizeof(T)) [[unlikely]] {
-            fail(field, "the frame ends before it");
+            fail_at_end(field);
             return 0;
         }
         const T value = load_be<T>(at_);
         at_ += sizeof(T);
         left_ -= sizeof(T);
         return value;
+    }
+    // Out of line, so that the readers are small enough to be inlined.
+    [[gnu::cold, gnu::noinline]] void fail_at_end(const char* field) {
+        fail(field, "the frame ends before it");
+    }
+    [[gnu::cold, gnu::noinline]] void fail_above_limit(const char* field, std::size_t value,
+                                                       std::size_t limit) {
+        fail(field, std::to_string(value) + " is above the limit " + std::to_string(limit));
+    }
+    [[gnu::cold, gnu::noinline]] void fail_too_long(const char* field, std::size_t count) {
+        fail(field, "its length says " + std::to_string(count) + " bytes, the frame has " +
+                        std::to_string(left_) + " left");
     }
     Error malformed() const {
         std::string detail(message_);

@@ -75,5 +75,18 @@ TEST(RealClock, runs_forward_and_knows_the_year) {
     EXPECT_GT(clock.wall_unix_ms(), 1'700'000'000'000u);
 }
 
+TEST(RealClock, recent_readings_are_no_older_than_the_last_call_of_now) {
+    const RealClock clock;
+    const std::uint64_t began_ms = clock.wall_unix_ms();
+    for (std::uint64_t before_ms = began_ms; before_ms < began_ms + 20;) {
+        before_ms = clock.wall_unix_ms();
+        const MonoTime now = clock.now();
+        ASSERT_EQ(clock.recent(), now);
+        const std::uint64_t recent_ms = clock.recent_wall_unix_ms();
+        ASSERT_GE(recent_ms, before_ms);
+        ASSERT_LE(recent_ms, clock.wall_unix_ms());
+    }
+}
+
 }  // namespace
 }  // namespace mortar::real_log_test

@@ -113,6 +113,28 @@ TEST_F(TailCacheLogs, give_their_share_back_when_they_go) {
     EXPECT_EQ(budget->held_bytes(), 0u);
 }
 
+TEST_F(TailCacheLogs, a_record_that_went_bad_is_refused_by_the_peer_and_found_once_it_is_synced) {
+    open(2);
+    PartitionLog& leader = *logs[0];
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        Record record;
+        record.value = as_byte_span("value");
+        ASSERT_TRUE(leader.append(record).ok());
+        const Result<RecordBytes> sent = leader.read_bytes(fiber, Sequence(1), Sequence(1), 1);
+        ASSERT_TRUE(sent.ok());
+        const_cast<std::byte&>(sent->parts.at(0).back()) ^= std::byte{1};
+        EXPECT_TRUE(
+            logs[1]->append_bytes(sent->parts.at(0), nullptr).is(ErrorCode::CHECKSUM_MISMATCH));
+    }));
+    ASSERT_EQ(leader.flushed_sequence(), Sequence(1));
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        EXPECT_TRUE(
+            leader.read_bytes(fiber, Sequence(1), Sequence(1), 1).is(ErrorCode::CHECKSUM_MISMATCH));
+    }));
+    EXPECT_EQ(leader.faulty_from(), Sequence(1));
+    EXPECT_EQ(logs[1]->last_sequence(), Sequence(0));
+}
+
 TEST(TailCache, what_it_drops_the_writer_does_not_keep_either) {
     FakeDisk disk;
     DiskWorld world(disk);

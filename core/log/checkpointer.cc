@@ -7,21 +7,11 @@
 #include "core/log/checkpoint.h"
 
 namespace mortar {
-namespace {
-
-// With a journal, elections write no checkpoints. So that a start still reads little, the logs share this budget.
-constexpr std::uint64_t UNCOVERED_BYTES_OF_ALL_LOGS = 1024u << 20;
-constexpr std::uint64_t UNCOVERED_BYTES_MIN = 64u << 10;
-
-}  // namespace
 
 bool CheckpointPolicy::is_due(const StoredRecords& uncovered) const {
     // A checkpoint after each short-lived segment would take as many syncs as writing and trimming it.
     if (!uncovered.full_segments.empty() && !roller_.has_short_lived_segments()) return true;
-    if (uncovered.size_bytes >= every_bytes_) return true;
-    if (!link_.is_enabled()) return false;
-    const std::uint64_t share = UNCOVERED_BYTES_OF_ALL_LOGS / (link_.log_count() + 1);
-    return uncovered.size_bytes >= std::max(share, UNCOVERED_BYTES_MIN);
+    return uncovered.size_bytes >= every_bytes_;
 }
 
 Checkpointer::Checkpointer(Env& env, const LogStatus& status, const SegmentList& segments,
@@ -37,8 +27,10 @@ Checkpointer::Checkpointer(Env& env, const LogStatus& status, const SegmentList&
       policy_(policy),
       covered_(std::max(recovered.covered, segments.trimmed().last)),
       file_name_(covered_ > Sequence(0) ? FileName::MAYBE_UNSYNCED : FileName::SYNCED),
-      uncovered_{recovered.uncovered_bytes, {}},
-      fiber_(env.scheduler) {}
+      share_(link.checkpoint_budget(), [this] { wake_if_due(); }),
+      fiber_(env.scheduler) {
+    restart_count(recovered.uncovered_bytes);
+}
 
 void Checkpointer::start() {
     if (fiber_.size() > 0 || status_.is_closing()) return;
@@ -47,6 +39,7 @@ void Checkpointer::start() {
 
 void Checkpointer::stop(Fiber& fiber) {
     MORTAR_ASSERT(status_.is_closing());
+    share_.release();
     wanted_.notify_all();
     while (fiber_.size() > 0) {
         const Result<void> waited = ended_.wait(fiber, NEVER, CancelMode::DEFERRED);
@@ -57,15 +50,26 @@ void Checkpointer::stop(Fiber& fiber) {
 void Checkpointer::on_stored(const StoredRecords& records) {
     uncovered_.size_bytes += records.size_bytes;
     std::ranges::copy(records.full_segments, std::back_inserter(uncovered_.full_segments));
+    if (counts_in_budget()) share_.grow_to(uncovered_.size_bytes);
+    wake_if_due();
+}
+
+void Checkpointer::wake_if_due() {
     if (!is_due()) return;
     start();
     wanted_.notify_all();
 }
 
+void Checkpointer::restart_count(std::uint64_t uncovered_bytes) {
+    uncovered_.size_bytes = uncovered_bytes;
+    share_.release();
+    if (counts_in_budget()) share_.count(uncovered_bytes);
+}
+
 void Checkpointer::on_truncated(Sequence kept) {
     std::erase_if(uncovered_.full_segments,
                   [kept](const LogPosition& end) { return end.sequence > kept; });
-    uncovered_.size_bytes = 0;
+    restart_count(0);
     covered_ = kept;
 }
 
@@ -114,7 +118,7 @@ Result<void> Checkpointer::write_final(Fiber& fiber) {
 bool Checkpointer::is_due() const {
     // A checkpoint must not declare the records after a corrupt one intact.
     return !status_.failure() && !status_.corrupt_from() && has_uncovered_records() &&
-           policy_.is_due(uncovered_);
+           (policy_.is_due(uncovered_) || share_.is_due());
 }
 
 void Checkpointer::run(Fiber& fiber) {
@@ -136,7 +140,7 @@ Result<void> Checkpointer::write_if_due(Fiber& fiber) {
     // The next attempt comes when as much again is stored.
     log_.warn("checkpoint_failed",
               {{"log", status_.name()}, {"error", written.error().to_string()}});
-    uncovered_.size_bytes -= attempted_bytes;
+    restart_count(uncovered_.size_bytes - attempted_bytes);
     uncovered_.full_segments.clear();
     return {};
 }
@@ -156,7 +160,7 @@ Result<void> Checkpointer::write(Fiber& fiber) {
     covered_ = through.sequence;
     file_name_ = FileName::SYNCED;
     MORTAR_ASSERT(uncovered_.size_bytes >= covered_bytes);
-    uncovered_.size_bytes -= covered_bytes;
+    restart_count(uncovered_.size_bytes - covered_bytes);
     return {};
 }
 

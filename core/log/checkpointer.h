@@ -16,12 +16,11 @@
 
 namespace mortar {
 
-// When a checkpoint is due.
+// When a checkpoint is due, whatever the other logs hold.
 class CheckpointPolicy {
   public:
-    CheckpointPolicy(std::uint64_t every_bytes, const JournalLink& link,
-                     const SegmentRoller& roller)
-        : every_bytes_(every_bytes), link_(link), roller_(roller) {}
+    CheckpointPolicy(std::uint64_t every_bytes, const SegmentRoller& roller)
+        : every_bytes_(every_bytes), roller_(roller) {}
 
     // So many uncovered bytes always make one due.
     std::uint64_t bytes_max() const { return every_bytes_; }
@@ -29,7 +28,6 @@ class CheckpointPolicy {
 
   private:
     std::uint64_t every_bytes_;
-    const JournalLink& link_;
     const SegmentRoller& roller_;
 };
 
@@ -73,6 +71,9 @@ class Checkpointer {
 
     bool has_uncovered_records() const { return appender_.stored().sequence > covered_; }
     bool is_due() const;
+    void wake_if_due();
+    bool counts_in_budget() const { return link_.is_enabled() && !status_.is_closing(); }
+    void restart_count(std::uint64_t uncovered_bytes);
     void run(Fiber& fiber);
     // Only CANCELLED; other failures are logged.
     Result<void> write_if_due(Fiber& fiber);
@@ -91,6 +92,7 @@ class Checkpointer {
     Sequence covered_;  // or trimmed, if that is more
     FileName file_name_;
     StoredRecords uncovered_;
+    CheckpointBudget::Share share_;
     Event wanted_;
     Event ended_;
     Group fiber_;

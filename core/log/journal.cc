@@ -22,7 +22,11 @@ constexpr std::uint64_t HOT_WINDOW_SYNCS_MAX = 64;
 }  // namespace
 
 Journal::Journal(Env& env, JournalOptions options)
-    : env_(env), options_(options), table_(env.disk), fibers_(env.scheduler) {}
+    : env_(env),
+      options_(options),
+      table_(env.disk),
+      checkpoint_budget_(std::make_shared<CheckpointBudget>(options.checkpoint_budget_bytes)),
+      fibers_(env.scheduler) {}
 
 Journal::~Journal() = default;
 

@@ -35,6 +35,8 @@ struct JournalOptions {
     std::uint64_t direct_bytes = 256u << 10;
     // Over how many appended bytes the busiest log is chosen.
     std::uint64_t window_bytes = 1u << 20;
+    // With a journal, elections write no checkpoints. So that a start still reads little, the logs share this budget.
+    std::uint64_t checkpoint_budget_bytes = 512u << 20;
 };
 
 struct JournalStats {
@@ -76,6 +78,9 @@ class Journal {
     const JournalOptions& options() const { return options_; }
     const JournalStats& stats() const { return stats_; }
     JournalTable& table() { return table_; }
+    const std::shared_ptr<CheckpointBudget>& checkpoint_budget() const {
+        return checkpoint_budget_;
+    }
     // Saves the manifest unless it covers that record already.
     Result<void> save_progress(Fiber& fiber, PartitionKey log, Sequence through);
     // Must precede the opening of a log: a failed round may hold records that the log would not know of.
@@ -116,6 +121,7 @@ class Journal {
     JournalOptions options_;
     Features features_;
     JournalTable table_;
+    std::shared_ptr<CheckpointBudget> checkpoint_budget_;
     std::optional<Rng> cut_ids_;
     std::optional<JournalFile> file_;
     std::uint64_t first_file_ = 1;

@@ -23,8 +23,8 @@ bool JournalLink::writes_blocks() const {
     return journal_ != nullptr && journal_->features().block_layout;
 }
 
-std::size_t JournalLink::log_count() const {
-    return journal_->table().entries().size();
+std::shared_ptr<CheckpointBudget> JournalLink::checkpoint_budget() const {
+    return journal_ == nullptr ? nullptr : journal_->checkpoint_budget();
 }
 
 std::uint64_t JournalLink::pending_bytes() const {

@@ -9,6 +9,7 @@
 #include <memory>
 #include <vector>
 
+#include "core/log/checkpoint_budget.h"
 #include "core/log/journal_table.h"
 #include "core/log/writer.h"
 
@@ -29,8 +30,8 @@ class JournalLink {
     bool is_enabled() const;
     // Whether new segments have the block layout.
     bool writes_blocks() const;
-    // Of the node. The journal is enabled.
-    std::size_t log_count() const;
+    // Of the node. Null without a journal.
+    std::shared_ptr<CheckpointBudget> checkpoint_budget() const;
     std::uint64_t cut_id() const { return progress_.cut_id; }
     const LogEnd& stored() const { return progress_.stored; }
     const LogEnd& durable() const { return progress_.durable; }

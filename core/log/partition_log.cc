@@ -45,7 +45,7 @@ class LogOnDisk final : public PartitionLog {
                     std::move(tail_budget)),
           reader_(status_, segments_, appender_, options.shared.disk_reads),
           checkpointer_(env, status_, segments_, appender_, link_, files_,
-                        CheckpointPolicy(options.checkpoint_every_bytes, link_, roller_),
+                        CheckpointPolicy(options.checkpoint_every_bytes, roller_),
                         {Sequence(recovered.checkpointed_next.value - 1), recovered.read_bytes}),
           truncator_(status_, segments_, roller_, appender_, link_, checkpointer_),
           trimmer_(env, status_, segments_, roller_, appender_, reader_, checkpointer_) {

@@ -216,6 +216,8 @@ std::vector<Row> broker_rows() {
          one_of({16384, 65536, 262144})},
         {BROKER, "checkpoint_every_bytes", "bytes", "flushed bytes between checkpoints", 1024,
          1073741824, one_of({8192, 32768, 131072})},
+        {BROKER, "checkpoint_budget_bytes", "bytes", "after the checkpoints of all logs of a node",
+         1024, 1073741824, always(536870912), one_of({536870912, 8192, 32768})},
         {BROKER, "tail_cache_bytes", "bytes", "newest records of a log that are read from memory",
          1, 1073741824, rarely(16384, 6, {4194304})},
         {BROKER, "ledger_max_bytes", "bytes",

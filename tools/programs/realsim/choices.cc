@@ -11,6 +11,7 @@ namespace {
 
 // A configuration cannot say them, or nobody can see them from outside.
 constexpr const char* NOT_HERE[] = {"bytes_per_ms",
+                                    "checkpoint_budget_bytes",
                                     "checkpoint_every_bytes",
                                     "disk",
                                     "duration_ms",

@@ -1,0 +1,54 @@
+// CheckpointBudget bounds the bytes that a start reads after the checkpoints of all logs of a node. Beyond the bound, it asks
+// the logs that have waited longest for a checkpoint. So logs with equal traffic take turns, and idle logs cost a busy one nothing.
+// Suspends: nothing.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <memory>
+#include <optional>
+
+namespace mortar {
+
+class CheckpointBudget {
+  public:
+    // A log with less than this part of the budget is not worth a checkpoint, and is not counted.
+    static constexpr std::uint64_t SHARES_MAX = 8192;
+
+    explicit CheckpointBudget(std::uint64_t bytes_max) : bytes_max_(bytes_max) {}
+    CheckpointBudget(const CheckpointBudget&) = delete;
+    CheckpointBudget& operator=(const CheckpointBudget&) = delete;
+
+    // What one log takes of the budget.
+    class Share {
+      public:
+        // on_due is called when the share becomes due. It must not change any share.
+        Share(std::shared_ptr<CheckpointBudget> budget, std::function<void()> on_due)
+            : budget_(std::move(budget)), on_due_(std::move(on_due)) {}
+        ~Share() { release(); }
+        Share(const Share&) = delete;
+        Share& operator=(const Share&) = delete;
+
+        // A due share is not counted, and stays due until release.
+        bool is_due() const { return is_due_; }
+        // Both take what the log holds in all. After grow_to, this share or others may be due.
+        void grow_to(std::uint64_t bytes);
+        void count(std::uint64_t bytes);
+        void release();
+
+      private:
+        std::shared_ptr<CheckpointBudget> budget_;
+        std::function<void()> on_due_;
+        std::optional<std::list<Share*>::iterator> place_;
+        std::uint64_t bytes_ = 0;
+        bool is_due_ = false;
+    };
+
+  private:
+    std::uint64_t bytes_max_;
+    std::uint64_t bytes_ = 0;
+    std::list<Share*> shares_;  // the longest waiting first
+};
+
+}  // namespace mortar

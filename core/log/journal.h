@@ -31,8 +31,11 @@ struct JournalOptions {
     Duration clean_interval = seconds(30);
     // A log writes its segment when this much waits for it, as soon as the pace allows.
     std::uint64_t write_back_bytes = 1u << 20;
+    // Logs that the cleaner has write their segments at a time. With fewer it falls behind on hundreds of busy logs, and more
+    // would take the disk's threads away from the rounds.
+    std::size_t write_backs_max = 12;
     // A batch of this size is worth a sync of its own.
-    std::uint64_t direct_bytes = 256u << 10;
+    std::uint64_t direct_bytes = 64u << 10;
     // Over how many appended bytes the busiest log is chosen.
     std::uint64_t window_bytes = 1u << 20;
     // With a journal, elections write no checkpoints. So that a start still reads little, the logs share this budget.

@@ -9,8 +9,6 @@
 namespace mortar {
 namespace {
 
-// More would take the disk's threads away from the rounds.
-constexpr std::size_t WRITE_BACKS_MAX = 4;
 // Without new appends, a full file is written back in this part of the interval.
 constexpr int WRITE_BACKS_PER_INTERVAL = 8;
 constexpr Duration CLEAN_RETRY = milliseconds(500);
@@ -166,7 +164,8 @@ Result<void> JournalCleaner::write_back(Fiber& fiber) {
     auto next = pass_->targets.begin();
     while (next != pass_->targets.end() || !writing.empty()) {
         MonoTime turn_at = NEVER;
-        for (; next != pass_->targets.end() && writing.size() < WRITE_BACKS_MAX; ++next) {
+        for (; next != pass_->targets.end() && writing.size() < journal_.options_.write_backs_max;
+             ++next) {
             const JournalLink* link = owing(*next);
             if (link == nullptr) continue;
             if (is_paced() && !take_turn(*link)) {

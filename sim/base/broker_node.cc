@@ -24,6 +24,7 @@ JournalOptions journal_options(const Params& params) {
     options.file_bytes = params["journal_file_bytes"];
     options.clean_interval = milliseconds(static_cast<std::int64_t>(params["journal_clean_ms"]));
     options.checkpoint_budget_bytes = params["checkpoint_budget_bytes"];
+    options.write_backs_max = 4;  // so that a few logs reach the limit
     options.direct_bytes = params["journal_batch_bytes"];
     options.write_back_bytes = options.window_bytes = options.direct_bytes * BATCHES_PER_WRITE_BACK;
     return options;

@@ -22,6 +22,7 @@ class JournaledLogs : public ::testing::Test {
     JournaledLogs() {
         log_options.segment_max_bytes = 4096;
         journal_options.window_bytes = 16384;
+        journal_options.direct_bytes = 256u << 10;  // so that a few large records fill the journal
         run([this](Fiber& fiber) {
             journal = std::make_unique<Journal>(*env, journal_options);
             ASSERT_TRUE(journal->create(fiber).ok());

@@ -38,13 +38,12 @@ bool is_letter_of(const Record& record, const Death& death) {
 }
 
 // 0: none of them.
-Sequence find_among(const RecordBytes& records, const Death& death) {
+Result<Sequence> find_among(const RecordBytes& records, const Death& death) {
     for (ByteSpan part : records.parts) {
         while (!part.empty()) {
-            const Result<Record> record = parse_record(part);
-            MORTAR_ASSERT(record.ok());  // the log verified it
-            if (is_letter_of(*record, death)) return record->sequence;
-            part = part.subspan(record_bytes(*record));
+            const Record record = MORTAR_TRY(parse_record(part));
+            if (is_letter_of(record, death)) return record.sequence;
+            part = part.subspan(record_bytes(record));
         }
     }
     return Sequence(0);
@@ -120,8 +119,9 @@ Result<Sequence> DeadLetterWriter::find_letter(Fiber& fiber, const Death& death,
         if (from > end) break;
         const Result<RecordBytes> records = twin->read_bytes(fiber, from, end, SCAN_BYTES);
         if (!records.ok()) return read_failed(twin_key, records.error());
-        const Sequence found = find_among(*records, death);
-        if (found != Sequence(0)) return found;
+        const Result<Sequence> found = find_among(*records, death);
+        if (!found.ok()) return read_failed(twin_key, found.error());
+        if (*found != Sequence(0)) return *found;
         from = records->last.next();
     }
     return Sequence(0);

@@ -121,6 +121,7 @@ class PartitionLog {
     virtual Result<RecordBatch> read(Fiber& fiber, Sequence from, Sequence through,
                                      std::uint64_t max_bytes) = 0;
     // The same as bytes, also of what is not flushed: through <= end().last. LOG_CLOSED when that cannot be had any more.
+    // What is not flushed is not verified.
     virtual Result<RecordBytes> read_bytes(Fiber& fiber, Sequence from, Sequence through,
                                            std::uint64_t max_bytes) = 0;
     // Of the record; errors as of read_bytes.

@@ -59,7 +59,7 @@ class TailCache {
     // from must be held. About bytes_max of records, at least one. CHECKSUM_MISMATCH if memory went bad.
     Result<RecordBatch> read(Sequence from, Sequence last, std::uint64_t bytes_max) const;
     // The same records as spans into the writer's chunks. Only those up to `synced` are verified: the others were just encoded
-    // or parsed, and are on their way to a peer that verifies them.
+    // or parsed, and whoever receives them parses them again.
     Result<RecordBytes> read_bytes(Sequence from, Sequence last, std::uint64_t bytes_max,
                                    Sequence synced) const;
     // Forgets the records behind last.

@@ -20,7 +20,7 @@ constexpr Duration REMEDY_WORKS_WITHIN = seconds(30);
 // The space that a start needs is not scaled down, so what provides it and competes for it cannot be either.
 void use_production_reserve(BrokerOptions& options) {
     options.reserve_bytes = RESERVE_BYTES_DEFAULT;
-    options.journal = {};
+    options.journal = {.direct_bytes = 256u << 10};  // so that a few large messages fill it
     options.tail_cache_bytes = TAIL_CACHE_BYTES_DEFAULT;
 }
 

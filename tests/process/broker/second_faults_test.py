@@ -260,7 +260,7 @@ class FullJournal(SmallDiskTest):
         wait_until(lambda: "partition_log_closed" in self.full.log(), "the write-back fails")
 
     def test_an_election_that_needs_the_follower_leaves_room_for_a_deletion(self):
-        self.publish(16, 250)
+        self.publish(64, 250)
         leader = wait_until(self.cluster.leader, "a node leads")
         self.cluster.kill(leader)
         wait_until(lambda: self.free_bytes() < RESERVE_BYTES_MIN, "the follower uses its reserve")

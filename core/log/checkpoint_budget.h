@@ -1,5 +1,6 @@
 // CheckpointBudget bounds the bytes that a start reads after the checkpoints of all logs of a node. Beyond the bound, it asks
 // the logs that have waited longest for a checkpoint. So logs with equal traffic take turns, and idle logs cost a busy one nothing.
+// The bound is soft: a log stops counting when it is asked, not when its checkpoint is durable.
 // Suspends: nothing.
 #pragma once
 
@@ -13,7 +14,7 @@ namespace mortar {
 
 class CheckpointBudget {
   public:
-    // A log with less than this part of the budget is not worth a checkpoint, and is not counted.
+    // A log with at most bytes_max / SHARES_MAX is not worth a checkpoint, and is not counted.
     static constexpr std::uint64_t SHARES_MAX = 8192;
 
     explicit CheckpointBudget(std::uint64_t bytes_max) : bytes_max_(bytes_max) {}
@@ -32,8 +33,9 @@ class CheckpointBudget {
 
         // A due share is not counted, and stays due until release.
         bool is_due() const { return is_due_; }
-        // Both take what the log holds in all. After grow_to, this share or others may be due.
+        // bytes: all that follows the log's checkpoint. This share or others may become due.
         void grow_to(std::uint64_t bytes);
+        // The same for a share that is not due, but none becomes due.
         void count(std::uint64_t bytes);
         void release();
 

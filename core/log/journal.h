@@ -31,7 +31,7 @@ struct JournalOptions {
     Duration clean_interval = seconds(30);
     // A log writes its segment when this much waits for it, as soon as the pace allows.
     std::uint64_t write_back_bytes = 1u << 20;
-    // Logs that the cleaner has write their segments at a time. With fewer it falls behind on hundreds of busy logs, and more
+    // How many logs the cleaner writes back at a time. With fewer it falls behind on hundreds of busy logs, and more
     // would take the disk's threads away from the rounds.
     std::size_t write_backs_max = 12;
     // A batch of this size is worth a sync of its own.

@@ -73,7 +73,7 @@ class ReplicatedLog {
     // A write or sync failed; it is about to be opened again, until then it takes nothing.
     virtual bool is_closed() const = 0;
 
-    // At least one record, about max_bytes; from <= end().last.
+    // At least one record, about max_bytes; from <= end().last. Records that are not flushed may be unverified.
     virtual Result<RecordBytes> read_bytes(Fiber& fiber, Sequence from, Sequence through,
                                            std::uint64_t max_bytes) = 0;
     // 0 < sequence <= end().last. For a sequence that a metadata snapshot covers: of its last mutation.

@@ -114,3 +114,12 @@ add_storage_test(trim holds_records_without_keep_prefix "ONLY_LOSS;NO_KEEP_PREFI
 # With one epoch nobody reconciles, and the reachability checks must say so.
 add_storage_test(trim unreached_state_is_reported EPOCHS=1)
 set_tests_properties(model.trim.unreached_state_is_reported PROPERTIES PASS_REGULAR_EXPRESSION "of the model never held")
+
+# The model of atomic batches.
+add_storage_test(batches holds "")
+add_storage_test(batches holds_for_four_records RECORDS=4)
+set_tests_properties(model.batches.holds_for_four_records PROPERTIES LABELS full)
+add_storage_test(batches whole_append_is_needed "" NO_WHOLE_APPEND has_no_fragment)
+add_storage_test(batches rounding_is_needed "" NO_ROUNDING commits_whole)
+add_storage_test(batches unrounded_commit_loses_a_record ONLY=keeps_committed NO_ROUNDING keeps_committed)
+add_storage_test(batches truncation_is_needed ONLY=has_no_fragment NO_TRUNCATION has_no_fragment)

@@ -33,9 +33,8 @@ Result<void> LogRestorer::add_records(Fiber& fiber, ByteSpan payload) {
     while (!log_->failure() && log_->unflushed_bytes() > RESTORE_UNFLUSHED_BYTES_MAX)
         MORTAR_TRY(flushed_.wait(fiber));
     if (const std::optional<Error>& failure = log_->failure()) return *failure;
-    return log_->append_bytes(payload, [this](const Record& record) {
-        windows_.on_record(record.producer_id, record.producer_seq, record.sequence);
-    });
+    return log_->append_bytes(
+        payload, [this](const Record& record) { windows_.on_record(record, record.sequence); });
 }
 
 // Without the windows file, the first start would read the whole log.

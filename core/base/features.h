@@ -32,6 +32,8 @@ struct Features {
     bool clock_steps = format >= 3;
     // Each node saves the ages of its records (core/retention/arrival_store.h).
     bool saved_arrivals = format >= 3;
+    // Atomic batches (core/partition/batch_mark.h) and the topic of Kafka groups.
+    bool kafka = format >= 3;
 };
 
 }  // namespace mortar

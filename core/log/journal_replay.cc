@@ -7,10 +7,10 @@
 namespace mortar {
 
 JournalReplay::JournalReplay(const JournalEntry& entry, const std::optional<Checkpoint>& checkpoint,
-                             bool has_checkpoint_file, bool may_be_truncated) {
+                             bool has_checkpoint_file, bool is_replicated) {
     if (checkpoint) {
         cut_id_ = checkpoint->cut_id;
-    } else if (may_be_truncated && (has_checkpoint_file || entry.was_truncated())) {
+    } else if ((is_replicated && has_checkpoint_file) || entry.was_truncated()) {
         cut_id_.reset();
     }
     const auto counts = [this](std::uint64_t cut_id) { return cut_id_.value_or(cut_id) == cut_id; };

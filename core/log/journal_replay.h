@@ -15,9 +15,10 @@ class JournalReplay {
   public:
     // Knows of nothing.
     JournalReplay() = default;
-    // has_checkpoint_file: also if it is corrupt. A single node never truncates a log.
+    // has_checkpoint_file: also if it is corrupt. A single node truncates a log only to drop an incomplete batch, and its
+    // journal then says so.
     JournalReplay(const JournalEntry& entry, const std::optional<Checkpoint>& checkpoint,
-                  bool has_checkpoint_file, bool may_be_truncated);
+                  bool has_checkpoint_file, bool is_replicated);
 
     // Nothing if it was lost with the checkpoint.
     std::optional<std::uint64_t> cut_id() const { return cut_id_; }

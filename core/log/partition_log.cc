@@ -240,7 +240,7 @@ class LogOnDisk final : public PartitionLog {
 Result<std::unique_ptr<PartitionLog>> PartitionLog::open(Fiber& fiber, Env& env, std::string folder,
                                                          std::string name, LogOptions options,
                                                          std::shared_ptr<TailBudget> tail_budget) {
-    JournaledLog journaled{nullptr, options.may_be_truncated};
+    JournaledLog journaled{nullptr, options.is_replicated};
     if (options.journal != nullptr && options.journal->is_enabled()) {
         MORTAR_TRY(options.journal->fence_failed_round(fiber));
         // J6: the records of a failed round cannot come back after the log was opened without them.

@@ -65,7 +65,7 @@ struct LogOptions {
     KnownSynced known_synced = {};
     Journal* journal = nullptr;  // outlives the log
     PartitionKey key = {};       // in the journal
-    bool may_be_truncated = true;
+    bool is_replicated = true;
     SharedLogMemory shared = {};
 };
 

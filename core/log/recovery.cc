@@ -140,7 +140,7 @@ class Recovery {
     void consult_journal(const std::optional<Checkpoint>& checkpoint) {
         if (journaled_.entry != nullptr) {
             replay_ = JournalReplay(*journaled_.entry, checkpoint, directory_.has_checkpoint,
-                                    journaled_.may_be_truncated);
+                                    journaled_.is_replicated);
         }
         log_.cut_id = replay_.cut_id();
         log_.known_stored = replay_.stored();

@@ -65,7 +65,7 @@ struct RecoveredLog {
 // What a node with an enabled journal knows of the log.
 struct JournaledLog {
     const JournalEntry* entry = nullptr;
-    bool may_be_truncated = false;
+    bool is_replicated = false;
     bool writes_blocks = false;  // new segments have the block layout
 };
 

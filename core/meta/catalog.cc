@@ -129,7 +129,8 @@ Result<void> Catalog::validate(const MutationBody& body) const {
 }
 
 Result<void> Catalog::check(const TopicCreated& body) const {
-    MORTAR_TRY(check_topic_name(body.name, false));
+    if (body.name != KAFKA_OFFSETS_TOPIC || !features().kafka)
+        MORTAR_TRY(check_topic_name(body.name, false));
     if (body.partition_count == 0) {
         return make_error(ErrorCode::INVALID_ARGUMENT, "a topic has at least one partition");
     }
@@ -332,6 +333,7 @@ void Catalog::take(const Mutation&, const LedgerEnded& body) {
 }
 
 void Catalog::insert_pair(Topic source) {
+    if (source.is_internal()) kafka_offsets_topic_ = source.topic_id;
     Topic twin = source;
     twin.topic_id = source.topic_id.next();
     twin.name.append(DLQ_SUFFIX);
@@ -526,9 +528,10 @@ Result<void> Catalog::decode_topic(ByteReader& reader) {
     const bool ascending = topics_.empty() || topics_.rbegin()->first < topic.topic_id;
     const bool sound =
         ascending && !topic.is_twin() && topic.topic_id.value < 2 * next_pair_ &&
-        check_topic_name(topic.name, false).ok() && topic.partition_count > 0 &&
-        topic.partition_count <= PARTITION_COUNT_MAX && topic.created_by <= last_mutation_ &&
-        topic.created_epoch <= last_leader_epoch_ && !topic_by_name_.contains(topic.name);
+        (topic.name == KAFKA_OFFSETS_TOPIC || check_topic_name(topic.name, false).ok()) &&
+        topic.partition_count > 0 && topic.partition_count <= PARTITION_COUNT_MAX &&
+        topic.created_by <= last_mutation_ && topic.created_epoch <= last_leader_epoch_ &&
+        !topic_by_name_.contains(topic.name);
     if (!sound)
         return damaged("the state holds an impossible topic " +
                        std::to_string(topic.topic_id.value));

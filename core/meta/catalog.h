@@ -40,6 +40,8 @@ inline constexpr std::size_t GROUP_MEMBER_COUNT_MAX = 1024;
 inline constexpr std::size_t FORMAT_1_MEMBER_COUNT_MAX = 10;
 inline constexpr std::size_t MUTATION_PAYLOAD_BYTES_MAX = 64 * 1024;
 inline constexpr std::string_view DLQ_SUFFIX = ".dlq";
+// The internal topic that stores Kafka groups. Clients can neither create such a name nor publish to it.
+inline constexpr std::string_view KAFKA_OFFSETS_TOPIC = "$kafka.offsets";
 inline constexpr std::size_t RUNNING_BACKUP_COUNT_MAX = 8;
 
 // Contract T1; dlq_allowed for look-ups and group names.
@@ -56,6 +58,7 @@ struct Topic {
     LeaderEpoch created_epoch;  // `topics list` shows it
     TopicRetention retention = {};
     bool is_twin() const { return topic_id.value % 2 == 0; }
+    bool is_internal() const { return name.starts_with('$'); }
     bool operator==(const Topic&) const = default;
 };
 
@@ -225,6 +228,8 @@ class Catalog {
     std::vector<GroupId> groups_of(TopicId topic_id) const;
     // Ids are assigned in order: this is the id of the next topic that is created, if one is left.
     std::optional<TopicId> next_topic_id() const;
+    // 0 until it is created.
+    TopicId kafka_offsets_topic() const { return kafka_offsets_topic_; }
     const LedgerGenerations& ledger() const { return ledger_; }
     const TokenTable& tokens() const { return tokens_; }
     const std::set<std::uint64_t>& running_backups() const { return running_backups_; }
@@ -311,6 +316,7 @@ class Catalog {
     std::map<std::string, GroupId, std::less<>> group_by_name_;
     std::set<std::pair<TopicId, GroupId>> groups_by_topic_;
     std::uint16_t next_pair_ = 0;  // topic pairs ever made
+    TopicId kafka_offsets_topic_;
     std::uint32_t next_group_ = 1;
     GroupIdPool group_ids_;
     TokenTable tokens_;

@@ -1,60 +1,62 @@
 #include "core/partition/extensions.h"
 
+#include <array>
+
 namespace mortar {
 namespace {
 
-constexpr std::uint8_t EXTENSION_HEADERS = 1;
-constexpr std::uint8_t EXTENSION_FIRST_TIMESTAMP = 2;
-constexpr std::uint8_t EXTENSION_LATEST_TIME = 3;
+void append_time(ByteVector& extensions, Extension type, std::uint64_t unix_ms) {
+    std::array<std::byte, sizeof unix_ms> bytes{};
+    store_be(bytes.data(), unix_ms);
+    append_extension(extensions, type, bytes);
+}
+
+std::uint64_t time_or_own(const Record& record, Extension type) {
+    const std::optional<ByteSpan> bytes = find_extension(record, type);
+    if (!bytes || bytes->size() != sizeof(std::uint64_t)) return record.timestamp_unix_ms;
+    return load_be<std::uint64_t>(bytes->data());
+}
 
 }  // namespace
 
+void append_extension(ByteVector& extensions, Extension type, ByteSpan bytes) {
+    const std::size_t at = extensions.size();
+    extensions.resize(at + 1 + sizeof(std::uint32_t));
+    extensions[at] = static_cast<std::byte>(type);
+    store_be(&extensions[at + 1], static_cast<std::uint32_t>(bytes.size()));
+    ByteWriter(extensions).bytes(bytes);
+}
+
+std::optional<ByteSpan> find_extension(const Record& record, Extension type) {
+    ByteReader reader(record.extensions);
+    while (reader.remaining() > 0) {
+        const Extension found{reader.u8()};
+        const ByteSpan bytes = reader.bytes(reader.u32());
+        if (found == type && !reader.failed()) return bytes;
+    }
+    return std::nullopt;
+}
+
 ByteVector encode_extensions(const wire::Properties& properties) {
     ByteVector bytes;
-    ByteWriter writer(bytes);
-    if (!properties.headers.empty()) {
-        writer.u8(EXTENSION_HEADERS);
-        writer.u32(static_cast<std::uint32_t>(properties.headers.size()));
-        writer.bytes(properties.headers);
-    }
-    if (properties.timestamp_unix_ms != 0) {
-        writer.u8(EXTENSION_FIRST_TIMESTAMP);
-        writer.u32(sizeof(std::uint64_t));
-        writer.u64(properties.timestamp_unix_ms);
-    }
+    if (!properties.headers.empty())
+        append_extension(bytes, Extension::HEADERS, properties.headers);
+    if (properties.timestamp_unix_ms != 0)
+        append_time(bytes, Extension::FIRST_TIMESTAMP, properties.timestamp_unix_ms);
     return bytes;
 }
 
 wire::Properties properties_of(const Record& record) {
-    wire::Properties properties{record.timestamp_unix_ms};
-    ByteReader reader(record.extensions);
-    while (reader.remaining() > 0) {
-        const std::uint8_t type = reader.u8();
-        const ByteSpan bytes = reader.bytes(reader.u32());
-        if (reader.failed()) break;
-        if (type == EXTENSION_HEADERS) properties.headers = bytes;
-        if (type == EXTENSION_FIRST_TIMESTAMP && bytes.size() == sizeof(std::uint64_t))
-            properties.timestamp_unix_ms = load_be<std::uint64_t>(bytes.data());
-    }
-    return properties;
+    return {time_or_own(record, Extension::FIRST_TIMESTAMP),
+            find_extension(record, Extension::HEADERS).value_or(ByteSpan())};
 }
 
 void append_latest_time(ByteVector& extensions, std::uint64_t unix_ms) {
-    ByteWriter writer(extensions);
-    writer.u8(EXTENSION_LATEST_TIME);
-    writer.u32(sizeof(std::uint64_t));
-    writer.u64(unix_ms);
+    append_time(extensions, Extension::LATEST_TIME, unix_ms);
 }
 
 std::uint64_t latest_time_of(const Record& record) {
-    ByteReader reader(record.extensions);
-    while (reader.remaining() > 0 && !reader.failed()) {
-        const std::uint8_t type = reader.u8();
-        const ByteSpan bytes = reader.bytes(reader.u32());
-        if (type == EXTENSION_LATEST_TIME && bytes.size() == sizeof(std::uint64_t))
-            return load_be<std::uint64_t>(bytes.data());
-    }
-    return record.timestamp_unix_ms;
+    return time_or_own(record, Extension::LATEST_TIME);
 }
 
 }  // namespace mortar

@@ -1,10 +1,26 @@
 // The optional fields of a record: a list of `type u8, length u32, bytes`. Unknown types are skipped.
 #pragma once
 
+#include <optional>
+
 #include "core/log/record.h"
 #include "core/wire/headers.h"
 
 namespace mortar {
+
+enum class Extension : std::uint8_t {
+    HEADERS = 1,
+    FIRST_TIMESTAMP = 2,
+    LATEST_TIME = 3,
+    BATCH = 4,
+    LATEST_EVENT_TIME = 5,
+    KAFKA_HEADERS = 6,
+    LONG_KEY = 7,
+};
+
+void append_extension(ByteVector& extensions, Extension type, ByteSpan bytes);
+// Borrows from the record.
+std::optional<ByteSpan> find_extension(const Record& record, Extension type);
 
 // Stores the headers, and the timestamp unless it is 0. Empty if there is neither.
 ByteVector encode_extensions(const wire::Properties& properties);

@@ -49,7 +49,31 @@ Result<void> LogReopener::try_reopen(Fiber& fiber, PartitionKey key) {
     }
     partition->take_log(MORTAR_TRY(opener_.open(fiber, key, partition->known_synced())));
     MORTAR_SOMETIMES(!partition->is_quarantined(), "partition: log opened again after a failure");
+    repair_tail_later(*partition);
     return {};
+}
+
+void LogReopener::repair_tail_later(const Partition& partition) {
+    if (opener_.options().is_replicated || !partition.incomplete_batch()) return;
+    retrying_.spawn("partition.truncate", [this, key = partition.key()](Fiber& fiber) {
+        for (Duration backoff = REOPEN_BACKOFF_MIN;;
+             backoff = std::min(backoff * 2, REOPEN_BACKOFF_MAX)) {
+            const Result<void> dropped = drop_incomplete_batch(fiber, key);
+            if (dropped.ok() ||
+                !env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, backoff)).ok())
+                return;
+            env_.log.warn("incomplete_batch_not_truncated",
+                          {{"log", log_name(key)}, {"reason", dropped.error().to_string()}});
+        }
+    });
+}
+
+Result<void> LogReopener::drop_incomplete_batch(Fiber& fiber, PartitionKey key) {
+    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    Partition* partition = find_(key);
+    // A failed log comes here again once it is open, and a corrupt one is not served.
+    if (partition == nullptr || partition->is_closed() || partition->is_quarantined()) return {};
+    return partition->drop_incomplete_batch(fiber);
 }
 
 Result<void> LogReopener::repair(Fiber& fiber, PartitionKey key, Sequence through,

@@ -32,6 +32,8 @@ class LogReopener final : public Partition::Replacer {
           retrying_(env.scheduler) {}
 
     void reopen_later(PartitionKey key) override;
+    // For a log that has just been opened. A single node has no election that would truncate an incomplete batch, so a fiber does it.
+    void repair_tail_later(const Partition& partition);
     // While records are fetched the partition stays as it is: corrupt, and served by nobody.
     Result<void> repair(Fiber& fiber, PartitionKey key, Sequence through,
                         const FetchRecords& fetch) override;
@@ -41,6 +43,7 @@ class LogReopener final : public Partition::Replacer {
   private:
     Result<void> reopen(Fiber& fiber, PartitionKey key);
     Result<void> try_reopen(Fiber& fiber, PartitionKey key);
+    Result<void> drop_incomplete_batch(Fiber& fiber, PartitionKey key);
     Result<void> repair_part(Fiber& fiber, PartitionKey key, Sequence through,
                              const FetchRecords& fetch);
     // These need the lock.

@@ -66,7 +66,7 @@ Result<void> set_aside_corrupt_state(Fiber& fiber, Env& env) {
 NodeStorage::NodeStorage(Env& env, StorageOptions options)
     : env_(env), options_(std::move(options)), journal_(env, options_.journal) {
     options_.log.journal = &journal_;
-    options_.log.may_be_truncated = is_cluster();
+    options_.log.is_replicated = is_cluster();
 }
 
 Result<void> NodeStorage::open_metadata(Fiber& fiber) {

@@ -124,6 +124,7 @@ void Partition::take_log(OpenedLog opened) {
     quarantine_ = Quarantine::NONE;
     log_ = std::move(opened.log);
     windows_ = std::move(opened.windows);
+    uncommitted_batches_.on_truncated(log_->last_sequence());
     adopt_log(opened.known_committed);
     count_unflushed(log_->unflushed_bytes());
     parts_.listener.on_state_changed(*this);
@@ -187,7 +188,9 @@ Sequence Partition::commit_seq() const {
 }
 
 void Partition::advance_commit(Sequence committed) {
-    const Sequence reached = std::min(committed, log_->last_sequence());
+    Sequence reached = uncommitted_batches_.commit(std::min(committed, log_->last_sequence()));
+    if (const std::optional<Sequence> incomplete = incomplete_batch())
+        reached = std::min(reached, Sequence(incomplete->value - 1));
     if (reached <= commit_seq_) return;
     commit_seq_ = reached;
     note_readable();
@@ -236,10 +239,14 @@ Result<Sequence> Partition::append(const Record& record) {
     const Sequence sequence = MORTAR_TRY(log_->append(record));
     MORTAR_ASSERT(state_ == State::OPEN);
     MORTAR_ASSERT(sequence > commit_seq());  // V3: nothing is committed before it is written
-    windows_.on_record(record.producer_id, record.producer_seq, sequence);
+    const std::optional<Sequence> batch_from = windows_.batches().unfinished_from();
+    windows_.on_record(record, sequence);
+    if (batch_from && !windows_.batches().unfinished_from())
+        uncommitted_batches_.add(*batch_from, sequence);
     note_arrival(record, sequence, parts_.env.clock.recent());
     // Not the maximum: a step from before storage format 3 has no mark, and later marks must not pretend otherwise.
     latest_unix_ms_ = latest_time_of(record);
+    latest_event_unix_ms_ = latest_event_time_of(record);
     latest_time_epoch_ = record.leader_epoch;
     count_unflushed(log_->unflushed_bytes());
     parts_.listener.on_appended(*this);
@@ -255,7 +262,7 @@ Result<void> Partition::append_bytes(ByteSpan records) {
     const MonoTime now = parts_.env.clock.now();
     Result<void> appended = log_->append_bytes(records, [this, now](const Record& record) {
         count_appended(record);
-        windows_.on_record(record.producer_id, record.producer_seq, record.sequence);
+        windows_.on_record(record, record.sequence);
         note_arrival(record, record.sequence, now);
     });
     count_unflushed(log_->unflushed_bytes());
@@ -295,11 +302,25 @@ Result<void> Partition::cut(Fiber& fiber, Sequence keep_through) {
     if (log != log_) return make_error(ErrorCode::LOG_CLOSED, log_name(key_));
     windows_ = std::move(kept.windows);
     arrivals_.on_truncated(keep_through);
+    uncommitted_batches_.on_truncated(keep_through);
     if (!is_uncertain()) quarantine_ = faulty_from() ? Quarantine::CORRUPT : Quarantine::NONE;
     check_invariants();
     count_unflushed(log_->unflushed_bytes());
     if (was_quarantined) parts_.listener.on_state_changed(*this);
     committed_.notify_all();
+    return {};
+}
+
+Result<void> Partition::drop_incomplete_batch(Fiber& fiber) {
+    const std::optional<Sequence> first = incomplete_batch();
+    if (!first) return {};
+    if (is_closed() || is_quarantined()) return changed_meanwhile(key_);
+    MORTAR_SOMETIMES(true, "partition: an incomplete batch is truncated");
+    const Sequence last = log_->last_sequence();
+    MORTAR_TRY(cut(fiber, Sequence(first->value - 1)));
+    parts_.env.log.info("incomplete_batch_truncated", {{"log", log_name(key_)},
+                                                       {"from", std::to_string(first->value)},
+                                                       {"through", std::to_string(last.value)}});
     return {};
 }
 

@@ -22,6 +22,7 @@
 #include "core/log/partition_log.h"
 #include "core/partition/arrivals.h"
 #include "core/partition/producer_window.h"
+#include "core/partition/uncommitted_batches.h"
 #include "core/replica/replicated_log.h"
 
 namespace mortar {
@@ -105,6 +106,15 @@ class Partition final : public ReplicatedLog {
     std::uint64_t latest_time_in(LeaderEpoch leader_epoch) const {
         return leader_epoch == latest_time_epoch_ ? latest_unix_ms_ : 0;
     }
+    // The same for event times (batch_mark.h).
+    std::uint64_t latest_event_time_in(LeaderEpoch leader_epoch) const {
+        return leader_epoch == latest_time_epoch_ ? latest_event_unix_ms_ : 0;
+    }
+    // Where the batch begins inside which the log ends, unless some of it is known to be committed. No other record may follow it.
+    std::optional<Sequence> incomplete_batch() const {
+        const std::optional<Sequence> first = windows_.batches().unfinished_from();
+        return first > commit_seq_ ? first : std::nullopt;
+    }
     LogEnd end() const override { return log_->end(); }
     Sequence flushed() const override { return log_->flushed_sequence(); }
     // Highest sequence that a majority has synced, as far as this log reaches.
@@ -136,6 +146,7 @@ class Partition final : public ReplicatedLog {
     Result<LeaderEpoch> epoch_at(Fiber& fiber, Sequence sequence) override;
     Result<void> append_bytes(ByteSpan records) override;
     Result<void> cut(Fiber& fiber, Sequence keep_through) override;
+    Result<void> drop_incomplete_batch(Fiber& fiber) override;
     Result<void> make_durable(Fiber& fiber) override;
     std::optional<DamagedPart> damaged_part() const override { return log_->damaged_part(); }
     Result<std::vector<EpochRun>> runs_behind_damage(Fiber& fiber) override;
@@ -203,6 +214,8 @@ class Partition final : public ReplicatedLog {
     std::uint64_t non_idempotent_count_ = 0;
     LeaderEpoch latest_time_epoch_;
     std::uint64_t latest_unix_ms_ = 0;
+    std::uint64_t latest_event_unix_ms_ = 0;
+    UncommittedBatches uncommitted_batches_;
     Sequence commit_seq_;     // as told; the log may end before it since it was opened again
     Sequence readable_seen_;  // the highest readable_seq there ever was
     std::size_t hurry_count_ = 0;

@@ -109,6 +109,7 @@ void PartitionTable::insert(PartitionKey first, PartitionSet opened) {
         note_state(*partition);
         if (replication_ != nullptr) replication_->on_opened(*partition);
         partition->report_early_failure();
+        reopener_.repair_tail_later(*partition);
     }
 }
 

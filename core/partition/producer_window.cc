@@ -54,6 +54,13 @@ void ProducerWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq
     producers_.pop_front();
 }
 
+void ProducerWindows::on_record(const Record& record, Sequence sequence) {
+    if (const std::optional<BatchMark> mark = batch_mark_of(record))
+        return batches_.on_record(record.producer_id, record.producer_seq, sequence, *mark);
+    batches_.on_other_record();
+    on_record(record.producer_id, record.producer_seq, sequence);
+}
+
 void ProducerWindows::remember(Producer& producer, ProducerSeq producer_seq, Sequence sequence) {
     if (!producer.runs.empty() && producer_seq != producer.last_seq.next()) {
         producer.runs.clear();
@@ -98,7 +105,7 @@ ByteVector ProducerWindows::encode_runs(Sequence through, bool ends_there, std::
         size_bytes += ENTRY_BYTES * (1 + count);
         ++producer_count;
     }
-    file.reserve(size_bytes);
+    file.reserve(size_bytes + batches_.encoded_bytes(through));
     ByteWriter writer(file);
     writer.bytes(as_byte_span(PRODUCER_WINDOWS_MAGIC));
     writer.u8(PRODUCER_WINDOWS_VERSION);
@@ -128,6 +135,7 @@ ByteVector ProducerWindows::encode_runs(Sequence through, bool ends_there, std::
             at += ENTRY_BYTES;
         }
     }
+    batches_.encode(writer, through);
     store_be(file.data() + CHECKED_FROM_BYTES - sizeof(std::uint32_t),
              crc32c(ByteSpan(file).subspan(CHECKED_FROM_BYTES)));
     return file;
@@ -144,7 +152,7 @@ std::size_t ProducerWindows::bytes_through(Sequence last) const {
         if (const std::size_t count = producer.runs_through(last); count > 0)
             size_bytes += ENTRY_BYTES * (1 + count);
     }
-    return size_bytes;
+    return size_bytes + batches_.encoded_bytes(last);
 }
 
 void ProducerWindows::for_each_run(const std::function<void(const RunView& run)>& see) const {
@@ -205,6 +213,8 @@ Result<ProducerWindows::Decoded> ProducerWindows::decode(ByteSpan file, std::str
         if (!decoded.windows.by_id_.emplace(placed->producer_id, placed).second)
             return damaged(path, "producer twice");
     }
+    if (reader.remaining() >= BatchWindows::HEAD_BYTES && !decoded.windows.batches_.decode(reader))
+        return damaged(path, "bad batch producer");
     if (!reader.finished()) return damaged(path, "wrong length");
     return decoded;
 }

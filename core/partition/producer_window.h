@@ -19,6 +19,7 @@
 
 #include "core/base/bytes.h"
 #include "core/base/result.h"
+#include "core/partition/batch_window.h"
 
 namespace mortar {
 
@@ -47,11 +48,14 @@ class ProducerWindows {
     // The record is in the log at this sequence. Total: what check would have refused starts the
     // producer anew.
     void on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence);
+    // For any record: one of a batch goes to batches().
+    void on_record(const Record& record, Sequence sequence);
+    const BatchWindows& batches() const { return batches_; }
     std::size_t producer_count() const { return producers_.size(); }
 
     // MMPW: magic, u8 version, u32 crc32c of all after it, u64 through_sequence, u32 producer
     // count; per producer in the order of last appends u64 producer_id, u64 last producer_seq, u32
-    // run count; per run u64 first producer_seq, u64 first sequence, u32 count.
+    // run count; per run u64 first producer_seq, u64 first sequence, u32 count. Then batches(), if it has any.
     // buffer: empty, and used for the result.
     ByteVector encode(Sequence through, ByteVector buffer = {}) const;
     // The same without the records after a sequence. Decoded and fed those records again, they become equal to these windows.
@@ -92,6 +96,7 @@ class ProducerWindows {
 
     std::list<Producer> producers_;  // front: appended longest ago
     std::unordered_map<ProducerId, std::list<Producer>::iterator> by_id_;
+    BatchWindows batches_;
 };
 
 struct ProducerWindows::Decoded {

@@ -8,7 +8,7 @@ namespace {
 
 // The most that encode can give; more than that is damage.
 constexpr std::uint64_t FILE_BYTES_MAX =
-    32 + PRODUCER_COUNT_MAX * (20 + PRODUCER_WINDOW_COUNT * 20);
+    32 + PRODUCER_COUNT_MAX * (20 + PRODUCER_WINDOW_COUNT * 20) + BatchWindows::ENCODED_BYTES_MAX;
 
 Result<ProducerWindows::Decoded> load(Fiber& fiber, Disk& disk, const std::string& path) {
     const ByteVector bytes = MORTAR_TRY(read_whole_file(fiber, disk, path, FILE_BYTES_MAX));
@@ -55,7 +55,7 @@ Result<OpenedWindows> open_windows(Fiber& fiber, Env& env, const std::string& fo
         MORTAR_ASSERT(!batch.records.empty());
         for (const Record& record : batch.records) {
             MORTAR_ASSERT(record.sequence == state.through.next());
-            state.windows.on_record(record.producer_id, record.producer_seq, record.sequence);
+            state.windows.on_record(record, record.sequence);
             state.through = record.sequence;
         }
     }

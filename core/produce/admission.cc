@@ -61,6 +61,16 @@ Result<Partition*> Admission::route(const PublishRequest& pub) {
     return find(pub, PartitionIndex(static_cast<std::uint16_t>(fnv1a32(pub.key) % count)));
 }
 
+Result<Partition*> Admission::route(const BatchRequest& batch) {
+    if (!metadata_.catalog().features().kafka) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "batches need storage format 3: run mortarmq cluster upgrade");
+    }
+    PublishRequest pub;
+    pub.topic_id = batch.key.topic_id;
+    return find(pub, batch.key.partition);
+}
+
 Result<Partition*> Admission::find(const PublishRequest& pub, PartitionIndex index) {
     // The ledger's logs stand among the partitions, and are nobody's topic.
     if (pub.topic_id == LEDGER_TOPIC) return make_error(ErrorCode::UNKNOWN_TOPIC);
@@ -81,6 +91,8 @@ Result<Partition*> Admission::find(const PublishRequest& pub, PartitionIndex ind
         return make_error(ErrorCode::INVALID_TOPIC,
                           "a .dlq topic takes dead letters only: publish to its source topic");
     }
+    if (pub.topic_id == metadata_.catalog().kafka_offsets_topic() && !pub.is_internal)
+        return make_error(ErrorCode::INVALID_TOPIC, "only the broker writes to an internal topic");
     if (has_peers_ && partition->faulty_from())
         return make_error(ErrorCode::QUORUM_LOST,
                           "the partition is damaged here and is being repaired: retry");
@@ -98,9 +110,13 @@ Result<ByteVector> Admission::extensions_for(const wire::Properties& properties)
 void Admission::mark_clock_step(const Partition& partition, Record& record,
                                 ByteVector& storage) const {
     const std::uint64_t latest = partition.latest_time_in(record.leader_epoch);
-    if (record.timestamp_unix_ms >= latest || !metadata_.catalog().features().clock_steps) return;
+    const std::uint64_t latest_event = partition.latest_event_time_in(record.leader_epoch);
+    if (record.timestamp_unix_ms >= std::max(latest, latest_event) ||
+        !metadata_.catalog().features().clock_steps)
+        return;
     storage.assign(record.extensions.begin(), record.extensions.end());
-    append_latest_time(storage, latest);
+    if (record.timestamp_unix_ms < latest) append_latest_time(storage, latest);
+    if (latest_event > latest) append_latest_event_time(storage, latest_event);
     record.extensions = storage;
 }
 
@@ -109,6 +125,8 @@ Result<void> Admission::check_room(const Partition& partition, std::size_t recor
         return make_error(ErrorCode::QUORUM_LOST,
                           "the partition's log failed and is being opened again: retry");
     }
+    if (partition.incomplete_batch())
+        return make_error(ErrorCode::QUORUM_LOST, "the partition is being recovered: retry");
     if (disk_full_)
         return make_error(ErrorCode::STORAGE_HIGH_WATERMARK,
                           "the disk is full: retry when space is free");

@@ -31,9 +31,11 @@ class Admission {
         : env_(env), metadata_(metadata), partitions_(partitions), has_peers_(has_peers) {}
 
     Result<Partition*> route(const PublishRequest& pub);
+    // UPGRADE_REQUIRED before storage format 3.
+    Result<Partition*> route(const BatchRequest& batch);
     // Storage format 1 has no room for them: it drops the timestamp, and refuses headers with UPGRADE_REQUIRED.
     Result<ByteVector> extensions_for(const wire::Properties& properties) const;
-    // Extends a record whose timestamp shows that the clock has stepped back. The record then borrows from storage.
+    // Extends a record whose timestamp shows that the clock has stepped back, or is below an earlier event time. The record then borrows from storage.
     void mark_clock_step(const Partition& partition, Record& record, ByteVector& storage) const;
     Result<void> check_room(const Partition& partition, std::size_t record_bytes) const;
     bool has_memory_for(std::size_t record_bytes) const {

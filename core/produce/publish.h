@@ -45,6 +45,8 @@ class Publisher : public PartitionObserver {
     void start(Group& group);
     // A refusal, or the duplicate of a committed message, completes within the call.
     void publish(const PublishRequest& request, PublishCompletion&& completion);
+    // The same for a batch. SEQ_GAP: it is out of order. SEQ_EXPIRED: the producer has a later generation.
+    void publish(const BatchRequest& batch, PublishCompletion&& completion);
     // This node leads no more: what waits for its commit may get it from the next leader.
     void end_term();
     bool has_pending() const { return waiters_.count() > 0; }
@@ -64,6 +66,8 @@ class Publisher : public PartitionObserver {
     };
     Result<Appended> append(Partition& partition, const PublishRequest& request,
                             const WindowVerdict& verdict);
+    Result<Appended> append(Partition& partition, const BatchRequest& batch,
+                            const BatchVerdict& verdict);
     void publish_duplicate(const Partition& partition, Sequence sequence,
                            PublishCompletion&& completion);
     void wait_for_commit(const Partition& partition, CommitWaiters::Waiter&& waiter);

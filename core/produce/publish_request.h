@@ -5,6 +5,7 @@
 
 #include "core/base/completion.h"
 #include "core/base/ids.h"
+#include "core/partition/batch_window.h"
 #include "core/partition/extensions.h"
 
 namespace mortar {
@@ -19,11 +20,29 @@ struct PublishRequest {
     ByteSpan key;
     ByteSpan value;
     std::optional<wire::Properties> properties = {};
+    bool is_internal = false;  // the broker itself writes it, to an internal topic
+};
+
+struct BatchMessage {
+    ByteSpan key;
+    ByteSpan value;
+    ByteSpan extensions;
+    BatchMark mark;  // the Publisher sets its place in the batch, and the latest event time
+};
+
+// Its messages get consecutive sequences, and are committed together or not at all. Its bytes are borrowed only for the call.
+struct BatchRequest {
+    PartitionKey key;
+    BatchOrigin origin;
+    std::span<const BatchMessage> messages;  // at least one, each within the limits of a record
+
+    // At most so much is appended.
+    std::size_t stored_bytes() const;
 };
 
 // The message is committed.
 struct PublishReceipt {
-    Sequence sequence;
+    Sequence sequence;    // of a batch: that of its last message
     Sequence commit_seq;  // of its partition
     LeaderEpoch leader_epoch;
     bool is_replicated = false;  // a majority of a cluster has synced it, not a single node

@@ -64,7 +64,7 @@ Result<Sequence> TopicReader::resolve(Fiber& fiber, PartitionKey key,
 // Times rise only within a leader epoch, so it is one binary search for each epoch, the oldest first. Each finds the first
 // record that is late enough or belongs to a later epoch, and narrows its range by what the searches before it have read.
 Result<Sequence> TopicReader::first_at_or_after(Fiber& fiber, PartitionKey key,
-                                                std::uint64_t unix_ms) {
+                                                std::uint64_t unix_ms, TimeOf time_of) {
     struct Probe {
         Sequence sequence;
         LeaderEpoch leader_epoch;
@@ -101,7 +101,7 @@ Result<Sequence> TopicReader::first_at_or_after(Fiber& fiber, PartitionKey key,
         }
         if (!batch.ok()) return batch.error();
         const Record& record = batch->records.front();
-        const Probe probe{middle, record.leader_epoch, latest_time_of(record) >= unix_ms};
+        const Probe probe{middle, record.leader_epoch, time_of(record) >= unix_ms};
         if (probe.leader_epoch == searched && !probe.is_late_enough) {
             low = middle.next();
         } else {

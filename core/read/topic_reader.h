@@ -1,6 +1,6 @@
 // TopicReader finds and reads a topic's messages without a group, for any protocol. It changes nothing.
 // Errors:   those of TopicView and of check_lease; QUORUM_LOST if the disk cannot be read.
-// Suspends: locate, read.
+// Suspends: all.
 #pragma once
 
 #include <functional>
@@ -65,16 +65,19 @@ class TopicReader {
     Result<std::vector<ReadLocation>> locate(Fiber& fiber, const LocateRequest& request);
     // Adds consecutive messages from each position in turn, until the result is full.
     Result<void> read(Fiber& fiber, const ReadRequest& request, MessageSink& result);
+    // At least one record, as stored. `from` must be a message of the partition's range.
+    Result<RecordBatch> read_records(Fiber& fiber, TopicId topic_id, const ReadPosition& from,
+                                     std::uint64_t count_max, std::uint64_t bytes_max);
+    // time_of must not decrease within a leader epoch. Returns the end of the partition if no record is late enough.
+    using TimeOf = std::uint64_t (*)(const Record&);
+    Result<Sequence> first_at_or_after(Fiber& fiber, PartitionKey key, std::uint64_t unix_ms,
+                                       TimeOf time_of = latest_time_of);
 
   private:
     Result<Sequence> resolve(Fiber& fiber, PartitionKey key, const LocateRequest& request);
-    Result<Sequence> first_at_or_after(Fiber& fiber, PartitionKey key, std::uint64_t unix_ms);
     // False once the result is full.
     Result<bool> read_partition(Fiber& fiber, const ReadRequest& request, ReadPosition position,
                                 MessageSink& result);
-    // At least one record.
-    Result<RecordBatch> read_records(Fiber& fiber, TopicId topic_id, const ReadPosition& from,
-                                     std::uint64_t count_max, std::uint64_t bytes_max);
 
     Env& env_;
     const TopicView& view_;

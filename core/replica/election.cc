@@ -462,6 +462,9 @@ Result<void> Election::take_copies(Fiber& fiber, const Choice& choice, ElectionW
         MORTAR_TRY(still(won.leader_epoch));
         if (logs_.find(key) == nullptr) continue;  // of a topic that was deleted
         MORTAR_TRY(take_copy(fiber, won.leader_epoch, key, choice));
+        // Commits stop at the ends of batches, so nobody has acknowledged or read it. A single node does this as it opens a log.
+        if (ReplicatedLog* log = logs_.find(key); log != nullptr && options_.nodes.size() > 1)
+            MORTAR_TRY(log->drop_incomplete_batch(fiber));
     }
     return {};
 }

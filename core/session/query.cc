@@ -103,6 +103,7 @@ wire::ListResult QueryHandler::list(const wire::List& request, const Permissions
     const Catalog& catalog = metadata_.catalog();
     if (request.subject == wire::Subject::TOPIC) {
         return page_of(catalog.topics(), request.after_id, [viewer](const Topic& topic) -> Entry {
+            if (topic.is_internal()) return std::nullopt;
             if (viewer != nullptr && !viewer->may_see(topic.name)) return std::nullopt;
             return wire::ListEntry{topic.topic_id.value, topic.name, topic.partition_count, {}};
         });

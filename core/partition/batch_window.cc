@@ -1,0 +1,131 @@
+#include "core/partition/batch_window.h"
+
+#include <algorithm>
+
+namespace mortar {
+namespace {
+
+constexpr unsigned GENERATION_SHIFT = 48;
+constexpr std::uint64_t BATCH_NUMBER_MASK = (std::uint64_t{1} << 31) - 1;
+
+std::uint16_t generation_of(ProducerSeq seq) {
+    return static_cast<std::uint16_t>(seq.value >> GENERATION_SHIFT);
+}
+
+std::uint32_t number_of(ProducerSeq seq) {
+    return static_cast<std::uint32_t>((seq.value - 1) & BATCH_NUMBER_MASK);
+}
+
+}  // namespace
+
+BatchVerdict BatchWindows::check(const BatchOrigin& origin, std::uint32_t count) const {
+    using Kind = BatchVerdict::Kind;
+    if (origin.producer_id == ProducerId(0)) return {Kind::NEXT};
+    const BatchVerdict starts{Kind::NEXT,
+                              ProducerSeq((std::uint64_t{origin.generation} << GENERATION_SHIFT) +
+                                          origin.first_number + 1)};
+    const auto found = by_id_.find(origin.producer_id);
+    if (found == by_id_.end()) {
+        // Taking a later batch first would lose the earlier one, if that was refused and is sent again.
+        const bool may_start = origin.first_number == 0 || origin.producer_id <= highest_forgotten_;
+        return may_start ? starts : BatchVerdict{Kind::OUT_OF_ORDER};
+    }
+    const std::vector<Batch>& batches = found->second->batches;
+    const std::uint16_t generation = generation_of(batches.back().first_seq);
+    if (origin.generation < generation) return {Kind::FENCED};
+    if (origin.generation > generation)
+        return origin.first_number == 0 ? starts : BatchVerdict{Kind::OUT_OF_ORDER};
+    for (const Batch& batch : batches) {
+        if (number_of(batch.first_seq) == origin.first_number && batch.count == count)
+            return {Kind::DUPLICATE, {}, batch.last};
+    }
+    const ProducerSeq next = batches.back().first_seq.plus(batches.back().count);
+    if (number_of(next) != origin.first_number) return {Kind::OUT_OF_ORDER};
+    return {Kind::NEXT, next};
+}
+
+void BatchWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence,
+                             const BatchMark& mark) {
+    if (!mark.is_last) {
+        unfinished_from_ = Sequence(sequence.value - mark.index);
+        return;
+    }
+    unfinished_from_.reset();
+    if (producer_id == ProducerId(0)) return;
+    const Batch batch{ProducerSeq(producer_seq.value - mark.index), sequence, mark.index + 1};
+    std::vector<Batch>& batches = touch(producer_id).batches;
+    if (!batches.empty() && batches.back().first_seq.plus(batches.back().count) != batch.first_seq)
+        batches.clear();
+    if (batches.size() == BATCH_WINDOW_COUNT) batches.erase(batches.begin());
+    batches.push_back(batch);
+    if (producers_.size() <= BATCH_PRODUCER_COUNT_MAX) return;
+    highest_forgotten_ = std::max(highest_forgotten_, producers_.front().producer_id);
+    by_id_.erase(producers_.front().producer_id);
+    producers_.pop_front();
+}
+
+BatchWindows::Producer& BatchWindows::touch(ProducerId producer_id) {
+    const auto [at, is_new] = by_id_.try_emplace(producer_id);
+    if (is_new) {
+        at->second = producers_.insert(producers_.end(), {producer_id, {}});
+    } else {
+        producers_.splice(producers_.end(), producers_, at->second);
+    }
+    return producers_.back();
+}
+
+std::size_t BatchWindows::Producer::batches_through(Sequence last) const {
+    return static_cast<std::size_t>(std::ranges::upper_bound(batches, last, {}, &Batch::last) -
+                                    batches.begin());
+}
+
+void BatchWindows::encode(ByteWriter& writer, Sequence last) const {
+    if (encoded_bytes(last) == 0) return;
+    writer.id(highest_forgotten_);
+    writer.u32(static_cast<std::uint32_t>(std::ranges::count_if(
+        producers_, [last](const Producer& each) { return each.batches_through(last) > 0; })));
+    for (const Producer& producer : producers_) {
+        const std::size_t count = producer.batches_through(last);
+        if (count == 0) continue;
+        writer.id(producer.producer_id);
+        writer.u8(static_cast<std::uint8_t>(count));
+        for (const Batch& batch : std::span(producer.batches).first(count)) {
+            writer.id(batch.first_seq);
+            writer.id(batch.last);
+            writer.u32(batch.count);
+        }
+    }
+}
+
+std::size_t BatchWindows::encoded_bytes(Sequence last) const {
+    std::size_t bytes = 0;
+    for (const Producer& producer : producers_) {
+        if (const std::size_t count = producer.batches_through(last); count > 0)
+            bytes += PRODUCER_BYTES + count * BATCH_BYTES;
+    }
+    return bytes == 0 && highest_forgotten_ == ProducerId(0) ? 0 : HEAD_BYTES + bytes;
+}
+
+bool BatchWindows::decode(ByteReader& reader) {
+    highest_forgotten_ = reader.id<ProducerId>();
+    const std::uint32_t producer_count = reader.u32();
+    if (producer_count > BATCH_PRODUCER_COUNT_MAX) return false;
+    for (std::uint32_t i = 0; i < producer_count; ++i) {
+        const auto producer_id = reader.id<ProducerId>();
+        const std::size_t count = reader.u8();
+        if (producer_id == ProducerId(0) || by_id_.contains(producer_id) || count == 0 ||
+            count > BATCH_WINDOW_COUNT)
+            return false;
+        std::vector<Batch>& batches = touch(producer_id).batches;
+        while (batches.size() < count) {
+            const Batch batch{reader.id<ProducerSeq>(), reader.id<Sequence>(), reader.u32()};
+            if (batch.count == 0 || batch.count > batch.last.value ||
+                (!batches.empty() && batch.last <= batches.back().last))
+                return false;
+            batches.push_back(batch);
+        }
+    }
+    return !reader.failed();
+}
+
+}  // namespace mortar

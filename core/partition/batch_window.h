@@ -1,0 +1,77 @@
+// BatchWindows deduplicates the batches of idempotent producers in one partition, and knows whether the log ends inside a batch.
+// Shape:     per producer its last five batches. A producer numbers its records from 0 modulo 2^31, and starts again at 0 in each
+//            new generation. A record's producer_seq holds the generation in its top 16 bits, and below them counts from 1
+//            without wrapping, so that it ascends like that of any other producer.
+// Owns:      its state, which is a pure function of the records that were fed, in log order.
+#pragma once
+
+#include <list>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "core/partition/batch_mark.h"
+
+namespace mortar {
+
+inline constexpr std::size_t BATCH_PRODUCER_COUNT_MAX = 4096;  // remembered in a partition
+inline constexpr std::size_t BATCH_WINDOW_COUNT = 5;           // batches remembered of each
+
+// Who sent a batch, as the producer states it.
+struct BatchOrigin {
+    ProducerId producer_id;  // 0: the batch is not deduplicated
+    std::uint16_t generation = 0;
+    std::uint32_t first_number = 0;  // below 2^31
+};
+
+struct BatchVerdict {
+    enum class Kind : std::uint8_t { NEXT, DUPLICATE, OUT_OF_ORDER, FENCED };
+    Kind kind = Kind::NEXT;
+    ProducerSeq first_seq = {};  // with NEXT: for its first record
+    Sequence last = {};          // with DUPLICATE: where the original ends
+};
+
+class BatchWindows {
+  public:
+    static constexpr std::size_t HEAD_BYTES = 8 + 4;
+    static constexpr std::size_t PRODUCER_BYTES = 8 + 1;
+    static constexpr std::size_t BATCH_BYTES = 8 + 8 + 4;
+    static constexpr std::size_t ENCODED_BYTES_MAX =
+        HEAD_BYTES + BATCH_PRODUCER_COUNT_MAX * (PRODUCER_BYTES + BATCH_WINDOW_COUNT * BATCH_BYTES);
+
+    BatchVerdict check(const BatchOrigin& origin, std::uint32_t count) const;
+    void on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence,
+                   const BatchMark& mark);
+    void on_other_record() { unfinished_from_.reset(); }
+    // The first record of the batch, if the last record that was fed did not end it. It is not encoded, because only committed
+    // state is saved.
+    std::optional<Sequence> unfinished_from() const { return unfinished_from_; }
+
+    // Leaves out the batches that end after `last`. Writes nothing if there never was a producer.
+    void encode(ByteWriter& writer, Sequence last) const;
+    std::size_t encoded_bytes(Sequence last) const;
+    // False if the bytes are invalid.
+    bool decode(ByteReader& reader);
+
+  private:
+    struct Batch {
+        ProducerSeq first_seq;
+        Sequence last;
+        std::uint32_t count = 0;
+    };
+    struct Producer {
+        ProducerId producer_id;
+        std::vector<Batch> batches;  // oldest first, all of one generation
+
+        std::size_t batches_through(Sequence last) const;
+    };
+    Producer& touch(ProducerId producer_id);
+
+    std::list<Producer> producers_;  // front: appended longest ago
+    std::unordered_map<ProducerId, std::list<Producer>::iterator> by_id_;
+    // An unknown producer with a higher id has never written here, so it must start at 0.
+    ProducerId highest_forgotten_;
+    std::optional<Sequence> unfinished_from_;
+};
+
+}  // namespace mortar

@@ -1,0 +1,91 @@
+// The part of Publisher that appends atomic batches.
+#include <algorithm>
+
+#include "core/produce/publish.h"
+
+namespace mortar {
+namespace {
+
+// Of the mark, and of the time that marks a step of the clock.
+constexpr std::size_t ADDED_EXTENSION_BYTES_MAX = BATCH_MARK_BYTES_MAX + 5 + 8;
+
+Result<void> check_order(const BatchVerdict& verdict) {
+    MORTAR_SOMETIMES(verdict.kind == BatchVerdict::Kind::OUT_OF_ORDER,
+                     "publish: a batch is out of order");
+    if (verdict.kind == BatchVerdict::Kind::NEXT) return {};
+    if (verdict.kind == BatchVerdict::Kind::FENCED)
+        return make_error(ErrorCode::SEQ_EXPIRED, "the producer has written in a later generation");
+    return make_error(ErrorCode::SEQ_GAP, "the batch does not follow the producer's last one");
+}
+
+}  // namespace
+
+std::size_t BatchRequest::stored_bytes() const {
+    std::size_t bytes = 0;
+    for (const BatchMessage& message : messages) {
+        bytes += record_bytes(message.key.size(), message.value.size()) +
+                 message.extensions.size() + ADDED_EXTENSION_BYTES_MAX;
+    }
+    return bytes;
+}
+
+void Publisher::publish(const BatchRequest& batch, PublishCompletion&& completion) {
+    MORTAR_ASSERT(!batch.messages.empty());
+    const Result<Partition*> routed = admission_.route(batch);
+    if (!routed.ok()) return completion.complete(routed.error());
+    Partition& partition = **routed;
+    const BatchVerdict verdict = partition.windows().batches().check(
+        batch.origin, static_cast<std::uint32_t>(batch.messages.size()));
+    if (verdict.kind == BatchVerdict::Kind::DUPLICATE)
+        return publish_duplicate(partition, verdict.last, std::move(completion));
+    const Result<Appended> appended = append(partition, batch, verdict);
+    if (!appended.ok()) return completion.complete(appended.error());
+    const MonoTime now = env_.clock.recent();
+    backlog_pace_.on_published(now, appended->bytes, waiters_.count() + batch.messages.size());
+    wait_for_commit(partition,
+                    {std::move(completion), appended->sequence, now + QUORUM_TIMEOUT, false});
+}
+
+// Nothing suspends here, so no other record comes between those of the batch, and the log cannot fail between them.
+Result<Publisher::Appended> Publisher::append(Partition& partition, const BatchRequest& batch,
+                                              const BatchVerdict& verdict) {
+    MORTAR_TRY(admission_.check_room(partition, batch.stored_bytes()));
+    if (term_.check_append) MORTAR_TRY(term_.check_append(partition));
+    MORTAR_TRY(check_order(verdict));
+
+    Record record;
+    record.producer_id = batch.origin.producer_id;
+    record.timestamp_unix_ms = env_.clock.recent_wall_unix_ms();
+    record.leader_epoch = term_.leader_epoch;
+    const std::uint64_t latest_time = partition.latest_time_in(record.leader_epoch);
+    std::uint64_t latest_event = partition.latest_event_time_in(record.leader_epoch);
+    ByteVector extensions;
+    Appended appended;
+    for (std::uint32_t index = 0; index < batch.messages.size(); ++index) {
+        const BatchMessage& message = batch.messages[index];
+        BatchMark mark = message.mark;
+        mark.index = index;
+        mark.is_last = index + 1 == batch.messages.size();
+        if (mark.event_unix_ms > 0)
+            latest_event = std::max(latest_event, static_cast<std::uint64_t>(mark.event_unix_ms));
+        mark.latest_event_unix_ms = latest_event;
+        extensions.clear();
+        append_batch_mark(extensions, mark, record.timestamp_unix_ms);
+        ByteWriter(extensions).bytes(message.extensions);
+        if (record.timestamp_unix_ms < latest_time) append_latest_time(extensions, latest_time);
+        if (record.producer_id != ProducerId(0))
+            record.producer_seq = verdict.first_seq.plus(index);
+        record.key = message.key;
+        record.value = message.value;
+        record.extensions = extensions;
+        const Result<Sequence> sequence = partition.append(record);
+        MORTAR_ASSERT(sequence.ok() || index == 0);
+        if (!sequence.ok())
+            return make_error(ErrorCode::QUORUM_LOST, "the partition's log failed: retry");
+        appended = {*sequence, appended.bytes + record_bytes(record)};
+    }
+    if (term_.pace != nullptr) term_.pace->on_appended(appended.bytes);
+    return appended;
+}
+
+}  // namespace mortar

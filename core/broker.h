@@ -36,7 +36,7 @@ namespace mortar {
 struct BrokerOptions {
     Config config;
     bool is_dev = false;
-    std::size_t connection_count_max = CONNECTION_COUNT_MAX;  // TCP and WebSocket together
+    std::size_t connection_count_max = CONNECTION_COUNT_MAX;  // TCP, WebSocket and Kafka together
     // The storage format of a new cluster. With 1 or 2, it can be rolled back to release 0.1.0 or 0.2.0 until that is raised.
     std::uint16_t initial_format = STORAGE_FORMAT_MAX;
     // Not configuration; the simulator makes them small to reach what is rare.
@@ -61,6 +61,7 @@ struct BrokerOptions {
         Net* websocket = nullptr;
         Net* admin = nullptr;
         Net* peer = nullptr;
+        Net* kafka = nullptr;
     };
     Nets nets{};
     std::function<std::uint64_t()> tls_expires_unix_s = nullptr;
@@ -112,6 +113,7 @@ class Broker : public AdminState {
     Result<void> listen();
     Result<void> recover(Fiber& fiber);
     void build_replica();
+    void build_kafka();
     bool is_restored() const;
     Result<void> build_peer_checks(Fiber& fiber);
     // Of the newest storage format that this node's peer protocol allows. The simulator lowers that to act as an older release.

@@ -1,5 +1,7 @@
 #include "core/fiber/event.h"
 
+#include <deque>
+
 namespace mortar {
 
 Event::Waiter::Waiter(Event& e, Fiber& f) : event(&e), fiber(f), previous(e.last_) {
@@ -28,6 +30,16 @@ Result<void> Event::wait(Fiber& fiber, MonoTime deadline, CancelMode mode) {
     Waiter waiter(*this, fiber);
     const WakeReason reason = fiber.scheduler().park(fiber, deadline, mode);
     if (waiter.notified) return {};
+    if (reason == WakeReason::CANCELLED) return make_error(ErrorCode::CANCELLED);
+    if (reason == WakeReason::DEADLINE) return make_error(ErrorCode::TIMED_OUT);
+    return {};
+}
+
+Result<void> Event::wait_any(Fiber& fiber, std::span<Event* const> events, MonoTime deadline) {
+    std::deque<Waiter> waiters;
+    for (Event* event : events)
+        waiters.emplace_back(*event, fiber);
+    const WakeReason reason = fiber.scheduler().park(fiber, deadline);
     if (reason == WakeReason::CANCELLED) return make_error(ErrorCode::CANCELLED);
     if (reason == WakeReason::DEADLINE) return make_error(ErrorCode::TIMED_OUT);
     return {};

@@ -4,6 +4,8 @@
 // Invariant: notify wakes only fibers that wait now; nothing is remembered.
 #pragma once
 
+#include <span>
+
 #include "core/env/fiber.h"
 
 namespace mortar {
@@ -17,6 +19,8 @@ class Event {
 
     Result<void> wait(Fiber& fiber, MonoTime deadline = NEVER,
                       CancelMode mode = CancelMode::ALLOWED);
+    // Until any of them is notified.
+    static Result<void> wait_any(Fiber& fiber, std::span<Event* const> events, MonoTime deadline);
     void notify_one();  // the one that waits longest
     void notify_all();
 

@@ -44,7 +44,10 @@ struct Config {
     bool direct_io = true;
     bool metrics_enabled = true;
     LogLevel log_level = LogLevel::INFO;
-    std::string listen_ws;  // empty = off
+    std::string listen_ws;        // empty = off
+    std::string listen_kafka;     // empty = off
+    std::string advertise_kafka;  // empty = derived
+    bool kafka_auto_create_topics = true;
     std::string listen_admin = "127.0.0.1:7190";
     std::vector<std::string> ws_origins = {"http://localhost:*", "https://localhost:*",
                                            "http://127.0.0.1:*", "https://127.0.0.1:*"};
@@ -56,6 +59,7 @@ struct Config {
     // off, allow, prefer or require. Empty means require if there is a certificate.
     std::string tls_client;
     std::string tls_ws;
+    std::string tls_kafka;
     std::string tls_admin;
     std::string tls_peer;
     bool admin_requires_token = false;

@@ -247,6 +247,7 @@ Result<Sequence> Partition::append(const Record& record) {
     // Not the maximum: a step from before storage format 3 has no mark, and later marks must not pretend otherwise.
     latest_unix_ms_ = latest_time_of(record);
     latest_event_unix_ms_ = latest_event_time_of(record);
+    if (latest_time_epoch_ != record.leader_epoch) inherited_end_ = Sequence(sequence.value - 1);
     latest_time_epoch_ = record.leader_epoch;
     count_unflushed(log_->unflushed_bytes());
     parts_.listener.on_appended(*this);

@@ -110,6 +110,10 @@ class Partition final : public ReplicatedLog {
     std::uint64_t latest_event_time_in(LeaderEpoch leader_epoch) const {
         return leader_epoch == latest_time_epoch_ ? latest_event_unix_ms_ : 0;
     }
+    // The last record that this node did not append as leader of that epoch.
+    Sequence inherited_end(LeaderEpoch leader_epoch) const {
+        return leader_epoch == latest_time_epoch_ ? inherited_end_ : log_->last_sequence();
+    }
     // Where the batch begins inside which the log ends, unless some of it is known to be committed. No other record may follow it.
     std::optional<Sequence> incomplete_batch() const {
         const std::optional<Sequence> first = windows_.batches().unfinished_from();
@@ -215,6 +219,7 @@ class Partition final : public ReplicatedLog {
     LeaderEpoch latest_time_epoch_;
     std::uint64_t latest_unix_ms_ = 0;
     std::uint64_t latest_event_unix_ms_ = 0;
+    Sequence inherited_end_;
     UncommittedBatches uncommitted_batches_;
     Sequence commit_seq_;     // as told; the log may end before it since it was opened again
     Sequence readable_seen_;  // the highest readable_seq there ever was

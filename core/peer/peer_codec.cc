@@ -357,6 +357,11 @@ void fields(V& v, Of<V, Settings>& m) {
     v.bytes("text", m.text);
 }
 template <class V>
+void fields(V& v, Of<V, Kafka>& m) {
+    v.bytes("address", m.address);
+    v.bytes("call", m.call);
+}
+template <class V>
 void fields(V& v, Of<V, Terms>& m) {
     constexpr std::size_t TERM_BYTES = 3 * sizeof(std::uint64_t) + 1;
     v.value("cluster_id", m.cluster_id);
@@ -526,6 +531,8 @@ std::string_view op_name(Op op) {
             return "STAMPS";
         case Op::SETTINGS:
             return "SETTINGS";
+        case Op::KAFKA:
+            return "KAFKA";
         case Op::TERMS:
             return "TERMS";
         case Op::APPEND:
@@ -592,6 +599,7 @@ MORTAR_PEER_MESSAGE(Refused);
 MORTAR_PEER_MESSAGE(Stamps);
 MORTAR_PEER_MESSAGE(Settings);
 MORTAR_PEER_MESSAGE(Terms);
+MORTAR_PEER_MESSAGE(Kafka);
 MORTAR_PEER_MESSAGE(Append);
 MORTAR_PEER_MESSAGE(Flushed);
 MORTAR_PEER_MESSAGE(LogGap);

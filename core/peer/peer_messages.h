@@ -41,6 +41,8 @@ inline constexpr std::uint16_t PEER_VERSION_OF_STAMPS = 4;
 inline constexpr std::uint16_t PEER_VERSION_OF_REPAIR_STATE = 5;
 // From this version on, TERMS is sent.
 inline constexpr std::uint16_t PEER_VERSION_OF_TERMS = 5;
+// From this version on, KAFKA may be sent.
+inline constexpr std::uint16_t PEER_VERSION_OF_KAFKA = 5;
 // A node that speaks this or a later version can store format 3.
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_3 = 5;
 
@@ -76,6 +78,7 @@ enum class Op : std::uint8_t {
     STAMPS = 26,
     SETTINGS = 27,
     TERMS = 28,
+    KAFKA = 29,
     APPEND = 32,
     FLUSHED = 33,
     LOG_GAP = 34,
@@ -142,6 +145,12 @@ struct Stamps {
 // v4, once on a dialed connection of lane CONTROL: lines of key=value, for the keys that should be equal on all nodes.
 struct Settings {
     ByteSpan text;
+};
+
+// v5, on a dialed connection of lane CONTROL, only from a node with a Kafka listener.
+struct Kafka {
+    ByteSpan address;  // of that listener, once after the handshake; or empty
+    ByteSpan call;     // to the leader, or its response (core/kafka/controller.h); or empty
 };
 
 // An election that was won (core/replica/term_history.h).

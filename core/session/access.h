@@ -36,6 +36,8 @@ class Access {
     Result<void> check(DeclareRequest& request);
     Result<void> check(const QueryRequest& query);
     Result<void> check_administrator(std::string_view action);
+    // name: from the request, so the client knows it.
+    Result<void> require(bool is_allowed, std::string_view action, std::string_view name = {});
 
     // refusal: null if the request succeeded.
     void audit(std::string_view action, std::string_view name, const Error* refusal) const;
@@ -50,8 +52,6 @@ class Access {
     Result<void> check_topic(DeclareRequest& request);
     Result<void> check_group(DeclareRequest& request);
     Result<void> check_describe(const wire::Describe& request);
-    // name: from the request, so the client knows it.
-    Result<void> require(bool is_allowed, std::string_view action, std::string_view name = {});
     // The client has sent only the topic's id.
     Result<void> require(bool is_allowed, std::string_view action, const Topic& topic);
     void log_audit(std::string_view action, std::string_view name, const char* outcome) const;

@@ -26,6 +26,19 @@ struct Serving {
     BackupSource* backups = nullptr;
 };
 
+// A further protocol's state for one term. No call suspends.
+class TermListener {
+  public:
+    // All live until on_term_closed, before which the fibers are cancelled and joined.
+    virtual void on_term_started(Serving& serving, RetentionService& retention, Group& fibers) = 0;
+    // Requests that wait must end now.
+    virtual void on_term_ended() = 0;
+    virtual void on_term_closed() = 0;
+
+  protected:
+    ~TermListener() = default;
+};
+
 class Gate {
   public:
     virtual ~Gate() = default;

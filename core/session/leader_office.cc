@@ -35,6 +35,7 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     publisher_->start(fibers_);
     if (!replica_->is_single())
         fibers_.spawn("produce.pace", [this](Fiber& own) { pace_producers(own); });
+    if (term_listener_ != nullptr) term_listener_->on_term_started(*serving_, *retention_, fibers_);
     ++door_count_;
     door_ = std::shared_ptr<void>(this, [this](void*) {
         --door_count_;
@@ -116,6 +117,7 @@ void LeaderOffice::leave_office() {
     publisher_->end_term();
     retention_->stop();
     delivery_->stop();
+    if (term_listener_ != nullptr) term_listener_->on_term_ended();
 }
 
 void LeaderOffice::close_office(Fiber& fiber) {
@@ -127,6 +129,7 @@ void LeaderOffice::close_office(Fiber& fiber) {
         MORTAR_ASSERT(waited.ok());
     }
     fibers_.cancel_and_join(fiber);
+    if (term_listener_ != nullptr) term_listener_->on_term_closed();
     // The keeper may be at work in it.
     keeper_.release_delivery(fiber);
     delivery_->close(fiber);

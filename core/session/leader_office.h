@@ -35,6 +35,7 @@ class LeaderOffice final : public Office, public Gate {
     ~LeaderOffice() override;
     // Who knows whether this node leads; before the first term.
     void set_replica(ReplicaNode* replica) { replica_ = replica; }
+    void set_term_listener(TermListener* listener) { term_listener_ = listener; }
 
     Result<void> take_office(Fiber& fiber, LeaderEpoch leader_epoch) override;
     void leave_office() override;
@@ -63,6 +64,7 @@ class LeaderOffice final : public Office, public Gate {
     TopicKeeper& keeper_;
     Options options_;
     ReplicaNode* replica_ = nullptr;
+    TermListener* term_listener_ = nullptr;
     std::unique_ptr<ProducePace> pace_;
     std::unique_ptr<DeliveryService> delivery_;
     std::unique_ptr<Publisher> publisher_;

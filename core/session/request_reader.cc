@@ -17,7 +17,7 @@ Result<wire::FrameView> RequestReader::read(Fiber& fiber, wire::ReadLimits limit
     const wire::FrameReader::Head head = frames_.unfinished_head();
     // A smaller frame fits the buffer that every connection may have.
     if (head.frame_bytes > wire::FrameReader::CAPACITY_BYTES_STEADY) {
-        if (wire::Op{head.op} != wire::Op::PUB) return frame;
+        if (wire::Op{head.op} != large_op_) return frame;
         const MonoTime began = clock_.now();
         const Result<void> reserved = reserve(fiber, head.frame_bytes);
         limits.deadline = limits.deadline + (clock_.now() - began);

@@ -23,12 +23,15 @@ inline constexpr Duration FRAME_WAIT_MAX = seconds(8);
 
 class RequestReader {
   public:
+    // large_op: the first byte of the frames that count as a PUB here.
     RequestReader(Conn& conn, const Clock& clock, wire::FrameBudget& budget,
-                  std::shared_ptr<Quota> reserve, std::shared_ptr<Quota> skip_turns = nullptr)
+                  std::shared_ptr<Quota> reserve, std::shared_ptr<Quota> skip_turns = nullptr,
+                  wire::Op large_op = wire::Op::PUB)
         : clock_(clock),
           budget_(budget),
           reserve_(std::move(reserve)),
           skip_turns_(std::move(skip_turns)),
+          large_op_(large_op),
           frames_(conn, clock, budget) {}
     ~RequestReader() { budget_.release(charged_bytes_); }
     RequestReader(const RequestReader&) = delete;
@@ -47,6 +50,7 @@ class RequestReader {
     std::size_t charged_bytes_ = 0;
     std::shared_ptr<Quota> reserve_;
     std::shared_ptr<Quota> skip_turns_;
+    wire::Op large_op_;
     std::optional<Quota::Claim> reserved_;
     wire::FrameReader frames_;
 };

@@ -28,7 +28,7 @@ void SessionServer::serve(Fiber& fiber, Listener& listener) {
     while (true) {
         Result<std::unique_ptr<Conn>> accepted = listener.accept(fiber);
         if (!accepted.ok()) return;
-        if (connections_.size() >= connection_count_max_) {
+        if (is_full()) {
             refuse(std::move(accepted).value(), "the maximum of connections is reached");
         } else if (!context_.env.scheduler.has_room(CONNECTION_FIBERS)) {
             refuse(std::move(accepted).value(),

@@ -34,7 +34,13 @@ class SessionServer {
     void drain(Fiber& fiber);
     // Does not suspend.
     void end_revoked_connections();
-    std::size_t connection_count() const { return connections_.size(); }
+    std::size_t connection_count() const {
+        return connections_.size() + shared_.other_connection_count;
+    }
+    bool is_full() const { return connection_count() >= connection_count_max_; }
+    // For the server of another protocol, which draws on the same memory.
+    const SessionContext& context() const { return context_; }
+    SessionShared& shared() { return shared_; }
     std::vector<ClientStatus> clients(const ClientFilter& filter) const;
     std::uint16_t port() const { return listener_->port(); }
 

@@ -8,6 +8,7 @@
 #include "core/deliver/delivery.h"
 #include "core/fiber/deadline.h"
 #include "core/fiber/group.h"
+#include "core/kafka/server.h"
 #include "core/node/addresses.h"
 #include "core/node/data_folder.h"
 #include "core/node/format_check.h"
@@ -92,10 +93,14 @@ struct BrokerParts {
     CatalogListeners catalog_listeners() {
         return {[this](const Mutation& mutation) {
                     if (trimmer != nullptr) trimmer->on_applied(mutation);
+                    if (kafka_node != nullptr) kafka_node->controller.on_catalog_changed();
                 },
-                [this] {
-                    if (server != nullptr) server->end_revoked_connections();
-                }};
+                [this] { end_revoked_connections(); }};
+    }
+
+    void end_revoked_connections() const {
+        if (server != nullptr) server->end_revoked_connections();
+        if (kafka_server != nullptr) kafka_server->end_revoked_connections();
     }
 
     MemoryBudgets memory;
@@ -103,6 +108,7 @@ struct BrokerParts {
     std::unique_ptr<Listener> peer_listener;        // in a cluster of more than one
     std::unique_ptr<Listener> ws_listener;          // for browsers, when it is on
     std::unique_ptr<web::ConsoleListener> console;  // with admin_console
+    std::unique_ptr<Listener> kafka_listener;       // with listen_kafka
     ClientAuth auth;
     std::unique_ptr<HttpServer> admin;
     std::unique_ptr<DataFolder> folder;
@@ -119,11 +125,14 @@ struct BrokerParts {
     std::unique_ptr<peer::PeerLinks> links;  // in a cluster of more than one
     std::unique_ptr<ForkGuard> forks;        // the same
     std::unique_ptr<ReplicaNode> replica;
-    // Peers' messages pass the guard and then the settings. Both are null on a single node.
+    std::unique_ptr<kafka::Brokers> kafka_brokers;
+    std::unique_ptr<kafka::Node> kafka_node;  // with listen_kafka
+    // Peers' messages pass the guard, the settings and kafka_brokers. These two are null on a single node.
     std::unique_ptr<PeerSettings> settings;
     std::unique_ptr<ImageGuard> guard;
     wire::FrameBudget frame_budget;
     std::unique_ptr<SessionServer> server;
+    std::unique_ptr<kafka::Server> kafka_server;
     Group accepting;
     Group keeping;
     Group maintaining;
@@ -201,6 +210,8 @@ Result<void> Broker::listen() {
             web::WebSocketContext{env_.clock, env_.log, config.ws_origins},
             MORTAR_TRY(listen_on(nets.websocket, config.listen_ws)));
     }
+    if (!config.listen_kafka.empty())
+        parts_->kafka_listener = MORTAR_TRY(listen_on(nets.kafka, config.listen_kafka));
     ConsoleSources console;
     if (config.admin_console) {
         parts_->console = std::make_unique<web::ConsoleListener>(
@@ -228,6 +239,7 @@ Result<void> Broker::recover(Fiber& fiber) {
     if (parts_->folder->features().journal) MORTAR_TRY(parts_->storage.open_journal(fiber));
     if (supported_features().retention) build_maintenance();
     build_replica();
+    build_kafka();
     parts_->auth.metadata = parts_->storage.metadata();
     if (is_cluster() && options_.peer_version_max >= peer::PEER_VERSION_OF_STAMPS)
         MORTAR_TRY(build_peer_checks(fiber));
@@ -359,6 +371,28 @@ void Broker::build_replica() {
     parts.office->set_replica(parts.replica.get());
 }
 
+void Broker::build_kafka() {
+    BrokerParts& parts = *parts_;
+    const Config& config = options_.config;
+    std::string address;
+    if (parts.kafka_listener != nullptr)
+        address = advertised_kafka_address(
+            config, bound_address(config.listen_kafka, parts.kafka_listener->port()));
+    parts.kafka_brokers = std::make_unique<kafka::Brokers>(config.node_id, address,
+                                                           parts.links.get(), *parts.replica);
+    if (parts.kafka_listener == nullptr) return;
+    NodeStorage& storage = parts.storage;
+    // A new leader reads the offsets topic before it serves a group, so it is kept smaller than the ledger.
+    const kafka::Coordinator::Options groups{
+        config.group_members_max, parts.memory.kafka_group_bytes, options_.ledger_bytes_min / 16};
+    parts.kafka_node = std::make_unique<kafka::Node>(
+        kafka::NodeParts{env_, *parts.office, *parts.replica, *storage.metadata(),
+                         *storage.partitions(), *storage.keeper()},
+        config, *storage.promises(), *parts.kafka_brokers, groups);
+    parts.office->set_term_listener(&parts.kafka_node->terms);
+    env_.log.info("kafka", {{"bootstrap", address}});
+}
+
 // The identity file keeps the id that the directory was made with.
 bool Broker::is_restored() const {
     return is_cluster() && peer::is_provisional(parts_->folder->identity().cluster_id);
@@ -366,7 +400,8 @@ bool Broker::is_restored() const {
 
 Result<void> Broker::build_peer_checks(Fiber& fiber) {
     BrokerParts& parts = *parts_;
-    parts.settings = std::make_unique<PeerSettings>(env_.log, options_.config, *parts.replica);
+    parts.settings =
+        std::make_unique<PeerSettings>(env_.log, options_.config, *parts.kafka_brokers);
     ImageGuard::Options guard;
     for (const PeerConfig& peer : options_.config.peers) {
         if (peer.node_id != options_.config.node_id) guard.peers.push_back(peer.node_id);
@@ -431,6 +466,12 @@ Result<void> Broker::serve(Fiber& fiber) {
         parts.accepting.spawn("broker.accept_console",
                               [&parts](Fiber& own) { parts.server->serve(own, *parts.console); });
     }
+    if (parts.kafka_node != nullptr) {
+        parts.kafka_server = std::make_unique<kafka::Server>(*parts.kafka_node, *parts.server);
+        parts.accepting.spawn("broker.accept_kafka", [&parts](Fiber& own) {
+            parts.kafka_server->serve(own, *parts.kafka_listener);
+        });
+    }
     ready_ = true;
     env_.log.info("ready", {{"client", client_address_},
                             {"admin", admin_address_},
@@ -449,11 +490,14 @@ Result<void> Broker::shut_down(Fiber& fiber) {
     if (is_cluster()) stop_playing(fiber);
     if (parts.ws_listener != nullptr) parts.ws_listener->close();
     if (parts.console != nullptr) parts.console->close();
+    if (parts.kafka_listener != nullptr) parts.kafka_listener->close();
     if (parts.server != nullptr) {
         parts.server->stop_accepting();
         parts.accepting.cancel_and_join(fiber);
+        if (parts.kafka_server != nullptr) parts.kafka_server->drain(fiber);
         parts.server->drain(fiber);
     }
+    if (parts.kafka_node != nullptr) parts.kafka_node->controller.stop(fiber);
     stop_playing(fiber);
     parts.maintaining.cancel_and_join(fiber);
     if (parts.storage.keeper() != nullptr) parts.storage.keeper()->stop();
@@ -487,7 +531,7 @@ void Broker::stop_playing(Fiber& fiber) {
 
 void Broker::set_token_digests(std::vector<Sha256Digest> digests) {
     parts_->auth.token_digests = std::move(digests);
-    if (parts_->server != nullptr) parts_->server->end_revoked_connections();
+    parts_->end_revoked_connections();
 }
 
 std::size_t Broker::token_digest_count() const {

@@ -24,6 +24,17 @@ std::string advertised_address(const Config& config, const std::string& bound) {
     return bound;
 }
 
+std::string advertised_kafka_address(const Config& config, const std::string& bound) {
+    if (!config.advertise_kafka.empty()) return config.advertise_kafka;
+    std::string address = bound;
+    for (const PeerConfig& peer : config.peers) {
+        if (peer.node_id == config.node_id && config.peers.size() > 1)
+            address = reached_at(peer.client_addr.empty() ? peer.addr : peer.client_addr, bound);
+    }
+    const Result<ListenAddress> parsed = parse_address(address);
+    return parsed.ok() && !is_wildcard_host(parsed->host) ? address : "";
+}
+
 std::string admin_address_of(const PeerConfig& peer, const std::string& bound) {
     const Result<ListenAddress> listen = parse_address(bound);
     const Result<ListenAddress> node = parse_address(peer.addr);

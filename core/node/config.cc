@@ -265,6 +265,19 @@ void print_listen_ws(JsonWriter& writer, const Config& config) {
     writer.string(config.listen_ws.empty() ? OFF : std::string_view(config.listen_ws));
 }
 
+Result<void> take_listen_kafka(Config& config, const JsonValue& value) {
+    const bool is_off = value.is(Kind::STRING) && value.text == OFF;
+    config.listen_kafka = is_off ? "" : MORTAR_TRY(take_address("listen_kafka", value, false));
+    return {};
+}
+void print_listen_kafka(JsonWriter& writer, const Config& config) {
+    writer.string(config.listen_kafka.empty() ? OFF : std::string_view(config.listen_kafka));
+}
+Result<void> take_advertise_kafka(Config& config, const JsonValue& value) {
+    config.advertise_kafka = MORTAR_TRY(take_address("advertise_kafka", value, true));
+    return {};
+}
+
 bool is_origin(std::string_view text) {
     if (text.size() > ORIGIN_BYTES_MAX) return false;
     const std::size_t scheme = text.find("://");
@@ -491,6 +504,14 @@ constexpr Key KEYS[] = {
                               LEVEL_SCHEMA),
     plain_key<take_listen_ws>("listen_ws", "address for WebSocket clients, or off", print_listen_ws,
                               LISTEN_WS_SCHEMA),
+    plain_key<take_listen_kafka>("listen_kafka", "address for Kafka clients, or off",
+                                 print_listen_kafka, LISTEN_WS_SCHEMA),
+    plain_key<take_advertise_kafka>("advertise_kafka",
+                                    "address at which Kafka clients reach this node; default: "
+                                    "listen_kafka, on this node's host",
+                                    print_text<&Config::advertise_kafka>, ADDRESS_SCHEMA, false),
+    flag_key<&Config::kafka_auto_create_topics>(
+        "kafka_auto_create_topics", "Kafka clients create a topic by using it, true or false"),
     address_key<&Config::listen_admin>("listen_admin", "address of the admin HTTP server"),
     flag_key<&Config::admin_requires_token>("admin_requires_token",
                                             "/stats and /metrics need a token, true or false"),
@@ -512,6 +533,7 @@ constexpr Key KEYS[] = {
         "tls_client",
         "TLS on listen_client: off, allow or require; default with a certificate: require"),
     tls_mode_key<&Config::tls_ws>("tls_ws", "the same for listen_ws"),
+    tls_mode_key<&Config::tls_kafka>("tls_kafka", "the same for listen_kafka"),
     tls_mode_key<&Config::tls_admin>("tls_admin", "the same for listen_admin"),
     tls_mode_key<&Config::tls_peer>(
         "tls_peer", "the same between nodes, where prefer is allow but connects with TLS"),

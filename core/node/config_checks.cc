@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/node/addresses.h"
+
 namespace mortar {
 namespace {
 
@@ -18,6 +20,7 @@ Result<void> check_listeners(const Config& config) {
     const Listener listeners[] = {{"listen_client", config.listen_client},
                                   {"listen_peer", config.listen_peer},
                                   {"listen_ws", config.listen_ws},
+                                  {"listen_kafka", config.listen_kafka},
                                   {"listen_admin", config.listen_admin}};
     for (const Listener& a : listeners) {
         for (const Listener& b : listeners) {
@@ -34,14 +37,20 @@ Result<void> check_listeners(const Config& config) {
                             "\"; allowed: another port, or another specific address");
         }
     }
+    if (!config.listen_kafka.empty() &&
+        advertised_kafka_address(config, config.listen_kafka).empty()) {
+        return conflict(
+            "listen_kafka: \"" + config.listen_kafka +
+            "\" names no host that Kafka clients can be sent to; set advertise_kafka to HOST:PORT");
+    }
     return {};
 }
 
 Result<void> check_tls(const Config& config) {
     if (config.tls_cert_file.empty() != config.tls_key_file.empty())
         return conflict("tls_cert_file and tls_key_file: one is missing; allowed: both or neither");
-    for (const std::string* mode :
-         {&config.tls_client, &config.tls_ws, &config.tls_admin, &config.tls_peer}) {
+    for (const std::string* mode : {&config.tls_client, &config.tls_ws, &config.tls_kafka,
+                                    &config.tls_admin, &config.tls_peer}) {
         if (config.tls_cert_file.empty() && !mode->empty() && *mode != "off")
             return conflict("tls_cert_file is missing, and the TLS mode \"" + *mode +
                             "\" needs it");

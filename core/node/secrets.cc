@@ -83,6 +83,11 @@ Result<std::vector<Sha256Digest>> no_tokens(const Config& config, const std::str
             "admin_console would give all rights to anyone who reaches listen_admin \"" +
             config.listen_admin + "\", because clients need no token; " + advice);
     }
+    if (!config.listen_kafka.empty() && !is_loopback_address(config.listen_kafka)) {
+        return bad_secret("listen_kafka \"" + config.listen_kafka +
+                          "\" can be reached by other machines, but clients need no token; " +
+                          advice);
+    }
     const bool is_private = is_loopback_address(config.listen_client) &&
                             (config.listen_ws.empty() || is_loopback_address(config.listen_ws));
     if (is_private) return std::vector<Sha256Digest>();

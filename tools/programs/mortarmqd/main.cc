@@ -247,6 +247,8 @@ int main(int argc, char** argv) {
                    "picks free ports")
         ->type_name("PORT")
         ->needs(dev);
+    app.add_flag("--kafka", arguments.settings.kafka, "--dev also serves Kafka clients, on PORT+4")
+        ->needs(dev);
     app.add_option("--initial-format", arguments.initial_format,
                    "storage format of a new cluster (default: 3); 2 allows a rollback to 0.2.0, "
                    "and 1 to 0.1.0")

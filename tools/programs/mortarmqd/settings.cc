@@ -71,15 +71,17 @@ Result<std::vector<ConfigOverride>> dev_listeners(const SettingsArguments& argum
         return bad_setting(
             fmt::format("--host: '{}' is not a host name or an IP address without a port", host));
     }
-    constexpr std::uint64_t PORT_MAX = 65536 - DEV_LISTENERS.size();
+    std::vector<const char*> keys(DEV_LISTENERS.begin(), DEV_LISTENERS.end());
+    if (arguments.kafka) keys.push_back("listen_kafka");
+    const std::uint64_t port_max = 65536 - keys.size();
     const Result<std::uint64_t> first =
         arguments.port.empty() ? std::uint64_t{standard.port} : parse_whole_number(arguments.port);
-    if (!first.ok() || *first > PORT_MAX) {
+    if (!first.ok() || *first > port_max) {
         return bad_setting(
-            fmt::format("--port: '{}' is not a number from 0 to {}", arguments.port, PORT_MAX));
+            fmt::format("--port: '{}' is not a number from 0 to {}", arguments.port, port_max));
     }
     std::vector<ConfigOverride> listeners;
-    for (const char* key : DEV_LISTENERS) {
+    for (const char* key : keys) {
         const std::uint64_t port = *first == 0 ? 0 : *first + listeners.size();
         listeners.push_back({"--dev", key, fmt::format("{}:{}", host, port)});
     }

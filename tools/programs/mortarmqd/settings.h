@@ -17,6 +17,7 @@ struct SettingsArguments {
     std::string data_dir;
     std::string host;
     std::string port;
+    bool kafka = false;
 };
 
 class Settings {

@@ -85,6 +85,7 @@ void TlsPorts::install(BrokerOptions& options) {
     options.nets.client =
         add(config.tls_client, {.name = "client", .plain_refusal = client_refusal()});
     options.nets.websocket = add(config.tls_ws, {.name = "ws", .plain_refusal = http_refusal()});
+    options.nets.kafka = add(config.tls_kafka, {.name = "kafka"});
     options.nets.admin = add(config.tls_admin, {.name = "admin", .plain_refusal = http_refusal()});
     options.nets.peer =
         add(config.tls_peer, {.name = "peer", .client_hosts = other_nodes_hosts(config)});

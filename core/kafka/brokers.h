@@ -1,0 +1,45 @@
+// Brokers knows the Kafka addresses of the nodes that are up, which tell them to each other. It also carries the calls of the
+// Controller. It stands between the peer links and the handler of all other messages.
+// Suspends: nothing of its own.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+
+#include "core/node/config.h"
+#include "core/peer/peer_channel.h"
+
+namespace mortar::kafka {
+
+class Brokers final : public peer::PeerHandler {
+  public:
+    struct Entry {
+        ListenAddress address;
+        const peer::PeerChannel* told_on = nullptr;
+    };
+
+    // address: this node's; empty if it has no Kafka listener. roster: null on a single node.
+    Brokers(NodeId self, std::string address, const peer::PeerRoster* roster,
+            peer::PeerHandler& next);
+
+    const std::map<NodeId, Entry>& live() const { return live_; }
+    // False if that node cannot be reached now. What was sent may still be lost.
+    bool send_call(NodeId node, ByteSpan call) const;
+    using OnCall = std::function<Result<void>(NodeId from, ByteSpan call)>;
+    void set_on_call(OnCall on_call) { on_call_ = std::move(on_call); }
+
+    void on_channel_up(peer::PeerChannel& channel) override;
+    void on_channel_down(peer::PeerChannel& channel) override;
+    Result<void> on_frame(Fiber& fiber, peer::PeerChannel& channel, peer::Op op,
+                          ByteSpan payload) override;
+
+  private:
+    std::string address_;
+    const peer::PeerRoster* roster_;
+    peer::PeerHandler& next_;
+    std::map<NodeId, Entry> live_;
+    OnCall on_call_;
+};
+
+}  // namespace mortar::kafka

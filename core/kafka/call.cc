@@ -1,0 +1,70 @@
+#include "core/kafka/call.h"
+
+#include <array>
+
+#include "core/kafka/topic_names.h"
+
+namespace mortar::kafka {
+
+bool Call::has_right(Right right, std::string_view native_name) const {
+    const Permissions* permissions = access.permissions();
+    if (permissions == nullptr) return true;
+    switch (right) {
+        case Right::SEE:
+            return permissions->may_see(native_name);
+        case Right::PUBLISH:
+            return permissions->may_publish(native_name);
+        case Right::CONSUME:
+            return permissions->may_consume(native_name);
+        case Right::ADMINISTER:
+            return permissions->may_administer(native_name);
+    }
+    MORTAR_UNREACHABLE();
+}
+
+bool Call::require(Right right, std::string_view native_name) const {
+    constexpr std::array ACTIONS = {"see topic", "publish to", "consume", "administer topic"};
+    return access
+        .require(has_right(right, native_name), ACTIONS.at(static_cast<std::size_t>(right)),
+                 native_name)
+        .ok();
+}
+
+bool Call::has_group_right(Right right, std::string_view group) const {
+    const Permissions* permissions = access.permissions();
+    if (permissions == nullptr || (right == Right::SEE && permissions->monitor)) return true;
+    return permissions->covers_group(group) &&
+           (!permissions->consume.empty() || !permissions->administer.empty());
+}
+
+FoundTopic Call::find_topic(std::string_view name, Right right) const {
+    std::optional<std::string> native = native_topic_name(name);
+    if (!native) return {Code::UNKNOWN_TOPIC_OR_PARTITION};
+    if (!require(right, *native)) return {Code::TOPIC_AUTHORIZATION_FAILED, std::move(*native)};
+    const Topic* topic = node.catalog().find_topic(*native);
+    if (topic == nullptr) return {Code::UNKNOWN_TOPIC_OR_PARTITION, std::move(*native)};
+    return {Code::NONE, std::move(*native), topic->topic_id, topic->partition_count,
+            topic->created_by};
+}
+
+FoundTopic Call::find_topic(const Result<std::shared_ptr<Term>>& term, std::string_view name,
+                            Right right) const {
+    return term.ok() ? find_topic(name, right) : FoundTopic{partition_code(term.error())};
+}
+
+Call::OpenedGroup Call::open_coordinator(OffsetLog::Use use) const {
+    const Result<std::shared_ptr<Term>> term = node.terms.enter();
+    if (!term.ok()) return {coordinator_code(term.error())};
+    Coordinator& coordinator = (*term)->coordinator;
+    const Code code = coordinator.open(fiber, use);
+    if (code != Code::NONE) return {code};
+    return {code, {*term, &coordinator}};
+}
+
+Call::OpenedGroup Call::open_group(std::string_view group, Right right, OffsetLog::Use use) const {
+    if (!access.require(has_group_right(right, group), "use group", group).ok())
+        return {Code::GROUP_AUTHORIZATION_FAILED};
+    return open_coordinator(use);
+}
+
+}  // namespace mortar::kafka

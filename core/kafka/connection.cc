@@ -1,0 +1,177 @@
+#include "core/kafka/connection.h"
+
+#include "core/fiber/deadline.h"
+#include "core/kafka/call.h"
+#include "core/session/connection.h"
+#include "core/session/limits.h"
+#include "core/session/request_reader.h"
+
+namespace mortar::kafka {
+namespace {
+
+// As in Kafka. Clients close an idle connection earlier, or expect this.
+constexpr Duration IDLE_TIMEOUT = seconds(600);
+// Both protocols put a 32-bit length before each frame. Where the native op is, every API key has its zero high byte.
+constexpr wire::Op FIRST_REQUEST_BYTE{0};
+
+template <class Body>
+concept NeedsLogin = requires(Call& call, const Body& body) {
+    serve(call, body);
+};
+
+}  // namespace
+
+Connection::Connection(Node& node, const SessionContext& context, SessionShared& shared,
+                       RefusalLog& log, std::unique_ptr<Conn> conn)
+    : node_(node),
+      context_(context),
+      shared_(shared),
+      log_(log),
+      conn_(std::move(conn)),
+      peer_(conn_->peer_address()),
+      login_(node, context.auth, peer_),
+      login_deadline_(deadline_after(node.env.clock, wire::CONNECT_TIMEOUT)),
+      outbox_(&shared.outbox_budget),
+      responses_(outbox_),
+      reading_(node.env.scheduler) {}
+
+void Connection::run(Fiber& fiber) {
+    reading_.spawn("kafka.read", [this](Fiber& reader) { run_reader(reader); });
+    const Result<void> written = write_responses(fiber);
+    if (written.is(ErrorCode::TIMED_OUT)) node_.env.log.warn("slow_consumer", {{"peer", peer_}});
+    outbox_.finish();
+    reading_.cancel_and_join(fiber);
+    if (written.ok()) linger(fiber, *conn_, node_.env.clock);
+    conn_->close();
+}
+
+void Connection::stop() {
+    is_stopped_ = true;
+    reading_.cancel_all();
+}
+
+void Connection::abort() {
+    stop();
+    conn_->close();
+    outbox_.finish();
+}
+
+void Connection::end_if_revoked() {
+    if (outbox_.is_finished() || !login_.is_revoked()) return;
+    log_.warn("kafka_connection_closed", peer_, "its token was revoked");
+    abort();
+}
+
+void Connection::run_reader(Fiber& fiber) {
+    const Result<void> ended = read_requests(fiber);
+    if (!ended.ok() && !is_stopped_ && !ended.is(ErrorCode::CANCELLED) &&
+        !ended.is(ErrorCode::CONNECTION_CLOSED))
+        log_.warn("kafka_connection_closed", peer_, ended.error().detail);
+    const MonoTime deadline = deadline_after(node_.env.clock, CLOSE_TIMEOUT);
+    while (responses_.waiting_count() > 0 && !outbox_.is_finished()) {
+        if (!responses_.advanced().wait(fiber, deadline, CancelMode::DEFERRED).ok()) break;
+    }
+    outbox_.finish();
+}
+
+Result<void> Connection::read_requests(Fiber& fiber) {
+    const Clock& clock = node_.env.clock;
+    RequestReader reader(*conn_, clock, context_.frame_budget, context_.frame_reserve,
+                         shared_.skip_turns, FIRST_REQUEST_BYTE);
+    while (!is_stopped_ && !fiber.is_cancelled()) {
+        MORTAR_TRY(wait_for_room(fiber));
+        const bool is_known = login_.is_authenticated();
+        const Result<wire::FrameView> frame = reader.read(
+            fiber, is_known ? wire::ReadLimits{wire::MAX_FRAME_LEN, clock.recent() + IDLE_TIMEOUT}
+                            : wire::ReadLimits{wire::PRE_CONNECT_FRAME_LEN_MAX, login_deadline_});
+        if (frame.is(ErrorCode::TIMED_OUT) && is_known && !reader.frames().in_mid_frame()) break;
+        if (!frame.ok()) return frame.error();
+        MORTAR_TRY(handle(fiber, {frame->payload.data() - 1, frame->payload.size() + 1}));
+        reader.release();
+        node_.env.scheduler.yield_if_due(fiber);
+    }
+    return {};
+}
+
+Result<void> Connection::wait_for_room(Fiber& fiber) {
+    while (responses_.waiting_count() >= UNANSWERED_COUNT_MAX ||
+           responses_.request_bytes() >= UNANSWERED_BYTES_MAX)
+        MORTAR_TRY(responses_.advanced().wait(fiber));
+    while (!outbox_.has_room(OutboxBudget::SHARE_BYTES))
+        MORTAR_TRY(
+            outbox_.drained().wait(fiber, login_.is_authenticated() ? NEVER : login_deadline_));
+    return {};
+}
+
+Result<void> Connection::handle(Fiber& fiber, ByteSpan frame) {
+    if (login_.expects_bare_message()) {
+        MORTAR_TRY(login_.on_message(fiber, frame));
+        responses_.open(0)->release();
+        return {};
+    }
+    const Request request = MORTAR_TRY(decode_request(frame));
+    if (!std::holds_alternative<ProduceRequest>(request.body)) {
+        while (responses_.waiting_count() > 0)
+            MORTAR_TRY(responses_.advanced().wait(fiber));
+    } else if (ProducePace& pace = node_.gate.pace(); pace.held_until() > MonoTime{}) {
+        (void)pace.released().wait(fiber, pace.held_until());
+    }
+    if (is_stopped_) return {};
+    const std::shared_ptr<Response> response = responses_.open(frame.size());
+    Writer(response->tail()).i32(request.correlation_id);
+    Result<void> served = dispatch(fiber, request, response);
+    if (!served.ok() && !served.is(ErrorCode::AUTH_FAILED)) response->suppress();
+    response->release();
+    return served;
+}
+
+Result<void> Connection::dispatch(Fiber& fiber, const Request& request,
+                                  const std::shared_ptr<Response>& response) {
+    Writer out(response->tail());
+    if (std::holds_alternative<ApiVersionsRequest>(request.body)) {
+        write_api_versions(out, request.version);
+        return {};
+    }
+    if (const auto* handshake = std::get_if<SaslHandshakeRequest>(&request.body))
+        return login_.on_handshake(out, request.version, handshake->mechanism);
+    if (const auto* sasl = std::get_if<SaslAuthenticateRequest>(&request.body))
+        return login_.on_authenticate(fiber, out, request.version, sasl->message);
+    Access& access = *MORTAR_TRY(login_.access(request.client_id));
+    const std::string_view host = std::string_view(peer_).substr(0, peer_.rfind(':'));
+    Call call{fiber, node_,    access, shared_.outbox_budget, request.version, request.client_id,
+              host,  response, out};
+    std::visit(
+        [&call]<class Body>(const Body& body) {
+            if constexpr (NeedsLogin<Body>) serve(call, body);
+        },
+        request.body);
+    if (!call.refusal.empty()) log_.warn("kafka_batch_refused", peer_, call.refusal);
+    if (call.close_reason.empty()) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT, call.close_reason);
+}
+
+Result<void> Connection::write_responses(Fiber& fiber) {
+    while (!outbox_.is_empty() || !outbox_.is_finished())
+        MORTAR_TRY(outbox_.is_empty() ? outbox_.ready().wait(fiber)
+                                      : write_parts(fiber, outbox_.take()));
+    return {};
+}
+
+Result<void> Connection::write_parts(Fiber& fiber, std::vector<Outbox::Part> parts) {
+    std::vector<ByteSpan> views(parts.size());
+    std::ranges::transform(parts, views.begin(), &Outbox::Part::view);
+    for (std::size_t first = 0; first < views.size();) {
+        std::size_t written = MORTAR_TRY(conn_->write_some(
+            fiber, std::span(views).subspan(first, std::min(views.size() - first, WRITE_PARTS_MAX)),
+            deadline_after(node_.env.clock, SLOW_CONSUMER_TIMEOUT)));
+        outbox_.done_writing(written);
+        for (; first < views.size() && written >= views[first].size(); ++first) {
+            written -= views[first].size();
+            parts[first] = {};
+        }
+        if (written > 0) views[first] = views[first].subspan(written);
+    }
+    return {};
+}
+
+}  // namespace mortar::kafka

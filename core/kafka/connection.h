@@ -1,0 +1,49 @@
+// Connection serves one Kafka client. One fiber reads and serves its requests in order, and another writes the responses.
+// Shape:    Produce requests overlap, so that they share syncs. Any other request starts when all before it have completed.
+// Errors:   what the protocol has no code for closes the connection after the earlier responses, and the cause is logged.
+// Suspends: run, until the connection is closed.
+#pragma once
+
+#include "core/kafka/login.h"
+#include "core/kafka/refusal_log.h"
+#include "core/kafka/response_queue.h"
+#include "core/session/dispatch.h"
+
+namespace mortar::kafka {
+
+class Connection {
+  public:
+    Connection(Node& node, const SessionContext& context, SessionShared& shared, RefusalLog& log,
+               std::unique_ptr<Conn> conn);
+
+    void run(Fiber& fiber);
+    // Reads no further, and closes after the outstanding responses.
+    void stop();
+    void abort();
+    void end_if_revoked();
+
+  private:
+    void run_reader(Fiber& fiber);
+    Result<void> read_requests(Fiber& fiber);
+    Result<void> wait_for_room(Fiber& fiber);
+    Result<void> handle(Fiber& fiber, ByteSpan frame);
+    Result<void> dispatch(Fiber& fiber, const Request& request,
+                          const std::shared_ptr<Response>& response);
+    Result<void> write_responses(Fiber& fiber);
+    Result<void> write_parts(Fiber& fiber, std::vector<Outbox::Part> parts);
+
+    Node& node_;
+    const SessionContext& context_;
+    SessionShared& shared_;
+    RefusalLog& log_;
+    std::unique_ptr<Conn> conn_;
+    std::string peer_;
+    Login login_;
+    MonoTime login_deadline_;
+    Outbox outbox_;
+    ResponseQueue responses_;
+    Group reading_;
+    bool is_stopped_ = false;
+};
+
+}  // namespace mortar::kafka

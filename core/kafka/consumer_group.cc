@@ -1,0 +1,401 @@
+#include "core/kafka/consumer_group.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+namespace mortar::kafka {
+namespace {
+
+constexpr std::size_t PROMISED_ID_MEMORY_BYTES = 128;
+
+Ticket<JoinResult> refuse_join(Code code, std::string_view member_id) {
+    return Ticket<JoinResult>::decided({code, std::string(member_id)});
+}
+
+std::vector<Member::Protocol> protocols_of(const JoinGroupRequest& request) {
+    std::vector<Member::Protocol> protocols;
+    protocols.reserve(request.protocols.size());
+    for (const NamedBytes& each : request.protocols)
+        protocols.push_back({std::string(each.name), {each.bytes.begin(), each.bytes.end()}});
+    return protocols;
+}
+
+void update_member(Member& member, const JoinGroupRequest& request,
+                   const ConsumerGroup::Joiner& joiner, MonoTime now) {
+    member.client_id = joiner.client_id;
+    member.host = joiner.host;
+    member.session_timeout = milliseconds(request.session_timeout_ms);
+    member.rebalance_timeout = milliseconds(std::max(request.rebalance_timeout_ms, 0));
+    member.protocols = protocols_of(request);
+    member.heard_at = now;
+}
+
+template <class T>
+void respond(std::optional<Ticket<T>>& waiting, const T& result) {
+    if (waiting) std::exchange(waiting, std::nullopt)->decide(result);
+}
+
+void fail_requests(Member& member, const std::string& member_id, Code code) {
+    respond(member.joining, {code, member_id});
+    respond(member.syncing, {code});
+}
+
+MonoTime expiry_of(const Member& member) {
+    return member.joining || member.syncing ? NEVER : member.heard_at + member.session_timeout;
+}
+
+}  // namespace
+
+ConsumerGroup::ConsumerGroup(Membership stored, std::size_t member_count_max, MonoTime now)
+    : membership_(std::move(stored)),
+      state_(membership_.members.empty() ? State::EMPTY : State::STABLE),
+      member_count_max_(member_count_max) {
+    for (auto& [member_id, member] : membership_.members)
+        member.heard_at = now;
+}
+
+// --- joining
+
+Ticket<JoinResult> ConsumerGroup::join(const JoinGroupRequest& request, const Joiner& joiner,
+                                       MonoTime now) {
+    const MemberName& name = request.member;
+    const auto instance = name.member_id.empty() && name.instance_id
+                              ? find_instance(*name.instance_id)
+                              : membership_.members.cend();
+    const bool replaces = instance != membership_.members.end();
+    const Code refusal = check_joiner(request, replaces ? instance->first : name.member_id);
+    if (refusal != Code::NONE) return refuse_join(refusal, name.member_id);
+    if (replaces) return replace_instance(std::string(instance->first), request, joiner, now);
+    if (name.member_id.empty() || promised_ids_.contains(name.member_id))
+        return join_new(request, joiner, now);
+    return join_again(request, joiner, now);
+}
+
+// replaced_id: of the member whose state the request replaces, if there is one.
+Code ConsumerGroup::check_joiner(const JoinGroupRequest& request,
+                                 std::string_view replaced_id) const {
+    const Members& members = membership_.members;
+    const auto is_shared = [&](const NamedBytes& protocol) {
+        return std::ranges::all_of(members, [&](const auto& each) {
+            return each.second.find_protocol(protocol.name) != nullptr;
+        });
+    };
+    if (request.protocol_type.empty() || request.protocols.size() > MEMBER_PROTOCOL_COUNT_MAX ||
+        (!members.empty() && request.protocol_type != membership_.protocol_type) ||
+        std::ranges::none_of(request.protocols, is_shared))
+        return Code::INCONSISTENT_GROUP_PROTOCOL;
+    const auto replaced = members.find(replaced_id);
+    const bool is_known = replaced != members.end() || promised_ids_.contains(replaced_id);
+    std::size_t bytes =
+        size_bytes() - (replaced == members.end() ? 0 : replaced->second.size_bytes());
+    for (const NamedBytes& protocol : request.protocols)
+        bytes += protocol.name.size() + protocol.bytes.size();
+    const bool is_full = !is_known && members.size() + promised_ids_.size() >= member_count_max_;
+    return is_full || bytes > GROUP_BYTES_MAX ? Code::GROUP_MAX_SIZE_REACHED : Code::NONE;
+}
+
+Ticket<JoinResult> ConsumerGroup::join_new(const JoinGroupRequest& request, const Joiner& joiner,
+                                           MonoTime now) {
+    const MemberName& name = request.member;
+    if (name.member_id.empty() && !name.instance_id && joiner.takes_id_first) {
+        promised_ids_[joiner.new_member_id] = now + milliseconds(request.session_timeout_ms);
+        return refuse_join(Code::MEMBER_ID_REQUIRED, joiner.new_member_id);
+    }
+    if (name.instance_id && !name.member_id.empty())
+        return refuse_join(Code::UNKNOWN_MEMBER_ID, name.member_id);
+    const std::string member_id(name.member_id.empty() ? joiner.new_member_id : name.member_id);
+    promised_ids_.erase(member_id);
+    if (membership_.members.empty()) {
+        membership_.protocol_type = request.protocol_type;
+        membership_.leader_id = member_id;
+    }
+    Member& member = membership_.members[member_id];
+    member.instance_id = name.instance_id;
+    update_member(member, request, joiner, now);
+    return await_rebalance(member, now);
+}
+
+Ticket<JoinResult> ConsumerGroup::join_again(const JoinGroupRequest& request, const Joiner& joiner,
+                                             MonoTime now) {
+    const Code known = check_member(request.member);
+    if (known != Code::NONE) return refuse_join(known, request.member.member_id);
+    auto& [member_id, member] = *membership_.members.find(request.member.member_id);
+    const bool is_unchanged = member.protocols == protocols_of(request);
+    update_member(member, request, joiner, now);
+    // It may have missed the response. A leader that joins a stable group wants to assign again.
+    const bool repeats = state_ == State::COMPLETING ||
+                         (state_ == State::STABLE && member_id != membership_.leader_id);
+    if (is_unchanged && repeats) return Ticket<JoinResult>::decided(join_result(member_id));
+    return await_rebalance(member, now);
+}
+
+// A static member has restarted. It gets a new id, which fences its previous process, and keeps its assignment.
+Ticket<JoinResult> ConsumerGroup::replace_instance(const std::string& old_id,
+                                                   const JoinGroupRequest& request,
+                                                   const Joiner& joiner, MonoTime now) {
+    Members::node_type node = membership_.members.extract(old_id);
+    fail_requests(node.mapped(), old_id, Code::FENCED_INSTANCE_ID);
+    node.key() = joiner.new_member_id;
+    Member& member = membership_.members.insert(std::move(node)).position->second;
+    update_member(member, request, joiner, now);
+    const std::string old_leader_id = membership_.leader_id;
+    if (old_leader_id == old_id) membership_.leader_id = joiner.new_member_id;
+    if (state_ != State::STABLE || choose_protocol() != membership_.protocol)
+        return await_rebalance(member, now);
+    is_unsaved_ = true;
+    // With the previous leader's id, it does not compute an assignment that nobody would get.
+    return Ticket<JoinResult>::decided({Code::NONE, joiner.new_member_id, membership_.generation,
+                                        membership_.protocol, old_leader_id});
+}
+
+Ticket<JoinResult> ConsumerGroup::await_rebalance(Member& member, MonoTime now) {
+    respond(member.joining, {Code::REBALANCE_IN_PROGRESS});
+    Ticket<JoinResult> ticket = member.joining.emplace();
+    start_rebalance(now);
+    return ticket;
+}
+
+JoinResult ConsumerGroup::join_result(const std::string& member_id) const {
+    JoinResult result{Code::NONE, member_id, membership_.generation, membership_.protocol,
+                      membership_.leader_id};
+    if (member_id != membership_.leader_id) return result;
+    for (const auto& [id, member] : membership_.members) {
+        const ByteSpan metadata = member.metadata_for(membership_.protocol);
+        result.members.push_back({id, member.instance_id, {metadata.begin(), metadata.end()}});
+    }
+    return result;
+}
+
+// Each member votes for the first of its protocols that all support.
+std::string ConsumerGroup::choose_protocol() const {
+    const Members& members = membership_.members;
+    std::map<std::string_view, std::size_t> votes;
+    for (const Member::Protocol& protocol : members.begin()->second.protocols) {
+        if (std::ranges::all_of(members, [&protocol](const auto& each) {
+                return each.second.find_protocol(protocol.name) != nullptr;
+            }))
+            votes[protocol.name] = 0;
+    }
+    for (const auto& [member_id, member] : members) {
+        const auto first = std::ranges::find_if(
+            member.protocols, [&votes](const auto& each) { return votes.contains(each.name); });
+        if (first != member.protocols.end()) ++votes[first->name];
+    }
+    const auto most =
+        std::ranges::max_element(votes, {}, [](const auto& each) { return each.second; });
+    return most == votes.end() ? "" : std::string(most->first);
+}
+
+// --- rebalancing
+
+MonoTime ConsumerGroup::rebalance_deadline(MonoTime now) const {
+    Duration longest;
+    for (const auto& [member_id, member] : membership_.members)
+        longest = std::max(longest, member.rebalance_timeout);
+    return now + std::max(longest, seconds(1));
+}
+
+void ConsumerGroup::start_rebalance(MonoTime now) {
+    if (state_ != State::PREPARING) {
+        state_ = State::PREPARING;
+        phase_deadline_ = rebalance_deadline(now);
+        for (auto& [member_id, member] : membership_.members) {
+            if (member.syncing) member.heard_at = now;
+            respond(member.syncing, {Code::REBALANCE_IN_PROGRESS});
+        }
+    }
+    try_to_complete_join(now);
+}
+
+void ConsumerGroup::try_to_complete_join(MonoTime now) {
+    if (state_ != State::PREPARING) return;
+    const auto has_joined = [](const auto& each) { return each.second.joining.has_value(); };
+    const bool have_all =
+        promised_ids_.empty() && std::ranges::all_of(membership_.members, has_joined);
+    if (!have_all && now < phase_deadline_) return;
+    // A static member keeps its partitions until its session ends.
+    remove_members([](const Member& member) { return !member.joining && !member.instance_id; });
+    const auto leader = membership_.members.find(membership_.leader_id);
+    if (!membership_.members.empty() &&
+        (leader == membership_.members.end() || !has_joined(*leader))) {
+        const auto joined = std::ranges::find_if(membership_.members, has_joined);
+        if (joined == membership_.members.end()) {
+            phase_deadline_ = rebalance_deadline(now);
+            return;
+        }
+        membership_.leader_id = joined->first;
+    }
+    start_generation(now);
+}
+
+void ConsumerGroup::start_generation(MonoTime now) {
+    membership_.generation = membership_.generation == INT32_MAX ? 1 : membership_.generation + 1;
+    has_assignment_ = false;
+    if (membership_.members.empty()) {
+        state_ = State::EMPTY;
+        phase_deadline_ = NEVER;
+        membership_.protocol.clear();
+        membership_.leader_id.clear();
+        is_unsaved_ = true;
+        return;
+    }
+    state_ = State::COMPLETING;
+    phase_deadline_ = rebalance_deadline(now);
+    membership_.protocol = choose_protocol();
+    for (auto& [member_id, member] : membership_.members) {
+        member.assignment.clear();
+        if (!member.joining) continue;
+        member.heard_at = now;
+        respond(member.joining, join_result(member_id));
+    }
+}
+
+Ticket<SyncResult> ConsumerGroup::sync(const SyncGroupRequest& request, MonoTime now) {
+    const Code refusal = heartbeat(request.claim, now);
+    if (refusal != Code::NONE) return Ticket<SyncResult>::decided({refusal});
+    auto& [member_id, member] = *membership_.members.find(request.claim.member.member_id);
+    if (state_ == State::STABLE)
+        return Ticket<SyncResult>::decided({Code::NONE, member.assignment});
+    if (member_id == membership_.leader_id && !has_assignment_) {
+        std::size_t bytes = size_bytes();
+        for (const NamedBytes& assignment : request.assignments)
+            bytes += assignment.bytes.size();
+        if (bytes > GROUP_BYTES_MAX)
+            return Ticket<SyncResult>::decided({Code::GROUP_MAX_SIZE_REACHED});
+        for (const NamedBytes& assignment : request.assignments) {
+            const auto assignee = membership_.members.find(assignment.name);
+            if (assignee != membership_.members.end())
+                assignee->second.assignment.assign(assignment.bytes.begin(),
+                                                   assignment.bytes.end());
+        }
+        has_assignment_ = is_unsaved_ = true;
+    }
+    respond(member.syncing, {Code::REBALANCE_IN_PROGRESS});
+    return member.syncing.emplace();
+}
+
+void ConsumerGroup::on_saved(std::int32_t generation, Code code, MonoTime now) {
+    if (state_ != State::COMPLETING || generation != membership_.generation || !has_assignment_)
+        return;
+    for (auto& [member_id, member] : membership_.members) {
+        if (member.syncing) member.heard_at = now;
+        respond(member.syncing, {code, code == Code::NONE ? member.assignment : ByteVector()});
+    }
+    if (code != Code::NONE) return start_rebalance(now);
+    state_ = State::STABLE;
+    phase_deadline_ = NEVER;
+}
+
+// --- members
+
+ConsumerGroup::Members::const_iterator ConsumerGroup::find_instance(
+    std::string_view instance_id) const {
+    return std::ranges::find_if(membership_.members, [instance_id](const auto& each) {
+        return each.second.instance_id == instance_id;
+    });
+}
+
+Code ConsumerGroup::check_member(const MemberName& name) const {
+    const auto found = membership_.members.find(name.member_id);
+    const bool is_known = found != membership_.members.end();
+    if (is_known && (!name.instance_id || found->second.instance_id == name.instance_id))
+        return Code::NONE;
+    const bool is_replaced =
+        name.instance_id && find_instance(*name.instance_id) != membership_.members.end();
+    return is_replaced ? Code::FENCED_INSTANCE_ID : Code::UNKNOWN_MEMBER_ID;
+}
+
+Code ConsumerGroup::check_claim(const MemberClaim& claim) const {
+    const Code known = check_member(claim.member);
+    if (known != Code::NONE) return known;
+    return claim.generation == membership_.generation ? Code::NONE : Code::ILLEGAL_GENERATION;
+}
+
+Code ConsumerGroup::heartbeat(const MemberClaim& claim, MonoTime now) {
+    const Code refusal = check_claim(claim);
+    if (refusal != Code::NONE) return refusal;
+    membership_.members.find(claim.member.member_id)->second.heard_at = now;
+    return state_ == State::PREPARING ? Code::REBALANCE_IN_PROGRESS : Code::NONE;
+}
+
+Code ConsumerGroup::check_commit(const MemberClaim& claim, MonoTime now) {
+    // A client that assigns partitions itself, or an administrator.
+    if (claim.generation < 0 && state_ == State::EMPTY) return Code::NONE;
+    const Code refusal = heartbeat(claim, now);
+    // Members commit what they have processed before they join again.
+    if (refusal != Code::NONE && refusal != Code::REBALANCE_IN_PROGRESS) return refusal;
+    return state_ == State::COMPLETING ? Code::REBALANCE_IN_PROGRESS : Code::NONE;
+}
+
+Code ConsumerGroup::leave(const MemberName& name, MonoTime now) {
+    if (const auto promised = promised_ids_.find(name.member_id); promised != promised_ids_.end()) {
+        promised_ids_.erase(promised);
+        try_to_complete_join(now);
+        return Code::NONE;
+    }
+    // An administrator names only the instance.
+    const bool is_by_instance = name.member_id.empty() && name.instance_id;
+    const Code known = is_by_instance ? Code::NONE : check_member(name);
+    if (known != Code::NONE) return known;
+    const auto found = is_by_instance ? find_instance(*name.instance_id)
+                                      : std::as_const(membership_.members).find(name.member_id);
+    if (found == membership_.members.end()) return Code::UNKNOWN_MEMBER_ID;
+    remove_members([leaving = &found->second](const Member& each) { return &each == leaving; });
+    start_rebalance(now);
+    return Code::NONE;
+}
+
+template <class Predicate>
+bool ConsumerGroup::remove_members(const Predicate& is_gone) {
+    const std::size_t count = membership_.members.size();
+    for (auto at = membership_.members.begin(); at != membership_.members.end();) {
+        if (!is_gone(at->second)) {
+            ++at;
+            continue;
+        }
+        fail_requests(at->second, at->first, Code::UNKNOWN_MEMBER_ID);
+        at = membership_.members.erase(at);
+    }
+    return membership_.members.size() < count;
+}
+
+MonoTime ConsumerGroup::next_deadline() const {
+    MonoTime next = phase_deadline_;
+    for (const auto& [member_id, member] : membership_.members)
+        next = std::min(next, expiry_of(member));
+    for (const auto& [member_id, lapses_at] : promised_ids_)
+        next = std::min(next, lapses_at);
+    return next;
+}
+
+void ConsumerGroup::on_deadline(MonoTime now) {
+    std::erase_if(promised_ids_, [now](const auto& each) { return each.second <= now; });
+    const bool is_sync_late = state_ == State::COMPLETING && phase_deadline_ <= now;
+    const bool has_removed = remove_members([&](const Member& member) {
+        return expiry_of(member) <= now || (is_sync_late && !member.syncing);
+    });
+    if (has_removed || is_sync_late) return start_rebalance(now);
+    try_to_complete_join(now);
+}
+
+void ConsumerGroup::fail_waiting(Code code) {
+    for (auto& [member_id, member] : membership_.members)
+        fail_requests(member, member_id, code);
+}
+
+std::string_view ConsumerGroup::state_name() const {
+    constexpr std::array NAMES = {"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"};
+    return NAMES.at(static_cast<std::size_t>(state_));
+}
+
+std::size_t ConsumerGroup::size_bytes() const {
+    std::size_t bytes = membership_.protocol_type.size();
+    for (const auto& [member_id, member] : membership_.members)
+        bytes += member.size_bytes();
+    for (const auto& [member_id, lapses_at] : promised_ids_)
+        bytes += PROMISED_ID_MEMORY_BYTES + member_id.size();
+    return bytes;
+}
+
+}  // namespace mortar::kafka

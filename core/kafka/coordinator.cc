@@ -1,0 +1,263 @@
+#include "core/kafka/coordinator.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/fiber/deadline.h"
+
+namespace mortar::kafka {
+namespace {
+
+constexpr Duration LOG_CARE_INTERVAL = seconds(1);
+constexpr std::size_t MEMBER_ID_PREFIX_BYTES_MAX = 255;
+constexpr std::size_t COMMIT_BYTES_MAX = 8u << 20;
+constexpr std::size_t LIVE_GROUP_MEMORY_BYTES = 512;
+
+Code code_of(const Result<void>& result) {
+    return result.ok() ? Code::NONE : coordinator_code(result.error());
+}
+
+}  // namespace
+
+Coordinator::Coordinator(const OffsetLog::Parts& parts, Options options)
+    : env_(parts.env),
+      metadata_(parts.metadata),
+      options_(std::move(options)),
+      log_(parts, options_.compaction_bytes_min),
+      rng_(env_.rng.stream(fmt::format("kafka.members.{}", env_.clock.now().ns))) {}
+
+void Coordinator::start(Group& fibers) {
+    fibers.spawn("kafka.deadlines", [this](Fiber& fiber) { keep_deadlines(fiber); });
+    fibers.spawn("kafka.offsets", [this](Fiber& fiber) { keep_log(fiber); });
+}
+
+void Coordinator::stop() {
+    is_stopped_ = true;
+    log_.stop();
+    for (auto& [name, entry] : groups_)
+        entry.group.fail_waiting(Code::NOT_COORDINATOR);
+}
+
+Code Coordinator::open(Fiber& fiber, OffsetLog::Use use) {
+    if (is_stopped_) return Code::NOT_COORDINATOR;
+    Result<void> opened = log_.open(fiber, use);
+    if (is_stopped_) return Code::NOT_COORDINATOR;
+    if (opened.ok()) opened = adopt_stored_groups();
+    return code_of(opened.ok() ? options_.check_lease() : opened);
+}
+
+// Groups that are running go on as they are when the log is read again.
+Result<void> Coordinator::adopt_stored_groups() {
+    if (adopted_load_ == log_.load_count()) return {};
+    for (const auto& [name, stored] : log_.table().groups()) {
+        if (groups_.contains(name)) continue;
+        std::optional<Membership> membership = Membership::decode(stored.membership);
+        if (!membership)
+            return make_error(ErrorCode::DAMAGED, "a group in the offsets topic cannot be decoded");
+        after_change(add_group(name, std::move(*membership)));
+    }
+    adopted_load_ = log_.load_count();
+    return {};
+}
+
+const ConsumerGroup* Coordinator::find(std::string_view name) const {
+    const auto found = groups_.find(name);
+    return found == groups_.end() ? nullptr : &found->second.group;
+}
+
+const Offsets* Coordinator::offsets_of(std::string_view name) const {
+    const StoredGroup* stored = log_.table().find(name);
+    return stored == nullptr ? nullptr : &stored->offsets;
+}
+
+Code Coordinator::wait_until_committed(Fiber& fiber) {
+    return code_of(wait_stored(fiber, log_.barrier()));
+}
+
+// --- members
+
+JoinResult Coordinator::join(Fiber& fiber, const JoinGroupRequest& request,
+                             ConsumerGroup::Joiner joiner) {
+    const std::string member_id(request.member.member_id);
+    const Duration session_timeout = milliseconds(request.session_timeout_ms);
+    if (session_timeout < SESSION_TIMEOUT_MIN || session_timeout > SESSION_TIMEOUT_MAX)
+        return {Code::INVALID_SESSION_TIMEOUT, member_id};
+    auto group = groups_.find(request.group);
+    const bool is_new = group == groups_.end();
+    if (is_new && !member_id.empty()) return {Code::UNKNOWN_MEMBER_ID, member_id};
+    if (member_id.empty() && is_full()) return {Code::GROUP_MAX_SIZE_REACHED};
+    if (is_new) group = add_group(request.group, {});
+    joiner.new_member_id = new_member_id(request.member.instance_id.value_or(joiner.client_id));
+    const Ticket<JoinResult> ticket = group->second.group.join(request, joiner, env_.clock.now());
+    const std::optional<Stored> stored = after_change(group);
+    if (is_new && group->second.group.is_unused()) erase_group(group);
+    // A static member that came back must stay the only one of its name after a failover.
+    const Code saved = stored ? code_of(wait_stored(fiber, *stored)) : Code::NONE;
+    if (saved != Code::NONE) return {saved, member_id};
+    Result<JoinResult> result = ticket.wait(fiber);
+    return result.ok() ? std::move(result).value() : JoinResult{Code::NOT_COORDINATOR, member_id};
+}
+
+SyncResult Coordinator::sync(Fiber& fiber, const SyncGroupRequest& request) {
+    auto group = groups_.find(request.claim.group);
+    if (group == groups_.end()) return {Code::UNKNOWN_MEMBER_ID};
+    const Ticket<SyncResult> ticket = group->second.group.sync(request, env_.clock.now());
+    if (const std::optional<Stored> stored = after_change(group)) {
+        const Code saved = code_of(wait_stored(fiber, *stored));
+        group = groups_.find(request.claim.group);
+        if (group != groups_.end() && !is_stopped_) {
+            group->second.group.on_saved(request.claim.generation, saved, env_.clock.now());
+            after_change(group);
+        }
+    }
+    Result<SyncResult> result = ticket.wait(fiber);
+    return result.ok() ? std::move(result).value() : SyncResult{Code::NOT_COORDINATOR};
+}
+
+Code Coordinator::heartbeat(const MemberClaim& claim) {
+    const auto group = groups_.find(claim.group);
+    if (group == groups_.end()) return Code::UNKNOWN_MEMBER_ID;
+    return group->second.group.heartbeat(claim, env_.clock.now());
+}
+
+std::vector<Code> Coordinator::leave(const LeaveGroupRequest& request) {
+    std::vector<Code> codes(request.members.size(), Code::UNKNOWN_MEMBER_ID);
+    const auto group = groups_.find(request.group);
+    if (group == groups_.end()) return codes;
+    for (std::size_t i = 0; i < codes.size(); ++i)
+        codes[i] = group->second.group.leave(request.members[i], env_.clock.now());
+    after_change(group);
+    return codes;
+}
+
+std::string Coordinator::new_member_id(std::string_view prefix) {
+    // A prefix is left out rather than cut, which could split a character.
+    const std::uint64_t high = rng_.next();
+    return fmt::format("{}-{:016x}{:016x}",
+                       prefix.size() > MEMBER_ID_PREFIX_BYTES_MAX ? "" : prefix, high, rng_.next());
+}
+
+// --- offsets
+
+Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, const Offsets& offsets) {
+    const auto group = groups_.find(claim.group);
+    if (group == groups_.end() && claim.generation >= 0) return Code::ILLEGAL_GENERATION;
+    if (group != groups_.end()) {
+        const Code allowed = group->second.group.check_commit(claim, env_.clock.now());
+        if (allowed != Code::NONE) return allowed;
+    }
+    if (offsets.empty()) return Code::NONE;
+    const ByteVector record = offsets_record(claim.group, offsets);
+    const Offsets* known = offsets_of(claim.group);
+    const auto needs_memory = [known](const auto& each) {
+        if (known == nullptr) return true;
+        const auto found = known->find(each.first);
+        return found == known->end() || found->second.metadata.size() < each.second.metadata.size();
+    };
+    if (record.size() > COMMIT_BYTES_MAX ||
+        (is_full() && std::ranges::any_of(offsets, needs_memory)))
+        return Code::INVALID_COMMIT_OFFSET_SIZE;
+    const Stored stored = log_.append(record);
+    if (group == groups_.end() && !stored.outcome()) after_change(add_group(claim.group, {}));
+    return code_of(wait_stored(fiber, stored));
+}
+
+Code Coordinator::delete_offsets(Fiber& fiber, std::string_view name,
+                                 std::span<const PartitionKey> keys) {
+    if (keys.empty() || offsets_of(name) == nullptr) return wait_until_committed(fiber);
+    return code_of(wait_stored(fiber, log_.append(offsets_deleted_record(name, keys))));
+}
+
+Code Coordinator::delete_group(Fiber& fiber, std::string_view name) {
+    const auto group = groups_.find(name);
+    if (group == groups_.end()) return Code::GROUP_ID_NOT_FOUND;
+    if (group->second.group.state() != ConsumerGroup::State::EMPTY) return Code::NON_EMPTY_GROUP;
+    const Stored stored = log_.append(group_deleted_record(name));
+    if (!stored.outcome()) erase_group(group);
+    return code_of(wait_stored(fiber, stored));
+}
+
+// --- bookkeeping
+
+Coordinator::Groups::iterator Coordinator::add_group(std::string_view name, Membership stored) {
+    const MonoTime now = env_.clock.now();
+    return groups_
+        .emplace(name, Entry{ConsumerGroup(std::move(stored), options_.member_count_max, now)})
+        .first;
+}
+
+void Coordinator::erase_group(Groups::iterator group) {
+    agenda_.erase({group->second.due, group->first});
+    member_bytes_ -= group->second.size_bytes;
+    groups_.erase(group);
+}
+
+std::optional<Stored> Coordinator::after_change(Groups::iterator group) {
+    auto& [name, entry] = *group;
+    entry.used_at = env_.clock.now();
+    member_bytes_ -= entry.size_bytes;
+    entry.size_bytes = LIVE_GROUP_MEMORY_BYTES + 2 * name.size() + entry.group.size_bytes();
+    member_bytes_ += entry.size_bytes;
+    schedule(group);
+    if (!entry.group.take_unsaved()) return std::nullopt;
+    return log_.append(membership_record(name, entry.group.membership().encode()));
+}
+
+void Coordinator::schedule(Groups::iterator group) {
+    auto& [name, entry] = *group;
+    agenda_.erase({entry.due, name});
+    entry.due = entry.group.is_unused() ? entry.used_at + UNUSED_GROUP_LIFETIME
+                                        : entry.group.next_deadline();
+    if (agenda_.emplace(entry.due, name).first == agenda_.begin()) agenda_changed_.notify_all();
+}
+
+bool Coordinator::is_full() const {
+    return std::max(member_bytes_, log_.table().size_bytes()) >= options_.bytes_max;
+}
+
+bool Coordinator::has_live_offsets(std::string_view name) const {
+    const Offsets* offsets = offsets_of(name);
+    return offsets != nullptr && std::ranges::any_of(*offsets, [this](const auto& each) {
+               return topic_of(each, metadata_.catalog()) != nullptr;
+           });
+}
+
+void Coordinator::keep_deadlines(Fiber& fiber) {
+    while (!is_stopped_) {
+        const MonoTime next = agenda_.empty() ? NEVER : agenda_.begin()->first;
+        if (next > env_.clock.now()) {
+            if (agenda_changed_.wait(fiber, next).is(ErrorCode::CANCELLED)) return;
+            continue;
+        }
+        on_due(groups_.find(agenda_.begin()->second));
+        env_.scheduler.yield_if_due(fiber);
+    }
+}
+
+void Coordinator::on_due(Groups::iterator group) {
+    auto& [name, entry] = *group;
+    if (!entry.group.is_unused()) {
+        entry.group.on_deadline(env_.clock.now());
+    } else if (log_.is_open() && !has_live_offsets(name) &&
+               (offsets_of(name) == nullptr ||
+                !log_.append(group_deleted_record(name)).outcome())) {
+        return erase_group(group);
+    }
+    after_change(group);
+}
+
+void Coordinator::keep_log(Fiber& fiber) {
+    std::string logged;
+    do {
+        if (is_stopped_) return;
+        Result<void> done = log_.open(fiber, OffsetLog::Use::READ);
+        if (done.ok() && !is_stopped_) done = adopt_stored_groups();
+        if (done.ok() && !is_stopped_ && log_.needs_compaction()) done = log_.compact(fiber);
+        const std::string reason = done.ok() || is_stopped_ ? "" : done.error().to_string();
+        if (std::exchange(logged, reason) != reason && !reason.empty())
+            env_.log.warn("kafka_offsets_delayed", {{"reason", reason}});
+    } while (env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, LOG_CARE_INTERVAL)).ok());
+}
+
+}  // namespace mortar::kafka

@@ -1,0 +1,84 @@
+// Coordinator runs the Kafka groups for one term of a leader. It keeps their deadlines, and stores their members and offsets.
+// Shape:    every request first calls open. What follows without a suspension sees a loaded state.
+// Errors:   as Kafka codes, since a client acts on them.
+// Suspends: what takes Fiber&. The end of the term ends every wait.
+// Durable:  an offset, an assignment or a deletion for which it returned NONE.
+#pragma once
+
+#include <set>
+
+#include "core/kafka/consumer_group.h"
+#include "core/kafka/offset_log.h"
+
+namespace mortar::kafka {
+
+inline constexpr Duration SESSION_TIMEOUT_MIN = seconds(1);
+inline constexpr Duration SESSION_TIMEOUT_MAX = seconds(1800);
+// A group without members and offsets is deleted after this.
+inline constexpr Duration UNUSED_GROUP_LIFETIME = seconds(600);
+
+class Coordinator {
+  public:
+    struct Options {
+        std::size_t member_count_max = 0;  // of one group
+        std::size_t bytes_max = 0;         // of all stored state, and again of all members
+        std::uint64_t compaction_bytes_min = 0;
+        std::function<Result<void>()> check_lease = nullptr;
+    };
+    struct Entry {
+        ConsumerGroup group;
+        MonoTime due = NEVER;  // its place in the agenda
+        MonoTime used_at = {};
+        std::size_t size_bytes = 0;
+    };
+    using Groups = std::map<std::string, Entry, std::less<>>;
+
+    Coordinator(const OffsetLog::Parts& parts, Options options);
+    // Fibers that end when cancelled.
+    void start(Group& fibers);
+    void stop();
+
+    Code open(Fiber& fiber, OffsetLog::Use use);
+    const Groups& groups() const { return groups_; }
+    const ConsumerGroup* find(std::string_view name) const;
+    // May include offsets that are not committed yet: copy them, then call wait_until_committed.
+    const Offsets* offsets_of(std::string_view name) const;
+    Code wait_until_committed(Fiber& fiber);
+
+    JoinResult join(Fiber& fiber, const JoinGroupRequest& request, ConsumerGroup::Joiner joiner);
+    SyncResult sync(Fiber& fiber, const SyncGroupRequest& request);
+    Code heartbeat(const MemberClaim& claim);
+    // A code for each member.
+    std::vector<Code> leave(const LeaveGroupRequest& request);
+    Code commit(Fiber& fiber, const MemberClaim& claim, const Offsets& offsets);
+    Code delete_offsets(Fiber& fiber, std::string_view name, std::span<const PartitionKey> keys);
+    Code delete_group(Fiber& fiber, std::string_view name);
+
+  private:
+    Result<void> adopt_stored_groups();
+    Groups::iterator add_group(std::string_view name, Membership stored);
+    void erase_group(Groups::iterator group);
+    // After each change of a group. Returns the ticket of its membership, if that had to be stored.
+    std::optional<Stored> after_change(Groups::iterator group);
+    void schedule(Groups::iterator group);
+    bool has_live_offsets(std::string_view name) const;
+    bool is_full() const;
+    std::string new_member_id(std::string_view prefix);
+    void keep_deadlines(Fiber& fiber);
+    void on_due(Groups::iterator group);
+    void keep_log(Fiber& fiber);
+
+    Env& env_;
+    const MetadataLog& metadata_;
+    Options options_;
+    OffsetLog log_;
+    Rng rng_;
+    Groups groups_;
+    std::uint64_t adopted_load_ = 0;
+    std::size_t member_bytes_ = 0;
+    std::set<std::pair<MonoTime, std::string>> agenda_;
+    Event agenda_changed_;
+    bool is_stopped_ = false;
+};
+
+}  // namespace mortar::kafka

@@ -1,0 +1,159 @@
+#include "core/kafka/group_table.h"
+
+#include <utility>
+
+namespace mortar::kafka {
+namespace {
+
+constexpr std::uint8_t GROUP_RECORD_VERSION = 1;
+enum class GroupRecord : std::uint8_t {
+    OFFSETS = 1,
+    OFFSETS_DELETED = 2,
+    MEMBERSHIP = 3,
+    GROUP_DELETED = 4,
+};
+constexpr std::size_t GROUP_MEMORY_BYTES = 512;
+constexpr std::size_t OFFSET_MEMORY_BYTES = 96;
+// With the longest metadata, a record of so many is about 1 MiB.
+constexpr std::size_t RESTATED_OFFSET_COUNT = 256;
+
+void put_text(ByteWriter& writer, std::string_view text) {
+    writer.u16(static_cast<std::uint16_t>(text.size()));
+    writer.bytes(as_byte_span(text));
+}
+
+std::string_view take_text(ByteReader& reader) {
+    return as_string_view(reader.bytes(reader.u16()));
+}
+
+PartitionKey take_key(ByteReader& reader) {
+    return {reader.id<TopicId>(), reader.id<PartitionIndex>()};
+}
+
+ByteVector start_record(GroupRecord type, std::string_view group) {
+    ByteVector record;
+    ByteWriter writer(record);
+    writer.u8(GROUP_RECORD_VERSION);
+    writer.u8(static_cast<std::uint8_t>(type));
+    put_text(writer, group);
+    return record;
+}
+
+}  // namespace
+
+const Topic* topic_of(const Offsets::value_type& offset, const Catalog& catalog) {
+    const Topic* topic = catalog.find_topic(offset.first.topic_id);
+    return topic != nullptr && topic->created_by == offset.second.topic_created_by ? topic
+                                                                                   : nullptr;
+}
+
+ByteVector offsets_record(std::string_view group, const Offsets& offsets) {
+    ByteVector record = start_record(GroupRecord::OFFSETS, group);
+    ByteWriter writer(record);
+    for (const auto& [key, committed] : offsets) {
+        writer.id(key.topic_id);
+        writer.id(key.partition);
+        writer.u64(static_cast<std::uint64_t>(committed.offset));
+        writer.u32(static_cast<std::uint32_t>(committed.leader_epoch));
+        put_text(writer, committed.metadata);
+        writer.id(committed.topic_created_by);
+    }
+    return record;
+}
+
+ByteVector offsets_deleted_record(std::string_view group, std::span<const PartitionKey> keys) {
+    ByteVector record = start_record(GroupRecord::OFFSETS_DELETED, group);
+    ByteWriter writer(record);
+    for (const PartitionKey key : keys) {
+        writer.id(key.topic_id);
+        writer.id(key.partition);
+    }
+    return record;
+}
+
+ByteVector membership_record(std::string_view group, ByteSpan membership) {
+    ByteVector record = start_record(GroupRecord::MEMBERSHIP, group);
+    ByteWriter(record).bytes(membership);
+    return record;
+}
+
+ByteVector group_deleted_record(std::string_view group) {
+    return start_record(GroupRecord::GROUP_DELETED, group);
+}
+
+const StoredGroup* GroupTable::find(std::string_view group) const {
+    const auto found = groups_.find(group);
+    return found == groups_.end() ? nullptr : &found->second;
+}
+
+bool GroupTable::apply(ByteSpan record) {
+    ByteReader reader(record);
+    const std::uint8_t version = reader.u8();
+    const GroupRecord type{reader.u8()};
+    const std::string_view name = take_text(reader);
+    if (reader.failed() || version != GROUP_RECORD_VERSION) return false;
+    const auto [at, is_new] = groups_.try_emplace(std::string(name));
+    if (is_new) size_bytes_ += GROUP_MEMORY_BYTES + name.size();
+    StoredGroup& group = at->second;
+    switch (type) {
+        case GroupRecord::OFFSETS:
+            while (reader.remaining() > 0) {
+                const PartitionKey key = take_key(reader);
+                erase_offset(group, key);
+                const CommittedOffset& committed =
+                    group.offsets[key] = {static_cast<std::int64_t>(reader.u64()),
+                                          static_cast<std::int32_t>(reader.u32()),
+                                          std::string(take_text(reader)), reader.id<MutationId>()};
+                size_bytes_ += OFFSET_MEMORY_BYTES + committed.metadata.size();
+            }
+            return reader.finished();
+        case GroupRecord::OFFSETS_DELETED:
+            while (reader.remaining() > 0)
+                erase_offset(group, take_key(reader));
+            return reader.finished();
+        case GroupRecord::MEMBERSHIP: {
+            const ByteSpan membership = reader.rest();
+            size_bytes_ = size_bytes_ - group.membership.size() + membership.size();
+            group.membership = ByteVector(membership.begin(), membership.end());
+            return true;
+        }
+        case GroupRecord::GROUP_DELETED:
+            erase_group(at);
+            return reader.finished();
+    }
+    return false;
+}
+
+std::vector<ByteVector> GroupTable::restate(std::string_view name, const Catalog& catalog) {
+    StoredGroup& group = groups_.find(name)->second;
+    std::vector<ByteVector> records{membership_record(name, group.membership)};
+    Offsets piece;
+    for (auto at = group.offsets.begin(); at != group.offsets.end();) {
+        const auto current = at++;
+        if (topic_of(*current, catalog) != nullptr) {
+            piece.insert(*current);
+        } else {
+            erase_offset(group, current->first);
+        }
+        if (piece.size() == RESTATED_OFFSET_COUNT)
+            records.push_back(offsets_record(name, std::exchange(piece, {})));
+    }
+    if (!piece.empty()) records.push_back(offsets_record(name, piece));
+    return records;
+}
+
+void GroupTable::erase_offset(StoredGroup& group, PartitionKey key) {
+    const auto found = group.offsets.find(key);
+    if (found == group.offsets.end()) return;
+    size_bytes_ -= OFFSET_MEMORY_BYTES + found->second.metadata.size();
+    group.offsets.erase(found);
+}
+
+void GroupTable::erase_group(Groups::iterator group) {
+    while (!group->second.offsets.empty())
+        erase_offset(group->second, group->second.offsets.begin()->first);
+    size_bytes_ -= GROUP_MEMORY_BYTES + group->first.size() + group->second.membership.size();
+    groups_.erase(group);
+}
+
+}  // namespace mortar::kafka

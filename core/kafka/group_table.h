@@ -1,0 +1,56 @@
+// GroupTable is what the offsets topic stores of Kafka groups: a pure function of its records (docs/file-formats.md).
+// Every record states absolute values, so applying one again, or restating a group's whole state, changes nothing.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "core/meta/catalog.h"
+
+namespace mortar::kafka {
+
+struct CommittedOffset {
+    std::int64_t offset = -1;
+    std::int32_t leader_epoch = -1;
+    std::string metadata = {};
+    MutationId topic_created_by = {};  // tells the topic from a later one with its id
+    bool operator==(const CommittedOffset&) const = default;
+};
+using Offsets = std::map<PartitionKey, CommittedOffset>;
+// Null once the topic is deleted, which ends its offsets.
+const Topic* topic_of(const Offsets::value_type& offset, const Catalog& catalog);
+
+struct StoredGroup {
+    Offsets offsets;
+    ByteVector membership;  // see membership.h; empty if it never had members
+    bool operator==(const StoredGroup&) const = default;
+};
+
+ByteVector offsets_record(std::string_view group, const Offsets& offsets);
+ByteVector offsets_deleted_record(std::string_view group, std::span<const PartitionKey> keys);
+ByteVector membership_record(std::string_view group, ByteSpan membership);
+ByteVector group_deleted_record(std::string_view group);
+
+class GroupTable {
+  public:
+    using Groups = std::map<std::string, StoredGroup, std::less<>>;
+
+    // False if the record is invalid; a part of it may have been applied.
+    bool apply(ByteSpan record);
+    const Groups& groups() const { return groups_; }
+    const StoredGroup* find(std::string_view group) const;
+    // About the memory that it takes.
+    std::size_t size_bytes() const { return size_bytes_; }
+    // The records that restate a group. It first forgets the offsets of topics that are gone.
+    std::vector<ByteVector> restate(std::string_view group, const Catalog& catalog);
+
+  private:
+    void erase_offset(StoredGroup& group, PartitionKey key);
+    void erase_group(Groups::iterator group);
+
+    Groups groups_;
+    std::size_t size_bytes_ = 0;
+};
+
+}  // namespace mortar::kafka

@@ -1,0 +1,69 @@
+// The members of a Kafka group, and how they are stored so that a failover needs no rebalance.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "core/env/clock.h"
+#include "core/kafka/requests.h"
+#include "core/kafka/ticket.h"
+
+namespace mortar::kafka {
+
+struct JoinResult {
+    struct Member {
+        std::string member_id;
+        std::optional<std::string> instance_id;
+        ByteVector metadata;
+    };
+    Code code = Code::NONE;
+    std::string member_id = {};
+    std::int32_t generation = -1;
+    std::string protocol = {};
+    std::string leader_id = {};
+    std::vector<Member> members = {};  // only for the leader
+};
+
+struct SyncResult {
+    Code code = Code::NONE;
+    ByteVector assignment = {};
+};
+
+struct Member {
+    struct Protocol {
+        std::string name;
+        ByteVector metadata;
+        bool operator==(const Protocol&) const = default;
+    };
+    std::optional<std::string> instance_id;
+    std::string client_id;
+    std::string host;
+    Duration session_timeout;
+    Duration rebalance_timeout;
+    std::vector<Protocol> protocols;  // in order of preference
+    ByteVector assignment;
+
+    // Not stored. A member with a waiting request does not expire.
+    MonoTime heard_at;
+    std::optional<Ticket<JoinResult>> joining;
+    std::optional<Ticket<SyncResult>> syncing;
+
+    const Protocol* find_protocol(std::string_view name) const;
+    ByteSpan metadata_for(std::string_view protocol) const;
+    // About the memory that it takes.
+    std::size_t size_bytes() const;
+};
+
+struct Membership {
+    std::int32_t generation = 0;
+    std::string protocol_type;
+    std::string protocol;
+    std::string leader_id;
+    std::map<std::string, Member, std::less<>> members;
+
+    ByteVector encode() const;
+    // Empty bytes are a group that never had members.
+    static std::optional<Membership> decode(ByteSpan bytes);
+};
+
+}  // namespace mortar::kafka

@@ -1,0 +1,40 @@
+// What the Kafka connections of one node share.
+#pragma once
+
+#include "core/kafka/controller.h"
+#include "core/kafka/producer_ids.h"
+
+namespace mortar::kafka {
+
+struct Node : NodeParts {
+    Node(const NodeParts& parts, const Config& settings, const PromiseStore& promise_store,
+         Brokers& live_brokers, const Coordinator::Options& groups)
+        : NodeParts(parts),
+          config(settings),
+          promises(promise_store),
+          brokers(live_brokers),
+          terms(parts, groups),
+          controller(parts, config.node_id, terms, live_brokers),
+          producer_ids(
+              static_cast<std::uint64_t>(std::ranges::count_if(
+                  config.peers,
+                  [this](const PeerConfig& peer) { return peer.node_id < config.node_id; })),
+              env.rng.stream("kafka.producers").next()) {}
+
+    const Catalog& catalog() const { return metadata.catalog(); }
+    // Nothing while none is known, or if it has no Kafka listener.
+    std::optional<NodeId> leader() const {
+        const std::optional<NodeId> known =
+            gate.serving() != nullptr ? config.node_id : replica.status().leader;
+        return known && brokers.live().contains(*known) ? known : std::nullopt;
+    }
+
+    const Config& config;
+    const PromiseStore& promises;
+    const Brokers& brokers;
+    Terms terms;
+    Controller controller;
+    ProducerIds producer_ids;
+};
+
+}  // namespace mortar::kafka

@@ -1,0 +1,131 @@
+#include "core/kafka/offset_log.h"
+
+#include "core/fiber/deadline.h"
+
+namespace mortar::kafka {
+namespace {
+
+constexpr Duration OPENING_WAIT_MAX = seconds(2);
+// Read, or restated, before others get their turn.
+constexpr std::uint64_t OFFSET_STEP_BYTES = 256u << 10;
+
+Error not_open() {
+    return make_error(ErrorCode::QUORUM_LOST, "the offsets topic must be read again");
+}
+
+}  // namespace
+
+Result<void> OffsetLog::open(Fiber& fiber, Use use) {
+    const auto lacks_topic = [&] { return use == Use::WRITE && topic_id() == TopicId(0); };
+    if (is_open_ && !lacks_topic()) return {};
+    const Mutex::Guard guard =
+        MORTAR_TRY(opening_.lock(fiber, deadline_after(parts_.env.clock, OPENING_WAIT_MAX)));
+    if (lacks_topic()) MORTAR_TRY(create(fiber));
+    return is_open_ ? Result<void>() : load(fiber);
+}
+
+Result<void> OffsetLog::create(Fiber& fiber) {
+    if (!parts_.metadata.catalog().features().kafka) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "Kafka groups need storage format 3: run mortarmq cluster upgrade");
+    }
+    // Other requests must wait until the new topic's partition is open.
+    is_open_ = false;
+    const Result<MutationId> created =
+        parts_.metadata.propose(fiber, TopicCreated{std::string(KAFKA_OFFSETS_TOPIC), 1});
+    if (!created.ok() && !created.is(ErrorCode::TOPIC_EXISTS_MISMATCH)) return created.error();
+    return parts_.keeper.wait_unless_failing(fiber, parts_.metadata.catalog().last_mutation());
+}
+
+Result<void> OffsetLog::load(Fiber& fiber) {
+    if (parts_.metadata.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
+    GroupTable table;
+    std::uint64_t log_bytes = 0;
+    if (topic_id() != TopicId(0)) {
+        const PartitionIndex partition = key().partition;
+        MORTAR_TRY(parts_.view.wait_for_ends(fiber, topic_id(), std::span(&partition, 1)));
+        const TopicView::Range range = MORTAR_TRY(parts_.view.range_of(key()));
+        for (Sequence next = range.first; next <= range.last;) {
+            const RecordBatch batch = MORTAR_TRY(parts_.reader.read_records(
+                fiber, topic_id(), {partition, next}, UINT32_MAX, OFFSET_STEP_BYTES));
+            for (const Record& record : batch.records) {
+                log_bytes += record_bytes(record);
+                if (table.apply(record.value)) continue;
+                return make_error(ErrorCode::DAMAGED,
+                                  "record " + std::to_string(record.sequence.value) +
+                                      " of the offsets topic cannot be decoded");
+            }
+            next = batch.records.back().sequence.next();
+            parts_.env.scheduler.yield_if_due(fiber);
+        }
+    }
+    table_ = std::move(table);
+    log_bytes_ = log_bytes;
+    last_append_ = Stored::decided({});
+    is_open_ = true;
+    ++load_count_;
+    return {};
+}
+
+Stored OffsetLog::append(ByteSpan record) {
+    if (!is_open_ || is_stopped_) return Stored::decided(not_open());
+    PublishRequest request;
+    request.topic_id = topic_id();
+    request.value = record;
+    request.is_internal = true;
+    Stored stored;
+    is_appending_ = true;
+    parts_.publisher.publish(
+        request, PublishCompletion([this, ticket = stored](const Result<PublishReceipt>& receipt) {
+            if (receipt.ok()) return ticket.decide({});
+            MORTAR_SOMETIMES(!is_appending_, "kafka: a write of offsets has an unknown outcome");
+            if (!is_appending_) is_open_ = false;
+            ticket.decide(receipt.error());
+        }));
+    is_appending_ = false;
+    if (stored.outcome()) return stored;
+    const bool is_valid = table_.apply(record);
+    MORTAR_ASSERT(is_valid);
+    log_bytes_ += record_bytes(0, record.size());
+    last_append_ = stored;
+    return stored;
+}
+
+bool OffsetLog::needs_compaction() const {
+    return is_open_ && log_bytes_ > compaction_bytes_min_ + 2 * table_.size_bytes();
+}
+
+Result<void> OffsetLog::compact(Fiber& fiber) {
+    const Sequence obsolete = MORTAR_TRY(parts_.view.range_of(key())).partition->end().last;
+    const std::uint64_t obsolete_bytes = log_bytes_;
+    const std::uint64_t load_count = load_count_;
+    MORTAR_TRY(restate_all(fiber));
+    MORTAR_TRY(wait_stored(fiber, barrier()));
+    if (!is_open_ || load_count != load_count_) return not_open();
+    MORTAR_SOMETIMES(true, "kafka: the offsets topic is compacted");
+    // A running backup may keep the records for now. The next compaction then removes them.
+    MORTAR_TRY(parts_.retention.purge(fiber, topic_id(), true, std::span(&obsolete, 1)));
+    if (load_count == load_count_) log_bytes_ -= obsolete_bytes;
+    return {};
+}
+
+// Commits go on meanwhile. Each group is restated as it is at that moment, so no later record takes anything back.
+Result<void> OffsetLog::restate_all(Fiber& fiber) {
+    std::uint64_t step_bytes = 0;
+    for (auto at = table_.groups().begin(); at != table_.groups().end();) {
+        const std::string name = at->first;
+        for (const ByteVector& record : table_.restate(name, parts_.metadata.catalog())) {
+            const Stored stored = append(record);
+            if (stored.outcome()) MORTAR_TRY(*stored.outcome());
+            step_bytes += record_bytes(0, record.size());
+        }
+        if (step_bytes >= OFFSET_STEP_BYTES) {
+            step_bytes = 0;
+            MORTAR_TRY(wait_stored(fiber, barrier()));
+        }
+        at = table_.groups().upper_bound(name);
+    }
+    return {};
+}
+
+}  // namespace mortar::kafka

@@ -1,0 +1,254 @@
+#include "core/kafka/requests.h"
+
+#include <algorithm>
+#include <array>
+
+namespace mortar::kafka {
+namespace {
+
+using Version = std::int16_t;
+
+template <class ReadPartition>
+auto read_nullable_topics(Reader& in, const ReadPartition& read_partition) {
+    return in.nullable_array([&] {
+        return TopicOf<decltype(read_partition())>{in.string(), in.array(read_partition)};
+    });
+}
+
+template <class ReadPartition>
+auto read_topics(Reader& in, const ReadPartition& read_partition) {
+    return in.array([&] {
+        return TopicOf<decltype(read_partition())>{in.string(), in.array(read_partition)};
+    });
+}
+
+MemberName read_member(Reader& in, bool has_instance_id) {
+    return {in.string(), has_instance_id ? in.nullable_string() : std::nullopt};
+}
+
+MemberClaim read_claim(Reader& in, bool has_instance_id) {
+    return {in.string(), in.i32(), read_member(in, has_instance_id)};
+}
+
+std::vector<NamedBytes> read_named_bytes(Reader& in) {
+    return in.array([&in] { return NamedBytes{in.string(), in.bytes()}; });
+}
+
+std::vector<ConfigChange> read_config_changes(Reader& in, bool has_operation) {
+    return in.array([&] {
+        return ConfigChange{
+            in.string(),
+            has_operation ? ConfigChange::Operation{in.i8()} : ConfigChange::Operation::SET,
+            in.nullable_string()};
+    });
+}
+
+template <class Empty>
+RequestBody read_nothing(Reader&, Version) {
+    return Empty();
+}
+
+template <class OfNames>
+RequestBody read_names(Reader& in, Version) {
+    return OfNames{in.strings()};
+}
+
+RequestBody read_sasl_handshake(Reader& in, Version) {
+    return SaslHandshakeRequest{in.string()};
+}
+
+RequestBody read_sasl_authenticate(Reader& in, Version) {
+    return SaslAuthenticateRequest{in.bytes()};
+}
+
+RequestBody read_metadata(Reader& in, Version version) {
+    MetadataRequest request{in.nullable_array([&in] { return in.string(); })};
+    if (version == 0 && request.topics && request.topics->empty()) request.topics.reset();
+    if (version >= 4) request.may_create = in.boolean();
+    return request;
+}
+
+RequestBody read_find_coordinator(Reader& in, Version version) {
+    return FindCoordinatorRequest{in.string(), version >= 1 ? in.i8() : std::int8_t{0}};
+}
+
+RequestBody read_init_producer_id(Reader& in, Version) {
+    return InitProducerIdRequest{in.nullable_string()};
+}
+
+RequestBody read_produce(Reader& in, Version) {
+    ProduceRequest request{in.nullable_string(), in.i16(), {}};
+    (void)in.i32();  // timeout
+    request.topics = read_topics(in, [&in] {
+        return ProduceRequest::Partition{in.i32(), in.nullable_bytes()};
+    });
+    return request;
+}
+
+RequestBody read_fetch(Reader& in, Version version) {
+    (void)in.i32();  // replica id
+    FetchRequest request{in.i32(), in.i32(), in.i32(), false, {}};
+    (void)in.i8();  // isolation level; without transactions both read the same
+    if (version >= 7) {
+        (void)in.i32();  // session id
+        request.continues_session = in.i32() > 0;
+    }
+    request.topics = read_topics(in, [&] {
+        FetchRequest::Partition partition{in.i32()};
+        if (version >= 9) (void)in.i32();  // leader epoch
+        partition.offset = in.i64();
+        if (version >= 5) (void)in.i64();  // a follower's log start
+        partition.bytes_max = in.i32();
+        return partition;
+    });
+    return request;
+}
+
+RequestBody read_list_offsets(Reader& in, Version version) {
+    (void)in.i32();                   // replica id
+    if (version >= 2) (void)in.i8();  // isolation level
+    return ListOffsetsRequest{read_topics(in, [&] {
+        const std::int32_t index = in.i32();
+        if (version >= 4) (void)in.i32();  // leader epoch
+        return PartitionAt{index, in.i64()};
+    })};
+}
+
+RequestBody read_join_group(Reader& in, Version version) {
+    JoinGroupRequest request{in.string(), in.i32()};
+    request.rebalance_timeout_ms = version >= 1 ? in.i32() : request.session_timeout_ms;
+    request.member = read_member(in, version >= 5);
+    request.protocol_type = in.string();
+    request.protocols = read_named_bytes(in);
+    return request;
+}
+
+RequestBody read_sync_group(Reader& in, Version version) {
+    return SyncGroupRequest{read_claim(in, version >= 3), read_named_bytes(in)};
+}
+
+RequestBody read_heartbeat(Reader& in, Version version) {
+    return HeartbeatRequest{read_claim(in, version >= 3)};
+}
+
+RequestBody read_leave_group(Reader& in, Version version) {
+    const std::string_view group = in.string();
+    if (version < 3) return LeaveGroupRequest{group, {read_member(in, false)}};
+    return LeaveGroupRequest{group, in.array([&in] { return read_member(in, true); })};
+}
+
+RequestBody read_offset_commit(Reader& in, Version version) {
+    const MemberClaim claim = read_claim(in, version >= 7);
+    if (version <= 4) (void)in.i64();  // retention time
+    return OffsetCommitRequest{claim, read_topics(in, [&] {
+                                   return OffsetCommitRequest::Partition{
+                                       in.i32(), in.i64(), version >= 6 ? in.i32() : -1,
+                                       in.nullable_string().value_or("")};
+                               })};
+}
+
+RequestBody read_offset_fetch(Reader& in, Version) {
+    return OffsetFetchRequest{in.string(), read_nullable_topics(in, [&in] { return in.i32(); })};
+}
+
+RequestBody read_offset_delete(Reader& in, Version) {
+    return OffsetDeleteRequest{in.string(), read_topics(in, [&in] { return in.i32(); })};
+}
+
+RequestBody read_create_topics(Reader& in, Version version) {
+    const auto read_assignment = [&in] {
+        const std::int32_t index = in.i32();
+        (void)in.numbers();  // its brokers
+        return index;
+    };
+    CreateTopicsRequest request{in.array([&] {
+        return CreateTopicsRequest::Topic{in.string(), in.i32(), in.i16(),
+                                          in.array(read_assignment),
+                                          read_config_changes(in, false)};
+    })};
+    (void)in.i32();  // timeout
+    request.validate_only = version >= 1 && in.boolean();
+    return request;
+}
+
+RequestBody read_delete_records(Reader& in, Version) {
+    return DeleteRecordsRequest{read_topics(in, [&in] { return PartitionAt{in.i32(), in.i64()}; })};
+}
+
+RequestBody read_describe_configs(Reader& in, Version) {
+    return DescribeConfigsRequest{in.array([&in] {
+        return DescribeConfigsRequest::Resource{ResourceType{in.i8()}, in.string(),
+                                                in.nullable_array([&in] { return in.string(); })};
+    })};
+}
+
+template <bool IS_INCREMENTAL>
+RequestBody read_alter_configs(Reader& in, Version) {
+    const auto read_resource = [&in] {
+        return AlterConfigsRequest::Resource{ResourceType{in.i8()}, in.string(),
+                                             read_config_changes(in, IS_INCREMENTAL)};
+    };
+    return AlterConfigsRequest{in.array(read_resource), IS_INCREMENTAL, in.boolean()};
+}
+
+constexpr std::array APIS = {
+    Api{ApiKey::PRODUCE, 3, 8, read_produce},
+    Api{ApiKey::FETCH, 4, 11, read_fetch},
+    Api{ApiKey::LIST_OFFSETS, 1, 5, read_list_offsets},
+    Api{ApiKey::METADATA, 0, 8, read_metadata},
+    Api{ApiKey::OFFSET_COMMIT, 2, 7, read_offset_commit},
+    Api{ApiKey::OFFSET_FETCH, 1, 5, read_offset_fetch},
+    Api{ApiKey::FIND_COORDINATOR, 0, 2, read_find_coordinator},
+    Api{ApiKey::JOIN_GROUP, 0, 5, read_join_group},
+    Api{ApiKey::HEARTBEAT, 0, 3, read_heartbeat},
+    Api{ApiKey::LEAVE_GROUP, 0, 3, read_leave_group},
+    Api{ApiKey::SYNC_GROUP, 0, 3, read_sync_group},
+    Api{ApiKey::DESCRIBE_GROUPS, 0, 4, read_names<DescribeGroupsRequest>},
+    Api{ApiKey::LIST_GROUPS, 0, 2, read_nothing<ListGroupsRequest>},
+    Api{ApiKey::SASL_HANDSHAKE, 0, 1, read_sasl_handshake},
+    Api{ApiKey::API_VERSIONS, 0, 3, read_nothing<ApiVersionsRequest>},
+    Api{ApiKey::CREATE_TOPICS, 0, 4, read_create_topics},
+    Api{ApiKey::DELETE_TOPICS, 0, 3, read_names<DeleteTopicsRequest>},
+    Api{ApiKey::DELETE_RECORDS, 0, 1, read_delete_records},
+    Api{ApiKey::INIT_PRODUCER_ID, 0, 1, read_init_producer_id},
+    Api{ApiKey::DESCRIBE_CONFIGS, 0, 2, read_describe_configs},
+    Api{ApiKey::ALTER_CONFIGS, 0, 1, read_alter_configs<false>},
+    Api{ApiKey::SASL_AUTHENTICATE, 0, 1, read_sasl_authenticate},
+    Api{ApiKey::DELETE_GROUPS, 0, 1, read_names<DeleteGroupsRequest>},
+    Api{ApiKey::INCREMENTAL_ALTER_CONFIGS, 0, 0, read_alter_configs<true>},
+    Api{ApiKey::OFFSET_DELETE, 0, 0, read_offset_delete},
+};
+
+}  // namespace
+
+std::span<const Api> all_apis() {
+    return APIS;
+}
+
+Result<Request> decode_request(ByteSpan frame) {
+    Reader in(frame);
+    const std::int16_t key = in.i16();
+    Request request{in.i16(), in.i32(), in.nullable_string().value_or(""), {}};
+    if (in.failed()) return make_error(ErrorCode::MALFORMED_PAYLOAD, "the header is incomplete");
+    const auto refuse = [&](ErrorCode code, const std::string& why) {
+        return make_error(code, "API key " + std::to_string(key) + " version " +
+                                    std::to_string(request.version) + " " + why);
+    };
+    const auto* api = std::ranges::find(APIS, ApiKey{key}, &Api::key);
+    if (api == APIS.end()) return refuse(ErrorCode::UNKNOWN_OP, "is not supported");
+    if (api->key != ApiKey::API_VERSIONS &&
+        (request.version < api->version_min || request.version > api->version_max)) {
+        return refuse(ErrorCode::UNSUPPORTED_VERSION,
+                      "is not among the versions " + std::to_string(api->version_min) + " to " +
+                          std::to_string(api->version_max));
+    }
+    request.body = api->decode(in, request.version);
+    if (in.has_too_many_elements()) {
+        return refuse(ErrorCode::MALFORMED_PAYLOAD,
+                      "has more than " + std::to_string(REQUEST_ELEMENT_COUNT_MAX) + " elements");
+    }
+    if (in.failed()) return refuse(ErrorCode::MALFORMED_PAYLOAD, "is malformed");
+    return request;
+}
+
+}  // namespace mortar::kafka

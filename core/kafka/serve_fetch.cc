@@ -1,0 +1,256 @@
+// Fetch. It gathers committed records until it has the client's minimum, and sleeps on the partitions' commits in between.
+#include "core/fiber/deadline.h"
+#include "core/kafka/call.h"
+#include "core/kafka/stored_message.h"
+
+namespace mortar::kafka {
+namespace {
+
+constexpr std::size_t FETCH_BYTES_MAX = 8u << 20;
+constexpr Duration FETCH_WAIT_MAX = seconds(30);
+// Read and encoded before others get their turn.
+constexpr std::size_t FETCH_STEP_BYTES = 256u << 10;
+constexpr std::size_t PARTITION_SHARE_BYTES_MIN = 4096;
+// After a fetch that found no memory for its first record.
+constexpr Duration FETCH_MEMORY_PAUSE = milliseconds(100);
+
+std::size_t clamped_bytes(std::int32_t bytes) {
+    return std::min(static_cast<std::size_t>(std::max(bytes, 0)), FETCH_BYTES_MAX);
+}
+
+class Fetch {
+  public:
+    Fetch(Call& call, const FetchRequest& request)
+        : call_(call),
+          request_(request),
+          env_(call.node.env),
+          term_(call.node.terms.enter()),
+          bytes_max_(clamped_bytes(request.bytes_max)) {}
+    ~Fetch() { call_.memory.release(charged_bytes_); }
+    Fetch(const Fetch&) = delete;
+    Fetch& operator=(const Fetch&) = delete;
+
+    void run() {
+        resolve();
+        const MonoTime deadline = deadline_after(
+            env_.clock, std::min(milliseconds(request_.wait_ms_max), FETCH_WAIT_MAX));
+        while (term_.ok()) {
+            gather();
+            if (is_satisfied() || !wait_for_records(deadline)) break;
+        }
+        if (resume_at_ > env_.clock.recent())
+            (void)env_.scheduler.sleep_until(call_.fiber, resume_at_);
+        write();
+    }
+
+  private:
+    struct Source {
+        PartitionKey key;
+        Code code = Code::NONE;
+        Sequence next;
+        std::size_t bytes_max = 0;
+        // As last seen. Its pointer is valid until the next suspension.
+        TopicView::Range range = {};
+        bool knows_end = false;
+        bool is_full = false;
+        std::size_t bytes = 0;
+        std::vector<ByteVector> batches = {};
+
+        bool has_more() const {
+            return code == Code::NONE && knows_end && !is_full && next <= range.last;
+        }
+    };
+
+    Term& term() const { return **term_; }
+
+    void resolve() {
+        std::vector<ReadPosition> positions;
+        for (const auto& [name, partitions] : request_.topics) {
+            const FoundTopic topic = call_.find_topic(term_, name, Right::CONSUME);
+            positions.clear();
+            for (const FetchRequest::Partition& partition : partitions) {
+                const Sequence next(
+                    partition.offset < 0 ? 0 : static_cast<std::uint64_t>(partition.offset) + 1);
+                sources_.push_back({topic.key(partition.index), topic.code_of(partition.index),
+                                    next, clamped_bytes(partition.bytes_max)});
+                if (sources_.back().code == Code::NONE)
+                    positions.push_back({sources_.back().key.partition, next});
+            }
+            if (!positions.empty()) term().retention.on_reader(topic.topic_id, positions);
+        }
+    }
+
+    // Returns how many sources have records to read.
+    std::size_t look() {
+        const Result<void> leads = call_.node.gate.check(wire::Op::READ);
+        std::size_t count = 0;
+        for (Source& source : sources_) {
+            if (source.code != Code::NONE) continue;
+            const Result<TopicView::Range> range =
+                leads.ok() ? term().view.range_of(source.key) : leads.error();
+            if (!range.ok()) {
+                source.code = partition_code(range.error());
+                continue;
+            }
+            source.range = *range;
+            source.knows_end = term().knows_end(*range);
+            // A producer can know an offset before this node's own disk has made it readable.
+            if (source.next < range->first ||
+                source.next > std::max(range->last, range->partition->end().last).next())
+                source.code = Code::OFFSET_OUT_OF_RANGE;
+            if (source.has_more()) ++count;
+        }
+        return count;
+    }
+
+    void gather() {
+        const std::size_t count = look();
+        if (count == 0) return;
+        // Clients expect their own limits to be met in order, but the broker's limit must not starve the last partitions.
+        const std::size_t share = std::max(FETCH_BYTES_MAX / count, PARTITION_SHARE_BYTES_MIN);
+        for (Source& source : sources_) {
+            while (source.has_more()) {
+                read_step(source, share);
+                env_.scheduler.yield_if_due(call_.fiber);
+            }
+        }
+    }
+
+    std::size_t room_for(const Source& source) const {
+        const std::size_t total =
+            call_.memory.is_full() ? std::min(bytes_max_, OutboxBudget::SHARE_BYTES) : bytes_max_;
+        return std::min(total - std::min(total, bytes_),
+                        source.bytes_max - std::min(source.bytes_max, source.bytes));
+    }
+
+    void read_step(Source& source, std::size_t share) {
+        const std::size_t wanted =
+            std::min(room_for(source), share - std::min(share, source.bytes));
+        // A small remainder is not worth another read.
+        if (bytes_ > 0 && wanted <= std::max(BATCH_HEAD_BYTES, source.bytes / 8)) {
+            source.is_full = true;
+            return;
+        }
+        const std::uint64_t unread_count = sequence_distance(source.next, source.range.last) + 1;
+        const Result<RecordBatch> read = term().reader.read_records(
+            call_.fiber, source.key.topic_id, {source.key.partition, source.next}, unread_count,
+            std::clamp(wanted, PARTITION_SHARE_BYTES_MIN, FETCH_STEP_BYTES));
+        if (!read.ok()) {
+            source.code = partition_code(read.error());
+            return;
+        }
+        const std::size_t bytes_before = bytes_;
+        const std::uint32_t count = add_batch(source, read->records);
+        source.next = source.next.plus(count);
+        source.is_full = count < read->records.size();
+        if (bytes_ == 0) {
+            resume_at_ = deadline_after(env_.clock, FETCH_MEMORY_PAUSE);
+        } else if (unread_count > BacklogPace::BACKLOG_COUNT_MIN) {
+            resume_at_ = term().serving.publisher.backlog_pace().on_delivered(
+                env_.clock.recent(), bytes_ - bytes_before, count);
+        }
+    }
+
+    // Returns how many of the records fit.
+    std::uint32_t add_batch(Source& source, const std::vector<Record>& records) {
+        const std::size_t room = room_for(source);
+        // The first record of a response may exceed the client's limits, so that the client makes progress.
+        const std::size_t first_room = bytes_ > 0               ? room
+                                       : call_.memory.is_full() ? OutboxBudget::SHARE_BYTES
+                                                                : SIZE_MAX;
+        std::size_t expected_bytes = BATCH_HEAD_BYTES;
+        for (const Record& record : records)
+            expected_bytes += record_bytes(record);
+        ByteVector batch;
+        batch.reserve(std::min(expected_bytes, room));
+        BatchWriter writer(batch, offset_of(source.next));
+        for (const Record& record : records) {
+            if (!writer.add(message_of(record, headers_), writer.count() == 0 ? first_room : room))
+                break;
+        }
+        if (writer.count() == 0) return 0;
+        writer.finish();
+        source.bytes += batch.size();
+        bytes_ += batch.size();
+        call_.memory.charge(batch.capacity());
+        charged_bytes_ += batch.capacity();
+        source.batches.push_back(std::move(batch));
+        return writer.count();
+    }
+
+    bool has_error() const {
+        return std::ranges::any_of(sources_,
+                                   [](const Source& each) { return each.code != Code::NONE; });
+    }
+
+    bool is_satisfied() const {
+        return sources_.empty() || bytes_ >= clamped_bytes(request_.bytes_min) || has_error() ||
+               std::ranges::any_of(sources_, &Source::is_full);
+    }
+
+    // False at the deadline.
+    bool wait_for_records(MonoTime deadline) {
+        if (env_.clock.now() >= deadline) return false;
+        // Records may have been committed while others were read.
+        if (bytes_ > 0 && (look() > 0 || has_error())) return true;
+        std::vector<Event*> events{&term().ended};
+        for (const Source& source : sources_)
+            events.push_back(&source.range.partition->committed());
+        return !Event::wait_any(call_.fiber, events, deadline).is(ErrorCode::CANCELLED);
+    }
+
+    void write() {
+        auto source = sources_.begin();
+        call_.out.count(request_.topics.size());
+        for (const auto& [name, partitions] : request_.topics) {
+            call_.out.string(name);
+            call_.out.count(partitions.size());
+            for (const FetchRequest::Partition& partition : partitions)
+                write_partition(partition.index, *source++);
+        }
+    }
+
+    void write_partition(std::int32_t index, Source& source) {
+        if (source.code == Code::NONE && !source.knows_end)
+            source.code = Code::NOT_LEADER_OR_FOLLOWER;
+        const bool is_ok = source.code == Code::NONE;
+        const std::int64_t end = is_ok ? offset_of(source.range.last.next()) : -1;
+        Writer& out = call_.out;
+        out.i32(index);
+        out.code(source.code);
+        out.i64(end);  // high watermark
+        out.i64(end);  // last stable offset
+        if (call_.version >= 5) out.i64(is_ok ? offset_of(source.range.first) : -1);
+        out.count(0);                          // aborted transactions
+        if (call_.version >= 11) out.i32(-1);  // preferred replica
+        out.count(is_ok ? source.bytes : 0);
+        if (!is_ok) return;
+        for (ByteVector& batch : source.batches)
+            call_.response->attach(std::move(batch));
+    }
+
+    Call& call_;
+    const FetchRequest& request_;
+    Env& env_;
+    Result<std::shared_ptr<Term>> term_;
+    std::size_t bytes_max_;
+    std::vector<Source> sources_;  // in the order of the request
+    std::size_t bytes_ = 0;
+    std::size_t charged_bytes_ = 0;
+    MonoTime resume_at_;  // the response is held back until then
+    ByteVector headers_;
+};
+
+}  // namespace
+
+void serve(Call& call, const FetchRequest& request) {
+    call.out.throttle_time();
+    if (call.version >= 7) {
+        call.out.code(request.continues_session ? Code::FETCH_SESSION_ID_NOT_FOUND : Code::NONE);
+        call.out.i32(0);  // no session is created, so every request names all its partitions
+    }
+    if (request.continues_session) return call.out.count(0);
+    Fetch(call, request).run();
+}
+
+}  // namespace mortar::kafka

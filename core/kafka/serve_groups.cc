@@ -1,0 +1,161 @@
+// The requests of a group's members, and those that list, describe and delete groups.
+#include <set>
+
+#include "core/kafka/call.h"
+
+namespace mortar::kafka {
+namespace {
+
+Call::OpenedGroup open_for_member(const Call& call, std::string_view group,
+                                  OffsetLog::Use use = OffsetLog::Use::READ) {
+    if (group.empty()) return {Code::INVALID_GROUP_ID};
+    return call.open_group(group, Right::CONSUME, use);
+}
+
+void describe_members(Call& call, const ConsumerGroup& group) {
+    const Membership& membership = group.membership();
+    const bool is_stable = group.state() == ConsumerGroup::State::STABLE;
+    Writer& out = call.out;
+    out.string(group.state_name());
+    out.string(membership.protocol_type);
+    out.string(is_stable ? membership.protocol : "");
+    out.count(membership.members.size());
+    for (const auto& [member_id, member] : membership.members) {
+        out.string(member_id);
+        if (call.version >= 4) out.nullable_string(member.instance_id);
+        out.string(member.client_id);
+        out.string("/" + member.host);
+        out.bytes(is_stable ? member.metadata_for(membership.protocol) : ByteSpan());
+        out.bytes(is_stable ? ByteSpan(member.assignment) : ByteSpan());
+    }
+}
+
+Code delete_group(Call& call, std::string_view name) {
+    const auto [code, coordinator] = call.open_group(name, Right::CONSUME);
+    if (code != Code::NONE) return code;
+    if (const Offsets* offsets = coordinator->offsets_of(name)) {
+        for (const auto& offset : *offsets) {
+            const Topic* topic = topic_of(offset, call.node.catalog());
+            if (topic != nullptr && !call.require(Right::ADMINISTER, topic->name))
+                return Code::GROUP_AUTHORIZATION_FAILED;
+        }
+    }
+    const Code deleted = coordinator->delete_group(call.fiber, name);
+    if (deleted == Code::NONE) call.access.audit("delete Kafka group", name, nullptr);
+    return deleted;
+}
+
+}  // namespace
+
+void serve(Call& call, const JoinGroupRequest& request) {
+    const auto [code, coordinator] = open_for_member(call, request.group, OffsetLog::Use::WRITE);
+    const JoinResult result =
+        code == Code::NONE ? coordinator->join(call.fiber, request,
+                                               {"", call.client_id, call.host, call.version >= 4})
+                           : JoinResult{code, std::string(request.member.member_id)};
+    Writer& out = call.out;
+    call.throttle_time_from(2);
+    out.code(result.code);
+    out.i32(result.generation);
+    out.string(result.protocol);
+    out.string(result.leader_id);
+    out.string(result.member_id);
+    out.count(result.members.size());
+    for (const JoinResult::Member& member : result.members) {
+        out.string(member.member_id);
+        if (call.version >= 5) out.nullable_string(member.instance_id);
+        out.bytes(member.metadata);
+    }
+}
+
+void serve(Call& call, const SyncGroupRequest& request) {
+    const auto [code, coordinator] = open_for_member(call, request.claim.group);
+    SyncResult result =
+        code == Code::NONE ? coordinator->sync(call.fiber, request) : SyncResult{code};
+    // The Java client takes that code as fatal here, and in a heartbeat.
+    if (result.code == Code::COORDINATOR_LOAD_IN_PROGRESS)
+        result.code = Code::COORDINATOR_NOT_AVAILABLE;
+    call.throttle_time_from(1);
+    call.out.code(result.code);
+    call.out.bytes(result.assignment);
+}
+
+void serve(Call& call, const HeartbeatRequest& request) {
+    auto [code, coordinator] = open_for_member(call, request.claim.group);
+    if (code == Code::COORDINATOR_LOAD_IN_PROGRESS) code = Code::COORDINATOR_NOT_AVAILABLE;
+    call.throttle_time_from(1);
+    call.out.code(code == Code::NONE ? coordinator->heartbeat(request.claim) : code);
+}
+
+void serve(Call& call, const LeaveGroupRequest& request) {
+    const auto [code, coordinator] = open_for_member(call, request.group);
+    const std::vector<Code> codes =
+        code == Code::NONE ? coordinator->leave(request) : std::vector<Code>();
+    call.throttle_time_from(1);
+    if (call.version < 3) return call.out.code(codes.empty() ? code : codes.front());
+    call.out.code(code);
+    call.out.count(codes.size());
+    for (std::size_t i = 0; i < codes.size(); ++i) {
+        call.out.string(request.members[i].member_id);
+        call.out.nullable_string(request.members[i].instance_id);
+        call.out.code(codes[i]);
+    }
+}
+
+void serve(Call& call, const DescribeGroupsRequest& request) {
+    // Repeating the name of a large group must not multiply the response.
+    std::vector<std::string_view> names;
+    std::set<std::string_view> seen;
+    std::ranges::copy_if(request.groups, std::back_inserter(names),
+                         [&seen](std::string_view name) { return seen.insert(name).second; });
+    Writer& out = call.out;
+    call.throttle_time_from(1);
+    out.count(names.size());
+    for (const std::string_view name : names) {
+        const auto [code, coordinator] = call.open_group(name, Right::SEE);
+        out.code(code);
+        out.string(name);
+        if (const ConsumerGroup* group = code == Code::NONE ? coordinator->find(name) : nullptr) {
+            describe_members(call, *group);
+        } else {
+            out.string(code == Code::NONE ? "Dead" : "");
+            out.string("");
+            out.string("");
+            out.count(0);
+        }
+        if (call.version >= 3) out.i32(OPERATIONS_OMITTED);
+    }
+}
+
+void serve(Call& call, const ListGroupsRequest&) {
+    auto [code, coordinator] = call.open_coordinator(OffsetLog::Use::READ);
+    std::vector<const Coordinator::Groups::value_type*> groups;
+    if (code == Code::NONE) {
+        for (const auto& group : coordinator->groups()) {
+            if (call.has_group_right(Right::SEE, group.first)) groups.push_back(&group);
+        }
+    } else if (code == Code::NOT_COORDINATOR) {
+        // Clients ask every node and merge the lists.
+        const NodeId self = call.node.config.node_id;
+        code = call.node.leader().value_or(self) != self ? Code::NONE
+                                                         : Code::COORDINATOR_NOT_AVAILABLE;
+    }
+    call.throttle_time_from(1);
+    call.out.code(code);
+    call.out.count(groups.size());
+    for (const auto* group : groups) {
+        call.out.string(group->first);
+        call.out.string(group->second.group.membership().protocol_type);
+    }
+}
+
+void serve(Call& call, const DeleteGroupsRequest& request) {
+    call.out.throttle_time();
+    call.out.count(request.groups.size());
+    for (const std::string_view name : request.groups) {
+        call.out.string(name);
+        call.out.code(delete_group(call, name));
+    }
+}
+
+}  // namespace mortar::kafka

@@ -1,0 +1,172 @@
+// The requests that commit, fetch and delete a group's offsets.
+#include <set>
+
+#include "core/kafka/call.h"
+#include "core/kafka/topic_names.h"
+
+namespace mortar::kafka {
+namespace {
+
+constexpr std::size_t OFFSET_METADATA_BYTES_MAX = 4096;
+
+// As with a native group, both a consumer and an administrator of the topic may move it.
+FoundTopic find_for_group(const Call& call, Code group_code, std::string_view name) {
+    if (group_code != Code::NONE) return {group_code};
+    const bool administers =
+        call.has_right(Right::ADMINISTER, native_topic_name(name).value_or(""));
+    return call.find_topic(name, administers ? Right::ADMINISTER : Right::CONSUME);
+}
+
+// codes: one for each partition. Those that are NONE become `stored`.
+template <class Partition, class IndexOf>
+void write_codes(Writer& out, const std::vector<TopicOf<Partition>>& topics,
+                 const IndexOf& index_of, const std::vector<Code>& codes, Code stored) {
+    auto code = codes.begin();
+    out.count(topics.size());
+    for (const auto& [name, partitions] : topics) {
+        out.string(name);
+        out.count(partitions.size());
+        for (const Partition& partition : partitions) {
+            out.i32(std::invoke(index_of, partition));
+            out.code(*code == Code::NONE ? stored : *code);
+            ++code;
+        }
+    }
+}
+
+struct TopicOffsets {
+    Code code = Code::NONE;
+    std::map<std::int32_t, CommittedOffset> partitions;
+};
+using OffsetsByName = std::map<std::string, TopicOffsets>;
+
+OffsetsByName all_offsets(const Call& call, const Offsets& offsets) {
+    OffsetsByName found;
+    for (const auto& offset : offsets) {
+        const Topic* topic = topic_of(offset, call.node.catalog());
+        if (topic == nullptr || !call.has_right(Right::SEE, topic->name)) continue;
+        found[kafka_topic_name(topic->name).value_or(topic->name)]
+            .partitions[offset.first.partition.value] = offset.second;
+    }
+    return found;
+}
+
+OffsetsByName named_offsets(const Call& call, const Offsets& offsets,
+                            const std::vector<TopicOf<std::int32_t>>& topics) {
+    OffsetsByName found;
+    for (const auto& [name, partitions] : topics) {
+        const FoundTopic topic = call.find_topic(name, Right::SEE);
+        TopicOffsets& of_topic = found[std::string(name)];
+        if (topic.code == Code::TOPIC_AUTHORIZATION_FAILED) of_topic.code = topic.code;
+        for (const std::int32_t index : partitions) {
+            const auto offset =
+                topic.code_of(index) == Code::NONE ? offsets.find(topic.key(index)) : offsets.end();
+            const bool exists =
+                offset != offsets.end() && offset->second.topic_created_by == topic.created_by;
+            of_topic.partitions[index] = exists ? offset->second : CommittedOffset();
+        }
+    }
+    return found;
+}
+
+// Nothing if a subscription cannot be read.
+std::optional<std::set<std::string_view>> subscribed_topics(const Membership& membership) {
+    std::set<std::string_view> topics;
+    for (const auto& [member_id, member] : membership.members) {
+        Reader in(member.metadata_for(membership.protocol));
+        (void)in.i16();  // version
+        for (const std::string_view topic : in.strings())
+            topics.insert(topic);
+        if (in.failed()) return std::nullopt;
+    }
+    return topics;
+}
+
+Code check_offset_deletion(const ConsumerGroup* group) {
+    if (group == nullptr) return Code::GROUP_ID_NOT_FOUND;
+    const Membership& membership = group->membership();
+    return membership.members.empty() || membership.protocol_type == "consumer"
+               ? Code::NONE
+               : Code::NON_EMPTY_GROUP;
+}
+
+}  // namespace
+
+void serve(Call& call, const OffsetCommitRequest& request) {
+    const auto [code, coordinator] =
+        call.open_group(request.claim.group, Right::CONSUME, OffsetLog::Use::WRITE);
+    Offsets offsets;
+    std::vector<Code> codes;
+    for (const auto& [name, partitions] : request.topics) {
+        const FoundTopic topic = find_for_group(call, code, name);
+        for (const OffsetCommitRequest::Partition& partition : partitions) {
+            Code& refusal = codes.emplace_back(topic.code_of(partition.index));
+            if (refusal == Code::NONE && partition.metadata.size() > OFFSET_METADATA_BYTES_MAX)
+                refusal = Code::OFFSET_METADATA_TOO_LARGE;
+            if (refusal != Code::NONE) continue;
+            offsets[topic.key(partition.index)] = {partition.offset, partition.leader_epoch,
+                                                   std::string(partition.metadata),
+                                                   topic.created_by};
+        }
+    }
+    const Code stored =
+        code == Code::NONE ? coordinator->commit(call.fiber, request.claim, offsets) : code;
+    call.throttle_time_from(3);
+    write_codes(call.out, request.topics, &OffsetCommitRequest::Partition::index, codes, stored);
+}
+
+void serve(Call& call, const OffsetFetchRequest& request) {
+    auto [code, coordinator] = call.open_group(request.group, Right::SEE);
+    const Offsets none;
+    const Offsets* stored = code == Code::NONE ? coordinator->offsets_of(request.group) : nullptr;
+    const Offsets& offsets = stored == nullptr ? none : *stored;
+    OffsetsByName found =
+        request.topics ? named_offsets(call, offsets, *request.topics) : all_offsets(call, offsets);
+    if (code == Code::NONE) code = coordinator->wait_until_committed(call.fiber);
+    // Older Java clients take that code as fatal here.
+    if (code == Code::COORDINATOR_NOT_AVAILABLE) code = Code::COORDINATOR_LOAD_IN_PROGRESS;
+    Writer& out = call.out;
+    call.throttle_time_from(3);
+    out.count(found.size());
+    for (auto& [name, topic] : found) {
+        out.string(name);
+        out.count(topic.partitions.size());
+        for (auto& [index, committed] : topic.partitions) {
+            if (code != Code::NONE) committed = {};
+            out.i32(index);
+            out.i64(committed.offset);
+            if (call.version >= 5) out.i32(committed.leader_epoch);
+            out.string(committed.metadata);
+            out.code(code == Code::NONE ? topic.code : code);
+        }
+    }
+    if (call.version >= 2) out.code(code);
+}
+
+void serve(Call& call, const OffsetDeleteRequest& request) {
+    auto [code, coordinator] = call.open_group(request.group, Right::CONSUME);
+    if (code == Code::NONE) code = check_offset_deletion(coordinator->find(request.group));
+    std::vector<Code> codes;
+    if (code == Code::NONE) {
+        const auto subscribed = subscribed_topics(coordinator->find(request.group)->membership());
+        std::vector<PartitionKey> keys;
+        for (const auto& [name, partitions] : request.topics) {
+            const FoundTopic topic = find_for_group(call, code, name);
+            for (const std::int32_t index : partitions) {
+                Code& refusal = codes.emplace_back(topic.code_of(index));
+                if (refusal == Code::NONE && (!subscribed || subscribed->contains(name)))
+                    refusal = Code::GROUP_SUBSCRIBED_TO_TOPIC;
+                if (refusal == Code::NONE) keys.push_back(topic.key(index));
+            }
+        }
+        code = coordinator->delete_offsets(call.fiber, request.group, keys);
+        if (code == Code::NONE && !keys.empty())
+            call.access.audit("delete Kafka offsets", request.group, nullptr);
+    }
+    call.out.code(code);
+    call.out.throttle_time();
+    if (code != Code::NONE) return call.out.count(0);
+    write_codes(call.out, request.topics, std::identity(), codes, code);
+}
+
+}  // namespace mortar::kafka

@@ -1,0 +1,118 @@
+// CreateTopics and DeleteTopics. Clients send them to the controller, which is the leader.
+#include "core/kafka/call.h"
+#include "core/kafka/settings.h"
+
+namespace mortar::kafka {
+namespace {
+
+using NewTopic = CreateTopicsRequest::Topic;
+
+// Every node holds every partition, so a smaller replication factor is exceeded, and an assignment only counts partitions.
+Status check_shape(const NewTopic& topic, const Config& config, std::uint16_t& partition_count) {
+    std::int64_t count =
+        topic.partition_count == -1 ? config.partition_default_count : topic.partition_count;
+    if (!topic.assigned_partitions.empty()) {
+        if (topic.partition_count != -1 || topic.replication_factor != -1)
+            return {Code::INVALID_REQUEST,
+                    "an assignment excludes a partition count and a replication factor"};
+        const std::set<std::int32_t> indexes(topic.assigned_partitions.begin(),
+                                             topic.assigned_partitions.end());
+        count = std::ssize(topic.assigned_partitions);
+        if (std::ssize(indexes) != count || *indexes.begin() != 0 || *indexes.rbegin() != count - 1)
+            return {Code::INVALID_REPLICA_ASSIGNMENT,
+                    "partitions must be numbered consecutively from 0"};
+    }
+    if (topic.replication_factor != -1 &&
+        (topic.replication_factor < 1 || topic.replication_factor > std::ssize(config.peers)))
+        return {Code::INVALID_REPLICATION_FACTOR,
+                "the replication factor must be from 1 to the number of nodes, which is " +
+                    std::to_string(config.peers.size())};
+    if (count < 1 || count > PARTITION_COUNT_MAX)
+        return {Code::INVALID_PARTITIONS,
+                "a topic has 1 to " + std::to_string(PARTITION_COUNT_MAX) + " partitions"};
+    partition_count = static_cast<std::uint16_t>(count);
+    return {};
+}
+
+Result<Status> create_topic(Call& call, const NewTopic& topic, bool validate_only) {
+    std::shared_ptr<Term> term = MORTAR_TRY(call.node.terms.enter());
+    const FoundTopic found = call.find_topic(topic.name, Right::ADMINISTER);
+    if (found.native_name.empty())
+        return Status{
+            Code::INVALID_TOPIC_EXCEPTION,
+            "a name has 1 to 249 ASCII letters, digits, '.', '_' and '-', and is not '.' or '..'"};
+    // Applications look for these words.
+    const Status exists{Code::TOPIC_ALREADY_EXISTS,
+                        "Topic '" + std::string(topic.name) + "' already exists."};
+    if (found.code == Code::NONE) return exists;
+    if (found.code != Code::UNKNOWN_TOPIC_OR_PARTITION) return Status{found.code};
+    DeclareRequest declare{found.native_name};
+    RetentionChange retention;
+    Status status = check_shape(topic, call.node.config, declare.partition_count);
+    if (status.ok())
+        status =
+            parse_settings(topic.configs, declare.partition_count, call.node.config, retention);
+    if (!status.ok() || validate_only) return status;
+    if (MORTAR_TRY(term->serving.declare.handle(call.fiber, declare)).created !=
+        wire::DeclareOutcome::CREATED)
+        return exists;
+    if (retention.is_empty()) return status;
+    term.reset();  // what follows may wait for the next one
+    const Result<void> set =
+        call.node.controller.set_retention(call.fiber, found.native_name, retention);
+    if (set.ok()) return status;
+    // A retry would only learn that the topic exists, so this code is one that clients do not retry.
+    return Status{
+        Code::UNKNOWN_SERVER_ERROR,
+        "the topic was created, but its retention may not be set: " + set.error().to_string()};
+}
+
+Result<Status> delete_topic(Call& call, std::string_view name) {
+    const std::shared_ptr<Term> term = MORTAR_TRY(call.node.terms.enter());
+    const FoundTopic found = call.find_topic(name, Right::ADMINISTER);
+    if (found.code != Code::NONE) return Status{found.code};
+    const DeclareRequest request{found.native_name, found.topic_id.value,
+                                 wire::DECLARE_FLAG_DELETE};
+    const Result<wire::DeclareResult> deleted = term->serving.declare.handle(call.fiber, request);
+    call.access.audit(request, deleted.ok() ? nullptr : &deleted.error());
+    if (!deleted.ok()) return deleted.error();
+    return Status();
+}
+
+// Writes the name and outcome of each topic. One that is named twice is refused, and reported once.
+template <class Item, class NameOf, class Change>
+void change_topics(Call& call, const std::vector<Item>& items, const NameOf& name_of,
+                   bool has_message, const Change& change) {
+    std::map<std::string_view, std::size_t> counts;
+    for (const Item& item : items)
+        ++counts[std::invoke(name_of, item)];
+    call.out.count(counts.size());
+    for (const Item& item : items) {
+        const std::string_view name = std::invoke(name_of, item);
+        const std::size_t count = std::exchange(counts[name], 0);
+        if (count == 0) continue;
+        const Result<Status> outcome =
+            count == 1 ? change(item) : Status{Code::INVALID_REQUEST, "the topic is named twice"};
+        const Status status = outcome.ok() ? *outcome : controller_status(outcome.error());
+        call.out.string(name);
+        call.out.code(status.code);
+        if (has_message) call.out.message(status);
+    }
+}
+
+}  // namespace
+
+void serve(Call& call, const CreateTopicsRequest& request) {
+    call.throttle_time_from(2);
+    change_topics(
+        call, request.topics, &NewTopic::name, call.version >= 1,
+        [&](const NewTopic& topic) { return create_topic(call, topic, request.validate_only); });
+}
+
+void serve(Call& call, const DeleteTopicsRequest& request) {
+    call.throttle_time_from(1);
+    change_topics(call, request.topics, std::identity(), false,
+                  [&call](std::string_view name) { return delete_topic(call, name); });
+}
+
+}  // namespace mortar::kafka

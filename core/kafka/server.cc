@@ -1,0 +1,51 @@
+#include "core/kafka/server.h"
+
+#include "core/fiber/deadline.h"
+#include "core/session/limits.h"
+
+namespace mortar::kafka {
+
+void Server::serve(Fiber& fiber, Listener& listener) {
+    while (true) {
+        Result<std::unique_ptr<Conn>> accepted = listener.accept(fiber);
+        if (!accepted.ok()) return;
+        if (sessions_.is_full() || !node_.env.scheduler.has_room(CONNECTION_FIBERS)) {
+            log_.warn("connection_refused", (*accepted)->peer_address(),
+                      "the maximum of connections is reached");
+            (*accepted)->close();
+        } else {
+            start(std::move(accepted).value());
+        }
+    }
+}
+
+void Server::start(std::unique_ptr<Conn> conn) {
+    const auto connection = connections_.emplace(connections_.end(), node_, sessions_.context(),
+                                                 sessions_.shared(), log_, std::move(conn));
+    ++sessions_.shared().other_connection_count;
+    running_.spawn("kafka.connection", [this, connection](Fiber& fiber) {
+        connection->run(fiber);
+        connections_.erase(connection);
+        --sessions_.shared().other_connection_count;
+        ended_.notify_all();
+    });
+}
+
+void Server::drain(Fiber& fiber) {
+    for (Connection& connection : connections_)
+        connection.stop();
+    const MonoTime deadline = deadline_after(node_.env.clock, QUORUM_TIMEOUT + LINGER_TIMEOUT);
+    while (!connections_.empty()) {
+        if (!ended_.wait(fiber, deadline).ok()) break;
+    }
+    for (Connection& connection : connections_)
+        connection.abort();
+    running_.cancel_and_join(fiber);
+}
+
+void Server::end_revoked_connections() {
+    for (Connection& connection : connections_)
+        connection.end_if_revoked();
+}
+
+}  // namespace mortar::kafka

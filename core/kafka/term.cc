@@ -1,0 +1,37 @@
+#include "core/kafka/term.h"
+
+namespace mortar::kafka {
+
+Term::Term(const NodeParts& node, Serving& services, RetentionService& retention_service,
+           const Coordinator::Options& options)
+    : leader_epoch(node.replica.status().leader_epoch),
+      serving(services),
+      retention(retention_service),
+      view(node.env.clock, node.metadata, node.partitions, !node.replica.is_single()),
+      reader(node.env, view, options.check_lease),
+      coordinator(
+          {node.env, node.metadata, node.keeper, serving.publisher, retention, view, reader},
+          options) {}
+
+Terms::Terms(const NodeParts& node, Coordinator::Options options)
+    : node_(node), options_(std::move(options)) {
+    options_.check_lease = [&gate = node.gate] { return gate.check(wire::Op::READ); };
+}
+
+Result<std::shared_ptr<Term>> Terms::enter() const {
+    MORTAR_TRY(options_.check_lease());
+    if (node_.metadata.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
+    return std::shared_ptr<Term>(node_.gate.serving(), term_.get());
+}
+
+void Terms::on_term_started(Serving& serving, RetentionService& retention, Group& fibers) {
+    term_ = std::make_unique<Term>(node_, serving, retention, options_);
+    term_->coordinator.start(fibers);
+}
+
+void Terms::on_term_ended() {
+    term_->coordinator.stop();
+    term_->ended.notify_all();
+}
+
+}  // namespace mortar::kafka

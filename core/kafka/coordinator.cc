@@ -209,7 +209,8 @@ void Coordinator::schedule(Groups::iterator group) {
     agenda_.erase({entry.due, name});
     entry.due = entry.group.is_unused() ? entry.used_at + UNUSED_GROUP_LIFETIME
                                         : entry.group.next_deadline();
-    if (agenda_.emplace(entry.due, name).first == agenda_.begin()) agenda_changed_.notify_all();
+    const auto scheduled = agenda_.emplace(entry.due, name).first;
+    if (scheduled == agenda_.begin()) agenda_changed_.notify_all();
 }
 
 bool Coordinator::is_full() const {

@@ -60,6 +60,19 @@ std::vector<std::string> client_addresses(std::size_t broker_count) {
     return addresses;
 }
 
+std::string kafka_address(std::size_t index, std::size_t count) {
+    return address_of(broker_name(index, count), KAFKA_PORT);
+}
+
+bool is_of_kafka_port(const SendInfo& send) {
+    static const std::string PORT = ":" + std::to_string(KAFKA_PORT);
+    return send.local_address.ends_with(PORT) || send.peer_address.ends_with(PORT);
+}
+
+bool has_kafka(const Params& params) {
+    return params["kafka"] != 0 && format_plan(params).first >= 3;
+}
+
 bool has_large_group(const Params& params) {
     return params["large_group"] != 0 && format_plan(params).has_format_2_throughout();
 }
@@ -95,6 +108,10 @@ BrokerOptions BrokerNode::options() const {
     options.reserve_bytes = SMALL_RESERVE_BYTES;
     options.care.scrub_pause = milliseconds(static_cast<std::int64_t>(params_["scrub_pause_ms"]));
     const auto count = static_cast<std::size_t>(params_["nodes"]);
+    if (has_kafka(params_)) {
+        options.config.listen_kafka = address_of("0.0.0.0", KAFKA_PORT);
+        options.config.advertise_kafka = kafka_address(index_, count);
+    }
     if (count == 1) return options;
     options.config.node_id = NodeId(static_cast<std::uint16_t>(index_ + 1));
     options.config.listen_peer = address_of("0.0.0.0", PEER_PORT);

@@ -20,10 +20,16 @@ namespace mortar::sim {
 inline constexpr const char* CLIENT_TOKEN = "simulated";
 inline constexpr std::uint16_t CLIENT_PORT = 7188;
 inline constexpr std::uint16_t PEER_PORT = 7189;
+inline constexpr std::uint16_t KAFKA_PORT = 9092;
 
 std::string broker_name(std::size_t index, std::size_t count);
 // host:port, in order of the brokers.
 std::vector<std::string> client_addresses(std::size_t broker_count);
+std::string kafka_address(std::size_t index, std::size_t count);
+// Whether one end of a connection is a Kafka port.
+bool is_of_kafka_port(const SendInfo& send);
+// Whether the brokers have a Kafka listener, which needs storage format 3 from the start.
+bool has_kafka(const Params& params);
 // Whether the run has a group with stand-by members, which needs storage format 2 from the start.
 bool has_large_group(const Params& params);
 // The brokers' setting group_members_max.

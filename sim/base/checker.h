@@ -196,6 +196,8 @@ struct ReplicaLog {
     const std::map<std::uint64_t, SeenRecord>* records = nullptr;
 };
 
+class KafkaChecker;
+
 class Checker {
   public:
     Checker(int number, Violations& violations) : number_(number), violations_(violations) {}
@@ -205,6 +207,8 @@ class Checker {
 
     int number() const { return number_; }
     std::uint64_t checks() const { return checks_; }
+    // Null unless it wants to be told of Kafka requests.
+    virtual KafkaChecker* as_kafka_checker() { return nullptr; }
 
     // --- the wire, at the moment the bytes enter the send path
     virtual void on_pub(const PubRequest&) {}
@@ -241,6 +245,10 @@ class Checker {
     virtual void on_broker_frame(ConnId) {}  // decoded fine
     virtual void on_connection_end(ConnId) {}
     virtual void on_peer_frame(const PeerFrameSent&) {}
+    // A record of a Kafka batch is acknowledged. Of the result only the sequence is known.
+    virtual void on_kafka_record_ok(const PubRequest&, const wire::PubResult&) {}
+    // A Kafka client is told that the log is committed up to here.
+    virtual void on_high_watermark(PartitionKey, Sequence /*last*/) {}
     // --- the broker's lives
     virtual void on_broker_down() {}
     virtual void on_broker_up() {}

@@ -158,6 +158,11 @@ std::vector<Row> load_rows() {
          one_of({0, 0, 1})},
         {LOAD, "idle_topics", "", "further topics, each with a group and a message", 0, 30000,
          rarely(16, 16, {0})},
+        {LOAD, "kafka", "", "1 = Kafka clients take part; needs format 3, which a pin implies", 0,
+         1, one_of({0, 0, 1})},
+        {LOAD, "kafka_producers", "", "with kafka, its producers", 1, 16, from_to(1, 3)},
+        {LOAD, "kafka_members", "", "with kafka, the members of its consumer group", 1, 16,
+         from_to(1, 3)},
         {LOAD, "hostile", "", "clients that break the rules", 0, 16, one_of({0, 0, 0, 1})},
         {LOAD, "intruder", "", "1 = a client poses as a peer, and publishes into the ledger", 0, 1,
          always(0), one_of({0, 0, 1})},
@@ -301,6 +306,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version == pins.end()) return;
     if (version->second <= 2 && !is_wide) pins.try_emplace("nodes", 1);
     if (version->second <= 3) pins.try_emplace("format", FORMAT_STAYS_1);
+    if (version->second <= 6) pins.try_emplace("kafka", 0);
 }
 
 }  // namespace
@@ -310,6 +316,8 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
     const bool is_wide = wide != pins.end() && wide->second != 0;
     std::map<std::string, std::uint64_t> fixed = pins;
     add_implied_pins(fixed, is_wide);
+    if (const auto kafka = pins.find("kafka"); kafka != pins.end() && kafka->second != 0)
+        fixed.try_emplace("format", FORMAT_STARTS_AT_3);
     for (const Row& row : rows()) {
         const auto pin = fixed.find(row.name);
         const Draw& draw = is_wide && !row.wide.values.empty() ? row.wide : row.draw;

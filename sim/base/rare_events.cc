@@ -450,6 +450,18 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "terms: a peer has forked", "its disk and this one went on from the same copies"},
         {THREE, "terms: a blank node holds the data of another cluster", "it must not join"},
 
+        // The Kafka listener, which only runs with kafka=1 have.
+        {BOTH, "kafka: the offsets topic is compacted", "its older records are then trimmed"},
+        {THREE, "kafka: a write of offsets has an unknown outcome", "the topic is read again"},
+        {THREE, "partition: an incomplete batch is truncated", "a crash or an election cut it"},
+        {NONE, "publish: a batch is out of order", "an earlier one was refused"},
+        {BOTH, "kafka producer: a batch is sent again", "its response was lost, or an error"},
+        {NONE, "kafka producer: it gives up open batches", "it goes on in a later producer epoch"},
+        {NONE, "kafka checker: a batch is acknowledged twice", "both name the same offsets"},
+        {NONE, "kafka checker: retention has overtaken a fetch", "it gets OFFSET_OUT_OF_RANGE"},
+        {NONE, "kafka checker: an unacknowledged commit is returned", "it must stay"},
+        {NONE, "kafka checker: a stale generation commits", "it must be refused"},
+
         // Wire version 2.
         {BOTH, "seek: a group is moved", "committed, and not answered yet: a moment for an ambush"},
         {NONE, "seek: its leader or its group is gone before the response",

@@ -17,6 +17,9 @@ class BackupChecker final : public Checker {
         : Checker(35, violations), world_(world) {}
 
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override;
+    void on_kafka_record_ok(const PubRequest& record, const wire::PubResult& result) override {
+        on_pub_ok(record, result);
+    }
     void on_ack_ok(const GroupPartition& where, Sequence sequence, DeliveryId) override;
     void on_topic_delete_sent(TopicId topic_id) override { doomed_.insert(topic_id); }
 

@@ -41,6 +41,9 @@ class AckedDurable : public Checker {
                         about(request, result)};
         });
     }
+    void on_kafka_record_ok(const PubRequest& record, const wire::PubResult& result) override {
+        on_pub_ok(record, result);
+    }
     void on_broker_down() override { logs_->doubt_all(); }
     void on_log_rewritten(std::size_t broker, PartitionKey key) override {
         logs_->doubt(broker, key);
@@ -220,7 +223,8 @@ class NoDuplicates : public Checker {
                                   about(key, sequence)};
                   });
             expected = sequence + 1;
-            if (record.producer_id == 0) continue;
+            // Checker 70 knows the epochs of Kafka's producers.
+            if (record.producer_id == 0 || record.is_from_kafka) continue;
             std::uint64_t& last = last_of_producer[record.producer_id];
             judge(record.producer_seq > last, "one sequence per (producer_id, producer_seq)",
                   [&, &record = record, &sequence = sequence] {

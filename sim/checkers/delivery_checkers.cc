@@ -19,6 +19,9 @@ class DeliveryOrder : public Checker {
             digests_[request.asked][result.sequence.value] = request.digest;
         }
     }
+    void on_kafka_record_ok(const PubRequest& record, const wire::PubResult& result) override {
+        on_pub_ok(record, result);
+    }
     void on_group_view(const GroupView& view) override {
         group_ids_[view.group] = view.group_id;
         for (std::size_t p = 0; p < view.start_after.size(); ++p) {

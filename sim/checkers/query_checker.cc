@@ -22,6 +22,12 @@ class QueriesTrue : public Checker {
         note_committed(request.asked, result.sequence.value);
         acked_[request.asked][result.sequence.value] = request;
     }
+    void on_kafka_record_ok(const PubRequest& record, const wire::PubResult& result) override {
+        on_pub_ok(record, result);
+    }
+    void on_high_watermark(PartitionKey log, Sequence last) override {
+        judge_committed(log, last.value);
+    }
     void on_msg(const MsgSent& msg) override { note_committed(msg.where.key, msg.sequence.value); }
     void on_topic_delete_sent(TopicId topic_id) override {
         doomed_.insert({topic_id, topic_id.next()});

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/meta/catalog.h"
 #include "sim/checkers/subjects.h"
 
 namespace mortar::sim {
@@ -72,6 +73,11 @@ void RetentionChecker::on_pub_ok(const PubRequest& request, const wire::PubResul
     logs_[request.asked].published_at.try_emplace(result.sequence, first_sent_.at(request.digest));
 }
 
+void RetentionChecker::on_batch_sent(const kafka_wire::Batch& batch) {
+    for (const kafka_wire::Record& record : batch.records)
+        first_sent_.try_emplace(record.digest(), clock_.now());
+}
+
 void RetentionChecker::on_msg_to_nobody(const GroupPartition& where, Sequence sequence) {
     std::vector<bool>& was_sent = logs_[where.key].was_sent;
     if (was_sent.size() <= sequence.value) was_sent.resize(2 * sequence.value);
@@ -95,6 +101,8 @@ bool RetentionChecker::is_named_by_limit(const Asked& asked, const Log& log,
 
 void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey key,
                                          Sequence through) {
+    // The coordinator trims it behind its snapshots, and checker 73 notices if it loses an offset.
+    if (topic == KAFKA_OFFSETS_TOPIC) return;
     const Asked& asked = asked_[topic];
     Log& log = logs_[key];
     const Sequence before = std::exchange(log.trimmed, through);

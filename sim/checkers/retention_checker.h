@@ -5,20 +5,24 @@
 
 #include "core/base/retention_policy.h"
 #include "io-sim/world.h"
-#include "sim/base/checker.h"
+#include "sim/base/kafka_checker.h"
 
 namespace mortar::sim {
 
-class RetentionChecker final : public Checker {
+class RetentionChecker final : public KafkaChecker {
   public:
     RetentionChecker(const WorldView& world, const SimWorld& clock, Violations& violations)
-        : Checker(30, violations), world_(world), clock_(clock) {}
+        : KafkaChecker(30, violations), world_(world), clock_(clock) {}
 
     void on_admin(const AdminRequest& admin) override;
     void on_admin_ok(const AdminRequest& admin, ByteSpan result) override;
     void on_admin_error(const AdminRequest& admin, ErrorCode code) override;
     void on_pub(const PubRequest& request) override;
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override;
+    void on_batch_sent(const kafka_wire::Batch& batch) override;
+    void on_kafka_record_ok(const PubRequest& record, const wire::PubResult& result) override {
+        on_pub_ok(record, result);
+    }
     void on_msg(const MsgSent& msg) override { on_msg_to_nobody(msg.where, msg.sequence); }
     void on_msg_to_nobody(const GroupPartition& where, Sequence sequence) override;
     void on_trim_committed(const std::string& topic, PartitionKey log, Sequence through) override;

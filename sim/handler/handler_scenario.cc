@@ -70,6 +70,7 @@ class HandlerScenario : public Scenario {
                 {"low_disk_ms", 0},
                 {"scrub_pause_ms", 10'000},
                 {"churn", 0},
+                {"kafka", 0},
                 {"hostile", 0},
                 {"intruder", 0},
                 {"raw_consumers", 0}};

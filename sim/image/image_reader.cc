@@ -21,6 +21,7 @@ constexpr std::size_t VALUE_LENGTH_AT = 12;
 constexpr std::size_t KIND_AT = 52;
 constexpr std::uint8_t EXTENSION_OF_HEADERS = 1;
 constexpr std::uint8_t EXTENSION_OF_FIRST_TIME = 2;
+constexpr std::uint8_t EXTENSION_OF_BATCH = 4;
 constexpr std::uint64_t KIND_DEAD_LETTER = 1;
 constexpr std::uint64_t KIND_REPLAY = 2;
 constexpr std::size_t ENVELOPE_HOPS_AT = 6;
@@ -57,6 +58,10 @@ void read_extensions(ByteSpan extensions, SeenRecord& record) {
             record.headers_digest = payload_digest(nullptr, 0, bytes.data(), bytes.size());
         if (type == EXTENSION_OF_FIRST_TIME)
             record.first_timestamp_unix_ms = ByteReader(bytes).u64();
+        if (type == EXTENSION_OF_BATCH) {
+            record.is_from_kafka = true;
+            record.is_published = false;
+        }
     }
 }
 

@@ -54,12 +54,13 @@ struct SeenRecord {
     std::uint64_t producer_seq = 0;
     std::uint32_t leader_epoch = 0;
     std::uint64_t digest = 0;
-    bool is_published = true;  // by a PUB; else the broker wrote it
+    bool is_published = true;  // by a PUB; else it is from Kafka, or the broker wrote it
     std::optional<SeenDeath> death = {};
     std::uint64_t timestamp_unix_ms = 0;
     std::uint64_t first_timestamp_unix_ms = 0;  // that a dead letter or a replay has inherited
     std::uint64_t headers_digest = 0;           // 0: no headers
     std::optional<std::uint64_t> original_digest = {};  // of a replay without its envelope
+    bool is_from_kafka = false;                         // it has the mark of a batch
 
     bool operator==(const SeenRecord&) const = default;
 };

@@ -7,6 +7,18 @@
 #include "core/base/assert.h"
 
 namespace mortar::sim {
+namespace {
+
+// The records of an internal topic look like those of clients.
+void mark_as_brokers_own(std::map<std::uint64_t, SeenRecord>& records,
+                         std::vector<SeenRecord>& found) {
+    for (auto& [sequence, record] : records)
+        record.is_published = record.is_from_kafka = false;
+    for (SeenRecord& record : found)
+        record.is_published = record.is_from_kafka = false;
+}
+
+}  // namespace
 
 std::optional<PartitionKey> log_of_path(const std::string& path) {
     if (path.find(".seg") == std::string::npos) return std::nullopt;
@@ -15,6 +27,7 @@ std::optional<PartitionKey> log_of_path(const std::string& path) {
 
 void LogViews::note(const Broker& broker) {
     keys_.clear();
+    kafka_offsets_topic_ = broker.catalog().kafka_offsets_topic();
     for (const auto& [topic_id, topic] : broker.catalog().topics()) {
         for (std::uint16_t p = 0; p < topic.partition_count; ++p)
             keys_.push_back({topic_id, PartitionIndex(p)});
@@ -73,13 +86,15 @@ void LogViews::show(const BrokerNode& broker, const Image& image) {
             what_others_hold(broker, key, records->empty() ? 0 : records->rbegin()->first);
         Records records_with_more;
         std::vector<SeenRecord> found_with_more;
-        if (!more.empty()) {
+        const bool is_internal = key.topic_id == kafka_offsets_topic_;
+        if (!more.empty() || is_internal) {
             records_with_more = *records;
             found_with_more = *found;
             for (const SeenRecord& record : more) {
                 records_with_more.emplace(record.sequence, record);
                 found_with_more.push_back(record);
             }
+            if (is_internal) mark_as_brokers_own(records_with_more, found_with_more);
             records = &records_with_more;
             found = &found_with_more;
         }

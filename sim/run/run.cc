@@ -424,6 +424,9 @@ class Run {
         state_.report.steps = state_.world.step_count();
         state_.report.simulated_ms = state_.world.now().ns / 1'000'000;
         state_.report.acked_pubs = traffic_.tap().acked_pubs();
+        // The built-in workload is judged by its native producers, whose rate is known.
+        if (state_.options.scenario != nullptr)
+            state_.report.acked_pubs += traffic_.kafka_tap().acked_records();
         state_.report.acked_messages = traffic_.tap().acked_messages();
         state_.report.disk_operations = watches_[state_.options.crash.broker]->operation_count();
         state_.report.faults = faults_.fired();

@@ -12,6 +12,11 @@ void TrafficWatch::on_send(const SendInfo& send, ByteSpan bytes) {
         if (is_of_broker) on_peer_bytes(send, bytes);
         return;
     }
+    if (is_of_kafka_port(send)) {
+        if (!is_of_broker) return kafka_tap_.on_client_bytes(send.conn_id, bytes);
+        if (state_.is_cluster()) leaders_.view_replicas();
+        return kafka_tap_.on_broker_bytes(send.conn_id, bytes);
+    }
     if (is_of_broker) {
         if (state_.is_cluster()) leaders_.view_replicas();
         state_.view.broker_of.emplace(send.conn_id, state_.broker_of(*send.node)->index());
@@ -43,6 +48,18 @@ void TrafficWatch::on_peer_frame(const PeerFrameSent& frame) {
     // A leader sends one in the instant in which it takes office.
     if (frame.op == peer::Op::HEARTBEAT) leaders_.view_replicas();
     faults_.on_moment(state_.brokers[frame.from]->node(), {peer::op_name(frame.op)});
+}
+
+// A broker that lags may still know an earlier topic of that name.
+std::optional<TopicId> TrafficWatch::find_topic(const std::string& name) const {
+    std::optional<TopicId> newest;
+    for (const auto& broker : state_.brokers) {
+        // One that is stopping still responds.
+        if (!broker->is_ready() && broker->node().scheduler().current() == nullptr) continue;
+        const Topic* topic = broker->broker()->catalog().find_topic(name);
+        if (topic != nullptr) newest = std::max(newest, std::optional(topic->topic_id));
+    }
+    return newest;
 }
 
 void TrafficWatch::end_dead_connections() {

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "nemesis/nemesis.h"
+#include "sim/observe/kafka_tap.h"
 #include "sim/observe/peer_tap.h"
 #include "sim/observe/tap.h"
 #include "sim/run/leader_watch.h"
@@ -19,16 +20,20 @@ class TrafficWatch {
     // A connection is over once no end can say anything on it.
     void end_dead_connections();
     const Tap& tap() const { return tap_; }
+    const KafkaTap& kafka_tap() const { return kafka_tap_; }
 
   private:
     static bool is_of_peer_port(const SendInfo& send);
     void on_peer_bytes(const SendInfo& send, ByteSpan bytes);
     void on_peer_frame(const PeerFrameSent& frame);
+    std::optional<TopicId> find_topic(const std::string& name) const;
 
     RunState& state_;
     LeaderWatch& leaders_;
     FaultRunner& faults_;
     Tap tap_;
+    KafkaTap kafka_tap_{state_.checkers,
+                        [this](const std::string& name) { return find_topic(name); }};
     PeerTap peer_tap_{[this](const PeerFrameSent& frame) { on_peer_frame(frame); }};
     std::set<ConnId> open_connections_;
 };

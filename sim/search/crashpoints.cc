@@ -37,6 +37,7 @@ RunOptions scenario(std::uint64_t format) {
                     {"deadlines", 0},
                     {"tokens", 0},
                     {"backups", 0},
+                    {"kafka", 0},
                     {"client_outage_s", 0},
                     {"narrow_message_bytes", 0},
                     {"producer_crowd", 0},

@@ -26,26 +26,31 @@ struct Gateway::Relay {
     std::array<std::byte, RELAY_BUFFER_BYTES> to_client{};
 };
 
-Gateway::Gateway(SimNode& node, const LoopbackListeners& listeners)
-    : node_(node), listeners_(listeners), brokers_(client_addresses(listeners.size())) {}
+Gateway::Gateway(SimNode& node, const ServedPorts& ports) : node_(node) {
+    const std::vector<std::string> brokers = client_addresses(ports.native.size());
+    for (std::size_t i = 0; i < ports.native.size(); ++i)
+        routes_.emplace_back(ports.native[i].get(), brokers[i]);
+    for (std::size_t i = 0; i < ports.kafka.size(); ++i)
+        routes_.emplace_back(ports.kafka[i].get(), kafka_address(i, ports.kafka.size()));
+}
 
 void Gateway::accept_waiting() {
-    for (std::size_t broker = 0; broker < listeners_.size(); ++broker) {
+    for (const auto& route : routes_) {
         for (int i = 0; i < ACCEPTS_AT_ONCE_MAX; ++i) {
-            const int accepted = listeners_[broker]->accept();
+            const int accepted = route.first->accept();
             if (accepted < 0) break;
             node_.scheduler().spawn(
                 "gateway.to_broker",
-                [this, broker, relay = std::make_shared<Relay>(poller_, accepted)](Fiber& fiber) {
-                    connect(fiber, relay, brokers_[broker]);
+                [this, &route, relay = std::make_shared<Relay>(poller_, accepted)](Fiber& fiber) {
+                    connect(fiber, relay, route.second);
                 });
         }
     }
 }
 
 void Gateway::close() {
-    for (const auto& listener : listeners_)
-        listener->close();
+    for (const auto& route : routes_)
+        route.first->close();
     if (node_.alive()) node_.kill();
 }
 

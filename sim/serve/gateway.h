@@ -17,10 +17,15 @@ namespace mortar::sim {
 
 using LoopbackListeners = std::vector<std::unique_ptr<LoopbackListener>>;
 
+// One of each kind for each broker, in their order.
+struct ServedPorts {
+    LoopbackListeners native;
+    LoopbackListeners kafka;  // empty without a Kafka listener
+};
+
 class Gateway {
   public:
-    // listeners: one for each broker, in their order.
-    Gateway(SimNode& node, const LoopbackListeners& listeners);
+    Gateway(SimNode& node, const ServedPorts& ports);
     ~Gateway() { close(); }
     Gateway(const Gateway&) = delete;
     Gateway& operator=(const Gateway&) = delete;
@@ -40,8 +45,8 @@ class Gateway {
     static void carry_to_client(Fiber& fiber, Relay& relay);
 
     SimNode& node_;
-    const LoopbackListeners& listeners_;
-    std::vector<std::string> brokers_;  // simulated addresses
+    // Each port, with the simulated address to which it leads.
+    std::vector<std::pair<LoopbackListener*, std::string>> routes_;
     realsim::Poller poller_;
     std::uint64_t received_bytes_ = 0;
 };

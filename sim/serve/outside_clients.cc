@@ -28,22 +28,24 @@ Duration real_time() {
 
 class OutsideClients : public Clients, private EventTarget {
   public:
-    OutsideClients(RunState& state, const LoopbackListeners& listeners, Duration duration,
+    OutsideClients(RunState& state, const ServedPorts& ports, Duration duration,
                    std::function<bool()> is_interrupted)
         : state_(state),
-          gateway_(state.world.add_node("clients"), listeners),
+          gateway_(state.world.add_node("clients"), ports),
           real_end_(real_time<std::chrono::steady_clock>() + duration),
           is_interrupted_(std::move(is_interrupted)) {
         const Duration wall = real_time<std::chrono::system_clock>() - SETUP;
         state.world.set_wall_start_unix_ms(static_cast<std::uint64_t>(wall.to_ms()));
         state.checkers.insert(state.checkers.begin(), std::make_unique<CheckerAllowances>(state));
-        // Leader hints name these addresses.
-        const auto advertise = [&listeners](BrokerOptions& options) {
-            for (std::size_t i = 0; i < options.config.peers.size() && listeners.size() > 1; ++i)
-                options.config.peers[i].client_addr = listeners[i]->address();
-        };
-        for (const auto& broker : state.brokers)
-            broker->configure = advertise;
+        // Leader hints and Kafka's metadata name these addresses.
+        for (const auto& broker : state.brokers) {
+            broker->configure = [&ports, index = broker->index()](BrokerOptions& options) {
+                Config& config = options.config;
+                for (std::size_t i = 0; i < config.peers.size() && ports.native.size() > 1; ++i)
+                    config.peers[i].client_addr = ports.native[i]->address();
+                if (!ports.kafka.empty()) config.advertise_kafka = ports.kafka[index]->address();
+            };
+        }
     }
 
     void start(RunControl control) override {
@@ -122,10 +124,10 @@ class OutsideClients : public Clients, private EventTarget {
 
 }  // namespace
 
-std::unique_ptr<Clients> make_outside_clients(RunState& state, const LoopbackListeners& listeners,
+std::unique_ptr<Clients> make_outside_clients(RunState& state, const ServedPorts& ports,
                                               Duration duration,
                                               std::function<bool()> is_interrupted) {
-    return std::make_unique<OutsideClients>(state, listeners, duration, std::move(is_interrupted));
+    return std::make_unique<OutsideClients>(state, ports, duration, std::move(is_interrupted));
 }
 
 }  // namespace mortar::sim

@@ -17,7 +17,7 @@ inline constexpr std::uint64_t SERVE_RECEIVED_BYTES_MAX = std::uint64_t{128} << 
 inline constexpr std::uint64_t SERVE_TRACE_EVENTS_MAX = 1'000'000;
 
 // Serving lasts for `duration` of real time, or until `is_interrupted`.
-std::unique_ptr<Clients> make_outside_clients(RunState& state, const LoopbackListeners& listeners,
+std::unique_ptr<Clients> make_outside_clients(RunState& state, const ServedPorts& ports,
                                               Duration duration,
                                               std::function<bool()> is_interrupted);
 

@@ -28,25 +28,40 @@ void stop_serving_on(int signal_number) {
     ::sigaction(signal_number, &action, nullptr);
 }
 
+Result<LoopbackListeners> open_listeners(const char* option, std::uint16_t first_port,
+                                         std::uint64_t count) {
+    LoopbackListeners listeners;
+    for (std::uint64_t i = 0; i < count; ++i) {
+        auto opened = LoopbackListener::open(
+            static_cast<std::uint16_t>(first_port == 0 ? 0 : first_port + i));
+        if (!opened.ok()) {
+            return make_error(opened.error().code, fmt::format("{}; {} 0 takes free ports",
+                                                               opened.error().detail, option));
+        }
+        listeners.push_back(std::move(*opened));
+    }
+    return listeners;
+}
+
+std::string addresses_of(const LoopbackListeners& listeners) {
+    std::vector<std::string> addresses;
+    for (const auto& listener : listeners)
+        addresses.push_back(listener->address());
+    return fmt::format("{}", fmt::join(addresses, ","));
+}
+
 class ServeScenario : public Scenario {
   public:
     explicit ServeScenario(const ServeOptions& options) : options_(options) {}
 
     Result<void> open_ports(std::uint64_t count) {
-        for (std::uint64_t i = 0; i < count; ++i) {
-            const std::uint64_t port = options_.first_port == 0 ? 0 : options_.first_port + i;
-            listeners_.push_back(
-                MORTAR_TRY(LoopbackListener::open(static_cast<std::uint16_t>(port))));
-        }
+        ports_.native = MORTAR_TRY(open_listeners("--port", options_.first_port, count));
+        if (!options_.first_kafka_port) return {};
+        ports_.kafka =
+            MORTAR_TRY(open_listeners("--kafka-port", *options_.first_kafka_port, count));
         return {};
     }
-
-    std::string addresses() const {
-        std::vector<std::string> addresses;
-        for (const auto& listener : listeners_)
-            addresses.push_back(listener->address());
-        return fmt::format("{}", fmt::join(addresses, ","));
-    }
+    const ServedPorts& ports() const { return ports_; }
 
     // Clients see the limits of a default configuration, and only the faults that were asked for.
     std::map<std::string, std::uint64_t> default_pins(std::uint64_t) const override {
@@ -58,6 +73,7 @@ class ServeScenario : public Scenario {
                 {"default_credit", defaults.credit_initial_count},
                 {"unsettled_max", 1'048'576},
                 {"format", FORMAT_STARTS_AT_3},
+                {"kafka", options_.first_kafka_port ? 1 : 0},
                 {"disk", 1},
                 {"segment_max_bytes", 1'048'576},
                 {"checkpoint_every_bytes", 262'144},
@@ -77,18 +93,21 @@ class ServeScenario : public Scenario {
     }
 
     std::unique_ptr<Clients> make_clients(RunState& state) const override {
-        return make_outside_clients(state, listeners_, options_.duration,
+        return make_outside_clients(state, ports_, options_.duration,
                                     [] { return g_serve_interrupted != 0; });
     }
 
     std::string arguments() const override {
         return " --faults-for " +
-               exact_duration_text(static_cast<std::uint64_t>(options_.faults_duration.to_ms()));
+               exact_duration_text(static_cast<std::uint64_t>(options_.faults_duration.to_ms())) +
+               (options_.first_kafka_port
+                    ? fmt::format(" --kafka-port {}", *options_.first_kafka_port)
+                    : "");
     }
 
   private:
     ServeOptions options_;
-    LoopbackListeners listeners_;
+    ServedPorts ports_;
 };
 
 int refuse_to_serve(const std::string& reason) {
@@ -109,13 +128,18 @@ int serve(const RunOptions& run, const ServeOptions& options, const ReportOption
     RunOptions served = run;
     served.scenario = scenario;
     served.steps_max = UINT64_MAX;
-    const Result<void> opened =
-        scenario->open_ports(Params(run.seed, served.effective_pins())["nodes"]);
-    if (!opened.ok()) return refuse_to_serve(opened.error().detail + "; --port 0 takes free ports");
+    const Params params(run.seed, served.effective_pins());
+    if (options.first_kafka_port && !has_kafka(params))
+        return refuse_to_serve("--kafka-port needs storage format 3 from the start, and kafka=1");
+    const Result<void> opened = scenario->open_ports(params["nodes"]);
+    if (!opened.ok()) return refuse_to_serve(opened.error().detail);
 
     stop_serving_on(SIGINT);
     stop_serving_on(SIGTERM);
-    say("MORTARMQ_ADDR={}\nMORTARMQ_TOKEN={}\n", scenario->addresses(), CLIENT_TOKEN);
+    say("MORTARMQ_ADDR={}\n", addresses_of(scenario->ports().native));
+    if (options.first_kafka_port)
+        say("KAFKA_BOOTSTRAP_SERVERS={}\n", addresses_of(scenario->ports().kafka));
+    say("MORTARMQ_TOKEN={}\n", CLIENT_TOKEN);
     std::fflush(stdout);
     fmt::print(stderr,
                "sim: serving; Ctrl-C ends the run and prints the verdict\n"

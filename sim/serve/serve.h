@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "core/env/clock.h"
 #include "sim/report/show.h"
@@ -14,7 +15,8 @@ namespace mortar::sim {
 inline constexpr Duration SERVE_DURATION_MAX = seconds(3600);
 
 struct ServeOptions {
-    std::uint16_t first_port = 17188;  // 0: free ports
+    std::uint16_t first_port = 17188;               // 0: free ports
+    std::optional<std::uint16_t> first_kafka_port;  // likewise; nothing: no Kafka listener
     Duration faults_duration = seconds(60);
     Duration duration = SERVE_DURATION_MAX;
 };

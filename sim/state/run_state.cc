@@ -5,6 +5,7 @@
 #include "sim/base/phases.h"
 #include "sim/checkers/admin_checker.h"
 #include "sim/checkers/checkers.h"
+#include "sim/checkers/kafka_checkers.h"
 #include "sim/checkers/retention_checker.h"
 #include "sim/state/fault_plan.h"
 
@@ -45,6 +46,12 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     auto removal = std::make_unique<RemovalChecker>(brokers, params, violations);
     removals = removal.get();
     checkers.push_back(std::move(removal));
+    if (!has_kafka(params)) return;
+    checkers.push_back(make_kafka_record_checker(violations));
+    checkers.push_back(make_kafka_batch_checker(view, violations));
+    checkers.push_back(make_kafka_fetch_checker(view, violations));
+    checkers.push_back(make_kafka_offset_checker(view, violations));
+    checkers.push_back(make_kafka_generation_checker(violations));
 }
 
 BrokerNode* RunState::broker_of(const SimNode& node) const {

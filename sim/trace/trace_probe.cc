@@ -26,7 +26,8 @@ TraceWay TraceProbe::way_of(const SendInfo& send) const {
             send.local_address,
             is_from_broker && is_broker(to) &&
                 (send.local_address.ends_with(PEER) || send.peer_address.ends_with(PEER)),
-            is_from_broker};
+            is_from_broker,
+            is_of_kafka_port(send)};
 }
 
 void TraceProbe::on_send(const SendInfo& send, ByteSpan bytes) {

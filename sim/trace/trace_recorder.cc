@@ -29,6 +29,18 @@ std::string_view notice_name(wire::NoticeKind kind) {
     return kind == wire::NoticeKind::ASSIGN ? "assign" : "revoke";
 }
 
+std::string kafka_api_name(std::uint16_t key) {
+    static const std::map<std::uint16_t, std::string> NAMES = {
+        {0, "Produce"},          {1, "Fetch"},         {2, "ListOffsets"},
+        {3, "Metadata"},         {8, "OffsetCommit"},  {9, "OffsetFetch"},
+        {10, "FindCoordinator"}, {11, "JoinGroup"},    {12, "Heartbeat"},
+        {13, "LeaveGroup"},      {14, "SyncGroup"},    {17, "SaslHandshake"},
+        {18, "ApiVersions"},     {19, "CreateTopics"}, {22, "InitProducerId"},
+        {36, "SaslAuthenticate"}};
+    const auto found = NAMES.find(key);
+    return found == NAMES.end() ? fmt::format("API {}", key) : found->second;
+}
+
 }  // namespace
 
 std::optional<std::size_t> TraceRecorder::frame_at(const TraceWay& way, ByteSpan bytes) {
@@ -36,7 +48,7 @@ std::optional<std::size_t> TraceRecorder::frame_at(const TraceWay& way, ByteSpan
     const std::uint32_t length = load_be<std::uint32_t>(bytes.data());
     const std::uint32_t length_max =
         way.is_between_brokers ? peer::PEER_FRAME_LEN_MAX : wire::MAX_FRAME_LEN;
-    if (length == 0 || length > length_max) return std::nullopt;
+    if (!way.is_kafka && (length == 0 || length > length_max)) return std::nullopt;
     return bytes.size() < wire::LENGTH_BYTES + length ? 0 : wire::LENGTH_BYTES + length;
 }
 
@@ -87,6 +99,7 @@ void TraceRecorder::on_received(std::uint64_t connection, const std::string& fro
 void TraceRecorder::on_frame(Connection& connection, const TraceWay& way, ByteSpan frame,
                              TraceEvent& event) {
     if (way.is_between_brokers) return between_brokers(connection, frame, event);
+    if (way.is_kafka) return on_kafka_frame(connection, way, frame, event);
     const auto op = static_cast<std::uint8_t>(frame[wire::LENGTH_BYTES]);
     const ByteSpan payload = frame.subspan(wire::FRAME_HEAD_BYTES);
     if (wire::op_known(op, wire::WIRE_VERSION_MAX)) event.what = wire::op_name(op);
@@ -95,6 +108,23 @@ void TraceRecorder::on_frame(Connection& connection, const TraceWay& way, ByteSp
     } else {
         from_client(connection, op, payload, event);
     }
+}
+
+// Only its API is shown.
+void TraceRecorder::on_kafka_frame(Connection& connection, const TraceWay& way, ByteSpan frame,
+                                   TraceEvent& event) {
+    ByteReader reader(frame.subspan(wire::LENGTH_BYTES));
+    if (!way.is_from_broker) {
+        event.what = "Kafka " + kafka_api_name(reader.u16());
+        event.text = fmt::format("version {}", reader.u16());
+        connection.asked[reader.u32()] = trace_.events.size();
+        return;
+    }
+    event.what = "Kafka response";
+    const auto asked = connection.asked.extract(reader.u32());
+    if (asked.empty()) return;
+    event.what = trace_.events[asked.mapped()].what + " response";
+    event.answers = trace_.events[asked.mapped()].id;
 }
 
 void TraceRecorder::from_client(Connection& connection, std::uint8_t op, ByteSpan payload,

@@ -25,6 +25,7 @@ struct TraceWay {
     std::string from_address;  // tells the two directions apart
     bool is_between_brokers = false;
     bool is_from_broker = false;
+    bool is_kafka = false;
 };
 
 class TraceRecorder {
@@ -53,7 +54,7 @@ class TraceRecorder {
         std::map<std::string, Direction> directions;  // by from_address
         std::deque<std::size_t> waiting;              // events that are requests without an answer
         std::map<std::uint16_t, std::string> groups;  // by subscription_id
-        std::map<std::uint32_t, std::size_t> asked;   // between brokers, by request_id
+        std::map<std::uint32_t, std::size_t> asked;   // by request_id or correlation id
         std::uint16_t version = 1;                    // between brokers, once agreed
     };
 
@@ -67,6 +68,8 @@ class TraceRecorder {
     void on_ok(Connection& connection, const wire::Ok& ok, std::optional<std::size_t> request,
                TraceEvent& event);
     void between_brokers(Connection& connection, ByteSpan frame, TraceEvent& event);
+    void on_kafka_frame(Connection& connection, const TraceWay& way, ByteSpan frame,
+                        TraceEvent& event);
     void read_records(ByteSpan records, LogSpan& span);
     void read_ledger(const Record& record, PartitionKey log);
     void learn(PartitionKey log, std::uint64_t producer_id, std::uint64_t producer_seq,

@@ -20,6 +20,8 @@ Episodes::Episodes(RunState& state) {
         episodes_.push_back(make_retention_episode(state));
     if (params["backups"] != 0) episodes_.push_back(make_backup_episode(state));
     if (params["idle_topics"] != 0) episodes_.push_back(make_idle_topics_episode(state));
+    if (has_kafka(params))
+        std::ranges::move(make_kafka_episodes(state), std::back_inserter(episodes_));
 }
 
 Episodes::~Episodes() {

@@ -69,15 +69,25 @@ TEST(Params, of_older_scenario_versions_default_to_one_node) {
     EXPECT_EQ(Params(8, {{"scenario_version", 3}})["nodes"], 3u);
 }
 
-TEST(Params, of_older_scenario_versions_differ_only_in_nodes_and_format) {
+TEST(Params, of_older_scenario_versions_differ_only_in_nodes_format_and_kafka) {
     for (std::uint64_t version = 1; version <= SCENARIO_VERSION; ++version) {
         Values expected = Params(8, {}).all();
         expected["scenario_version"] = version;
         if (version <= 2) expected["nodes"] = 1;
         if (version <= 3) expected["format"] = FORMAT_STAYS_1;
+        if (version <= 6) expected["kafka"] = 0;
         EXPECT_EQ(Params(8, {{"scenario_version", version}}).all(), expected);
     }
     EXPECT_EQ(Params(8, {{"scenario_version", 1}, {"format", 3}})["format"], FORMAT_RAISED_LATER);
+}
+
+TEST(Params, have_kafka_clients_in_some_runs_but_never_in_released_scenarios) {
+    std::set<std::uint64_t> drawn;
+    for (std::uint64_t seed = 1; seed <= 20; ++seed) {
+        drawn.insert(Params(seed, {})["kafka"]);
+        EXPECT_EQ(Params(seed, {{"scenario_version", 6}})["kafka"], 0u);
+    }
+    EXPECT_EQ(drawn, (std::set<std::uint64_t>{0, 1}));
 }
 
 TEST(Params, of_wide_runs_differ_in_nodes_network_and_time) {
@@ -99,6 +109,7 @@ TEST(Params, that_are_pinned_change_no_other) {
         if (name == "wide") continue;
         Values expected = free;
         expected[name] = value + 1;
+        if (name == "kafka") expected["format"] = FORMAT_STARTS_AT_3;
         EXPECT_EQ(Params(5, {{"wide", 1}, {name, value + 1}}).all(), expected);
     }
 }

@@ -38,6 +38,7 @@ examples:
   sim --seed 7 --handler ./worker --check ./check    test your own message handler
   sim sweep --seeds 1..100 --handler ./worker --check ./check --save-failures failures --minimize
   sim serve --seed 7 --nemesis kill --port 0  offer the cluster to real clients; the seed fixes only the fault plan
+  sim serve --kafka-port 19092               the same, with ports for Kafka clients too
   sim freeze seeds/a.seed                    record its faults; find a new seed if it misses its rare events
   sim crashpoints                            crash a scripted scenario at every disk operation
   sim crashpoints --nodes 3 --every 20       the same for three brokers, with an election and a catch-up
@@ -125,6 +126,11 @@ void add_serve_options(cmdline::App& to, ServeOptions& options) {
                   "the first of three consecutive ports on 127.0.0.1; 0 takes free ports")
         ->range(0, 65'533)
         ->capture_default_str();
+    to.add_option_function(
+          "--kafka-port",
+          [&options](int port) { options.first_kafka_port = static_cast<std::uint16_t>(port); },
+          "the same for Kafka clients, which log in by SASL PLAIN with the token (default: none)")
+        ->range(0, 65'533);
     add_duration(
         to, "--faults-for", [&options](Duration duration) { options.faults_duration = duration; },
         "inject faults for this long, then serve without them (default: 1m)");

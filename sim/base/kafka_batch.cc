@@ -1,0 +1,207 @@
+#include "sim/base/kafka_batch.h"
+
+#include <algorithm>
+
+#include "core/base/hash.h"
+#include "sim/image/image_reader.h"
+
+namespace mortar::sim::kafka_wire {
+namespace {
+
+constexpr std::size_t BATCH_PREFIX_BYTES = 12;  // base offset and length
+constexpr std::uint8_t BATCH_MAGIC = 2;
+constexpr std::uint16_t COMPRESSION_BITS = 7;
+constexpr std::uint16_t LOG_APPEND_TIME_BIT = 8;
+
+void write_signed(ByteWriter& writer, std::int64_t value) {
+    auto rest = (static_cast<std::uint64_t>(value) << 1) ^ static_cast<std::uint64_t>(value >> 63);
+    for (; rest >= 0x80; rest >>= 7)
+        writer.u8(static_cast<std::uint8_t>(rest | 0x80));
+    writer.u8(static_cast<std::uint8_t>(rest));
+}
+
+std::int64_t read_signed(ByteReader& reader) {
+    std::uint64_t value = 0;
+    for (int shift = 0; shift < 64; shift += 7) {
+        const std::uint8_t next = reader.u8();
+        value |= std::uint64_t{next & 0x7fu} << shift;
+        if (next < 0x80) break;
+    }
+    return static_cast<std::int64_t>((value >> 1) ^ (0 - (value & 1)));
+}
+
+void write_text(ByteWriter& writer, const NullableString& text) {
+    write_signed(writer, text ? std::ssize(*text) : -1);
+    if (text) writer.bytes(as_byte_span(*text));
+}
+
+NullableString read_text(ByteReader& reader) {
+    const std::int64_t size = read_signed(reader);
+    if (size == -1) return std::nullopt;
+    return std::string(as_string_view(reader.bytes(static_cast<std::size_t>(size))));
+}
+
+// Adds a delta without the undefined behavior of a signed overflow.
+std::int64_t plus_delta(std::uint64_t base, ByteReader& reader) {
+    return static_cast<std::int64_t>(base + static_cast<std::uint64_t>(read_signed(reader)));
+}
+
+ByteVector record_body(const Record& record, std::int64_t time_delta, std::int64_t offset_delta) {
+    ByteVector body;
+    ByteWriter writer(body);
+    writer.u8(0);
+    write_signed(writer, time_delta);
+    write_signed(writer, offset_delta);
+    write_text(writer, record.key);
+    write_text(writer, record.value);
+    write_signed(writer, std::ssize(record.headers));
+    for (const auto& [name, value] : record.headers) {
+        write_text(writer, name);
+        write_text(writer, value);
+    }
+    return body;
+}
+
+std::optional<Record> decode_record(ByteSpan body, std::uint64_t base_offset,
+                                    std::uint64_t base_time) {
+    ByteReader reader(body);
+    Record record;
+    (void)reader.u8();
+    record.timestamp_unix_ms = plus_delta(base_time, reader);
+    record.offset = plus_delta(base_offset, reader);
+    record.key = read_text(reader);
+    record.value = read_text(reader);
+    for (std::int64_t left = read_signed(reader); left > 0 && !reader.failed(); --left) {
+        NullableString name = read_text(reader);
+        if (!name) return std::nullopt;
+        record.headers.emplace_back(std::move(*name), read_text(reader));
+    }
+    if (!reader.finished()) return std::nullopt;
+    return record;
+}
+
+// body: what follows the length.
+std::optional<Batch> decode_batch(ByteSpan body, std::uint64_t base_offset) {
+    ByteReader reader(body);
+    (void)reader.u32();  // leader epoch
+    if (reader.u8() != BATCH_MAGIC) return std::nullopt;
+    const std::uint32_t checksum = reader.u32();
+    if (checksum != crc32c(body.last(reader.remaining()))) return std::nullopt;
+    const std::uint16_t attributes = reader.u16();
+    const std::uint32_t last_offset_delta = reader.u32();
+    const std::uint64_t base_time = reader.u64();
+    const auto max_time = static_cast<std::int64_t>(reader.u64());
+    Batch batch;
+    batch.producer_id = static_cast<std::int64_t>(reader.u64());
+    batch.producer_epoch = static_cast<std::int16_t>(reader.u16());
+    batch.base_sequence = static_cast<std::int32_t>(reader.u32());
+    const std::uint32_t count = reader.u32();
+    if (reader.failed() || count == 0 || count - 1 != last_offset_delta) return std::nullopt;
+    if ((attributes & COMPRESSION_BITS) != 0) {
+        batch.compressed_count = count;
+        return batch;
+    }
+    while (batch.records.size() < count) {
+        const auto size = static_cast<std::size_t>(read_signed(reader));
+        std::optional<Record> record = decode_record(reader.bytes(size), base_offset, base_time);
+        if (!record) return std::nullopt;
+        if ((attributes & LOG_APPEND_TIME_BIT) != 0) record->timestamp_unix_ms = max_time;
+        batch.records.push_back(std::move(*record));
+    }
+    if (!reader.finished()) return std::nullopt;
+    return batch;
+}
+
+ByteSpan bytes_or_empty(const NullableString& text) {
+    return text ? as_byte_span(*text) : ByteSpan();
+}
+
+}  // namespace
+
+std::uint64_t Record::digest() const {
+    const ByteSpan key_bytes = bytes_or_empty(key);
+    const ByteSpan value_bytes = bytes_or_empty(value);
+    return payload_digest(key_bytes.data(), key_bytes.size(), value_bytes.data(),
+                          value_bytes.size());
+}
+
+std::uint64_t Record::whole_digest() const {
+    const ByteVector body = record_body(*this, timestamp_unix_ms, 0);
+    return payload_digest(nullptr, 0, body.data(), body.size());
+}
+
+std::optional<std::uint64_t> Record::headers_digest() const {
+    if (headers.empty()) return 0;
+    ByteVector native;
+    ByteWriter writer(native);
+    for (const auto& [name, text] : headers) {
+        const bool is_plain =
+            std::ranges::all_of(name, [](char each) { return each >= ' ' && each <= '~'; });
+        if (!is_plain || name.empty() || name.size() > UINT8_MAX || !text ||
+            text->size() > UINT16_MAX)
+            return std::nullopt;
+        writer.u8(static_cast<std::uint8_t>(name.size()));
+        writer.bytes(as_byte_span(name));
+        writer.u16(static_cast<std::uint16_t>(text->size()));
+        writer.bytes(as_byte_span(*text));
+    }
+    return payload_digest(nullptr, 0, native.data(), native.size());
+}
+
+ProducerId Batch::stored_id() const {
+    return ProducerId(producer_id < 0 ? 0 : static_cast<std::uint64_t>(producer_id));
+}
+
+ProducerSeq Batch::stored_seq(std::size_t index) const {
+    if (producer_id < 0) return ProducerSeq(0);
+    return ProducerSeq((static_cast<std::uint64_t>(producer_epoch) << PRODUCER_EPOCH_SHIFT) +
+                       static_cast<std::uint64_t>(base_sequence) + index + 1);
+}
+
+ByteVector encode_batch(const Batch& batch) {
+    const Record& first = batch.records.front();
+    const auto latest = std::ranges::max_element(batch.records, {}, &Record::timestamp_unix_ms);
+    ByteVector checked;
+    ByteWriter body(checked);
+    body.u16(0);
+    body.u32(static_cast<std::uint32_t>(batch.records.size() - 1));
+    body.u64(static_cast<std::uint64_t>(first.timestamp_unix_ms));
+    body.u64(static_cast<std::uint64_t>(latest->timestamp_unix_ms));
+    body.u64(static_cast<std::uint64_t>(batch.producer_id));
+    body.u16(static_cast<std::uint16_t>(batch.producer_epoch));
+    body.u32(static_cast<std::uint32_t>(batch.base_sequence));
+    body.u32(static_cast<std::uint32_t>(batch.records.size()));
+    std::int64_t index = 0;
+    for (const Record& record : batch.records) {
+        const ByteVector encoded =
+            record_body(record, record.timestamp_unix_ms - first.timestamp_unix_ms, index++);
+        write_signed(body, std::ssize(encoded));
+        body.bytes(encoded);
+    }
+    constexpr std::size_t UNCHECKED_BYTES = 9;  // leader epoch, magic and checksum
+    ByteVector bytes;
+    ByteWriter writer(bytes);
+    writer.u64(static_cast<std::uint64_t>(first.offset));
+    writer.u32(static_cast<std::uint32_t>(UNCHECKED_BYTES + checked.size()));
+    writer.u32(UINT32_MAX);
+    writer.u8(BATCH_MAGIC);
+    writer.u32(crc32c(checked));
+    writer.bytes(checked);
+    return bytes;
+}
+
+std::optional<std::vector<Batch>> decode_batches(ByteSpan bytes) {
+    std::vector<Batch> batches;
+    ByteReader reader(bytes);
+    while (reader.remaining() >= BATCH_PREFIX_BYTES) {
+        const std::uint64_t base_offset = reader.u64();
+        const ByteSpan body = reader.bytes(reader.u32());
+        if (reader.failed()) break;
+        std::optional<Batch> batch = decode_batch(body, base_offset);
+        if (!batch) return std::nullopt;
+        batches.push_back(std::move(*batch));
+    }
+    return batches;
+}
+
+}  // namespace mortar::sim::kafka_wire

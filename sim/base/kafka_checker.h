@@ -1,0 +1,60 @@
+// kafka_checker: a Checker that is also told what is said on the Kafka ports (sim/observe/kafka_tap.h).
+// Units:  an offset is a sequence minus one. A tick numbers the Kafka frames in the order in which they enter the send path.
+#pragma once
+
+#include "sim/base/checker.h"
+#include "sim/base/kafka_batch.h"
+#include "sim/base/kafka_messages.h"
+
+namespace mortar::sim {
+
+// The ticks of a request and of its response.
+struct KafkaTicks {
+    std::uint64_t asked = 0;
+    std::uint64_t answered = 0;
+};
+
+// One partition of a Fetch response that has no error.
+struct KafkaFetched {
+    PartitionKey log;
+    std::int64_t asked_offset = 0;
+    std::int64_t high_watermark = 0;
+    std::int64_t last_stable_offset = 0;
+    std::vector<kafka_wire::Record> records = {};
+};
+
+// One partition of an OffsetCommit request or an OffsetFetch response.
+struct KafkaOffset {
+    std::string group;
+    std::string topic;
+    std::int32_t partition = 0;
+    std::int64_t offset = -1;
+    std::string metadata = {};
+};
+
+class KafkaChecker : public Checker {
+  public:
+    using Checker::Checker;
+    KafkaChecker* as_kafka_checker() final { return this; }
+
+    virtual void on_batch_sent(const kafka_wire::Batch&) {}
+    virtual void on_batch_ok(KafkaTicks, PartitionKey, const kafka_wire::Batch&,
+                             std::int64_t /*base_offset*/) {}
+    virtual void on_fetched(KafkaTicks, const KafkaFetched&) {}
+    virtual void on_out_of_range(KafkaTicks, PartitionKey, std::int64_t /*offset*/) {}
+    virtual void on_offset_listed(KafkaTicks, PartitionKey, std::int64_t /*time*/,
+                                  std::int64_t /*offset*/) {}
+
+    virtual void on_joined(const std::string& /*group*/, std::int32_t /*generation*/) {}
+    virtual void on_sync_sent(const kafka_wire::SyncGroup&) {}
+    virtual void on_synced(KafkaTicks, const kafka_wire::Membership&,
+                           const ByteVector& /*assignment*/) {}
+    virtual void on_commit_sent(std::uint64_t /*tick*/, const KafkaOffset&) {}
+    virtual void on_commit_answered(KafkaTicks, const KafkaOffset&, std::int32_t /*generation*/,
+                                    std::int16_t /*error*/) {}
+    virtual void on_offset_fetched(KafkaTicks, const KafkaOffset&) {}
+    // A request was sent that deletes the group, or some of its offsets.
+    virtual void on_offsets_delete_sent(const std::string& /*group*/) {}
+};
+
+}  // namespace mortar::sim

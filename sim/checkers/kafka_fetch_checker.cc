@@ -1,0 +1,124 @@
+// 72: Fetch and ListOffsets never make a consumer skip a record or lose its position.
+#include <algorithm>
+
+#include "core/base/assert.h"
+#include "sim/checkers/kafka_checkers.h"
+
+namespace mortar::sim {
+namespace {
+
+class KafkaFetchesTrue final : public KafkaChecker {
+  public:
+    KafkaFetchesTrue(const WorldView& world, Violations& violations)
+        : KafkaChecker(KAFKA_FETCHES_CHECKER, violations), world_(world) {}
+
+    void on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire::Batch& batch,
+                     std::int64_t base_offset) override {
+        note_end(ticks, log, base_offset + static_cast<std::int64_t>(batch.count()));
+    }
+
+    void on_fetched(KafkaTicks ticks, const KafkaFetched& fetched) override {
+        const PartitionKey log = fetched.log;
+        std::int64_t next = fetched.asked_offset;
+        // A response may begin before the offset that was asked for.
+        if (!fetched.records.empty()) next = std::min(next, fetched.records.front().offset);
+        for (const kafka_wire::Record& record : fetched.records) {
+            expect(record.offset == next, "a fetch returns records in order, without gaps", log,
+                   next, "is not the next one");
+            logs_[log].timestamps[next++] = record.timestamp_unix_ms;
+        }
+        expect(fetched.records.empty() || next <= fetched.high_watermark,
+               "a fetch returns only records below its high watermark", log, next - 1, "is not");
+        expect(fetched.last_stable_offset == fetched.high_watermark,
+               "without transactions, the last stable offset is the high watermark", log,
+               fetched.last_stable_offset, "is not");
+        note_end(ticks, log, fetched.high_watermark);
+    }
+
+    void on_out_of_range(KafkaTicks ticks, PartitionKey log, std::int64_t offset) override {
+        MORTAR_SOMETIMES(offset < start_of(log), "kafka checker: retention has overtaken a fetch");
+        expect(offset < start_of(log) || offset > end_before(ticks, log),
+               "OFFSET_OUT_OF_RANGE is only for an offset that is neither stored nor the next one",
+               log, offset, "is refused");
+    }
+
+    void on_offset_listed(KafkaTicks ticks, PartitionKey log, std::int64_t time,
+                          std::int64_t offset) override {
+        if (time == kafka_wire::EARLIEST_TIME) {
+            expect(offset >= 0 && offset <= start_of(log),
+                   "the earliest offset is the first that retention has kept", log, offset,
+                   "is given");
+        } else if (time == kafka_wire::LATEST_TIME) {
+            expect(offset >= end_before(ticks, log),
+                   "the latest offset follows all that was acknowledged or fetched before", log,
+                   offset, "is given");
+            note_end(ticks, log, offset);
+        } else if (time >= 0) {
+            const std::int64_t end = offset < 0 ? end_before(ticks, log) : offset;
+            logs_[log].searches.push_back({time, start_of(log), end, offset >= 0});
+        }
+    }
+
+    // Only fetches show the timestamps, so a search is judged when the consumers are done.
+    void on_end(const std::map<PartitionKey, Sequence>&, const std::vector<std::string>&) override {
+        constexpr const char* PROMISE = "a search by time finds the first record at or after it";
+        for (const auto& [key, log] : logs_) {
+            for (const Search& search : log.searches) {
+                for (auto at = log.timestamps.lower_bound(search.start);
+                     at != log.timestamps.end() && at->first < search.end; ++at)
+                    expect(at->second < search.time, PROMISE, key, at->first, "was passed over");
+                const auto found = log.timestamps.find(search.end);
+                if (search.has_found && found != log.timestamps.end())
+                    expect(found->second >= search.time, PROMISE, key, search.end, "is earlier");
+            }
+        }
+    }
+
+    void on_topic_delete_sent(TopicId topic_id) override { deleted_.insert(topic_id); }
+
+  private:
+    // It says that the records from `start` up to `end` are earlier than `time`.
+    struct Search {
+        std::int64_t time = 0;
+        std::int64_t start = 0;
+        std::int64_t end = 0;
+        bool has_found = false;  // the record at `end`
+    };
+    struct KafkaLog {
+        std::map<std::uint64_t, std::int64_t> ends = {{0, 0}};  // by the tick that told of it
+        std::map<std::int64_t, std::int64_t> timestamps;        // by offset
+        std::vector<Search> searches;
+    };
+
+    void note_end(KafkaTicks ticks, PartitionKey log, std::int64_t end) {
+        std::map<std::uint64_t, std::int64_t>& ends = logs_[log].ends;
+        if (end > ends.rbegin()->second) ends[ticks.answered] = end;
+    }
+    // A deposed leader that still believes in its lease shows an older state.
+    std::int64_t end_before(KafkaTicks ticks, PartitionKey log) {
+        if (!world_.clocks_keep_margin) return 0;
+        return std::prev(logs_[log].ends.upper_bound(ticks.asked))->second;
+    }
+    std::int64_t start_of(PartitionKey log) const {
+        return static_cast<std::int64_t>(world_.trimmed_through(log).value);
+    }
+
+    void expect(bool holds, const char* promise, PartitionKey log, std::int64_t offset,
+                const char* otherwise) {
+        judge(holds || deleted_.contains(log.topic_id), promise,
+              [&] { return seen_at_offset(log, offset, otherwise); });
+    }
+
+    const WorldView& world_;
+    std::map<PartitionKey, KafkaLog> logs_;
+    std::set<TopicId> deleted_;
+};
+
+}  // namespace
+
+std::unique_ptr<KafkaChecker> make_kafka_fetch_checker(const WorldView& world,
+                                                       Violations& violations) {
+    return std::make_unique<KafkaFetchesTrue>(world, violations);
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,88 @@
+// 74: a generation of a Kafka group has one assignment, and once a member has received it, older generations cannot commit.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/base/assert.h"
+#include "sim/checkers/kafka_checkers.h"
+
+namespace mortar::sim {
+namespace {
+
+class KafkaGenerationsFence final : public KafkaChecker {
+  public:
+    explicit KafkaGenerationsFence(Violations& violations)
+        : KafkaChecker(KAFKA_GENERATIONS_CHECKER, violations) {}
+
+    // A group without members and offsets may be forgotten, and then counts from the start.
+    void on_joined(const std::string& group, std::int32_t generation) override {
+        if (generation == 1 && !with_offsets_.contains(group)) groups_.erase(group);
+    }
+
+    void on_sync_sent(const kafka_wire::SyncGroup& request) override {
+        Generation& generation = groups_[request.member.group][request.member.generation];
+        if (!request.assignments.empty() && generation.synced_at == NOT_YET)
+            generation.proposals.push_back(request.assignments);
+    }
+
+    void on_synced(KafkaTicks ticks, const kafka_wire::Membership& member,
+                   const ByteVector& assignment) override {
+        const auto found = groups_[member.group].find(member.generation);
+        if (found == groups_[member.group].end() || deleted_groups_.contains(member.group)) return;
+        Generation& generation = found->second;
+        generation.synced_at = std::min(generation.synced_at, ticks.answered);
+        if (assignment.empty()) return;
+        // A static member that returns takes its assignment along to a new member id.
+        const auto is_given = [&](const kafka_wire::NamedBytes& given) {
+            return given.bytes == assignment &&
+                   (member.instance_id || given.name == member.member_id);
+        };
+        std::erase_if(generation.proposals, [&](const auto& proposal) {
+            return std::ranges::none_of(proposal, is_given);
+        });
+        judge(!generation.proposals.empty(), "a generation has one assignment", [&] {
+            return Seen{fmt::format("{}: member {} gets another in generation {}", member.group,
+                                    member.member_id, member.generation)};
+        });
+    }
+
+    void on_commit_answered(KafkaTicks ticks, const KafkaOffset& offset, std::int32_t generation,
+                            std::int16_t error) override {
+        if (error == kafka_wire::NO_ERROR) with_offsets_.insert(offset.group);
+        if (generation < 0 || deleted_groups_.contains(offset.group)) return;
+        const std::map<std::int32_t, Generation>& generations = groups_[offset.group];
+        const auto newer =
+            std::find_if(generations.upper_bound(generation), generations.end(),
+                         [&](const auto& each) { return each.second.synced_at < ticks.asked; });
+        MORTAR_SOMETIMES(newer != generations.end(), "kafka checker: a stale generation commits");
+        if (newer == generations.end()) return;
+        judge(error != kafka_wire::NO_ERROR, "the commit of a stale generation is refused", [&] {
+            return Seen{fmt::format("{}: generation {} commits after {} began", offset.group,
+                                    generation, newer->first)};
+        });
+    }
+
+    void on_offsets_delete_sent(const std::string& group) override {
+        deleted_groups_.insert(group);
+    }
+
+  private:
+    static constexpr std::uint64_t NOT_YET = UINT64_MAX;
+    struct Generation {
+        std::uint64_t synced_at = NOT_YET;  // the tick of its first successful SyncGroup
+        // What group leaders have sent, as far as it agrees with what members have received.
+        std::vector<std::vector<kafka_wire::NamedBytes>> proposals;
+    };
+
+    std::map<std::string, std::map<std::int32_t, Generation>> groups_;
+    std::set<std::string> with_offsets_;
+    std::set<std::string> deleted_groups_;
+};
+
+}  // namespace
+
+std::unique_ptr<KafkaChecker> make_kafka_generation_checker(Violations& violations) {
+    return std::make_unique<KafkaGenerationsFence>(violations);
+}
+
+}  // namespace mortar::sim

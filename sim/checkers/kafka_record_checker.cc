@@ -1,0 +1,152 @@
+// 70: an acknowledged Kafka record is never lost, doubled, reordered or altered, and an offset always has the same record.
+#include <unordered_map>
+#include <unordered_set>
+
+#include "core/base/assert.h"
+#include "sim/checkers/kafka_checkers.h"
+
+namespace mortar::sim {
+namespace {
+
+class KafkaRecordsKept final : public KafkaChecker {
+  public:
+    explicit KafkaRecordsKept(Violations& violations)
+        : KafkaChecker(KAFKA_RECORDS_CHECKER, violations) {}
+
+    void on_batch_sent(const kafka_wire::Batch& batch) override {
+        has_compressed_ = has_compressed_ || batch.compressed_count > 0;
+        for (const kafka_wire::Record& record : batch.records) {
+            ++send_counts_[record.digest()];
+            sent_whole_.insert(record.whole_digest());
+        }
+    }
+
+    void on_batch_ok(KafkaTicks, PartitionKey log, const kafka_wire::Batch& batch,
+                     std::int64_t base_offset) override {
+        if (batch.producer_id >= 0) {
+            const auto [first, is_new] = base_offsets_.try_emplace(
+                std::tuple(log, batch.stored_id(), batch.stored_seq(0)), base_offset);
+            MORTAR_SOMETIMES(!is_new, "kafka checker: a batch is acknowledged twice");
+            expect(first->second == base_offset, "a batch that is sent again keeps its offsets",
+                   log, base_offset, "is given to a batch that was acknowledged at another");
+        }
+        for (std::size_t i = 0; i < batch.count(); ++i) {
+            const std::int64_t offset = base_offset + static_cast<std::int64_t>(i);
+            Told& told = told_[log][offset];
+            const Producer producer{batch.stored_id().value, batch.stored_seq(i).value};
+            expect(!told.producer || (told.producer == producer && batch.producer_id >= 0),
+                   ONE_RECORD, log, offset, "is acknowledged for two records");
+            told.producer = producer;
+            if (i < batch.records.size()) note_content(log, offset, batch.records[i]);
+        }
+    }
+
+    void on_fetched(KafkaTicks, const KafkaFetched& fetched) override {
+        for (const kafka_wire::Record& record : fetched.records)
+            note_content(fetched.log, record.offset, record);
+    }
+
+    void on_topic_delete_sent(TopicId topic_id) override {
+        deleted_.insert({topic_id, topic_id.next()});
+    }
+
+    void on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
+                     const std::vector<SeenRecord>&) override {
+        if (deleted_.contains(key.topic_id)) return;
+        for (const auto& [offset, told] : told_[key]) {
+            const auto stored = log.find(static_cast<std::uint64_t>(offset) + 1);
+            expect(stored != log.end(), KEPT, key, offset, "is gone");
+            if (stored != log.end()) judge_stored(key, told, stored->second);
+        }
+        std::unordered_map<std::uint64_t, std::uint64_t> copies;    // by digest
+        std::unordered_map<std::uint64_t, std::uint64_t> last_seq;  // by producer_id
+        for (const auto& [sequence, record] : log) {
+            if (!record.is_from_kafka) continue;
+            expect(has_compressed_ || ++copies[record.digest] <= send_counts_[record.digest],
+                   "a record is stored at most as often as it was sent", key,
+                   kafka_offset_of(record), "has one that was not sent, or not again");
+            if (record.producer_id == 0) continue;
+            expect(follows(record.producer_seq, last_seq[record.producer_id]),
+                   "an idempotent producer's records are stored once, in order and without gaps",
+                   key, kafka_offset_of(record), "does not follow its producer's previous record");
+            last_seq[record.producer_id] = record.producer_seq;
+        }
+    }
+
+    void on_end(const std::map<PartitionKey, Sequence>& logs,
+                const std::vector<std::string>&) override {
+        for (const auto& [log, told] : told_) {
+            if (told.empty() || deleted_.contains(log.topic_id)) continue;
+            expect(logs.contains(log), KEPT, log, told.begin()->first, "is gone with its topic");
+        }
+    }
+
+  private:
+    using Producer = std::pair<std::uint64_t, std::uint64_t>;  // producer_id and producer_seq
+    struct Content {
+        std::uint64_t digest = 0;
+        std::uint64_t whole_digest = 0;
+        std::optional<std::uint64_t> headers_digest;
+    };
+    // What clients were told of an offset.
+    struct Told {
+        std::optional<Producer> producer;  // if it was acknowledged
+        std::optional<Content> content;
+    };
+    static constexpr const char* KEPT = "no acknowledged or fetched record is lost or altered";
+    static constexpr const char* ONE_RECORD = "an offset always has the same record";
+
+    // It is the next one, or the first of a later producer epoch.
+    static bool follows(std::uint64_t producer_seq, std::uint64_t previous) {
+        const std::uint64_t producer_epoch = producer_seq >> kafka_wire::PRODUCER_EPOCH_SHIFT;
+        return producer_seq == previous + 1 ||
+               (producer_seq > previous &&
+                producer_seq == (producer_epoch << kafka_wire::PRODUCER_EPOCH_SHIFT) + 1);
+    }
+
+    void note_content(PartitionKey log, std::int64_t offset, const kafka_wire::Record& record) {
+        std::optional<Content>& content = told_[log][offset].content;
+        const std::uint64_t whole_digest = record.whole_digest();
+        if (!content) content = {record.digest(), whole_digest, record.headers_digest()};
+        expect(content->whole_digest == whole_digest, ONE_RECORD, log, offset,
+               "had another key, value, header or timestamp before");
+    }
+
+    void judge_stored(PartitionKey log, const Told& told, const SeenRecord& record) {
+        const std::int64_t offset = kafka_offset_of(record);
+        if (told.producer) {
+            expect(record.is_from_kafka &&
+                       told.producer == Producer(record.producer_id, record.producer_seq),
+                   KEPT, log, offset, "holds another producer's record");
+        }
+        if (!told.content) return;
+        expect(told.content->digest == record.original_digest.value_or(record.digest), KEPT, log,
+               offset, "holds another key or value");
+        expect(
+            told.content->headers_digest.value_or(record.headers_digest) == record.headers_digest,
+            KEPT, log, offset, "holds other headers");
+        expect(!record.is_from_kafka || has_compressed_ ||
+                   sent_whole_.contains(told.content->whole_digest),
+               KEPT, log, offset, "was fetched differently than any record was sent");
+    }
+
+    void expect(bool holds, const char* promise, PartitionKey log, std::int64_t offset,
+                const char* otherwise) {
+        judge(holds, promise, [&] { return seen_at_offset(log, offset, otherwise); });
+    }
+
+    std::unordered_map<std::uint64_t, std::uint64_t> send_counts_;  // by digest
+    std::unordered_set<std::uint64_t> sent_whole_;
+    bool has_compressed_ = false;  // so some records that were sent are unknown
+    std::map<std::tuple<PartitionKey, ProducerId, ProducerSeq>, std::int64_t> base_offsets_;
+    std::map<PartitionKey, std::map<std::int64_t, Told>> told_;
+    std::set<TopicId> deleted_;
+};
+
+}  // namespace
+
+std::unique_ptr<KafkaChecker> make_kafka_record_checker(Violations& violations) {
+    return std::make_unique<KafkaRecordsKept>(violations);
+}
+
+}  // namespace mortar::sim

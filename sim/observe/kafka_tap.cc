@@ -1,0 +1,396 @@
+#include "sim/observe/kafka_tap.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace mortar::sim {
+namespace {
+
+constexpr std::int16_t DELETE_TOPICS_KEY = 20;
+constexpr std::int16_t DELETE_RECORDS_KEY = 21;
+constexpr std::int16_t ALTER_CONFIGS_KEY = 33;
+constexpr std::int16_t DELETE_GROUPS_KEY = 42;
+constexpr std::int16_t INCREMENTAL_ALTER_CONFIGS_KEY = 44;
+constexpr std::int16_t OFFSET_DELETE_KEY = 47;
+
+// One resource of AlterConfigs, or of its incremental form.
+template <bool IS_INCREMENTAL>
+struct AlteredResource {
+    struct Setting {
+        void code(kafka_wire::Coder& io) {
+            io.unused<std::string>(0);
+            if (IS_INCREMENTAL) io.unused<std::int8_t>(0);
+            io.unused<kafka_wire::NullableString>(0);
+        }
+    };
+    std::int8_t type = 0;
+    std::string name;
+    std::vector<Setting> settings;
+    void code(kafka_wire::Coder& io) { io(type, name, settings); }
+};
+
+struct DeletedBefore {
+    std::int32_t index = 0;
+    std::int64_t offset = 0;
+    void code(kafka_wire::Coder& io) { io(index, offset); }
+};
+
+template <class Field>
+Field first_field_of(ByteSpan body, int version) {
+    Field field;
+    kafka_wire::Coder::reading(body, version)(field);
+    return field;
+}
+
+// Appends the bytes, and calls `each` for every whole frame at the front, which it then removes.
+void cut_kafka_frames(ByteVector& stream, ByteSpan bytes,
+                      const std::function<void(ByteSpan)>& each) {
+    ByteWriter(stream).bytes(bytes);
+    ByteReader reader(stream);
+    std::size_t taken = 0;
+    while (true) {
+        const ByteSpan frame = reader.bytes(reader.u32());
+        if (reader.failed()) break;
+        taken = reader.offset();
+        each(frame);
+    }
+    stream.erase(stream.begin(), stream.begin() + static_cast<std::ptrdiff_t>(taken));
+}
+
+// Null unless exactly one entry is of that partition.
+template <class Partition>
+const Partition* only_entry(const kafka_wire::Topics<Partition>& topics, const std::string& name,
+                            std::int32_t index) {
+    const Partition* found = nullptr;
+    for (const auto& topic : topics) {
+        for (const Partition& partition : topic.partitions) {
+            if (topic.name != name || partition.index != index) continue;
+            if (found != nullptr) return nullptr;
+            found = &partition;
+        }
+    }
+    return found;
+}
+
+std::size_t native_payload_bytes(const kafka_wire::Record& record) {
+    constexpr std::size_t HEADER_LENGTHS_BYTES = 3;
+    const auto size_of = [](const kafka_wire::NullableString& text) {
+        return text ? text->size() : 0;
+    };
+    std::size_t bytes = size_of(record.key) + size_of(record.value);
+    for (const auto& [name, value] : record.headers)
+        bytes += HEADER_LENGTHS_BYTES + name.size() + size_of(value);
+    return bytes;
+}
+
+KafkaOffset offset_of(const kafka_wire::OffsetCommit& request, const std::string& topic,
+                      const kafka_wire::OffsetCommit::Partition& partition) {
+    return {request.member.group, topic, partition.index, partition.offset,
+            partition.metadata.value_or("")};
+}
+
+}  // namespace
+
+void KafkaTap::on_client_bytes(ConnId conn, ByteSpan bytes) {
+    Connection& connection = connections_[conn];
+    cut_kafka_frames(connection.from_client, bytes,
+                     [&](ByteSpan frame) { on_request(connection, frame); });
+}
+
+void KafkaTap::on_broker_bytes(ConnId conn, ByteSpan bytes) {
+    Connection& connection = connections_[conn];
+    cut_kafka_frames(connection.from_broker, bytes,
+                     [&](ByteSpan frame) { on_response(conn, connection, frame); });
+}
+
+void KafkaTap::on_request(Connection& connection, ByteSpan frame) {
+    if (std::exchange(connection.awaits_bare_token, false)) return;
+    ByteReader reader(frame);
+    const auto api_key = static_cast<std::int16_t>(reader.u16());
+    const int version = static_cast<std::int16_t>(reader.u16());
+    Pending& pending = connection.pending.emplace_back(Pending{reader.u32(), ++tick_, api_key});
+    if (const std::uint16_t client_id_bytes = reader.u16(); client_id_bytes != UINT16_MAX)
+        (void)reader.bytes(client_id_bytes);
+    const ByteSpan body = reader.rest();
+    connection.awaits_bare_token = api_key == kafka_wire::SaslHandshake::API.key && version == 0;
+    // Until its acks are known.
+    pending.may_stay_unanswered = api_key == kafka_wire::Produce::API.key;
+    watch<kafka_wire::Produce>(pending, version, body);
+    watch<kafka_wire::Fetch>(pending, version, body);
+    watch<kafka_wire::ListOffsets>(pending, version, body);
+    watch<kafka_wire::JoinGroup>(pending, version, body);
+    watch<kafka_wire::SyncGroup>(pending, version, body);
+    watch<kafka_wire::OffsetCommit>(pending, version, body);
+    watch<kafka_wire::OffsetFetch>(pending, version, body);
+    on_admin_request(api_key, version, body);
+}
+
+void KafkaTap::on_response(ConnId conn, Connection& connection, ByteSpan frame) {
+    if (frame.empty()) return;  // the response to a bare SASL token
+    const auto report = [&](const std::string& what) {
+        tell([&](Checker& checker) { checker.on_malformed(conn, what); });
+    };
+    ByteReader reader(frame);
+    const std::uint32_t correlation_id = reader.u32();
+    std::deque<Pending>& pending = connection.pending;
+    while (!pending.empty() && pending.front().may_stay_unanswered &&
+           pending.front().correlation_id != correlation_id)
+        pending.pop_front();
+    if (pending.empty() || pending.front().correlation_id != correlation_id)
+        return report(fmt::format("Kafka response {} is out of turn", correlation_id));
+    const Pending request = std::move(pending.front());
+    pending.pop_front();
+    if (request.on_response && !request.on_response({request.tick, ++tick_}, reader.rest()))
+        return report(fmt::format("an invalid Kafka response to API key {}", request.api_key));
+    tell([&](Checker& checker) { checker.on_broker_frame(conn); });
+}
+
+template <class Request>
+void KafkaTap::watch(Pending& pending, int version, ByteSpan body) {
+    constexpr kafka_wire::Api API = Request::API;
+    if (pending.api_key != API.key || version < API.version_min || version > API.version_max)
+        return;
+    const std::optional<Request> request = kafka_wire::decode<Request>(body, version);
+    if (!request) return;
+    pending.on_response = [this, version, sent = on_sent(pending, *request)](KafkaTicks ticks,
+                                                                             ByteSpan bytes) {
+        const auto response = kafka_wire::decode<typename Request::Response>(bytes, version);
+        return response && on_answered(ticks, sent, *response);
+    };
+}
+
+// The checkers do not follow these requests. They only stop judging what the request may remove.
+void KafkaTap::on_admin_request(std::int16_t api_key, int version, ByteSpan body) {
+    const auto allow_trims_of_all = [this](const auto& topics) {
+        for (const auto& topic : topics)
+            allow_trims(topic.name);
+    };
+    const auto allow_offset_deletion = [this](const std::string& group) {
+        tell_kafka([&](KafkaChecker& checker) { checker.on_offsets_delete_sent(group); });
+    };
+    switch (api_key) {
+        case kafka_wire::CreateTopics::API.key:
+            for (const auto& topic : first_field_of<kafka_wire::CreateTopics>(body, version).topics)
+                if (!topic.settings.empty()) allow_trims(topic.name);
+            return;
+        case DELETE_RECORDS_KEY:
+            return allow_trims_of_all(
+                first_field_of<kafka_wire::Topics<DeletedBefore>>(body, version));
+        case ALTER_CONFIGS_KEY:
+            return allow_trims_of_all(
+                first_field_of<std::vector<AlteredResource<false>>>(body, version));
+        case INCREMENTAL_ALTER_CONFIGS_KEY:
+            return allow_trims_of_all(
+                first_field_of<std::vector<AlteredResource<true>>>(body, version));
+        case DELETE_TOPICS_KEY:
+            for (const auto& topic : first_field_of<std::vector<std::string>>(body, version))
+                allow_deletion(topic);
+            return;
+        case DELETE_GROUPS_KEY:
+            for (const auto& group : first_field_of<std::vector<std::string>>(body, version))
+                allow_offset_deletion(group);
+            return;
+        case OFFSET_DELETE_KEY:
+            return allow_offset_deletion(first_field_of<std::string>(body, version));
+        default:
+            return;
+    }
+}
+
+// A purge that is never answered may remove anything at any time.
+void KafkaTap::allow_trims(const std::string& topic) {
+    wire::Manage purge{wire::ManageAction::PURGE};
+    purge.policy.drops_unsettled = true;
+    const AdminRequest request{0, DeclareRequest{topic, 0, wire::DECLARE_FLAG_MANAGE, purge}};
+    tell([&](Checker& checker) {
+        checker.on_expiry_allowed();
+        checker.on_admin(request);
+    });
+}
+
+void KafkaTap::allow_deletion(const std::string& topic) {
+    deleted_topics_.insert(topic);
+    if (const std::optional<TopicId> topic_id = find_topic_(topic))
+        tell([&](Checker& checker) { checker.on_topic_delete_sent(*topic_id); });
+}
+
+std::vector<KafkaTap::SentBatch> KafkaTap::on_sent(Pending& pending,
+                                                   const kafka_wire::Produce& request) {
+    pending.may_stay_unanswered = request.acks == 0;
+    std::vector<SentBatch> sent;
+    for (const auto& topic : request.topics) {
+        for (const kafka_wire::Produce::Partition& partition : topic.partitions) {
+            auto batches = kafka_wire::decode_batches(partition.batches);
+            if (!batches) continue;
+            for (const kafka_wire::Batch& batch : *batches)
+                tell_kafka([&](KafkaChecker& checker) { checker.on_batch_sent(batch); });
+            if (!batches->empty())
+                sent.push_back({topic.name, partition.index, std::move(batches->front())});
+        }
+    }
+    return sent;
+}
+
+kafka_wire::SyncGroup KafkaTap::on_sent(Pending&, const kafka_wire::SyncGroup& request) {
+    tell_kafka([&](KafkaChecker& checker) { checker.on_sync_sent(request); });
+    return request;
+}
+
+kafka_wire::OffsetCommit KafkaTap::on_sent(Pending& pending,
+                                           const kafka_wire::OffsetCommit& request) {
+    for (const auto& topic : request.topics) {
+        for (const kafka_wire::OffsetCommit::Partition& partition : topic.partitions) {
+            const KafkaOffset offset = offset_of(request, topic.name, partition);
+            tell_kafka(
+                [&](KafkaChecker& checker) { checker.on_commit_sent(pending.tick, offset); });
+        }
+    }
+    return request;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const std::vector<SentBatch>& sent,
+                           const kafka_wire::Produce::Response& response) {
+    for (const SentBatch& each : sent) {
+        const auto* stored = only_entry(response.topics, each.topic, each.partition);
+        if (stored == nullptr || stored->error != kafka_wire::NO_ERROR) continue;
+        if (stored->base_offset < 0) return false;
+        acked_records_ += each.batch.count();
+        if (const auto log = log_of(each.topic, each.partition))
+            on_batch_ok(ticks, *log, each.batch, stored->base_offset);
+    }
+    return true;
+}
+
+void KafkaTap::on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire::Batch& batch,
+                           std::int64_t base_offset) {
+    tell_kafka([&](KafkaChecker& checker) { checker.on_batch_ok(ticks, log, batch, base_offset); });
+    for (std::size_t i = 0; i < batch.records.size(); ++i) {
+        const PubRequest record{.asked = log,
+                                .producer_id = batch.stored_id(),
+                                .producer_seq = batch.stored_seq(i),
+                                .digest = batch.records[i].digest(),
+                                .payload_bytes = native_payload_bytes(batch.records[i])};
+        const wire::PubResult result{
+            .sequence = Sequence(static_cast<std::uint64_t>(base_offset) + i + 1),
+            .leader_epoch = {},
+            .commit_seq = {}};
+        tell([&](Checker& checker) { checker.on_kafka_record_ok(record, result); });
+    }
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::Fetch& request,
+                           const kafka_wire::Fetch::Response& response) {
+    for (const auto& topic : response.topics) {
+        for (const kafka_wire::Fetch::Fetched& result : topic.partitions) {
+            const auto* asked = only_entry(request.topics, topic.name, result.index);
+            const std::optional<PartitionKey> log = log_of(topic.name, result.index);
+            if (asked == nullptr || !log) continue;
+            if (result.error == kafka_wire::OFFSET_OUT_OF_RANGE) {
+                tell_kafka([&](KafkaChecker& checker) {
+                    checker.on_out_of_range(ticks, *log, asked->offset);
+                });
+            }
+            if (result.error != kafka_wire::NO_ERROR) continue;
+            auto batches = kafka_wire::decode_batches(result.batches);
+            if (!batches || result.high_watermark < 0) return false;
+            KafkaFetched fetched{*log, asked->offset, result.high_watermark,
+                                 result.last_stable_offset};
+            for (kafka_wire::Batch& batch : *batches)
+                std::ranges::move(batch.records, std::back_inserter(fetched.records));
+            const Sequence last(static_cast<std::uint64_t>(result.high_watermark));
+            tell([&](Checker& checker) { checker.on_high_watermark(*log, last); });
+            tell_kafka([&](KafkaChecker& checker) { checker.on_fetched(ticks, fetched); });
+        }
+    }
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::ListOffsets& request,
+                           const kafka_wire::ListOffsets::Response& response) {
+    for (const auto& topic : response.topics) {
+        for (const kafka_wire::ListOffsets::Listed& listed : topic.partitions) {
+            const auto* asked = only_entry(request.topics, topic.name, listed.index);
+            const std::optional<PartitionKey> log = log_of(topic.name, listed.index);
+            if (asked == nullptr || !log || listed.error != kafka_wire::NO_ERROR) continue;
+            if (asked->time == kafka_wire::LATEST_TIME) {
+                if (listed.offset < 0) return false;
+                const Sequence last(static_cast<std::uint64_t>(listed.offset));
+                tell([&](Checker& checker) { checker.on_high_watermark(*log, last); });
+            }
+            tell_kafka([&](KafkaChecker& checker) {
+                checker.on_offset_listed(ticks, *log, asked->time, listed.offset);
+            });
+        }
+    }
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks, const kafka_wire::JoinGroup& request,
+                           const kafka_wire::JoinGroup::Response& response) {
+    if (response.error != kafka_wire::NO_ERROR) return true;
+    tell_kafka([&](KafkaChecker& checker) {
+        checker.on_joined(request.member.group, response.generation);
+    });
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::SyncGroup& request,
+                           const kafka_wire::SyncGroup::Response& response) {
+    if (response.head.error != kafka_wire::NO_ERROR) return true;
+    tell_kafka([&](KafkaChecker& checker) {
+        checker.on_synced(ticks, request.member, response.assignment);
+    });
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetCommit& request,
+                           const kafka_wire::OffsetCommit::Response& response) {
+    for (const auto& topic : response.topics) {
+        for (const kafka_wire::OffsetCommit::Committed& result : topic.partitions) {
+            const auto* asked = only_entry(request.topics, topic.name, result.index);
+            if (asked == nullptr) continue;
+            tell_kafka([&](KafkaChecker& checker) {
+                checker.on_commit_answered(ticks, offset_of(request, topic.name, *asked),
+                                           request.member.generation, result.error);
+            });
+        }
+    }
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetch& request,
+                           const kafka_wire::OffsetFetch::Response& response) {
+    if (response.error != kafka_wire::NO_ERROR) return true;
+    for (const auto& topic : response.topics) {
+        for (const kafka_wire::OffsetFetch::Committed& result : topic.partitions) {
+            if (result.error != kafka_wire::NO_ERROR || deleted_topics_.contains(topic.name))
+                continue;
+            const KafkaOffset offset{request.group, topic.name, result.index, result.offset,
+                                     result.metadata.value_or("")};
+            tell_kafka([&](KafkaChecker& checker) { checker.on_offset_fetched(ticks, offset); });
+        }
+    }
+    return true;
+}
+
+std::optional<PartitionKey> KafkaTap::log_of(const std::string& topic,
+                                             std::int32_t partition) const {
+    if (deleted_topics_.contains(topic)) return std::nullopt;
+    const std::optional<TopicId> topic_id = find_topic_(topic);
+    if (!topic_id) return std::nullopt;
+    return PartitionKey{*topic_id, PartitionIndex(static_cast<std::uint16_t>(partition))};
+}
+
+void KafkaTap::tell(const std::function<void(Checker&)>& call) {
+    for (const auto& checker : checkers_)
+        call(*checker);
+}
+
+void KafkaTap::tell_kafka(const std::function<void(KafkaChecker&)>& call) {
+    for (const auto& checker : checkers_) {
+        if (KafkaChecker* kafka = checker->as_kafka_checker()) call(*kafka);
+    }
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,59 @@
+#include "sim/workload/kafka_connection.h"
+
+#include <algorithm>
+
+#include "sim/base/broker_node.h"
+
+namespace mortar::sim {
+
+Result<void> KafkaConnection::open(Fiber& fiber, const std::string& address) {
+    constexpr Duration CONNECT_TIMEOUT = seconds(1);
+    close();
+    versions_.clear();
+    received_bytes_ = 0;
+    conn_ = MORTAR_TRY(node_.net().connect(fiber, address, node_.clock().now() + CONNECT_TIMEOUT));
+    const auto handshake = MORTAR_TRY(call(fiber, kafka_wire::SaslHandshake{}));
+    if (handshake.error != kafka_wire::NO_ERROR)
+        return make_error(ErrorCode::AUTH_FAILED, "SASL PLAIN is not offered");
+    const std::string credentials = '\0' + node_.name() + '\0' + CLIENT_TOKEN;
+    kafka_wire::SaslAuthenticate request;
+    ByteWriter(request.credentials).bytes(as_byte_span(credentials));
+    if (MORTAR_TRY(call(fiber, request)).error != kafka_wire::NO_ERROR)
+        return make_error(ErrorCode::AUTH_FAILED, "the token is refused");
+    return {};
+}
+
+std::int16_t KafkaConnection::version_of(kafka_wire::Api api) {
+    if (uses_newest_) return api.version_max;
+    const auto [version, is_new] = versions_.try_emplace(api.key);
+    if (is_new)
+        version->second = static_cast<std::int16_t>(rng_.between(api.version_min, api.version_max));
+    return version->second;
+}
+
+Result<void> KafkaConnection::write(Fiber& fiber, ByteSpan frame) {
+    return conn_->write(fiber, std::span(&frame, 1), node_.clock().now() + REQUEST_TIMEOUT);
+}
+
+Result<ByteVector> KafkaConnection::read_body(Fiber& fiber, MonoTime deadline) {
+    constexpr std::size_t READ_BYTES_MIN = 16384;
+    while (true) {
+        ByteReader reader(ByteSpan(received_).first(received_bytes_));
+        ByteReader frame(reader.bytes(reader.u32()));
+        if (!reader.failed()) {
+            (void)frame.u32();  // correlation id
+            const ByteSpan rest = frame.rest();
+            ByteVector body(rest.begin(), rest.end());
+            received_bytes_ = reader.remaining();
+            std::ranges::copy(reader.rest(), received_.begin());
+            return body;
+        }
+        received_.resize(std::max(received_.size(), received_bytes_ + READ_BYTES_MIN));
+        const std::size_t count = MORTAR_TRY(
+            conn_->read(fiber, MutableByteSpan(received_).subspan(received_bytes_), deadline));
+        if (count == 0) return make_error(ErrorCode::CONNECTION_CLOSED);
+        received_bytes_ += count;
+    }
+}
+
+}  // namespace mortar::sim

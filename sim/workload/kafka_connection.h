@@ -1,0 +1,66 @@
+// kafka_connection: an authenticated connection of a simulated Kafka client. It draws its version of each API at first use.
+// Errors:   those of Conn; CONNECTION_CLOSED when the broker has closed; MALFORMED_PAYLOAD for a response that does not decode.
+//           After any but TIMED_OUT of receive it must be closed.
+// Suspends: all that take Fiber&.
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "core/env/rng.h"
+#include "io-sim/node.h"
+#include "sim/base/kafka_messages.h"
+
+namespace mortar::sim {
+
+class KafkaConnection {
+  public:
+    // How long a client waits for a response, beyond what the request asks the broker to wait.
+    static constexpr Duration REQUEST_TIMEOUT = seconds(4);
+
+    KafkaConnection(SimNode& node, Rng& rng) : node_(node), rng_(rng) {}
+
+    // AUTH_FAILED if the broker refuses the token.
+    Result<void> open(Fiber& fiber, const std::string& address);
+    bool is_open() const { return conn_ != nullptr; }
+    void close() { conn_.reset(); }
+    // A static member needs the versions that have an instance id.
+    void use_newest_versions() { uses_newest_ = true; }
+
+    template <class Request>
+    Result<void> send(Fiber& fiber, Request request) {
+        return write(fiber, kafka_wire::request_frame(std::move(request), version_of(Request::API),
+                                                      ++last_correlation_id_));
+    }
+    // The next response, which the tap has checked to be in turn.
+    template <class Request>
+    Result<typename Request::Response> receive(Fiber& fiber, MonoTime deadline) {
+        const ByteVector body = MORTAR_TRY(read_body(fiber, deadline));
+        auto response =
+            kafka_wire::decode<typename Request::Response>(body, version_of(Request::API));
+        if (response) return std::move(*response);
+        return make_error(ErrorCode::MALFORMED_PAYLOAD,
+                          "the response to API key " + std::to_string(Request::API.key));
+    }
+    template <class Request>
+    Result<typename Request::Response> call(Fiber& fiber, Request request, Duration wait = {}) {
+        MORTAR_TRY(send(fiber, std::move(request)));
+        return receive<Request>(fiber, node_.clock().now() + wait + REQUEST_TIMEOUT);
+    }
+
+  private:
+    std::int16_t version_of(kafka_wire::Api api);
+    Result<void> write(Fiber& fiber, ByteSpan frame);
+    Result<ByteVector> read_body(Fiber& fiber, MonoTime deadline);
+
+    SimNode& node_;
+    Rng& rng_;
+    std::unique_ptr<Conn> conn_;
+    std::map<std::int16_t, std::int16_t> versions_;  // by API key
+    bool uses_newest_ = false;
+    std::int32_t last_correlation_id_ = 0;
+    ByteVector received_;
+    std::size_t received_bytes_ = 0;
+};
+
+}  // namespace mortar::sim

@@ -1,0 +1,317 @@
+// A member of a Kafka consumer group with eager rebalancing. While the faults last it also leaves, vanishes, stalls beyond its
+// session and commits in generations that are over. Every third member is static. It ends when the group has committed all
+// that the producers were acknowledged.
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sim/checkers/kafka_checkers.h"
+#include "sim/workload/kafka_episode.h"
+#include "sim/workload/workload.h"
+
+namespace mortar::sim {
+namespace {
+
+class KafkaConsumer final : public KafkaEpisode {
+  public:
+    KafkaConsumer(RunState& state, std::size_t index, std::shared_ptr<KafkaProgress> progress)
+        : KafkaEpisode(state, "kafka-consumer" + std::to_string(index), std::move(progress)) {
+        if (index % 3 != 1) return;
+        member_.instance_id = node_.name();
+        coordinator_.use_newest_versions();
+    }
+
+  private:
+    static constexpr const char* GROUP = "kafka-group";
+    static constexpr Duration SESSION_TIMEOUT = seconds(6);
+    static constexpr Duration REBALANCE_TIMEOUT = seconds(3);
+    static constexpr Duration HEARTBEAT_INTERVAL = milliseconds(500);
+
+    using Positions = std::map<KafkaPartition, std::int64_t>;
+
+    Result<void> run(Fiber& fiber) override {
+        const auto step_until_drained = [&]() -> Result<bool> {
+            if (!progress_->is_drained) MORTAR_TRY(step(fiber));
+            return progress_->is_drained;
+        };
+        MORTAR_TRY(repeat(fiber, "consume to the end", step_until_drained));
+        if (coordinator_.is_open()) (void)leave(fiber);
+        disconnect();
+        return {};
+    }
+
+    Result<void> step(Fiber& fiber) {
+        if (!progress_->has_topic) return sleep(fiber, milliseconds(100));
+        MORTAR_TRY(find_leader(fiber));
+        MORTAR_TRY(find_coordinator(fiber));
+        if (!is_member_) return join(fiber);
+        if (!has_positions_) MORTAR_TRY(load_positions(fiber));
+        MORTAR_TRY(fetch(fiber));
+        if (positions_ != committed_ && (!faults_on() || !rng_.one_in(3)))
+            MORTAR_TRY(commit(fiber));
+        if (is_member_ && node_.clock().now() >= next_heartbeat_at_) MORTAR_TRY(heartbeat(fiber));
+        if (progress_->producing_count == 0) return look_for_the_end(fiber);
+        return faults_on() ? misbehave(fiber) : Result<void>();
+    }
+
+    void disconnect() override {
+        KafkaEpisode::disconnect();
+        coordinator_.close();
+        // The moments after a failover are those in which an offset could be missing.
+        if (rng_.one_in(2)) has_positions_ = false;
+    }
+
+    Result<void> find_coordinator(Fiber& fiber) {
+        if (coordinator_.is_open()) return {};
+        MORTAR_TRY(coordinator_.open(fiber, any_broker()));
+        const auto found = MORTAR_TRY(coordinator_.call(fiber, kafka_wire::FindCoordinator{GROUP}));
+        MORTAR_TRY(check("FindCoordinator", found.error));
+        return coordinator_.open(fiber, found.coordinator.address());
+    }
+
+    Result<void> join(Fiber& fiber) {
+        const kafka_wire::Subscription subscription{{KAFKA_TOPIC, topic_name(0)}};
+        const kafka_wire::JoinGroup request{
+            .member = member_,
+            .session_timeout_ms = static_cast<std::int32_t>(SESSION_TIMEOUT.to_ms()),
+            .rebalance_timeout_ms = static_cast<std::int32_t>(REBALANCE_TIMEOUT.to_ms()),
+            .protocols = {{"roundrobin", kafka_wire::encode(subscription, 0)}}};
+        const auto joined = MORTAR_TRY(coordinator_.call(fiber, request, SESSION_TIMEOUT));
+        if (joined.error == kafka_wire::NO_ERROR || joined.error == kafka_wire::MEMBER_ID_REQUIRED)
+            member_.member_id = joined.member_id;
+        if (joined.error == kafka_wire::MEMBER_ID_REQUIRED) return {};
+        if (joined.error != kafka_wire::NO_ERROR) return on_group_error("JoinGroup", joined.error);
+        member_.generation = joined.generation;
+        kafka_wire::SyncGroup sync{member_};
+        if (joined.leader == joined.member_id) sync.assignments = assign(joined.members);
+        const auto synced = MORTAR_TRY(coordinator_.call(fiber, sync, SESSION_TIMEOUT));
+        if (synced.head.error != kafka_wire::NO_ERROR)
+            return on_group_error("SyncGroup", synced.head.error);
+        const auto assignment = kafka_wire::decode<kafka_wire::Assignment>(synced.assignment, 0);
+        if (!assignment) return make_error(ErrorCode::DAMAGED, "SyncGroup gives no assignment");
+        assigned_ = assignment->topics;
+        is_member_ = true;
+        has_positions_ = false;
+        return {};
+    }
+
+    // In turn from a random member on, so that two assignments rarely agree.
+    std::vector<kafka_wire::NamedBytes> assign(
+        const std::vector<kafka_wire::JoinGroup::Member>& members) {
+        if (members.empty()) return {};
+        std::vector<kafka_wire::Assignment> shares(members.size());
+        std::size_t turn = rng_.below(members.size());
+        for (const auto& [topic, index] : partitions_)
+            kafka_wire::add_partition(shares[turn++ % shares.size()].topics, topic, index);
+        std::vector<kafka_wire::NamedBytes> assignments;
+        for (std::size_t i = 0; i < members.size(); ++i)
+            assignments.push_back({members[i].member_id, kafka_wire::encode(shares[i], 0)});
+        return assignments;
+    }
+
+    // An error that calls for a new JoinGroup is no failure.
+    Result<void> on_group_error(const char* api, std::int16_t error) {
+        const bool is_unknown =
+            error == kafka_wire::UNKNOWN_MEMBER_ID || error == kafka_wire::FENCED_INSTANCE_ID;
+        if (!is_unknown && error != kafka_wire::ILLEGAL_GENERATION &&
+            error != kafka_wire::REBALANCE_IN_PROGRESS)
+            return check(api, error);
+        end_membership();
+        if (is_unknown) member_.member_id.clear();
+        return {};
+    }
+
+    void end_membership() {
+        if (std::exchange(is_member_, false)) stale_commit_ = commit_request();
+    }
+
+    Result<Positions> fetch_offsets(Fiber& fiber, kafka_wire::Topics<std::int32_t> partitions) {
+        Positions offsets;
+        if (partitions.empty()) return offsets;
+        const auto response = MORTAR_TRY(
+            coordinator_.call(fiber, kafka_wire::OffsetFetch{GROUP, std::move(partitions)}));
+        MORTAR_TRY(check("OffsetFetch", response.error));
+        for (const auto& topic : response.topics) {
+            for (const kafka_wire::OffsetFetch::Committed& committed : topic.partitions) {
+                MORTAR_TRY(check("OffsetFetch", committed.error));
+                offsets[{topic.name, committed.index}] = committed.offset;
+            }
+        }
+        return offsets;
+    }
+
+    Result<Positions> fetch_all_offsets(Fiber& fiber) {
+        kafka_wire::Topics<std::int32_t> all;
+        for (const auto& [topic, index] : partitions_)
+            kafka_wire::add_partition(all, topic, index);
+        return fetch_offsets(fiber, std::move(all));
+    }
+
+    Result<void> load_positions(Fiber& fiber) {
+        committed_ = MORTAR_TRY(fetch_offsets(fiber, assigned_));
+        positions_ = committed_;
+        for (const auto& [partition, offset] : committed_) {
+            if (offset < 0) MORTAR_TRY(reset_to_earliest(fiber, partition));
+        }
+        has_positions_ = true;
+        return {};
+    }
+
+    Result<void> reset_to_earliest(Fiber& fiber, const KafkaPartition& partition) {
+        const std::int64_t start =
+            MORTAR_TRY(list_offset(fiber, partition, kafka_wire::EARLIEST_TIME));
+        positions_[partition] = start;
+        std::int64_t& consumed = progress_->consumed_ends[partition];
+        consumed = std::max(consumed, start);
+        return {};
+    }
+
+    Result<std::int64_t> list_offset(Fiber& fiber, const KafkaPartition& partition,
+                                     std::int64_t time) {
+        kafka_wire::ListOffsets request;
+        kafka_wire::add_partition(request.topics, partition.first, {partition.second, time});
+        const auto listed = MORTAR_TRY(leader_.call(fiber, request)).topics.at(0).partitions.at(0);
+        MORTAR_TRY(check("ListOffsets", listed.error));
+        return listed.offset;
+    }
+
+    Result<void> fetch(Fiber& fiber) {
+        const Duration wait = milliseconds(rng_.between(100, 500));
+        if (positions_.empty()) return sleep(fiber, wait);
+        const auto draw_limit = [this] {
+            return static_cast<std::int32_t>(rng_.one_in(4) ? rng_.between(1, 8'000) : 1 << 20);
+        };
+        kafka_wire::Fetch request;
+        request.wait_ms_max = static_cast<std::int32_t>(wait.to_ms());
+        if (rng_.one_in(4)) request.bytes_min = 2'000;
+        request.bytes_max = draw_limit();
+        request.isolation_level = static_cast<std::int8_t>(rng_.below(2));
+        for (const auto& [partition, offset] : positions_)
+            kafka_wire::add_partition(request.topics, partition.first,
+                                      {partition.second, offset, draw_limit()});
+        const auto response = MORTAR_TRY(leader_.call(fiber, std::move(request), wait));
+        MORTAR_TRY(check("Fetch", response.error));
+        for (const auto& topic : response.topics) {
+            for (const kafka_wire::Fetch::Fetched& fetched : topic.partitions)
+                MORTAR_TRY(process(fiber, {topic.name, fetched.index}, fetched));
+        }
+        return sleep(fiber, milliseconds(rng_.between(0, 150)));
+    }
+
+    Result<void> process(Fiber& fiber, const KafkaPartition& partition,
+                         const kafka_wire::Fetch::Fetched& fetched) {
+        if (fetched.error == kafka_wire::OFFSET_OUT_OF_RANGE)
+            return reset_to_earliest(fiber, partition);
+        MORTAR_TRY(check("Fetch", fetched.error));
+        const auto batches = kafka_wire::decode_batches(fetched.batches);
+        if (!batches) return make_error(ErrorCode::MALFORMED_PAYLOAD, "a fetched batch");
+        std::int64_t& consumed = progress_->consumed_ends[partition];
+        for (const kafka_wire::Batch& batch : *batches) {
+            for (const kafka_wire::Record& record : batch.records) {
+                if (record.offset < positions_[partition]) continue;
+                if (record.offset > consumed) {
+                    state_.violations.report(
+                        KAFKA_FETCHES_CHECKER, "a group skips no record",
+                        fmt::format("no member got offset {} of {}/{}", consumed, partition.first,
+                                    partition.second));
+                }
+                positions_[partition] = record.offset + 1;
+                consumed = std::max(consumed, record.offset + 1);
+            }
+        }
+        return {};
+    }
+
+    // The metadata makes each commit unique.
+    kafka_wire::OffsetCommit commit_request() {
+        kafka_wire::OffsetCommit request{member_};
+        for (const auto& [partition, offset] : positions_) {
+            if (offset < 0) continue;
+            kafka_wire::add_partition(request.topics, partition.first,
+                                      {partition.second, offset, next_value()});
+        }
+        return request;
+    }
+
+    Result<void> commit(Fiber& fiber) {
+        const auto response = MORTAR_TRY(coordinator_.call(fiber, commit_request()));
+        for (const auto& topic : response.topics) {
+            for (const kafka_wire::OffsetCommit::Committed& result : topic.partitions) {
+                if (result.error != kafka_wire::NO_ERROR)
+                    return on_group_error("OffsetCommit", result.error);
+            }
+        }
+        committed_ = positions_;
+        return {};
+    }
+
+    Result<void> heartbeat(Fiber& fiber) {
+        next_heartbeat_at_ = after(HEARTBEAT_INTERVAL);
+        const auto response = MORTAR_TRY(coordinator_.call(fiber, kafka_wire::Heartbeat{member_}));
+        return on_group_error("Heartbeat", response.error);
+    }
+
+    Result<void> leave(Fiber& fiber) {
+        const kafka_wire::LeaveGroup request{member_};
+        end_membership();
+        member_.member_id.clear();
+        if (!member_.instance_id) MORTAR_TRY(coordinator_.call(fiber, request));
+        return {};
+    }
+
+    Result<void> misbehave(Fiber& fiber) {
+        if (rng_.one_in(6)) MORTAR_TRY(fetch_all_offsets(fiber));
+        if (rng_.one_in(8)) {
+            const KafkaPartition& partition = partitions_[rng_.below(partitions_.size())];
+            const auto now_unix_ms = static_cast<std::int64_t>(node_.clock().wall_unix_ms());
+            const std::int64_t time =
+                rng_.one_in(2) ? kafka_wire::LATEST_TIME : now_unix_ms - rng_.between(0, 5'000);
+            MORTAR_TRY(list_offset(fiber, partition, time));
+        }
+        if (is_member_ && stale_commit_ && rng_.one_in(8)) {
+            if (!stale_commit_->topics.empty())
+                MORTAR_TRY(coordinator_.call(fiber, *std::exchange(stale_commit_, std::nullopt)));
+            // A static member may be back in the same generation, where it was no stale commit.
+            committed_.clear();
+        }
+        if (rng_.one_in(80)) {
+            MORTAR_TRY(leave(fiber));
+            return sleep(fiber, milliseconds(rng_.between(0, 2'000)));
+        }
+        if (rng_.one_in(250)) {
+            end_membership();
+            member_.member_id.clear();
+            return make_error(ErrorCode::CONNECTION_CLOSED, "the consumer crashes");
+        }
+        return rng_.one_in(250) ? sleep(fiber, SESSION_TIMEOUT + seconds(1)) : Result<void>();
+    }
+
+    Result<void> look_for_the_end(Fiber& fiber) {
+        Positions offsets = MORTAR_TRY(fetch_all_offsets(fiber));
+        // A commit without a response may have taken effect after a later one.
+        for (auto& [partition, offset] : committed_)
+            offset = offsets[partition];
+        const auto is_reached = [&](const auto& end) { return offsets[end.first] >= end.second; };
+        if (std::ranges::all_of(progress_->acked_ends, is_reached)) progress_->is_drained = true;
+        return {};
+    }
+
+    KafkaConnection coordinator_{node_, rng_};
+    kafka_wire::Membership member_{GROUP};
+    bool is_member_ = false;  // as far as it knows
+    kafka_wire::Topics<std::int32_t> assigned_;
+    bool has_positions_ = false;
+    Positions positions_;
+    Positions committed_;
+    std::optional<kafka_wire::OffsetCommit> stale_commit_;  // of its previous generation
+    MonoTime next_heartbeat_at_;
+};
+
+}  // namespace
+
+std::unique_ptr<Episode> make_kafka_consumer(RunState& state, std::size_t index,
+                                             std::shared_ptr<KafkaProgress> progress) {
+    return std::make_unique<KafkaConsumer>(state, index, std::move(progress));
+}
+
+}  // namespace mortar::sim

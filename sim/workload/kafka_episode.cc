@@ -1,0 +1,110 @@
+#include "sim/workload/kafka_episode.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "sim/workload/episodes.h"
+#include "sim/workload/workload.h"
+
+namespace mortar::sim {
+
+std::vector<std::unique_ptr<Episode>> make_kafka_episodes(RunState& state) {
+    const auto progress = std::make_shared<KafkaProgress>();
+    std::vector<std::unique_ptr<Episode>> episodes;
+    for (std::size_t i = 0; i < state.params["kafka_producers"]; ++i)
+        episodes.push_back(make_kafka_producer(state, i, progress));
+    for (std::size_t i = 0; i < state.params["kafka_members"]; ++i)
+        episodes.push_back(make_kafka_consumer(state, i, progress));
+    return episodes;
+}
+
+KafkaEpisode::KafkaEpisode(RunState& state, const std::string& name,
+                           std::shared_ptr<KafkaProgress> progress)
+    : Episode(state, name), progress_(std::move(progress)) {
+    for (const std::string& topic : {std::string(KAFKA_TOPIC), topic_name(0)}) {
+        for (std::uint64_t i = 0; i < state.params["partitions"]; ++i)
+            partitions_.emplace_back(topic, static_cast<std::int32_t>(i));
+    }
+}
+
+Result<void> KafkaEpisode::repeat(Fiber& fiber, const char* goal,
+                                  const std::function<Result<bool>()>& step) {
+    const MonoTime deadline = after(patience());
+    std::string last_error = "none";
+    while (node_.clock().now() < deadline) {
+        const Result<bool> is_done = step();
+        if (is_done.ok() && *is_done) return {};
+        if (is_done.ok()) continue;
+        if (is_done.is(ErrorCode::DAMAGED) || is_done.is(ErrorCode::MALFORMED_PAYLOAD) ||
+            is_done.is(ErrorCode::AUTH_FAILED))
+            return is_done.error();
+        last_error = fmt::format("{}, {} ms before", is_done.error().to_string(),
+                                 (deadline - node_.clock().now()).to_ms());
+        disconnect();
+        MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(20, 300))));
+    }
+    return make_error(ErrorCode::TIMED_OUT,
+                      fmt::format("it cannot {}; last error: {}", goal, last_error));
+}
+
+Result<void> KafkaEpisode::find_leader(Fiber& fiber) {
+    if (leader_.is_open()) return {};
+    MORTAR_TRY(leader_.open(fiber, any_broker()));
+    if (!progress_->has_topic) MORTAR_TRY(create_kafka_topic(fiber));
+    const auto metadata =
+        MORTAR_TRY(leader_.call(fiber, kafka_wire::Metadata{{KAFKA_TOPIC, topic_name(0)}}));
+    std::set<std::int32_t> leaders;
+    for (const kafka_wire::Metadata::Topic& topic : metadata.topics) {
+        MORTAR_TRY(check("Metadata", topic.error));
+        if (topic.partitions.size() != state_.params["partitions"])
+            return make_error(ErrorCode::DAMAGED, "Metadata miscounts " + topic.name);
+        for (const kafka_wire::Metadata::Partition& partition : topic.partitions) {
+            MORTAR_TRY(check("Metadata", partition.error));
+            leaders.insert(partition.leader);
+        }
+    }
+    if (leaders.size() != 1) return make_error(ErrorCode::DAMAGED, "Metadata has several leaders");
+    for (const kafka_wire::Metadata::Broker& broker : metadata.brokers) {
+        if (leaders.contains(broker.endpoint.node_id))
+            return leader_.open(fiber, broker.endpoint.address());
+    }
+    return make_error(ErrorCode::QUORUM_LOST, "Metadata lacks the leader's address");
+}
+
+Result<void> KafkaEpisode::create_kafka_topic(Fiber& fiber) {
+    const kafka_wire::CreateTopics request{
+        {{KAFKA_TOPIC, static_cast<std::int32_t>(state_.params["partitions"])}}, 3'000};
+    const std::int16_t error = MORTAR_TRY(leader_.call(fiber, request)).topics.at(0).error;
+    if (error != kafka_wire::TOPIC_ALREADY_EXISTS) MORTAR_TRY(check("CreateTopics", error));
+    progress_->has_topic = true;
+    return {};
+}
+
+std::string KafkaEpisode::any_broker() {
+    const std::size_t count = state_.brokers.size();
+    return kafka_address(rng_.below(count), count);
+}
+
+Result<void> KafkaEpisode::check(const char* api, std::int16_t error) {
+    constexpr std::int16_t RETRIABLE[] = {
+        3,   // UNKNOWN_TOPIC_OR_PARTITION
+        5,   // LEADER_NOT_AVAILABLE
+        6,   // NOT_LEADER_OR_FOLLOWER
+        7,   // REQUEST_TIMED_OUT
+        14,  // COORDINATOR_LOAD_IN_PROGRESS
+        15,  // COORDINATOR_NOT_AVAILABLE
+        16,  // NOT_COORDINATOR
+        19,  // NOT_ENOUGH_REPLICAS
+        20,  // NOT_ENOUGH_REPLICAS_AFTER_APPEND
+        41,  // NOT_CONTROLLER
+        56,  // KAFKA_STORAGE_ERROR
+        78,  // OFFSET_NOT_AVAILABLE
+    };
+    if (error == kafka_wire::NO_ERROR) return {};
+    const bool is_retriable = std::ranges::count(RETRIABLE, error) != 0;
+    return make_error(is_retriable ? ErrorCode::QUORUM_LOST : ErrorCode::DAMAGED,
+                      fmt::format("{} gets Kafka error {}", api, error));
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,281 @@
+// The Kafka checkers, fed through their tap with histories that no broker of ours would produce.
+#include "sim/checkers/kafka_checkers.h"
+
+#include <gtest/gtest.h>
+
+#include "sim/checkers/checkers.h"
+#include "sim/observe/kafka_tap.h"
+
+namespace mortar::sim::kafka_checkers_test {
+namespace {
+
+using namespace kafka_wire;  // NOLINT(google-build-using-namespace)
+using kafka_wire::Record;
+using ::testing::IsSubstring;
+
+constexpr PartitionKey LOG{TopicId(1), PartitionIndex(0)};
+
+Batch batch_of(std::int32_t base_sequence, std::initializer_list<const char*> values,
+               std::int16_t producer_epoch = 0) {
+    Batch batch{7, producer_epoch, base_sequence};
+    for (const char* value : values)
+        batch.records.push_back({.value = value, .timestamp_unix_ms = 100 + base_sequence++});
+    return batch;
+}
+
+class KafkaCheckers : public ::testing::Test {
+  protected:
+    KafkaCheckers() {
+        checkers.push_back(make_kafka_record_checker(violations));
+        checkers.push_back(make_kafka_batch_checker(view, violations));
+        checkers.push_back(make_kafka_fetch_checker(view, violations));
+        checkers.push_back(make_kafka_offset_checker(view, violations));
+        checkers.push_back(make_kafka_generation_checker(violations));
+    }
+
+    // Each request has a connection of its own, which is returned.
+    template <class Request>
+    ConnId ask(Request request) {
+        tap.on_client_bytes(++last_conn, request_frame(request, Request::API.version_max, 1));
+        return last_conn;
+    }
+    template <class Request>
+    void respond(ConnId conn, typename Request::Response response) {
+        const ByteVector body = encode(response, Request::API.version_max);
+        ByteVector frame;
+        ByteWriter writer(frame);
+        writer.u32(static_cast<std::uint32_t>(body.size() + sizeof(std::uint32_t)));
+        writer.u32(1);
+        writer.bytes(body);
+        tap.on_broker_bytes(conn, frame);
+    }
+
+    ConnId send(const Batch& batch) {
+        return ask(Produce{-1, 0, {{"t", {{0, encode_batch(batch)}}}}});
+    }
+    void produce(const Batch& batch, std::int64_t base_offset) {
+        respond<Produce>(send(batch), {{{"t", {{0, NO_ERROR, base_offset}}}}});
+    }
+    void fetch(std::int64_t offset, std::int64_t high_watermark, std::optional<Batch> batch = {},
+               std::int64_t base_offset = 0, std::int16_t error = NO_ERROR) {
+        if (batch) batch->records.front().offset = base_offset;
+        const Fetch::Fetched fetched{0, error, high_watermark, high_watermark,
+                                     batch ? encode_batch(*batch) : ByteVector()};
+        respond<Fetch>(ask(Fetch{.topics = {{"t", {{0, offset, 1}}}}}), {0, {{"t", {fetched}}}});
+    }
+    void list(std::int64_t time, std::int64_t offset) {
+        respond<ListOffsets>(ask(ListOffsets{{{"t", {{0, time}}}}}),
+                             {{{"t", {{0, NO_ERROR, time, offset}}}}});
+    }
+    ConnId send_commit(std::int64_t offset, std::int32_t generation = 1) {
+        return ask(OffsetCommit{{"g", generation, "a"}, {{"t", {{0, offset}}}}});
+    }
+    void answer_commit(ConnId conn, std::int16_t error = NO_ERROR) {
+        respond<OffsetCommit>(conn, {{{"t", {{0, error}}}}});
+    }
+    ConnId ask_offset() { return ask(OffsetFetch{"g", {{"t", {0}}}}); }
+    void answer_offset(ConnId conn, std::int64_t offset) {
+        respond<OffsetFetch>(conn, {{{"t", {{0, offset}}}}});
+    }
+    void sync(std::int32_t generation, const std::string& member, std::byte share,
+              std::vector<NamedBytes> assignments = {}) {
+        respond<SyncGroup>(ask(SyncGroup{{"g", generation, member}, std::move(assignments)}),
+                           {{}, {share}});
+    }
+
+    // Appends the batch's first records to the log, and shows that.
+    void store(const Batch& batch, std::size_t count = SIZE_MAX) {
+        for (std::size_t i = 0; i < std::min(count, batch.count()); ++i) {
+            const std::uint64_t sequence = log.size() + 1;
+            log[sequence] = {.sequence = sequence,
+                             .producer_id = batch.stored_id().value,
+                             .producer_seq = batch.stored_seq(i).value,
+                             .digest = batch.records[i].digest(),
+                             .is_published = false,
+                             .is_from_kafka = true};
+        }
+        for (const auto& checker : checkers)
+            checker->on_log_view(LOG, log, {});
+    }
+    void end() {
+        for (const auto& checker : checkers)
+            checker->on_end({{LOG, Sequence(log.size())}}, {});
+    }
+    // The promise that was broken first, or nothing.
+    std::string broken() const { return violations.any() ? violations.all().front().promise : ""; }
+
+    Violations violations{[] { return MonoTime{}; }};
+    WorldView view;
+    std::vector<std::unique_ptr<Checker>> checkers;
+    KafkaTap tap{checkers, [](const std::string&) { return LOG.topic_id; }};
+    ConnId last_conn = 0;
+    std::map<std::uint64_t, SeenRecord> log;
+    const Batch first = batch_of(0, {"a", "b"});
+    const Batch second = batch_of(2, {"c", "d"});
+    const std::vector<NamedBytes> shares = {{"a", {std::byte{1}}}, {"b", {std::byte{2}}}};
+};
+
+TEST_F(KafkaCheckers, accept_retries_a_new_epoch_and_a_batch_that_is_being_written) {
+    const Batch later = batch_of(0, {"e", "f"}, 1);
+    produce(first, 0);
+    produce(first, 0);
+    send(second);
+    send(later);
+    store(first);
+    store(later, 1);
+    fetch(1, 2, first);
+    list(101, 1);
+    list(LATEST_TIME, 2);
+    end();
+    EXPECT_EQ(broken(), "");
+    EXPECT_EQ(tap.acked_records(), 4u);
+}
+
+TEST_F(KafkaCheckers, report_a_lost_record) {
+    produce(first, 0);
+    store(first, 1);
+    EXPECT_PRED_FORMAT2(IsSubstring, "is lost or altered", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_retry_with_other_offsets) {
+    produce(first, 0);
+    produce(first, 2);
+    EXPECT_PRED_FORMAT2(IsSubstring, "keeps its offsets", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_doubled_batch) {
+    send(first);
+    send(first);
+    store(first);
+    store(first);
+    EXPECT_PRED_FORMAT2(IsSubstring, "stored once, in order", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_batch_that_overtakes_another) {
+    send(first);
+    send(second);
+    store(second);
+    EXPECT_PRED_FORMAT2(IsSubstring, "stored once, in order", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_record_that_nobody_sent) {
+    store(first);
+    EXPECT_PRED_FORMAT2(IsSubstring, "as often as it was sent", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_null_key_that_comes_back_empty) {
+    produce(first, 0);
+    Batch altered = first;
+    altered.records[1].key = "";
+    fetch(0, 2, altered);
+    EXPECT_EQ(broken(), "an offset always has the same record");
+}
+
+TEST_F(KafkaCheckers, report_half_a_batch) {
+    const Batch later = batch_of(0, {"e"}, 1);
+    send(first);
+    send(later);
+    store(first, 1);
+    store(later);
+    EXPECT_PRED_FORMAT2(IsSubstring, "completely or not at all", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_high_watermark_that_no_disk_backs) {
+    view.durable.push_back({[](const std::string&) { return std::vector<std::string>(); },
+                            [](const std::string&, std::uint64_t, std::uint64_t) {
+                                return std::vector<std::byte>();
+                            }});
+    send(first);
+    fetch(0, 1);
+    EXPECT_PRED_FORMAT2(IsSubstring, "synced its whole batch", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_fetch_that_skips) {
+    fetch(1, 4, second, 2);
+    EXPECT_PRED_FORMAT2(IsSubstring, "without gaps", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_fetch_beyond_its_high_watermark) {
+    fetch(0, 1, first);
+    EXPECT_PRED_FORMAT2(IsSubstring, "below its high watermark", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_stored_offset_that_is_out_of_range) {
+    produce(first, 0);
+    fetch(3, -1, {}, 0, OFFSET_OUT_OF_RANGE);
+    EXPECT_EQ(broken(), "");
+    fetch(2, -1, {}, 0, OFFSET_OUT_OF_RANGE);
+    EXPECT_PRED_FORMAT2(IsSubstring, "OFFSET_OUT_OF_RANGE", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_latest_offset_that_goes_back) {
+    produce(first, 0);
+    list(LATEST_TIME, 0);
+    EXPECT_PRED_FORMAT2(IsSubstring, "the latest offset", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_search_that_passes_over_a_record) {
+    list(100, 1);
+    fetch(0, 2, first);
+    end();
+    EXPECT_PRED_FORMAT2(IsSubstring, "a search by time", broken());
+}
+
+TEST_F(KafkaCheckers, accept_either_offset_while_a_commit_is_open) {
+    answer_offset(ask_offset(), -1);
+    answer_commit(send_commit(3));
+    const ConnId early = ask_offset();
+    const ConnId commit = send_commit(5);
+    answer_offset(ask_offset(), 3);
+    answer_offset(ask_offset(), 5);
+    answer_commit(commit);
+    answer_offset(early, 3);
+    EXPECT_EQ(broken(), "");
+}
+
+TEST_F(KafkaCheckers, report_a_lost_commit) {
+    answer_commit(send_commit(3));
+    answer_offset(ask_offset(), -1);
+    EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_returned_offset_that_disappears) {
+    answer_commit(send_commit(3));
+    send_commit(5);
+    answer_offset(ask_offset(), 5);
+    answer_offset(ask_offset(), 3);
+    EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_refused_commit_that_takes_effect) {
+    answer_commit(send_commit(3), ILLEGAL_GENERATION);
+    answer_offset(ask_offset(), 3);
+    EXPECT_PRED_FORMAT2(IsSubstring, "sent and not refused", broken());
+}
+
+TEST_F(KafkaCheckers, report_the_commit_of_a_stale_generation) {
+    const ConnId in_time = send_commit(3, 1);
+    sync(2, "a", std::byte{1}, shares);
+    answer_commit(in_time);
+    answer_commit(send_commit(4, 1), ILLEGAL_GENERATION);
+    EXPECT_EQ(broken(), "");
+    answer_commit(send_commit(4, 1));
+    EXPECT_EQ(broken(), "the commit of a stale generation is refused");
+}
+
+TEST_F(KafkaCheckers, report_two_assignments_in_one_generation) {
+    sync(2, "a", std::byte{1}, shares);
+    sync(2, "b", std::byte{2});
+    EXPECT_EQ(broken(), "");
+    sync(2, "b", std::byte{1}, {{"b", {std::byte{1}}}});
+    EXPECT_EQ(broken(), "a generation has one assignment");
+}
+
+TEST_F(KafkaCheckers, report_a_response_that_does_not_fit_its_request) {
+    checkers = make_checkers(view, violations);
+    respond<Heartbeat>(send(first), {});
+    EXPECT_EQ(broken(), "every byte sent to a client decodes strictly");
+}
+
+}  // namespace
+}  // namespace mortar::sim::kafka_checkers_test

@@ -6,9 +6,13 @@ add_test(NAME process.sweep COMMAND ${PROCESS_DIR}/sim/sweep_test.sh $<TARGET_FI
 add_test(NAME process.sim_handler COMMAND ${PROCESS_DIR}/sim/handler_test.sh $<TARGET_FILE:sim>)
 add_test(NAME process.sim_serve COMMAND ${PROCESS_DIR}/sim/serve_test.sh $<TARGET_FILE:sim> 1 kill,power,partition 6s)
 add_test(NAME process.sim_serve_swarm COMMAND ${PROCESS_DIR}/sim/serve_test.sh $<TARGET_FILE:sim> 8 swarm 30s)
+add_test(NAME process.sim_serve_kafka COMMAND ${PROCESS_DIR}/sim/serve_kafka_test.sh $<TARGET_FILE:sim>)
 add_test(NAME process.sim_tutorial COMMAND ${PROCESS_DIR}/sim/tutorial_test.sh $<TARGET_FILE:sim>)
-set_tests_properties(process.sim_handler process.sim_serve process.sim_serve_swarm process.sim_tutorial PROPERTIES TIMEOUT 900)
-set_tests_properties(process.sim_serve_swarm process.sim_tutorial PROPERTIES LABELS full)
+add_test(NAME process.sim_tutorial_kafka COMMAND ${PROCESS_DIR}/sim/tutorial_kafka_test.sh $<TARGET_FILE:sim>)
+set_tests_properties(process.sim_handler process.sim_serve process.sim_serve_swarm process.sim_serve_kafka process.sim_tutorial
+  process.sim_tutorial_kafka PROPERTIES TIMEOUT 900)
+set_tests_properties(process.sim_serve_swarm process.sim_serve_kafka process.sim_tutorial process.sim_tutorial_kafka
+  PROPERTIES LABELS full)
 
 if(NOT MORTAR_ASAN)
   # A sanitizer will not stand behind another preloaded library.

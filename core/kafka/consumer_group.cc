@@ -37,7 +37,7 @@ void respond(std::optional<Ticket<T>>& waiting, const T& result) {
 }
 
 void fail_requests(Member& member, const std::string& member_id, Code code) {
-    respond(member.joining, {code, member_id});
+    respond(member.joining, {code, code == Code::UNKNOWN_MEMBER_ID ? "" : member_id});
     respond(member.syncing, {code});
 }
 
@@ -244,7 +244,6 @@ void ConsumerGroup::start_generation(MonoTime now) {
     phase_deadline_ = rebalance_deadline(now);
     membership_.protocol = choose_protocol();
     for (auto& [member_id, member] : membership_.members) {
-        member.assignment.clear();
         if (!member.joining) continue;
         member.heard_at = now;
         respond(member.joining, join_result(member_id));
@@ -258,6 +257,8 @@ Ticket<SyncResult> ConsumerGroup::sync(const SyncGroupRequest& request, MonoTime
     if (state_ == State::STABLE)
         return Ticket<SyncResult>::decided({Code::NONE, member.assignment});
     if (member_id == membership_.leader_id && !has_assignment_) {
+        for (auto& [id, each] : membership_.members)
+            each.assignment.clear();
         std::size_t bytes = size_bytes();
         for (const NamedBytes& assignment : request.assignments)
             bytes += assignment.bytes.size();

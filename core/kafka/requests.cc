@@ -48,11 +48,6 @@ RequestBody read_nothing(Reader&, Version) {
     return Empty();
 }
 
-template <class OfNames>
-RequestBody read_names(Reader& in, Version) {
-    return OfNames{in.strings()};
-}
-
 RequestBody read_sasl_handshake(Reader& in, Version) {
     return SaslHandshakeRequest{in.string()};
 }
@@ -62,9 +57,11 @@ RequestBody read_sasl_authenticate(Reader& in, Version) {
 }
 
 RequestBody read_metadata(Reader& in, Version version) {
-    MetadataRequest request{in.nullable_array([&in] { return in.string(); })};
+    MetadataRequest request{version == 0 ? in.strings()
+                                         : in.nullable_array([&in] { return in.string(); })};
     if (version == 0 && request.topics && request.topics->empty()) request.topics.reset();
     if (version >= 4) request.may_create = in.boolean();
+    if (version >= 8) (void)in.i16();  // two flags that ask for the authorized operations
     return request;
 }
 
@@ -73,7 +70,9 @@ RequestBody read_find_coordinator(Reader& in, Version version) {
 }
 
 RequestBody read_init_producer_id(Reader& in, Version) {
-    return InitProducerIdRequest{in.nullable_string()};
+    const InitProducerIdRequest request{in.nullable_string()};
+    (void)in.i32();  // transaction timeout
+    return request;
 }
 
 RequestBody read_produce(Reader& in, Version) {
@@ -101,6 +100,8 @@ RequestBody read_fetch(Reader& in, Version version) {
         partition.bytes_max = in.i32();
         return partition;
     });
+    if (version >= 7) (void)read_topics(in, [&in] { return in.i32(); });  // to drop from a session
+    if (version >= 11) (void)in.string();                                 // rack
     return request;
 }
 
@@ -137,6 +138,16 @@ RequestBody read_leave_group(Reader& in, Version version) {
     return LeaveGroupRequest{group, in.array([&in] { return read_member(in, true); })};
 }
 
+RequestBody read_describe_groups(Reader& in, Version version) {
+    DescribeGroupsRequest request{in.strings()};
+    if (version >= 3) (void)in.boolean();  // asks for the authorized operations
+    return request;
+}
+
+RequestBody read_delete_groups(Reader& in, Version) {
+    return DeleteGroupsRequest{in.strings()};
+}
+
 RequestBody read_offset_commit(Reader& in, Version version) {
     const MemberClaim claim = read_claim(in, version >= 7);
     if (version <= 4) (void)in.i64();  // retention time
@@ -147,8 +158,10 @@ RequestBody read_offset_commit(Reader& in, Version version) {
                                })};
 }
 
-RequestBody read_offset_fetch(Reader& in, Version) {
-    return OffsetFetchRequest{in.string(), read_nullable_topics(in, [&in] { return in.i32(); })};
+RequestBody read_offset_fetch(Reader& in, Version version) {
+    const auto read_index = [&in] { return in.i32(); };
+    return OffsetFetchRequest{in.string(), version >= 2 ? read_nullable_topics(in, read_index)
+                                                        : read_topics(in, read_index)};
 }
 
 RequestBody read_offset_delete(Reader& in, Version) {
@@ -157,9 +170,7 @@ RequestBody read_offset_delete(Reader& in, Version) {
 
 RequestBody read_create_topics(Reader& in, Version version) {
     const auto read_assignment = [&in] {
-        const std::int32_t index = in.i32();
-        (void)in.numbers();  // its brokers
-        return index;
+        return CreateTopicsRequest::Assignment{in.i32(), in.numbers()};
     };
     CreateTopicsRequest request{in.array([&] {
         return CreateTopicsRequest::Topic{in.string(), in.i32(), in.i16(),
@@ -171,15 +182,27 @@ RequestBody read_create_topics(Reader& in, Version version) {
     return request;
 }
 
-RequestBody read_delete_records(Reader& in, Version) {
-    return DeleteRecordsRequest{read_topics(in, [&in] { return PartitionAt{in.i32(), in.i64()}; })};
+RequestBody read_delete_topics(Reader& in, Version) {
+    DeleteTopicsRequest request{in.strings()};
+    (void)in.i32();  // timeout
+    return request;
 }
 
-RequestBody read_describe_configs(Reader& in, Version) {
-    return DescribeConfigsRequest{in.array([&in] {
+RequestBody read_delete_records(Reader& in, Version) {
+    DeleteRecordsRequest request{read_topics(in, [&in] {
+        return PartitionAt{in.i32(), in.i64()};
+    })};
+    (void)in.i32();  // timeout
+    return request;
+}
+
+RequestBody read_describe_configs(Reader& in, Version version) {
+    DescribeConfigsRequest request{in.array([&in] {
         return DescribeConfigsRequest::Resource{ResourceType{in.i8()}, in.string(),
                                                 in.nullable_array([&in] { return in.string(); })};
     })};
+    if (version >= 1) (void)in.boolean();  // asks for synonyms
+    return request;
 }
 
 template <bool IS_INCREMENTAL>
@@ -203,18 +226,18 @@ constexpr std::array APIS = {
     Api{ApiKey::HEARTBEAT, 0, 3, read_heartbeat},
     Api{ApiKey::LEAVE_GROUP, 0, 3, read_leave_group},
     Api{ApiKey::SYNC_GROUP, 0, 3, read_sync_group},
-    Api{ApiKey::DESCRIBE_GROUPS, 0, 4, read_names<DescribeGroupsRequest>},
+    Api{ApiKey::DESCRIBE_GROUPS, 0, 4, read_describe_groups},
     Api{ApiKey::LIST_GROUPS, 0, 2, read_nothing<ListGroupsRequest>},
     Api{ApiKey::SASL_HANDSHAKE, 0, 1, read_sasl_handshake},
     Api{ApiKey::API_VERSIONS, 0, 3, read_nothing<ApiVersionsRequest>},
     Api{ApiKey::CREATE_TOPICS, 0, 4, read_create_topics},
-    Api{ApiKey::DELETE_TOPICS, 0, 3, read_names<DeleteTopicsRequest>},
+    Api{ApiKey::DELETE_TOPICS, 0, 3, read_delete_topics},
     Api{ApiKey::DELETE_RECORDS, 0, 1, read_delete_records},
     Api{ApiKey::INIT_PRODUCER_ID, 0, 1, read_init_producer_id},
     Api{ApiKey::DESCRIBE_CONFIGS, 0, 2, read_describe_configs},
     Api{ApiKey::ALTER_CONFIGS, 0, 1, read_alter_configs<false>},
     Api{ApiKey::SASL_AUTHENTICATE, 0, 1, read_sasl_authenticate},
-    Api{ApiKey::DELETE_GROUPS, 0, 1, read_names<DeleteGroupsRequest>},
+    Api{ApiKey::DELETE_GROUPS, 0, 1, read_delete_groups},
     Api{ApiKey::INCREMENTAL_ALTER_CONFIGS, 0, 0, read_alter_configs<true>},
     Api{ApiKey::OFFSET_DELETE, 0, 0, read_offset_delete},
 };

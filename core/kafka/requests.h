@@ -130,11 +130,15 @@ struct ConfigChange {
     NullableString value = {};
 };
 struct CreateTopicsRequest {
+    struct Assignment {
+        std::int32_t index = 0;
+        std::vector<std::int32_t> nodes;
+    };
     struct Topic {
         std::string_view name;
         std::int32_t partition_count = -1;
         std::int16_t replication_factor = -1;
-        std::vector<std::int32_t> assigned_partitions;
+        std::vector<Assignment> assignments;
         std::vector<ConfigChange> configs;
     };
     std::vector<Topic> topics;

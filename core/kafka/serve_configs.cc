@@ -17,12 +17,15 @@ Status describe_settings(const Call& call, const DescribeConfigsRequest::Resourc
                          std::vector<Setting>& settings) {
     if (resource.type == ResourceType::TOPIC) {
         const FoundTopic topic = call.find_topic(resource.name, Right::SEE);
+        if (topic.native_name.empty()) return {Code::INVALID_TOPIC_EXCEPTION};
         if (topic.code != Code::NONE) return {topic.code};
         settings =
             topic_settings(*call.node.catalog().find_topic(topic.topic_id), call.node.config);
     } else if (resource.type != ResourceType::BROKER) {
         return {Code::INVALID_REQUEST, "only topics and brokers have settings"};
     } else if (!resource.name.empty()) {
+        const std::string self = std::to_string(call.node.config.node_id.value);
+        if (resource.name != self) return {Code::INVALID_REQUEST, "this is broker " + self};
         settings = broker_settings(call.node.config);
     }
     if (resource.keys && !resource.keys->empty()) {
@@ -50,6 +53,10 @@ Status alter_settings(Call& call, const AlterConfigsRequest& request,
         return {Code::INVALID_REQUEST, "only the settings of a topic can be changed"};
     const FoundTopic topic = call.find_topic(resource.name, Right::ADMINISTER);
     if (topic.code != Code::NONE) return {topic.code};
+    for (const ConfigChange& each : resource.changes) {
+        if (!each.value && each.operation != ConfigChange::Operation::DELETE)
+            return {Code::INVALID_REQUEST, std::string(each.name) + " has no value"};
+    }
     RetentionChange change;
     if (!request.is_incremental) change = {0, 0};
     Status parsed =
@@ -89,9 +96,16 @@ void serve(Call& call, const AlterConfigsRequest& request) {
     const Status current = catch_up(call);
     call.out.throttle_time();
     call.out.count(request.resources.size());
+    std::map<std::pair<ResourceType, std::string_view>, std::size_t> counts;
     for (const AlterConfigsRequest::Resource& resource : request.resources)
-        write_resource(call.out, current.ok() ? alter_settings(call, request, resource) : current,
-                       resource.type, resource.name);
+        ++counts[{resource.type, resource.name}];
+    for (const AlterConfigsRequest::Resource& resource : request.resources) {
+        Status status = current;
+        if (counts[{resource.type, resource.name}] > 1)
+            status = {Code::INVALID_REQUEST, "the resource is named twice"};
+        if (status.ok()) status = alter_settings(call, request, resource);
+        write_resource(call.out, status, resource.type, resource.name);
+    }
 }
 
 }  // namespace mortar::kafka

@@ -12,6 +12,12 @@ Call::OpenedGroup open_for_member(const Call& call, std::string_view group,
     return call.open_group(group, Right::CONSUME, use);
 }
 
+std::vector<std::string_view> distinct(std::vector<std::string_view> names) {
+    std::set<std::string_view> seen;
+    std::erase_if(names, [&seen](std::string_view name) { return !seen.insert(name).second; });
+    return names;
+}
+
 void describe_members(Call& call, const ConsumerGroup& group) {
     const Membership& membership = group.membership();
     const bool is_stable = group.state() == ConsumerGroup::State::STABLE;
@@ -26,7 +32,7 @@ void describe_members(Call& call, const ConsumerGroup& group) {
         out.string(member.client_id);
         out.string("/" + member.host);
         out.bytes(is_stable ? member.metadata_for(membership.protocol) : ByteSpan());
-        out.bytes(is_stable ? ByteSpan(member.assignment) : ByteSpan());
+        out.bytes(member.assignment);
     }
 }
 
@@ -104,10 +110,7 @@ void serve(Call& call, const LeaveGroupRequest& request) {
 
 void serve(Call& call, const DescribeGroupsRequest& request) {
     // Repeating the name of a large group must not multiply the response.
-    std::vector<std::string_view> names;
-    std::set<std::string_view> seen;
-    std::ranges::copy_if(request.groups, std::back_inserter(names),
-                         [&seen](std::string_view name) { return seen.insert(name).second; });
+    const std::vector<std::string_view> names = distinct(request.groups);
     Writer& out = call.out;
     call.throttle_time_from(1);
     out.count(names.size());
@@ -150,9 +153,10 @@ void serve(Call& call, const ListGroupsRequest&) {
 }
 
 void serve(Call& call, const DeleteGroupsRequest& request) {
+    const std::vector<std::string_view> names = distinct(request.groups);
     call.out.throttle_time();
-    call.out.count(request.groups.size());
-    for (const std::string_view name : request.groups) {
+    call.out.count(names.size());
+    for (const std::string_view name : names) {
         call.out.string(name);
         call.out.code(delete_group(call, name));
     }

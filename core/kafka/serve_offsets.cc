@@ -145,6 +145,7 @@ void serve(Call& call, const OffsetFetchRequest& request) {
 
 void serve(Call& call, const OffsetDeleteRequest& request) {
     auto [code, coordinator] = call.open_group(request.group, Right::CONSUME);
+    if (request.group.empty()) code = Code::INVALID_GROUP_ID;
     if (code == Code::NONE) code = check_offset_deletion(coordinator->find(request.group));
     std::vector<Code> codes;
     if (code == Code::NONE) {

@@ -7,17 +7,29 @@ namespace {
 
 using NewTopic = CreateTopicsRequest::Topic;
 
+Status check_replicas(const std::vector<std::int32_t>& nodes, const Config& config) {
+    const auto is_named = [&nodes](const PeerConfig& peer) {
+        return std::ranges::count(nodes, peer.node_id.value) > 0;
+    };
+    if (!nodes.empty() && std::ranges::count_if(config.peers, is_named) == std::ssize(nodes))
+        return {};
+    return {Code::INVALID_REPLICA_ASSIGNMENT, "replicas must be distinct nodes of the cluster"};
+}
+
 // Every node holds every partition, so a smaller replication factor is exceeded, and an assignment only counts partitions.
 Status check_shape(const NewTopic& topic, const Config& config, std::uint16_t& partition_count) {
     std::int64_t count =
         topic.partition_count == -1 ? config.partition_default_count : topic.partition_count;
-    if (!topic.assigned_partitions.empty()) {
+    if (!topic.assignments.empty()) {
         if (topic.partition_count != -1 || topic.replication_factor != -1)
             return {Code::INVALID_REQUEST,
                     "an assignment excludes a partition count and a replication factor"};
-        const std::set<std::int32_t> indexes(topic.assigned_partitions.begin(),
-                                             topic.assigned_partitions.end());
-        count = std::ssize(topic.assigned_partitions);
+        std::set<std::int32_t> indexes;
+        for (const auto& [index, nodes] : topic.assignments) {
+            if (Status known = check_replicas(nodes, config); !known.ok()) return known;
+            indexes.insert(index);
+        }
+        count = std::ssize(topic.assignments);
         if (std::ssize(indexes) != count || *indexes.begin() != 0 || *indexes.rbegin() != count - 1)
             return {Code::INVALID_REPLICA_ASSIGNMENT,
                     "partitions must be numbered consecutively from 0"};

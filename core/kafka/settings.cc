@@ -27,6 +27,9 @@ constexpr std::array<std::string_view, 16> STORAGE_HINTS = {"compression.type",
                                                             "message.format.version",
                                                             "message.downconversion.enable"};
 
+constexpr std::array<std::string_view, 6> COMPRESSION_TYPES = {"producer", "uncompressed", "gzip",
+                                                               "snappy",   "lz4",          "zstd"};
+
 struct FixedSetting {
     std::string_view name;
     std::string_view value;
@@ -76,9 +79,11 @@ Status parse_limit(const ConfigChange& change, std::uint64_t factor, std::uint64
 }
 
 Status check_unstored(const ConfigChange& change, const Config& config) {
-    if (change.operation == ConfigChange::Operation::DELETE ||
-        std::ranges::count(STORAGE_HINTS, change.name) > 0)
-        return {};
+    if (change.operation == ConfigChange::Operation::DELETE) return {};
+    if (change.name == "compression.type" &&
+        std::ranges::count(COMPRESSION_TYPES, change.value.value_or("")) == 0)
+        return bad_setting(change, "must be producer, uncompressed, gzip, snappy, lz4 or zstd");
+    if (std::ranges::count(STORAGE_HINTS, change.name) > 0) return {};
     std::int64_t number = 0;
     if (change.name == "min.insync.replicas")
         return parse_number(change, 1, majority_of(config), number);

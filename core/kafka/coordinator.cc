@@ -35,8 +35,14 @@ void Coordinator::start(Group& fibers) {
 void Coordinator::stop() {
     is_stopped_ = true;
     log_.stop();
-    for (auto& [name, entry] : groups_)
-        entry.group.fail_waiting(Code::NOT_COORDINATOR);
+    fail_waiting();
+}
+
+void Coordinator::fail_waiting() {
+    for (auto group = groups_.begin(); group != groups_.end(); ++group) {
+        group->second.group.fail_waiting(Code::NOT_COORDINATOR);
+        schedule(group);
+    }
 }
 
 Code Coordinator::open(Fiber& fiber, OffsetLog::Use use) {
@@ -252,6 +258,8 @@ void Coordinator::keep_log(Fiber& fiber) {
     std::string logged;
     do {
         if (is_stopped_) return;
+        // The other members may be joining under another leader.
+        if (!options_.check_lease().ok()) fail_waiting();
         Result<void> done = log_.open(fiber, OffsetLog::Use::READ);
         if (done.ok() && !is_stopped_) done = adopt_stored_groups();
         if (done.ok() && !is_stopped_ && log_.needs_compaction()) done = log_.compact(fiber);

@@ -55,6 +55,7 @@ class Coordinator {
     Code delete_group(Fiber& fiber, std::string_view name);
 
   private:
+    void fail_waiting();
     Result<void> adopt_stored_groups();
     Groups::iterator add_group(std::string_view name, Membership stored);
     void erase_group(Groups::iterator group);

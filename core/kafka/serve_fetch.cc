@@ -196,6 +196,9 @@ class Fetch {
         std::vector<Event*> events{&term().ended};
         for (const Source& source : sources_)
             events.push_back(&source.range.partition->committed());
+        // A leader that is cut off stays in its term, while another may commit what the client waits for.
+        const std::optional<OfficeHeld> office = call_.node.replica.office_held();
+        if (office) deadline = std::min(deadline, office->lease_until);
         return !Event::wait_any(call_.fiber, events, deadline).is(ErrorCode::CANCELLED);
     }
 

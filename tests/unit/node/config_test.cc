@@ -204,7 +204,7 @@ TEST(Config, every_key_can_be_overridden_with_its_printed_value) {
     const Config wanted =
         *parse_config(R"({"node_id": 4, "client_digests_file": "d", "peer_key_file": "k",
             "tls_cert_file": "c", "tls_key_file": "k", "tls_ca_file": "a", "tls_client": "allow",
-            "tls_ws": "off", "tls_admin": "require", "tls_peer": "prefer"})");
+            "tls_kafka": "allow", "advertise_kafka": "mq:9092", "tls_ws": "off", "tls_admin": "require", "tls_peer": "prefer"})");
     const JsonValue printed = *parse_json(print_config(wanted));
     std::vector<ConfigOverride> overrides;
     for (const ConfigKeyInfo& key : all_config_keys()) {

@@ -107,6 +107,7 @@ TEST(PeerCodec, control_lane_byte_for_byte) {
                  "0000000000000001 0000000000000002 0000000000000003 "
                  "0000000000000004 0000000000000005 0000000000000006");
     expect_bytes(Settings{as_byte_span("a=1\n")}, "00000004 613d310a");
+    expect_bytes(Kafka{as_byte_span("a:1"), as_byte_span("c")}, "00000003 613a31 00000001 63");
     expect_bytes(
         Terms{filled<16>(0x33), {{LeaderEpoch(1), LeaderEpoch(3), 7, true}}},
         repeated("33", 16) + "00000001 0000000000000001 0000000000000003 0000000000000007 01");
@@ -274,6 +275,7 @@ void each_message(Draw& draw, Visit visit) {
     visit(Refused{Op::FETCH, epoch});
     visit(Stamps{{epoch, request_id, sequence.value}, {epoch, 1, 2}});
     visit(Settings{draw.bytes()});
+    visit(Kafka{draw.bytes(), draw.bytes()});
     visit(Terms{install.cluster_id, {{LeaderEpoch(0), epoch, sequence.value, true}}});
     visit(append);
     visit(flushed);

@@ -1,0 +1,259 @@
+// The listener on three simulated nodes, where time is exact. Node 0 leads.
+#include "core/fiber/deadline.h"
+#include "core/kafka/requests.h"
+#include "tests/unit/cluster_world.h"
+#include "tests/unit/kafka/batches.h"
+
+namespace mortar::kafka::listener_test {
+
+using Fields = std::function<void(Writer&)>;
+
+struct Fetched {
+    Code code = Code::NONE;
+    std::int64_t end = 0;
+    std::size_t bytes = 0;
+};
+
+class Client {
+  public:
+    Client(Fiber& fiber, Env env, const std::string& node)
+        : fiber_(fiber), conn_(env.net.connect(fiber, node + ":7192", NEVER).value()) {}
+
+    void send(ApiKey key, std::int16_t version, const Fields& fields) {
+        ByteVector request;
+        Writer out(request);
+        out.i16(static_cast<std::int16_t>(key));
+        out.i16(version);
+        out.i32(++sent_);
+        out.string("test");
+        fields(out);
+        ByteVector frame;
+        Writer(frame).bytes(request);
+        const ByteSpan part = frame;
+        EXPECT_TRUE(conn_->write(fiber_, {&part, 1}, NEVER).ok());
+    }
+    // It has failed if the connection closed.
+    Reader receive() {
+        if (!fill(4) || !fill(load_be<std::uint32_t>(buffer_.data()))) buffer_.clear();
+        Reader in(buffer_);
+        const std::int32_t correlation_id = in.i32();
+        EXPECT_TRUE(in.failed() || correlation_id == ++received_);
+        return in;
+    }
+
+    Code log_in(std::string_view token) {
+        send(ApiKey::SASL_HANDSHAKE, 1, [](Writer& out) { out.string("PLAIN"); });
+        EXPECT_EQ(receive().i16(), 0);
+        send(ApiKey::SASL_AUTHENTICATE, 0, [token](Writer& out) {
+            out.bytes(as_byte_span(std::string("\0u\0", 3).append(token)));
+        });
+        return Code{receive().i16()};
+    }
+    // The number of partitions of topic t, or -1 if the connection closed.
+    std::int32_t use_topic() {
+        send(ApiKey::METADATA, 0, write_topic);
+        Reader in = receive();
+        in.array([&in] { return std::tuple{in.i32(), in.string(), in.i32()}; });
+        const std::tuple topic{in.i32(), in.i16(), in.string(), in.i32()};
+        return in.failed() ? -1 : std::get<3>(topic);
+    }
+    void send_produce(std::size_t value_bytes, std::int32_t partition = 0) {
+        send(ApiKey::PRODUCE, 3, [&](Writer& out) {
+            out.nullable_string(std::nullopt);
+            out.i16(1);
+            out.i32(1000);
+            write_topic(out);
+            out.count(1);
+            out.i32(partition);
+            out.bytes(testing::batch_of(
+                {{1, std::nullopt, as_byte_span(std::string(value_bytes, 'v'))}}));
+        });
+    }
+    std::pair<Code, std::int64_t> produced() {
+        Reader in = receive();
+        const std::tuple fields{in.i32(), in.string(),    in.i32(),
+                                in.i32(), Code{in.i16()}, in.i64()};
+        EXPECT_FALSE(in.failed());
+        return {std::get<Code>(fields), std::get<std::int64_t>(fields)};
+    }
+    void send_fetch(std::int64_t offset, std::int32_t bytes_min, std::int32_t partition_count = 1,
+                    std::int32_t bytes_max = INT32_MAX) {
+        send(ApiKey::FETCH, 4, [&](Writer& out) {
+            for (const std::int32_t field : {-1, 20'000, bytes_min, bytes_max})
+                out.i32(field);
+            out.i8(0);
+            write_topic(out);
+            out.i32(partition_count);
+            for (std::int32_t index = 0; index < partition_count; ++index) {
+                out.i32(index);
+                out.i64(offset);
+                out.i32(bytes_max);
+            }
+        });
+    }
+    std::vector<Fetched> fetched() {
+        Reader in = receive();
+        (void)std::tuple{in.i32(), in.i32(), in.string()};
+        return in.array([&in] {
+            const std::tuple fields{in.i32(), Code{in.i16()}, in.i64(),
+                                    in.i64(), in.i32(),       in.bytes()};
+            return Fetched{std::get<Code>(fields), std::get<2>(fields),
+                           std::get<ByteSpan>(fields).size()};
+        });
+    }
+
+  private:
+    static void write_topic(Writer& out) {
+        out.count(1);
+        out.string("t");
+    }
+    bool fill(std::size_t size) {
+        buffer_.resize(size);
+        for (MutableByteSpan rest = buffer_; !rest.empty();) {
+            const Result<std::size_t> count = conn_->read(fiber_, rest, NEVER);
+            if (!count.ok() || *count == 0) return false;
+            rest = rest.subspan(*count);
+        }
+        return true;
+    }
+
+    Fiber& fiber_;
+    std::unique_ptr<Conn> conn_;
+    std::int32_t sent_ = 0;
+    std::int32_t received_ = 0;
+    ByteVector buffer_;
+};
+
+class KafkaListener : public testing::ClusterWorld {
+  protected:
+    KafkaListener() {
+        configure = [](std::size_t, Config& config) { config.listen_kafka = "0.0.0.0:7192"; };
+        for (std::size_t i = 0; i < nodes.size(); ++i) {
+            kill(i);
+            restart(i);
+        }
+        world.run_for(seconds(5));
+    }
+
+    // Afterwards topic t exists, with four partitions.
+    Client connect(Fiber& fiber, std::size_t node = 0) {
+        Client client(fiber, app.env(), name(node));
+        EXPECT_EQ(client.log_in(testing::TOKEN), Code::NONE);
+        EXPECT_EQ(client.use_topic(), 4);
+        return client;
+    }
+    void pause(Fiber& fiber, Duration time) {
+        EXPECT_TRUE(app.scheduler().sleep_until(fiber, deadline_after(app.env().clock, time)).ok());
+    }
+    // Well within the 20 s that a fetch may wait.
+    void run(
+        const std::function<void(Fiber&)>& script,
+        const std::function<void()>& after_a_second = [] {}) {
+        bool is_done = false;
+        app.scheduler().spawn("test", [&](Fiber& fiber) {
+            script(fiber);
+            is_done = true;
+        });
+        world.run_for(seconds(1));
+        after_a_second();
+        EXPECT_TRUE(run_until([&] { return is_done; }, seconds(12)));
+        app.kill();
+    }
+
+    sim::SimNode& app = world.add_node("app");
+};
+
+TEST_F(KafkaListener, a_follower_creates_a_topic_and_refers_producers_to_the_leader) {
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber, 1);
+        client.send_produce(1);
+        EXPECT_EQ(client.produced().first, Code::NOT_LEADER_OR_FOLLOWER);
+    });
+}
+
+TEST_F(KafkaListener, responds_in_order_and_then_closes_on_a_malformed_request) {
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber);
+        for (const std::int32_t partition : {0, 4, 0})
+            client.send_produce(1, partition);
+        client.send(ApiKey::FETCH, 4, [](Writer& out) { out.i8(0); });
+        EXPECT_EQ(client.produced(), std::pair(Code::NONE, 0L));
+        EXPECT_EQ(client.produced(), std::pair(Code::UNKNOWN_TOPIC_OR_PARTITION, -1L));
+        EXPECT_EQ(client.produced(), std::pair(Code::NONE, 1L));
+        EXPECT_TRUE(client.receive().failed());
+    });
+    EXPECT_EQ(count_lines("API key 1 version 4 is malformed"), 1U);
+}
+
+TEST_F(KafkaListener, serves_nothing_without_the_token) {
+    run([&](Fiber& fiber) {
+        EXPECT_EQ(Client(fiber, app.env(), name(0)).use_topic(), -1);
+        Client client(fiber, app.env(), name(1));
+        EXPECT_EQ(client.log_in("mqn_unknown"), Code::SASL_AUTHENTICATION_FAILED);
+        EXPECT_TRUE(client.receive().failed());
+    });
+    EXPECT_EQ(brokers[0]->catalog().find_topic("t"), nullptr);
+}
+
+TEST_F(KafkaListener, a_fetch_waits_until_commits_bring_its_minimum) {
+    run([&](Fiber& fiber) {
+        Client consumer = connect(fiber);
+        Client producer = connect(fiber);
+        consumer.send_fetch(0, 1500, 4);
+        for (const std::int32_t partition : {3, 1, 2}) {
+            pause(fiber, seconds(1));
+            producer.send_produce(1000, partition);
+        }
+        std::vector<std::size_t> kilobytes;
+        for (const Fetched& partition : consumer.fetched())
+            kilobytes.push_back(partition.bytes / 1000);
+        EXPECT_EQ(kilobytes, (std::vector<std::size_t>{0, 1, 0, 1}));
+    });
+}
+
+TEST_F(KafkaListener, a_backlog_in_one_partition_does_not_starve_the_next) {
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber);
+        for (int i = 0; i < 20; ++i) {
+            client.send_produce(500'000, i / 19);
+            EXPECT_EQ(client.produced().first, Code::NONE);
+        }
+        client.send_fetch(0, 1, 2);
+        EXPECT_GT(client.fetched().at(1).bytes, 500'000U);
+        client.send_fetch(0, 1, 2, 10);
+        const std::vector<Fetched> limited = client.fetched();
+        EXPECT_EQ(limited.at(0).bytes / 500'000, 1U);
+        EXPECT_EQ(limited.at(1).bytes, 0U);
+        client.send_fetch(20, 1);
+        EXPECT_EQ(client.fetched().at(0).code, Code::OFFSET_OUT_OF_RANGE);
+    });
+}
+
+TEST_F(KafkaListener, a_leader_without_a_majority_acknowledges_nothing_and_ends_its_fetches) {
+    const auto script = [&](Fiber& fiber) {
+        Client consumer = connect(fiber);
+        Client producer = connect(fiber);
+        consumer.send_fetch(0, 1);
+        pause(fiber, seconds(1));
+        producer.send_produce(1);
+        EXPECT_NE(producer.produced().first, Code::NONE);
+        EXPECT_EQ(consumer.fetched().at(0).code, Code::NOT_LEADER_OR_FOLLOWER);
+    };
+    run(script, [this] {
+        kill(1);
+        kill(2);
+    });
+}
+
+TEST_F(KafkaListener, a_waiting_fetch_does_not_delay_a_stop) {
+    const auto script = [&](Fiber& fiber) {
+        Client consumer = connect(fiber);
+        consumer.send_fetch(0, 1);
+        EXPECT_EQ(consumer.fetched().at(0).code, Code::NOT_LEADER_OR_FOLLOWER);
+        EXPECT_TRUE(consumer.receive().failed());
+    };
+    run(script, [this] { brokers[0]->stop(); });
+    EXPECT_TRUE(run_until([this] { return count_lines("stopped") == 1; }, seconds(3)));
+}
+
+}  // namespace mortar::kafka::listener_test

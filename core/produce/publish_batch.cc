@@ -6,9 +6,6 @@
 namespace mortar {
 namespace {
 
-// Of the mark, and of the time that marks a step of the clock.
-constexpr std::size_t ADDED_EXTENSION_BYTES_MAX = BATCH_MARK_BYTES_MAX + 5 + 8;
-
 Result<void> check_order(const BatchVerdict& verdict) {
     MORTAR_SOMETIMES(verdict.kind == BatchVerdict::Kind::OUT_OF_ORDER,
                      "publish: a batch is out of order");
@@ -19,15 +16,6 @@ Result<void> check_order(const BatchVerdict& verdict) {
 }
 
 }  // namespace
-
-std::size_t BatchRequest::stored_bytes() const {
-    std::size_t bytes = 0;
-    for (const BatchMessage& message : messages) {
-        bytes += record_bytes(message.key.size(), message.value.size()) +
-                 message.extensions.size() + ADDED_EXTENSION_BYTES_MAX;
-    }
-    return bytes;
-}
 
 void Publisher::publish(const BatchRequest& batch, PublishCompletion&& completion) {
     MORTAR_ASSERT(!batch.messages.empty());

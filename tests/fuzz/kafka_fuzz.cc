@@ -1,0 +1,54 @@
+// First byte: the parser. Rest: a request, a record batch from its attributes on, or a record of the offsets topic.
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+
+#include "core/kafka/group_table.h"
+#include "core/kafka/membership.h"
+#include "core/kafka/requests.h"
+#include "tests/unit/kafka/batches.h"
+
+namespace {
+
+using namespace mortar;
+using namespace mortar::kafka;
+
+// What is accepted must come back from the log unchanged, and be valid for native consumers.
+void fuzz_batch(ByteSpan checked) {
+    const ByteVector bytes = testing::frame_batch(checked);
+    ParsedBatch parsed;
+    StoredBatch stored;
+    if (!parse_batch(bytes, parsed).ok() || !stored.build({}, parsed).ok()) return;
+    for (std::size_t i = 0; i < parsed.messages.size(); ++i) {
+        ByteVector extensions;
+        ByteVector headers;
+        const Record record = testing::record_of(stored.request().messages[i], extensions);
+        MORTAR_ASSERT(record.key.size() <= RECORD_KEY_BYTES_MAX);
+        MORTAR_ASSERT(wire::check_headers(properties_of(record).headers, record.value.size()).ok());
+        MORTAR_ASSERT(testing::text_of(message_of(record, headers)) ==
+                      testing::text_of(parsed.messages[i]));
+    }
+}
+
+void fuzz_group_record(ByteSpan record) {
+    GroupTable table;
+    if (!table.apply(record)) return;
+    const GroupTable once = table;
+    MORTAR_ASSERT(table.apply(record) && table.groups() == once.groups() &&
+                  table.size_bytes() == once.size_bytes());
+    for (const auto& [name, group] : table.groups()) {
+        if (const std::optional<Membership> membership = Membership::decode(group.membership))
+            MORTAR_ASSERT(Membership::decode(membership->encode()).has_value());
+    }
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+    if (size == 0) return 0;
+    const ByteSpan input = std::as_bytes(std::span(data + 1, size - 1));
+    if (data[0] % 3 == 0) (void)decode_request(input);
+    if (data[0] % 3 == 1) fuzz_batch(input);
+    if (data[0] % 3 == 2) fuzz_group_record(input);
+    return 0;
+}

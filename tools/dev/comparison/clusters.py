@@ -70,8 +70,8 @@ def is_healthy(address: str) -> bool:
 class Cluster:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        addresses = free_addresses(3 * NODES)
-        self.clients, self.peers, self.admins = addresses[0::3], addresses[1::3], addresses[2::3]
+        addresses = free_addresses(4 * NODES)
+        self.clients, self.peers, self.admins, self.kafka = (addresses[first::4] for first in range(4))
         self.processes: list[subprocess.Popen[bytes]] = []
 
     def data(self, node: int) -> Path:
@@ -131,7 +131,7 @@ class Peer:
                 shutil.rmtree(cluster.directory)
 
 
-def mortarmq(name: str, program: Path) -> Peer:
+def mortarmq(name: str, program: Path, serves_kafka: bool = False) -> Peer:
     def start(cluster: Cluster) -> None:
         key = secrets.token_hex(32)
         for node in range(NODES):
@@ -142,10 +142,12 @@ def mortarmq(name: str, program: Path) -> Peer:
             cluster.spawn(program, "--config", cluster.write_settings(node, json.dumps({
                 "node_id": node, "data_dir": str(cluster.data(node)), "listen_client": cluster.clients[node],
                 "listen_peer": cluster.peers[node], "listen_admin": cluster.admins[node],
+                **({"listen_kafka": cluster.kafka[node]} if serves_kafka else {}),
                 "peers": [{"node_id": other, "addr": address} for other, address in enumerate(cluster.peers)]})))
         cluster.wait_for_each("become healthy", lambda node: is_healthy(cluster.admins[node]))
 
-    return Peer(name, "mortarmq", f"{call(program, '--version').strip()}; synced on a majority", start)
+    version = call(program, "--version").strip() + (" with its Kafka listener" if serves_kafka else "")
+    return Peer(name, "mortarmq", f"{version}; synced on a majority", start)
 
 
 def nats(program: Path) -> Peer:
@@ -167,6 +169,7 @@ def kafka(name: str, libraries: Path, java_version: int, heap_mib: int, syncs: b
 
     def start(cluster: Cluster) -> None:
         cluster_id = base64.urlsafe_b64encode(b"mortarmq-compare").decode().rstrip("=")
+        cluster.kafka = cluster.clients
         files = []
         for node in range(NODES):
             settings: dict[str, object] = {

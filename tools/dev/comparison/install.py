@@ -16,11 +16,11 @@ KAFKA_VERSION = "4.4.0"
 JAVA_VERSION_MIN = 17
 COPY_DEPENDENCIES = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
 # Kafka leaves the choice of a logger to its user, and without one a node that fails does not say why.
-POM = f"""<project>
+POM = """<project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>mortarmq</groupId><artifactId>comparison</artifactId><version>1</version>
   <dependencies>
-    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>{KAFKA_VERSION}</version></dependency>
+    <dependency><groupId>org.apache.kafka</groupId><artifactId>{artifact}</artifactId><version>{version}</version></dependency>
     <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
   </dependencies>
 </project>
@@ -54,13 +54,13 @@ def nats_server() -> Path:
     return installed(f"nats-server-{NATS_VERSION}", "go", advice, build) / "nats-server"
 
 
-def kafka_libraries() -> Path:
+def kafka_libraries(artifact: str = "kafka_2.13", version: str = KAFKA_VERSION) -> Path:
     def download(into: Path) -> None:
-        (into.parent / "pom.xml").write_text(POM, encoding="utf-8")
+        (into.parent / "pom.xml").write_text(POM.format(artifact=artifact, version=version), encoding="utf-8")
         call("mvn", "--batch-mode", "--quiet", COPY_DEPENDENCIES, "-DincludeScope=runtime", f"-DoutputDirectory={into}", cwd=into.parent)
 
     advice = "run apt-get install maven, give --kafka-libs, or leave kafka and kafka-sync out of --peers"
-    return installed(f"kafka-{KAFKA_VERSION}", "mvn", advice, download)
+    return installed(f"{artifact.partition('_')[0]}-{version}", "mvn", advice, download)
 
 
 def java_version() -> int:

@@ -3,12 +3,14 @@ import dataclasses
 import json
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from . import counters
+from . import counters, install
 from .clusters import NODES, Cluster, Peer
 from .commands import call
+from .java_tools import JavaTools, Report
 from .shapes import SHAPES, Case
 
 Figures = dict[str, float]
@@ -43,15 +45,32 @@ class Runner:
             topic.generate(topic.case.shape.action, share * self.jvm_warm_up_seconds, topic.count_max)
             topic.release()
 
-    def measure(self, peer: Peer, cluster: Cluster, case: Case) -> Figures:
-        topic = Topic(self, peer, cluster, case)
-        if case.shape.action == "consume":
+    def prepare(self, topic: "Topic") -> Callable[[], Report]:
+        """Warms the cluster up, or writes the backlog. Returns the run to measure."""
+        action = topic.case.shape.action
+        if action == "consume":
             backlog = min(topic.count_max, max(round(BACKLOG_PER_SECOND * self.seconds), 1))
             count = topic.generate("publish", FILL_SECONDS_MAX, backlog)["acknowledged"]
         else:
-            seconds = self.warm_up_seconds * (JVM_WARM_UP_FACTOR if peer.protocol == "kafka" else 1)
-            count = topic.count_max - topic.generate(case.shape.action, seconds, topic.count_max // 4)["acknowledged"]
+            seconds = self.warm_up_seconds * (JVM_WARM_UP_FACTOR if topic.peer.protocol == "kafka" else 1)
+            count = topic.count_max - topic.generate(action, seconds, topic.count_max // 4)["acknowledged"]
+        return lambda: topic.generate(action, self.seconds, count) | {"count_max": count}
 
+    def prepare_java(self, topic: "Topic") -> Callable[[], Report]:
+        shape = topic.case.shape
+        tools = JavaTools(install.kafka_libraries("kafka-tools"), topic.cluster, topic.name, topic.case)
+        tools.create()
+        seconds = self.warm_up_seconds + self.seconds
+        count = max(min(topic.count_max, round(shape.java_per_second * seconds)), 2)
+        warm_up_count = max(int(count * self.warm_up_seconds / seconds), 1)
+        if shape.action != "consume":
+            return lambda: tools.produce(count, warm_up_count) | {"count_max": topic.count_max}
+        tools.produce(count, warm_up_count)
+        return lambda: tools.consume(count)
+
+    def measure(self, peer: Peer, cluster: Cluster, case: Case) -> Figures:
+        topic = Topic(self, peer, cluster, case)
+        run = self.prepare_java(topic) if case.shape.java_per_second else self.prepare(topic)
         pids = [process.pid for process in cluster.processes]
         written_before = counters.written_bytes(self.folder)
         cluster.check_alive()
@@ -59,7 +78,7 @@ class Runner:
             counters.reset_peak_memory(pid)
         cpu_before = [counters.cpu_seconds(pid) for pid in pids]
         client_before = counters.ended_children_cpu_seconds()
-        report = topic.generate(case.shape.action, self.seconds, count)
+        report = run()
         client_cpu = counters.ended_children_cpu_seconds() - client_before
         cluster.check_alive()
         cpu = [counters.cpu_seconds(pid) - before for pid, before in zip(pids, cpu_before, strict=True)]
@@ -74,7 +93,7 @@ class Runner:
             "leader_cpu_us": 1e6 * max(cpu) / messages, "cluster_cpu_us": 1e6 * sum(cpu) / messages,
             "client_cpu_us": 1e6 * client_cpu / messages}
         if report["acknowledged"]:
-            figures |= latencies(report["measured"][-1]) | {"reached_disk_limit": report["acknowledged"] >= count}
+            figures |= latencies(report["measured"][-1]) | {"reached_disk_limit": report["acknowledged"] >= report["count_max"]}
             if written_before is not None and written_after is not None:
                 figures["disk_ratio"] = (written_after - written_before) / (NODES * report["acknowledged"] * case.shape.size)
         return figures

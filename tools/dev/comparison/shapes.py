@@ -14,6 +14,8 @@ class Shape:
     run_length: int = 1
     rate: int = 0
     is_default: bool = True
+    # For Kafka's own tools, which send a number of records: so many for each second that a run should take.
+    java_per_second: int = 0
 
     def arguments(self) -> list[object]:
         return ["--connections", self.connections, "--outstanding", self.outstanding, "--size", self.size,
@@ -21,6 +23,12 @@ class Shape:
 
 
 ONE, ALL = (1,), (1, 16, 256)
+
+
+def java(name: str, description: str, per_second: int, action: str = "publish", size: int = 1024, rate: int = 0) -> Shape:
+    return Shape(name, description, 4, 1000, ALL, action, size, 250, rate, is_default=False, java_per_second=per_second)
+
+
 SHAPES = {shape.name: shape for shape in (
     Shape("1x1", "one producer that waits for each acknowledgement", 1, 1, ONE),
     Shape("1x256", "one producer with 256 messages outstanding", 1, 256, ONE),
@@ -32,6 +40,11 @@ SHAPES = {shape.name: shape for shape in (
     Shape("consume", "one consumer reads a backlog that deep has written; only Kafka's does not acknowledge", 4, 1000, ALL, "consume",
           run_length=250),
     Shape("latency", "from publish to delivery, at 5,000 messages a second from 4 producers", 4, 1000, ALL, "latency", rate=5000),
+    java("java", "ProducerPerformance at full speed", 40_000),
+    java("java-small", "ProducerPerformance with messages of 100 bytes", 300_000, size=100),
+    java("java-rate", "ProducerPerformance at 5,000 messages a second", 5000, rate=5000),
+    java("java-read", "ConsumerPerformance reads a backlog", 40_000, "consume"),
+    java("java-read-small", "ConsumerPerformance with messages of 100 bytes", 300_000, "consume", size=100),
 )}
 
 

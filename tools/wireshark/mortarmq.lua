@@ -164,6 +164,7 @@ local peer = {
         [27] = { "SETTINGS", "settings_len u32, settings", "{settings_len} bytes" },
         [28] = { "TERMS", "cluster_id 16, terms_len u32, *previous_epoch u64, *leader_epoch u64, *incarnation u64, *is_established u8",
             "{terms_len} terms" },
+        [29] = { "KAFKA", "address_len u32, address, call_len u32, call", "{call_len} bytes of a call" },
         [32] = { "APPEND", "leader_epoch u64, metadata_commit_seq u64, sections_len u32, " .. log_ends .. ", *commit_seq u64, *records_len u32, records",
             "epoch {leader_epoch}, {sections_len} logs, {records_len} bytes" },
         [33] = { "FLUSHED", "leader_epoch u64, logs_len u32, *topic_id u16, *partition u16, *flushed u64", "epoch {leader_epoch}, {logs_len} logs" },

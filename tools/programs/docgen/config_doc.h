@@ -98,7 +98,7 @@ Write a list with commas, or as a JSON array. Peers with a `client_addr` need th
 ## Development mode
 
 `mortarmqd --dev` runs one node on 127.0.0.1 without a file. Variables apply to it too, and `--data-dir`, `--host` and `--port` override them.
-The admin port is two above the client port, and the WebSocket port three. A host other than loopback needs a token.
+The admin port is two above the client port, the WebSocket port three, and with `--kafka` the Kafka port four. A host other than loopback needs a token.
 
 ## Tokens and keys
 
@@ -107,7 +107,7 @@ is named by one of these keys must exist. In both files, `#` starts a comment, a
 
 | File | Contents |
 |---|---|
-| `client.sha256` | The SHA-256 digests of up to 1,000 client tokens, one on each line, alone or as `mortarmq-hash-token`, `sha256sum` or `openssl sha256` print them. A digest of the token with a final newline works too. Without this file, clients need no token, and the broker starts only if `listen_client` and `listen_ws` are loopback addresses. |
+| `client.sha256` | The SHA-256 digests of up to 1,000 client tokens, one on each line, alone or as `mortarmq-hash-token`, `sha256sum` or `openssl sha256` print them. A digest of the token with a final newline works too. Without this file, clients need no token, and the broker starts only if `listen_client`, `listen_ws` and `listen_kafka` are loopback addresses. |
 | `peer.key` | 64 hex digits, identical on all three nodes. Its mode must be 0600, 0400, 0640 or 0440. A single node does not need it. |
 
 `mortarmq-hash-token --new` prints a token and its digest. Clients present the token, and the broker stores only the digest.

@@ -288,7 +288,7 @@ std::vector<TopicStatus> StatusReporter::topics(TopicId after, std::size_t limit
     const std::map<TopicId, Topic>& topics = sources_.metadata->catalog().topics();
     for (auto next = topics.upper_bound(after); next != topics.end() && page.size() < limit;
          ++next) {
-        page.push_back(topic_summary(sources_, next->second));
+        if (!next->second.is_internal()) page.push_back(topic_summary(sources_, next->second));
     }
     return page;
 }
@@ -330,7 +330,8 @@ std::optional<CountsBase> StatusReporter::counts_base() const {
 
 std::optional<TopicStatus> StatusReporter::next_topic(TopicId after) const {
     const std::map<TopicId, Topic>& topics = sources_.metadata->catalog().topics();
-    const auto next = topics.upper_bound(after);
+    const auto next = std::find_if(topics.upper_bound(after), topics.end(),
+                                   [](const auto& each) { return !each.second.is_internal(); });
     if (next == topics.end()) return std::nullopt;
     TopicStatus status = topic_summary(sources_, next->second);
     status.partitions = partition_states(sources_, next->second);

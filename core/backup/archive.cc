@@ -47,6 +47,10 @@ Result<bool> read_payload(Fiber& fiber, const Source& source, std::size_t size,
     return true;
 }
 
+bool holds_messages(const Catalog& catalog, const BackupManifest::Log& log) {
+    return log.key.topic_id != LEDGER_TOPIC && log.key.topic_id != catalog.kafka_offsets_topic();
+}
+
 }  // namespace
 
 Contents::Place Contents::due() const {
@@ -63,7 +67,8 @@ bool Contents::may_restart() const {
 Result<void> Contents::add(Section section, ByteSpan payload) {
     const Place place = due();
     if (section == Section::MANIFEST && may_restart()) return add_manifest(payload);
-    const bool is_in_topic = !may_restart() && place.section != Section::END;
+    const bool is_in_topic = !may_restart() && place.section != Section::END &&
+                             holds_messages(manifest_.catalog, place.log);
     if (section == Section::TOPIC_DELETED && is_in_topic && payload.empty()) {
         delete_current_topic();
         return {};
@@ -84,7 +89,7 @@ Result<void> Contents::add_manifest(ByteSpan payload) {
         change_catalog(BackupEnded{*manifest_.catalog.running_backups().begin()});
     message_count_ = 0;
     for (const BackupManifest::Log& log : manifest_.logs) {
-        if (log.key.topic_id != LEDGER_TOPIC)
+        if (holds_messages(manifest_.catalog, log))
             message_count_ += sequence_distance(log.trimmed, log.last);
     }
     enter_log(0);
@@ -123,7 +128,7 @@ Result<void> Contents::add_records(ByteSpan payload) {
         }
         last_ = record->sequence;
         last_epoch_ = record->leader_epoch;
-        if (log.key.topic_id != LEDGER_TOPIC) ++messages_added_;
+        if (holds_messages(manifest_.catalog, log)) ++messages_added_;
         payload = payload.subspan(record_bytes(*record));
     } while (!payload.empty());
     if (last_ == log.last) enter_log(log_index_ + 1);

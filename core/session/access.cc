@@ -26,6 +26,20 @@ std::string_view destructive_action(const DeclareRequest& request) {
     return (request.flags & wire::DECLARE_FLAG_GROUP) != 0 ? "delete group" : "delete topic";
 }
 
+// No token opens an internal topic. A request by name fails anyway, because the name is not valid.
+Result<void> check_not_internal(const MetadataLog* metadata, TopicId topic_id) {
+    const Topic* topic = metadata == nullptr ? nullptr : metadata->catalog().find_topic(topic_id);
+    if (topic == nullptr || !topic->is_internal()) return {};
+    return make_error(ErrorCode::UNKNOWN_TOPIC, "that id belongs to an internal topic");
+}
+
+std::optional<TopicId> topic_id_in(const QueryRequest& query) {
+    if (const auto* read = std::get_if<wire::Read>(&query)) return read->topic_id;
+    if (const auto* locate = std::get_if<wire::Locate>(&query)) return locate->topic_id;
+    if (const auto* seek = std::get_if<wire::Seek>(&query)) return seek->topic_id;
+    return std::nullopt;
+}
+
 }  // namespace
 
 Result<const Topic*> Access::find_topic(TopicId topic_id) const {
@@ -43,6 +57,7 @@ Result<void> Access::check_new_publish(TopicId topic_id) {
 }
 
 Result<void> Access::check_subscribe(std::string_view group, TopicId topic_id) {
+    MORTAR_TRY(check_not_internal(auth_.metadata, topic_id));
     if (permissions() == nullptr) return {};
     const Topic& topic = *MORTAR_TRY(find_topic(topic_id));
     MORTAR_TRY(require(permissions()->may_consume(topic.name), "consume", topic));
@@ -84,6 +99,8 @@ Result<void> Access::check_group(DeclareRequest& request) {
 }
 
 Result<void> Access::check(const QueryRequest& query) {
+    if (const std::optional<TopicId> topic_id = topic_id_in(query))
+        MORTAR_TRY(check_not_internal(auth_.metadata, *topic_id));
     // The handler of LIST leaves out what the token may not see.
     if (permissions() == nullptr || std::holds_alternative<wire::List>(query)) return {};
     if (const auto* describe = std::get_if<wire::Describe>(&query))

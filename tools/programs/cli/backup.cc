@@ -60,9 +60,12 @@ void print_summary(const GlobalOptions& options, const char* result, const Conte
         complain(fmt::format("warning: topic {} was deleted while the backup ran, and is not in it",
                              topic));
     const Catalog& catalog = contents.manifest().catalog;
+    const auto topic_count = std::ranges::count_if(catalog.topics(), [](const auto& each) {
+        return !each.second.is_twin() && !each.second.is_internal();
+    });
     const nlohmann::ordered_json row = {{"result", result},
                                         {"as_of", utc_text(contents.manifest().taken_unix_ms)},
-                                        {"topics", catalog.topics().size() / 2},
+                                        {"topics", topic_count},
                                         {"groups", catalog.groups().size()},
                                         {"tokens", catalog.tokens().all().size()},
                                         {"messages", contents.message_count()},

@@ -221,8 +221,10 @@ Result<void> Broker::listen() {
             return ready_ ? parts_->server->clients(filter) : std::vector<ClientStatus>();
         };
     }
-    parts_->admin = MORTAR_TRY(start_admin_server(admin_env_, *this, config.listen_admin,
-                                                  AdminGate(config, parts_->auth), console));
+    const auto kafka_source = [this] { return ready_ ? parts_->kafka_node.get() : nullptr; };
+    parts_->admin =
+        MORTAR_TRY(start_admin_server(admin_env_, *this, config.listen_admin,
+                                      AdminGate(config, parts_->auth), console, kafka_source));
     client_address_ = bound_address(config.listen_client, parts_->client_listener->port());
     admin_address_ = bound_address(config.listen_admin, parts_->admin->port());
     const ListenAddress admin = MORTAR_TRY(parse_address(config.listen_admin));

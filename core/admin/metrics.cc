@@ -63,6 +63,15 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
      "Most CPU time that one turn of the event loop used, since the start."},
     {"mortarmq_stage_duration_seconds", "histogram",
      "Time that a batch of messages spent in one stage of publishing."},
+    {"mortarmq_kafka_group_lag", "gauge",
+     "Records after a Kafka group's offset, in the partition that has the most."},
+    {"mortarmq_kafka_group_total_lag", "gauge",
+     "Records after a Kafka group's offsets, in all partitions."},
+    {"mortarmq_kafka_group_offsets", "gauge", "Sum of a Kafka group's committed offsets."},
+    {"mortarmq_kafka_group_members", "gauge", "Members of a Kafka group."},
+    {"mortarmq_kafka_group_rebalancing", "gauge", "1 while a Kafka group rebalances, else 0."},
+    {"mortarmq_kafka_groups_omitted", "gauge",
+     "Kafka groups that the leader left out because their samples exceed 16 MiB."},
 }};
 
 namespace {
@@ -73,6 +82,7 @@ constexpr std::size_t SLICE_BYTES = 128 * 1024;
 // Time must pass: a loop that only yields keeps its processor, and the disk thread with a PUB's sync may wait for just that one.
 constexpr Duration SLICE_PAUSE = microseconds(300);
 constexpr std::size_t TRIES_MAX = 5;
+constexpr std::size_t KAFKA_SAMPLE_BYTES_MAX = 16u << 20;
 
 Result<void> make_way(Fiber& fiber, Env& env) {
     return env.scheduler.sleep_until(fiber, env.clock.now() + SLICE_PAUSE);
@@ -115,6 +125,12 @@ class Samples {
     }
     void clear(Metric metric) { texts_[static_cast<std::size_t>(metric)].clear(); }
     const std::string& of(std::size_t metric) const { return texts_[metric]; }
+    std::size_t size_bytes() const {
+        std::size_t bytes = 0;
+        for (const std::string& text : texts_)
+            bytes += text.size();
+        return bytes;
+    }
 
   private:
     std::array<std::string, METRIC_COUNT> texts_;
@@ -175,6 +191,36 @@ void add_latencies(Samples& samples, const Histogram& latencies) {
         samples.add(Metric::LATENCY, label("quantile", name),
                     thousandths(latencies.percentile_ns(per_mille) / NS_PER_US));
     }
+}
+
+void add_kafka_group(Samples& samples, const kafka::GroupReport& group) {
+    const std::string of_group = label("group", group.name);
+    samples.add(Metric::KAFKA_MEMBERS, of_group, group.member_count);
+    samples.add(Metric::KAFKA_REBALANCING, of_group, std::uint64_t{group.is_rebalancing ? 1u : 0u});
+    for (const kafka::TopicReport& topic : group.topics) {
+        const std::string labels = label("topic", topic.name) + "," + of_group;
+        if (const auto lag = topic.lag.largest()) samples.add(Metric::KAFKA_LAG, labels, *lag);
+        if (const auto lag = topic.lag.sum()) samples.add(Metric::KAFKA_TOTAL_LAG, labels, *lag);
+        if (const auto sum = topic.lag.offset_sum())
+            samples.add(Metric::KAFKA_OFFSETS, labels, *sum);
+    }
+}
+
+// It stops as soon as this node does not lead.
+Result<void> add_kafka_groups(Fiber& fiber, Samples& samples, const kafka::Node& node) {
+    const std::size_t bytes_max = samples.size_bytes() + KAFKA_SAMPLE_BYTES_MAX;
+    std::uint64_t omitted_count = 0;
+    const auto add = [&](const kafka::GroupReport& group) {
+        if (samples.size_bytes() < bytes_max) {
+            add_kafka_group(samples, group);
+        } else {
+            ++omitted_count;
+        }
+        return true;
+    };
+    const Result<void> reported = kafka::report_groups(fiber, node, std::nullopt, add);
+    if (reported.ok()) samples.add(Metric::KAFKA_OMITTED, "", omitted_count);
+    return reported.is(ErrorCode::CANCELLED) ? reported : Result<void>();
 }
 
 // What a leader knows of topics and groups.
@@ -273,7 +319,8 @@ class LeaderPage {
 
 }  // namespace
 
-Result<std::string> make_metrics(Fiber& fiber, Env& env, const AdminState& state) {
+Result<std::string> make_metrics(Fiber& fiber, Env& env, const AdminState& state,
+                                 const kafka::Node* kafka_node) {
     Samples samples;
     for (std::size_t tries = 0; tries < TRIES_MAX; ++tries) {
         const std::optional<CountsBase> base = state.counts_base();
@@ -289,12 +336,10 @@ Result<std::string> make_metrics(Fiber& fiber, Env& env, const AdminState& state
         for (const Metric sum : {Metric::DELIVERED, Metric::DROPPED, Metric::DLQ})
             samples.clear(sum);
     }
+    if (kafka_node != nullptr) MORTAR_TRY(add_kafka_groups(fiber, samples, *kafka_node));
     add_node(samples, state.node_status());
-    std::size_t size_bytes = SLICE_BYTES;  // room for HELP and TYPE
-    for (std::size_t i = 0; i < METRIC_COUNT; ++i)
-        size_bytes += samples.of(i).size();
     std::string text;
-    text.reserve(size_bytes);
+    text.reserve(samples.size_bytes() + SLICE_BYTES);  // with room for HELP and TYPE
     for (std::size_t i = 0; i < METRIC_COUNT; ++i) {
         const MetricInfo& metric = METRICS[i];
         text.append("# HELP ").append(metric.name).append(" ").append(metric.help);

@@ -15,6 +15,7 @@
 
 #include "core/admin/stats.h"
 #include "core/env/env.h"
+#include "core/kafka/group_status.h"
 
 namespace mortar {
 
@@ -54,11 +55,18 @@ enum class Metric : std::uint8_t {
     LONGEST_TURN,
     LONGEST_TURN_CPU,
     STAGE_DURATION,
+    KAFKA_LAG,
+    KAFKA_TOTAL_LAG,
+    KAFKA_OFFSETS,
+    KAFKA_MEMBERS,
+    KAFKA_REBALANCING,
+    KAFKA_OMITTED,
 };
-inline constexpr std::size_t METRIC_COUNT = 30;
+inline constexpr std::size_t METRIC_COUNT = 36;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 
-Result<std::string> make_metrics(Fiber& fiber, Env& env, const AdminState& state);
+Result<std::string> make_metrics(Fiber& fiber, Env& env, const AdminState& state,
+                                 const kafka::Node* kafka_node = nullptr);
 
 }  // namespace mortar

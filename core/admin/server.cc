@@ -1,6 +1,7 @@
 #include "core/admin/server.h"
 
 #include "core/admin/dashboard.h"
+#include "core/admin/kafka_groups.h"
 #include "core/admin/metrics.h"
 #include "core/fiber/mutex.h"
 
@@ -8,17 +9,20 @@ namespace mortar {
 namespace {
 
 // Probes need no token, and the dashboard asks for one.
-HttpAnswer answer_if_admitted(const AdminState& state, const AdminGate& gate,
-                              const ConsoleSources& console, const HttpRequest& request) {
+Result<HttpAnswer> answer_if_admitted(Fiber& fiber, const AdminState& state, const AdminGate& gate,
+                                      const ConsoleSources& console, const kafka::Node* kafka_node,
+                                      const HttpRequest& request) {
     if (std::optional<HttpAnswer> refusal = gate.check_host(request)) return std::move(*refusal);
     if (std::optional<HttpAnswer> asset = dashboard_asset(request)) return std::move(*asset);
     if (std::optional<HttpAnswer> answer = answer_console(state, gate, console, request))
         return std::move(*answer);
     // A browser asks before it sends a token to another node.
-    if (gate.requires_token() && request.method == "OPTIONS") return {};
+    if (gate.requires_token() && request.method == "OPTIONS") return HttpAnswer();
     std::optional<HttpAnswer> refusal = gate.check_token(request);
-    if (!refusal) return answer_admin(state, request.method, request.target);
     const std::optional<HttpTarget> target = parse_http_target(request.target);
+    if (!refusal && target && target->path == KAFKA_GROUPS_PATH)
+        return answer_kafka_groups(fiber, state, gate, kafka_node, request, *target);
+    if (!refusal) return answer_admin(state, request.method, request.target);
     if (!target || (target->path != "/healthz" && target->path != "/")) return std::move(*refusal);
     return answer_admin(state, request.method, request.target, Names::HIDDEN);
 }
@@ -28,15 +32,18 @@ HttpAnswer answer_if_admitted(const AdminState& state, const AdminGate& gate,
 Result<std::unique_ptr<HttpServer>> start_admin_server(Env& env, const AdminState& state,
                                                        const std::string& address,
                                                        const AdminGate& gate,
-                                                       const ConsoleSources& console) {
+                                                       const ConsoleSources& console,
+                                                       const kafka::NodeSource& kafka_source) {
     // Many pages at once would hold up the node's other work with a slice each.
     const auto one_page = std::make_shared<Mutex>();
-    const auto answer = [&env, &state, gate, console, one_page](
+    const auto answer = [&env, &state, gate, console, kafka_source, one_page](
                             Fiber& fiber, const HttpRequest& request) -> Result<HttpAnswer> {
-        HttpAnswer made = answer_if_admitted(state, gate, console, request);
+        const kafka::Node* kafka_node = kafka_source ? kafka_source() : nullptr;
+        HttpAnswer made =
+            MORTAR_TRY(answer_if_admitted(fiber, state, gate, console, kafka_node, request));
         if (made.content_type == METRICS_CONTENT_TYPE) {
             const Mutex::Guard guard = MORTAR_TRY(one_page->lock(fiber));
-            made.body = MORTAR_TRY(make_metrics(fiber, env, state));
+            made.body = MORTAR_TRY(make_metrics(fiber, env, state, kafka_node));
         }
         if (request.origin.empty()) return made;
         const NodeStatus node = state.node_status();

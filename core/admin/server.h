@@ -8,12 +8,14 @@
 #include "core/admin/stats.h"
 #include "core/env/env.h"
 #include "core/http/http_server.h"
+#include "core/kafka/group_status.h"
 
 namespace mortar {
 
 Result<std::unique_ptr<HttpServer>> start_admin_server(Env& env, const AdminState& state,
                                                        const std::string& address,
                                                        const AdminGate& gate = {},
-                                                       const ConsoleSources& console = {});
+                                                       const ConsoleSources& console = {},
+                                                       const kafka::NodeSource& kafka_source = {});
 
 }  // namespace mortar

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/admin/dashboard.h"
+#include "core/admin/stats_json.h"
 #include "core/base/json.h"
 #include "core/meta/metadata_format.h"
 
@@ -122,14 +123,6 @@ std::optional<std::string> read_query(const HttpTarget& target, Query& query) {
     return std::nullopt;
 }
 
-void write_known(JsonWriter& writer, bool is_known, std::optional<std::uint64_t> number) {
-    if (is_known && number) {
-        writer.number(*number);
-    } else {
-        writer.value(JsonValue{});
-    }
-}
-
 void write_partition(JsonWriter& writer, const PartitionStatus& partition) {
     writer.begin_object();
     writer.key("partition").number(partition.partition.value);
@@ -151,16 +144,7 @@ void write_partition(JsonWriter& writer, const PartitionStatus& partition) {
 
 // Into the open object of an answer with consumer state: who knows it when this node does not (contract 5).
 void name_leader(JsonWriter& writer, const NodeStatus& node) {
-    if (node.knows_groups) return;
-    writer.key("leader_admin");
-    for (const NodeStatus::Admin& admin : node.admins) {
-        const bool leads = admin.node_id == node.leader_id && admin.node_id != node.node_id;
-        if (leads && !admin.addr.empty()) {
-            writer.string(admin.addr);
-            return;
-        }
-    }
-    writer.value(JsonValue{});
+    if (!node.knows_groups) write_leader_admin(writer, node);
 }
 
 // Fields of the topic into an open object.
@@ -489,7 +473,7 @@ HttpAnswer answer_admin(const AdminState& state, const std::string& method,
         const NodeStatus node = state.node_status();
         return dashboard_page(node.admins, node.tls_expires_unix_s.has_value());
     }
-    return http_refusal(HTTP_NOT_FOUND, "there is /, /healthz, /metrics and /stats");
+    return http_refusal(HTTP_NOT_FOUND, "there is /, /healthz, /kafka/groups, /metrics and /stats");
 }
 
 }  // namespace mortar

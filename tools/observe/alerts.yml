@@ -69,6 +69,14 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} falls behind on {{ $labels.topic }}: {{ $value }} messages wait in its slowest partition."
 
+      - alert: MortarmqKafkaLagGrowing
+        expr: mortarmq_kafka_group_lag > 1000 and delta(mortarmq_kafka_group_lag[10m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Kafka group {{ $labels.group }} is falling behind on {{ $labels.topic }}: {{ $value }} records wait in its slowest partition."
+
       # The leader reports this counter, so a failover continues it in another series.
       - alert: MortarmqDeadLetters
         expr: >

@@ -124,6 +124,22 @@ tests:
               summary: "Messages of orders die: mortarmq dlq list orders shows them."
       - {eval_time: 25m, alertname: MortarmqDeadLetters, exp_alerts: []}
 
+  - name: one Kafka group falls behind, and another catches up
+    interval: 30s
+    input_series:
+      - series: 'mortarmq_kafka_group_lag{job="mortarmq", instance="n1", topic="orders", group="billing"}'
+        values: '0+100x60'
+      - series: 'mortarmq_kafka_group_lag{job="mortarmq", instance="n1", topic="orders", group="audit"}'
+        values: '5000-50x60'
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MortarmqKafkaLagGrowing, exp_alerts: []}
+      - eval_time: 20m
+        alertname: MortarmqKafkaLagGrowing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, instance: n1, topic: orders, group: billing}
+            exp_annotations:
+              summary: "Kafka group billing is falling behind on orders: 4000 records wait in its slowest partition."
+
   - name: a large and a small disk fill up, and a third has room
     interval: 30s
     input_series:

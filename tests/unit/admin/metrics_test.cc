@@ -206,6 +206,18 @@ mortarmq_loop_longest_turn_seconds 0.000
 mortarmq_loop_longest_turn_cpu_seconds 0.000
 # HELP mortarmq_stage_duration_seconds Time that a batch of messages spent in one stage of publishing.
 # TYPE mortarmq_stage_duration_seconds histogram
+# HELP mortarmq_kafka_group_lag Records after a Kafka group's offset, in the partition that has the most.
+# TYPE mortarmq_kafka_group_lag gauge
+# HELP mortarmq_kafka_group_total_lag Records after a Kafka group's offsets, in all partitions.
+# TYPE mortarmq_kafka_group_total_lag gauge
+# HELP mortarmq_kafka_group_offsets Sum of a Kafka group's committed offsets.
+# TYPE mortarmq_kafka_group_offsets gauge
+# HELP mortarmq_kafka_group_members Members of a Kafka group.
+# TYPE mortarmq_kafka_group_members gauge
+# HELP mortarmq_kafka_group_rebalancing 1 while a Kafka group rebalances, else 0.
+# TYPE mortarmq_kafka_group_rebalancing gauge
+# HELP mortarmq_kafka_groups_omitted Kafka groups that the leader left out because their samples exceed 16 MiB.
+# TYPE mortarmq_kafka_groups_omitted gauge
 )");
 }
 
@@ -271,7 +283,7 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     });
     const std::string text = page();
     is_done = true;
-    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 60 + 8 + 100 * 7 + 100 * 100 * 2);
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 72 + 8 + 100 * 7 + 100 * 100 * 2);
     EXPECT_LE(at_once_max, 30u);
 }
 

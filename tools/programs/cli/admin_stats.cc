@@ -17,13 +17,13 @@ constexpr Duration ASK_AGAIN_AFTER = milliseconds(200);
 constexpr const char* LEADER_ADMIN = "leader_admin";  // there when another node knows, or nobody
 
 AdminPage ask_node(Fiber& fiber, Session& session, const std::string& address,
-                   const std::string& query, const char* member, MonoTime deadline) {
-    Result<HttpAnswer> answer = http_get(fiber, session.env, address, "/stats?" + query, deadline);
+                   const std::string& target, const char* member, MonoTime deadline) {
+    Result<HttpAnswer> answer = http_get(fiber, session.env, address, target, deadline);
     // The token goes only to a port that asks for it.
     const bool fits_in_header = session.token.find_first_of("\r\n") == std::string::npos;
     if (answer.ok() && answer->status == HTTP_UNAUTHORIZED && !session.token.empty() &&
         fits_in_header)
-        answer = http_get(fiber, session.env, address, "/stats?" + query, deadline, session.token);
+        answer = http_get(fiber, session.env, address, target, deadline, session.token);
     if (!answer.ok()) {
         return AdminRefusal{EXIT_UNREACHABLE, 0,
                             fmt::format("cannot ask the admin server at {}: {}", address,
@@ -43,6 +43,12 @@ bool is_known_there(const AdminPage& page) {
     return json != nullptr && !json->contains(LEADER_ADMIN);
 }
 
+// Asking again would not change it.
+bool is_final_refusal(const AdminPage& page) {
+    const auto* refusal = std::get_if<AdminRefusal>(&page);
+    return is_denied(page) || (refusal != nullptr && refusal->http_status == HTTP_NOT_FOUND);
+}
+
 AdminRefusal nobody_knows(const std::string& leader_admin) {
     return {EXIT_UNREACHABLE, 0,
             leader_admin.empty()
@@ -55,7 +61,7 @@ AdminRefusal nobody_knows(const std::string& leader_admin) {
 }
 
 // Starts with the server that answered last, so that a node that hangs delays only the first query.
-AdminPage ask_any_node(Fiber& fiber, Session& session, const std::string& query,
+AdminPage ask_any_node(Fiber& fiber, Session& session, const std::string& target,
                        const char* member) {
     constexpr int HTTP_UNAVAILABLE = 503;
     const AddressList& admins = session.options.admins;
@@ -65,7 +71,7 @@ AdminPage ask_any_node(Fiber& fiber, Session& session, const std::string& query,
     AdminRefusal failures{EXIT_UNREACHABLE, 0, {}};
     for (const std::string& address : order) {
         AdminPage page =
-            ask_node(fiber, session, address, query, member, session.env.clock.now() + share);
+            ask_node(fiber, session, address, target, member, session.env.clock.now() + share);
         const auto* refusal = std::get_if<AdminRefusal>(&page);
         const bool may_try_next =
             refusal != nullptr && (refusal->http_status == 0 ||
@@ -85,22 +91,27 @@ AdminPage ask_any_node(Fiber& fiber, Session& session, const std::string& query,
 
 }  // namespace
 
-AdminPage ask_admin(Fiber& fiber, Session& session, const std::string& query, const char* member) {
+AdminPage ask_admin_at(Fiber& fiber, Session& session, const std::string& target,
+                       const char* member) {
     const MonoTime deadline = session.connect_deadline();
     while (true) {
-        AdminPage page = ask_any_node(fiber, session, query, member);
+        AdminPage page = ask_any_node(fiber, session, target, member);
         if (std::holds_alternative<AdminRefusal>(page) || is_known_there(page)) return page;
         const ordered_json& leader = std::get<ordered_json>(page)[LEADER_ADMIN];
         const std::string leader_admin = leader.is_string() ? leader.get<std::string>() : "";
         if (!leader_admin.empty()) {
             page =
-                ask_node(fiber, session, leader_admin, query, member, session.connect_deadline());
-            if (is_known_there(page)) return page;
+                ask_node(fiber, session, leader_admin, target, member, session.connect_deadline());
+            if (is_known_there(page) || is_final_refusal(page)) return page;
         }
         const MonoTime next = session.env.clock.now() + ASK_AGAIN_AFTER;
         if (next >= deadline || !session.env.scheduler.sleep_until(fiber, next).ok())
             return nobody_knows(leader_admin);
     }
+}
+
+AdminPage ask_admin(Fiber& fiber, Session& session, const std::string& query, const char* member) {
+    return ask_admin_at(fiber, session, "/stats?" + query, member);
 }
 
 AdminPage ask_admin_for_all(Fiber& fiber, Session& session, const char* filter,
@@ -118,6 +129,12 @@ AdminPage ask_admin_for_all(Fiber& fiber, Session& session, const char* filter,
         if (!page->contains("next_after")) return all;
         after = (*page)["next_after"].get<std::uint64_t>();
     }
+}
+
+bool is_denied(const AdminPage& page) {
+    const auto* refusal = std::get_if<AdminRefusal>(&page);
+    return refusal != nullptr &&
+           (refusal->http_status == HTTP_UNAUTHORIZED || refusal->http_status == HTTP_FORBIDDEN);
 }
 
 ordered_json field_or_null(const ordered_json& object, const char* name) {

@@ -2,7 +2,7 @@
 // Shape:    the first server of --admin that answers is asked. Where it says that another node knows (consumer state is the leader's), that one is
 //           asked in its place; while nobody does, as in an election, all begins again until --connect-timeout is over.
 // Errors:   AdminRefusal: whole sentences for a person, with what to do next, and the exit code that fits.
-// Suspends: both.
+// Suspends: what takes Fiber&.
 // Source:   contract 5.
 #pragma once
 
@@ -27,8 +27,13 @@ inline constexpr int HTTP_NOT_FOUND = 404;
 
 // An object that has a member of that name.
 AdminPage ask_admin(Fiber& fiber, Session& session, const std::string& query, const char* member);
+// The same for another route; target has the path and the query.
+AdminPage ask_admin_at(Fiber& fiber, Session& session, const std::string& target,
+                       const char* member);
 // The members of that name on all pages of `filter=*`, as one array.
 AdminPage ask_admin_for_all(Fiber& fiber, Session& session, const char* filter, const char* member);
+
+bool is_denied(const AdminPage& page);
 
 // For fields that an older broker does not send.
 nlohmann::ordered_json field_or_null(const nlohmann::ordered_json& object, const char* name);

@@ -10,6 +10,7 @@ void add_groups_list(cmdline::App& groups, Invocation& invocation) {
     command.add_option("--topic", list.topic, "list only the groups of this topic")
         ->type_name("TOPIC");
     command.add_flag("--wide", list.wide, "add the columns parked, expired and total_lag");
+    command.add_flag("--kafka", list.is_kafka, "list the groups of Kafka clients instead");
     set_examples(command,
                  "  mortarmq groups list\n"
                  "  mortarmq groups list --topic orders --json\n"
@@ -17,7 +18,9 @@ void add_groups_list(cmdline::App& groups, Invocation& invocation) {
                  "messages, and lag that of the\n"
                  "partition that has the most; on a terminal the two change places. state is empty "
                  "(no members),\nrebalancing or stable. With --addr, parked and expired need "
-                 "--admin too.\n");
+                 "--admin too.\n"
+                 "\nA Kafka group has a row for each of its topics, and --wide adds members and "
+                 "total_lag.\n");
 }
 
 void add_groups_describe(cmdline::App& groups, Invocation& invocation) {
@@ -27,6 +30,7 @@ void add_groups_describe(cmdline::App& groups, Invocation& invocation) {
     command.add_option("GROUP", describe.name, "group name")->required();
     command.add_flag("--partitions", describe.by_partition,
                      "print a row for each partition; the default on a terminal");
+    command.add_flag("--kafka", describe.is_kafka, "show the Kafka group of that name");
     set_examples(command,
                  "  mortarmq groups describe billing\n"
                  "  mortarmq groups describe billing --partitions --json\n"
@@ -35,7 +39,10 @@ void add_groups_describe(cmdline::App& groups, Invocation& invocation) {
                  "\nColumns otherwise: member, assignment_epoch, ownership_epoch, lag. "
                  "ownership_epoch is the highest among\n"
                  "the member's partitions, or - if it has none. lag is that of the partition that "
-                 "is furthest behind.\n");
+                 "is furthest behind.\n"
+                 "\nColumns with --kafka: member, client_id, host, member_id, instance_id; or with "
+                 "--partitions: topic,\n"
+                 "partition, offset, end_offset, lag, member. A terminal shows both.\n");
 }
 
 void add_groups_seek(cmdline::App& groups, Invocation& invocation) {

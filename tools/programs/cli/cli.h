@@ -145,12 +145,14 @@ int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& argume
 struct GroupsList {
     std::string topic;  // empty: groups of all topics
     bool wide = false;
+    bool is_kafka = false;
 };
 int groups_list(Fiber& fiber, Session& session, const GroupsList& arguments);
 
 struct GroupsDescribe {
     std::string name;
     bool by_partition = false;
+    bool is_kafka = false;
 };
 int groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& arguments);
 

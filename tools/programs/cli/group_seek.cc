@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cstdio>
 
+#include "tools/programs/cli/kafka_groups.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
@@ -49,6 +50,12 @@ void warn_if_skipped_stay(Fiber& fiber, Session& session, client::Link& link,
 int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek& arguments,
             const client::StartPoint& start) {
     const auto found = client::describe_group(fiber, session.query(link), arguments.name);
+    const bool is_missing =
+        found.is(ErrorCode::UNKNOWN_GROUP) || found.is(ErrorCode::INVALID_TOPIC);
+    // --topic creates a native group, which is normal unless a Kafka group has the name.
+    if (is_missing && (arguments.topic.empty() ||
+                       has_kafka_group(fiber, session, arguments.name).value_or(false)))
+        suggest_kafka_tool(fiber, session, arguments.name, "--reset-offsets");
     if (!found.ok() && !found.is(ErrorCode::UNKNOWN_GROUP)) return report(found.error());
     const wire::GroupDescription before =
         found.ok() ? *found : wire::GroupDescription{GroupId(), arguments.topic, 0, {}};

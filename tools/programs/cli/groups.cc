@@ -6,6 +6,7 @@
 
 #include "core/client/admin.h"
 #include "tools/programs/cli/inventory.h"
+#include "tools/programs/cli/kafka_groups.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
@@ -97,6 +98,7 @@ int groups_list(Fiber& fiber, Session& session, const GroupsList& arguments) {
         const AdminPage topic = fetch_topic(fiber, session, arguments.topic);
         if (const auto* refusal = std::get_if<AdminRefusal>(&topic)) return report(*refusal);
     }
+    if (arguments.is_kafka) return kafka_groups_list(fiber, session, arguments);
     const AdminPage groups = fetch_groups(fiber, session);
     if (const auto* refusal = std::get_if<AdminRefusal>(&groups)) return report(*refusal);
     ordered_json rows = ordered_json::array();
@@ -109,6 +111,7 @@ int groups_list(Fiber& fiber, Session& session, const GroupsList& arguments) {
     if (arguments.wide)
         columns.insert(columns.end(), {"parked", "expired", is_terminal ? "lag" : "total_lag"});
     print_table(session.options, columns, rows);
+    if (is_terminal) append_kafka_groups(fiber, session, arguments);
     if (arguments.wide && !rows.empty() && !session.answered_by.is_admin) {
         // Lists do not use an assumed address, which is often closed or may be another broker's.
         const AddressList& admins = session.options.admins;
@@ -121,10 +124,19 @@ int groups_list(Fiber& fiber, Session& session, const GroupsList& arguments) {
 }
 
 int groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& arguments) {
+    if (arguments.is_kafka) return kafka_groups_describe(fiber, session, arguments);
     const bool is_terminal = is_for_person(session.options);
     const bool by_partition = arguments.by_partition || is_terminal;
     const AdminPage page = fetch_group(fiber, session, arguments.name, by_partition);
-    if (const auto* refusal = std::get_if<AdminRefusal>(&page)) return report(*refusal);
+    const auto* refusal = std::get_if<AdminRefusal>(&page);
+    const bool may_mean_kafka =
+        refusal == nullptr ? is_terminal : refusal->exit_code != EXIT_UNREACHABLE;
+    if (may_mean_kafka && has_kafka_group(fiber, session, arguments.name).value_or(false)) {
+        if (is_terminal && refusal != nullptr && refusal->http_status == HTTP_NOT_FOUND)
+            return kafka_groups_describe(fiber, session, arguments);
+        complain("a Kafka group has this name: --kafka shows it");
+    }
+    if (refusal != nullptr) return report(*refusal);
     const ordered_json& group = std::get<ordered_json>(page);
     const ordered_json expired = field_or_null(group, "expired");
     if (expired.is_number() && expired != 0) {
@@ -160,6 +172,8 @@ int groups_delete(Fiber& fiber, Session& session, const GroupsDelete& arguments)
             return EXIT_REFUSED;
         }
         const bool is_missing = deleted.is(ErrorCode::UNKNOWN_TOPIC);
+        if (is_missing || deleted.is(ErrorCode::INVALID_TOPIC))
+            suggest_kafka_tool(fiber, session, arguments.name, "--delete");
         if (!deleted.ok() && !is_missing) return report(deleted.error());
         const ordered_json row = {{"result", is_missing ? "not_found" : "deleted"}};
         print_table(session.options, {"result"}, row);

@@ -10,6 +10,7 @@ namespace mortar::kafka {
 namespace {
 
 constexpr Duration LOG_CARE_INTERVAL = seconds(1);
+constexpr Duration FULL_WARNING_INTERVAL = seconds(60);
 constexpr std::size_t MEMBER_ID_PREFIX_BYTES_MAX = 255;
 constexpr std::size_t COMMIT_BYTES_MAX = 8u << 20;
 constexpr std::size_t LIVE_GROUP_MEMORY_BYTES = 512;
@@ -92,7 +93,7 @@ JoinResult Coordinator::join(Fiber& fiber, const JoinGroupRequest& request,
     auto group = groups_.find(request.group);
     const bool is_new = group == groups_.end();
     if (is_new && !member_id.empty()) return {Code::UNKNOWN_MEMBER_ID, member_id};
-    if (member_id.empty() && is_full()) return {Code::GROUP_MAX_SIZE_REACHED};
+    if (member_id.empty() && !has_memory(is_new)) return {Code::GROUP_MAX_SIZE_REACHED};
     if (is_new) group = add_group(request.group, {});
     joiner.new_member_id = new_member_id(request.member.instance_id.value_or(joiner.client_id));
     const Ticket<JoinResult> ticket = group->second.group.join(request, joiner, env_.clock.now());
@@ -162,7 +163,7 @@ Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, const Offsets& 
         return found == known->end() || found->second.metadata.size() < each.second.metadata.size();
     };
     if (record.size() > COMMIT_BYTES_MAX ||
-        (is_full() && std::ranges::any_of(offsets, needs_memory)))
+        (std::ranges::any_of(offsets, needs_memory) && !has_memory(group == groups_.end())))
         return Code::INVALID_COMMIT_OFFSET_SIZE;
     const Stored stored = log_.append(record);
     if (group == groups_.end() && !stored.outcome()) after_change(add_group(claim.group, {}));
@@ -219,8 +220,17 @@ void Coordinator::schedule(Groups::iterator group) {
     if (scheduled == agenda_.begin()) agenda_changed_.notify_all();
 }
 
-bool Coordinator::is_full() const {
-    return std::max(member_bytes_, log_.table().size_bytes()) >= options_.bytes_max;
+// The last quarter is for existing groups, so that abandoned ones cannot keep an application from restarting.
+bool Coordinator::has_memory(bool is_new_group) {
+    const std::size_t bytes_max = is_new_group ? options_.bytes_max / 4 * 3 : options_.bytes_max;
+    if (std::max(member_bytes_, log_.table().size_bytes()) < bytes_max) return true;
+    if (env_.clock.now() >= quiet_until_) {
+        quiet_until_ = deadline_after(env_.clock, FULL_WARNING_INTERVAL);
+        env_.log.warn("kafka_groups_full",
+                      {{"groups", std::to_string(groups_.size())},
+                       {"advice", "delete unused groups, or raise memory_max_bytes"}});
+    }
+    return false;
 }
 
 bool Coordinator::has_live_offsets(std::string_view name) const {

@@ -63,7 +63,7 @@ class Coordinator {
     std::optional<Stored> after_change(Groups::iterator group);
     void schedule(Groups::iterator group);
     bool has_live_offsets(std::string_view name) const;
-    bool is_full() const;
+    bool has_memory(bool is_new_group);
     std::string new_member_id(std::string_view prefix);
     void keep_deadlines(Fiber& fiber);
     void on_due(Groups::iterator group);
@@ -79,6 +79,7 @@ class Coordinator {
     std::size_t member_bytes_ = 0;
     std::set<std::pair<MonoTime, std::string>> agenda_;
     Event agenda_changed_;
+    MonoTime quiet_until_;  // about the lack of memory
     bool is_stopped_ = false;
 };
 

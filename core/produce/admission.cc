@@ -127,7 +127,8 @@ Result<void> Admission::check_room(const Partition& partition, std::size_t recor
     }
     if (partition.incomplete_batch())
         return make_error(ErrorCode::QUORUM_LOST, "the partition is being recovered: retry");
-    if (disk_full_)
+    // Kafka groups must go on consuming, and compaction keeps their topic small.
+    if (disk_full_ && partition.key().topic_id != metadata_.catalog().kafka_offsets_topic())
         return make_error(ErrorCode::STORAGE_HIGH_WATERMARK,
                           "the disk is full: retry when space is free");
     if (!has_memory_for(record_bytes)) {

@@ -101,6 +101,23 @@ class Client {
                            std::get<ByteSpan>(fields).size()};
         });
     }
+    Code commit(std::string_view group, std::int32_t partition = 0) {
+        send(ApiKey::OFFSET_COMMIT, 5, [&](Writer& out) {
+            out.string(group);
+            out.i32(-1);
+            out.string("");
+            write_topic(out);
+            out.count(1);
+            out.i32(partition);
+            out.i64(7);
+            out.string("");
+        });
+        Reader in = receive();
+        const std::tuple fields{in.i32(), in.i32(), in.string(),
+                                in.i32(), in.i32(), Code{in.i16()}};
+        EXPECT_FALSE(in.failed());
+        return std::get<Code>(fields);
+    }
 
   private:
     static void write_topic(Writer& out) {
@@ -127,7 +144,10 @@ class Client {
 class KafkaListener : public testing::ClusterWorld {
   protected:
     KafkaListener() {
-        configure = [](std::size_t, Config& config) { config.listen_kafka = "0.0.0.0:7192"; };
+        configure = [](std::size_t, Config& config) {
+            config.listen_kafka = "0.0.0.0:7192";
+            config.memory_max_bytes = 512U << 20;
+        };
         for (std::size_t i = 0; i < nodes.size(); ++i) {
             kill(i);
             restart(i);
@@ -243,6 +263,30 @@ TEST_F(KafkaListener, a_leader_without_a_majority_acknowledges_nothing_and_ends_
         kill(1);
         kill(2);
     });
+}
+
+TEST_F(KafkaListener, groups_go_on_while_full_disks_stop_producers) {
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber);
+        for (sim::SimNode* node : nodes)
+            node->disk().faults().capacity_bytes = 250U << 20;
+        pause(fiber, seconds(3));
+        client.send_produce(1);
+        EXPECT_EQ(client.produced().first, Code::KAFKA_STORAGE_ERROR);
+        EXPECT_EQ(client.commit("g"), Code::NONE);
+    });
+}
+
+TEST_F(KafkaListener, abandoned_groups_leave_memory_for_those_that_exist) {
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber);
+        Code code = client.commit("old");
+        for (int i = 0; i < 200 && code == Code::NONE; ++i)
+            code = client.commit(std::string(30'000, 'g') + std::to_string(i));
+        EXPECT_EQ(code, Code::INVALID_COMMIT_OFFSET_SIZE);
+        EXPECT_EQ(client.commit("old", 1), Code::NONE);
+    });
+    EXPECT_EQ(count_lines("kafka_groups_full"), 1U);
 }
 
 TEST_F(KafkaListener, a_waiting_fetch_does_not_delay_a_stop) {

@@ -5,7 +5,6 @@ import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 from . import counters, install
 from .clusters import NODES, Cluster, Peer
@@ -106,11 +105,12 @@ class Topic:
         self.bench, self.peer, self.cluster, self.case = runner.bench, peer, cluster, case
         self.count_max = runner.disk_bytes_max // (NODES * (case.shape.size + RECORD_OVERHEAD_BYTES))
 
-    def generate(self, action: str, seconds: float, count: int) -> Any:
-        return json.loads(call(
+    def generate(self, action: str, seconds: float, count: int) -> Report:
+        report: Report = json.loads(call(
             self.bench, "versus", "--protocol", self.peer.protocol, "--addr", ",".join(self.cluster.clients), "--topic", self.name,
             "--partitions", self.case.partitions, *self.case.shape.arguments(), "--action", action, "--duration", duration(seconds),
             "--count", count, "--json"))
+        return report
 
     def release(self) -> None:
         """Only Kafka's clusters outlive a run."""

@@ -5,6 +5,8 @@
 namespace mortar::kafka {
 namespace {
 
+constexpr Duration ELECTION_WAIT_MAX = seconds(3);
+constexpr Duration ELECTION_POLL_INTERVAL = milliseconds(50);
 constexpr Duration CATCH_UP_TIMEOUT = seconds(1);
 constexpr Duration CHANGE_TIMEOUT = seconds(5);
 constexpr std::size_t SERVED_CALL_COUNT_MAX = 256;
@@ -44,7 +46,17 @@ Controller::Controller(const NodeParts& node, NodeId self, const Terms& terms, B
 }
 
 Result<std::vector<NodeId>> Controller::catch_up(Fiber& fiber) {
-    return MORTAR_TRY(run(fiber, Order())).in_sync;
+    const Clock& clock = node_.env.clock;
+    const MonoTime deadline = deadline_after(clock, ELECTION_WAIT_MAX);
+    while (true) {
+        // This returns at once if the leader has died, but no election is expected yet.
+        node_.gate.await_leader(fiber, deadline);
+        Result<Outcome> outcome = run(fiber, Order());
+        if (outcome.ok()) return std::move(outcome->in_sync);
+        if (clock.now() >= deadline) return outcome.error();
+        MORTAR_TRY(
+            node_.env.scheduler.sleep_until(fiber, deadline_after(clock, ELECTION_POLL_INTERVAL)));
+    }
 }
 
 Result<void> Controller::create_topic(Fiber& fiber, const std::string& topic) {
@@ -59,7 +71,6 @@ Result<void> Controller::set_retention(Fiber& fiber, const std::string& topic,
 }
 
 Result<Controller::Outcome> Controller::run(Fiber& fiber, const Order& order) {
-    node_.gate.await_leader(fiber, deadline_after(node_.env.clock, ELECTION_WAIT_MAX));
     const NodeId leader = node_.replica.status().leader.value_or(self_);
     if (leader == self_) return run_here(fiber, order);
     Outcome outcome = MORTAR_TRY(call(fiber, leader, order));

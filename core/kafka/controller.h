@@ -10,9 +10,6 @@
 
 namespace mortar::kafka {
 
-// A request for the leader's address waits for an election, because some clients retry only three times.
-inline constexpr Duration ELECTION_WAIT_MAX = seconds(2);
-
 struct RetentionChange {
     std::optional<std::uint64_t> max_age_ms;  // 0: no limit
     std::optional<std::uint64_t> max_bytes;   // of all partitions; 0: no limit
@@ -25,6 +22,7 @@ class Controller {
     Controller(const NodeParts& node, NodeId self, const Terms& terms, Brokers& brokers);
 
     // Afterwards the catalog holds all that was committed before the call. Returns the nodes that are in sync, the leader first.
+    // It waits for an election, because some clients retry only three times, and kcat exits when every node has refused it.
     Result<std::vector<NodeId>> catch_up(Fiber& fiber);
     // These take native names.
     Result<void> create_topic(Fiber& fiber, const std::string& topic);

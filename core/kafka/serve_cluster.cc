@@ -149,9 +149,7 @@ void serve(Call& call, const MetadataRequest& request) {
 
 void serve(Call& call, const FindCoordinatorRequest& request) {
     Status status = check_coordinator_key(call, request);
-    if (status.ok())
-        call.node.gate.await_leader(call.fiber,
-                                    deadline_after(call.node.env.clock, ELECTION_WAIT_MAX));
+    if (status.ok() && !call.node.leader()) (void)call.node.controller.catch_up(call.fiber);
     const std::optional<NodeId> leader = call.node.leader();
     if (status.ok() && !leader)
         status = {Code::COORDINATOR_NOT_AVAILABLE, "no leader with a Kafka listener is known"};

@@ -49,6 +49,7 @@ expect 2 kill 1 all; says "'all' stands alone"
 expect 2 --frob up; says "--frob"
 expect 2 up --dir; says "--dir needs a value"
 for port in 0 x 65514 -1 123456; do expect 2 --base-port $port up; says "--base-port $port"; done
+expect 2 --base-port 65512 --kafka up; says "from 1 to 65511"
 expect 2 --wait soon up; says "--wait soon"
 expect 2 --purge up; says "--purge"
 for command in down status; do expect 3 --dir "$work/none" $command; says "no cluster in $work/none"; done
@@ -63,6 +64,7 @@ perl -MIO::Socket::INET -e '
 listener=$!
 while [ ! -e "$work/listens" ] && kill -0 $listener 2>/dev/null; do sleep 0.05; done
 expect 3 --dir "$dir" --base-port 23190 up; says "port 23211 is in use"
+expect 3 --dir "$dir" --base-port 23187 --kafka up; says "port 23211 is in use"
 kill $listener
 [ ! -e "$dir" ] || fail "a folder is made where a port is taken"
 
@@ -94,6 +96,14 @@ expect 0 --dir "$dir" files
 [ "$(cat "$dir/node2/broker.json")" = edited ] || fail "an edited broker.json is overwritten"
 cmp -s "$dir/node3/data/auth/peer.key" "$dir/node1/data/auth/peer.key" || fail "a lost key is not made anew from the others"
 expect 2 --dir "$dir" --base-port 7188 up; says "made with --base-port 23188"
+expect 2 --dir "$dir" --kafka up; says "made without --kafka"
+# A folder remembers --kafka.
+expect 0 --dir "$work/kafka" --base-port 23188 --kafka files
+rm "$work/kafka/node2/broker.json"
+expect 0 --dir "$work/kafka" files
+for n in 1 2 3; do
+    grep -qxF " \"listen_kafka\": \"127.0.0.1:$((23182 + 10 * n))\"," "$work/kafka/node$n/broker.json" || fail "listen_kafka of node $n"
+done
 expect 1 --dir "$dir" status
 [ "$(grep -c ' down ' "$work/out")" -eq 3 ] || fail "status of a cluster that does not run"
 expect 3 --dir "$dir" kill 1; says "node 1 does not run"

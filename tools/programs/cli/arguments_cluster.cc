@@ -60,10 +60,13 @@ void add_cluster_init(cmdline::App& cluster, Invocation& invocation) {
         ->delimiter(',')
         ->required();
     add_cluster_file_options(command, arguments, "directory to create; it must not exist");
+    command.add_flag("--kafka", arguments.serves_kafka,
+                     "also serve Kafka clients, four ports above the client port (7192)");
     set_examples(
         command,
         "  mortarmq cluster init mq1 mq2 mq3\n"
         "  mortarmq cluster init 10.0.0.1 10.0.0.2 10.0.0.3 --dir production\n"
+        "  mortarmq cluster init mq1 mq2 mq3 --kafka\n"
         "  mortarmq cluster init localhost:7188 localhost:7198 localhost:7208\n"
         "\nNeeds no broker. Writes node1, node2 and node3 for the hosts, client with the CA "
         "certificate and a token,\nand ca with the CA key, and prints the next steps. A node also "

@@ -13,10 +13,8 @@
 namespace mortar::cli {
 namespace {
 
-constexpr int NODE_PORT_COUNT = 3;
 constexpr std::uint16_t NODE_PORT_DEFAULT = 7188;
 constexpr std::uint16_t NODE_PORT_MIN = 1024;  // the broker runs without privileges
-constexpr std::uint16_t NODE_PORT_MAX = 65536 - NODE_PORT_COUNT;
 constexpr std::size_t DNS_NAME_BYTES_MAX = 253;
 constexpr std::size_t DNS_LABEL_BYTES_MAX = 63;
 constexpr const char* NOT_UNICAST = "other nodes cannot connect to a wildcard or multicast address";
@@ -25,14 +23,15 @@ Error bad_host(std::string why) {
     return make_error(ErrorCode::INVALID_ARGUMENT, std::move(why));
 }
 
-Result<std::uint16_t> parse_node_port(std::string_view text) {
+Result<std::uint16_t> parse_node_port(std::string_view text, NodePort last_port) {
+    const int port_max = UINT16_MAX - static_cast<int>(last_port);
     std::uint16_t port = 0;
     const char* const end = text.data() + text.size();
     const auto [stopped, failure] = std::from_chars(text.data(), end, port);
-    if (failure == std::errc() && stopped == end && port >= NODE_PORT_MIN && port <= NODE_PORT_MAX)
+    if (failure == std::errc() && stopped == end && port >= NODE_PORT_MIN && port <= port_max)
         return port;
     return bad_host(
-        fmt::format("the port must be a number from {} to {}", NODE_PORT_MIN, NODE_PORT_MAX));
+        fmt::format("the port must be a number from {} to {}", NODE_PORT_MIN, port_max));
 }
 
 Result<ClusterHost> parse_ipv6_host(const std::string& text) {
@@ -83,7 +82,7 @@ Result<ClusterHost> parse_ipv4_or_name(const std::string& text) {
     return ClusterHost{.host = text, .is_loopback = number >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET};
 }
 
-Result<ClusterHost> parse_cluster_host(const std::string& text) {
+Result<ClusterHost> parse_cluster_host(const std::string& text, NodePort last_port) {
     if (text.find("://") != std::string::npos)
         return bad_host("write HOST or HOST:PORT, not a URL");
     std::string host = text;
@@ -101,7 +100,7 @@ Result<ClusterHost> parse_cluster_host(const std::string& text) {
     }
     ClusterHost parsed = MORTAR_TRY(is_ipv6 ? parse_ipv6_host(host) : parse_ipv4_or_name(host));
     parsed.client_port = NODE_PORT_DEFAULT;
-    if (!rest.empty()) parsed.client_port = MORTAR_TRY(parse_node_port(rest.substr(1)));
+    if (!rest.empty()) parsed.client_port = MORTAR_TRY(parse_node_port(rest.substr(1), last_port));
     return parsed;
 }
 
@@ -112,14 +111,16 @@ bool is_same_host(const ClusterHost& a, const ClusterHost& b) {
     return a.host == b.host || is_alias(a, b) || is_alias(b, a);
 }
 
-// Null if the two nodes can be in one cluster.
-const char* host_conflict(const ClusterHost& a, const ClusterHost& b) {
+// Empty if the two nodes can be in one cluster.
+std::string host_conflict(const ClusterHost& a, const ClusterHost& b, NodePort last_port) {
     if (a.is_loopback != b.is_loopback)
         return "cannot reach each other: use loopback addresses for all nodes or for none";
-    if (!is_same_host(a, b) || std::abs(a.client_port - b.client_port) >= NODE_PORT_COUNT)
-        return nullptr;
-    return "are the same host with overlapping ports: a node uses its client port and the next "
-           "two, so give nodes on one host ports such as 7188, 7198 and 7208";
+    const int last_offset = static_cast<int>(last_port);
+    if (!is_same_host(a, b) || std::abs(a.client_port - b.client_port) > last_offset) return {};
+    return fmt::format(
+        "are the same host with overlapping ports: a node needs its client port and the next "
+        "{}, so give nodes on one host ports such as 7188, 7198 and 7208",
+        last_offset);
 }
 
 }  // namespace
@@ -138,18 +139,20 @@ std::string ClusterHost::listen_address(NodePort port) const {
     return ClusterHost{wildcard, client_port}.address(port);
 }
 
-Result<std::vector<ClusterHost>> parse_cluster_hosts(const std::vector<std::string>& arguments) {
+Result<std::vector<ClusterHost>> parse_cluster_hosts(const std::vector<std::string>& arguments,
+                                                     NodePort last_port) {
     if (arguments.size() != CLUSTER_NODE_COUNT) {
         return bad_host(fmt::format("a cluster needs exactly {} hosts, not {}", CLUSTER_NODE_COUNT,
                                     arguments.size()));
     }
     std::vector<ClusterHost> hosts;
     for (const std::string& argument : arguments) {
-        const Result<ClusterHost> host = parse_cluster_host(argument);
+        const Result<ClusterHost> host = parse_cluster_host(argument, last_port);
         if (!host.ok())
             return bad_host(fmt::format("invalid host '{}': {}", argument, host.error().detail));
         for (std::size_t i = 0; i < hosts.size(); ++i) {
-            if (const char* const conflict = host_conflict(hosts[i], *host))
+            const std::string conflict = host_conflict(hosts[i], *host, last_port);
+            if (!conflict.empty())
                 return bad_host(fmt::format("'{}' and '{}' {}", arguments[i], argument, conflict));
         }
         hosts.push_back(*host);

@@ -44,22 +44,26 @@ std::filesystem::path node_directory(std::size_t index) {
 }
 
 // The paths are relative, so the directory works wherever it is copied. mortarmq-setup-node makes them absolute.
-std::string node_configuration(const ClusterHosts& hosts, std::size_t index) {
+std::string node_configuration(const ClusterHosts& hosts, std::size_t index, bool serves_kafka) {
     nlohmann::ordered_json peers = nlohmann::ordered_json::array();
     for (const ClusterHost& peer : hosts)
         peers.push_back({{"node_id", peers.size() + 1}, {"addr", peer.address(NodePort::PEER)}});
     const ClusterHost& own = hosts[index];
-    const nlohmann::ordered_json config = {{"node_id", index + 1},
-                                           {"peers", peers},
-                                           {"listen_client", own.listen_address(NodePort::CLIENT)},
-                                           {"listen_peer", own.listen_address(NodePort::PEER)},
-                                           {"listen_admin", own.listen_address(NodePort::ADMIN)},
-                                           {"data_dir", "data"},
-                                           {"client_digests_file", "client.sha256"},
-                                           {"peer_key_file", "peer.key"},
-                                           {"tls_cert_file", "node.pem"},
-                                           {"tls_key_file", "node.key"},
-                                           {"tls_ca_file", "ca.pem"}};
+    nlohmann::ordered_json config = {{"node_id", index + 1},
+                                     {"peers", peers},
+                                     {"listen_client", own.listen_address(NodePort::CLIENT)},
+                                     {"listen_peer", own.listen_address(NodePort::PEER)},
+                                     {"listen_admin", own.listen_address(NodePort::ADMIN)},
+                                     {"data_dir", "data"},
+                                     {"client_digests_file", "client.sha256"},
+                                     {"peer_key_file", "peer.key"},
+                                     {"tls_cert_file", "node.pem"},
+                                     {"tls_key_file", "node.key"},
+                                     {"tls_ca_file", "ca.pem"}};
+    if (serves_kafka) {
+        config["listen_kafka"] = own.listen_address(NodePort::KAFKA);
+        config["advertise_kafka"] = own.address(NodePort::KAFKA);
+    }
     return config.dump(2) + "\n";
 }
 
@@ -93,7 +97,8 @@ Result<nlohmann::ordered_json> write_cluster(const ClusterFiles& arguments,
             tls::issue_certificate(authority, fmt::format("MortarMQ node {}", i + 1),
                                    certified_hosts(hosts[i]), arguments.certificate_days));
         const std::filesystem::path directory = node_directory(i);
-        files.push_back({directory / "broker.json", node_configuration(hosts, i), PUBLIC_MODE});
+        files.push_back({directory / "broker.json",
+                         node_configuration(hosts, i, arguments.serves_kafka), PUBLIC_MODE});
         files.push_back({directory / "ca.pem", ca_pem, PUBLIC_MODE});
         files.push_back({directory / "node.pem", node.certificate.pem, PUBLIC_MODE});
         files.push_back({directory / "node.key", node.key_pem, SECRET_MODE});
@@ -174,20 +179,37 @@ void print_start_steps(const std::filesystem::path& root, const ClusterHosts& ho
         "  mortarmq-setup-node ~/node[123]\n");
 }
 
-void print_next_steps(const std::filesystem::path& root, const ClusterHosts& hosts) {
-    print_start_steps(root, hosts);
+std::string shell_addresses(const ClusterHosts& hosts, NodePort port) {
     std::vector<std::string> addresses;
     for (const ClusterHost& host : hosts)
-        addresses.push_back(host.address(NodePort::CLIENT));
+        addresses.push_back(host.address(port));
+    return shell_word(fmt::format("{}", fmt::join(addresses, ",")));
+}
+
+void print_kafka_step(const std::filesystem::path& root, const ClusterHosts& hosts) {
+    print_stderr(
+        "\nKafka clients use TLS, and SASL PLAIN with any user name and the token as the "
+        "password:\n"
+        "  kcat -b {} -X security.protocol=SASL_SSL -X ssl.ca.location={} -X sasl.mechanism=PLAIN "
+        "-X sasl.username=token -X sasl.password=\"$(cat {})\" -L\n",
+        shell_addresses(hosts, NodePort::KAFKA), shell_path(root / "client/ca.pem"),
+        shell_path(root / "client/token"));
+}
+
+void print_next_steps(const ClusterFiles& arguments, const ClusterHosts& hosts) {
+    const std::filesystem::path root = arguments.directory;
+    print_start_steps(root, hosts);
     print_stderr(
         "\nWhen all three nodes run, connect:\n"
-        "  mortarmq --addr {} --ca-file {} --token-file {} topics list\n"
+        "  mortarmq --addr {} --ca-file {} --token-file {} topics list\n",
+        shell_addresses(hosts, NodePort::CLIENT), shell_path(root / "client/ca.pem"),
+        shell_path(root / "client/token"));
+    if (arguments.serves_kafka) print_kafka_step(root, hosts);
+    print_stderr(
         "\nKeep {} private. It holds the CA key, which must not go to nodes or clients.\n"
         "You need it to replace a node, and to renew the certificates before they expire:\n"
         "  mortarmq cluster renew --dir {}\n",
-        shell_word(fmt::format("{}", fmt::join(addresses, ","))),
-        shell_path(root / "client/ca.pem"), shell_path(root / "client/token"), shell_path(root),
-        shell_path(root));
+        shell_path(root), shell_path(root));
 }
 
 void warn_of_long_validity(const ClusterFiles& arguments) {
@@ -201,13 +223,14 @@ void warn_of_long_validity(const ClusterFiles& arguments) {
 }  // namespace
 
 int cluster_init(const GlobalOptions& options, const ClusterFiles& arguments) {
-    const Result<ClusterHosts> hosts = parse_cluster_hosts(arguments.hosts);
+    const Result<ClusterHosts> hosts = parse_cluster_hosts(
+        arguments.hosts, arguments.serves_kafka ? NodePort::KAFKA : NodePort::ADMIN);
     if (!hosts.ok()) return refuse(hosts.error().detail);
     const Result<nlohmann::ordered_json> rows = write_cluster(arguments, *hosts);
     if (!rows.ok()) return refuse(rows.error().detail);
     print_table(options, {"node_id", "directory", "expires", "address"}, *rows);
     warn_of_long_validity(arguments);
-    print_next_steps(arguments.directory, *hosts);
+    print_next_steps(arguments, *hosts);
     return EXIT_DONE;
 }
 

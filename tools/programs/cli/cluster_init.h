@@ -16,6 +16,7 @@ struct ClusterFiles {
     std::string directory = "mortarmq-cluster";
     std::uint32_t certificate_days = 730;
     std::vector<std::string> hosts;  // only for init
+    bool serves_kafka = false;       // only for init
 };
 // columns: node_id directory expires address
 int cluster_init(const GlobalOptions& options, const ClusterFiles& arguments);

@@ -1,0 +1,58 @@
+// The driver for Apache Kafka's Java client, 3.x and 4.x. README.md describes its interface.
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.time.Duration;
+import java.util.List;
+import java.util.Properties;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.serialization.StringDeserializer;
+import org.apache.kafka.common.serialization.StringSerializer;
+
+public final class Driver {
+    private static final BufferedReader INPUT = new BufferedReader(new InputStreamReader(System.in));
+
+    public static void main(String[] arguments) throws IOException {
+        var settings = new Properties();
+        settings.put("bootstrap.servers", arguments[1]);
+        for (String argument : arguments) {
+            String[] pair = argument.split("=", 2);
+            if (pair.length == 2) settings.put(pair[0], pair[1]);
+        }
+        if (arguments[0].equals("produce")) produce(settings, arguments[2]);
+        else consume(settings, arguments[2], arguments[3]);
+    }
+
+    private static void produce(Properties settings, String topic) throws IOException {
+        try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+            if (settings.containsKey("transactional.id")) {
+                producer.initTransactions();
+                producer.beginTransaction();
+            }
+            for (String line; (line = INPUT.readLine()) != null; ) {
+                String value = line;
+                producer.send(new ProducerRecord<>(topic, value, value), (place, error) -> {
+                    if (error == null) System.out.println("ack " + place.partition() + " " + place.offset() + " " + value);
+                    else System.err.println(value + ": " + error);
+                });
+            }
+        }
+    }
+
+    private static void consume(Properties settings, String topic, String group) {
+        settings.put("group.id", group);
+        settings.put("auto.offset.reset", "earliest");
+        var reader = new Thread(() -> INPUT.lines().forEach(line -> {}));
+        reader.setDaemon(true);
+        reader.start();
+        try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            consumer.subscribe(List.of(topic));
+            while (reader.isAlive()) {
+                for (var record : consumer.poll(Duration.ofMillis(200)))
+                    System.out.println("record " + record.partition() + " " + record.offset() + " " + record.value());
+            }
+        }
+    }
+}

@@ -1,0 +1,115 @@
+"""The differences that are intended. Each key names the row of docs/kafka-compatibility.md that gives the reason."""
+from batches import EPOCH_MS
+from connection import CLOSED, SILENT
+from differences import ABSENT, PRESENT, Difference
+
+OK, UNEXPLAINED, NO_TRANSACTIONS = "NONE", "UNKNOWN_SERVER_ERROR", "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
+OMITTED = -2**31
+
+
+def field(path, kafka, mortarmq, scenario, *steps):
+    return [Difference(f"{scenario}: {step}", path, kafka, mortarmq) for step in steps]
+
+
+def error(*arguments):
+    return field("*error", *arguments)
+
+
+def response(*arguments):
+    return field("", *arguments)
+
+
+ACCEPTED = {
+    "Transactions": [
+        *error(OK, NO_TRANSACTIONS, "producer_ids", "transaction coordinator", "transactional id"),
+        *error("INVALID_REQUEST", NO_TRANSACTIONS, "producer_ids", "empty transactional id"),
+        *error(OK, NO_TRANSACTIONS, "produce_requests", "transactional id"),
+        *error(NO_TRANSACTIONS, "INVALID_RECORD", "produce_invalid", "transactional without id")],
+    "Compaction": [
+        *error(OK, "INVALID_CONFIG", "topic_creation", "cleanup.policy=compact*"),
+        *error(OK, "INVALID_CONFIG", "config_changes", "*, compaction")],
+    "Sizes": [
+        *error(OK, "MESSAGE_TOO_LARGE", "produce_contents", "header of 70000 bytes", "key of 65536 bytes"),
+        *response(OK, ABSENT, "produce_contents", "header of 70000 bytes, read", "key of 65536 bytes, read"),
+        *error("MESSAGE_TOO_LARGE", OK, "produce_invalid", "* of 1100000 bytes"),
+        *field("*/max.message.bytes/value", "1048588", "16515072", "config_descriptions", "defaults"),
+        *error("POLICY_VIOLATION", "INVALID_PARTITIONS", "topic_creation", "a million partitions*")],
+    "Timestamps": [
+        *error("INVALID_TIMESTAMP", OK, "produce_contents", "timestamp in the year 3000"),
+        *response(ABSENT, OK, "produce_contents", "timestamp in the year 3000, read"),
+        *error(OK, "INVALID_CONFIG", "topic_creation", "message.timestamp.type=LogAppendTime*")],
+    "Unknown producers": [
+        *error(OK, "OUT_OF_ORDER_SEQUENCE_NUMBER", "produce_idempotent", "unknown producer, sequence 5*", "wrap, *"),
+        *field("offset", 7, 1, "produce_idempotent", "wrap, end")],
+    "Fetched batches": [
+        *field("compression", 4, 0, "fetch_batches", "*"),
+        *field("producer", "an id", -1, "fetch_batches", "*"),
+        *field("epoch", 2, -1, "fetch_batches", "*"),
+        *field("sequence", 0, -1, "fetch_batches", "*"),
+        *field("first", 0, 1, "fetch_batches", "from the middle"),
+        *field("*/compression.type/value", "producer", "uncompressed", "config_descriptions", "defaults")],
+    "Retention": [
+        *field("*/retention.ms/value", "604800000", "-1", "config_descriptions", "defaults"),
+        *field("retention.*", "-1", ABSENT, "config_changes", "*, unlimited")],
+    "Other settings": [
+        *field("*/read_only", False, True, "config_descriptions", "defaults"),
+        *field("*/min.insync.replicas/source", 3, 5, "config_descriptions", "defaults"),
+        *field("*/num.partitions/source", 4, 5, "config_descriptions", "broker '1'"),
+        *field("*/synonyms/*", PRESENT, ABSENT, "config_descriptions", "synonyms"),
+        *error(OK, "INVALID_REQUEST", "config_changes", "*, broker")],
+    "Automatic creation": error("UNKNOWN_TOPIC_OR_PARTITION", OK, "metadata", "creation in version ?"),
+    "Similar topic names": [
+        *error("INVALID_TOPIC_EXCEPTION", OK, "topic_names", "'.a'", "'with_dot'"),
+        *response(ABSENT, OK, "topic_names", "'.a', produce", "'with_dot', produce")],
+    "Session timeout": error("INVALID_SESSION_TIMEOUT", "MEMBER_ID_REQUIRED", "group_protocols", "session timeout 5999"),
+    "Restarted static members": [
+        each for name in ("a2", "a3", "b2", "b3") for each in field(f"*/{name}/client", name[0], name, "group_static", "describe*")],
+    "SASL names": [
+        *error("SASL_AUTHENTICATION_FAILED", OK, "sasl", "other user, 2 *", "empty user, 2 *", "acting as another, 2 *"),
+        *response(CLOSED, PRESENT, "sasl", "other user, 3 *", "empty user, 3 *", "acting as another, 3 *")],
+    "SASL order": [
+        *response(PRESENT, CLOSED, "sasl", "handshake only, 2 Metadata", "handshake without need, 2 Metadata"),
+        *response(CLOSED, "ILLEGAL_SASL_STATE", "sasl", "no handshake, 1 *"),
+        *error("ILLEGAL_SASL_STATE", OK, "sasl", "handshake without need, 1 *")],
+    "Authorized operations": [
+        *field("*/operations", 3400, OMITTED, "group_states", "stable, operations"),
+        *field("*/operations", 3576, OMITTED, "metadata", "operations"),
+        *field("operations", 8096, OMITTED, "metadata", "operations")],
+    "Leader epochs": [
+        *field("leader_epoch", 0, -1, "*", "*"),
+        *field("*/leader_epoch", 0, -1, "metadata", "*"),
+        *error("UNKNOWN_LEADER_EPOCH", OK, "*", "leader epoch 5")],
+    "Fetch sessions": field("session", "an id", 0, "fetch_ranges", "new session"),
+    "Produce responses": [
+        *field("append_time", range(EPOCH_MS - 50, EPOCH_MS + 1050), -1, "*", "*duplicate*", "* idempotent, repeat"),
+        *field("log_start", 0, -1, "produce_invalid", "*"),
+        *field("log_start", 0, -1, "produce_*", "*, wrong count", "negative sequence")],
+    "Invalid batches": [
+        *error(OK, "INVALID_RECORD", "produce_*", "a few bytes follow", "half a batch follows", "negative epoch"),
+        *response(SILENT, "INVALID_RECORD", "produce_invalid", "null"),
+        *error("CORRUPT_MESSAGE", "INVALID_RECORD", "produce_invalid", "length 0", "negative length", "magic 3"),
+        *error(UNEXPLAINED, "INVALID_RECORD", "produce_invalid", "endless varint", "codec 5", "gzip cut short", "garbage as *"),
+        *error(UNEXPLAINED, "CORRUPT_MESSAGE", "produce_invalid", "length within the header"),
+        *error("INVALID_RECORD", "MESSAGE_TOO_LARGE", "produce_invalid", "count of 2 billion")],
+    "Other invalid requests": [
+        *error("UNKNOWN_TOPIC_OR_PARTITION", "INVALID_REQUIRED_ACKS", "produce_requests", "acks 2, unknown topic"),
+        *error(UNEXPLAINED, OK, "fetch_limits", "* limit -1"),
+        *field("*/1/records/0", PRESENT, ABSENT, "fetch_limits", "response limit -1"),
+        *error(UNEXPLAINED, "INVALID_CONFIG", "config_changes", "operation 9"),
+        *response(SILENT, "INVALID_REQUEST", "config_changes", "replace, a topic twice")],
+    "Unused fields": [
+        *error("INVALID_RECORD", OK, "produce_invalid", "base offset 5"),
+        *error(UNEXPLAINED, OK, "*", "offset deltas repeat, gzip", "isolation 2"),
+        *error("NOT_LEADER_OR_FOLLOWER", OK, "fetch_ranges", "replica 7"),
+        *error("INVALID_REQUEST", OK, "api_versions", "invalid software name", "empty software version"),
+        *response(CLOSED, OK, "*", "tag cut short", "ApiVersions lacks its last byte")],
+    "Repeated or empty entries": [
+        *field("topics/*", ABSENT, PRESENT, "*", "no partitions"),
+        *field("*/partitions/?'", ABSENT, OK, "*", "a partition twice"),
+        *error("INVALID_REQUEST", OK, "list_offsets", "a partition twice"),
+        *field("*/partitions/0'", OK, ABSENT, "offset_commits", "fetch a partition twice")],
+    "Old versions": [
+        *response(CLOSED, OK, "topic_creation", "version [01]"),
+        *response(CLOSED, OK, "topic_deletion", "version 0"),
+        *response(CLOSED, OK, "config_descriptions", "version 0")],
+}

@@ -1,0 +1,153 @@
+"""The messages and error codes of the Kafka protocol, up to the versions that the listener offers.
+
+A field is `name:type`, then optionally `@first` or `@first-last` for its versions and `=default`. A type is i8, i16, i32, i64, bool,
+str, bytes, `[type]` or `[fields]`. Any string, byte string or array may be None, so that a test can send null where it is not allowed.
+"""
+from typing import NamedTuple
+
+
+class Api(NamedTuple):
+    key: int
+    versions: range
+    request: str
+    response: str
+
+
+def between(first, last):
+    return range(first, last + 1)
+
+
+PARTITION_ERRORS = "topics:[name:str partitions:[index:i32 error:i16]]"
+CONFIG_ERRORS = "throttle:i32 resources:[error:i16 message:str type:i8 name:str]"
+
+APIS = {
+    "Produce": Api(
+        0, between(0, 8),
+        "transactional_id:str@3=null acks:i16=-1 timeout:i32=10000 topics:[name:str partitions:[index:i32 records:bytes]]",
+        "topics:[name:str partitions:[index:i32 error:i16 offset:i64 append_time:i64@2 log_start:i64@5 "
+        "record_errors:[index:i32 message:str]@8 message:str@8]] throttle:i32@1"),
+    "Fetch": Api(
+        1, between(4, 11),
+        "replica:i32=-1 max_wait:i32 min_bytes:i32 max_bytes:i32=50000000 isolation:i8 session:i32@7 session_epoch:i32@7=-1 "
+        "topics:[name:str partitions:[index:i32 leader_epoch:i32@9=-1 offset:i64 log_start:i64@5=-1 max_bytes:i32=10000000]] "
+        "forgotten:[name:str partitions:[i32]]@7 rack:str@11",
+        "throttle:i32 error:i16@7 session:i32@7 topics:[name:str partitions:[index:i32 error:i16 high_watermark:i64 last_stable:i64 "
+        "log_start:i64@5 aborted:[producer:i64 first:i64] read_replica:i32@11 records:bytes]]"),
+    "ListOffsets": Api(
+        2, between(1, 5),
+        "replica:i32=-1 isolation:i8@2 topics:[name:str partitions:[index:i32 leader_epoch:i32@4=-1 timestamp:i64]]",
+        "throttle:i32@2 topics:[name:str partitions:[index:i32 error:i16 timestamp:i64 offset:i64 leader_epoch:i32@4]]"),
+    "Metadata": Api(
+        3, between(0, 8),
+        "topics:[str] auto_create:bool@4 cluster_operations:bool@8 topic_operations:bool@8",
+        "throttle:i32@3 brokers:[node:i32 host:str port:i32 rack:str@1] cluster:str@2 controller:i32@1 "
+        "topics:[error:i16 name:str internal:bool@1 partitions:[error:i16 index:i32 leader:i32 leader_epoch:i32@7 replicas:[i32] "
+        "in_sync:[i32] offline:[i32]@5] operations:i32@8] operations:i32@8"),
+    "OffsetCommit": Api(
+        8, between(2, 7),
+        "group:str generation:i32=-1 member:str instance:str@7=null retention:i64@2-4=-1 "
+        "topics:[name:str partitions:[index:i32 offset:i64 leader_epoch:i32@6=-1 metadata:str]]",
+        f"throttle:i32@3 {PARTITION_ERRORS}"),
+    "OffsetFetch": Api(
+        9, between(1, 5),
+        "group:str topics:[name:str partitions:[i32]]",
+        "throttle:i32@3 topics:[name:str partitions:[index:i32 offset:i64 leader_epoch:i32@5 metadata:str error:i16]] error:i16@2"),
+    "FindCoordinator": Api(
+        10, between(0, 2),
+        "key:str key_type:i8@1",
+        "throttle:i32@1 error:i16 message:str@1 node:i32 host:str port:i32"),
+    "JoinGroup": Api(
+        11, between(0, 5),
+        "group:str session_timeout:i32=60000 rebalance_timeout:i32@1=60000 member:str instance:str@5=null protocol_type:str=test "
+        "protocols:[name:str metadata:bytes]",
+        "throttle:i32@2 error:i16 generation:i32 protocol:str leader:str member:str members:[member:str instance:str@5 metadata:bytes]"),
+    "Heartbeat": Api(
+        12, between(0, 3),
+        "group:str generation:i32 member:str instance:str@3=null",
+        "throttle:i32@1 error:i16"),
+    "LeaveGroup": Api(
+        13, between(0, 3),
+        "group:str member:str@0-2 members:[member:str instance:str=null]@3",
+        "throttle:i32@1 error:i16 members:[member:str instance:str error:i16]@3"),
+    "SyncGroup": Api(
+        14, between(0, 3),
+        "group:str generation:i32 member:str instance:str@3=null assignments:[member:str assignment:bytes]",
+        "throttle:i32@1 error:i16 assignment:bytes"),
+    "DescribeGroups": Api(
+        15, between(0, 4),
+        "groups:[str] operations:bool@3",
+        "throttle:i32@1 groups:[error:i16 name:str state:str protocol_type:str protocol:str "
+        "members:[member:str instance:str@4 client:str client_host:str metadata:bytes assignment:bytes] operations:i32@3]"),
+    "ListGroups": Api(
+        16, between(0, 2),
+        "",
+        "throttle:i32@1 error:i16 groups:[name:str protocol_type:str]"),
+    "SaslHandshake": Api(
+        17, between(0, 1),
+        "mechanism:str",
+        "error:i16 mechanisms:[str]"),
+    # Version 3 has the flexible encoding, which codec.py spells out for this one message.
+    "ApiVersions": Api(
+        18, between(0, 3),
+        "",
+        "error:i16 apis:[index:i16 first:i16 last:i16] throttle:i32@1"),
+    "CreateTopics": Api(
+        19, between(0, 4),
+        "topics:[name:str partitions:i32=1 replicas:i16=1 assignments:[index:i32 nodes:[i32]] configs:[name:str value:str]] "
+        "timeout:i32=10000 validate_only:bool@1",
+        "throttle:i32@2 topics:[name:str error:i16 message:str@1]"),
+    "DeleteTopics": Api(
+        20, between(0, 3),
+        "topics:[str] timeout:i32=10000",
+        "throttle:i32@1 topics:[name:str error:i16]"),
+    "DeleteRecords": Api(
+        21, between(0, 1),
+        "topics:[name:str partitions:[index:i32 offset:i64]] timeout:i32=10000",
+        "throttle:i32 topics:[name:str partitions:[index:i32 log_start:i64 error:i16]]"),
+    "InitProducerId": Api(
+        22, between(0, 1),
+        "transactional_id:str=null timeout:i32=10000",
+        "throttle:i32 error:i16 producer:i64 epoch:i16"),
+    "DescribeConfigs": Api(
+        32, between(0, 2),
+        "resources:[type:i8=2 name:str keys:[str]=null] synonyms:bool@1",
+        "throttle:i32 resources:[error:i16 message:str type:i8 name:str configs:[name:str value:str read_only:bool default:bool@0-0 "
+        "source:i8@1 sensitive:bool synonyms:[name:str value:str source:i8]@1]]"),
+    "AlterConfigs": Api(
+        33, between(0, 1),
+        "resources:[type:i8=2 name:str configs:[name:str value:str]] validate_only:bool",
+        CONFIG_ERRORS),
+    "SaslAuthenticate": Api(
+        36, between(0, 1),
+        "data:bytes",
+        "error:i16 message:str data:bytes lifetime:i64@1"),
+    "DeleteGroups": Api(
+        42, between(0, 1),
+        "groups:[str]",
+        "throttle:i32 groups:[name:str error:i16]"),
+    "IncrementalAlterConfigs": Api(
+        44, between(0, 0),
+        "resources:[type:i8=2 name:str configs:[name:str operation:i8 value:str]] validate_only:bool",
+        CONFIG_ERRORS),
+    "OffsetDelete": Api(
+        47, between(0, 0),
+        "group:str topics:[name:str partitions:[i32]]",
+        f"error:i16 throttle:i32 {PARTITION_ERRORS}"),
+}
+
+ERRORS = {
+    -1: "UNKNOWN_SERVER_ERROR", 0: "NONE", 1: "OFFSET_OUT_OF_RANGE", 2: "CORRUPT_MESSAGE", 3: "UNKNOWN_TOPIC_OR_PARTITION",
+    5: "LEADER_NOT_AVAILABLE", 6: "NOT_LEADER_OR_FOLLOWER", 7: "REQUEST_TIMED_OUT", 10: "MESSAGE_TOO_LARGE",
+    12: "OFFSET_METADATA_TOO_LARGE", 14: "COORDINATOR_LOAD_IN_PROGRESS", 15: "COORDINATOR_NOT_AVAILABLE", 16: "NOT_COORDINATOR",
+    17: "INVALID_TOPIC_EXCEPTION", 18: "RECORD_LIST_TOO_LARGE", 21: "INVALID_REQUIRED_ACKS", 22: "ILLEGAL_GENERATION",
+    23: "INCONSISTENT_GROUP_PROTOCOL", 24: "INVALID_GROUP_ID", 25: "UNKNOWN_MEMBER_ID", 26: "INVALID_SESSION_TIMEOUT",
+    27: "REBALANCE_IN_PROGRESS", 29: "TOPIC_AUTHORIZATION_FAILED", 31: "CLUSTER_AUTHORIZATION_FAILED", 32: "INVALID_TIMESTAMP",
+    33: "UNSUPPORTED_SASL_MECHANISM", 34: "ILLEGAL_SASL_STATE", 35: "UNSUPPORTED_VERSION", 36: "TOPIC_ALREADY_EXISTS",
+    37: "INVALID_PARTITIONS", 38: "INVALID_REPLICATION_FACTOR", 39: "INVALID_REPLICA_ASSIGNMENT", 40: "INVALID_CONFIG",
+    42: "INVALID_REQUEST", 43: "UNSUPPORTED_FOR_MESSAGE_FORMAT", 44: "POLICY_VIOLATION", 45: "OUT_OF_ORDER_SEQUENCE_NUMBER",
+    46: "DUPLICATE_SEQUENCE_NUMBER", 47: "INVALID_PRODUCER_EPOCH", 48: "INVALID_TXN_STATE", 49: "INVALID_PRODUCER_ID_MAPPING",
+    53: "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", 56: "KAFKA_STORAGE_ERROR", 58: "SASL_AUTHENTICATION_FAILED", 59: "UNKNOWN_PRODUCER_ID",
+    68: "NON_EMPTY_GROUP", 69: "GROUP_ID_NOT_FOUND", 70: "FETCH_SESSION_ID_NOT_FOUND", 71: "INVALID_FETCH_SESSION_EPOCH",
+    74: "FENCED_LEADER_EPOCH", 75: "UNKNOWN_LEADER_EPOCH", 76: "UNSUPPORTED_COMPRESSION_TYPE", 79: "MEMBER_ID_REQUIRED",
+    82: "FENCED_INSTANCE_ID", 86: "GROUP_SUBSCRIBED_TO_TOPIC", 87: "INVALID_RECORD",
+}

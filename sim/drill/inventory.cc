@@ -4,6 +4,7 @@
 
 #include <tuple>
 
+#include "core/kafka/group_table.h"
 #include "sim/base/phases.h"
 
 namespace mortar::sim {
@@ -21,9 +22,8 @@ std::string topic_difference(const Inventory::TopicEntry& before,
         return "its id or its partitions";
     if (before.policy != restored.policy) return "its retention";
     for (std::size_t i = 0; i < before.records.size(); ++i) {
-        const bool may_trim = !before.policy.keeps_everything();
-        if (may_trim ? restored.trimmed[i] < before.trimmed[i]
-                     : restored.trimmed[i] != before.trimmed[i])
+        if (before.may_trim ? restored.trimmed[i] < before.trimmed[i]
+                            : restored.trimmed[i] != before.trimmed[i])
             return fmt::format("the start of partition {}", i);
         for (const auto& [sequence, record] : before.records[i]) {
             if (sequence <= restored.trimmed[i].value) continue;
@@ -49,6 +49,18 @@ bool has_kept_place(const Inventory::GroupEntry& before, const Inventory::GroupE
     return true;
 }
 
+// A compaction changes the records of the offsets topic, but not their result.
+std::vector<ByteVector> read_kafka_offsets(const Image& image, TopicId topic_id) {
+    kafka::GroupTable table;
+    const auto apply = [&table](const SeenRecord&, ByteSpan value) { (void)table.apply(value); };
+    (void)LogFollower(partition_folder(topic_id.value, 0), apply).advance(image);
+    std::vector<ByteVector> offsets;
+    for (const auto& [name, group] : table.groups()) {
+        if (!group.offsets.empty()) offsets.push_back(kafka::offsets_record(name, group.offsets));
+    }
+    return offsets;
+}
+
 }  // namespace
 
 Result<Inventory> take_inventory(DrillCluster& cluster) {
@@ -63,6 +75,7 @@ Result<Inventory> take_inventory(DrillCluster& cluster) {
         Inventory::TopicEntry& entry = inventory.topics[topic.name];
         entry.topic_id = topic_id;
         entry.policy = topic.retention.policy;
+        entry.may_trim = !entry.policy.keeps_everything() || topic.is_internal();
         for (std::uint16_t i = 0; i < topic.partition_count; ++i) {
             LogFollower reader(partition_folder(topic_id.value, i));
             (void)reader.advance(leader.cached_image());
@@ -77,6 +90,8 @@ Result<Inventory> take_inventory(DrillCluster& cluster) {
              leader.broker()->delivery()->group_state(group_id))
             entry.ack_floors.push_back(state.ack_floor);
     }
+    if (const TopicId offsets = catalog.kafka_offsets_topic(); offsets != TopicId(0))
+        inventory.kafka_offsets = read_kafka_offsets(leader.cached_image(), offsets);
     for (const auto& [token_id, token] : catalog.tokens().all())
         inventory.tokens.push_back(token.grant);
     return inventory;
@@ -85,6 +100,7 @@ Result<Inventory> take_inventory(DrillCluster& cluster) {
 std::string first_difference(const Inventory& before, const Inventory& restored) {
     if (before.format != restored.format) return "the storage format";
     if (before.tokens != restored.tokens) return "the named tokens";
+    if (before.kafka_offsets != restored.kafka_offsets) return "the offsets of Kafka groups";
     if (before.topics.size() != restored.topics.size() ||
         before.groups.size() != restored.groups.size())
         return "the number of topics or groups";

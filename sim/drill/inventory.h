@@ -13,6 +13,7 @@ struct Inventory {
     struct TopicEntry {
         TopicId topic_id;
         RetentionPolicy policy;
+        bool may_trim = false;
         std::vector<Sequence> trimmed;                             // by partition
         std::vector<std::map<std::uint64_t, SeenRecord>> records;  // the same
     };
@@ -22,6 +23,7 @@ struct Inventory {
     };
     std::map<std::string, TopicEntry> topics;
     std::map<std::string, GroupEntry> groups;
+    std::vector<ByteVector> kafka_offsets;  // encoded, for each group that has any
     std::vector<TokenCreated> tokens;
     std::uint16_t format = 0;
 };

@@ -456,11 +456,11 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "partition: an incomplete batch is truncated", "a crash or an election cut it"},
         {NONE, "publish: a batch is out of order", "an earlier one was refused"},
         {BOTH, "kafka producer: a batch is sent again", "its response was lost, or an error"},
-        {NONE, "kafka producer: it gives up open batches", "it goes on in a later producer epoch"},
+        {BOTH, "kafka producer: it gives up open batches", "it goes on in a later producer epoch"},
         {NONE, "kafka checker: a batch is acknowledged twice", "both name the same offsets"},
-        {NONE, "kafka checker: retention has overtaken a fetch", "it gets OFFSET_OUT_OF_RANGE"},
-        {NONE, "kafka checker: an unacknowledged commit is returned", "it must stay"},
-        {NONE, "kafka checker: a stale generation commits", "it must be refused"},
+        {BOTH, "kafka checker: retention has overtaken a fetch", "it gets OFFSET_OUT_OF_RANGE"},
+        {THREE, "kafka checker: an unacknowledged commit is returned", "it must stay"},
+        {BOTH, "kafka checker: a stale generation commits", "it must be refused"},
 
         // Wire version 2.
         {BOTH, "seek: a group is moved", "committed, and not answered yet: a moment for an ambush"},

@@ -16,7 +16,10 @@ class KafkaGenerationsFence final : public KafkaChecker {
 
     // A group without members and offsets may be forgotten, and then counts from the start.
     void on_joined(const std::string& group, std::int32_t generation) override {
-        if (generation == 1 && !with_offsets_.contains(group)) groups_.erase(group);
+        if (generation != 1 || with_offsets_.contains(group)) return;
+        // Or a member returns to the generation that it had, and gets its assignment again.
+        Generation first{.proposals = std::move(groups_[group][1].proposals)};
+        groups_[group] = {{1, std::move(first)}};
     }
 
     void on_sync_sent(const kafka_wire::SyncGroup& request) override {

@@ -10,7 +10,6 @@ namespace mortar::sim::kafka_checkers_test {
 namespace {
 
 using namespace kafka_wire;  // NOLINT(google-build-using-namespace)
-using kafka_wire::Record;
 using ::testing::IsSubstring;
 
 constexpr PartitionKey LOG{TopicId(1), PartitionIndex(0)};
@@ -261,6 +260,13 @@ TEST_F(KafkaCheckers, report_the_commit_of_a_stale_generation) {
     EXPECT_EQ(broken(), "");
     answer_commit(send_commit(4, 1));
     EXPECT_EQ(broken(), "the commit of a stale generation is refused");
+}
+
+TEST_F(KafkaCheckers, accept_a_member_that_returns_to_the_first_generation) {
+    sync(1, "a", std::byte{1}, shares);
+    checkers.back()->as_kafka_checker()->on_joined("g", 1);
+    sync(1, "a", std::byte{1});
+    EXPECT_EQ(broken(), "");
 }
 
 TEST_F(KafkaCheckers, report_two_assignments_in_one_generation) {

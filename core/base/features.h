@@ -34,6 +34,8 @@ struct Features {
     bool saved_arrivals = format >= 3;
     // Atomic batches (core/partition/batch_mark.h) and the topic of Kafka groups.
     bool kafka = format >= 3;
+    // Partitions can be added to a topic.
+    bool added_partitions = format >= 3;
 };
 
 }  // namespace mortar

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/base/features.h"
 #include "core/client/outcome.h"
 #include "core/client/refusals.h"
 #include "core/wire/codec.h"
@@ -134,6 +135,24 @@ Result<wire::ManageResult> manage(Fiber& fiber, const ClientEnv& env, Link& link
     if (is_of_cluster && result.is(ErrorCode::INVALID_TOPIC)) return wire::decode_manage_result({});
     if (!result.ok()) return result.error();
     return wire::decode_manage_result(*result);
+}
+
+Result<void> add_partitions(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
+                            std::uint16_t total, MonoTime deadline) {
+    // An older broker would call the request malformed.
+    const wire::ManageResult described =
+        MORTAR_TRY(manage(fiber, env, link, name, {wire::ManageAction::DESCRIBE}, deadline));
+    if (!Features(described.format).added_partitions) {
+        return make_error(
+            ErrorCode::UPGRADE_REQUIRED,
+            fmt::format(
+                "adding partitions needs storage format 3, and this cluster is at format {}",
+                described.format));
+    }
+    const wire::Manage request{.action = wire::ManageAction::ADD_PARTITIONS,
+                               .partition_total = total};
+    MORTAR_TRY(manage(fiber, env, link, name, request, deadline));
+    return {};
 }
 
 Result<void> delete_group(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,

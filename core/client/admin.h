@@ -42,6 +42,9 @@ Result<TopicInfo> delete_topic(Fiber& fiber, const ClientEnv& env, Link& link,
 Result<wire::ManageResult> manage(Fiber& fiber, const ClientEnv& env, Link& link,
                                   std::string_view name, const wire::Manage& request,
                                   MonoTime deadline);
+// Grows the topic to `total` partitions; OK too if it has that many. TOPIC_EXISTS_MISMATCH if it has more. UPGRADE_REQUIRED as above.
+Result<void> add_partitions(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
+                            std::uint16_t total, MonoTime deadline);
 // GROUP_EXISTS_MISMATCH while it has members; UNKNOWN_TOPIC when there is none.
 Result<void> delete_group(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
                           MonoTime deadline);

@@ -496,12 +496,13 @@ void Consumer::on_notice(const wire::Notice& notice) {
 }
 
 void Consumer::on_assign(const wire::Notice& notice) {
-    const bool exists =
-        notice.topic_id == topic_->topic_id && notice.partition.value < topic_->partition_count;
+    const bool exists = notice.topic_id == topic_->topic_id && notice.partition != ANY_PARTITION;
     if (!exists) {
         send_control_ack(notice, wire::ControlResult::ERROR);
         return;
     }
+    // Partitions may have been added since the topic was looked up.
+    topic_->partition_count = std::max(topic_->partition_count, notice.partition.next().value);
     const bool is_known = sub_.held.owns(notice.partition, notice.ownership_epoch) &&
                           !sub_.revoking.contains(notice.partition);
     if (!is_known) {

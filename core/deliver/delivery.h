@@ -115,6 +115,9 @@ class Delivery {
     virtual void end_group(GroupId group_id) = 0;
     // After end_group, before PartitionTable::remove_topic: its state goes, once no fiber reads its partitions. CANCELLED.
     virtual Result<void> remove_group(Fiber& fiber, GroupId group_id) = 0;
+    // A mutation that is just applied has added partitions to the group's topic. They are assigned, and deliver once they are open.
+    virtual void on_partitions_added(GroupId group_id) = 0;
+    virtual void on_partitions_opened(GroupId group_id) = 0;
 
     // See GroupAdmin.
     virtual Result<wire::GroupDescription> describe_group(Fiber& fiber,

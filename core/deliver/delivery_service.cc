@@ -157,6 +157,11 @@ Result<void> DeliveryService::remove_group(Fiber& fiber, GroupId group_id) {
     return {};
 }
 
+void DeliveryService::on_partitions_added(GroupId group_id) {
+    store_.on_partitions_added(group_id);
+    coordinator_.on_partitions_added(group_id);
+}
+
 void DeliveryService::stop() {
     if (options_.observer != nullptr) options_.observer->on_term_ended();
     admin_.stop();

@@ -33,6 +33,10 @@ class DeliveryService final : public Delivery {
     void on_session_closed(Session& session) override;
     void end_group(GroupId group_id) override;
     Result<void> remove_group(Fiber& fiber, GroupId group_id) override;
+    void on_partitions_added(GroupId group_id) override;
+    void on_partitions_opened(GroupId group_id) override {
+        coordinator_.on_partitions_opened(group_id);
+    }
     Result<wire::GroupDescription> describe_group(Fiber& fiber,
                                                   const wire::Describe& request) override {
         return admin_.describe(fiber, request);

@@ -21,7 +21,12 @@ constexpr std::uint64_t RECORDS_PER_CURSOR = 2;
 GroupProgress::GroupProgress(const ConsumerGroup& group, const GroupPartition::Parts& parts,
                              Ledger::Cursors& cursors)
     : group_id_(group.group_id), topic_id_(group.topic_id) {
-    for (std::size_t i = 0; i < group.start_after.size(); ++i) {
+    grow(group, parts, cursors);
+}
+
+void GroupProgress::grow(const ConsumerGroup& group, const GroupPartition::Parts& parts,
+                         Ledger::Cursors& cursors) {
+    for (std::size_t i = partitions_.size(); i < group.start_after.size(); ++i) {
         const PartitionIndex partition(static_cast<std::uint16_t>(i));
         const LedgerKey key{group.group_id, partition};
         const auto known = cursors.find(key);
@@ -179,28 +184,39 @@ void GroupStore::note_unreadable_cursors() {
     }
 }
 
+GroupPartition::Parts GroupStore::parts_for(const ConsumerGroup& group) {
+    return {env_,
+            timers_,
+            jitter_,
+            ledger_,
+            {options_.delivery_max_attempts, options_.delivery_lease, options_.unsettled_count_max},
+            [this] {
+                const Partition* log = ledger_.log();
+                if (log != nullptr && options_.on_overdue) options_.on_overdue(*log);
+            },
+            on_dying_,
+            [this, topic_id = group.topic_id](LedgerKey key, Sequence sequence) {
+                note_latency({topic_id, key.partition}, sequence);
+            },
+            options_.observer,
+            [this, topic_id = group.topic_id] { changed_topics_.insert(topic_id); }};
+}
+
 const GroupProgress& GroupStore::add_group(const ConsumerGroup& group, Ledger::Cursors& cursors) {
-    const GroupPartition::Parts parts{
-        env_,
-        timers_,
-        jitter_,
-        ledger_,
-        {options_.delivery_max_attempts, options_.delivery_lease, options_.unsettled_count_max},
-        [this] {
-            const Partition* log = ledger_.log();
-            if (log != nullptr && options_.on_overdue) options_.on_overdue(*log);
-        },
-        on_dying_,
-        [this, topic_id = group.topic_id](LedgerKey key, Sequence sequence) {
-            note_latency({topic_id, key.partition}, sequence);
-        },
-        options_.observer,
-        [this, topic_id = group.topic_id] { changed_topics_.insert(topic_id); }};
     if (options_.observer != nullptr) options_.observer->on_group_opened(group);
-    const auto [it, is_new] =
-        groups_.emplace(group.group_id, std::make_shared<GroupProgress>(group, parts, cursors));
+    const auto [it, is_new] = groups_.emplace(
+        group.group_id, std::make_shared<GroupProgress>(group, parts_for(group), cursors));
     MORTAR_ASSERT(is_new);
     return *it->second;
+}
+
+void GroupStore::on_partitions_added(GroupId group_id) {
+    const std::shared_ptr<GroupProgress> progress = find(group_id);
+    if (progress == nullptr || stopping_) return;
+    const ConsumerGroup& group = *metadata_.catalog().find_group(group_id);
+    if (options_.observer != nullptr) options_.observer->on_group_opened(group);
+    Ledger::Cursors none;
+    progress->grow(group, parts_for(group), none);
 }
 
 Result<void> GroupStore::wait_loaded(Fiber& fiber, MonoTime deadline) {

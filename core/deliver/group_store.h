@@ -24,6 +24,9 @@ class GroupProgress {
   public:
     GroupProgress(const ConsumerGroup& group, const GroupPartition::Parts& parts,
                   Ledger::Cursors& cursors);
+    // Adds the partitions that the group has and this lacks.
+    void grow(const ConsumerGroup& group, const GroupPartition::Parts& parts,
+              Ledger::Cursors& cursors);
 
     GroupId group_id() const { return group_id_; }
     TopicId topic_id() const { return topic_id_; }
@@ -84,6 +87,7 @@ class GroupStore final : public GroupCoordinator::Storage {
     // These are described in delivery.h.
     void end_group(GroupId group_id);
     Result<void> remove_group(Fiber& fiber, GroupId group_id);
+    void on_partitions_added(GroupId group_id);
     bool is_loaded() const { return is_loaded_; }
     bool is_ledger_unavailable() const { return !is_loaded_ && has_load_failed_; }
     bool has_pending() const { return ledger_.is_awaited(); }
@@ -98,6 +102,7 @@ class GroupStore final : public GroupCoordinator::Storage {
     Ledger::Options ledger_options();
     void restore_group(const ConsumerGroup& group, Ledger::Cursors& cursors);
     const GroupProgress& add_group(const ConsumerGroup& group, Ledger::Cursors& cursors);
+    GroupPartition::Parts parts_for(const ConsumerGroup& group);
     void note_unreadable_cursors();
     void add_totals(const GroupProgress& group, GroupTotals& totals) const;
     void note_latency(PartitionKey key, Sequence sequence);

@@ -64,7 +64,7 @@ class GroupCoordinator {
         virtual ~Listener() = default;
         virtual void on_joined(const std::shared_ptr<GroupMember>& member, Credit credit) = 0;
         virtual void on_assigned(const GroupMember& member, PartitionIndex partition) = 0;
-        // The member confirmed the ASSIGN, so messages may be sent.
+        // The member confirmed the ASSIGN, so messages may be sent. Repeated when added partitions open.
         virtual void on_served(const GroupMember& member, PartitionIndex partition) = 0;
         virtual void on_revoked(const GroupMember& member, PartitionIndex partition) = 0;
         // Unless is_clean, the messages in flight count as failed.
@@ -110,6 +110,8 @@ class GroupCoordinator {
     // The catalog no longer has the group. end_group ends its members; remove_group then forgets it.
     void end_group(GroupId group_id);
     void remove_group(GroupId group_id);
+    void on_partitions_added(GroupId group_id);
+    void on_partitions_opened(GroupId group_id);
     bool is_rebalancing(GroupId group_id) const;
 
   private:
@@ -166,6 +168,7 @@ class GroupCoordinator {
 
     // rebalance.cc
     static std::vector<MemberId> members_of(const LiveGroup& group);
+    static std::vector<std::size_t> limits_of(const LiveGroup& group);
     static bool is_released(const LiveGroup& group, PartitionIndex partition,
                             const Ownership& ownership);
     static Result<MutationBody> make_join(const LiveGroup& group, const Catalog& catalog);
@@ -179,6 +182,8 @@ class GroupCoordinator {
     void carry_out(const std::shared_ptr<LiveGroup>& group);
     void send_notice(GroupMember& member, const ConsumerGroup& state, PartitionIndex partition,
                      wire::NoticeKind kind);
+    void release(GroupMember& member, const MemberOwnership::Confirmed& confirmed);
+    void on_refused(GroupMember& member, const MemberOwnership::Confirmed& refused);
     void end_gathering();
 
     Env& env_;

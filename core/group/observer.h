@@ -28,7 +28,7 @@ class DeliveryObserver : public OutboxObserver {
     // Nothing that follows belongs to the term.
     virtual void on_term_ended() = 0;
 
-    // Followed by on_cursor_restored for each partition.
+    // Followed by on_cursor_restored for each partition. Called again when partitions are added, and then for those.
     virtual void on_group_opened(const ConsumerGroup& group) = 0;
     virtual void on_cursor_restored(LedgerKey key, const Cursor& cursor) = 0;
     virtual void on_group_deleted(GroupId group_id, bool is_topic_deleted) = 0;

@@ -33,6 +33,13 @@ std::vector<MemberId> GroupCoordinator::members_of(const LiveGroup& group) {
     return members;
 }
 
+std::vector<std::size_t> GroupCoordinator::limits_of(const LiveGroup& group) {
+    std::vector<std::size_t> limits;
+    for (const auto& [member_id, consumer] : group.consumers)
+        limits.push_back(consumer->ownership().partition_limit());
+    return limits;
+}
+
 // Its owner let go of it, and the catalog does not know yet.
 bool GroupCoordinator::is_released(const LiveGroup& group, PartitionIndex partition,
                                    const Ownership& ownership) {
@@ -50,7 +57,9 @@ Result<MutationBody> GroupCoordinator::make_join(const LiveGroup& group, const C
     members.push_back(JOINING);
     // Of those who join together the last one brings the assignment for all.
     if (group.joining_count == 1 && members.size() >= group.awaited_count) {
-        body.targets = assign(members, targets_of(*state));
+        std::vector<std::size_t> limits = limits_of(group);
+        limits.push_back(SIZE_MAX);
+        body.targets = assign_within(members, limits, targets_of(*state));
         std::replace(body.targets.begin(), body.targets.end(), JOINING, NO_MEMBER);
     }
     return MutationBody(std::move(body));
@@ -73,7 +82,7 @@ Result<MutationBody> GroupCoordinator::next_change(const LiveGroup& group, const
             if (!group.consumers.contains(target)) target = NO_MEMBER;
         }
     } else if (!gone.empty() || group.joining_count == 0) {
-        targets = assign(members_of(group), previous);
+        targets = assign_within(members_of(group), limits_of(group), previous);
     }
     if (!gone.empty())
         return MutationBody(MembersLeft{group.group_id, std::move(gone), std::move(targets)});
@@ -172,7 +181,6 @@ void GroupCoordinator::handle_control_ack(const SessionSubscriptions* session,
     if (member == nullptr)
         return reply.error(make_error(ErrorCode::STALE_GENERATION,
                                       "no NOTICE of this connection waits under that notice_id"));
-    const std::shared_ptr<LiveGroup>& group = groups_.at(member->group_id());
     const Result<MemberOwnership::Confirmed> confirmed = member->confirm_notice(control_ack);
     if (!confirmed.ok()) return reply.error(confirmed.error());
     reply.ok();
@@ -181,17 +189,54 @@ void GroupCoordinator::handle_control_ack(const SessionSubscriptions* session,
             listener_.on_served(*member, confirmed->partition);
             break;
         case MemberOwnership::Change::RELEASED:
-            // Returned uncounted: nobody failed.
-            listener_.on_released(*member, confirmed->partition, true);
-            group->released[confirmed->partition] = confirmed->ownership_epoch;
-            queue_change(group);
+            release(*member, *confirmed);
             break;
         case MemberOwnership::Change::REFUSED:
-            end_member(*member, EndReason::EXPELLED);
+            on_refused(*member, *confirmed);
             break;
         case MemberOwnership::Change::NONE:
             MORTAR_SOMETIMES(true, "a NOTICE is confirmed after the next one overtook it");
             break;
+    }
+}
+
+void GroupCoordinator::release(GroupMember& member, const MemberOwnership::Confirmed& confirmed) {
+    const std::shared_ptr<LiveGroup>& group = groups_.at(member.group_id());
+    // Returned uncounted: nobody failed.
+    listener_.on_released(member, confirmed.partition, true);
+    group->released[confirmed.partition] = confirmed.ownership_epoch;
+    queue_change(group);
+}
+
+// The C++ consumer of earlier releases refuses every partition that was added after it started. If it were expelled, it would
+// rejoin and refuse again for ever, and fail its messages each time.
+void GroupCoordinator::on_refused(GroupMember& member, const MemberOwnership::Confirmed& refused) {
+    const Catalog& catalog = metadata_.catalog();
+    if (refused.partition.value < catalog.find_topic(member.topic_id())->initial_count())
+        return end_member(member, EndReason::EXPELLED);
+    if (member.ownership().partition_limit() == SIZE_MAX) {
+        env_.log.warn(
+            "added_partition_refused",
+            {{"group", catalog.find_group(member.group_id())->name},
+             {"member_id", std::to_string(member.member_id().value)},
+             {"reason", "restart this consumer so that it can take the added partitions"}});
+    }
+    if (member.decline(refused)) release(member, refused);
+}
+
+void GroupCoordinator::on_partitions_added(GroupId group_id) {
+    const auto grown = groups_.find(group_id);
+    if (grown != groups_.end() && !grown->second->consumers.empty()) queue_change(grown->second);
+}
+
+// Nothing watches a partition whose ASSIGN was confirmed before it was open.
+void GroupCoordinator::on_partitions_opened(GroupId group_id) {
+    const auto grown = groups_.find(group_id);
+    if (grown == groups_.end()) return;
+    for (const auto& [member_id, owner] : grown->second->consumers) {
+        for (const auto& [partition, held] : owner->ownership().partitions()) {
+            if (owner->ownership().is_served(partition)) listener_.on_served(*owner, partition);
+        }
     }
 }
 

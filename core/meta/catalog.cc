@@ -14,6 +14,8 @@ namespace {
 constexpr std::size_t PARTITION_STATE_BYTES = 32;
 // As a u8 member count: the count follows as a u16.
 constexpr std::uint8_t LONG_MEMBER_COUNT = 255;
+// In a topic's partition count: the number of added partitions follows as a u16.
+constexpr std::uint16_t HAS_ADDED_PARTITIONS = 0x8000;
 
 Error damaged(std::string detail) {
     return make_error(ErrorCode::DAMAGED, std::move(detail));
@@ -429,7 +431,8 @@ bool Catalog::was_given_out(GroupId group_id) const {
 // --- the whole state
 // u64 last_mutation, u64 last_leader_epoch, u16 pairs ever made, u32 next group id, u64 first and u64 last generation of the
 //   ledger;
-// u32 count of source topics, ascending: u16 id, name, u16 partition_count, u64 created_by, u64 created_epoch;
+// u32 count of source topics, ascending: u16 id, name, u16 partition_count, u64 created_by, u64 created_epoch
+//   (see HAS_ADDED_PARTITIONS);
 // u32 count of groups, ascending: u16 id, name, u16 topic_id, u32 membership_epoch, u32 assignment_epoch,
 //   u64 created_by, u16 partition count x (u64 start_after, u64 owner, u64 ownership_epoch, u64 target),
 //   u8 member count (or 255 and u16), ascending, x (u64 member_id, u32 joined_at). A name is u16 length and bytes.
@@ -448,7 +451,12 @@ void Catalog::encode(ByteVector& into) const {
         if (topic.is_twin()) continue;  // follows from its source
         writer.id(topic_id);
         put_name(writer, topic.name);
-        writer.u16(topic.partition_count);
+        if (topic.added_count == 0) {
+            writer.u16(topic.partition_count);
+        } else {
+            writer.u16(topic.partition_count | HAS_ADDED_PARTITIONS);
+            writer.u16(topic.added_count);
+        }
         writer.id(topic.created_by);
         writer.id(topic.created_epoch);
     }
@@ -521,7 +529,10 @@ Result<void> Catalog::decode_topic(ByteReader& reader) {
     Topic topic;
     topic.topic_id = reader.id<TopicId>();
     topic.name = take_name(reader);
-    topic.partition_count = reader.u16();
+    const std::uint16_t stored_count = reader.u16();
+    const bool has_added = stored_count >= HAS_ADDED_PARTITIONS;
+    topic.partition_count = stored_count % HAS_ADDED_PARTITIONS;
+    if (has_added) topic.added_count = reader.u16();
     topic.created_by = reader.id<MutationId>();
     topic.created_epoch = reader.id<LeaderEpoch>();
     if (reader.failed()) return damaged("the state ends within a topic");
@@ -529,9 +540,9 @@ Result<void> Catalog::decode_topic(ByteReader& reader) {
     const bool sound =
         ascending && !topic.is_twin() && topic.topic_id.value < 2 * next_pair_ &&
         (topic.name == KAFKA_OFFSETS_TOPIC || check_topic_name(topic.name, false).ok()) &&
-        topic.partition_count > 0 && topic.partition_count <= PARTITION_COUNT_MAX &&
-        topic.created_by <= last_mutation_ && topic.created_epoch <= last_leader_epoch_ &&
-        !topic_by_name_.contains(topic.name);
+        has_added == (topic.added_count > 0) && topic.partition_count > topic.added_count &&
+        topic.partition_count <= PARTITION_COUNT_MAX && topic.created_by <= last_mutation_ &&
+        topic.created_epoch <= last_leader_epoch_ && !topic_by_name_.contains(topic.name);
     if (!sound)
         return damaged("the state holds an impossible topic " +
                        std::to_string(topic.topic_id.value));

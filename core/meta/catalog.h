@@ -57,6 +57,11 @@ struct Topic {
     MutationId created_by;
     LeaderEpoch created_epoch;  // `topics list` shows it
     TopicRetention retention = {};
+    std::uint16_t added_count = 0;  // the last partitions, which were added after the creation
+    std::uint16_t initial_count() const {
+        return static_cast<std::uint16_t>(partition_count - added_count);
+    }
+    void grow(std::uint16_t total);
     bool is_twin() const { return topic_id.value % 2 == 0; }
     bool is_internal() const { return name.starts_with('$'); }
     bool operator==(const Topic&) const = default;
@@ -175,11 +180,17 @@ struct BackupEnded {
     std::uint64_t backup_id = 0;
     bool operator==(const BackupEnded&) const = default;
 };
+// The topic, its twin and the groups of both grow. The groups start at the beginning of the new partitions.
+struct PartitionsAdded {
+    TopicId topic_id;
+    std::uint16_t partition_count = 0;  // the new total
+    bool operator==(const PartitionsAdded&) const = default;
+};
 using MutationBody =
     std::variant<TopicCreated, TopicDeleted, GroupCreated, GroupDeleted, MemberJoined, MembersLeft,
                  PartitionsReleased, TargetsChanged, LedgerStarted, LedgerEnded, FormatRaised,
                  RetentionSet, TopicAged, TopicTrimmed, GroupMoved, MembersJoined, TokenCreated,
-                 TokenRevoked, BackupStarted, BackupEnded, RetentionAdvanced>;
+                 TokenRevoked, BackupStarted, BackupEnded, RetentionAdvanced, PartitionsAdded>;
 
 // A member's id is that of its mutation, with its index in that mutation above these bits. Ids stay below 2^53, which JSON
 // readers represent exactly.
@@ -273,6 +284,7 @@ class Catalog {
     Result<void> check(const TokenRevoked& body) const { return tokens_.check(body); }
     Result<void> check(const BackupStarted& body) const;
     Result<void> check(const BackupEnded& body) const;
+    Result<void> check(const PartitionsAdded& body) const;
     Result<void> check_member_count(std::size_t count) const;
     Result<void> check_retention(TopicId topic_id, const std::vector<Sequence>& list) const;
     void take(const Mutation& mutation, const TopicCreated& body);
@@ -293,6 +305,7 @@ class Catalog {
     void take(const Mutation& mutation, const GroupMoved& body);
     void take(const Mutation& mutation, const MembersJoined& body);
     void take(const Mutation& mutation, const TokenCreated& body);
+    void take(const Mutation& mutation, const PartitionsAdded& body);
     void take(const Mutation&, const TokenRevoked& body) { tokens_.apply(body); }
     void take(const Mutation&, const BackupStarted& body) {
         running_backups_.insert(body.backup_id);

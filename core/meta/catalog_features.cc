@@ -1,5 +1,5 @@
 // The part of Catalog that depends on Features: the storage format itself, retention, moving groups, large groups, named
-// tokens, running backups, and the reuse of group ids.
+// tokens, running backups, added partitions, and the reuse of group ids.
 #include <string>
 
 #include "core/meta/catalog.h"
@@ -107,6 +107,46 @@ Result<void> Catalog::check(const BackupStarted& body) const {
 Result<void> Catalog::check(const BackupEnded& body) const {
     if (running_backups_.contains(body.backup_id)) return {};
     return make_error(ErrorCode::INVALID_ARGUMENT, "that backup is not running");
+}
+
+Result<void> Catalog::check(const PartitionsAdded& body) const {
+    if (!features().added_partitions) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "adding partitions needs storage format 3: run mortarmq cluster upgrade");
+    }
+    const Topic* topic = find_topic(body.topic_id);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "no topic has that id");
+    if (topic->is_internal())
+        return make_error(ErrorCode::INVALID_TOPIC, "an internal topic keeps its partitions");
+    if (topic->is_twin())
+        return make_error(ErrorCode::INVALID_TOPIC,
+                          "a .dlq topic grows with its source topic: add the partitions there");
+    if (body.partition_count > PARTITION_COUNT_MAX)
+        return make_error(ErrorCode::QUOTA_EXCEEDED, "a topic has at most 1024 partitions");
+    if (body.partition_count == topic->partition_count)
+        return make_error(ErrorCode::ALREADY_EXISTS, "the topic already has that many partitions");
+    if (body.partition_count > topic->partition_count) return {};
+    return make_error(ErrorCode::TOPIC_EXISTS_MISMATCH, "the topic has " +
+                                                            std::to_string(topic->partition_count) +
+                                                            " partitions, and none can be removed");
+}
+
+void Topic::grow(std::uint16_t total) {
+    MORTAR_ASSERT(total > partition_count);
+    added_count = static_cast<std::uint16_t>(total - initial_count());
+    partition_count = total;
+    retention.grow(total);
+}
+
+void Catalog::take(const Mutation&, const PartitionsAdded& body) {
+    for (const TopicId grown_id : {body.topic_id, body.topic_id.next()}) {
+        topics_.at(grown_id).grow(body.partition_count);
+        for (const GroupId group_id : groups_of(grown_id)) {
+            ConsumerGroup& group = groups_.at(group_id);
+            group.start_after.resize(body.partition_count);
+            group.ownership.resize(body.partition_count);
+        }
+    }
 }
 
 void Catalog::take(const Mutation& mutation, const TokenCreated& body) {

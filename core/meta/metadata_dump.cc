@@ -51,6 +51,10 @@ struct Describe {
         return "name=" + quoted(body.name) +
                " partition_count=" + std::to_string(body.partition_count);
     }
+    std::string operator()(const PartitionsAdded& body) const {
+        return "topic_id=" + std::to_string(body.topic_id.value) +
+               " partition_count=" + std::to_string(body.partition_count);
+    }
     std::string operator()(const TopicDeleted& body) const {
         return "topic_id=" + std::to_string(body.topic_id.value);
     }

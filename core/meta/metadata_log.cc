@@ -62,6 +62,9 @@ class DiskMetadataLog final : public MetadataLog {
     std::optional<Topic> next_topic_in_tail(TopicId after) const override {
         return state_.next_topic_in_tail(after);
     }
+    const std::map<MutationId, PartitionsAdded>& additions_in_tail() const override {
+        return state_.additions_in_tail();
+    }
     LedgerGenerations ledger_with_tail() const override { return state_.ledger_with_tail(); }
     std::vector<std::uint64_t> unsynced_ledgers() const override {
         return state_.unsynced_ledgers();
@@ -244,6 +247,19 @@ Result<void> DiskMetadataLog::close(Fiber& fiber) {
 }
 
 }  // namespace
+
+std::optional<Topic> MetadataLog::topic_with_tail(TopicId topic_id) const {
+    const TopicId before(static_cast<std::uint16_t>(topic_id.value - 1));
+    const Topic* committed = catalog().find_topic(topic_id);
+    std::optional<Topic> topic = committed != nullptr ? *committed : next_topic_in_tail(before);
+    if (!topic || topic->topic_id != topic_id) return std::nullopt;
+    for (const auto& [mutation_id, added] : additions_in_tail()) {
+        if (added.topic_id == (topic->is_twin() ? before : topic_id) &&
+            added.partition_count > topic->partition_count)
+            topic->grow(added.partition_count);
+    }
+    return topic;
+}
 
 Result<std::unique_ptr<MetadataLog>> MetadataLog::open(
     Fiber& fiber, Env& env, std::string folder, std::uint32_t snapshot_records,

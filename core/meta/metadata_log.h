@@ -26,6 +26,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -72,6 +73,10 @@ class MetadataLog : public ReplicatedLog {
     virtual std::vector<Topic> topics_in_tail() const = 0;
     // The first of them whose id is above `after`, in constant time.
     virtual std::optional<Topic> next_topic_in_tail(TopicId after) const = 0;
+    // The tail's mutations that add partitions, which may have records too.
+    virtual const std::map<MutationId, PartitionsAdded>& additions_in_tail() const = 0;
+    // A topic of the catalog or of the tail, with the partitions that it has once the tail is committed.
+    std::optional<Topic> topic_with_tail(TopicId topic_id) const;
     // Of the delivery ledger: those of the catalog, and all that the tail starts.
     virtual LedgerGenerations ledger_with_tail() const = 0;
     // The ledger generations whose start is not synced on this node yet, committed or not.

@@ -144,6 +144,10 @@ void MetadataState::push(MetadataRecord record) {
     end_ = {record.sequence(), record.mutation.leader_epoch};
     if (before != end_.leader_epoch) epochs_.emplace_back(end_.last, end_.leader_epoch);
     if (std::holds_alternative<TopicCreated>(record.mutation.body)) creations_.push_back(end_.last);
+    const auto* added = std::get_if<PartitionsAdded>(&record.mutation.body);
+    // commit_next will refuse a larger one.
+    if (added != nullptr && added->partition_count <= PARTITION_COUNT_MAX)
+        additions_.emplace(record.mutation.mutation_id, *added);
     records_.push_back(std::move(record));
 }
 
@@ -153,6 +157,7 @@ Result<void> MetadataState::commit_next() {
     MORTAR_TRY(catalog_.validate(next->mutation.body));
     catalog_.apply(next->mutation);
     if (!creations_.empty() && creations_.front() == committed()) creations_.pop_front();
+    additions_.erase(catalog_.last_mutation());
     return {};
 }
 
@@ -172,6 +177,7 @@ void MetadataState::drop_behind(Sequence keep_through) {
         records_.pop_back();
     while (!creations_.empty() && creations_.back() > keep_through)
         creations_.pop_back();
+    additions_.erase(additions_.upper_bound(mutation_of(keep_through)), additions_.end());
     while (!epochs_.empty() && epochs_.back().first > keep_through)
         epochs_.pop_back();
     end_ = {keep_through, epoch_at(keep_through)};
@@ -182,6 +188,7 @@ void MetadataState::replace(Catalog catalog) {
     catalog_ = std::move(catalog);
     records_.clear();
     creations_.clear();
+    additions_.clear();
     epochs_.clear();
     base_epoch_ = catalog_.last_leader_epoch();
     end_ = {committed(), base_epoch_};

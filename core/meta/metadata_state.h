@@ -8,6 +8,7 @@
 #pragma once
 
 #include <deque>
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -55,6 +56,7 @@ class MetadataState {
     // As of MetadataLog.
     std::vector<Topic> topics_in_tail() const;
     std::optional<Topic> next_topic_in_tail(TopicId after) const;
+    const std::map<MutationId, PartitionsAdded>& additions_in_tail() const { return additions_; }
     LedgerGenerations ledger_with_tail() const;
     std::uint16_t format_with_tail() const;
     bool is_revoked_in_tail(MutationId token_id) const;
@@ -79,6 +81,7 @@ class MetadataState {
     Catalog catalog_;
     std::deque<MetadataRecord> records_;  // up to end_, without gaps
     std::deque<Sequence> creations_;      // the records after committed() that create a topic
+    std::map<MutationId, PartitionsAdded> additions_;  // and those that add partitions
     LogEnd end_;
     Sequence flushed_;
     LeaderEpoch base_epoch_;  // of what the first known epoch comes behind

@@ -113,6 +113,10 @@ void put(ByteWriter& writer, const BackupStarted& body) {
 void put(ByteWriter& writer, const BackupEnded& body) {
     writer.u64(body.backup_id);
 }
+void put(ByteWriter& writer, const PartitionsAdded& body) {
+    writer.id(body.topic_id);
+    writer.u16(body.partition_count);
+}
 
 void take_body(ByteReader& reader, TopicCreated& body) {
     body.name = take_name(reader);
@@ -201,6 +205,10 @@ void take_body(ByteReader& reader, BackupStarted& body) {
 void take_body(ByteReader& reader, BackupEnded& body) {
     body.backup_id = reader.u64();
 }
+void take_body(ByteReader& reader, PartitionsAdded& body) {
+    body.topic_id = reader.id<TopicId>();
+    body.partition_count = reader.u16();
+}
 
 template <class Body>
 Result<MutationBody> decode_as(ByteSpan payload) {
@@ -254,6 +262,7 @@ struct PayloadSize {
     std::size_t operator()(const TokenRevoked&) const { return 8; }
     std::size_t operator()(const BackupStarted&) const { return 8; }
     std::size_t operator()(const BackupEnded&) const { return 8; }
+    std::size_t operator()(const PartitionsAdded&) const { return 4; }
 };
 
 }  // namespace
@@ -307,6 +316,8 @@ Result<MutationBody> decode_mutation(std::uint16_t type, ByteSpan payload) {
             return decode_as<BackupEnded>(payload);
         case 21:
             return decode_as<RetentionAdvanced>(payload);
+        case 22:
+            return decode_as<PartitionsAdded>(payload);
         default:
             return make_error(ErrorCode::DAMAGED,
                               "unknown type of mutation: " + std::to_string(type));
@@ -319,12 +330,12 @@ std::uint16_t mutation_type(const MutationBody& body) {
 
 std::string_view mutation_name(const MutationBody& body) {
     static constexpr std::string_view NAMES[] = {
-        "topic_created",     "topic_deleted", "group_created",       "group_deleted",
-        "member_joined",     "members_left",  "partitions_released", "targets_changed",
-        "ledger_started",    "ledger_ended",  "format_raised",       "retention_set",
-        "topic_aged",        "topic_trimmed", "group_moved",         "members_joined",
-        "token_created",     "token_revoked", "backup_started",      "backup_ended",
-        "retention_advanced"};
+        "topic_created",      "topic_deleted",   "group_created",       "group_deleted",
+        "member_joined",      "members_left",    "partitions_released", "targets_changed",
+        "ledger_started",     "ledger_ended",    "format_raised",       "retention_set",
+        "topic_aged",         "topic_trimmed",   "group_moved",         "members_joined",
+        "token_created",      "token_revoked",   "backup_started",      "backup_ended",
+        "retention_advanced", "partitions_added"};
     static_assert(std::size(NAMES) == std::variant_size_v<MutationBody>);
     return NAMES[body.index()];
 }

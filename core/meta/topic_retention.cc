@@ -80,6 +80,13 @@ void TopicRetention::apply(const TopicSettled& step) {
         settled[i] = std::max(settled[i], step.through[i]);
 }
 
+void TopicRetention::grow(std::size_t partition_count) {
+    if (!trimmed.empty()) trimmed.resize(partition_count);
+    if (!settled.empty()) settled.resize(partition_count);
+    for (AgeMark& mark : marks)
+        mark.ends.resize(partition_count);
+}
+
 void TopicRetention::encode(ByteWriter& writer) const {
     encode_policy(writer, policy);
     writer.u16(static_cast<std::uint16_t>(trimmed.size()));

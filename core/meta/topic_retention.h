@@ -84,6 +84,8 @@ struct TopicRetention {
     void apply(const TopicAged& mutation);
     void apply(const TopicTrimmed& mutation);
     void apply(const TopicSettled& step);
+    // Nothing in the new partitions is removed, settled or old.
+    void grow(std::size_t partition_count);
 
     void encode(ByteWriter& writer) const;
     // False if the bytes do not fit a topic with so many partitions.

@@ -1,6 +1,7 @@
 #include "core/partition/leftovers.h"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -15,6 +16,8 @@ namespace {
 constexpr std::string_view TOPICS = "topics";
 constexpr std::string_view ROOT_NAMES[] = {"LOCK",     "auth",    "identity", "journal",
                                            "metadata", "replica", "topics"};
+// An empty directory among those of the topics, whose ids start at 1.
+constexpr TopicId GROWTH_MARKER{0};
 
 enum class Standing : std::uint8_t { IN_USE, DELETED, UNKNOWN };
 
@@ -88,6 +91,7 @@ Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata,
     Result<void> swept;
     for (const DirEntry& entry : *entries) {
         const std::string path = join_path(folder, entry.name);
+        if (id_of<TopicId>(entry) == GROWTH_MARKER) continue;
         if (id_of<TopicId>(entry) == LEDGER_TOPIC) {
             MORTAR_TRY(remove_ended_ledgers(fiber, env, path, at_start.ledger()));
             continue;
@@ -134,7 +138,38 @@ bool was_started(PartitionIndex log, const LedgerGenerations& ledger) {
     return ahead <= ledger.last - ledger.first || is_ended(log, ledger);
 }
 
+// The logs beyond the last partition of a known topic.
+Result<std::set<PartitionKey>> find_orphan_partitions(Fiber& fiber, Env& env,
+                                                      const MetadataLog& metadata,
+                                                      const std::vector<TopicId>& stored,
+                                                      const std::vector<PartitionKey>& journaled) {
+    std::map<TopicId, std::vector<PartitionIndex>> logs;
+    for (const TopicId topic_id : stored) {
+        Result<std::vector<PartitionIndex>> listed = list_ids<PartitionIndex>(
+            fiber, env, join_path(std::string(TOPICS), std::to_string(topic_id.value)));
+        if (listed.is(ErrorCode::CANCELLED)) return listed.error();
+        // One unreadable topic must not prevent the start. Its own logs stay closed.
+        if (listed.ok()) logs[topic_id] = std::move(listed).value();
+    }
+    for (const PartitionKey key : journaled)
+        logs[key.topic_id].push_back(key.partition);
+    std::set<PartitionKey> orphans;
+    for (const auto& [topic_id, partitions] : logs) {
+        const std::optional<Topic> topic = metadata.topic_with_tail(topic_id);
+        for (const PartitionIndex partition : partitions) {
+            if (topic && partition.value >= topic->partition_count)
+                orphans.insert({topic_id, partition});
+        }
+    }
+    return orphans;
+}
+
 }  // namespace
+
+Result<void> save_growth_marker(Fiber& fiber, Env& env) {
+    return make_folders_durably(
+        fiber, env.disk, join_path(std::string(TOPICS), std::to_string(GROWTH_MARKER.value)));
+}
 
 Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env, const MetadataLog& metadata,
                                                 const std::vector<PartitionKey>& journaled) {
@@ -150,8 +185,11 @@ Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env, const Me
         if (key.topic_id != LEDGER_TOPIC || !was_started(key.partition, ledger))
             orphans.insert(key);
     };
-    for (const TopicId topic_id : MORTAR_TRY(list_ids<TopicId>(fiber, env, topics))) {
-        if (was_created(topic_id) || topic_id == TopicId(0)) continue;
+    const std::vector<TopicId> stored = MORTAR_TRY(list_ids<TopicId>(fiber, env, topics));
+    if (std::ranges::count(stored, GROWTH_MARKER) > 0)
+        orphans = MORTAR_TRY(find_orphan_partitions(fiber, env, metadata, stored, journaled));
+    for (const TopicId topic_id : stored) {
+        if (was_created(topic_id) || topic_id == GROWTH_MARKER) continue;
         const std::string directory = join_path(topics, std::to_string(topic_id.value));
         for (const auto log : MORTAR_TRY(list_ids<PartitionIndex>(fiber, env, directory)))
             look_at({topic_id, log});

@@ -38,6 +38,10 @@ bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const
 Result<std::set<PartitionKey>> find_orphan_logs(Fiber& fiber, Env& env, const MetadataLog& metadata,
                                                 const std::vector<PartitionKey>& journaled = {});
 
+// An added partition can be an orphan in a topic that the metadata knows. Finding it takes a listing of every topic's directory,
+// which a start only does if it finds this marker. So a node saves it before it opens an added partition.
+Result<void> save_growth_marker(Fiber& fiber, Env& env);
+
 bool is_deleted_log(PartitionKey key, const Catalog& catalog);
 
 // The path of the smallest file of any log whose deletion is committed. NOT_FOUND if there is none.

@@ -1,6 +1,8 @@
 #include "core/partition/partition_table.h"
 
 #include <algorithm>
+#include <iterator>
+#include <span>
 #include <string>
 #include <utility>
 
@@ -78,34 +80,53 @@ Result<void> PartitionTable::recover_ledger(Fiber& fiber, PartitionKey key) {
 Result<void> PartitionTable::open(Fiber& fiber, PartitionKey first, std::uint16_t count,
                                   OnDiskError on_disk_error) {
     std::optional<Mutex::Guard> guard(MORTAR_TRY(topology_.lock(fiber)));
-    // Another topic had its number: its creation was cut away with the metadata's tail. Its files go first.
+    // Other logs had these numbers: their creation was cut away with the metadata's tail. Their files go first.
     while (retired_.contains(first)) {
         guard.reset();
         MORTAR_TRY(remove(fiber, first));
         guard.emplace(MORTAR_TRY(topology_.lock(fiber)));
     }
-    if (sets_.contains(first)) return {};
+    const std::uint16_t open_count = count_in(sets_, first);
+    if (open_count >= count) return {};
     MORTAR_ASSERT(!opening_.has_value());
     opening_ = first;
-    opening_is_retired_ = false;
-    Result<PartitionSet> opened =
-        open_partitions(fiber, first, count, on_disk_error, OPENING_FIBERS);
+    opening_kept_count_ = count;
+    Result<PartitionSet> opened = open_partitions(
+        fiber, {first.topic_id, first.partition.plus(open_count)},
+        static_cast<std::uint16_t>(count - open_count), on_disk_error, OPENING_FIBERS);
     opening_.reset();
     if (!opened.ok()) return std::move(opened).error();
-    MORTAR_SOMETIMES(opening_is_retired_, "partition: topic deleted while it was opened");
+    MORTAR_SOMETIMES(opening_kept_count_ == 0, "partition: topic deleted while it was opened");
+    if (opening_kept_count_ < open_count) {
+        // The partitions before these are retired already.
+        opened_count_ -= opened->partitions.size();
+        std::ranges::move(opened->partitions, std::back_inserter(retired_.at(first).partitions));
+        return {};
+    }
     insert(first, std::move(opened).value());
-    if (opening_is_retired_) retire(first);
+    retire(first, opening_kept_count_);
     return {};
 }
 
+std::uint16_t PartitionTable::count_in(const PartitionSets& sets, PartitionKey first) {
+    const auto found = sets.find(first);
+    if (found == sets.end()) return 0;
+    return static_cast<std::uint16_t>(found->second.partitions.size());
+}
+
+// opened: the partitions that follow those in the set.
 void PartitionTable::insert(PartitionKey first, PartitionSet opened) {
-    const auto [at, is_new] = sets_.emplace(first, std::move(opened));
-    MORTAR_ASSERT(is_new && !retired_.contains(first));
-    auto entry = index_.insert(std::ranges::lower_bound(index_, first, {}, &IndexEntry::key),
-                               at->second.partitions.size(), {});
-    for (const std::unique_ptr<Partition>& partition : at->second.partitions)
+    const PartitionKey next = opened.partitions.front()->key();
+    MORTAR_ASSERT(next.partition == first.partition.plus(count_in(sets_, first)) &&
+                  !retired_.contains(first));
+    std::vector<std::unique_ptr<Partition>>& all = sets_[first].partitions;
+    std::ranges::move(opened.partitions, std::back_inserter(all));
+    const auto added = std::span(all).last(opened.partitions.size());
+    auto entry = index_.insert(std::ranges::lower_bound(index_, next, {}, &IndexEntry::key),
+                               added.size(), {});
+    for (const std::unique_ptr<Partition>& partition : added)
         *entry++ = {partition->key(), partition.get()};
-    for (const std::unique_ptr<Partition>& partition : at->second.partitions) {
+    for (const std::unique_ptr<Partition>& partition : added) {
         note_state(*partition);
         if (replication_ != nullptr) replication_->on_opened(*partition);
         partition->report_early_failure();
@@ -118,7 +139,6 @@ Result<PartitionTable::PartitionSet> PartitionTable::open_partitions(Fiber& fibe
                                                                      std::uint16_t count,
                                                                      OnDiskError on_disk_error,
                                                                      std::size_t fiber_count) {
-    MORTAR_ASSERT(first == set_of(first));
     PartitionSet opened;
     opened.partitions.resize(count);
     const auto open_one = [&](Fiber& own, std::size_t i) -> Result<void> {
@@ -151,17 +171,22 @@ Result<PartitionTable::PartitionSet> PartitionTable::open_partitions(Fiber& fibe
     return all.error();
 }
 
-void PartitionTable::retire(PartitionKey first) {
-    if (opening_ == first) opening_is_retired_ = true;
-    auto found = sets_.extract(first);
-    if (found.empty()) return;
-    const auto moved = retired_.insert(std::move(found));
-    MORTAR_ASSERT(moved.inserted);
-    const PartitionSet& retired = moved.position->second;
-    MORTAR_ASSERT(opened_count_ >= retired.partitions.size());
-    const auto entry = std::ranges::lower_bound(index_, first, {}, &IndexEntry::key);
-    index_.erase(entry, entry + std::ssize(retired.partitions));
-    for (const std::unique_ptr<Partition>& partition : retired.partitions) {
+void PartitionTable::retire(PartitionKey first, std::uint16_t kept_count) {
+    if (opening_ == first) opening_kept_count_ = std::min(opening_kept_count_, kept_count);
+    if (count_in(sets_, first) <= kept_count) return;
+    PartitionSet& set = sets_.at(first);
+    std::vector<std::unique_ptr<Partition>>& all_retired = retired_[first].partitions;
+    std::ranges::move(std::span(set.partitions).subspan(kept_count),
+                      std::back_inserter(all_retired));
+    const auto retired = std::span(all_retired).last(set.partitions.size() - kept_count);
+    set.partitions.resize(kept_count);
+    set.round_robin = 0;
+    if (kept_count == 0) sets_.erase(first);
+    MORTAR_ASSERT(opened_count_ >= retired.size());
+    const auto entry =
+        std::ranges::lower_bound(index_, retired.front()->key(), {}, &IndexEntry::key);
+    index_.erase(entry, entry + std::ssize(retired));
+    for (const std::unique_ptr<Partition>& partition : retired) {
         troubled_.erase(partition->key());
         if (observer_ != nullptr) observer_->on_removed(*partition);
         if (replication_ != nullptr) replication_->on_retired(partition->key());
@@ -179,26 +204,29 @@ Result<void> PartitionTable::remove(Fiber& fiber, PartitionKey first) {
         if (!sets_.contains(first)) forget_in_journal(first);
         return {};
     }
-    MORTAR_ASSERT(!sets_.contains(first));  // the files are not those of a successor
+    const std::uint16_t kept_count = count_in(sets_, first);
     const PartitionSet removed = std::move(found->second);
     retired_.erase(found);
     Result<void> first_failure;
     for (const std::unique_ptr<Partition>& partition : removed.partitions) {
+        MORTAR_ASSERT(find(partition->key()) == nullptr);  // the files are not those of a successor
         MORTAR_TRY(partition->discard(fiber));
         Result<void> gone = partition->log().remove_files(fiber);
         if (!gone.ok() && first_failure.ok()) first_failure = std::move(gone);
     }
-    forget_in_journal(first);
-    if (!first_failure.ok() || first.topic_id == LEDGER_TOPIC) return first_failure;
+    forget_in_journal(first, kept_count);
+    if (!first_failure.ok() || kept_count > 0 || first.topic_id == LEDGER_TOPIC)
+        return first_failure;
     // Absent when nothing was ever appended; not empty when it holds files that are not ours.
     Result<void> gone = env_.disk.remove(fiber, "topics/" + std::to_string(first.topic_id.value));
     return gone.is(ErrorCode::NOT_FOUND) ? Result<void>() : gone;
 }
 
-void PartitionTable::forget_in_journal(PartitionKey first) {
+void PartitionTable::forget_in_journal(PartitionKey first, std::uint16_t kept_count) {
     if (opener_.options().journal == nullptr) return;
-    opener_.options().journal->table().forget_if(
-        [first](PartitionKey key) { return set_of(key) == first; });
+    opener_.options().journal->table().forget_if([=](PartitionKey key) {
+        return set_of(key) == first && key.partition.value >= kept_count;
+    });
 }
 
 Partition* PartitionTable::find(PartitionKey key) {
@@ -216,9 +244,7 @@ std::vector<PartitionKey> PartitionTable::keys() const {
 }
 
 std::uint16_t PartitionTable::partition_count(TopicId topic_id) const {
-    const auto found = sets_.find({topic_id, {}});
-    if (found == sets_.end()) return 0;
-    return static_cast<std::uint16_t>(found->second.partitions.size());
+    return count_in(sets_, {topic_id, {}});
 }
 
 PartitionIndex PartitionTable::next_round_robin(TopicId topic_id) {

@@ -60,7 +60,7 @@ class PartitionTable final : private Partition::Listener {
     // does not move.
     void set_replication(ReplicatedLogObserver* replication);
 
-    // Opens all partitions of the topic: recovers logs and windows. OK when it is open already.
+    // Opens those partitions of the topic that are not open yet, all or none: recovers logs and windows.
     Result<void> open_topic(Fiber& fiber, const Topic& topic);
     // The same when the node starts: a partition that the disk does not let open stays closed for
     // the time being, so that it does not take the others along.
@@ -73,6 +73,10 @@ class PartitionTable final : private Partition::Listener {
     // The moment the deleting mutation is applied: find knows the topic no more, waiting work gets
     // UNKNOWN_TOPIC. Its logs live on until remove_topic, for who still reads them.
     void retire_topic(TopicId topic_id) { retire({topic_id, {}}); }
+    // The same for the partitions after the first kept_count, whose creation was never committed. The next open_topic removes them.
+    void retire_surplus(TopicId topic_id, std::uint16_t kept_count) {
+        retire({topic_id, {}}, kept_count);
+    }
     void retire_ledger(PartitionKey key) { retire(key); }
     // After retire_topic, once nobody reads: ends the logs, and files go.
     Result<void> remove_topic(Fiber& fiber, TopicId topic_id) {
@@ -132,9 +136,10 @@ class PartitionTable final : private Partition::Listener {
     Result<PartitionSet> open_partitions(Fiber& fiber, PartitionKey first, std::uint16_t count,
                                          OnDiskError on_disk_error, std::size_t fiber_count);
     void insert(PartitionKey first, PartitionSet opened);
-    void retire(PartitionKey first);
+    void retire(PartitionKey first, std::uint16_t kept_count = 0);
+    static std::uint16_t count_in(const PartitionSets& sets, PartitionKey first);
     Result<void> remove(Fiber& fiber, PartitionKey first);
-    void forget_in_journal(PartitionKey first);
+    void forget_in_journal(PartitionKey first, std::uint16_t kept_count = 0);
     void note_state(const Partition& partition);
     std::size_t count_of(bool (*is_meant)(const Partition&)) const;
 
@@ -150,9 +155,9 @@ class PartitionTable final : private Partition::Listener {
     PartitionSets sets_;
     // The partitions of sets_, ascending. An election looks up all of them in one turn, where a tree's cache misses add up.
     std::vector<IndexEntry> index_;
-    PartitionSets retired_;                // deleted; their files are still there
-    std::optional<PartitionKey> opening_;  // until its partitions stand in sets_
-    bool opening_is_retired_ = false;      // it was deleted meanwhile
+    PartitionSets retired_;                 // deleted; their files are still there
+    std::optional<PartitionKey> opening_;   // until its partitions stand in sets_
+    std::uint16_t opening_kept_count_ = 0;  // the rest of it was retired meanwhile
     std::set<TopicId> grown_topics_;
     // Every partition of sets_ that is quarantined or closed, and some that have recovered since.
     std::map<PartitionKey, const Partition*> troubled_;

@@ -1,6 +1,7 @@
 #include "core/partition/topic_keeper.h"
 
 #include <algorithm>
+#include <array>
 #include <iterator>
 #include <optional>
 #include <string>
@@ -32,30 +33,6 @@ bool is_still_to_do(const Result<void>& removed) {
     return removed.is(ErrorCode::CANCELLED) || removed.is(ErrorCode::METADATA_READ_ONLY);
 }
 
-// Committed, or perhaps committed elsewhere.
-std::optional<Topic> find_possible(const MetadataLog& metadata, TopicId topic_id) {
-    if (const Topic* topic = metadata.catalog().find_topic(topic_id)) return *topic;
-    const TopicId before(static_cast<std::uint16_t>(topic_id.value - 1));
-    std::optional<Topic> topic = metadata.next_topic_in_tail(before);
-    return topic && topic->topic_id == topic_id ? topic : std::nullopt;
-}
-
-// While this waits for its turn the topic may be deleted, or cut away with the tail, and another one may have its number.
-Result<void> open_if_possible(Fiber& fiber, const MetadataLog& metadata, PartitionTable& partitions,
-                              TopicId topic_id) {
-    std::optional<Topic> topic = find_possible(metadata, topic_id);
-    while (topic.has_value()) {
-        MORTAR_TRY(partitions.open_topic(fiber, *topic));
-        std::optional<Topic> now = find_possible(metadata, topic_id);
-        if (now.has_value() && now->partition_count == topic->partition_count) return {};
-        MORTAR_SOMETIMES(true, "topic_keeper: a topic went while it was opened");
-        partitions.retire_topic(topic_id);
-        MORTAR_TRY(partitions.remove_topic(fiber, topic_id));
-        topic = find_possible(metadata, topic_id);
-    }
-    return {};
-}
-
 // While this waits for its turn the ledger may leave that log, and nobody would retire it a second time. False: it is gone.
 Result<bool> open_if_possible(Fiber& fiber, const MetadataLog& metadata, PartitionTable& partitions,
                               PartitionKey ledger) {
@@ -81,10 +58,16 @@ Result<void> TopicKeeper::open_all(Fiber& fiber) {
         env_.scheduler.yield_if_due(fiber);
     }
     std::ranges::move(metadata_.topics_in_tail(), std::back_inserter(topics));
-    MORTAR_TRY(partitions_.recover_topics(fiber, topics));
-    for (const Topic& topic : topics) {
+    for (Topic& topic : topics) {
         if (!topic.is_twin()) sources_[topic.topic_id] = topic.partition_count;
+        if (!metadata_.additions_in_tail().empty())
+            topic = metadata_.topic_with_tail(topic.topic_id).value_or(topic);
     }
+    // A restore, or a crash before they were first opened, leaves added partitions without the marker. A full disk must not
+    // prevent the start, so the queue retries.
+    if (std::ranges::any_of(topics, &Topic::added_count) && !mark_growth(fiber).ok())
+        enqueue({.mutation_id = metadata_.catalog().last_mutation(), .marks_growth = true});
+    MORTAR_TRY(partitions_.recover_topics(fiber, topics));
     env_.scheduler.yield_if_due(fiber);
     at_start_ = metadata_.catalog();
     done_through_ = metadata_.catalog().last_mutation();
@@ -116,13 +99,17 @@ void TopicKeeper::on_applied(const Mutation& mutation) {
         const Topic* topic = metadata_.catalog().find_topic(created->name);
         MORTAR_ASSERT(topic != nullptr && !topic->is_twin());
         change.created = topic->topic_id;
+        change.partition_count = topic->partition_count;
         sources_[change.created] = topic->partition_count;
+    } else if (const auto* added = std::get_if<PartitionsAdded>(&mutation.body)) {
+        change.created = added->topic_id;
+        change.partition_count = added->partition_count;
+        sources_[change.created] = added->partition_count;
+        if (delivery_)
+            std::ranges::for_each(groups_of_pair(added->topic_id), delivery_->on_partitions_added);
     } else if (const auto* deleted = std::get_if<TopicDeleted>(&mutation.body)) {
         change.deleted = deleted->topic_id;
-        for (auto at = groups_by_topic_.lower_bound({change.deleted, GroupId(0)});
-             at != groups_by_topic_.end() && at->first <= twin_of(change.deleted); ++at)
-            change.deleted_groups.push_back(at->second);
-        std::ranges::sort(change.deleted_groups);
+        change.deleted_groups = groups_of_pair(change.deleted);
     } else if (const auto* group_created = std::get_if<GroupCreated>(&mutation.body)) {
         add_group(*metadata_.catalog().find_group(group_created->name));
     } else if (const auto* group_deleted = std::get_if<GroupDeleted>(&mutation.body)) {
@@ -198,7 +185,7 @@ void TopicKeeper::on_replaced() {
         if (catalog.find_group(group_id) == nullptr) groups.deleted_groups.push_back(group_id);
     }
     if (!groups.deleted_groups.empty()) changes.push_back(std::move(groups));
-    // Another topic may have the number of one whose creation was never committed.
+    // The topic may have grown, or have the number of one whose creation was never committed and whose logs are empty.
     const auto holds = [](const std::map<TopicId, std::uint16_t>& topics, const auto& topic) {
         const auto found = topics.find(topic.first);
         MORTAR_SOMETIMES(found != topics.end() && found->second != topic.second,
@@ -206,10 +193,18 @@ void TopicKeeper::on_replaced() {
         return found != topics.end() && found->second == topic.second;
     };
     for (const auto& topic : sources_) {
-        if (!holds(possible, topic)) changes.push_back({.deleted = topic.first});
+        const auto found = possible.find(topic.first);
+        if (found == possible.end()) {
+            changes.push_back({.deleted = topic.first});
+            continue;
+        }
+        for (const TopicId id : {topic.first, twin_of(topic.first)}) {
+            if (partitions_.partition_count(id) > found->second) retire_surplus(id);
+        }
     }
     for (const auto& topic : wanted) {
-        if (!holds(sources_, topic)) changes.push_back({.created = topic.first});
+        if (!holds(sources_, topic))
+            changes.push_back({.created = topic.first, .partition_count = topic.second});
     }
     const std::set<PartitionKey> possible_ledgers = ledger_logs(metadata_.ledger_with_tail());
     for (const PartitionKey key : ledgers_) {
@@ -329,7 +324,9 @@ void TopicKeeper::remove_next_leftover(Fiber& fiber) {
 
 // A creation may need the space that a later deletion frees. That deletion keeps its place in the queue, with nothing left to do.
 Result<void> TopicKeeper::delete_ahead(Fiber& fiber) {
-    if (changes_.front().created == TopicId(0) && !changes_.front().ledger_started) return {};
+    const Change& failing = changes_.front();
+    if (failing.created == TopicId(0) && !failing.ledger_started && !failing.marks_growth)
+        return {};
     for (std::size_t i = 1; i < changes_.size() && !stopping_; ++i) {
         if (changes_[i].deleted == TopicId(0)) continue;
         MORTAR_SOMETIMES(true, "topic_keeper: a deletion passes a creation that fails");
@@ -355,10 +352,16 @@ Result<void> TopicKeeper::open_tail(Fiber& fiber) {
     for (TopicId at; const std::optional<Topic> next = metadata_.next_topic_in_tail(at);) {
         if (!is_synced(next->created_by)) break;
         at = next->topic_id;
-        MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, at));
-        const std::optional<Topic> topic = find_possible(metadata_, at);
-        if (!next->is_twin() && topic) sources_[at] = topic->partition_count;
+        MORTAR_TRY(open_topic(fiber, at, next->partition_count));
+        if (!next->is_twin() && metadata_.topic_with_tail(at))
+            sources_.try_emplace(at, next->partition_count);
         env_.scheduler.yield_if_due(fiber);
+    }
+    for (const auto& [mutation_id, added] : std::map(metadata_.additions_in_tail())) {
+        if (!is_synced(mutation_id)) break;
+        MORTAR_SOMETIMES(true, "topic_keeper: the tail adds partitions");
+        MORTAR_TRY(open_topic(fiber, added.topic_id, added.partition_count));
+        MORTAR_TRY(open_topic(fiber, twin_of(added.topic_id), added.partition_count));
     }
     return {};
 }
@@ -400,7 +403,9 @@ Result<void> TopicKeeper::carry_out(Fiber& fiber, const Change& change) {
     // V5: a restart finds every log that this node has written to.
     MORTAR_ASSERT(is_synced(change.mutation_id) ||
                   (change.created == TopicId(0) && !change.ledger_started));
-    if (change.created != TopicId(0)) return open_pair(fiber, change.created);
+    if (change.created != TopicId(0))
+        return open_pair(fiber, change.created, change.partition_count);
+    if (change.marks_growth) return mark_growth(fiber);
     if (change.ledger_started && ledgers_.contains(*change.ledger_started)) {
         MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, *change.ledger_started));
         return {};
@@ -408,12 +413,58 @@ Result<void> TopicKeeper::carry_out(Fiber& fiber, const Change& change) {
     return remove(fiber, change);
 }
 
-Result<void> TopicKeeper::open_pair(Fiber& fiber, TopicId topic_id) {
-    for (const TopicId id : {topic_id, twin_of(topic_id)}) {
+Result<void> TopicKeeper::open_pair(Fiber& fiber, TopicId topic_id, std::uint16_t partition_count) {
+    const std::uint16_t open_count = partitions_.partition_count(topic_id);
+    const bool grows = open_count > 0 && open_count < partition_count;
+    std::array pair{topic_id, twin_of(topic_id)};
+    // Members already own the new partitions, and may reject the first message.
+    if (grows) std::ranges::reverse(pair);
+    for (const TopicId id : pair) {
         if (metadata_.catalog().find_topic(id) == nullptr) return {};  // deleted since
-        MORTAR_TRY(open_if_possible(fiber, metadata_, partitions_, id));
+        MORTAR_TRY(open_topic(fiber, id, partition_count));
     }
+    if (grows && delivery_)
+        std::ranges::for_each(groups_of_pair(topic_id), delivery_->on_partitions_opened);
     return {};
+}
+
+// count_max: of a mutation that is synced here. The catalog and the tail may already hold later ones that are not.
+// While this waits for its turn the topic may be deleted, or cut away with the tail, and another one may have its number.
+Result<void> TopicKeeper::open_topic(Fiber& fiber, TopicId topic_id, std::uint16_t count_max) {
+    std::optional<Topic> topic = metadata_.topic_with_tail(topic_id);
+    if (!topic) return {};
+    if (count_max > topic->initial_count()) MORTAR_TRY(mark_growth(fiber));
+    topic->partition_count = std::min(topic->partition_count, count_max);
+    MORTAR_TRY(partitions_.open_topic(fiber, *topic));
+    retire_surplus(topic_id);
+    if (metadata_.topic_with_tail(topic_id)) return {};
+    MORTAR_SOMETIMES(true, "topic_keeper: a topic went while it was opened");
+    partitions_.retire_topic(topic_id);
+    return partitions_.remove_topic(fiber, topic_id);
+}
+
+// They are empty, because a partition gets records only once its creation is committed.
+void TopicKeeper::retire_surplus(TopicId topic_id) {
+    const std::uint16_t open_count = partitions_.partition_count(topic_id);
+    const std::optional<Topic> topic = metadata_.topic_with_tail(topic_id);
+    if (!topic || open_count <= topic->partition_count) return;
+    MORTAR_SOMETIMES(true, "topic_keeper: open partitions were never committed");
+    partitions_.retire_surplus(topic_id, topic->partition_count);
+}
+
+Result<void> TopicKeeper::mark_growth(Fiber& fiber) {
+    if (!is_growth_marked_) MORTAR_TRY(save_growth_marker(fiber, env_));
+    is_growth_marked_ = true;
+    return {};
+}
+
+std::vector<GroupId> TopicKeeper::groups_of_pair(TopicId topic_id) const {
+    std::vector<GroupId> groups;
+    for (auto at = groups_by_topic_.lower_bound({topic_id, GroupId(0)});
+         at != groups_by_topic_.end() && at->first <= twin_of(topic_id); ++at)
+        groups.push_back(at->second);
+    std::ranges::sort(groups);
+    return groups;
 }
 
 Result<void> TopicKeeper::remove(Fiber& fiber, const Change& change) {

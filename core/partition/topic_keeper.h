@@ -1,4 +1,4 @@
-// topic_keeper: makes what stands behind topics follow the catalog: opens partitions of a created
+// topic_keeper: makes what stands behind topics follow the catalog: opens partitions of a created or grown
 // topic, removes partitions and groups of a deleted one; the logs of the delivery ledger likewise.
 // Shape:    on_applied ends the service of what was deleted at once and queues the work on files; one
 //           fiber works it off in order. Whoever promises a client that a topic works waits for its
@@ -62,7 +62,9 @@ class TopicKeeper {
     template <class Groups>
     void set_delivery(Groups* delivery) {
         delivery_ = GroupHooks{std::bind_front(&Groups::end_group, delivery),
-                               std::bind_front(&Groups::remove_group, delivery)};
+                               std::bind_front(&Groups::remove_group, delivery),
+                               std::bind_front(&Groups::on_partitions_added, delivery),
+                               std::bind_front(&Groups::on_partitions_opened, delivery)};
     }
     // No delivery any more, once run does not use it. Not ended by a cancel.
     void release_delivery(Fiber& fiber);
@@ -83,14 +85,18 @@ class TopicKeeper {
     struct GroupHooks {
         std::function<void(GroupId)> end_group;
         std::function<Result<void>(Fiber&, GroupId)> remove_group;
+        std::function<void(GroupId)> on_partitions_added;
+        std::function<void(GroupId)> on_partitions_opened;
     };
     struct Change {
         MutationId mutation_id{};
-        TopicId created{};  // 0 = none
-        TopicId deleted{};  // 0 = none; sources, as created
+        TopicId created{};                  // 0 = none; it may also have grown
+        std::uint16_t partition_count = 0;  // of created, as of this mutation
+        TopicId deleted{};                  // 0 = none; sources, as created
         std::vector<GroupId> deleted_groups{};
         std::optional<PartitionKey> ledger_started{};
         std::optional<PartitionKey> ledger_ended{};
+        bool marks_growth = false;
         MonoTime queued_at{};
     };
     void on_applied(const Mutation& mutation);
@@ -104,7 +110,11 @@ class TopicKeeper {
     bool waits_for_sync(const Change& change) const;
     Result<void> carry_out(Fiber& fiber, const Change& change);
     Result<void> delete_ahead(Fiber& fiber);
-    Result<void> open_pair(Fiber& fiber, TopicId topic_id);
+    Result<void> open_pair(Fiber& fiber, TopicId topic_id, std::uint16_t partition_count);
+    Result<void> open_topic(Fiber& fiber, TopicId topic_id, std::uint16_t count_max);
+    void retire_surplus(TopicId topic_id);
+    Result<void> mark_growth(Fiber& fiber);
+    std::vector<GroupId> groups_of_pair(TopicId topic_id) const;
     Result<void> remove(Fiber& fiber, const Change& change);
     bool may_postpone_removal(const Change& change) const;
     bool is_queue_waiting(MonoTime retry_at) const;
@@ -121,8 +131,9 @@ class TopicKeeper {
     bool is_in_delivery_ = false;                // run is at work in it
     std::map<GroupId, TopicId> topic_of_group_;  // the catalog forgets groups before we hear of it
     std::set<std::pair<TopicId, GroupId>> groups_by_topic_;  // the same groups
-    std::map<TopicId, std::uint16_t> sources_;  // partition_count; opened or to be opened
-    std::set<PartitionKey> ledgers_;            // the same for the logs of the delivery ledger
+    // Opened or to be opened, each with its partition_count before the additions in the tail.
+    std::map<TopicId, std::uint16_t> sources_;
+    std::set<PartitionKey> ledgers_;  // the same for the logs of the delivery ledger
     std::deque<Change> changes_;
     MutationId done_through_;
     std::deque<TopicId> postponed_;    // deleted topics whose files are still to be removed
@@ -133,6 +144,7 @@ class TopicKeeper {
     std::optional<Error> failure_;     // of the latest attempt
     MonoTime failing_since_{};         // with failure_
     bool is_waiting_for_sync_ = false;
+    bool is_growth_marked_ = false;
     bool stopping_ = false;
     Event changed_;
 };

@@ -84,6 +84,9 @@ void LogTrimmer::on_applied(const Mutation& mutation) {
             agenda_.add(step.topic_id);
     } else if (const auto* set = std::get_if<RetentionSet>(&mutation.body)) {
         agenda_.add(set->topic_id);
+    } else if (const auto* added = std::get_if<PartitionsAdded>(&mutation.body)) {
+        agenda_.add(added->topic_id);
+        agenda_.add(added->topic_id.next());
     } else if (const auto* deleted = std::get_if<TopicDeleted>(&mutation.body)) {
         agenda_.add(deleted->topic_id);
         agenda_.add(deleted->topic_id.next());
@@ -145,8 +148,9 @@ void LogTrimmer::visit(TopicId topic_id, std::vector<Job>& jobs) {
         partition->log().limit_segments(next_segment_bytes(*topic, i, partition->log()));
         if (retention.trimmed.empty()) continue;
         MORTAR_ASSERT(retention.trimmed.size() == topic->partition_count);
-        Progress& progress =
-            progress_.try_emplace(topic_id, topic->partition_count).first->second[i];
+        std::vector<Progress>& of_topic = progress_[topic_id];
+        of_topic.resize(topic->partition_count);
+        Progress& progress = of_topic[i];
         if (has_work(*partition, retention.trimmed[i], progress))
             jobs.push_back({key, &progress, retention.policy.max_bytes > 0});
         if (progress.has_leftovers ||

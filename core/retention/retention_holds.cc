@@ -23,6 +23,8 @@ void RetentionHolds::on_reader(const Topic& topic, std::span<const ReadPosition>
         const bool follows = !readers.current.empty() && readers.period + 1 == period();
         readers = {period(), none, follows ? readers.current : none};
     }
+    readers.current.resize(topic.partition_count, ALL_RELEASED);
+    readers.previous.resize(topic.partition_count, ALL_RELEASED);
     for (const ReadPosition& position : positions) {
         const std::size_t index = position.partition.value;
         // Such a request is refused.
@@ -43,12 +45,12 @@ RetentionHolds::Groups RetentionHolds::groups_of(TopicId topic_id) const {
 
 RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
                                                 const RetentionGoal& goal) const {
-    MORTAR_ASSERT(goal.through.size() == topic.partition_count);
+    MORTAR_ASSERT(goal.through.size() <= topic.partition_count);
     const Groups groups = groups_of(topic.topic_id);
     const Groups writers =
         topic.is_twin() ? groups_of(TopicId(static_cast<std::uint16_t>(topic.topic_id.value - 1)))
                         : Groups();
-    Decision decision{Positions(goal.through.size()), {}};
+    Decision decision{Positions(topic.partition_count), {}};
     const auto blame = [&decision](const Bound& bound) {
         // A reader passes by itself, so anything else is more worth naming.
         if (decision.hold.kind != HoldKind::NONE && decision.hold.kind != HoldKind::READER) return;
@@ -144,7 +146,8 @@ RetentionHolds::Bound RetentionHolds::released_by_readers(TopicId topic_id,
     const auto found = readers_.find(topic_id);
     if (found == readers_.end() || found->second.period + 1 < period()) return {};
     const Readers& readers = found->second;
-    MORTAR_ASSERT(readers.period <= period() && partition < readers.current.size());
+    MORTAR_ASSERT(readers.period <= period());
+    if (partition >= readers.current.size()) return {};  // added since the last request
     const Sequence previous =
         readers.period == period() ? readers.previous[partition] : ALL_RELEASED;
     return {std::min(readers.current[partition], previous), HoldKind::READER};

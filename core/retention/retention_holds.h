@@ -18,7 +18,8 @@ namespace mortar {
 using Positions = std::vector<Sequence>;  // one for each partition
 
 struct RetentionGoal {
-    Positions through;  // what a limit or a purge names
+    Positions
+        through;  // what a limit or a purge names; it lacks the partitions that were added since
     bool drops_unsettled = false;
     bool when_settled = false;
 

@@ -260,13 +260,13 @@ std::optional<MutationBody> RetentionService::take_steps(std::deque<Step>& steps
 std::uint64_t RetentionService::expire(const Plan& plan) {
     const Topic* topic = topic_of(plan);
     if (topic == nullptr || is_stopped_) return 0;
-    MORTAR_ASSERT(plan.goal.through.size() == topic->partition_count);
+    MORTAR_ASSERT(plan.goal.through.size() <= topic->partition_count);
     std::uint64_t mark = 0;
     for (const GroupId group_id : metadata_.catalog().groups_of(plan.topic_id)) {
         const ConsumerGroup& group = *metadata_.catalog().find_group(group_id);
         if (!plan.goal.expires_for(group, *topic) || !store_.open_group(group).ok()) continue;
         const std::shared_ptr<GroupProgress> progress = store_.find(group_id);
-        for (std::uint16_t i = 0; i < topic->partition_count; ++i) {
+        for (std::uint16_t i = 0; i < plan.goal.through.size(); ++i) {
             mark = std::max(
                 mark, progress->partition(PartitionIndex(i)).expire_through(plan.goal.through[i]));
         }

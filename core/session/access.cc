@@ -16,6 +16,8 @@ std::string_view destructive_action(const DeclareRequest& request) {
                 return "alter topic";
             case wire::ManageAction::PURGE:
                 return "purge topic";
+            case wire::ManageAction::ADD_PARTITIONS:
+                return "add partitions to topic";
             case wire::ManageAction::RAISE_FORMAT:
                 return "raise the storage format";
             default:

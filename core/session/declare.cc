@@ -17,8 +17,7 @@ Result<DeclareResult> DeclareHandler::handle(Fiber& fiber, const DeclareRequest&
     // An empty catalog that is not to be believed must not answer "unknown topic".
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     if (request.manage && manager_ != nullptr)
-        return manager_->handle(fiber, request.name, TopicId(request.partition_count),
-                                *request.manage);
+        return manage(fiber, request.name, TopicId(request.partition_count), *request.manage);
     switch (request.flags & wire::DECLARE_FLAGS_DEFINED) {
         case 0:
             return create(fiber, request);
@@ -34,6 +33,22 @@ Result<DeclareResult> DeclareHandler::handle(Fiber& fiber, const DeclareRequest&
             return make_error(ErrorCode::MALFORMED_PAYLOAD,
                               "DECLARE flags: send none, LOOKUP or DELETE, these also with GROUP");
     }
+}
+
+Result<DeclareResult> DeclareHandler::manage(Fiber& fiber, const std::string& name, TopicId meant,
+                                             const wire::Manage& request) {
+    if (request.action != wire::ManageAction::ADD_PARTITIONS)
+        return manager_->handle(fiber, name, meant, request);
+    const wire::Manage describe{wire::ManageAction::DESCRIBE};
+    const TopicId topic_id = MORTAR_TRY(manager_->handle(fiber, name, meant, describe)).topic_id;
+    MORTAR_TRY(add_partitions(fiber, topic_id, request.partition_total));
+    return manager_->handle(fiber, name, topic_id, describe);
+}
+
+Result<void> DeclareHandler::add_partitions(Fiber& fiber, TopicId topic_id, std::uint16_t total) {
+    const Result<MutationId> added = metadata_.propose(fiber, PartitionsAdded{topic_id, total});
+    if (!added.ok() && !added.is(ErrorCode::ALREADY_EXISTS)) return added.error();
+    return keeper_.wait_unless_failing(fiber, metadata_.catalog().last_mutation());
 }
 
 Result<DeclareResult> DeclareHandler::create(Fiber& fiber, const DeclareRequest& request) {
@@ -80,7 +95,9 @@ Result<DeclareResult> DeclareHandler::existing(Fiber& fiber, TopicId topic_id,
     const Topic* topic = metadata_.catalog().find_topic(topic_id);
     if (topic == nullptr)
         return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted meanwhile");
-    if (wanted_count != 0 && wanted_count != topic->partition_count) {
+    // An application that declares its topic at every start must still start after partitions were added.
+    if (wanted_count != 0 &&
+        (wanted_count < topic->initial_count() || wanted_count > topic->partition_count)) {
         return make_error(
             ErrorCode::TOPIC_EXISTS_MISMATCH,
             "the topic exists with " + std::to_string(topic->partition_count) +

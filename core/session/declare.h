@@ -1,10 +1,10 @@
-// declare: handles DECLARE: create topics, look up and delete topics and groups.
+// declare: handles DECLARE: create topics, add partitions, look up and delete topics and groups.
 // Shape:    one function a flag combination; the check that decides is made again when the
 //           mutation's turn comes.
 // Errors:   MUTATION_NOT_PACKABLE, INVALID_TOPIC, QUOTA_EXCEEDED, TOPIC_EXISTS_MISMATCH, UNKNOWN_TOPIC,
 //           GROUP_EXISTS_MISMATCH, METADATA_QUARANTINED, MALFORMED_PAYLOAD (flags that say nothing
 //           together), READ_ONLY_DEGRADED (the topic is committed, but this disk cannot open it), what propose says.
-// Suspends: handle.
+// Suspends: handle, add_partitions.
 // Durable:  what it answered OK; the topic's partitions are open then.
 // Source:   contract T1-T5, E4.
 #pragma once
@@ -42,8 +42,13 @@ class DeclareHandler {
     // Without one, DECLARE_FLAG_MANAGE is ignored.
     void set_manager(ManageHandler* manager) { manager_ = manager; }
     Result<wire::DeclareResult> handle(Fiber& fiber, const DeclareRequest& request);
+    // Grows the topic and its twin, and returns once all partitions are open. OK too if it has that many, so it can be repeated.
+    // TOPIC_EXISTS_MISMATCH if it has more, INVALID_TOPIC for a twin or an internal topic, UPGRADE_REQUIRED before format 3.
+    Result<void> add_partitions(Fiber& fiber, TopicId topic_id, std::uint16_t total);
 
   private:
+    Result<wire::DeclareResult> manage(Fiber& fiber, const std::string& name, TopicId meant,
+                                       const wire::Manage& request);
     Result<wire::DeclareResult> create(Fiber& fiber, const DeclareRequest& request);
     Result<wire::DeclareResult> look_up(Fiber& fiber, const DeclareRequest& request);
     Result<wire::DeclareResult> delete_topic(Fiber& fiber, const DeclareRequest& request);

@@ -116,9 +116,11 @@ Result<Declare> decode_declare(ByteSpan payload) {
             (DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE) &&
         has_tail) {
         Manage& manage = declare.manage.emplace();
-        manage.action = in.one_of("action", ManageAction::RAISE_FORMAT);
+        manage.action = in.one_of("action", ManageAction::ADD_PARTITIONS);
         manage.fields = in.u8("fields");
         manage.policy = read_policy(in);
+        if (manage.action == ManageAction::ADD_PARTITIONS)
+            manage.partition_total = in.u16("partition_total");
         // Released brokers ignore the fields of a PURGE, so a client may have sent any without bounds.
         const bool has_bounds =
             manage.fields == PURGE_BOUNDED &&
@@ -396,15 +398,18 @@ void encode(ByteVector& out, const Declare& declare) {
     const std::size_t bound_count = declare.manage ? declare.manage->through.size() : 0;
     const std::size_t bounds_bytes =
         bound_count == 0 ? 0 : sizeof(std::uint16_t) + bound_count * sizeof(std::uint64_t);
+    const bool has_total = declare.manage && declare.manage->action == ManageAction::ADD_PARTITIONS;
     FrameWriter to(out, Op::DECLARE,
                    DECLARE_FIXED_BYTES + declare.topic.size() +
-                       (declare.manage ? MANAGE_BYTES : 0) + bounds_bytes);
+                       (declare.manage ? MANAGE_BYTES : 0) + bounds_bytes +
+                       (has_total ? sizeof(std::uint16_t) : 0));
     to.u16(length16(declare.topic.size(), NAME_LEN_MAX)).text(declare.topic);
     to.u16(declare.partition_count).u16(declare.flags);
     if (declare.manage) {
         to.code(declare.manage->action)
             .u8(bound_count > 0 ? PURGE_BOUNDED : declare.manage->fields);
         write_policy(to, declare.manage->policy);
+        if (has_total) to.u16(declare.manage->partition_total);
         if (bound_count > 0) to.u16(length16(bound_count, UINT16_MAX));
         for (const Sequence sequence : declare.manage->through)
             to.id(sequence);

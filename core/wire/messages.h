@@ -171,7 +171,13 @@ struct Connect {
     std::string_view client_name = {};  // not sent in version 1
 };
 
-enum class ManageAction : std::uint8_t { DESCRIBE = 0, ALTER = 1, PURGE = 2, RAISE_FORMAT = 3 };
+enum class ManageAction : std::uint8_t {
+    DESCRIBE = 0,
+    ALTER = 1,
+    PURGE = 2,
+    RAISE_FORMAT = 3,
+    ADD_PARTITIONS = 4
+};
 // Which fields of the policy ALTER sets.
 inline constexpr std::uint8_t ALTER_MAX_AGE = 1 << 0;
 inline constexpr std::uint8_t ALTER_MAX_BYTES = 1 << 1;
@@ -185,6 +191,7 @@ struct Manage {
     RetentionPolicy policy = {};  // PURGE reads drops_unsettled
     // The last sequence that a PURGE may remove, for each partition, so that sending it again spares later messages.
     std::vector<Sequence> through = {};
+    std::uint16_t partition_total = 0;  // for ADD_PARTITIONS
 };
 struct ManageResult {
     std::uint16_t format = 0;

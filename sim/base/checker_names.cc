@@ -70,6 +70,8 @@ const std::vector<CheckerInfo>& checker_list() {
         {45, "short-turns", "no fiber of a broker computes for more than 100 ms without a break"},
         {50, "retention-acts", "what a policy or a purge names is removed, from every disk"},
         {51, "durable-admin", "an administrative OK follows its effect, durable on a majority"},
+        {52, "added-partitions",
+         "added partitions last, and each group receives them from their start"},
         {60, "true-health", "while all brokers report healthy, each could vote as intact"},
         {61, "lasting-faults",
          "failover, handover and freeing a disk happen in time, while the fault lasts"},

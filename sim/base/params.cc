@@ -154,6 +154,8 @@ std::vector<Row> load_rows() {
          always(0), sometimes(14)},
         {LOAD, "tokens", "", "1 = named tokens are created, misused and revoked; needs format 2", 0,
          1, one_of({0, 0, 1})},
+        {LOAD, "growth", "", "1 = partitions are added to a topic in use; needs format 3", 0, 1,
+         one_of({0, 0, 0, 0, 0, 1})},
         {LOAD, "backups", "", "1 = backups are taken while the faults last", 0, 1,
          one_of({0, 0, 1})},
         {LOAD, "idle_topics", "", "further topics, each with a group and a message", 0, 30000,

@@ -375,6 +375,10 @@ const std::vector<RareEvent>& rare_events() {
          "no fault has added or lost one"},
         {NONE, "closing: a handler is running", "it settles its message during or after the close"},
         {NONE, "closing: publishes are unconfirmed", "each must get one true result"},
+        {NONE, "growth: a group receives from an added partition",
+         "it existed before the partition"},
+        {NONE, "topic_keeper: the tail adds partitions", "they may hold committed records"},
+        {NONE, "topic_keeper: open partitions were never committed", "only they are closed"},
         {NONE, "standby: a group has more than ten members", "most of them own no partition"},
 
         // Moments for an ambush, while the response is on its way.

@@ -185,7 +185,7 @@ class AdminDurable final : public Checker {
         MORTAR_SOMETIMES(manage.action == wire::ManageAction::PURGE, "admin: a purge gets its OK");
         MORTAR_SOMETIMES(manage.action == wire::ManageAction::ALTER, "admin: a policy gets its OK");
         const auto alter = open_alters_[request.name].extract(id);
-        bool is_applied = true;
+        bool is_applied = topic == nullptr || topic->partition_count >= manage.partition_total;
         if (!alter.empty() && alter.mapped() && topic != nullptr) {
             RetentionPolicy policy = *alter.mapped();
             const auto sets = [&manage](std::uint8_t field) {

@@ -20,6 +20,7 @@ GroupModel::GroupModel(Context& context, GroupHistory& history, const Joins& joi
 
 void GroupModel::restore(const Progress& progress) {
     partitions_.emplace_back(context_, history_, partitions_.size(), progress);
+    was_complete_ = false;
 }
 
 bool GroupModel::is_full() const {

@@ -57,7 +57,7 @@ struct GroupHistory {
     std::string name;
     std::uint64_t topic = 0;
     std::vector<std::uint64_t> start_after;
-    std::vector<PartitionHistory> partitions;
+    std::deque<PartitionHistory> partitions;
 };
 
 struct History {

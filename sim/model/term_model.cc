@@ -15,16 +15,18 @@ constexpr Time PROPOSAL_RETRY = SECOND;
 void TermModel::on_group_opened(const GroupHistory& identity, std::uint64_t previous_member_count) {
     const auto [entry, is_new] = history_.groups.try_emplace(identity.id, identity);
     GroupHistory& group = entry->second;
-    if (is_new) {
-        for (const std::uint64_t start_after : group.start_after) {
-            const auto journal = std::make_shared<Journal>();
-            journal->committed.next_first = start_after + 1;
-            group.partitions.emplace_back().journal = journal;
-        }
-        check_start(group);
+    // Added partitions start at their beginning. A deposed leader may not know of them.
+    std::vector<std::uint64_t> start_after = identity.start_after;
+    start_after.resize(std::max(start_after.size(), group.start_after.size()));
+    group.start_after.resize(start_after.size());
+    while (group.partitions.size() < group.start_after.size()) {
+        const auto journal = std::make_shared<Journal>();
+        journal->committed.next_first = group.start_after[group.partitions.size()] + 1;
+        group.partitions.emplace_back().journal = journal;
     }
+    if (is_new) check_start(group);
     context_.expect(group.name == identity.name && group.topic == identity.topic &&
-                        group.start_after == identity.start_after,
+                        group.start_after == start_after,
                     "G2: a group keeps its topic and its start", {identity.name},
                     "group {} has changed", identity.id);
     groups_.try_emplace(identity.id, context_, group, joins_[group.name],

@@ -34,6 +34,7 @@ RunOptions scenario(std::uint64_t format) {
                     {"raw_consumers", 0},
                     {"jobs", 0},
                     {"queries", 0},
+                    {"growth", 0},
                     {"deadlines", 0},
                     {"tokens", 0},
                     {"backups", 0},

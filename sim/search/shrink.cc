@@ -45,6 +45,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"members", {1, 2}},
         {"acceptance", {0}},
         {"drill", {0}},
+        {"growth", {0}},
         {"tokens", {0}},
         {"backups", {0}},
         {"retention_rounds", {0}},

@@ -15,6 +15,7 @@ std::unique_ptr<Episode> make_health_episode(RunState& state);
 std::unique_ptr<Episode> make_poison_episode(RunState& state);
 std::unique_ptr<Episode> make_close_episode(RunState& state);
 std::unique_ptr<Episode> make_standby_episode(RunState& state);
+std::unique_ptr<Episode> make_growth_episode(RunState& state);
 std::unique_ptr<Episode> make_rights_episode(RunState& state);
 std::unique_ptr<Episode> make_retention_episode(RunState& state);
 std::unique_ptr<Episode> make_backup_episode(RunState& state);

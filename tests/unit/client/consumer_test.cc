@@ -450,7 +450,7 @@ TEST(Contract, G5_a_notice_that_means_nothing_here_is_answered) {
         for (const auto& [kind, partition, member_id, result] :
              {std::tuple{wire::NoticeKind::REVOKE, 1, 0, wire::ControlResult::STALE},
               std::tuple{wire::NoticeKind::REVOKE, 5, 1, wire::ControlResult::STALE},
-              std::tuple{wire::NoticeKind::ASSIGN, 5, 1, wire::ControlResult::ERROR}}) {
+              std::tuple{wire::NoticeKind::ASSIGN, 0xFFFF, 1, wire::ControlResult::ERROR}}) {
             world.broker.control_acks.clear();
             wire::Notice notice;
             notice.kind = kind;

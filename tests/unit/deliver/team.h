@@ -46,6 +46,13 @@ class Member {
         if (assigns) owned[notice.partition] = notice.ownership_epoch;
         if (!assigns) owned.erase(notice.partition);
     }
+    void refuse(const wire::Notice& notice) {
+        wire::ControlAck refusal = Client::control_ack(notice);
+        const bool assigns = notice.kind == wire::NoticeKind::ASSIGN;
+        refusal.result = assigns ? wire::ControlResult::ERROR : wire::ControlResult::STALE;
+        link.control_ack(refusal);
+        asked_.push_back(wire::Op::CONTROL_ACK);
+    }
     void confirm_all() {
         for (const wire::Notice& notice : std::exchange(unconfirmed, {}))
             confirm(notice);
@@ -83,6 +90,7 @@ class Member {
 
     Link& link;
     bool confirms = true;
+    std::uint16_t known_count = PARTITION_COUNT_MAX;  // it refuses further partitions
     bool acks = true;
     bool pulls = true;
     std::optional<wire::SubResult> me;
@@ -125,6 +133,7 @@ class Member {
             EXPECT_EQ(notice.ownership_epoch, last->second.ownership_epoch);
         }
         told_[notice.partition] = notice;
+        if (confirms && notice.partition.value >= known_count) return refuse(notice);
         if (confirms) return confirm(notice);
         unconfirmed.push_back(notice);
     }

@@ -15,6 +15,8 @@ namespace mortar::log_creation_test {
 namespace {
 
 constexpr PartitionKey FIRST_TOPIC{TopicId(1), PartitionIndex(0)};
+constexpr PartitionKey ADDED{TopicId(1), PartitionIndex(1)};
+constexpr PartitionKey ADDED_DEAD_LETTERS{TopicId(2), PartitionIndex(1)};
 constexpr PartitionKey SECOND_TOPIC{TopicId(3), PartitionIndex(1)};
 constexpr PartitionKey SECOND_DEAD_LETTERS{TopicId(4), PartitionIndex(0)};
 
@@ -50,6 +52,15 @@ class LogCreation : public sim::SimFixture {
         for (const PartitionKey log : logs)
             ASSERT_TRUE(env_.disk.make_folders(fiber, partition_folder(log)).ok());
     }
+    void carry_out_all(Fiber& fiber, TopicKeeper& keeper) {
+        commit_all();
+        ASSERT_TRUE(keeper.wait_done(fiber, metadata_->catalog().last_mutation()).ok());
+    }
+    void create_in_format_3(Fiber& fiber, TopicKeeper& keeper) {
+        receive(FormatRaised{3});
+        receive(TopicCreated{"a", 1});
+        carry_out_all(fiber, keeper);
+    }
     bool is_open(PartitionKey key) { return table_.find(key) != nullptr; }
 
     sim::SimNode& node_ = world.add_node("broker");
@@ -72,6 +83,9 @@ TEST_F(LogCreation, a_committed_log_opens_only_when_its_creation_is_synced) {
         };
         check(TopicCreated{"a", 1}, FIRST_TOPIC);
         check(LedgerStarted{2}, ledger_log(2));
+        receive(FormatRaised{2});
+        receive(FormatRaised{3});
+        check(PartitionsAdded{TopicId(1), 2}, ADDED);
     });
 }
 
@@ -91,6 +105,70 @@ TEST_F(LogCreation, only_the_synced_part_of_the_tail_opens) {
         ASSERT_TRUE(keeper.wait_done(fiber, metadata_->catalog().last_mutation()).ok());
         EXPECT_TRUE(is_open(SECOND_TOPIC));
         EXPECT_TRUE(is_open(ledger_log(2)));
+    });
+}
+
+TEST_F(LogCreation, a_truncated_addition_closes_only_its_own_partitions) {
+    as_follower([&](Fiber& fiber, TopicKeeper& keeper) {
+        create_in_format_3(fiber, keeper);
+        const std::shared_ptr<PartitionLog> first = table_.find(FIRST_TOPIC)->shared_log();
+        receive(PartitionsAdded{TopicId(1), 4});
+        ASSERT_TRUE(metadata_->make_durable(fiber).ok());
+        ASSERT_TRUE(keeper.open_tail(fiber).ok());
+        EXPECT_TRUE(is_open(ADDED) && is_open(ADDED_DEAD_LETTERS));
+        ASSERT_TRUE(metadata_->cut(fiber, metadata_->commit_seq()).ok());
+        EXPECT_FALSE(is_open(ADDED) || is_open(ADDED_DEAD_LETTERS));
+
+        receive(PartitionsAdded{TopicId(1), 2});
+        carry_out_all(fiber, keeper);
+        EXPECT_EQ(table_.keys(),
+                  (std::vector<PartitionKey>{
+                      FIRST_TOPIC, ADDED, {TopicId(2), {}}, ADDED_DEAD_LETTERS, ledger_log(1)}));
+        EXPECT_EQ(table_.find(FIRST_TOPIC)->shared_log(), first);
+    });
+}
+
+TEST_F(LogCreation, a_snapshot_adds_partitions_and_keeps_the_others) {
+    as_follower([&](Fiber& fiber, TopicKeeper& keeper) {
+        create_in_format_3(fiber, keeper);
+        const std::shared_ptr<PartitionLog> first = table_.find(FIRST_TOPIC)->shared_log();
+        Catalog later = metadata_->catalog();
+        later.apply({MutationId(3), LeaderEpoch(1), 0, PartitionsAdded{TopicId(1), 2}});
+        ASSERT_TRUE(metadata_->install_snapshot(fiber, encode_metadata_snapshot(later)).ok());
+        carry_out_all(fiber, keeper);
+        EXPECT_EQ(metadata_->catalog().topics(), later.topics());
+        EXPECT_TRUE(is_open(ADDED) && is_open(ADDED_DEAD_LETTERS));
+        EXPECT_EQ(table_.find(FIRST_TOPIC)->shared_log(), first);
+    });
+}
+
+TEST_F(LogCreation, a_topic_can_be_deleted_while_its_added_partitions_open) {
+    as_follower([&](Fiber& fiber, TopicKeeper& keeper) {
+        create_in_format_3(fiber, keeper);
+        node_.disk().faults().slow_files = {"topics/1/1", "", world.now() + seconds(2)};
+        receive(PartitionsAdded{TopicId(1), 3});
+        commit_all();
+        wait(fiber, seconds(1));
+        EXPECT_TRUE(is_open(ADDED_DEAD_LETTERS) && !is_open(ADDED));
+        receive(TopicDeleted{TopicId(1)});
+        carry_out_all(fiber, keeper);
+        EXPECT_EQ(table_.keys(), std::vector{ledger_log(1)});
+        EXPECT_EQ(table_.opened_count(), 1u);
+    });
+}
+
+TEST_F(LogCreation, a_partition_whose_addition_is_lost_is_an_orphan) {
+    as_follower([&](Fiber& fiber, TopicKeeper& keeper) {
+        create_in_format_3(fiber, keeper);
+        receive(PartitionsAdded{TopicId(1), 2});
+        ASSERT_TRUE(metadata_->make_durable(fiber).ok());
+        ASSERT_TRUE(keeper.open_tail(fiber).ok());
+        make_directories(fiber, {FIRST_TOPIC, ADDED});
+        const std::vector journaled{FIRST_TOPIC, ADDED_DEAD_LETTERS};
+        EXPECT_TRUE(find_orphan_logs(fiber, env_, *metadata_, journaled).value().empty());
+        ASSERT_TRUE(metadata_->cut(fiber, metadata_->commit_seq()).ok());
+        EXPECT_EQ(find_orphan_logs(fiber, env_, *metadata_, journaled).value(),
+                  (std::set{ADDED, ADDED_DEAD_LETTERS}));
     });
 }
 

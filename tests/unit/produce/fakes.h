@@ -268,6 +268,9 @@ class FakeMetadata : public MetadataLog {
     }
     const Catalog& catalog() const override { return state; }
     std::vector<Topic> topics_in_tail() const override { return {}; }
+    const std::map<MutationId, PartitionsAdded>& additions_in_tail() const override {
+        return no_additions_;
+    }
     LedgerGenerations ledger_with_tail() const override { return state.ledger(); }
     std::optional<Topic> next_topic_in_tail(TopicId) const override { return {}; }
     std::vector<std::uint64_t> unsynced_ledgers() const override { return {}; }
@@ -310,6 +313,7 @@ class FakeMetadata : public MetadataLog {
 
   private:
     std::function<void(const Mutation&)> on_applied_;
+    std::map<MutationId, PartitionsAdded> no_additions_;
 };
 
 class NullLog : public Log {

@@ -60,6 +60,8 @@ class FakeDelivery : public Delivery {
     }
     void stop() override {}
     void on_session_closed(Session&) override { ++closed_count; }
+    void on_partitions_added(GroupId) override {}
+    void on_partitions_opened(GroupId) override {}
     void end_group(GroupId group_id) override {
         calls.push_back("end group " + std::to_string(group_id.value));
     }

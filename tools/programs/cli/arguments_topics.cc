@@ -60,15 +60,21 @@ void add_topics_create(cmdline::App& topics, Invocation& invocation) {
 }
 
 void add_topics_alter(cmdline::App& topics, Invocation& invocation) {
-    cmdline::App& command = *topics.add_subcommand("alter", "change a topic's retention");
+    cmdline::App& command =
+        *topics.add_subcommand("alter", "change a topic's retention, or add partitions");
     TopicsAlter& alter = bind_command(command, invocation, Access::DESTRUCTIVE, topics_alter);
     command.add_option("TOPIC", alter.name, "topic to change")->required();
+    command
+        .add_option("-p,--partitions", alter.partition_count,
+                    "add partitions until there are this many; they cannot be removed")
+        ->range(1, 1024);
     add_retention_options(command, alter.retention);
     set_examples(
         command,
         "  mortarmq topics alter orders --max-age 7d --max-size 10GiB\n"
         "  mortarmq topics alter orders --max-age none --when-settled\n"
         "  mortarmq topics alter orders.dlq --max-age 30d\n"
+        "  mortarmq topics alter orders --partitions 8\n"
         "\nOptions that are not given keep their value. Columns: result (altered), retention.\n");
 }
 

@@ -114,6 +114,7 @@ int topics_create(Fiber& fiber, Session& session, const TopicsCreate& arguments)
 
 struct TopicsAlter {
     std::string name;
+    std::uint16_t partition_count = 0;  // 0: unchanged
     RetentionOptions retention;
 };
 int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments);

@@ -1,4 +1,4 @@
-// The commands that remove messages from a topic: `topics alter` and `topics purge`.
+// The commands that change an existing topic: `topics alter` and `topics purge`.
 #include <fmt/format.h>
 
 #include <cstdio>
@@ -77,9 +77,10 @@ void explain_purge(Fiber& fiber, const Session& session, const TopicsPurge& argu
 
 int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
     const RetentionOptions& given = arguments.retention;
-    if (given.fields() == 0) {
+    if (given.fields() == 0 && arguments.partition_count == 0) {
         print_stderr(
-            "mortarmq: nothing to change: give --max-age, --max-size, --[no-]when-settled "
+            "mortarmq: nothing to change: give --partitions, --max-age, --max-size, "
+            "--[no-]when-settled "
             "or --[no-]drop-unsettled\n");
         return EXIT_ARGUMENTS;
     }
@@ -92,7 +93,7 @@ int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
         const Result<wire::ManageResult> before = manage({wire::ManageAction::DESCRIBE});
         if (!before.ok()) return report(before.error());
         const RetentionPolicy wanted = given.applied_to(before->policy);
-        if (drops_without_limit(wanted)) {
+        if (given.fields() != 0 && drops_without_limit(wanted)) {
             print_stderr(
                 "mortarmq: nothing was changed: --drop-unsettled needs --max-age or "
                 "--max-size{}\n",
@@ -101,11 +102,21 @@ int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
                     : "; add --no-drop-unsettled to remove the last limit");
             return EXIT_ARGUMENTS;
         }
+        if (arguments.partition_count != 0) {
+            const Result<void> added =
+                client::add_partitions(fiber, session.env, link, arguments.name,
+                                       arguments.partition_count, session.connect_deadline());
+            if (!added.ok()) return report(added.error());
+            print_stderr(
+                "{} has {} partitions; running producers keep the count that they started with\n",
+                arguments.name, arguments.partition_count);
+        }
         const Result<wire::ManageResult> after =
-            manage({wire::ManageAction::ALTER, given.fields(), wanted});
+            given.fields() == 0 ? before
+                                : manage({wire::ManageAction::ALTER, given.fields(), wanted});
         if (!after.ok()) return report(after.error());
         print_altered(session, after->policy);
-        if (!given.max_bytes) return EXIT_DONE;
+        if (!given.max_bytes && arguments.partition_count == 0) return EXIT_DONE;
         const Result<client::TopicInfo> topic = client::lookup_topic(
             fiber, session.env, link, arguments.name, session.connect_deadline());
         if (topic.ok()) warn_of_small_limit(after->policy, topic->partition_count);

@@ -1,0 +1,131 @@
+// Adding partitions to a topic that has groups and retention state.
+#include <gtest/gtest.h>
+
+#include "tests/unit/deliver/team.h"
+
+namespace mortar::added_partitions_test {
+namespace {
+
+using testing::Member;
+using testing::TOPIC;
+
+class AddedPartitions : public ::testing::Test {
+  protected:
+    AddedPartitions() {
+        bench.propose(FormatRaised{2});
+        EXPECT_TRUE(catalog().validate(PartitionsAdded{TOPIC, 3}).is(ErrorCode::UPGRADE_REQUIRED));
+        bench.propose(FormatRaised{3});
+    }
+    const Catalog& catalog() { return bench.metadata().catalog(); }
+    void react() { team.run_for(milliseconds(100)); }
+    Member& join(std::uint16_t known_count = PARTITION_COUNT_MAX) {
+        Member& member = team.add();
+        member.known_count = known_count;
+        react();
+        return member;
+    }
+    void grow(std::uint16_t total) {
+        bench.propose(PartitionsAdded{TOPIC, total});
+        react();
+    }
+
+    testing::DeliveryBench bench{2};
+    testing::Team team{bench};
+};
+
+TEST_F(AddedPartitions, are_refused_with_the_cause) {
+    bench.propose(TopicCreated{std::string(KAFKA_OFFSETS_TOPIC), 1});
+    const auto refusal = [&](TopicId topic_id, std::uint16_t total) {
+        return catalog().validate(PartitionsAdded{topic_id, total}).error().code;
+    };
+    EXPECT_EQ(refusal(TOPIC, 1), ErrorCode::TOPIC_EXISTS_MISMATCH);
+    EXPECT_EQ(refusal(TOPIC, 2), ErrorCode::ALREADY_EXISTS);
+    EXPECT_EQ(refusal(TOPIC, 1025), ErrorCode::QUOTA_EXCEEDED);
+    EXPECT_EQ(refusal(TOPIC.next(), 3), ErrorCode::INVALID_TOPIC);
+    EXPECT_EQ(refusal(catalog().kafka_offsets_topic(), 3), ErrorCode::INVALID_TOPIC);
+    EXPECT_EQ(refusal(TopicId(9), 3), ErrorCode::UNKNOWN_TOPIC);
+    EXPECT_TRUE(catalog().validate(PartitionsAdded{TOPIC, 1024}).ok());
+}
+
+TEST_F(AddedPartitions, inherit_no_position_and_survive_a_snapshot) {
+    const auto both = [](std::uint64_t sequence) { return std::vector(2, Sequence(sequence)); };
+    bench.propose(RetentionSet{TOPIC, {.max_age_ms = 1}});
+    bench.propose(RetentionAdvanced{
+        {{TOPIC, both(2)}}, {{TOPIC, both(1)}}, {{TOPIC, 0, both(3)}, {TOPIC, 5, {}}}});
+    bench.propose(GroupCreated{"g", TOPIC.next(), both(4)});
+    grow(3);
+    grow(4);
+    ByteVector snapshot;
+    catalog().encode(snapshot);
+    const Catalog loaded = Catalog::decode(snapshot).value();
+    EXPECT_EQ(loaded.topics(), catalog().topics());
+    const Topic& topic = *loaded.find_topic(TOPIC);
+    EXPECT_EQ(topic.initial_count(), 2);
+    EXPECT_EQ(topic.retention.too_old_through(1), Sequence(3));
+    EXPECT_EQ(topic.retention.too_old_through(3), Sequence(0));
+    EXPECT_EQ(topic.retention.settled_through(3), Sequence(0));
+    EXPECT_EQ(loaded.find_group("g")->start_after.at(3), Sequence(0));
+}
+
+TEST_F(AddedPartitions, are_shared_without_a_revocation_and_keep_their_progress) {
+    const Member& first = join();
+    const Member& second = join();
+    const std::size_t notice_count = team.notice_count();
+    grow(4);
+    team.expect_settled();
+    EXPECT_EQ(team.notice_count(), notice_count + 2);
+    bench.publish_many(3, 3);
+    react();
+    EXPECT_EQ(first.got.size() + second.got.size(), 3u);
+    bench.kill();
+    EXPECT_EQ(bench.state(3).ack_floor, Sequence(3));
+}
+
+TEST_F(AddedPartitions, deliver_although_they_were_assigned_before_they_were_open) {
+    const Member& member = join();
+    bench.disk().faults().slow_files = {"topics/1/2", "", bench.now() + seconds(1)};
+    bench.run([&](Fiber& fiber) {
+        ASSERT_TRUE(bench.metadata().propose(fiber, PartitionsAdded{TOPIC, 3}).ok());
+    });
+    react();
+    ASSERT_EQ(member.owned.size(), 3u);
+    ASSERT_EQ(bench.table().partition_count(TOPIC), 2);
+    team.run_for(seconds(1));
+    bench.publish("late", 2);
+    react();
+    EXPECT_EQ(member.got.size(), 1u);
+}
+
+TEST_F(AddedPartitions, wait_for_another_member_if_one_refuses_them) {
+    const Member& old = join(2);
+    grow(6);
+    for (std::uint16_t partition = 0; partition < 6; ++partition)
+        bench.publish("m", partition);
+    const MutationId settled_at = catalog().last_mutation();
+    team.run_for(seconds(12));
+    EXPECT_EQ(catalog().last_mutation(), settled_at);
+    EXPECT_EQ(old.got.size(), 2u);
+    EXPECT_EQ(join(4).got.size(), 2u);
+    EXPECT_EQ(join().got.size(), 2u);
+    EXPECT_EQ(team.group().members.size(), 3u);
+    for (const auto& member : team.all)
+        EXPECT_TRUE(member->errors.empty());
+}
+
+TEST_F(AddedPartitions, can_be_refused_after_their_revocation_was_sent) {
+    Member& old = join(2);
+    old.confirms = false;
+    grow(4);
+    const Member& recent = join();
+    ASSERT_EQ(old.unconfirmed.size(), 4u);
+    old.confirms = true;
+    for (const wire::Notice& notice : old.unconfirmed)
+        old.refuse(notice);
+    react();
+    EXPECT_TRUE(recent.owned.contains(PartitionIndex(2)) &&
+                recent.owned.contains(PartitionIndex(3)));
+    EXPECT_TRUE(old.errors.empty());
+}
+
+}  // namespace
+}  // namespace mortar::added_partitions_test

@@ -102,6 +102,7 @@ void serve(Call& call, const OffsetFetchRequest& request);
 void serve(Call& call, const OffsetDeleteRequest& request);
 // serve_topics.cc
 void serve(Call& call, const CreateTopicsRequest& request);
+void serve(Call& call, const CreatePartitionsRequest& request);
 void serve(Call& call, const DeleteTopicsRequest& request);
 // serve_configs.cc
 void serve(Call& call, const DescribeConfigsRequest& request);

@@ -188,6 +188,16 @@ RequestBody read_delete_topics(Reader& in, Version) {
     return request;
 }
 
+RequestBody read_create_partitions(Reader& in, Version) {
+    CreatePartitionsRequest request{in.array([&in] {
+        return CreatePartitionsRequest::Topic{in.string(), in.i32(),
+                                              in.nullable_array([&in] { return in.numbers(); })};
+    })};
+    (void)in.i32();  // timeout
+    request.validate_only = in.boolean();
+    return request;
+}
+
 RequestBody read_delete_records(Reader& in, Version) {
     DeleteRecordsRequest request{read_topics(in, [&in] {
         return PartitionAt{in.i32(), in.i64()};
@@ -237,6 +247,7 @@ constexpr std::array APIS = {
     Api{ApiKey::DESCRIBE_CONFIGS, 0, 2, read_describe_configs},
     Api{ApiKey::ALTER_CONFIGS, 0, 1, read_alter_configs<false>},
     Api{ApiKey::SASL_AUTHENTICATE, 0, 1, read_sasl_authenticate},
+    Api{ApiKey::CREATE_PARTITIONS, 0, 1, read_create_partitions},
     Api{ApiKey::DELETE_GROUPS, 0, 1, read_delete_groups},
     Api{ApiKey::INCREMENTAL_ALTER_CONFIGS, 0, 0, read_alter_configs<true>},
     Api{ApiKey::OFFSET_DELETE, 0, 0, read_offset_delete},

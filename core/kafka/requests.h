@@ -144,6 +144,16 @@ struct CreateTopicsRequest {
     std::vector<Topic> topics;
     bool validate_only = false;
 };
+struct CreatePartitionsRequest {
+    struct Topic {
+        std::string_view name;
+        std::int32_t total = 0;
+        std::optional<std::vector<std::vector<std::int32_t>>>
+            assignments;  // the nodes of each new partition
+    };
+    std::vector<Topic> topics;
+    bool validate_only = false;
+};
 struct DeleteTopicsRequest {
     std::vector<std::string_view> topics;
 };
@@ -177,7 +187,7 @@ using RequestBody =
                  LeaveGroupRequest, DescribeGroupsRequest, ListGroupsRequest, DeleteGroupsRequest,
                  OffsetCommitRequest, OffsetFetchRequest, OffsetDeleteRequest, CreateTopicsRequest,
                  DeleteTopicsRequest, DeleteRecordsRequest, DescribeConfigsRequest,
-                 AlterConfigsRequest>;
+                 AlterConfigsRequest, CreatePartitionsRequest>;
 
 struct Request {
     std::int16_t version = 0;

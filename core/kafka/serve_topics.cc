@@ -1,4 +1,4 @@
-// CreateTopics and DeleteTopics. Clients send them to the controller, which is the leader.
+// CreateTopics, CreatePartitions and DeleteTopics. Clients send them to the controller, which is the leader.
 #include "core/kafka/call.h"
 #include "core/kafka/settings.h"
 
@@ -6,6 +6,7 @@ namespace mortar::kafka {
 namespace {
 
 using NewTopic = CreateTopicsRequest::Topic;
+using GrownTopic = CreatePartitionsRequest::Topic;
 
 Status check_replicas(const std::vector<std::int32_t>& nodes, const Config& config) {
     const auto is_named = [&nodes](const PeerConfig& peer) {
@@ -79,6 +80,47 @@ Result<Status> create_topic(Call& call, const NewTopic& topic, bool validate_onl
         "the topic was created, but its retention may not be set: " + set.error().to_string()};
 }
 
+// An assignment must be valid, but every node gets the new partitions.
+Status check_growth(const GrownTopic& topic, const Config& config, std::uint16_t present) {
+    if (topic.total <= present || topic.total > PARTITION_COUNT_MAX)
+        return {Code::INVALID_PARTITIONS,
+                "the topic already has " + std::to_string(present) +
+                    " partitions; the new count must be higher, and at most " +
+                    std::to_string(PARTITION_COUNT_MAX)};
+    if (!topic.assignments) return {};
+    if (std::ssize(*topic.assignments) != topic.total - present)
+        return {Code::INVALID_REPLICA_ASSIGNMENT, "each new partition needs one assignment"};
+    for (const std::vector<std::int32_t>& nodes : *topic.assignments) {
+        const auto is_named = [&nodes](const auto& peer) {
+            return std::ranges::count(nodes, peer.node_id.value) > 0;
+        };
+        if (nodes.empty() || std::ranges::count_if(config.peers, is_named) != std::ssize(nodes))
+            return {Code::INVALID_REPLICA_ASSIGNMENT,
+                    "an assignment must name nodes of this cluster, each at most once"};
+    }
+    return {};
+}
+
+Result<Status> grow_topic(Call& call, const GrownTopic& topic, bool validate_only) {
+    const std::shared_ptr<Term> term = MORTAR_TRY(call.node.terms.enter());
+    const FoundTopic found = call.find_topic(topic.name, Right::ADMINISTER);
+    if (found.code != Code::NONE) return Status{found.code};
+    if (Status status = check_growth(topic, call.node.config, found.partition_count); !status.ok())
+        return status;
+    const PartitionsAdded growth{found.topic_id, static_cast<std::uint16_t>(topic.total), true};
+    MORTAR_TRY(call.node.catalog().validate(growth));
+    if (validate_only) return Status();
+    const Result<void> added = term->serving.declare.add_partitions(
+        call.fiber, growth.topic_id, growth.partition_count, growth.scales_size_limit);
+    call.access.audit("add partitions to topic", found.native_name,
+                      added.ok() ? nullptr : &added.error());
+    // Another request has added more meanwhile.
+    if (added.is(ErrorCode::TOPIC_EXISTS_MISMATCH))
+        return Status{Code::INVALID_PARTITIONS, added.error().detail};
+    if (!added.ok()) return added.error();
+    return Status();
+}
+
 Result<Status> delete_topic(Call& call, std::string_view name) {
     const std::shared_ptr<Term> term = MORTAR_TRY(call.node.terms.enter());
     const FoundTopic found = call.find_topic(name, Right::ADMINISTER);
@@ -119,6 +161,13 @@ void serve(Call& call, const CreateTopicsRequest& request) {
     change_topics(
         call, request.topics, &NewTopic::name, call.version >= 1,
         [&](const NewTopic& topic) { return create_topic(call, topic, request.validate_only); });
+}
+
+void serve(Call& call, const CreatePartitionsRequest& request) {
+    call.out.throttle_time();
+    change_topics(call, request.topics, &GrownTopic::name, true, [&](const GrownTopic& topic) {
+        return grow_topic(call, topic, request.validate_only);
+    });
 }
 
 void serve(Call& call, const DeleteTopicsRequest& request) {

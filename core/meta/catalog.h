@@ -184,6 +184,8 @@ struct BackupEnded {
 struct PartitionsAdded {
     TopicId topic_id;
     std::uint16_t partition_count = 0;  // the new total
+    // The topic's max_bytes grows in proportion, because Kafka's limit is one for each partition.
+    bool scales_size_limit = false;
     bool operator==(const PartitionsAdded&) const = default;
 };
 using MutationBody =

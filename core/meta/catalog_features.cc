@@ -139,6 +139,13 @@ void Topic::grow(std::uint16_t total) {
 }
 
 void Catalog::take(const Mutation&, const PartitionsAdded& body) {
+    Topic& source = topics_.at(body.topic_id);
+    if (std::uint64_t& limit = source.retention.policy.max_bytes;
+        body.scales_size_limit && limit > 0) {
+        const std::uint64_t share = (limit - 1) / source.partition_count + 1;
+        limit =
+            std::min<std::uint64_t>(share, INT64_MAX / body.partition_count) * body.partition_count;
+    }
     for (const TopicId grown_id : {body.topic_id, body.topic_id.next()}) {
         topics_.at(grown_id).grow(body.partition_count);
         for (const GroupId group_id : groups_of(grown_id)) {

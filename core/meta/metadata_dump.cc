@@ -53,7 +53,8 @@ struct Describe {
     }
     std::string operator()(const PartitionsAdded& body) const {
         return "topic_id=" + std::to_string(body.topic_id.value) +
-               " partition_count=" + std::to_string(body.partition_count);
+               " partition_count=" + std::to_string(body.partition_count) +
+               (body.scales_size_limit ? " scales_size_limit" : "");
     }
     std::string operator()(const TopicDeleted& body) const {
         return "topic_id=" + std::to_string(body.topic_id.value);

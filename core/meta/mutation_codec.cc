@@ -116,6 +116,7 @@ void put(ByteWriter& writer, const BackupEnded& body) {
 void put(ByteWriter& writer, const PartitionsAdded& body) {
     writer.id(body.topic_id);
     writer.u16(body.partition_count);
+    writer.u8(body.scales_size_limit ? 1 : 0);
 }
 
 void take_body(ByteReader& reader, TopicCreated& body) {
@@ -208,6 +209,7 @@ void take_body(ByteReader& reader, BackupEnded& body) {
 void take_body(ByteReader& reader, PartitionsAdded& body) {
     body.topic_id = reader.id<TopicId>();
     body.partition_count = reader.u16();
+    body.scales_size_limit = reader.u8() != 0;
 }
 
 template <class Body>
@@ -262,7 +264,7 @@ struct PayloadSize {
     std::size_t operator()(const TokenRevoked&) const { return 8; }
     std::size_t operator()(const BackupStarted&) const { return 8; }
     std::size_t operator()(const BackupEnded&) const { return 8; }
-    std::size_t operator()(const PartitionsAdded&) const { return 4; }
+    std::size_t operator()(const PartitionsAdded&) const { return 5; }
 };
 
 }  // namespace

@@ -45,8 +45,10 @@ Result<DeclareResult> DeclareHandler::manage(Fiber& fiber, const std::string& na
     return manager_->handle(fiber, name, topic_id, describe);
 }
 
-Result<void> DeclareHandler::add_partitions(Fiber& fiber, TopicId topic_id, std::uint16_t total) {
-    const Result<MutationId> added = metadata_.propose(fiber, PartitionsAdded{topic_id, total});
+Result<void> DeclareHandler::add_partitions(Fiber& fiber, TopicId topic_id, std::uint16_t total,
+                                            bool scales_size_limit) {
+    const Result<MutationId> added =
+        metadata_.propose(fiber, PartitionsAdded{topic_id, total, scales_size_limit});
     if (!added.ok() && !added.is(ErrorCode::ALREADY_EXISTS)) return added.error();
     return keeper_.wait_unless_failing(fiber, metadata_.catalog().last_mutation());
 }

@@ -44,7 +44,8 @@ class DeclareHandler {
     Result<wire::DeclareResult> handle(Fiber& fiber, const DeclareRequest& request);
     // Grows the topic and its twin, and returns once all partitions are open. OK too if it has that many, so it can be repeated.
     // TOPIC_EXISTS_MISMATCH if it has more, INVALID_TOPIC for a twin or an internal topic, UPGRADE_REQUIRED before format 3.
-    Result<void> add_partitions(Fiber& fiber, TopicId topic_id, std::uint16_t total);
+    Result<void> add_partitions(Fiber& fiber, TopicId topic_id, std::uint16_t total,
+                                bool scales_size_limit = false);
 
   private:
     Result<wire::DeclareResult> manage(Fiber& fiber, const std::string& name, TopicId meant,

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""`topics alter --partitions` on real brokers. usage: add_partitions_test.py BIN [TEST...]"""
+"""`topics alter --partitions` and Kafka's CreatePartitions on real brokers. usage: add_partitions_test.py BIN [TEST...]"""
 
+import socket
+import struct
 import subprocess
 import sys
 import unittest
@@ -8,6 +10,26 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "lib"))
 from cluster_case import ClusterCase
+from local_broker import free_ports
+from local_cluster import ROOT_TOKEN
+
+
+def create_partitions(port, total, name=b"t", assignments=None, validate_only=False, version=1, token=ROOT_TOKEN):
+    """Logs in, sends the request, and returns Kafka's error code."""
+    def ask(key, key_version, body):
+        connection.sendall(struct.pack(">ihhih", 10 + len(body), key, key_version, 0, -1) + body)
+        return stream.read(int.from_bytes(stream.read(4), "big"))[4:]
+
+    topic = struct.pack(">ih", 1, len(name)) + name
+    lists = struct.pack(">i", -1 if assignments is None else len(assignments))
+    lists += b"".join(struct.pack(f">i{len(nodes)}i", len(nodes), *nodes) for nodes in assignments or [])
+    login = f"\0token\0{token}".encode()
+    with socket.create_connection(("127.0.0.1", port), 60) as connection, connection.makefile("rb") as stream:
+        ask(17, 1, b"\0\5PLAIN")
+        ask(36, 0, struct.pack(">i", len(login)) + login)
+        response = ask(37, version, topic + struct.pack(">i", total) + lists + struct.pack(">i?", 60_000, validate_only))
+    assert response.startswith(bytes(4) + topic), response
+    return struct.unpack_from(">h", response, 4 + len(topic))[0]
 
 
 class AddPartitions(ClusterCase):
@@ -74,6 +96,24 @@ class AddPartitions(ClusterCase):
         self.grow(4, token=token, code=4, says="may not add partitions")
         self.produce("t", 6)
         self.wait_until_removed("t", 8)
+
+    def test_kafka_adds_partitions_and_keeps_the_size_limit_of_each(self):
+        unknown_topic, not_authorized, invalid_partitions, invalid_assignment = 3, 29, 37, 39
+        port, = free_ports(1)
+        self.start(1, listen_kafka=f"127.0.0.1:{port}")
+        node = int(self.cli("leader", "get").split()[0])
+        self.cli("topics", "create", "t", "--partitions", 2, "--max-size", "2MiB")
+        token = self.cli("tokens", "create", "app", "--publish", "t").split()[-1]
+        self.assertEqual(create_partitions(port, 3, token=token), not_authorized)
+        self.assertEqual(create_partitions(port, 3, b"missing"), unknown_topic)
+        for total in (-1, 1, 2, 1025, 65539):
+            self.assertEqual(create_partitions(port, total), invalid_partitions)
+        for assignments in ([], [[]], [[7]], [[node, node]], [[node], [node]]):
+            self.assertEqual(create_partitions(port, 3, assignments=assignments), invalid_assignment)
+        self.assertEqual(create_partitions(port, 9, validate_only=True), 0)
+        self.assertEqual(create_partitions(port, 3, version=0), 0)
+        self.assertEqual(create_partitions(port, 4, assignments=[[node]]), 0)
+        self.assertRegex(self.cli("topics", "list", "--wide"), "^t\t4\t.*max-size=4MiB")
 
 
 if __name__ == "__main__":

@@ -67,6 +67,14 @@ TEST_F(AddedPartitions, inherit_no_position_and_survive_a_snapshot) {
     EXPECT_EQ(loaded.find_group("g")->start_after.at(3), Sequence(0));
 }
 
+TEST_F(AddedPartitions, scale_the_size_limit_only_on_request) {
+    bench.propose(RetentionSet{TOPIC, {.max_bytes = 1000}});
+    grow(4);
+    bench.propose(PartitionsAdded{TOPIC, 6, true});
+    bench.kill();
+    EXPECT_EQ(catalog().find_topic(TOPIC)->retention.policy.max_bytes, 1500u);
+}
+
 TEST_F(AddedPartitions, are_shared_without_a_revocation_and_keep_their_progress) {
     const Member& first = join();
     const Member& second = join();

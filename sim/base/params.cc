@@ -279,7 +279,7 @@ std::vector<Row> broker_rows() {
          0, 17,
          one_of({0, 0, 0, 0, 0, 0, 17, 16, 15, 14, 14, 13, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12})},
         {OPERATOR, "regression", "",
-         "a script that leads a new cluster to a fixed bug; files in seeds/ select it", 0, 28,
+         "a script that leads a new cluster to a fixed bug; files in seeds/ select it", 0, 29,
          one_of({0})},
         {OPERATOR, "graceful_restarts", "", "orderly restarts of a broker", 0, 100,
          one_of({0, 0, 1, 3})},
@@ -309,6 +309,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 2 && !is_wide) pins.try_emplace("nodes", 1);
     if (version->second <= 3) pins.try_emplace("format", FORMAT_STAYS_1);
     if (version->second <= 6) pins.try_emplace("kafka", 0);
+    if (version->second <= 6) pins.try_emplace("growth", 0);
 }
 
 }  // namespace

@@ -37,6 +37,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     truncate_a_partly_trimmed_log,
     restart_after_many_deletions,
     vote_with_an_excluded_replica,
+    truncate_an_addition_of_partitions,
 };
 
 }  // namespace

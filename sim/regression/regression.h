@@ -28,6 +28,7 @@ Result<void> lose_power_after_a_file_became_a_commit_marker(Site& site);
 
 Result<void> lose_the_founder_with_the_only_record(Site& site);
 Result<void> reuse_the_id_of_an_uncommitted_topic(Site& site);
+Result<void> truncate_an_addition_of_partitions(Site& site);
 Result<void> truncate_a_partly_trimmed_log(Site& site);
 Result<void> vote_with_an_excluded_replica(Site& site);
 Result<void> watch_an_uncommitted_expiry(Site& site);

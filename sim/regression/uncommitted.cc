@@ -94,6 +94,34 @@ Result<void> reuse_the_id_of_an_uncommitted_topic(Site& site) {
                          DrillCluster::CALL_PATIENCE, [&] { return has_synced(deposed, stored); });
 }
 
+Result<void> truncate_an_addition_of_partitions(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site));
+    BrokerNode& deposed = *started.leader;
+    const auto grow = [&cluster](std::uint16_t total, Duration within) {
+        return TestClient(cluster).run([=](Fiber& fiber, const client::QueryContext& context) {
+            return client::add_partitions(fiber, context.env, context.link, SCRIPT_TOPIC, total,
+                                          context.env.clock.now() + within);
+        });
+    };
+    const std::vector<PathFaultId> cuts = cluster.isolate(deposed);
+    MORTAR_TRY(cluster.expect(!grow(4, LEASE / 4).ok(), "a leader adds no partition alone"));
+    // A start opens uncommitted partitions too.
+    cluster.restart(deposed);
+    MORTAR_TRY(cluster.await_leader(ELECTED_WITHIN));
+    MORTAR_TRY(grow(2, ELECTED_WITHIN));
+    const DrillCluster::Stored stored = MORTAR_TRY(
+        cluster.publish_first_of(ProducerId(1), sibling(started.log, 1), ELECTED_WITHIN));
+    cluster.heal(cuts);
+    MORTAR_TRY(cluster.await("the preferred node leads again", seconds(60),
+                             [&] { return cluster.leader() == &deposed; }));
+    MORTAR_TRY(cluster.expect(has_synced(deposed, stored) && site.holds_acknowledged(deposed),
+                              "a node keeps the partitions that were committed"));
+    return cluster.expect(
+        TestClient(cluster).publish(sibling(started.log, 2)).is(ErrorCode::UNKNOWN_PARTITION),
+        "a partition that was never committed takes no message");
+}
+
 Result<void> truncate_a_partly_trimmed_log(Site& site) {
     DrillCluster& cluster = site.cluster();
     const StartedCluster started = MORTAR_TRY(start_for_script(site, [](BrokerOptions& options) {

@@ -91,13 +91,16 @@ TEST_F(AddedPartitions, are_shared_without_a_revocation_and_keep_their_progress)
 
 TEST_F(AddedPartitions, deliver_although_they_were_assigned_before_they_were_open) {
     const Member& member = join();
-    bench.disk().faults().slow_files = {"topics/1/2", "", bench.now() + seconds(1)};
+    bench.disk().faults().fails = [](const sim::DiskOperation& operation) {
+        return operation.path.starts_with("topics/1/2");
+    };
     bench.run([&](Fiber& fiber) {
         ASSERT_TRUE(bench.metadata().propose(fiber, PartitionsAdded{TOPIC, 3}).ok());
     });
     react();
     ASSERT_EQ(member.owned.size(), 3u);
     ASSERT_EQ(bench.table().partition_count(TOPIC), 2);
+    bench.disk().faults().fails = nullptr;
     team.run_for(seconds(1));
     bench.publish("late", 2);
     react();

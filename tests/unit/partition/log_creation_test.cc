@@ -145,11 +145,11 @@ TEST_F(LogCreation, a_snapshot_adds_partitions_and_keeps_the_others) {
 TEST_F(LogCreation, a_topic_can_be_deleted_while_its_added_partitions_open) {
     as_follower([&](Fiber& fiber, TopicKeeper& keeper) {
         create_in_format_3(fiber, keeper);
-        node_.disk().faults().slow_files = {"topics/1/1", "", world.now() + seconds(2)};
-        receive(PartitionsAdded{TopicId(1), 3});
+        receive(PartitionsAdded{TopicId(1), 64});
         commit_all();
-        wait(fiber, seconds(1));
-        EXPECT_TRUE(is_open(ADDED_DEAD_LETTERS) && !is_open(ADDED));
+        while (!is_open(ADDED_DEAD_LETTERS))
+            wait(fiber, microseconds(1));
+        EXPECT_FALSE(is_open(ADDED));
         receive(TopicDeleted{TopicId(1)});
         carry_out_all(fiber, keeper);
         EXPECT_EQ(table_.keys(), std::vector{ledger_log(1)});

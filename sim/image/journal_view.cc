@@ -13,6 +13,7 @@ namespace {
 constexpr const char* MANIFEST_PATH = "journal/manifest";
 constexpr std::uint64_t JOURNAL_VERSION_AT = 8;
 constexpr std::uint64_t JOURNAL_HEAD_SIZE = 33;
+constexpr std::uint64_t JOURNAL_BLOCK_SIZE = 4096;
 constexpr std::uint64_t ROUND_HEAD_SIZE = 16;
 constexpr std::uint64_t MIN_GAP_AFTER_ROUND = 4;
 
@@ -42,6 +43,7 @@ void JournalView::refresh(const Image& image) {
 }
 
 void JournalView::on_corrupted() {
+    was_corrupted_ = true;
     directory_stamp_ = 0;
     for (auto& [number, file] : files_)
         file = {0, file.salt, file.previous_end, 0, 0, {}, {}, {}, true, file.alignment};
@@ -68,6 +70,18 @@ void JournalView::read_on(const Image& image, std::uint64_t number, File& file) 
     const bool is_misdirected = !head.empty() && ByteReader(head).u64() != number;
     MORTAR_SOMETIMES(is_misdirected, "observer: a journal file has another one's head");
     if (is_misdirected) head.clear();
+    // A file that is prepared for reuse can lose its new head before it has its new name. Its first round shows the salt.
+    if (was_corrupted_ && head.empty() && file.salt == 0) {
+        const std::vector<std::byte> first = image.read(path, JOURNAL_BLOCK_SIZE, ROUND_HEAD_SIZE);
+        const std::uint64_t shown = ByteReader(first).u64() - JOURNAL_BLOCK_SIZE;
+        if (!read_round(image, path, JOURNAL_BLOCK_SIZE, shown).empty()) {
+            MORTAR_SOMETIMES(true,
+                             "observer: a reused journal file lost its head before its rename");
+            file.salt = shown;
+            file.previous_end = UINT64_MAX;
+            file.alignment = JOURNAL_BLOCK_SIZE;
+        }
+    }
     ByteReader reader(head);
     (void)reader.u64();  // number
     // The broker goes on writing to a file whose head is corrupt.

@@ -52,6 +52,7 @@ class JournalView {
     std::map<std::uint64_t, File> files_;  // by number
     std::map<std::uint64_t, std::string> paths_;
     std::uint64_t directory_stamp_ = 0;
+    bool was_corrupted_ = false;
 };
 
 bool has_journal(const Image& image);

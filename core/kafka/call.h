@@ -4,6 +4,7 @@
 #pragma once
 
 #include "core/kafka/node.h"
+#include "core/kafka/producer_trail.h"
 #include "core/kafka/requests.h"
 #include "core/kafka/response_queue.h"
 #include "core/session/access.h"
@@ -35,6 +36,7 @@ struct Call {
     Node& node;
     Access& access;
     OutboxBudget& memory;
+    ProducerTrail& trail;
     std::int16_t version;
     std::string_view client_id;
     std::string_view host;

@@ -138,8 +138,9 @@ Result<void> Connection::dispatch(Fiber& fiber, const Request& request,
         return login_.on_authenticate(fiber, out, request.version, sasl->message);
     Access& access = *MORTAR_TRY(login_.access(request.client_id));
     const std::string_view host = std::string_view(peer_).substr(0, peer_.rfind(':'));
-    Call call{fiber, node_,    access, shared_.outbox_budget, request.version, request.client_id,
-              host,  response, out};
+    Call call{
+        fiber, node_,    access, shared_.outbox_budget, trail_, request.version, request.client_id,
+        host,  response, out};
     std::visit(
         [&call]<class Body>(const Body& body) {
             if constexpr (NeedsLogin<Body>) serve(call, body);

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "core/kafka/login.h"
+#include "core/kafka/producer_trail.h"
 #include "core/kafka/refusal_log.h"
 #include "core/kafka/response_queue.h"
 #include "core/session/dispatch.h"
@@ -42,6 +43,7 @@ class Connection {
     MonoTime login_deadline_;
     Outbox outbox_;
     ResponseQueue responses_;
+    ProducerTrail trail_;
     Group reading_;
     bool is_stopped_ = false;
 };

@@ -11,6 +11,25 @@ constexpr Duration MEMORY_WAIT_MAX = seconds(10);
 constexpr Duration MEMORY_POLL_INTERVAL = milliseconds(2);
 constexpr std::int16_t FIRST_PRODUCE_WITH_ZSTD = 7;
 
+struct PendingBatch {
+    std::shared_ptr<Response> response;
+    std::size_t code_at = 0;  // its offset follows
+    std::uint32_t count = 0;
+    std::shared_ptr<ProducerTrail::Place> place = nullptr;
+    ProducerTrail::Place reached = {};
+
+    void complete(const Result<PublishReceipt>& receipt) const {
+        std::byte* code = &response->tail()[code_at];
+        if (receipt.ok()) {
+            store_be(code + sizeof(Code), std::uint64_t{receipt->sequence.value - count});
+            if (place != nullptr) *place = reached;
+        } else {
+            store_be(code, static_cast<std::uint16_t>(partition_code(receipt.error())));
+        }
+        response->release();
+    }
+};
+
 class Produce {
   public:
     Produce(Call& call, const ProduceRequest& request)
@@ -46,7 +65,8 @@ class Produce {
         const PartitionKey key = topic.key(partition.index);
         Status status = check_request();
         if (status.ok()) status.code = topic.code_of(partition.index);
-        if (status.ok()) status = append(key, partition.records.value_or(ByteSpan()), code_at);
+        if (status.ok())
+            status = append(topic, key, partition.records.value_or(ByteSpan()), code_at);
         std::byte* code = &call_.response->tail()[code_at];
         if (!status.ok()) store_be(code, static_cast<std::uint16_t>(status.code));
         // That is how a producer without acknowledgements learns of a new leader.
@@ -76,7 +96,8 @@ class Produce {
     }
 
     // A batch is parsed again after a wait, so that waiting connections hold no decompressed data.
-    Status append(PartitionKey key, ByteSpan records, std::size_t code_at) {
+    Status append(const FoundTopic& topic, PartitionKey key, ByteSpan records,
+                  std::size_t code_at) {
         for (std::size_t needed_bytes = 0;;) {
             if (const Result<void> ready = wait_for_memory(needed_bytes); !ready.ok())
                 return {partition_code(ready.error()), ready.error().detail};
@@ -95,7 +116,7 @@ class Produce {
             }
             needed_bytes = stored.request().stored_bytes();
             if (!publisher().admission().has_memory_for(needed_bytes)) continue;
-            publish(stored.request(), code_at);
+            publish(topic, stored.request(), code_at);
             return {};
         }
     }
@@ -111,19 +132,21 @@ class Produce {
         }
     }
 
-    void publish(const BatchRequest& batch, std::size_t code_at) {
-        auto fill_in = [response = call_.response, code_at,
-                        count = batch.messages.size()](const Result<PublishReceipt>& receipt) {
-            std::byte* code = &response->tail()[code_at];
-            if (receipt.ok()) {
-                store_be(code + sizeof(Code), std::uint64_t{receipt->sequence.value - count});
-            } else {
-                store_be(code, static_cast<std::uint16_t>(partition_code(receipt.error())));
-            }
-            response->release();
-        };
+    void publish(const FoundTopic& topic, BatchRequest batch, std::size_t code_at) {
+        const auto count = static_cast<std::uint32_t>(batch.messages.size());
+        auto pending = std::make_unique<PendingBatch>(PendingBatch{call_.response, code_at, count});
+        if (batch.origin.producer_id != ProducerId(0)) {
+            pending->place = call_.trail.place_in(topic.native_name, batch.key.partition);
+            pending->reached = {topic.created_by, batch.origin};
+            pending->reached.next.first_number = (batch.origin.first_number + count) & INT32_MAX;
+            batch.origin.resumes = pending->place->is_resumed_by(batch.origin, topic.created_by);
+        }
         call_.response->hold();
-        publisher().publish(batch, PublishCompletion(std::move(fill_in)));
+        publisher().publish(
+            batch,
+            PublishCompletion([owned = std::move(pending)](const Result<PublishReceipt>& receipt) {
+                owned->complete(receipt);
+            }));
     }
 
     Publisher& publisher() const { return (*term_)->serving.publisher; }

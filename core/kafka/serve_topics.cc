@@ -91,12 +91,7 @@ Status check_growth(const GrownTopic& topic, const Config& config, std::uint16_t
     if (std::ssize(*topic.assignments) != topic.total - present)
         return {Code::INVALID_REPLICA_ASSIGNMENT, "each new partition needs one assignment"};
     for (const std::vector<std::int32_t>& nodes : *topic.assignments) {
-        const auto is_named = [&nodes](const auto& peer) {
-            return std::ranges::count(nodes, peer.node_id.value) > 0;
-        };
-        if (nodes.empty() || std::ranges::count_if(config.peers, is_named) != std::ssize(nodes))
-            return {Code::INVALID_REPLICA_ASSIGNMENT,
-                    "an assignment must name nodes of this cluster, each at most once"};
+        if (Status known = check_replicas(nodes, config); !known.ok()) return known;
     }
     return {};
 }

@@ -37,6 +37,8 @@ struct FixedSetting {
 constexpr std::array FIXED_SETTINGS = {FixedSetting{"cleanup.policy", "delete"},
                                        FixedSetting{"message.timestamp.type", "CreateTime"},
                                        FixedSetting{"unclean.leader.election.enable", "false"}};
+// About Kafka's default. A lower max.message.bytes is meant to refuse records, which the broker would not do.
+constexpr std::int64_t RAISED_MESSAGE_BYTES_MIN = 1'000'000;
 // A longer age would overflow the broker's clock, and counts as no limit.
 constexpr std::uint64_t RETENTION_MS_MAX = std::uint64_t{100} * 365 * 86'400'000;
 
@@ -88,7 +90,7 @@ Status check_unstored(const ConfigChange& change, const Config& config) {
     if (change.name == "min.insync.replicas")
         return parse_number(change, 1, majority_of(config), number);
     if (change.name == "max.message.bytes")
-        return parse_number(change, 0, MESSAGE_BYTES_MAX, number);
+        return parse_number(change, RAISED_MESSAGE_BYTES_MIN, MESSAGE_BYTES_MAX, number);
     const auto* fixed = std::ranges::find(FIXED_SETTINGS, change.name, &FixedSetting::name);
     if (fixed == FIXED_SETTINGS.end())
         return bad_setting(change, "is not a topic setting of MortarMQ");

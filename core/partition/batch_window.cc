@@ -27,7 +27,8 @@ BatchVerdict BatchWindows::check(const BatchOrigin& origin, std::uint32_t count)
     const auto found = by_id_.find(origin.producer_id);
     if (found == by_id_.end()) {
         // Taking a later batch first would lose the earlier one, if that was refused and is sent again.
-        const bool may_start = origin.first_number == 0 || origin.producer_id <= highest_forgotten_;
+        const bool may_start =
+            origin.first_number == 0 || origin.resumes || origin.producer_id <= highest_forgotten_;
         return may_start ? starts : BatchVerdict{Kind::OUT_OF_ORDER};
     }
     const std::vector<Batch>& batches = found->second->batches;

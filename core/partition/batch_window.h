@@ -22,6 +22,9 @@ struct BatchOrigin {
     ProducerId producer_id;  // 0: the batch is not deduplicated
     std::uint16_t generation = 0;
     std::uint32_t first_number = 0;  // below 2^31
+    bool resumes =
+        false;  // all its earlier batches were acknowledged in a topic that this one replaced
+    bool operator==(const BatchOrigin&) const = default;
 };
 
 struct BatchVerdict {

@@ -146,6 +146,16 @@ class Topics(ConfluentCase):
                          [kafka.KafkaError.UNKNOWN_TOPIC_OR_PART])
         self.assertEqual(self.cluster.cli("topics", "list"), "")
 
+    def test_an_idempotent_producer_goes_on_when_its_topic_is_created_again(self):
+        self.start(kafka_auto_create_topics=False)
+        producer = kafka.Producer(self.config({"enable_idempotence": True}))
+        for value in ("first", "second"):
+            self.cluster.create_topic("t")
+            producer.produce("t", value)
+            self.assertEqual(producer.flush(PATIENCE_S), 0)
+            self.assertEqual(self.cluster.cli("consume", "t"), value + "\n")
+            self.cluster.cli("topics", "delete", "t", "--yes")
+
     def test_common_topic_names_work(self):
         self.start(partition_default_count=1)
         for name in ("Orders_v2-eu.west", "_schemas", "orders.DLT", "orders-dlq", "0", "x" * 249):

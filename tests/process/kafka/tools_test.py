@@ -57,6 +57,20 @@ class Tools(KafkaCase):
         self.tool("topics", "--delete", "--topic", "t")
         self.wait_until(lambda: self.cluster.cli("topics", "list") == "", "the deletion")
 
+    def test_adding_partitions(self):
+        self.cluster.create_topic("t", 2)
+        self.kcat("-P", "-t", "t", "-p", 1, given="old\n")
+        member = self.background("member", "kcat", "-b", self.cluster.bootstrap, "-G", "g", "-u", "-f", "%p %o %s\n",
+                                 "-X", "auto.offset.reset=earliest", "-X", "topic.metadata.refresh.interval.ms=500", "t")
+        self.wait_until(member.lines, "the first record")
+        alter = ["topics", "--alter", "--topic", "t", "--partitions"]
+        self.tool(*alter, 4)
+        self.tool(*alter, 3, code=1, says="InvalidPartitionsException")
+        self.assertEqual(self.cluster.cli("topics", "describe", "t").count("\n"), 4)
+        self.kcat("-P", "-t", "t", "-p", 3, given="new\n")
+        self.wait_until(lambda: len(member.lines()) >= 2, "the record of the new partition")
+        self.assertEqual(member.lines(), ["1 0 old", "3 0 new"])
+
     def test_configs(self):
         self.cluster.create_topic("t")
         configs = ["configs", "--entity-type", "topics", "--entity-name", "t"]

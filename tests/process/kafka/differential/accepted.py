@@ -29,6 +29,7 @@ ACCEPTED = {
         *error(OK, "INVALID_CONFIG", "topic_creation", "cleanup.policy=compact*"),
         *error(OK, "INVALID_CONFIG", "config_changes", "*, compaction")],
     "Sizes": [
+        *error(OK, "INVALID_CONFIG", "topic_creation", "max.message.bytes=1000*"),
         *error(OK, "MESSAGE_TOO_LARGE", "produce_contents", "header of 70000 bytes", "key of 65536 bytes"),
         *response(OK, ABSENT, "produce_contents", "header of 70000 bytes, read", "key of 65536 bytes, read"),
         *error("MESSAGE_TOO_LARGE", OK, "produce_invalid", "* of 1100000 bytes"),
@@ -77,6 +78,7 @@ ACCEPTED = {
         *field("operations", 8096, OMITTED, "metadata", "operations")],
     "Leader epochs": [
         *field("leader_epoch", 0, -1, "*", "*"),
+        *field("*/leader_epoch", 0, -1, "*", "metadata"),
         *field("*/leader_epoch", 0, -1, "metadata", "*"),
         *error("UNKNOWN_LEADER_EPOCH", OK, "*", "leader epoch 5")],
     "Fetch sessions": field("session", "an id", 0, "fetch_ranges", "new session"),

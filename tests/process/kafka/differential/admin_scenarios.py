@@ -109,6 +109,31 @@ def topic_deletion(s):
     fetch(s, "created again, old partition", topic, index=1)
 
 
+def partition_creation(s):
+    topic = s.topic()
+    produce(s, "produce", topic, batch(3))
+    for version in APIS["CreatePartitions"].versions:
+        s.ask(f"version {version}", "CreatePartitions", version, topics=[{"name": topic, "count": version + 2}])
+    s.await_topic(topic, 3)
+    s.ask("metadata", "Metadata", topics=[topic])
+    for index in (0, 2, 3):
+        produce(s, f"produce to {index}", topic, batch(2), index=index)
+        fetch(s, f"fetch from {index}", topic, index=index)
+    cases = {f"count {count}": {"count": count} for count in (-1, 0, 1, 2, 5)}
+    for step, lists in (("assignment", [[1], [1]]), ("too few assignments", [[1]]), ("no assignments", []), ("no nodes", [[1], []]),
+                        ("unknown node", [[1], [7]]), ("a node twice", [[1], [1, 1]])):
+        cases[step] = {"count": 4, "assignments": [{"nodes": nodes} for nodes in lists]}
+    for number, (step, fields) in enumerate(cases.items()):
+        name = s.topic(f"t{number}", 2)
+        for suffix, validate_only in ((", validation", True), ("", False)):
+            s.ask(step + suffix, "CreatePartitions", topics=[{"name": name, **fields}], validate_only=validate_only)
+            partition_counts(s, f"{step}{suffix}, result", [name])
+    s.ask("a name twice", "CreatePartitions", topics=[{"name": topic, "count": count} for count in (5, 6)])
+    s.ask("several", "CreatePartitions", topics=[{"name": name, "count": 4} for name in (topic, s.name("missing"), "no spaces")])
+    s.ask("no topics", "CreatePartitions")
+    partition_counts(s, "at the end", [topic])
+
+
 def config_descriptions(s):
     topic = s.topic(configs={"retention.ms": "86400000", "retention.bytes": "1000000000"})
     for version in APIS["DescribeConfigs"].versions:
@@ -164,4 +189,4 @@ def config_changes(s):
         alter(step, "IncrementalAlterConfigs", settings(values, operation=operation))
 
 
-SCENARIOS = [metadata, topic_creation, topic_names, topic_deletion, config_descriptions, config_changes]
+SCENARIOS = [metadata, topic_creation, topic_names, topic_deletion, partition_creation, config_descriptions, config_changes]

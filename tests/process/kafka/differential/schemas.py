@@ -121,6 +121,10 @@ APIS = {
         36, between(0, 1),
         "data:bytes",
         "error:i16 message:str data:bytes lifetime:i64@1"),
+    "CreatePartitions": Api(
+        37, between(0, 1),
+        "topics:[name:str count:i32 assignments:[nodes:[i32]]=null] timeout:i32=10000 validate_only:bool",
+        "throttle:i32 topics:[name:str error:i16 message:str]"),
     "DeleteGroups": Api(
         42, between(0, 1),
         "groups:[str]",

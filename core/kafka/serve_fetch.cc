@@ -126,8 +126,9 @@ class Fetch {
     void read_step(Source& source, std::size_t share) {
         const std::size_t wanted =
             std::min(room_for(source), share - std::min(share, source.bytes));
+        const bool is_wasteful = dropped_bytes_ > std::max(2 * bytes_, FETCH_STEP_BYTES);
         // A small remainder is not worth another read.
-        if (bytes_ > 0 && wanted <= std::max(BATCH_HEAD_BYTES, source.bytes / 8)) {
+        if (is_wasteful || (bytes_ > 0 && wanted <= std::max(BATCH_HEAD_BYTES, source.bytes / 8))) {
             source.is_full = true;
             return;
         }
@@ -143,6 +144,8 @@ class Fetch {
         const std::uint32_t count = add_batch(source, read->records);
         source.next = source.next.plus(count);
         source.is_full = count < read->records.size();
+        // A record's size is known only once it is read, and each partition's next one may be too large.
+        if (source.is_full) dropped_bytes_ += record_bytes(read->records[count]);
         if (bytes_ == 0) {
             resume_at_ = deadline_after(env_.clock, FETCH_MEMORY_PAUSE);
         } else if (unread_count > BacklogPace::BACKLOG_COUNT_MIN) {
@@ -239,6 +242,7 @@ class Fetch {
     std::size_t bytes_max_;
     std::vector<Source> sources_;  // in the order of the request
     std::size_t bytes_ = 0;
+    std::size_t dropped_bytes_ = 0;  // of records that were read and did not fit
     std::size_t charged_bytes_ = 0;
     MonoTime resume_at_;  // the response is held back until then
     ByteVector headers_;

@@ -380,7 +380,7 @@ void Broker::build_kafka() {
     if (parts.kafka_listener != nullptr)
         address = advertised_kafka_address(
             config, bound_address(config.listen_kafka, parts.kafka_listener->port()));
-    parts.kafka_brokers = std::make_unique<kafka::Brokers>(config.node_id, address,
+    parts.kafka_brokers = std::make_unique<kafka::Brokers>(env_.log, config.node_id, address,
                                                            parts.links.get(), *parts.replica);
     if (parts.kafka_listener == nullptr) return;
     NodeStorage& storage = parts.storage;

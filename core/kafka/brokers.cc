@@ -2,9 +2,9 @@
 
 namespace mortar::kafka {
 
-Brokers::Brokers(NodeId self, std::string address, const peer::PeerRoster* roster,
+Brokers::Brokers(Log& log, NodeId self, std::string address, const peer::PeerRoster* roster,
                  peer::PeerHandler& next)
-    : address_(std::move(address)), roster_(roster), next_(next) {
+    : log_(log), address_(std::move(address)), roster_(roster), next_(next) {
     if (!address_.empty()) live_[self] = {parse_address(address_).value()};
 }
 
@@ -38,6 +38,11 @@ Result<void> Brokers::on_frame(Fiber& fiber, peer::PeerChannel& channel, peer::O
     const peer::Kafka told = MORTAR_TRY(peer::decode<peer::Kafka>(payload));
     if (!told.address.empty())
         live_[channel.peer()] = {MORTAR_TRY(parse_address(as_string_view(told.address))), &channel};
+    if (!address_.empty() && as_string_view(told.address) == address_) {
+        log_.error("kafka_address_shared", {{"node", std::to_string(channel.peer().value)},
+                                            {"addr", address_},
+                                            {"advice", "give each node its own advertise_kafka"}});
+    }
     if (!told.call.empty() && on_call_) return on_call_(channel.peer(), told.call);
     return {};
 }

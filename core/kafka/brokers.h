@@ -7,6 +7,7 @@
 #include <map>
 #include <string>
 
+#include "core/env/env.h"
 #include "core/node/config.h"
 #include "core/peer/peer_channel.h"
 
@@ -20,7 +21,7 @@ class Brokers final : public peer::PeerHandler {
     };
 
     // address: this node's; empty if it has no Kafka listener. roster: null on a single node.
-    Brokers(NodeId self, std::string address, const peer::PeerRoster* roster,
+    Brokers(Log& log, NodeId self, std::string address, const peer::PeerRoster* roster,
             peer::PeerHandler& next);
 
     const std::map<NodeId, Entry>& live() const { return live_; }
@@ -35,6 +36,7 @@ class Brokers final : public peer::PeerHandler {
                           ByteSpan payload) override;
 
   private:
+    Log& log_;
     std::string address_;
     const peer::PeerRoster* roster_;
     peer::PeerHandler& next_;

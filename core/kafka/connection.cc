@@ -85,6 +85,10 @@ Result<void> Connection::read_requests(Fiber& fiber) {
             fiber, is_known ? wire::ReadLimits{wire::MAX_FRAME_LEN, clock.recent() + IDLE_TIMEOUT}
                             : wire::ReadLimits{wire::PRE_CONNECT_FRAME_LEN_MAX, login_deadline_});
         if (frame.is(ErrorCode::TIMED_OUT) && is_known && !reader.frames().in_mid_frame()) break;
+        if (frame.is(ErrorCode::BAD_LENGTH))
+            return make_error(
+                ErrorCode::BAD_LENGTH,
+                frame.error().detail + "; or the client speaks TLS or another protocol");
         if (!frame.ok()) return frame.error();
         MORTAR_TRY(handle(fiber, {frame->payload.data() - 1, frame->payload.size() + 1}));
         reader.release();

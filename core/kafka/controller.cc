@@ -97,6 +97,11 @@ Result<Controller::Outcome> Controller::run_here(Fiber& fiber, const Order& orde
 }
 
 Result<Controller::Outcome> Controller::call(Fiber& fiber, NodeId leader, const Order& order) {
+    if (!brokers_.live().contains(leader)) {
+        return make_error(ErrorCode::QUORUM_LOST,
+                          "node " + std::to_string(leader.value) +
+                              " leads, but is not connected or has no listen_kafka");
+    }
     const std::uint64_t call_id = next_call_id_++;
     ByteVector bytes;
     Writer out(bytes);

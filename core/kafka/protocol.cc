@@ -57,7 +57,8 @@ Code coordinator_code(const Error& error) {
 }
 
 Status controller_status(const Error& error) {
-    if (says_not_leader(error.code)) return {Code::NOT_CONTROLLER, error.detail};
+    if (says_not_leader(error.code))
+        return {Code::NOT_CONTROLLER, "this node does not lead: refresh the metadata and retry"};
     switch (error.code) {
         case ErrorCode::QUOTA_EXCEEDED:
         case ErrorCode::UPGRADE_REQUIRED:

@@ -268,6 +268,9 @@ Result<Request> decode_request(ByteSpan frame) {
         return make_error(code, "API key " + std::to_string(key) + " version " +
                                     std::to_string(request.version) + " " + why);
     };
+    // A native frame begins with its op, which is never 0.
+    if (frame.front() != std::byte{0})
+        return refuse(ErrorCode::UNKNOWN_OP, "is not Kafka's: native clients use listen_client");
     const auto* api = std::ranges::find(APIS, ApiKey{key}, &Api::key);
     if (api == APIS.end()) return refuse(ErrorCode::UNKNOWN_OP, "is not supported");
     if (api->key != ApiKey::API_VERSIONS &&

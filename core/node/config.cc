@@ -267,7 +267,10 @@ void print_listen_ws(JsonWriter& writer, const Config& config) {
 
 Result<void> take_listen_kafka(Config& config, const JsonValue& value) {
     const bool is_off = value.is(Kind::STRING) && value.text == OFF;
-    config.listen_kafka = is_off ? "" : MORTAR_TRY(take_address("listen_kafka", value, false));
+    if (!is_off && (!value.is(Kind::STRING) || !parse_address(value.text).ok()))
+        return refused("listen_kafka", value, "is not an address",
+                       "\"off\" or host:port, for example \"127.0.0.1:7192\"");
+    config.listen_kafka = is_off ? "" : value.text;
     return {};
 }
 void print_listen_kafka(JsonWriter& writer, const Config& config) {

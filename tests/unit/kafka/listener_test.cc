@@ -289,6 +289,32 @@ TEST_F(KafkaListener, abandoned_groups_leave_memory_for_those_that_exist) {
     EXPECT_EQ(count_lines("kafka_groups_full"), 1U);
 }
 
+TEST_F(KafkaListener, a_fetch_stops_reading_records_that_do_not_fit) {
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber);
+        std::int32_t partition = 0;
+        for (const std::size_t bytes : {10U, 500'000U, 10U}) {
+            client.send_produce(bytes, partition++);
+            EXPECT_EQ(client.produced().first, Code::NONE);
+        }
+        pause(fiber, seconds(1));
+        client.send_fetch(0, 1, 3, 100'000);
+        const std::vector<Fetched> fetched = client.fetched();
+        EXPECT_GT(fetched.at(0).bytes, 0U);
+        EXPECT_EQ(fetched.at(1).bytes + fetched.at(2).bytes, 0U);
+    });
+}
+
+TEST_F(KafkaListener, nodes_that_advertise_the_same_address_say_so) {
+    configure = [](std::size_t, Config& config) {
+        config.listen_kafka = "0.0.0.0:7192";
+        config.advertise_kafka = "n0:7192";
+    };
+    kill(1);
+    restart(1);
+    EXPECT_TRUE(run_until([this] { return count_lines("kafka_address_shared") == 2; }, seconds(5)));
+}
+
 TEST_F(KafkaListener, a_waiting_fetch_does_not_delay_a_stop) {
     const auto script = [&](Fiber& fiber) {
         Client consumer = connect(fiber);

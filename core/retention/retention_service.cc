@@ -266,7 +266,8 @@ std::uint64_t RetentionService::expire(const Plan& plan) {
         const ConsumerGroup& group = *metadata_.catalog().find_group(group_id);
         if (!plan.goal.expires_for(group, *topic) || !store_.open_group(group).ok()) continue;
         const std::shared_ptr<GroupProgress> progress = store_.find(group_id);
-        for (std::uint16_t i = 0; i < plan.goal.through.size(); ++i) {
+        const auto count = static_cast<std::uint16_t>(plan.goal.through.size());
+        for (std::uint16_t i = 0; i < count; ++i) {
             mark = std::max(
                 mark, progress->partition(PartitionIndex(i)).expire_through(plan.goal.through[i]));
         }

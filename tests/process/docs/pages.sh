@@ -36,6 +36,8 @@ start_mosquitto || exit 3
 run 'tools/cluster up && mortarmq topics create orders && echo bad | mortarmq produce orders &&
     mortarmq consume orders --group g --count 1 --reject && cp mortar-cluster/node1/broker.json .'
 printf 'seed 7\nnemesis swarm\n' | tee a.seed >small.seed
+# The simulator that a page builds with a planted bug. Each line runs in a shell of its own.
+export sim=$build/bin/sim
 
 follow() {
     local line=$1 shard

@@ -19,7 +19,6 @@ class Server {
     // Sends the outstanding responses, and closes all connections.
     void drain(Fiber& fiber);
     void end_revoked_connections();
-    std::size_t connection_count() const { return connections_.size(); }
 
   private:
     void start(std::unique_ptr<Conn> conn);

@@ -72,7 +72,7 @@ class BatchWindows {
 
     std::list<Producer> producers_;  // front: appended longest ago
     std::unordered_map<ProducerId, std::list<Producer>::iterator> by_id_;
-    // An unknown producer with a higher id has never written here, so it must start at 0.
+    // An unknown producer with a higher id has never written here, so it must start at 0, unless it resumes.
     ProducerId highest_forgotten_;
     std::optional<Sequence> unfinished_from_;
 };

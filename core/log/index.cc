@@ -11,11 +11,20 @@ bool before(const IndexEntry& entry, Sequence sequence) {
 }
 }  // namespace
 
+std::size_t SparseIndex::position_of(Sequence sequence) {
+    if (entries_.empty() || before(entries_.back(), sequence)) return entries_.size();
+    std::size_t& at = last_position_;
+    if (at >= entries_.size() || before(entries_[at], sequence) ||
+        (at > 0 && !before(entries_[at - 1], sequence))) {
+        at = static_cast<std::size_t>(
+            std::lower_bound(entries_.begin(), entries_.end(), sequence, before) -
+            entries_.begin());
+    }
+    return at;
+}
+
 bool SparseIndex::add(const IndexEntry& entry) {
-    const bool is_newest = entries_.empty() || before(entries_.back(), entry.sequence);
-    const auto next =
-        is_newest ? entries_.end()
-                  : std::lower_bound(entries_.begin(), entries_.end(), entry.sequence, before);
+    const auto next = entries_.begin() + static_cast<std::ptrdiff_t>(position_of(entry.sequence));
     if (next != entries_.end()) {
         if (next->file_offset < entry.file_offset + INDEX_EVERY_BYTES) return false;
     }

@@ -41,7 +41,11 @@ class SparseIndex {
     static SparseIndex decode(ByteSpan bytes);
 
   private:
+    // Of the first entry that is not before sequence.
+    std::size_t position_of(Sequence sequence);
+
     std::vector<IndexEntry> entries_;
+    std::size_t last_position_ = 0;  // a reader asks for the same one for many records
 };
 
 }  // namespace mortar

@@ -13,6 +13,10 @@ namespace {
 constexpr std::size_t NAME_DIGITS = 20;
 constexpr std::string_view SEGMENT_SUFFIX = ".seg";
 constexpr std::string_view INDEX_SUFFIX = ".idx";
+// Read beyond the bytes that are asked for, for padding and the end of the last record.
+constexpr std::uint64_t READ_SLACK_BYTES = 2 * BLOCK_BYTES;
+
+using Owner = std::shared_ptr<const void>;
 
 std::string log_file_name(Sequence base_sequence, std::string_view suffix) {
     const std::string digits = std::to_string(base_sequence.value);
@@ -250,17 +254,16 @@ Result<bool> RecordScan::anything_behind(Fiber& fiber) {
     }
 }
 
-Result<ByteSpan> RecordScan::view(Fiber& fiber, std::uint64_t file_offset, std::size_t size_bytes) {
-    if (file_offset >= block_offset_ && file_offset + size_bytes <= block_offset_ + held_.size())
-        return held_.subspan(static_cast<std::size_t>(file_offset - block_offset_), size_bytes);
+Result<ByteSpan> RecordScan::read_block(Fiber& fiber, std::uint64_t file_offset,
+                                        std::size_t size_bytes) {
     // A new block: records found in the old one may still be in use. Not zeroed: a short file touches little of it.
     const std::size_t capacity = std::max(size_bytes, block_bytes_);
     std::shared_ptr<std::byte[]> block(new std::byte[capacity]);
     const std::size_t count =
         MORTAR_TRY(file_->read_at(fiber, file_offset, {block.get(), capacity}));
     bytes_read_ += count;
+    held_ = {block.get(), count};
     block_ = std::move(block);
-    held_ = {block_.get(), count};
     block_offset_ = file_offset;
     return held_.first(std::min(size_bytes, count));
 }
@@ -273,8 +276,7 @@ Result<std::optional<RecordScan::Found>> RecordScan::record_at(Fiber& fiber,
     bytes = MORTAR_TRY(view(fiber, file_offset, size_bytes));
     const Result<Record> record = parse_record(bytes);
     if (!record.ok()) return std::optional<Found>();
-    return std::optional<Found>(
-        Found{*record, file_offset, file_offset + size_bytes, bytes, block_});
+    return std::optional<Found>(Found{*record, file_offset, file_offset + size_bytes, bytes});
 }
 
 // --- files
@@ -338,12 +340,13 @@ Result<RecordBatch> Segment::read(Fiber& fiber, Sequence from, Sequence last,
                                   std::uint64_t bytes_max) {
     RecordBatch batch;
     std::size_t bytes = 0;
-    MORTAR_TRY(read_each(fiber, from, last, bytes_max, [&](const RecordScan::Found& found) {
-        if (batch.owners.empty() || batch.owners.back() != found.owner)
-            batch.owners.push_back(found.owner);
-        batch.records.push_back(found.record);
-        bytes += found.bytes.size();
-    }));
+    MORTAR_TRY(read_each(fiber, from, last, bytes_max,
+                         [&](const RecordScan::Found& found, const Owner& owner) {
+                             if (batch.owners.empty() || batch.owners.back() != owner)
+                                 batch.owners.push_back(owner);
+                             batch.records.push_back(found.record);
+                             bytes += found.bytes.size();
+                         }));
     if (bytes < SCAN_BLOCK_BYTES_MIN) own_alone(batch, bytes);
     return batch;
 }
@@ -351,9 +354,10 @@ Result<RecordBatch> Segment::read(Fiber& fiber, Sequence from, Sequence last,
 Result<RecordBytes> Segment::read_bytes(Fiber& fiber, Sequence from, Sequence last,
                                         std::uint64_t bytes_max) {
     RecordBytes bytes;
-    MORTAR_TRY(read_each(fiber, from, last, bytes_max, [&bytes](const RecordScan::Found& found) {
-        bytes.add(found.record.sequence, found.bytes, found.owner);
-    }));
+    MORTAR_TRY(read_each(fiber, from, last, bytes_max,
+                         [&bytes](const RecordScan::Found& found, const Owner& owner) {
+                             bytes.add(found.record.sequence, found.bytes, owner);
+                         }));
     return bytes;
 }
 
@@ -369,6 +373,8 @@ Result<void> Segment::read_each(Fiber& fiber, Sequence from, Sequence last, std:
     std::uint64_t bytes = 0;
     Sequence sequence = from;
     while (sequence <= last && (sequence == from || bytes < bytes_max)) {
+        scan.set_block_bytes(std::min(bytes_max - bytes, block_bytes_max - READ_SLACK_BYTES) +
+                             READ_SLACK_BYTES);
         const auto found = MORTAR_TRY(scan.next(fiber, sequence));
         if (!found) {
             // What was read before the bad place is good; the next read meets it first.
@@ -377,7 +383,7 @@ Result<void> Segment::read_each(Fiber& fiber, Sequence from, Sequence last, std:
         }
         note_record(found->record, found->file_offset);
         bytes += found->end_offset - found->file_offset;
-        take(*found);
+        take(*found, scan.block());
         sequence = sequence.next();
     }
     recent_[next_recent_] = {sequence, scan.place()};

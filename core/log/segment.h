@@ -72,7 +72,6 @@ class RecordScan {
         std::uint64_t file_offset = 0;
         std::uint64_t end_offset = 0;
         ByteSpan bytes;
-        std::shared_ptr<const void> owner;               // of the record's bytes
         std::optional<std::uint64_t> batch_offset = {};  // if it is the first of a batch
     };
     RecordScan(std::shared_ptr<File> file, std::uint64_t file_offset,
@@ -98,10 +97,20 @@ class RecordScan {
     std::uint64_t place() const { return place_; }
     void set_place(std::uint64_t file_offset) { place_ = file_offset; }
     std::uint64_t bytes_read() const { return bytes_read_; }
+    // It owns the bytes of the record that was found last.
+    const std::shared_ptr<const void>& block() const { return block_; }
+    // The size of further reads, unless a record needs more.
+    void set_block_bytes(std::size_t block_bytes) { block_bytes_ = block_bytes; }
 
   private:
     // Up to size_bytes at file_offset, fewer at the end of the file; lives until the next call.
-    Result<ByteSpan> view(Fiber& fiber, std::uint64_t file_offset, std::size_t size_bytes);
+    Result<ByteSpan> view(Fiber& fiber, std::uint64_t file_offset, std::size_t size_bytes) {
+        if (file_offset >= block_offset_ &&
+            file_offset + size_bytes <= block_offset_ + held_.size())
+            return held_.subspan(static_cast<std::size_t>(file_offset - block_offset_), size_bytes);
+        return read_block(fiber, file_offset, size_bytes);
+    }
+    Result<ByteSpan> read_block(Fiber& fiber, std::uint64_t file_offset, std::size_t size_bytes);
     Result<std::optional<Found>> record_at(Fiber& fiber, std::uint64_t file_offset);
     // The record after the BATCH or INNER mark at file_offset.
     Result<std::optional<Found>> record_after_mark(Fiber& fiber, std::uint64_t file_offset);
@@ -112,7 +121,7 @@ class RecordScan {
     Layout layout_;
     std::uint64_t place_;
     std::size_t block_bytes_;
-    std::shared_ptr<std::byte[]> block_;
+    std::shared_ptr<const void> block_;
     ByteSpan held_;  // what was read into block_
     std::uint64_t block_offset_ = 0;
     std::uint64_t bytes_read_ = 0;

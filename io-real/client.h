@@ -122,6 +122,7 @@ struct ClientOptions {
     std::string client_name{};
 };
 
+// Here and in the other structs, topic_id is 65535 for an id that needs more than 16 bits.
 struct TopicInfo {
     std::uint16_t topic_id = 0;
     std::uint16_t partition_count = 0;

@@ -107,7 +107,7 @@ std::optional<std::string> read_query(const HttpTarget& target, Query& query) {
             query.limit = static_cast<std::size_t>(*number);
         } else if (name == "after") {
             const auto number = parse_number_between(value, "", "");
-            if (!number.has_value() || *number > 0xFFFF) return "after is an id, 0..65535";
+            if (!number.has_value() || *number > UINT32_MAX) return "after is an id, 0..4294967295";
             query.after = *number;
         } else if (name == "topic" || name == "group" || name == "partition" || name == "node") {
             if (!query.filter.empty()) return "only one of topic, group, partition, node";
@@ -232,7 +232,7 @@ HttpAnswer answer_topics(const AdminState& state, const NodeStatus& node, const 
         return answer;
     }
     // One more than asked for tells whether there is a next page.
-    const TopicId after(static_cast<std::uint16_t>(query.after));
+    const TopicId after(static_cast<std::uint32_t>(query.after));
     std::vector<TopicStatus> topics = state.topics(after, query.limit + 1);
     const bool has_more = topics.size() > query.limit;
     if (has_more) topics.resize(query.limit);
@@ -273,7 +273,8 @@ HttpAnswer answer_groups(const AdminState& state, const NodeStatus& node, const 
         writer.end_object();
         return answer;
     }
-    const GroupId after(static_cast<std::uint16_t>(query.after));
+    const GroupId after(
+        static_cast<std::uint16_t>(std::min<std::uint64_t>(query.after, UINT16_MAX)));
     std::vector<GroupStatus> groups = state.groups(after, query.limit + 1);
     const bool has_more = groups.size() > query.limit;
     if (has_more) groups.resize(query.limit);

@@ -137,7 +137,7 @@ Result<void> Contents::add_records(ByteSpan payload) {
 
 void Contents::delete_current_topic() {
     const TopicId current = manifest_.logs[log_index_].key.topic_id;
-    const TopicId source(static_cast<std::uint16_t>((current.value - 1) | 1));
+    const TopicId source((current.value - 1) | 1);
     deleted_topics_.push_back(manifest_.catalog.find_topic(source)->name);
     change_catalog(TopicDeleted{source});
     std::size_t next_index = log_index_;

@@ -160,7 +160,7 @@ class Restore {
     Result<void> remove_topics(Fiber& fiber, const std::function<bool(TopicId)>& is_unwanted) {
         const std::vector<std::uint64_t> ids = MORTAR_TRY(stored_topics(fiber, disk_));
         for (const std::uint64_t id : ids) {
-            if (is_unwanted(TopicId(static_cast<std::uint16_t>(id))))
+            if (is_unwanted(TopicId(static_cast<std::uint32_t>(id))))
                 MORTAR_TRY(remove_tree(fiber, disk_, join_path(TOPICS, std::to_string(id))));
         }
         const Result<void> synced = disk_.sync_folder(fiber, TOPICS);

@@ -60,7 +60,18 @@ class ByteReader {
     std::uint64_t u64() { return number<std::uint64_t>(); }
     template <class Id>
     Id id() {
-        return Id(number<typename Id::rep>());
+        if constexpr (std::is_same_v<Id, TopicId>) {
+            const std::uint16_t value = u16();
+            return value == LONG_ID_MARK ? long_topic_id() : TopicId(value);
+        } else {
+            return Id(number<typename Id::rep>());
+        }
+    }
+    // It fails on a short one, so that every id has one encoding.
+    TopicId long_topic_id() {
+        const TopicId topic_id(u32());
+        if (!is_long(topic_id)) failed_ = true;
+        return topic_id;
     }
     // A view of the next count bytes; empty and failed() when there are fewer.
     ByteSpan bytes(std::size_t count) {
@@ -103,11 +114,13 @@ class ByteWriter {
     void id(StrongId<Tag, Rep> value) {
         number(value.value);
     }
+    void id(TopicId topic_id) {
+        u16(short_topic_id(topic_id));
+        if (is_long(topic_id)) u32(topic_id.value);
+    }
     void bytes(ByteSpan view) { into_.insert(into_.end(), view.begin(), view.end()); }
     void zeros(std::size_t count) { into_.resize(into_.size() + count); }
     std::size_t size() const { return into_.size(); }
-
-  private:
     template <class T>
     void number(T value) {
         const std::size_t at = into_.size();
@@ -115,6 +128,7 @@ class ByteWriter {
         store_be(into_.data() + at, value);
     }
 
+  private:
     ByteVector& into_;
 };
 

@@ -36,6 +36,8 @@ struct Features {
     bool kafka = format >= 3;
     // Partitions can be added to a topic.
     bool added_partitions = format >= 3;
+    // Topic ids go on beyond 16 bits (core/meta/topic_ids.h).
+    bool long_topic_ids = format >= 3;
 };
 
 }  // namespace mortar

@@ -23,7 +23,7 @@ struct StrongId {
 };
 
 using NodeId = StrongId<struct NodeIdTag, std::uint16_t>;
-using TopicId = StrongId<struct TopicIdTag, std::uint16_t>;
+using TopicId = StrongId<struct TopicIdTag, std::uint32_t>;
 using PartitionIndex = StrongId<struct PartitionIndexTag, std::uint16_t>;
 using Sequence = StrongId<struct SequenceTag, std::uint64_t>;
 using ProducerId = StrongId<struct ProducerIdTag, std::uint64_t>;
@@ -47,6 +47,19 @@ constexpr std::uint64_t sequence_distance(Sequence base, Sequence s) {
     return s.value - base.value;
 }
 
+// A topic id is encoded as a u16. A long one, which does not fit, is this mark and a u32.
+inline constexpr std::uint16_t LONG_ID_MARK = 0xFFFF;
+constexpr bool is_long(TopicId topic_id) {
+    return topic_id.value > UINT16_MAX;
+}
+constexpr std::uint16_t short_topic_id(TopicId topic_id) {
+    return is_long(topic_id) ? LONG_ID_MARK : static_cast<std::uint16_t>(topic_id.value);
+}
+// The bytes that follow the u16.
+constexpr std::size_t long_id_bytes(TopicId topic_id) {
+    return is_long(topic_id) ? sizeof topic_id.value : 0;
+}
+
 inline constexpr PartitionIndex ANY_PARTITION{0xFFFF};
 
 // A partition of a topic; the key of everything that exists once a partition.
@@ -67,7 +80,7 @@ struct std::hash<mortar::StrongId<Tag, Rep>> {
 template <>
 struct std::hash<mortar::PartitionKey> {
     std::size_t operator()(const mortar::PartitionKey& key) const {
-        return std::hash<std::uint32_t>()(std::uint32_t{key.topic_id.value} << 16 |
+        return std::hash<std::uint64_t>()(std::uint64_t{key.topic_id.value} << 16 |
                                           key.partition.value);
     }
 };

@@ -15,7 +15,7 @@ namespace {
 
 // Between two tries of a request that was refused on a connection that goes on.
 
-ByteVector declare_frame(std::string_view name, std::uint16_t partition_count,
+ByteVector declare_frame(std::string_view name, std::uint32_t partition_count,
                          std::uint16_t flags) {
     wire::Declare declare;
     declare.topic = name;
@@ -27,7 +27,7 @@ ByteVector declare_frame(std::string_view name, std::uint16_t partition_count,
 }
 
 Result<TopicInfo> declare(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
-                          std::uint16_t partition_count, std::uint16_t flags, MonoTime deadline) {
+                          std::uint32_t partition_count, std::uint16_t flags, MonoTime deadline) {
     MORTAR_TRY(check_name("topic", name));
     const ByteVector result = MORTAR_TRY(request_until(
         fiber, env, link, wire::Op::DECLARE,

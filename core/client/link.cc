@@ -362,6 +362,7 @@ void Link::fail_pending(const Error& why) {
 void Link::send_connect(Duration patience) {
     wire::Connect connect;
     connect.protocol_version = wire_version_;
+    if (wire_version_ > wire::WIRE_VERSION) connect.client_flags = wire::CONNECT_FLAG_LONG_IDS;
     connect.token = as_byte_span(options_.token);
     connect.client_name = options_.client_name;
     ByteVector frame;

@@ -67,9 +67,9 @@ Result<std::vector<wire::ListEntry>> list(Fiber& fiber, const QueryContext& cont
                                           wire::Subject subject) {
     std::vector<wire::ListEntry> entries;
     while (true) {
-        const wire::List request{subject, entries.empty() ? std::uint16_t{0} : entries.back().id};
+        const wire::List request{subject, entries.empty() ? 0 : entries.back().id};
         const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::LIST, request));
-        const wire::ListResult page = MORTAR_TRY(wire::decode_list_result(result));
+        const wire::ListResult page = MORTAR_TRY(wire::decode_list_result(result, subject));
         entries.insert(entries.end(), page.entries.begin(), page.entries.end());
         if (!page.has_more || page.entries.empty()) return entries;
     }

@@ -59,15 +59,14 @@ Result<Status> create_topic(Call& call, const NewTopic& topic, bool validate_onl
                         "Topic '" + std::string(topic.name) + "' already exists."};
     if (found.code == Code::NONE) return exists;
     if (found.code != Code::UNKNOWN_TOPIC_OR_PARTITION) return Status{found.code};
-    DeclareRequest declare{found.native_name};
+    std::uint16_t partition_count = 0;
     RetentionChange retention;
-    Status status = check_shape(topic, call.node.config, declare.partition_count);
+    Status status = check_shape(topic, call.node.config, partition_count);
     if (status.ok())
-        status =
-            parse_settings(topic.configs, declare.partition_count, call.node.config, retention);
+        status = parse_settings(topic.configs, partition_count, call.node.config, retention);
     if (!status.ok() || validate_only) return status;
-    if (MORTAR_TRY(term->serving.declare.handle(call.fiber, declare)).created !=
-        wire::DeclareOutcome::CREATED)
+    if (MORTAR_TRY(term->serving.declare.handle(call.fiber, {found.native_name, partition_count}))
+            .created != wire::DeclareOutcome::CREATED)
         return exists;
     if (retention.is_empty()) return status;
     term.reset();  // what follows may wait for the next one

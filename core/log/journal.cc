@@ -225,7 +225,7 @@ std::size_t Journal::take_round() {
         if (taken.bytes == 0) continue;
         if (taken.bytes < link.pending_bytes()) link.write_segment();
         link.is_in_round_ = true;
-        bytes += SECTION_HEAD_BYTES + taken.bytes;
+        bytes += section_head_bytes(taken.section.log) + taken.bytes;
         round_.push_back(std::move(taken));
     }
     return bytes;
@@ -243,9 +243,9 @@ void Journal::commit_round(Fiber& fiber) {
     queued_at_ = began_at;
     const Result<void> written = write_round(fiber, bytes, [this](std::byte* at) {
         for (const Taken& taken : round_) {
-            encode_section_head(at, taken.section, taken.bytes);
-            taken.link->copy_pending(taken.section, at + SECTION_HEAD_BYTES);
-            at += SECTION_HEAD_BYTES + taken.bytes;
+            at = encode_section_head(at, taken.section, taken.bytes);
+            taken.link->copy_pending(taken.section, at);
+            at += taken.bytes;
         }
     });
     stats_.round_syncs.add(env_.clock.now() - began_at);

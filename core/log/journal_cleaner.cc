@@ -197,7 +197,7 @@ Result<void> JournalCleaner::carry_backlog(Fiber& fiber) {
         MORTAR_ASSERT(entry.link == nullptr || entry.backlog.empty());
         for (const JournalSection& section : entry.backlog) {
             sections.push_back(section);
-            bytes += SECTION_HEAD_BYTES + section.records.size();
+            bytes += section_head_bytes(log) + section.records.size();
         }
     }
     carried_bytes_ = 0;
@@ -208,8 +208,8 @@ Result<void> JournalCleaner::carry_backlog(Fiber& fiber) {
     const std::uint64_t live_before = journal_.stats_.live_bytes;
     MORTAR_TRY(journal_.write_round(fiber, bytes, [&sections](std::byte* at) {
         for (const JournalSection& section : sections) {
-            encode_section_head(at, section, section.records.size());
-            at = std::ranges::copy(section.records, at + SECTION_HEAD_BYTES).out;
+            at = encode_section_head(at, section, section.records.size());
+            at = std::ranges::copy(section.records, at).out;
         }
     }));
     carried_bytes_ = journal_.stats_.live_bytes - live_before;

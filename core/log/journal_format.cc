@@ -24,11 +24,6 @@ void write_end(ByteWriter& writer, const LogEnd& end) {
     writer.u32(static_cast<std::uint32_t>(end.leader_epoch.value));
 }
 
-PartitionKey read_key(ByteReader& reader) {
-    const auto topic_id = reader.id<TopicId>();
-    return {topic_id, reader.id<PartitionIndex>()};
-}
-
 }  // namespace
 
 std::string journal_file_name(std::uint64_t number) {
@@ -69,19 +64,20 @@ Result<JournalHead> decode_journal_head(ByteSpan file, const std::string& path) 
     return head;
 }
 
-void encode_section_head(std::byte* at, const JournalSection& section, std::size_t records_bytes) {
+std::byte* encode_section_head(std::byte* at, const JournalSection& section,
+                               std::size_t records_bytes) {
     const auto put = [&at](auto value) {
         store_be(at, value);
         at += sizeof value;
     };
-    put(section.log.topic_id.value);
-    put(section.log.partition.value);
+    put_log_key(section.log, put);
     put(section.cut_id);
     for (const LogEnd& end : {section.previous, section.last}) {
         put(end.last.value);
         put(static_cast<std::uint32_t>(end.leader_epoch.value));
     }
     put(static_cast<std::uint32_t>(records_bytes));
+    return at;
 }
 
 void seal_round(MutableByteSpan round, std::uint64_t salt, std::uint64_t file_offset) {
@@ -104,7 +100,7 @@ std::optional<JournalRound> parse_round(ByteSpan file, std::uint64_t file_offset
     ByteReader reader(sections);
     while (reader.remaining() > 0) {
         JournalSection& section = round.sections.emplace_back();
-        section.log = read_key(reader);
+        section.log = read_log_key(reader);
         section.cut_id = reader.u64();
         section.previous = read_end(reader);
         section.last = read_end(reader);
@@ -140,8 +136,7 @@ ByteVector encode_manifest(const Manifest& manifest) {
     writer.u64(manifest.first_file);
     writer.u64(manifest.last_file);
     for (const auto& [log, progress] : manifest.logs) {
-        writer.id(log.topic_id);
-        writer.id(log.partition);
+        write_log_key(writer, log);
         writer.u64(progress.cut_id);
         write_end(writer, progress.stored);
         write_end(writer, progress.durable);
@@ -155,7 +150,8 @@ Result<Manifest> decode_manifest(ByteSpan file, const std::string& path) {
     manifest.first_file = reader.u64();
     manifest.last_file = reader.u64();
     while (reader.remaining() > 0) {
-        LogProgress& progress = manifest.logs.emplace_back(read_key(reader), LogProgress{}).second;
+        LogProgress& progress =
+            manifest.logs.emplace_back(read_log_key(reader), LogProgress{}).second;
         progress.cut_id = reader.u64();
         progress.stored = read_end(reader);
         progress.durable = read_end(reader);

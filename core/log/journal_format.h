@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/base/id_codec.h"
 #include "core/log/block_layout.h"
 #include "core/log/checked_file.h"
 #include "core/log/record_bytes.h"
@@ -23,7 +24,7 @@ inline constexpr FileKind REUSED_JOURNAL_FILE{"MMQJ", 3};
 inline constexpr FileKind MANIFEST_FILE{"MMQM"};
 inline constexpr std::uint64_t FIRST_ROUND_OFFSET = SECTOR_BYTES;  // in the sector layout
 inline constexpr std::size_t ROUND_HEAD_BYTES = 16;
-inline constexpr std::size_t SECTION_HEAD_BYTES = 40;
+inline constexpr std::size_t SECTION_HEAD_BYTES = 40;  // with a short key
 
 std::string journal_file_name(std::uint64_t number);
 std::optional<std::uint64_t> parse_journal_file_name(std::string_view name);
@@ -55,8 +56,12 @@ struct JournalSection {
     ByteSpan records;
     std::shared_ptr<const void> owner = nullptr;  // of the records
 };
-// Writes SECTION_HEAD_BYTES; the records follow them.
-void encode_section_head(std::byte* at, const JournalSection& section, std::size_t records_bytes);
+constexpr std::size_t section_head_bytes(PartitionKey log) {
+    return SECTION_HEAD_BYTES - SHORT_KEY_BYTES + log_key_bytes(log);
+}
+// Returns the end of the head, where the records belong.
+std::byte* encode_section_head(std::byte* at, const JournalSection& section,
+                               std::size_t records_bytes);
 // Fills in the first ROUND_HEAD_BYTES of a round whose sections are in place.
 void seal_round(MutableByteSpan round, std::uint64_t salt, std::uint64_t file_offset);
 

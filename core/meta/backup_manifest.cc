@@ -1,5 +1,6 @@
 #include "core/meta/backup_manifest.h"
 
+#include "core/base/id_codec.h"
 #include "core/log/checked_file.h"
 #include "core/peer/peer_messages.h"
 #include "core/replica/replicated_log.h"
@@ -30,8 +31,7 @@ ByteVector BackupManifest::encode() const {
     writer.id(leader_epoch);
     writer.u32(static_cast<std::uint32_t>(logs.size()));
     for (const Log& log : logs) {
-        writer.id(log.key.topic_id);
-        writer.id(log.key.partition);
+        write_log_key(writer, log.key);
         writer.id(log.last);
     }
     catalog.encode(body);
@@ -39,28 +39,27 @@ ByteVector BackupManifest::encode() const {
 }
 
 Result<BackupManifest> BackupManifest::decode(ByteSpan bytes) {
-    constexpr std::size_t ENTRY_BYTES = 12;
     const auto impossible = [] {
         return make_error(ErrorCode::DAMAGED, "the manifest is inconsistent");
     };
     ByteReader reader(MORTAR_TRY(decode_checked_file(BACKUP_MANIFEST, bytes, "the manifest")));
     BackupManifest manifest{reader.u64(), reader.u64(), reader.id<LeaderEpoch>()};
-    ByteReader entries(reader.bytes(reader.u32() * ENTRY_BYTES));
+    std::vector<std::pair<PartitionKey, Sequence>> entries;
+    for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
+        const PartitionKey key = read_log_key(reader);
+        entries.emplace_back(key, reader.id<Sequence>());
+    }
     manifest.catalog = MORTAR_TRY(Catalog::decode(reader.rest()));
     if (manifest.leader_epoch == LeaderEpoch(0) || manifest.leader_epoch.value > LEADER_EPOCH_MAX ||
         manifest.leader_epoch < manifest.catalog.last_leader_epoch())
         return impossible();
+    auto entry = entries.begin();
     for (Log log : logs_to_copy(manifest.catalog)) {
-        ByteReader next = entries;
-        const PartitionKey key{next.id<TopicId>(), next.id<PartitionIndex>()};
-        if (key == log.key) {
-            log.last = next.id<Sequence>();
-            entries = next;
-        }
+        if (entry != entries.end() && entry->first == log.key) log.last = (entry++)->second;
         if (log.last < log.trimmed || log.last.value == UINT64_MAX) return impossible();
         if (log.last > Sequence(0)) manifest.logs.push_back(log);
     }
-    if (!entries.finished()) return impossible();
+    if (entry != entries.end()) return impossible();
     return manifest;
 }
 

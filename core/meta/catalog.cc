@@ -84,10 +84,6 @@ void set_targets(ConsumerGroup& group, const std::vector<MemberId>& targets, Mem
     }
     if (is_changed) group.assignment_epoch = group.assignment_epoch.next();
 }
-
-TopicId source_of_pair(std::uint16_t pair) {
-    return TopicId(static_cast<std::uint16_t>(2 * pair + 1));
-}
 }  // namespace
 
 Result<void> check_topic_name(std::string_view name, bool dlq_allowed) {
@@ -144,10 +140,16 @@ Result<void> Catalog::check(const TopicCreated& body) const {
             ErrorCode::TOPIC_EXISTS_MISMATCH,
             "the topic exists with " + std::to_string(topic->partition_count) + " partitions");
     }
-    if (next_pair_ >= TOPIC_PAIR_COUNT_MAX) {
+    if (topics_.size() / 2 >= TOPIC_PAIR_COUNT_MAX)
         return make_error(ErrorCode::QUOTA_EXCEEDED,
-                          "all 32767 pairs of topic ids are used up; ids are never reused");
+                          "a cluster has at most 32767 topics at a time");
+    if (is_long(next_topic_id()) && !features().long_topic_ids) {
+        return make_error(ErrorCode::QUOTA_EXCEEDED,
+                          "all 32767 pairs of topic ids are used up; storage format 3 has more");
     }
+    if (next_pair_ >= LIFETIME_PAIR_COUNT_MAX)
+        return make_error(ErrorCode::QUOTA_EXCEEDED,
+                          "all 2 billion pairs of topic ids are used up");
     return {};
 }
 
@@ -416,13 +418,8 @@ std::vector<GroupId> Catalog::groups_of(TopicId topic_id) const {
     return groups;
 }
 
-std::optional<TopicId> Catalog::next_topic_id() const {
-    if (next_pair_ >= TOPIC_PAIR_COUNT_MAX) return std::nullopt;
-    return source_of_pair(next_pair_);
-}
-
 bool Catalog::was_given_out(TopicId topic_id) const {
-    return topic_id.value > 0 && topic_id.value <= 2 * next_pair_;
+    return is_assignable(topic_id) && topic_id < next_topic_id();
 }
 bool Catalog::was_given_out(GroupId group_id) const {
     return group_id.value > 0 && group_id.value < next_group_;
@@ -430,7 +427,7 @@ bool Catalog::was_given_out(GroupId group_id) const {
 
 // --- the whole state
 // u64 last_mutation, u64 last_leader_epoch, u16 pairs ever made, u32 next group id, u64 first and u64 last generation of the
-//   ledger;
+//   ledger; more than SHORT_PAIR_COUNT pairs, and long topic ids, are LONG_ID_MARK and a u32;
 // u32 count of source topics, ascending: u16 id, name, u16 partition_count, u64 created_by, u64 created_epoch
 //   (see HAS_ADDED_PARTITIONS);
 // u32 count of groups, ascending: u16 id, name, u16 topic_id, u32 membership_epoch, u32 assignment_epoch,
@@ -442,7 +439,12 @@ void Catalog::encode(ByteVector& into) const {
     ByteWriter writer(into);
     writer.id(last_mutation_);
     writer.id(last_leader_epoch_);
-    writer.u16(next_pair_);
+    if (next_pair_ <= SHORT_PAIR_COUNT) {
+        writer.u16(static_cast<std::uint16_t>(next_pair_));
+    } else {
+        writer.u16(LONG_ID_MARK);
+        writer.u32(next_pair_);
+    }
     writer.u32(next_group_);
     writer.u64(ledger_.first);
     writer.u64(ledger_.last);
@@ -496,10 +498,13 @@ Result<Catalog> Catalog::decode(ByteSpan state, const std::function<void()>& may
     catalog.last_mutation_ = reader.id<MutationId>();
     catalog.last_leader_epoch_ = reader.id<LeaderEpoch>();
     catalog.next_pair_ = reader.u16();
+    const bool has_long_ids = catalog.next_pair_ == LONG_ID_MARK;
+    if (has_long_ids) catalog.next_pair_ = reader.u32();
     catalog.next_group_ = reader.u32();
     catalog.ledger_.first = reader.u64();
     catalog.ledger_.last = reader.u64();
-    if (catalog.next_pair_ > TOPIC_PAIR_COUNT_MAX || catalog.next_group_ == 0 ||
+    if (has_long_ids != (catalog.next_pair_ > SHORT_PAIR_COUNT) ||
+        catalog.next_pair_ > LIFETIME_PAIR_COUNT_MAX || catalog.next_group_ == 0 ||
         catalog.next_group_ > GROUP_COUNT_MAX + 1) {
         return damaged("the state has an id counter out of range");
     }
@@ -538,7 +543,7 @@ Result<void> Catalog::decode_topic(ByteReader& reader) {
     if (reader.failed()) return damaged("the state ends within a topic");
     const bool ascending = topics_.empty() || topics_.rbegin()->first < topic.topic_id;
     const bool sound =
-        ascending && !topic.is_twin() && topic.topic_id.value < 2 * next_pair_ &&
+        ascending && !topic.is_twin() && was_given_out(topic.topic_id) &&
         (topic.name == KAFKA_OFFSETS_TOPIC || check_topic_name(topic.name, false).ok()) &&
         has_added == (topic.added_count > 0) && topic.partition_count > topic.added_count &&
         topic.partition_count <= PARTITION_COUNT_MAX && topic.created_by <= last_mutation_ &&

@@ -26,6 +26,7 @@
 #include "core/base/result.h"
 #include "core/meta/group_id_pool.h"
 #include "core/meta/token_table.h"
+#include "core/meta/topic_ids.h"
 #include "core/meta/topic_retention.h"
 
 namespace mortar {
@@ -34,7 +35,7 @@ inline constexpr std::uint16_t PARTITION_COUNT_MAX = 1024;
 inline constexpr std::size_t TOPIC_NAME_BYTES_MAX =
     251;  // its twin "<name>.dlq" is a name of at most 255
 inline constexpr std::size_t GROUP_NAME_BYTES_MAX = 255;
-inline constexpr std::size_t TOPIC_PAIR_COUNT_MAX = 32767;
+inline constexpr std::size_t TOPIC_PAIR_COUNT_MAX = 32767;  // at a time
 inline constexpr std::size_t GROUP_COUNT_MAX = 65535;
 inline constexpr std::size_t GROUP_MEMBER_COUNT_MAX = 1024;
 inline constexpr std::size_t FORMAT_1_MEMBER_COUNT_MAX = 10;
@@ -239,8 +240,8 @@ class Catalog {
     const std::map<GroupId, ConsumerGroup>& groups() const;
     // Ascending.
     std::vector<GroupId> groups_of(TopicId topic_id) const;
-    // Ids are assigned in order: this is the id of the next topic that is created, if one is left.
-    std::optional<TopicId> next_topic_id() const;
+    // Ids are assigned in order: this is the id of the next topic that is created.
+    TopicId next_topic_id() const { return source_of_pair(next_pair_); }
     // 0 until it is created.
     TopicId kafka_offsets_topic() const { return kafka_offsets_topic_; }
     const LedgerGenerations& ledger() const { return ledger_; }
@@ -330,7 +331,7 @@ class Catalog {
     std::map<GroupId, ConsumerGroup> groups_;
     std::map<std::string, GroupId, std::less<>> group_by_name_;
     std::set<std::pair<TopicId, GroupId>> groups_by_topic_;
-    std::uint16_t next_pair_ = 0;  // topic pairs ever made
+    std::uint32_t next_pair_ = 0;  // topic pairs ever made
     TopicId kafka_offsets_topic_;
     std::uint32_t next_group_ = 1;
     GroupIdPool group_ids_;

@@ -249,7 +249,7 @@ Result<void> DiskMetadataLog::close(Fiber& fiber) {
 }  // namespace
 
 std::optional<Topic> MetadataLog::topic_with_tail(TopicId topic_id) const {
-    const TopicId before(static_cast<std::uint16_t>(topic_id.value - 1));
+    const TopicId before(topic_id.value - 1);
     const Topic* committed = catalog().find_topic(topic_id);
     std::optional<Topic> topic = committed != nullptr ? *committed : next_topic_in_tail(before);
     if (!topic || topic->topic_id != topic_id) return std::nullopt;

@@ -64,18 +64,17 @@ std::vector<Topic> MetadataState::topics_in_tail() const {
 
 // Each creation takes the next two ids, so its position among them gives its ids without a replay of the tail.
 std::optional<Topic> MetadataState::next_topic_in_tail(TopicId after) const {
-    const std::optional<TopicId> first = catalog_.next_topic_id();
-    if (!first) return std::nullopt;
-    const std::size_t id = std::max<std::size_t>(std::size_t{after.value} + 1, first->value);
-    const std::size_t index = (id - first->value) / 2;
-    if (index >= creations_.size() || id > 2 * TOPIC_PAIR_COUNT_MAX) return std::nullopt;
+    const TopicId first = catalog_.next_topic_id();
+    const TopicId id = std::max(topic_id_after(after), first);
+    const std::size_t index = pair_of(id) - pair_of(first);
+    if (index >= creations_.size()) return std::nullopt;
     const Mutation& mutation = find(creations_[index])->mutation;
     const auto& created = std::get<TopicCreated>(mutation.body);
     // commit_next will refuse it.
     if (created.partition_count == 0 || created.partition_count > PARTITION_COUNT_MAX)
         return std::nullopt;
-    Topic topic{TopicId(static_cast<std::uint16_t>(id)), created.name, created.partition_count,
-                mutation.mutation_id, mutation.leader_epoch};
+    Topic topic{id, created.name, created.partition_count, mutation.mutation_id,
+                mutation.leader_epoch};
     if (topic.is_twin()) topic.name.append(DLQ_SUFFIX);
     return topic;
 }

@@ -46,13 +46,13 @@ struct RetentionAdvanced {
 };
 // Their sizes in a mutation.
 inline std::size_t encoded_bytes(const TopicSettled& step) {
-    return 4 + 8 * step.through.size();
+    return 4 + long_id_bytes(step.topic_id) + 8 * step.through.size();
 }
 inline std::size_t encoded_bytes(const TopicTrimmed& step) {
-    return 4 + 8 * step.through.size();
+    return 4 + long_id_bytes(step.topic_id) + 8 * step.through.size();
 }
 inline std::size_t encoded_bytes(const TopicAged& step) {
-    return 12 + 8 * step.ends.size();
+    return 12 + long_id_bytes(step.topic_id) + 8 * step.ends.size();
 }
 
 // The messages up to these ends are at least so old.

@@ -4,6 +4,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/log/partition_log.h"
@@ -29,8 +30,9 @@ void report_unknown(Env& env, const std::string& path) {
 template <class Id>
 std::optional<Id> id_of(const DirEntry& entry) {
     const std::optional<std::uint64_t> number = parse_number_between(entry.name, "", "");
-    if (!entry.is_folder || !number || *number > UINT16_MAX) return std::nullopt;
-    return Id(static_cast<std::uint16_t>(*number));
+    if (!entry.is_folder || !number || !std::in_range<typename Id::rep>(*number))
+        return std::nullopt;
+    return Id(static_cast<typename Id::rep>(*number));
 }
 
 Standing standing_of(const DirEntry& entry, const Catalog& catalog) {

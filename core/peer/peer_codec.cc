@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/hash.h"
+#include "core/base/id_codec.h"
 
 namespace mortar::peer {
 namespace {
@@ -33,6 +34,9 @@ class Encoder {
     template <class Tag, class Rep>
     void value(const char* field, StrongId<Tag, Rep> id) {
         value(field, id.value);
+    }
+    void value(const char* field, PartitionKey key) {
+        put_log_key(key, [&](auto number) { value(field, number); });
     }
     void value(const char* field, MonoTime time) {
         value(field, static_cast<std::uint64_t>(time.ns));
@@ -100,6 +104,10 @@ class Decoder {
     template <class Tag, class Rep>
     void value(const char* field, StrongId<Tag, Rep>& id) {
         value(field, id.value);
+    }
+    void value(const char* field, PartitionKey& key) {
+        key = read_log_key(reader_);
+        check(field, !reader_.failed(), "the frame ends before it");
     }
     void value(const char* field, MonoTime& time) {
         std::uint64_t number = 0;
@@ -192,8 +200,7 @@ using Of = std::conditional_t<Visitor::IS_ENCODER, const Message, Message>;
 
 template <class V>
 void part(V& v, const char* field, Of<V, PartitionKey>& key) {
-    v.value(field, key.topic_id);
-    v.value(field, key.partition);
+    v.value(field, key);
 }
 template <class V>
 void part(V& v, const char* field, Of<V, LogEnd>& end) {

@@ -4,6 +4,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/hash.h"
+#include "core/base/id_codec.h"
 #include "core/log/whole_file.h"
 #include "core/peer/cluster_id.h"
 
@@ -12,9 +13,9 @@ namespace {
 
 constexpr std::size_t CHECKED_FROM_BYTES = 4 + 1 + 4;
 constexpr std::size_t FILE_BYTES_V1 = CHECKED_FROM_BYTES + 2 + 16 + 8;
-constexpr std::size_t MARK_BYTES = 2 + 2 + 1 + 8;
+constexpr std::size_t MARK_BYTES_MAX = LONG_KEY_BYTES + 1 + 8;
 constexpr std::size_t FILE_BYTES_MAX =
-    CHECKED_FROM_BYTES + 2 + 16 + 8 + 2 + 8 + 2 + 4 + LOG_MARK_COUNT_MAX * MARK_BYTES;
+    CHECKED_FROM_BYTES + 2 + 16 + 8 + 2 + 8 + 2 + 4 + LOG_MARK_COUNT_MAX * MARK_BYTES_MAX;
 constexpr std::uint8_t FLAG_UNCERTAIN = 1;
 constexpr std::uint8_t FLAG_FAULTY = 2;
 constexpr const char* FOLDER = "replica";
@@ -29,8 +30,7 @@ Error damaged(std::string_view what) {
 void encode_mark(const LogMark& mark, ByteWriter& writer) {
     const bool is_faulty = mark.faulty_from > Sequence(0);
     MORTAR_ASSERT(mark.is_uncertain || is_faulty);
-    writer.id(mark.log.topic_id);
-    writer.id(mark.log.partition);
+    write_log_key(writer, mark.log);
     writer.u8(static_cast<std::uint8_t>((mark.is_uncertain ? FLAG_UNCERTAIN : 0) |
                                         (is_faulty ? FLAG_FAULTY : 0)));
     writer.id(mark.faulty_from);
@@ -38,10 +38,10 @@ void encode_mark(const LogMark& mark, ByteWriter& writer) {
 
 Result<LogMark> decode_mark(ByteReader& reader) {
     LogMark mark;
-    mark.log.topic_id = reader.id<TopicId>();
-    mark.log.partition = reader.id<PartitionIndex>();
+    mark.log = read_log_key(reader);
     const std::uint8_t flags = reader.u8();
     mark.faulty_from = reader.id<Sequence>();
+    if (reader.failed()) return damaged("wrong length");
     mark.is_uncertain = (flags & FLAG_UNCERTAIN) != 0;
     const bool is_faulty = (flags & FLAG_FAULTY) != 0;
     if (flags == 0 || flags > (FLAG_UNCERTAIN | FLAG_FAULTY) ||
@@ -57,7 +57,7 @@ Result<void> decode_v2(ByteReader& reader, Promise& promise) {
     promise.installed_epoch = reader.id<LeaderEpoch>();
     promise.member_count = reader.u16();
     const std::uint32_t count = reader.u32();
-    if (reader.failed() || count > LOG_MARK_COUNT_MAX || reader.remaining() != count * MARK_BYTES) {
+    if (reader.failed() || count > LOG_MARK_COUNT_MAX) {
         return damaged("wrong length");
     }
     if (promise.installed_epoch > promise.promised_epoch)
@@ -67,6 +67,7 @@ Result<void> decode_v2(ByteReader& reader, Promise& promise) {
         if (index > 0 && mark.log <= promise.marks.back().log) return damaged("marks out of order");
         promise.marks.push_back(mark);
     }
+    if (!reader.finished()) return damaged("wrong length");
     return {};
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/id_codec.h"
 #include "core/fiber/deadline.h"
 #include "core/log/checked_file.h"
 #include "core/log/whole_file.h"
@@ -58,7 +59,7 @@ Result<void> ArrivalStore::load(Fiber& fiber) {
     if (!std::ranges::equal(reader.bytes(sizeof(peer::ClusterId)), promises_.cluster_id()))
         return {};
     while (reader.remaining() > 0) {
-        const PartitionKey key{reader.id<TopicId>(), reader.id<PartitionIndex>()};
+        const PartitionKey key = read_log_key(reader);
         const LogEnd end{reader.id<Sequence>(), reader.id<LeaderEpoch>()};
         std::vector<Arrivals::Mark> marks(reader.u16());
         for (Arrivals::Mark& mark : marks) {
@@ -98,8 +99,7 @@ Result<std::size_t> ArrivalStore::save(Fiber& fiber) {
         const std::vector<Arrivals::Mark> marks =
             partition->arrivals().marks(partition->trimmed().last, end.last);
         if (marks.empty()) continue;
-        writer.id(key.topic_id);
-        writer.id(key.partition);
+        write_log_key(writer, key);
         writer.id(end.last);
         writer.id(end.leader_epoch);
         writer.u16(static_cast<std::uint16_t>(marks.size()));

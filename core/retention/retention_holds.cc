@@ -48,8 +48,7 @@ RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
     MORTAR_ASSERT(goal.through.size() <= topic.partition_count);
     const Groups groups = groups_of(topic.topic_id);
     const Groups writers =
-        topic.is_twin() ? groups_of(TopicId(static_cast<std::uint16_t>(topic.topic_id.value - 1)))
-                        : Groups();
+        topic.is_twin() ? groups_of(TopicId(topic.topic_id.value - 1)) : Groups();
     Decision decision{Positions(topic.partition_count), {}};
     const auto blame = [&decision](const Bound& bound) {
         // A reader passes by itself, so anything else is more worth naming.

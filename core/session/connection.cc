@@ -162,10 +162,9 @@ void Connection::handle_connect(Fiber& fiber, const wire::FrameView& frame) {
     connected_ = true;
     const wire::Connect connect =
         wire::decode_connect_up_to(frame.payload, wire::WIRE_VERSION_MAX).value();
-    dispatch_.on_connected(
-        connect.protocol_version,
-        std::make_unique<Access>(context_.env, context_.auth, peer_, std::move(principal).value(),
-                                 std::string(connect.client_name)));
+    dispatch_.on_connected(connect, std::make_unique<Access>(context_.env, context_.auth, peer_,
+                                                             std::move(principal).value(),
+                                                             std::string(connect.client_name)));
     reply.ok();
 }
 

@@ -1,5 +1,7 @@
 #include "core/session/declare.h"
 
+#include "core/session/long_ids.h"
+
 namespace mortar {
 namespace {
 
@@ -11,11 +13,29 @@ Error no_such_group() {
     return make_error(ErrorCode::UNKNOWN_TOPIC, "there is no group of that name");
 }
 
+// 0 if there is none.
+TopicId topic_named_by(const DeclareRequest& request, const Catalog& catalog) {
+    if ((request.flags & wire::DECLARE_FLAG_GROUP) != 0) {
+        const ConsumerGroup* group = catalog.find_group(request.name);
+        return group == nullptr ? TopicId(0) : group->topic_id;
+    }
+    const Topic* topic = catalog.find_topic(request.name);
+    return topic == nullptr ? TopicId(0) : topic->topic_id;
+}
+
 }  // namespace
 
 Result<DeclareResult> DeclareHandler::handle(Fiber& fiber, const DeclareRequest& request) {
     // An empty catalog that is not to be believed must not answer "unknown topic".
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
+    MORTAR_TRY(check_can_name(request.topic_ids, topic_named_by(request, metadata_.catalog())));
+    DeclareResult result = MORTAR_TRY(execute(fiber, request));
+    // Another client may have created the topic meanwhile.
+    MORTAR_TRY(check_can_name(request.topic_ids, result.topic_id));
+    return result;
+}
+
+Result<DeclareResult> DeclareHandler::execute(Fiber& fiber, const DeclareRequest& request) {
     if (request.manage && manager_ != nullptr)
         return manage(fiber, request.name, TopicId(request.partition_count), *request.manage);
     switch (request.flags & wire::DECLARE_FLAGS_DEFINED) {
@@ -55,31 +75,31 @@ Result<void> DeclareHandler::add_partitions(Fiber& fiber, TopicId topic_id, std:
 
 Result<DeclareResult> DeclareHandler::create(Fiber& fiber, const DeclareRequest& request) {
     // In the order in which the catalog judges: a name that fits in no record is told so.
-    MORTAR_TRY(check_packable(TopicCreated{request.name, request.partition_count}));
+    const auto wanted = static_cast<std::uint16_t>(request.partition_count);
+    MORTAR_TRY(check_packable(TopicCreated{request.name, wanted}));
     MORTAR_TRY(check_topic_name(request.name, false));
     if (request.partition_count > PARTITION_COUNT_MAX) {
         return make_error(
             ErrorCode::QUOTA_EXCEEDED,
             "a topic has at most " + std::to_string(PARTITION_COUNT_MAX) + " partitions");
     }
-    const std::uint16_t count =
-        request.partition_count == 0 ? partition_default_count_ : request.partition_count;
+    const std::uint16_t count = wanted == 0 ? partition_default_count_ : wanted;
     TopicId found;
     const auto make = [&request, &found, count](const Catalog& catalog) -> Result<MutationBody> {
         if (const Topic* topic = catalog.find_topic(request.name)) {
             found = topic->topic_id;
             return make_error(ErrorCode::ALREADY_EXISTS);
         }
+        MORTAR_TRY(check_can_name(request.topic_ids, catalog.next_topic_id()));
         return MutationBody(TopicCreated{request.name, count});
     };
     if (const Topic* topic = metadata_.catalog().find_topic(request.name)) {
-        return existing(fiber, topic->topic_id, request.partition_count);
+        return existing(fiber, topic->topic_id, wanted);
     }
     if (!request.may_create) return make_error(ErrorCode::UNKNOWN_TOPIC);
     MORTAR_TRY(check_new_name(request.name));
     const Result<MutationId> committed = metadata_.propose(fiber, make);
-    if (committed.is(ErrorCode::ALREADY_EXISTS))
-        return existing(fiber, found, request.partition_count);
+    if (committed.is(ErrorCode::ALREADY_EXISTS)) return existing(fiber, found, wanted);
     if (!committed.ok()) return committed.error();
     MORTAR_TRY(keeper_.wait_unless_failing(fiber, *committed));
     const Topic* topic = metadata_.catalog().find_topic(request.name);
@@ -127,6 +147,7 @@ Result<DeclareResult> DeclareHandler::delete_topic(Fiber& fiber, const DeclareRe
                 return make_error(ErrorCode::UNKNOWN_TOPIC,
                                   "the topic of that id is gone; the name has a successor");
             }
+            MORTAR_TRY(check_can_name(request.topic_ids, topic->topic_id));
             result.topic_id = topic->topic_id;
             result.partition_count = topic->partition_count;
             return MutationBody(TopicDeleted{topic->topic_id});

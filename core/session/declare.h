@@ -22,9 +22,10 @@ namespace mortar {
 // A Declare that owns its name: the frame is gone by the time it runs.
 struct DeclareRequest {
     std::string name;
-    std::uint16_t partition_count = 0;
+    std::uint32_t partition_count = 0;
     std::uint16_t flags = 0;
     std::optional<wire::Manage> manage = {};
+    wire::TopicIds topic_ids = wire::TopicIds::LONG;
     // Set by Access: what it has checked must still hold at the mutation's turn.
     bool may_create = true;
     std::optional<TopicId> group_topic = {};
@@ -48,6 +49,7 @@ class DeclareHandler {
                                 bool scales_size_limit = false);
 
   private:
+    Result<wire::DeclareResult> execute(Fiber& fiber, const DeclareRequest& request);
     Result<wire::DeclareResult> manage(Fiber& fiber, const std::string& name, TopicId meant,
                                        const wire::Manage& request);
     Result<wire::DeclareResult> create(Fiber& fiber, const DeclareRequest& request);

@@ -53,8 +53,9 @@ Dispatch::Dispatch(SessionContext& context, SessionShared& shared, Session& sess
       reads_(context.env, shared, context.full_reads_max),
       deadline_timer_(shared.timers, [this] { on_deadline(); }) {}
 
-void Dispatch::on_connected(std::uint8_t version, std::unique_ptr<Access> access) {
-    version_ = version;
+void Dispatch::on_connected(const wire::Connect& connect, std::unique_ptr<Access> access) {
+    version_ = connect.protocol_version;
+    topic_ids_ = connect.topic_ids();
     access_ = std::move(access);
 }
 
@@ -110,12 +111,12 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
             return reply.error(
                 make_error(ErrorCode::MALFORMED_PAYLOAD, "CONNECT is sent once a connection"));
         case Op::DECLARE:
-            return with(wire::decode_declare(frame.payload), allowed, reply,
+            return with(wire::decode_declare(frame.payload, topic_ids_), allowed, reply,
                         [this](const wire::Declare& declare, Reply r) {
                             start_declare(declare, std::move(r));
                         });
         case Op::PUB:
-            return with(wire::decode_pub_of(version_, frame.payload), allowed, reply,
+            return with(wire::decode_pub_of(version_, frame.payload, topic_ids_), allowed, reply,
                         [this, &serving](const wire::Pub& pub, Reply r) {
                             const Result<void> may = access_->check_publish(pub.topic_id);
                             if (!may.ok()) return r.error(may.error());
@@ -124,15 +125,15 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
                             handle_pub(serving->publisher, pub, std::move(r));
                         });
         case Op::SUB:
-            return with(wire::decode_sub(frame.payload), allowed, reply,
+            return with(wire::decode_sub(frame.payload, topic_ids_), allowed, reply,
                         [this](const wire::Sub& sub, Reply r) { start_sub(sub, std::move(r)); });
         case Op::ACK:
-            return with(wire::decode_ack(frame.payload), allowed, reply,
+            return with(wire::decode_ack(frame.payload, topic_ids_), allowed, reply,
                         [this, &serving](const wire::Ack& ack, Reply r) {
                             serving->delivery.handle_ack(session_, ack, std::move(r));
                         });
         case Op::NACK:
-            return with(wire::decode_nack(frame.payload), allowed, reply,
+            return with(wire::decode_nack(frame.payload, topic_ids_), allowed, reply,
                         [this, &serving](const wire::Nack& nack, Reply r) {
                             serving->delivery.handle_nack(session_, nack, std::move(r));
                         });
@@ -168,7 +169,7 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
         case Op::READ:
         case Op::SEEK:
             return with(
-                decode_query(reply.op(), frame.payload), allowed, reply,
+                decode_query(reply.op(), frame.payload, topic_ids_), allowed, reply,
                 [this](const QueryRequest& query, Reply r) { start_query(query, std::move(r)); });
         case Op::TOKEN:
             return with(wire::decode_token_request(frame.payload), allowed, reply,
@@ -241,7 +242,7 @@ void Dispatch::handle_err(const wire::FrameView& frame) {
 
 void Dispatch::start_declare(const wire::Declare& declare, Reply reply) {
     DeclareRequest request{std::string(declare.topic), declare.partition_count, declare.flags,
-                           declare.manage};
+                           declare.manage, topic_ids_};
     start(std::move(reply),
           [this, request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) mutable {
               const Result<void> may = access_->check(request);
@@ -274,8 +275,9 @@ void Dispatch::start_query(QueryRequest query, Reply reply) {
         const Result<void> may = access_->check(query);
         if (!may.ok()) return r.error(may.error());
         const auto serve = [&](const QueryRequest& request, Reply response) {
-            const Result<void> served = serving.queries->handle(
-                fiber, request, arrived_at, std::move(response), access_->permissions());
+            const Result<void> served =
+                serving.queries->handle(fiber, request, arrived_at, std::move(response),
+                                        access_->permissions(), topic_ids_);
             if (const auto* seek = std::get_if<wire::Seek>(&request))
                 access_->audit("move group", seek->group, refusal_of(served));
         };

@@ -48,7 +48,7 @@ class Dispatch {
     // Any frame but CONNECT before the connection is authenticated.
     void handle_early(const wire::FrameView& frame);
     // With the wire version of its CONNECT.
-    void on_connected(std::uint8_t version, std::unique_ptr<Access> access);
+    void on_connected(const wire::Connect& connect, std::unique_ptr<Access> access);
     // Null before that.
     const Access* access() const { return access_.get(); }
     // Any frame afterwards.
@@ -105,6 +105,7 @@ class Dispatch {
     std::deque<Request> queue_;       // not started yet
     Event started_;                   // the queue became empty
     std::uint8_t version_ = wire::WIRE_VERSION;
+    wire::TopicIds topic_ids_ = wire::TopicIds::SHORT;
     bool has_fiber_ = false;
     bool closed_ = false;
     std::deque<Deadline> deadlines_;  // earliest first

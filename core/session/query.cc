@@ -4,15 +4,17 @@
 #include <utility>
 
 #include "core/retention/retention_service.h"
+#include "core/session/long_ids.h"
 #include "core/session/read_codec.h"
 
 namespace mortar {
 namespace {
 
 template <class Map, class Describe>
-wire::ListResult page_of(const Map& by_id, std::uint16_t after_id, const Describe& describe) {
+wire::ListResult page_of(const Map& by_id, std::uint32_t after_id, const Describe& describe) {
     wire::ListResult page;
-    auto at = by_id.upper_bound(typename Map::key_type(after_id));
+    using Id = typename Map::key_type;
+    auto at = by_id.upper_bound(Id(static_cast<typename Id::rep>(after_id)));
     for (; at != by_id.end() && page.entries.size() < wire::LIST_PAGE_COUNT_MAX; ++at) {
         if (std::optional<wire::ListEntry> entry = describe(at->second))
             page.entries.push_back(std::move(*entry));
@@ -29,13 +31,13 @@ Result<void> refuse_query(Reply& reply, const Error& error) {
 
 }  // namespace
 
-Result<QueryRequest> decode_query(wire::Op op, ByteSpan payload) {
-    if (op == wire::Op::LIST) return QueryRequest(MORTAR_TRY(wire::decode_list(payload)));
+Result<QueryRequest> decode_query(wire::Op op, ByteSpan payload, wire::TopicIds ids) {
+    if (op == wire::Op::LIST) return QueryRequest(MORTAR_TRY(wire::decode_list(payload, ids)));
     if (op == wire::Op::DESCRIBE) return QueryRequest(MORTAR_TRY(wire::decode_describe(payload)));
-    if (op == wire::Op::LOCATE) return QueryRequest(MORTAR_TRY(wire::decode_locate(payload)));
-    if (op == wire::Op::READ) return QueryRequest(MORTAR_TRY(wire::decode_read(payload)));
+    if (op == wire::Op::LOCATE) return QueryRequest(MORTAR_TRY(wire::decode_locate(payload, ids)));
+    if (op == wire::Op::READ) return QueryRequest(MORTAR_TRY(wire::decode_read(payload, ids)));
     MORTAR_ASSERT(op == wire::Op::SEEK);
-    return QueryRequest(MORTAR_TRY(wire::decode_seek(payload)));
+    return QueryRequest(MORTAR_TRY(wire::decode_seek(payload, ids)));
 }
 
 void conceal_group(RetentionHold& hold, std::string_view topic, const Permissions* viewer) {
@@ -55,7 +57,7 @@ QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable
       reader_(env, view_, std::move(check_lease)) {}
 
 Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at,
-                                  Reply reply, const Permissions* viewer) {
+                                  Reply reply, const Permissions* viewer, wire::TopicIds ids) {
     if (const auto* read = std::get_if<wire::Read>(&query)) {
         const ReadRequest request = to_read_request(*read, arrived_at);
         if (!read->peek_bytes) retention_.on_reader(request.topic_id, request.positions);
@@ -65,17 +67,17 @@ Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoT
         reply.ok(result.bytes());
         return {};
     }
-    const Result<ByteVector> result = serve(fiber, query, viewer);
+    const Result<ByteVector> result = serve(fiber, query, viewer, ids);
     if (!result.ok()) return refuse_query(reply, result.error());
     reply.ok(*result);
     return {};
 }
 
 Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query,
-                                       const Permissions* viewer) {
+                                       const Permissions* viewer, wire::TopicIds ids) {
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     if (const auto* request = std::get_if<wire::List>(&query))
-        return wire::encode_result(list(*request, viewer));
+        return wire::encode_result(list(*request, viewer, ids));
     if (const auto* request = std::get_if<wire::Locate>(&query)) {
         const std::vector<ReadLocation> locations =
             MORTAR_TRY(reader_.locate(fiber, to_locate_request(*request)));
@@ -93,17 +95,19 @@ Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query,
     if (request.subject == wire::Subject::GROUP)
         return wire::encode_result(MORTAR_TRY(delivery_.describe_group(fiber, request)));
     wire::TopicDescription topic = MORTAR_TRY(describe_topic(fiber, request.name));
+    MORTAR_TRY(check_can_name(ids, topic.topic_id));
     topic.hold = retention_.hold_of(topic.topic_id);
     conceal_group(topic.hold, request.name, viewer);
     return wire::encode_result(topic);
 }
 
-wire::ListResult QueryHandler::list(const wire::List& request, const Permissions* viewer) const {
+wire::ListResult QueryHandler::list(const wire::List& request, const Permissions* viewer,
+                                    wire::TopicIds ids) const {
     using Entry = std::optional<wire::ListEntry>;
     const Catalog& catalog = metadata_.catalog();
     if (request.subject == wire::Subject::TOPIC) {
-        return page_of(catalog.topics(), request.after_id, [viewer](const Topic& topic) -> Entry {
-            if (topic.is_internal()) return std::nullopt;
+        return page_of(catalog.topics(), request.after_id, [&](const Topic& topic) -> Entry {
+            if (topic.is_internal() || !can_name(ids, topic.topic_id)) return std::nullopt;
             if (viewer != nullptr && !viewer->may_see(topic.name)) return std::nullopt;
             return wire::ListEntry{topic.topic_id.value, topic.name, topic.partition_count, {}};
         });

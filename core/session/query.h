@@ -14,7 +14,8 @@ class RetentionService;
 
 using QueryRequest = std::variant<wire::List, wire::Describe, wire::Locate, wire::Read, wire::Seek>;
 // op: one of those five.
-Result<QueryRequest> decode_query(wire::Op op, ByteSpan payload);
+Result<QueryRequest> decode_query(wire::Op op, ByteSpan payload,
+                                  wire::TopicIds ids = wire::TopicIds::SHORT);
 
 // Removes the name of the holding group unless the viewer, which may be null, may see it.
 void conceal_group(RetentionHold& hold, std::string_view topic, const Permissions* viewer);
@@ -27,11 +28,14 @@ class QueryHandler {
 
     // viewer: limits LIST; null if the client may see everything. Returns the error that it responded with.
     Result<void> handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at, Reply reply,
-                        const Permissions* viewer = nullptr);
+                        const Permissions* viewer = nullptr,
+                        wire::TopicIds ids = wire::TopicIds::LONG);
 
   private:
-    Result<ByteVector> serve(Fiber& fiber, const QueryRequest& query, const Permissions* viewer);
-    wire::ListResult list(const wire::List& request, const Permissions* viewer) const;
+    Result<ByteVector> serve(Fiber& fiber, const QueryRequest& query, const Permissions* viewer,
+                             wire::TopicIds ids);
+    wire::ListResult list(const wire::List& request, const Permissions* viewer,
+                          wire::TopicIds ids) const;
     Result<wire::TopicDescription> describe_topic(Fiber& fiber, const std::string& name);
 
     const MetadataLog& metadata_;

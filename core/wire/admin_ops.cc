@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/id_codec.h"
 #include "core/wire/fields.h"
 
 namespace mortar::wire {
@@ -26,6 +27,12 @@ Permissions take_permissions(FieldReader& in) {
     Permissions permissions = Permissions::decode(reader);
     if (!reader.finished()) in.fail("permissions", "they cannot be decoded");
     return permissions;
+}
+
+PartitionKey take_log_key(FieldReader& in) {
+    const PartitionKey key{in.topic_id(TopicIds::SHORT), in.id<PartitionIndex>("partition")};
+    if (key != LONG_KEY_MARK) return key;
+    return {in.long_topic_id(), in.id<PartitionIndex>("partition")};
 }
 
 }  // namespace
@@ -83,8 +90,7 @@ void encode(ByteVector& out, const BackupRequest& request) {
     ByteWriter to(payload);
     to.u8(static_cast<std::uint8_t>(request.action));
     to.u64(request.backup_id);
-    to.id(request.log.topic_id);
-    to.id(request.log.partition);
+    write_log_key(to, request.log);
     to.u64(request.from);
     to.id(request.through);
     to.u16(0);
@@ -93,11 +99,8 @@ void encode(ByteVector& out, const BackupRequest& request) {
 
 Result<BackupRequest> decode_backup_request(ByteSpan payload) {
     FieldReader in("BACKUP", payload);
-    const BackupRequest request{in.one_of("action", BackupAction::END),
-                                in.u64("backup_id"),
-                                {in.id<TopicId>("topic_id"), in.id<PartitionIndex>("partition")},
-                                in.u64("from"),
-                                in.id<Sequence>("through")};
+    const BackupRequest request{in.one_of("action", BackupAction::END), in.u64("backup_id"),
+                                take_log_key(in), in.u64("from"), in.id<Sequence>("through")};
     return in.finish_flagged(request, in.u16("flags"), 0);
 }
 

@@ -25,7 +25,8 @@ void write_policy(FrameWriter& to, const RetentionPolicy& policy) {
 }
 
 FrameWriter write_fields(ByteVector& out, const Pub& pub, FrameWriter::Body body) {
-    FrameWriter to(out, Op::PUB, PUB_FIXED_BYTES + pub.key.size(), body_bytes(pub), body);
+    FrameWriter to(out, Op::PUB, PUB_FIXED_BYTES + long_id_bytes(pub.topic_id) + pub.key.size(),
+                   body_bytes(pub), body);
     to.id(pub.topic_id).id(pub.partition).id(pub.producer_id).id(pub.producer_seq).u16(pub.flags);
     to.u16(length16(pub.key.size(), MAX_KEY_LEN)).bytes(pub.key);
     to.u32(length32(pub.value.size(), MAX_VALUE_LEN));
@@ -33,7 +34,8 @@ FrameWriter write_fields(ByteVector& out, const Pub& pub, FrameWriter::Body body
 }
 
 FrameWriter write_fields(ByteVector& out, const Msg& msg, FrameWriter::Body body) {
-    FrameWriter to(out, Op::MSG, MSG_FIXED_BYTES + msg.key.size(), body_bytes(msg), body);
+    FrameWriter to(out, Op::MSG, MSG_FIXED_BYTES + long_id_bytes(msg.topic_id) + msg.key.size(),
+                   body_bytes(msg), body);
     to.id(msg.subscription_id).id(msg.topic_id).id(msg.partition).id(msg.sequence);
     to.id(msg.delivery_id).u16(msg.attempt).id(msg.ownership_epoch);
     to.id(msg.producer_id).id(msg.producer_seq).u16(msg.flags);
@@ -103,15 +105,17 @@ Result<Connect> decode_connect_up_to(ByteSpan payload, std::uint8_t version_max)
     return in.finish_flagged(connect, connect.client_flags, CONNECT_FLAGS_DEFINED);
 }
 
-Result<Declare> decode_declare(ByteSpan payload) {
+Result<Declare> decode_declare(ByteSpan payload, TopicIds ids) {
     FieldReader in("DECLARE", payload);
     Declare declare;
     declare.topic = in.text("topic", in.u16("topic_len"));
     declare.partition_count = in.u16("partition_count");
     declare.flags = in.u16("flags");
+    const bool names_id = (declare.flags & (DECLARE_FLAG_DELETE | DECLARE_FLAG_MANAGE)) != 0;
+    if (names_id && declare.partition_count == LONG_ID_MARK && ids == TopicIds::LONG)
+        declare.partition_count = in.long_topic_id().value;
     // Without the tail the flag is ignored, as it is in wire version 1.
-    const bool has_tail =
-        payload.size() >= DECLARE_FIXED_BYTES + declare.topic.size() + MANAGE_BYTES;
+    const bool has_tail = in.remaining() >= MANAGE_BYTES;
     if ((declare.flags & (DECLARE_FLAGS_DEFINED | DECLARE_FLAG_MANAGE)) ==
             (DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE) &&
         has_tail) {
@@ -122,9 +126,7 @@ Result<Declare> decode_declare(ByteSpan payload) {
         if (manage.action == ManageAction::ADD_PARTITIONS)
             manage.partition_total = in.u16("partition_total");
         // Released brokers ignore the fields of a PURGE, so a client may have sent any without bounds.
-        const bool has_bounds =
-            manage.fields == PURGE_BOUNDED &&
-            payload.size() > DECLARE_FIXED_BYTES + declare.topic.size() + MANAGE_BYTES;
+        const bool has_bounds = manage.fields == PURGE_BOUNDED && in.remaining() > 0;
         if (manage.action == ManageAction::PURGE && has_bounds) {
             const std::size_t count = in.u16("through_len");
             if (count == 0) in.fail("through_len", "must not be 0");
@@ -139,10 +141,10 @@ Result<Pub> decode_pub(ByteSpan payload) {
     return decode_pub_of(WIRE_VERSION, payload);
 }
 
-Result<Pub> decode_pub_of(std::uint8_t version, ByteSpan payload) {
+Result<Pub> decode_pub_of(std::uint8_t version, ByteSpan payload, TopicIds ids) {
     FieldReader in("PUB", payload);
     Pub pub;
-    pub.topic_id = in.id<TopicId>("topic_id");
+    pub.topic_id = in.topic_id(ids);
     pub.partition = in.id<PartitionIndex>("partition");
     pub.producer_id = in.id<ProducerId>("producer_id");
     pub.producer_seq = in.id<ProducerSeq>("producer_seq");
@@ -155,11 +157,11 @@ Result<Pub> decode_pub_of(std::uint8_t version, ByteSpan payload) {
     return in.finish_flagged(pub, pub.flags, PUB_FLAGS_DEFINED | PUB_FLAG_PROPERTIES);
 }
 
-Result<Sub> decode_sub(ByteSpan payload) {
+Result<Sub> decode_sub(ByteSpan payload, TopicIds ids) {
     FieldReader in("SUB", payload);
     Sub sub;
     sub.group = in.text("group", in.u16("group_len"));
-    sub.topic_id = in.id<TopicId>("topic_id");
+    sub.topic_id = in.topic_id(ids);
     sub.partition = in.id<PartitionIndex>("partition");
     sub.start_policy = in.one_of("start_policy", StartPolicy::LATEST);
     sub.credit_count = in.u16("credit_count");
@@ -169,11 +171,11 @@ Result<Sub> decode_sub(ByteSpan payload) {
     return in.finish_flagged(sub, sub.flags, SUB_FLAGS_DEFINED & ~SUB_FLAG_RENEW);
 }
 
-Result<Ack> decode_ack(ByteSpan payload) {
+Result<Ack> decode_ack(ByteSpan payload, TopicIds ids) {
     FieldReader in("ACK", payload);
     Ack ack;
     ack.subscription_id = in.id<SubscriptionId>("subscription_id");
-    ack.topic_id = in.id<TopicId>("topic_id");
+    ack.topic_id = in.topic_id(ids);
     ack.partition = in.id<PartitionIndex>("partition");
     ack.seq = in.id<Sequence>("seq");
     ack.delivery_id = in.id<DeliveryId>("delivery_id");
@@ -182,11 +184,11 @@ Result<Ack> decode_ack(ByteSpan payload) {
     return in.finish_flagged(ack, ack.flags, ACK_FLAGS_DEFINED);
 }
 
-Result<Nack> decode_nack(ByteSpan payload) {
+Result<Nack> decode_nack(ByteSpan payload, TopicIds ids) {
     FieldReader in("NACK", payload);
     Nack nack;
     nack.subscription_id = in.id<SubscriptionId>("subscription_id");
-    nack.topic_id = in.id<TopicId>("topic_id");
+    nack.topic_id = in.topic_id(ids);
     nack.partition = in.id<PartitionIndex>("partition");
     nack.seq = in.id<Sequence>("seq");
     nack.delivery_id = in.id<DeliveryId>("delivery_id");
@@ -231,7 +233,7 @@ Result<Msg> decode_msg_of(std::uint8_t version, ByteSpan payload) {
     FieldReader in("MSG", payload);
     Msg msg;
     msg.subscription_id = in.id<SubscriptionId>("subscription_id");
-    msg.topic_id = in.id<TopicId>("topic_id");
+    msg.topic_id = in.topic_id(TopicIds::LONG);
     msg.partition = in.id<PartitionIndex>("partition");
     msg.sequence = in.id<Sequence>("sequence");
     msg.delivery_id = in.id<DeliveryId>("delivery_id");
@@ -295,7 +297,7 @@ Result<Notice> decode_notice(ByteSpan payload) {
     notice.membership_epoch = in.id<MembershipEpoch>("membership_epoch");
     notice.assignment_epoch = in.id<AssignmentEpoch>("assignment_epoch");
     notice.ownership_epoch = in.id<OwnershipEpoch>("ownership_epoch");
-    notice.topic_id = in.id<TopicId>("topic_id");
+    notice.topic_id = in.topic_id(TopicIds::LONG);
     notice.partition = in.id<PartitionIndex>("partition");
     notice.member_id = in.id<MemberId>("member_id");
     return in.finish(notice);
@@ -330,16 +332,18 @@ Result<Credit> decode_credit(ByteSpan payload) {
 Result<DeclareResult> decode_declare_result(ByteSpan result) {
     FieldReader in("DECLARE result", result);
     DeclareResult declare;
-    declare.topic_id = in.id<TopicId>("topic_id");
+    declare.topic_id = in.topic_id(TopicIds::LONG);
     declare.partition_count = in.u16("partition_count");
     declare.created = in.one_of("created", DeclareOutcome::IDEMPOTENT_OK);
     return in.finish_with_tail(declare);
 }
 
 Result<ManageResult> decode_manage_result(ByteSpan result) {
-    if (result.size() <= DECLARE_RESULT_BYTES)
+    const std::size_t start =
+        DECLARE_RESULT_BYTES + long_id_bytes(ByteReader(result).id<TopicId>());
+    if (result.size() <= start)
         return make_error(ErrorCode::UPGRADE_REQUIRED, "the broker runs an older release");
-    FieldReader in("DECLARE result", result.subspan(DECLARE_RESULT_BYTES));
+    FieldReader in("DECLARE result", result.subspan(start));
     ManageResult managed;
     managed.format = in.u16("format");
     managed.policy = read_policy(in);
@@ -399,12 +403,14 @@ void encode(ByteVector& out, const Declare& declare) {
     const std::size_t bounds_bytes =
         bound_count == 0 ? 0 : sizeof(std::uint16_t) + bound_count * sizeof(std::uint64_t);
     const bool has_total = declare.manage && declare.manage->action == ManageAction::ADD_PARTITIONS;
+    const TopicId meant(declare.partition_count);
     FrameWriter to(out, Op::DECLARE,
-                   DECLARE_FIXED_BYTES + declare.topic.size() +
+                   DECLARE_FIXED_BYTES + long_id_bytes(meant) + declare.topic.size() +
                        (declare.manage ? MANAGE_BYTES : 0) + bounds_bytes +
                        (has_total ? sizeof(std::uint16_t) : 0));
     to.u16(length16(declare.topic.size(), NAME_LEN_MAX)).text(declare.topic);
-    to.u16(declare.partition_count).u16(declare.flags);
+    to.u16(short_topic_id(meant)).u16(declare.flags);
+    if (is_long(meant)) to.u32(meant.value);
     if (declare.manage) {
         to.code(declare.manage->action)
             .u8(bound_count > 0 ? PURGE_BOUNDED : declare.manage->fields);
@@ -423,20 +429,20 @@ void encode(ByteVector& out, const Pub& pub) {
 }
 
 void encode(ByteVector& out, const Sub& sub) {
-    FrameWriter to(out, Op::SUB, SUB_FIXED_BYTES + sub.group.size());
+    FrameWriter to(out, Op::SUB, SUB_FIXED_BYTES + long_id_bytes(sub.topic_id) + sub.group.size());
     to.u16(length16(sub.group.size(), NAME_LEN_MAX)).text(sub.group);
     to.id(sub.topic_id).id(sub.partition).code(sub.start_policy);
     to.u16(sub.credit_count).u32(sub.credit_bytes).u16(sub.flags).finish();
 }
 
 void encode(ByteVector& out, const Ack& ack) {
-    FrameWriter to(out, Op::ACK, ACK_BYTES);
+    FrameWriter to(out, Op::ACK, ACK_BYTES + long_id_bytes(ack.topic_id));
     to.id(ack.subscription_id).id(ack.topic_id).id(ack.partition).id(ack.seq);
     to.id(ack.delivery_id).id(ack.ownership_epoch).u16(ack.flags).finish();
 }
 
 void encode(ByteVector& out, const Nack& nack) {
-    FrameWriter to(out, Op::NACK, NACK_BYTES);
+    FrameWriter to(out, Op::NACK, NACK_BYTES + long_id_bytes(nack.topic_id));
     to.id(nack.subscription_id).id(nack.topic_id).id(nack.partition).id(nack.seq);
     to.id(nack.delivery_id).id(nack.ownership_epoch).code(nack.reason).u16(nack.flags).finish();
 }
@@ -481,7 +487,7 @@ void encode(ByteVector& out, const Heartbeat& heartbeat) {
 }
 
 void encode(ByteVector& out, const Notice& notice) {
-    FrameWriter to(out, Op::NOTICE, NOTICE_BYTES);
+    FrameWriter to(out, Op::NOTICE, NOTICE_BYTES + long_id_bytes(notice.topic_id));
     to.id(notice.notice_id).code(notice.kind).id(notice.group_id);
     to.id(notice.membership_epoch).id(notice.assignment_epoch).id(notice.ownership_epoch);
     to.id(notice.topic_id).id(notice.partition).id(notice.member_id).finish();
@@ -525,9 +531,9 @@ void encode_ok(ByteVector& out, const DeclareResult& result) {
     const RetentionHold hold = result.managed ? result.managed->hold : RetentionHold{};
     const std::size_t hold_bytes =
         hold.kind == RetentionHold::Kind::NONE ? 0 : 3 + hold.group.size();
-    FrameWriter to =
-        start_ok(out, Op::DECLARE,
-                 DECLARE_RESULT_BYTES + (result.managed ? MANAGE_RESULT_BYTES : 0) + hold_bytes);
+    FrameWriter to = start_ok(out, Op::DECLARE,
+                              DECLARE_RESULT_BYTES + long_id_bytes(result.topic_id) +
+                                  (result.managed ? MANAGE_RESULT_BYTES : 0) + hold_bytes);
     to.id(result.topic_id).u16(result.partition_count).code(result.created);
     if (result.managed) {
         write_policy(to.u16(result.managed->format), result.managed->policy);

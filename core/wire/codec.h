@@ -17,11 +17,11 @@ namespace mortar::wire {
 // UNSUPPORTED_VERSION is judged by the first byte alone: the rest of another version may look
 // different.
 Result<Connect> decode_connect(ByteSpan payload);
-Result<Declare> decode_declare(ByteSpan payload);
+Result<Declare> decode_declare(ByteSpan payload, TopicIds ids = TopicIds::SHORT);
 Result<Pub> decode_pub(ByteSpan payload);
-Result<Sub> decode_sub(ByteSpan payload);
-Result<Ack> decode_ack(ByteSpan payload);
-Result<Nack> decode_nack(ByteSpan payload);
+Result<Sub> decode_sub(ByteSpan payload, TopicIds ids = TopicIds::SHORT);
+Result<Ack> decode_ack(ByteSpan payload, TopicIds ids = TopicIds::SHORT);
+Result<Nack> decode_nack(ByteSpan payload, TopicIds ids = TopicIds::SHORT);
 Result<Ping> decode_ping(ByteSpan payload);
 Result<Err> decode_err(ByteSpan payload);
 Result<Ok> decode_ok(ByteSpan payload);
@@ -34,7 +34,7 @@ Result<Credit> decode_credit(ByteSpan payload);
 
 // The functions above read version 1. These read the version of a connection.
 Result<Connect> decode_connect_up_to(ByteSpan payload, std::uint8_t version_max);
-Result<Pub> decode_pub_of(std::uint8_t version, ByteSpan payload);
+Result<Pub> decode_pub_of(std::uint8_t version, ByteSpan payload, TopicIds ids = TopicIds::SHORT);
 Result<Ok> decode_ok_of(std::uint8_t version, ByteSpan payload);
 Result<Msg> decode_msg_of(std::uint8_t version, ByteSpan payload);
 

@@ -22,7 +22,19 @@ class FieldReader {
     std::uint64_t u64(const char* field) { return number<std::uint64_t>(field); }
     template <class Id>
     Id id(const char* field) {
+        static_assert(!std::is_same_v<Id, TopicId>);
         return Id(number<typename Id::rep>(field));
+    }
+    TopicId topic_id(TopicIds ids, const char* field = "topic_id") {
+        const std::uint16_t value = u16(field);
+        if (value == LONG_ID_MARK && ids == TopicIds::LONG) [[unlikely]]
+            return long_topic_id(field);
+        return TopicId(value);
+    }
+    TopicId long_topic_id(const char* field = "topic_id") {
+        const TopicId topic_id(u32(field));
+        if (!is_long(topic_id)) fail(field, "a long id is at least 65536");
+        return topic_id;
     }
     template <class Enum>
     Enum one_of(const char* field, Enum last) {
@@ -80,6 +92,7 @@ class FieldReader {
         return message;
     }
 
+    std::size_t remaining() const { return left_; }
     bool has_failed() const { return field_ != nullptr; }
     void fail(const char* field, std::string what) {
         if (field_ != nullptr) return;
@@ -156,6 +169,10 @@ class FrameWriter {
     template <class Tag, class Rep>
     FrameWriter& id(StrongId<Tag, Rep> value) {
         return number(value.value);
+    }
+    FrameWriter& id(TopicId topic_id) {
+        u16(short_topic_id(topic_id));
+        return is_long(topic_id) ? u32(topic_id.value) : *this;
     }
     template <class Enum>
     FrameWriter& code(Enum value) {

@@ -108,6 +108,8 @@ inline std::string_view op_name(Op op) {
 inline constexpr std::uint16_t CONNECT_FLAGS_DEFINED = 0;
 // Version 2. The client's name follows, as a tail that an older broker ignores.
 inline constexpr std::uint16_t CONNECT_FLAG_NAME = 1 << 0;
+// Version 2. The client understands long topic ids (core/base/ids.h).
+inline constexpr std::uint16_t CONNECT_FLAG_LONG_IDS = 1 << 1;
 inline constexpr std::uint16_t DECLARE_FLAG_DELETE = 1 << 0;
 inline constexpr std::uint16_t DECLARE_FLAG_LOOKUP = 1 << 1;
 inline constexpr std::uint16_t DECLARE_FLAG_GROUP = 1 << 2;
@@ -164,11 +166,19 @@ class OwnershipEpochs {
     ByteSpan packed_;
 };
 
+// What a connection can name. With SHORT, LONG_ID_MARK is an id that no topic has.
+enum class TopicIds : bool { SHORT, LONG };
+
 struct Connect {
     std::uint8_t protocol_version = WIRE_VERSION;
     std::uint16_t client_flags = 0;
     ByteSpan token;
     std::string_view client_name = {};  // not sent in version 1
+
+    TopicIds topic_ids() const {
+        const bool has_flag = (client_flags & CONNECT_FLAG_LONG_IDS) != 0;
+        return has_flag && protocol_version > WIRE_VERSION ? TopicIds::LONG : TopicIds::SHORT;
+    }
 };
 
 enum class ManageAction : std::uint8_t {
@@ -204,7 +214,7 @@ struct ManageResult {
 // Name length and characters are judged by the handler (INVALID_TOPIC), not by the decoder.
 struct Declare {
     std::string_view topic;
-    std::uint16_t partition_count = 0;  // with DECLARE_FLAG_DELETE: the topic_id meant, 0 = any
+    std::uint32_t partition_count = 0;  // with DECLARE_FLAG_DELETE: the topic_id meant, 0 = any
     std::uint16_t flags = 0;
     std::optional<Manage> manage =
         {};  // with DECLARE_FLAG_MANAGE; partition_count is then as for DELETE
@@ -401,8 +411,9 @@ inline constexpr std::size_t SUB_TERMS_BYTES = 8;
 inline constexpr std::size_t CREDIT_RESULT_BYTES = 20;
 
 // covers SIZ-04: what may be published can be delivered, as a dead letter too.
-static_assert(1 + PUB_FIXED_BYTES + MAX_KEY_LEN + MAX_VALUE_LEN <= MAX_FRAME_LEN);
-static_assert(1 + MSG_FIXED_BYTES + MAX_KEY_LEN + MAX_MSG_VALUE_LEN + PROPERTIES_FIXED_BYTES <=
+static_assert(1 + PUB_FIXED_BYTES + sizeof(TopicId) + MAX_KEY_LEN + MAX_VALUE_LEN <= MAX_FRAME_LEN);
+static_assert(1 + MSG_FIXED_BYTES + sizeof(TopicId) + MAX_KEY_LEN + MAX_MSG_VALUE_LEN +
+                  PROPERTIES_FIXED_BYTES <=
               MAX_FRAME_LEN);
 static_assert(1 + OK_FIXED_BYTES + MAX_OK_RESULT_LEN == MAX_FRAME_LEN);
 static_assert(1 + CONNECT_FIXED_BYTES + MAX_TOKEN_LEN <= PRE_CONNECT_FRAME_LEN_MAX);

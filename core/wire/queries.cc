@@ -33,6 +33,11 @@ bool take_bool(FieldReader& in, const char* field) {
     return in.one_of(field, std::uint8_t{1}) != 0;
 }
 
+// A group can have the id that marks a long topic id.
+std::uint32_t take_listed_id(FieldReader& in, const char* field, Subject subject, TopicIds ids) {
+    return subject == Subject::TOPIC ? in.topic_id(ids, field).value : in.u16(field);
+}
+
 void put_position(ByteWriter& to, const Position& position) {
     to.id(position.partition);
     to.id(position.sequence);
@@ -90,14 +95,15 @@ Result<Request> finish_request(FieldReader& in, Request request, const OnFlag& o
 void encode(ByteVector& out, const List& list) {
     put_request(out, Op::LIST, [&](ByteWriter& to) {
         to.u8(static_cast<std::uint8_t>(list.subject));
-        to.u16(list.after_id);
+        to.id(TopicId(list.after_id));
         to.u16(0);
     });
 }
 
-Result<List> decode_list(ByteSpan payload) {
+Result<List> decode_list(ByteSpan payload, TopicIds ids) {
     FieldReader in("LIST", payload);
-    const List list{in.one_of("subject", Subject::GROUP), in.u16("after_id")};
+    List list{in.one_of("subject", Subject::GROUP)};
+    list.after_id = take_listed_id(in, "after_id", list.subject, ids);
     return in.finish_flagged(list, in.u16("flags"), 0);
 }
 
@@ -105,7 +111,7 @@ ByteVector encode_result(const ListResult& result) {
     return written([&](ByteWriter& to) {
         to.u8(result.has_more ? 1 : 0);
         put_list(to, result.entries, [&](const ListEntry& entry) {
-            to.u16(entry.id);
+            to.id(TopicId(entry.id));
             put_text(to, entry.name);
             to.u16(entry.count);
             put_text(to, entry.topic);
@@ -113,13 +119,14 @@ ByteVector encode_result(const ListResult& result) {
     });
 }
 
-Result<ListResult> decode_list_result(ByteSpan result) {
+Result<ListResult> decode_list_result(ByteSpan result, Subject subject) {
     FieldReader in("LIST result", result);
     ListResult list;
     list.has_more = take_bool(in, "has_more");
     list.entries = take_list(in, "entries_len", UINT16_MAX, [&] {
-        return ListEntry{in.u16("id"), std::string(in.text("name", in.u16("name_len"))),
-                         in.u16("count"), std::string(in.text("topic", in.u16("topic_len")))};
+        return ListEntry{take_listed_id(in, "id", subject, TopicIds::LONG),
+                         std::string(in.text("name", in.u16("name_len"))), in.u16("count"),
+                         std::string(in.text("topic", in.u16("topic_len")))};
     });
     return in.finish_with_tail(list);
 }
@@ -167,7 +174,7 @@ ByteVector encode_result(const TopicDescription& result) {
 Result<TopicDescription> decode_topic_description(ByteSpan result) {
     FieldReader in("DESCRIBE result", result);
     TopicDescription topic;
-    topic.topic_id = in.id<TopicId>("topic_id");
+    topic.topic_id = in.topic_id(TopicIds::LONG);
     topic.policy = read_policy(in);
     topic.partitions = take_list(in, "partitions_len", UINT16_MAX, [&] {
         return PartitionDescription{in.id<Sequence>("first_seq"), in.id<Sequence>("last_seq"),
@@ -217,10 +224,10 @@ void encode(ByteVector& out, const Locate& locate) {
     });
 }
 
-Result<Locate> decode_locate(ByteSpan payload) {
+Result<Locate> decode_locate(ByteSpan payload, TopicIds ids) {
     FieldReader in("LOCATE", payload);
     return finish_request(in,
-                          Locate{in.id<TopicId>("topic_id"), in.id<PartitionIndex>("partition"),
+                          Locate{in.topic_id(ids), in.id<PartitionIndex>("partition"),
                                  in.one_of("origin", Origin::LAST), in.u64("value")},
                           [](Locate& locate) { locate.is_peek = true; });
 }
@@ -253,10 +260,10 @@ void encode(ByteVector& out, const Read& read) {
     });
 }
 
-Result<Read> decode_read(ByteSpan payload) {
+Result<Read> decode_read(ByteSpan payload, TopicIds ids) {
     FieldReader in("READ", payload);
     return finish_request(in,
-                          Read{in.id<TopicId>("topic_id"), in.u16("max_msgs"), in.u32("max_bytes"),
+                          Read{in.topic_id(ids), in.u16("max_msgs"), in.u32("max_bytes"),
                                in.u16("wait_ms"), take_positions(in)},
                           [&](Read& read) { read.peek_bytes = in.u32("peek_bytes"); });
 }
@@ -308,11 +315,11 @@ void encode(ByteVector& out, const Seek& seek) {
     });
 }
 
-Result<Seek> decode_seek(ByteSpan payload) {
+Result<Seek> decode_seek(ByteSpan payload, TopicIds ids) {
     FieldReader in("SEEK", payload);
     return finish_request(in,
-                          Seek{std::string(in.text("group", in.u16("group_len"))),
-                               in.id<TopicId>("topic_id"), take_positions(in)},
+                          Seek{std::string(in.text("group", in.u16("group_len"))), in.topic_id(ids),
+                               take_positions(in)},
                           [&](Seek& seek) { seek.expected_id = in.id<GroupId>("group_id"); });
 }
 

@@ -23,10 +23,10 @@ enum class Subject : std::uint8_t { TOPIC = 0, GROUP = 1 };
 
 struct List {
     Subject subject = Subject::TOPIC;
-    std::uint16_t after_id = 0;
+    std::uint32_t after_id = 0;
 };
 struct ListEntry {
-    std::uint16_t id = 0;
+    std::uint32_t id = 0;
     std::string name;
     std::uint16_t count = 0;  // a topic's partitions, or a group's members
     std::string topic;        // of a group
@@ -148,18 +148,18 @@ void encode(ByteVector& out, const Describe& describe);
 void encode(ByteVector& out, const Locate& locate);
 void encode(ByteVector& out, const Read& read);
 void encode(ByteVector& out, const Seek& seek);
-Result<List> decode_list(ByteSpan payload);
+Result<List> decode_list(ByteSpan payload, TopicIds ids = TopicIds::SHORT);
 Result<Describe> decode_describe(ByteSpan payload);
-Result<Locate> decode_locate(ByteSpan payload);
-Result<Read> decode_read(ByteSpan payload);
-Result<Seek> decode_seek(ByteSpan payload);
+Result<Locate> decode_locate(ByteSpan payload, TopicIds ids = TopicIds::SHORT);
+Result<Read> decode_read(ByteSpan payload, TopicIds ids = TopicIds::SHORT);
+Result<Seek> decode_seek(ByteSpan payload, TopicIds ids = TopicIds::SHORT);
 
 ByteVector encode_result(const ListResult& result);
 ByteVector encode_result(const TopicDescription& result);
 ByteVector encode_result(const GroupDescription& result);
 ByteVector encode_result(const std::vector<Location>& result);
 ByteVector encode_result(const SeekResult& result);
-Result<ListResult> decode_list_result(ByteSpan result);
+Result<ListResult> decode_list_result(ByteSpan result, Subject subject);
 Result<TopicDescription> decode_topic_description(ByteSpan result);
 Result<GroupDescription> decode_group_description(ByteSpan result);
 Result<std::vector<Location>> decode_locate_result(ByteSpan result);

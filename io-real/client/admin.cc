@@ -9,7 +9,7 @@ using mortar::client::QueryContext;
 namespace {
 
 TopicInfo to_topic_info(const mortar::client::TopicInfo& info) {
-    return {info.topic_id.value, info.partition_count, info.existed};
+    return {short_topic_id(info.topic_id), info.partition_count, info.existed};
 }
 
 Retention to_retention(const mortar::RetentionPolicy& policy) {
@@ -93,7 +93,7 @@ Result<std::vector<TopicSummary>> Client::list_topics() {
     return run_query<std::vector<TopicSummary>>(*impl_, body, [](const auto& entries) {
         std::vector<TopicSummary> topics;
         for (const mortar::wire::ListEntry& entry : entries)
-            topics.push_back({entry.name, entry.id, entry.count});
+            topics.push_back({entry.name, short_topic_id(mortar::TopicId(entry.id)), entry.count});
         return topics;
     });
 }
@@ -103,7 +103,7 @@ Result<TopicDetails> Client::describe_topic(const std::string& name) {
         return mortar::client::describe_topic(fiber, at, name);
     };
     return run_query<TopicDetails>(*impl_, body, [](const mortar::wire::TopicDescription& topic) {
-        TopicDetails details{topic.topic_id.value, to_retention(topic.policy)};
+        TopicDetails details{short_topic_id(topic.topic_id), to_retention(topic.policy)};
         for (const mortar::wire::PartitionDescription& each : topic.partitions) {
             details.partitions.push_back(
                 {each.first_seq.value, each.last_seq.value, each.size_bytes, each.is_available});

@@ -93,9 +93,9 @@ Result<DeadLetter> read_dead_letter(const std::string& message_value) {
     if (!envelope.ok()) return detail::to_public(envelope.error());
     DeadLetter letter;
     for (const mortar::wire::Hop& hop : envelope->hops) {
-        letter.deaths.push_back({hop.topic_id.value, hop.partition.value, hop.sequence.value,
-                                 hop.group_id.value, hop.failures, hop.first_failure_unix_ms,
-                                 hop.last_failure_unix_ms,
+        letter.deaths.push_back({short_topic_id(hop.topic_id), hop.partition.value,
+                                 hop.sequence.value, hop.group_id.value, hop.failures,
+                                 hop.first_failure_unix_ms, hop.last_failure_unix_ms,
                                  hop.reason == mortar::wire::DeathReason::REJECTED});
     }
     letter.value = mortar::as_string_view(envelope->original);

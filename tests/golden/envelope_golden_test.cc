@@ -59,7 +59,7 @@ TEST(EnvelopeGolden, what_is_none_is_refused_with_the_reason) {
         return envelope.ok() ? std::string() : envelope.error().detail;
     };
     EXPECT_EQ(refusal(0, 'X'), "MMDL: the value does not begin with it: this is no dead letter");
-    EXPECT_EQ(refusal(4, 2), "MMDL: version 2 is not known, only 1");
+    EXPECT_EQ(refusal(4, 3), "MMDL: version 3 is not known, only 1 and 2");
     EXPECT_EQ(refusal(5, 0), "MMDL: 0 hops, 1 to 14 are possible");
     EXPECT_EQ(refusal(5, 15), "MMDL: 15 hops, 1 to 14 are possible");
     EXPECT_EQ(refusal(5, 3), "MMDL: it ends within its head");

@@ -18,7 +18,7 @@ Id any_id() {
 
 Hop any_hop() {
     Hop hop;
-    hop.topic_id = any_id<TopicId>();
+    hop.topic_id = TopicId(*rc::gen::arbitrary<std::uint16_t>());
     hop.partition = any_id<PartitionIndex>();
     hop.sequence = Sequence(*rc::gen::nonZero<std::uint64_t>());
     hop.group_id = any_id<GroupId>();

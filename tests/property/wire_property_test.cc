@@ -31,6 +31,11 @@ template <class Id>
 Id any_id() {
     return Id(*rc::gen::arbitrary<typename Id::rep>());
 }
+// Those of wire version 1.
+template <>
+TopicId any_id<TopicId>() {
+    return TopicId(*rc::gen::distinctFrom(rc::gen::arbitrary<std::uint16_t>(), LONG_ID_MARK));
+}
 template <class Number>
 Number any() {
     return *rc::gen::arbitrary<Number>();

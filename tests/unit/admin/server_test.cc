@@ -185,7 +185,7 @@ TEST(Stats, refuses_what_it_does_not_know) {
         {"/stats?topic=*&limit=0", 400},
         {"/stats?topic=*&limit=1001", 400},
         {"/stats?topic=*&after=x", 400},
-        {"/stats?topic=*&after=65536", 400},
+        {"/stats?topic=*&after=4294967296", 400},
         {"/stats?topic=a&group=b", 400},
         {"/stats?colour=red", 400},
         {"/stats?topic=%4", 400},

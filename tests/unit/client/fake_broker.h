@@ -471,10 +471,10 @@ class FakeBroker {
             return refuse(out, ErrorCode::UNKNOWN_TOPIC, wire::Op::DECLARE);
         }
         if (found == topics.end()) {
-            add_topic(std::string(declare.topic), declare.partition_count);
-            wire::encode_ok(
-                out, wire::DeclareResult{TopicId(topics.find(declare.topic)->second.id),
-                                         declare.partition_count, wire::DeclareOutcome::CREATED});
+            const auto count = static_cast<std::uint16_t>(declare.partition_count);
+            add_topic(std::string(declare.topic), count);
+            wire::encode_ok(out, wire::DeclareResult{TopicId(topics.find(declare.topic)->second.id),
+                                                     count, wire::DeclareOutcome::CREATED});
             return true;
         }
         wire::encode_ok(

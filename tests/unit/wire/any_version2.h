@@ -32,6 +32,17 @@ template <auto decode>
 Result<ByteVector> reencode_query_result(ByteSpan result) {
     return wire::encode_result(MORTAR_TRY(decode(result)));
 }
+template <auto decode>
+Result<ByteVector> reencode_with_long_ids(ByteSpan payload) {
+    return payload_again(decode(payload, wire::TopicIds::LONG));
+}
+inline Result<ByteVector> reencode_pub(ByteSpan payload) {
+    return payload_again(
+        wire::decode_pub_of(wire::WIRE_VERSION_MAX, payload, wire::TopicIds::LONG));
+}
+inline Result<ByteVector> reencode_list_result(ByteSpan result) {
+    return wire::encode_result(MORTAR_TRY(wire::decode_list_result(result, wire::Subject::TOPIC)));
+}
 inline Result<ByteVector> reencode_connect(ByteSpan payload) {
     return payload_again(wire::decode_connect_up_to(payload, wire::WIRE_VERSION_MAX));
 }
@@ -48,15 +59,15 @@ inline Result<ByteVector> reencode_headers(ByteSpan encoded) {
 
 inline constexpr std::array<Reencoder, 19> VERSION_2_REENCODERS = {
     reencode_connect,
-    reencode_versioned<wire::decode_pub_of>,
+    reencode_pub,
     reencode_versioned<wire::decode_msg_of>,
     reencode_versioned<wire::decode_ok_of>,
-    reencode_request<wire::decode_list>,
+    reencode_with_long_ids<wire::decode_list>,
     reencode_request<wire::decode_describe>,
-    reencode_request<wire::decode_locate>,
-    reencode_request<wire::decode_read>,
-    reencode_request<wire::decode_seek>,
-    reencode_query_result<wire::decode_list_result>,
+    reencode_with_long_ids<wire::decode_locate>,
+    reencode_with_long_ids<wire::decode_read>,
+    reencode_with_long_ids<wire::decode_seek>,
+    reencode_list_result,
     reencode_query_result<wire::decode_topic_description>,
     reencode_query_result<wire::decode_group_description>,
     reencode_query_result<wire::decode_locate_result>,

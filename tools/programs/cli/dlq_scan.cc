@@ -48,7 +48,7 @@ class DirectScan {
                      std::optional<OpenLetters>& open) {
         std::vector<std::string> source_groups;
         for (const wire::ListEntry& group : groups) {
-            scan_.group_names[GroupId(group.id)] = group.name;
+            scan_.group_names[GroupId(static_cast<std::uint16_t>(group.id))] = group.name;
             if (group.topic == names_.source_topic) source_groups.push_back(group.name);
         }
         const Clock& clock = session_.env.clock;

@@ -109,7 +109,8 @@ Result<ordered_json> list_groups(Fiber& fiber, const Session& session, client::L
         const auto group = client::describe_group(fiber, session.query(link), entry.name);
         if (group.is(ErrorCode::UNKNOWN_GROUP) || group.is(ErrorCode::UNKNOWN_TOPIC)) continue;
         if (!group.ok() && is_local(group.error().code)) return group.error();
-        const wire::GroupDescription unreadable{GroupId(entry.id), entry.topic, entry.count, {}};
+        const wire::GroupDescription unreadable{
+            GroupId(static_cast<std::uint16_t>(entry.id)), entry.topic, entry.count, {}};
         groups.push_back(group_json(entry.name, group.ok() ? *group : unreadable));
         groups.back().erase("partition_list");
     }

@@ -14,7 +14,7 @@ namespace mortar::cli {
 
 namespace {
 
-void print_result(const Session& session, const std::string& result, std::uint16_t topic_id) {
+void print_result(const Session& session, const std::string& result, std::uint32_t topic_id) {
     print_table(session.options, {"result", "topic_id"},
                 {{"result", result}, {"topic_id", topic_id}});
 }

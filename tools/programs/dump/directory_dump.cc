@@ -17,22 +17,24 @@
 namespace mortar::dump {
 namespace {
 
-// The entries whose name is a 16-bit number.
-Result<std::vector<std::uint16_t>> list_ids(const std::string& directory) {
-    std::vector<std::uint16_t> ids;
+// The entries whose name is such an id.
+template <class Id>
+Result<std::vector<Id>> list_ids(const std::string& directory) {
+    std::vector<Id> ids;
     for (const std::string& name : MORTAR_TRY(list_names(directory))) {
         const std::optional<std::uint64_t> id = parse_number_between(name, "", "");
-        if (id && *id <= UINT16_MAX) ids.push_back(static_cast<std::uint16_t>(*id));
+        if (id && std::in_range<typename Id::rep>(*id))
+            ids.emplace_back(static_cast<typename Id::rep>(*id));
     }
     return ids;
 }
 
 Result<std::set<PartitionKey>> list_logs(const std::string& topics) {
     std::set<PartitionKey> logs;
-    for (const std::uint16_t topic : MORTAR_TRY(list_ids(topics))) {
-        for (const std::uint16_t partition :
-             MORTAR_TRY(list_ids(join_path(topics, std::to_string(topic)))))
-            logs.insert({TopicId(topic), PartitionIndex(partition)});
+    for (const TopicId topic : MORTAR_TRY(list_ids<TopicId>(topics))) {
+        for (const PartitionIndex partition :
+             MORTAR_TRY(list_ids<PartitionIndex>(join_path(topics, std::to_string(topic.value)))))
+            logs.insert({topic, partition});
     }
     return logs;
 }

@@ -56,7 +56,8 @@ bool is_round_cut_short(ByteSpan bytes, std::size_t at, const JournalHead& head)
     ByteReader walk(sections);
     std::size_t whole_bytes = 0;
     while (true) {
-        walk.bytes(SECTION_HEAD_BYTES - sizeof(std::uint32_t));
+        read_log_key(walk);
+        walk.bytes(SECTION_HEAD_BYTES - SHORT_KEY_BYTES - sizeof(std::uint32_t));
         if (walk.bytes(walk.u32()).empty()) break;
         whole_bytes = walk.offset();
     }

@@ -58,6 +58,7 @@ class Reader {
     }
 
     bool failed() const { return bytes_.failed(); }
+    std::size_t element_count() const { return element_count_; }
     bool has_too_many_elements() const { return element_count_ > REQUEST_ELEMENT_COUNT_MAX; }
 
   private:

@@ -13,6 +13,12 @@ namespace {
 constexpr Duration IDLE_TIMEOUT = seconds(600);
 // Both protocols put a 32-bit length before each frame. Where the native op is, every API key has its zero high byte.
 constexpr wire::Op FIRST_REQUEST_BYTE{0};
+// About what serving an array element takes, and for how many each connection has memory of its own.
+constexpr std::size_t ELEMENT_MEMORY_BYTES = 192;
+constexpr std::size_t OWN_ELEMENT_COUNT = 1024;
+constexpr Duration REQUEST_MEMORY_WAIT_MAX = seconds(30);
+// Responses that wait for a commit grow with their elements, however small the requests were.
+constexpr std::size_t UNANSWERED_ELEMENT_COUNT_MAX = 4096;
 
 template <class Body>
 concept NeedsLogin = requires(Call& call, const Body& body) {
@@ -99,11 +105,13 @@ Result<void> Connection::read_requests(Fiber& fiber) {
 
 Result<void> Connection::wait_for_room(Fiber& fiber) {
     while (responses_.waiting_count() >= UNANSWERED_COUNT_MAX ||
-           responses_.request_bytes() >= UNANSWERED_BYTES_MAX)
+           responses_.request_bytes() >= UNANSWERED_BYTES_MAX ||
+           (response_memory_ && responses_.waiting_count() > 0))
         MORTAR_TRY(responses_.advanced().wait(fiber));
     while (!outbox_.has_room(OutboxBudget::SHARE_BYTES))
         MORTAR_TRY(
             outbox_.drained().wait(fiber, login_.is_authenticated() ? NEVER : login_deadline_));
+    response_memory_.reset();
     return {};
 }
 
@@ -113,7 +121,8 @@ Result<void> Connection::handle(Fiber& fiber, ByteSpan frame) {
         responses_.open(0)->release();
         return {};
     }
-    const Request request = MORTAR_TRY(decode_request(frame));
+    std::optional<Quota::Claim> memory;
+    const Request request = MORTAR_TRY(admit_request(fiber, frame, memory));
     if (!std::holds_alternative<ProduceRequest>(request.body)) {
         while (responses_.waiting_count() > 0)
             MORTAR_TRY(responses_.advanced().wait(fiber));
@@ -121,12 +130,45 @@ Result<void> Connection::handle(Fiber& fiber, ByteSpan frame) {
         (void)pace.released().wait(fiber, pace.held_until());
     }
     if (is_stopped_) return {};
-    const std::shared_ptr<Response> response = responses_.open(frame.size());
+    const std::shared_ptr<Response> response = responses_.open(
+        std::max(frame.size(),
+                 request.element_count * (UNANSWERED_BYTES_MAX / UNANSWERED_ELEMENT_COUNT_MAX)));
     Writer(response->tail()).i32(request.correlation_id);
     Result<void> served = dispatch(fiber, request, response);
+    if (served.ok()) served = admit_response(response->written_bytes());
     if (!served.ok() && !served.is(ErrorCode::AUTH_FAILED)) response->suppress();
     response->release();
     return served;
+}
+
+// A request is decoded again after a wait, so that waiting connections hold only their frames.
+Result<Request> Connection::admit_request(Fiber& fiber, ByteSpan frame,
+                                          std::optional<Quota::Claim>& memory) {
+    {
+        Result<Request> request = decode_request(frame);
+        if (!request.ok() || request->element_count <= OWN_ELEMENT_COUNT ||
+            !login_.is_authenticated())
+            return request;
+        memory.emplace(node_.request_memory, request->element_count * ELEMENT_MEMORY_BYTES);
+        if (memory->is_granted()) return request;
+    }
+    const Result<void> granted =
+        memory->wait(fiber, deadline_after(node_.env.clock, REQUEST_MEMORY_WAIT_MAX));
+    if (granted.is(ErrorCode::TIMED_OUT))
+        return make_error(ErrorCode::BACKPRESSURE,
+                          "no memory for a request with so many elements: raise memory_max_bytes");
+    MORTAR_TRY(granted);
+    return decode_request(frame);
+}
+
+// Fetches shrink when the outboxes are full. Other responses cannot, and many have no code that asks for a retry.
+Result<void> Connection::admit_response(std::size_t bytes) {
+    if (bytes <= OutboxBudget::SHARE_BYTES || !shared_.outbox_budget.is_full()) return {};
+    if (response_memory_.emplace(node_.response_memory, bytes).is_granted()) return {};
+    response_memory_.reset();
+    return make_error(
+        ErrorCode::BACKPRESSURE,
+        "no memory for a response of " + std::to_string(bytes) + " bytes while others are unread");
 }
 
 Result<void> Connection::dispatch(Fiber& fiber, const Request& request,
@@ -169,9 +211,10 @@ Result<void> Connection::write_parts(Fiber& fiber, std::vector<Outbox::Part> par
         std::size_t written = MORTAR_TRY(conn_->write_some(
             fiber, std::span(views).subspan(first, std::min(views.size() - first, WRITE_PARTS_MAX)),
             deadline_after(node_.env.clock, SLOW_CONSUMER_TIMEOUT)));
-        outbox_.done_writing(written);
         for (; first < views.size() && written >= views[first].size(); ++first) {
             written -= views[first].size();
+            // A part takes its memory until its last byte is sent.
+            outbox_.done_writing(parts[first].view().size());
             parts[first] = {};
         }
         if (written > 0) views[first] = views[first].subspan(written);

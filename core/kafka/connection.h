@@ -28,6 +28,9 @@ class Connection {
     Result<void> read_requests(Fiber& fiber);
     Result<void> wait_for_room(Fiber& fiber);
     Result<void> handle(Fiber& fiber, ByteSpan frame);
+    Result<Request> admit_request(Fiber& fiber, ByteSpan frame,
+                                  std::optional<Quota::Claim>& memory);
+    Result<void> admit_response(std::size_t bytes);
     Result<void> dispatch(Fiber& fiber, const Request& request,
                           const std::shared_ptr<Response>& response);
     Result<void> write_responses(Fiber& fiber);
@@ -43,6 +46,7 @@ class Connection {
     MonoTime login_deadline_;
     Outbox outbox_;
     ResponseQueue responses_;
+    std::optional<Quota::Claim> response_memory_;  // until that response is sent
     ProducerTrail trail_;
     Group reading_;
     bool is_stopped_ = false;

@@ -258,7 +258,7 @@ Ticket<SyncResult> ConsumerGroup::sync(const SyncGroupRequest& request, MonoTime
         return Ticket<SyncResult>::decided({Code::NONE, member.assignment});
     if (member_id == membership_.leader_id && !has_assignment_) {
         for (auto& [id, each] : membership_.members)
-            each.assignment.clear();
+            each.assignment = ByteVector();  // clear would keep the memory
         std::size_t bytes = size_bytes();
         for (const NamedBytes& assignment : request.assignments)
             bytes += assignment.bytes.size();
@@ -396,6 +396,26 @@ std::size_t ConsumerGroup::size_bytes() const {
         bytes += member.size_bytes();
     for (const auto& [member_id, lapses_at] : promised_ids_)
         bytes += PROMISED_ID_MEMORY_BYTES + member_id.size();
+    return bytes;
+}
+
+std::size_t ConsumerGroup::growth_bytes(const JoinGroupRequest& request,
+                                        const Joiner& joiner) const {
+    Member joined;
+    joined.instance_id = request.member.instance_id;
+    update_member(joined, request, joiner, {});
+    const std::size_t bytes = joined.size_bytes();
+    const auto known = membership_.members.find(request.member.member_id);
+    if (known == membership_.members.end()) return bytes;
+    return bytes - std::min(bytes, known->second.size_bytes() - known->second.assignment.size());
+}
+
+std::size_t ConsumerGroup::growth_bytes(const SyncGroupRequest& request) const {
+    std::size_t bytes = 0;
+    for (const NamedBytes& assignment : request.assignments)
+        bytes += assignment.bytes.size();
+    for (const auto& [member_id, member] : membership_.members)
+        bytes -= std::min(bytes, member.assignment.size());
     return bytes;
 }
 

@@ -50,6 +50,9 @@ class ConsumerGroup {
     // No member, and none that is about to join.
     bool is_unused() const { return state_ == State::EMPTY && promised_ids_.empty(); }
     std::size_t size_bytes() const;
+    // About what the request would add to that.
+    std::size_t growth_bytes(const JoinGroupRequest& request, const Joiner& joiner) const;
+    std::size_t growth_bytes(const SyncGroupRequest& request) const;
 
   private:
     using Members = decltype(Membership::members);

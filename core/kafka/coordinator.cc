@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/fiber/deadline.h"
+#include "core/kafka/shown_name.h"
 
 namespace mortar::kafka {
 namespace {
@@ -42,6 +43,7 @@ void Coordinator::stop() {
 void Coordinator::fail_waiting() {
     for (auto group = groups_.begin(); group != groups_.end(); ++group) {
         group->second.group.fail_waiting(Code::NOT_COORDINATOR);
+        group->second.used_at = env_.clock.now();  // its clients may have tried to use it
         schedule(group);
     }
 }
@@ -93,8 +95,12 @@ JoinResult Coordinator::join(Fiber& fiber, const JoinGroupRequest& request,
     auto group = groups_.find(request.group);
     const bool is_new = group == groups_.end();
     if (is_new && !member_id.empty()) return {Code::UNKNOWN_MEMBER_ID, member_id};
-    if (member_id.empty() && !has_memory(is_new)) return {Code::GROUP_MAX_SIZE_REACHED};
     if (is_new) group = add_group(request.group, {});
+    const std::size_t growth = group->second.group.growth_bytes(request, joiner);
+    if (growth > 0 && !has_memory(is_new, growth)) {
+        if (is_new) erase_group(group);
+        return {Code::GROUP_MAX_SIZE_REACHED, member_id};
+    }
     joiner.new_member_id = new_member_id(request.member.instance_id.value_or(joiner.client_id));
     const Ticket<JoinResult> ticket = group->second.group.join(request, joiner, env_.clock.now());
     const std::optional<Stored> stored = after_change(group);
@@ -109,6 +115,8 @@ JoinResult Coordinator::join(Fiber& fiber, const JoinGroupRequest& request,
 SyncResult Coordinator::sync(Fiber& fiber, const SyncGroupRequest& request) {
     auto group = groups_.find(request.claim.group);
     if (group == groups_.end()) return {Code::UNKNOWN_MEMBER_ID};
+    const std::size_t growth = group->second.group.growth_bytes(request);
+    if (growth > 0 && !has_memory(false, growth)) return {Code::GROUP_MAX_SIZE_REACHED};
     const Ticket<SyncResult> ticket = group->second.group.sync(request, env_.clock.now());
     if (const std::optional<Stored> stored = after_change(group)) {
         const Code saved = code_of(wait_stored(fiber, *stored));
@@ -153,6 +161,7 @@ Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, const Offsets& 
     if (group != groups_.end()) {
         const Code allowed = group->second.group.check_commit(claim, env_.clock.now());
         if (allowed != Code::NONE) return allowed;
+        group->second.used_at = env_.clock.now();
     }
     if (offsets.empty()) return Code::NONE;
     const ByteVector record = offsets_record(claim.group, offsets);
@@ -214,21 +223,30 @@ std::optional<Stored> Coordinator::after_change(Groups::iterator group) {
 void Coordinator::schedule(Groups::iterator group) {
     auto& [name, entry] = *group;
     agenda_.erase({entry.due, name});
-    entry.due = entry.group.is_unused() ? entry.used_at + UNUSED_GROUP_LIFETIME
+    const MonoTime now = env_.clock.now();
+    entry.due = entry.group.is_unused() ? std::clamp(offsets_expiry(entry), now + LOG_CARE_INTERVAL,
+                                                     now + UNUSED_GROUP_CHECK_INTERVAL)
                                         : entry.group.next_deadline();
     const auto scheduled = agenda_.emplace(entry.due, name).first;
     if (scheduled == agenda_.begin()) agenda_changed_.notify_all();
 }
 
 // The last quarter is for existing groups, so that abandoned ones cannot keep an application from restarting.
-bool Coordinator::has_memory(bool is_new_group) {
+bool Coordinator::has_memory(bool is_new_group, std::size_t added_bytes) {
     const std::size_t bytes_max = is_new_group ? options_.bytes_max / 4 * 3 : options_.bytes_max;
-    if (std::max(member_bytes_, log_.table().size_bytes()) < bytes_max) return true;
+    const auto fits = [&] {
+        return std::max(member_bytes_, log_.table().size_bytes()) + added_bytes < bytes_max;
+    };
+    if (fits()) return true;
     if (env_.clock.now() >= quiet_until_) {
+        log_.forget_deleted_topics();
+        if (fits()) return true;
         quiet_until_ = deadline_after(env_.clock, FULL_WARNING_INTERVAL);
         env_.log.warn("kafka_groups_full",
                       {{"groups", std::to_string(groups_.size())},
-                       {"advice", "delete unused groups, or raise memory_max_bytes"}});
+                       {"advice",
+                        "delete unused groups, set kafka_offsets_retention_minutes, or raise "
+                        "memory_max_bytes"}});
     }
     return false;
 }
@@ -238,6 +256,11 @@ bool Coordinator::has_live_offsets(std::string_view name) const {
     return offsets != nullptr && std::ranges::any_of(*offsets, [this](const auto& each) {
                return topic_of(each, metadata_.catalog()) != nullptr;
            });
+}
+
+MonoTime Coordinator::offsets_expiry(const Entry& entry) const {
+    return options_.offsets_retention > Duration() ? entry.used_at + options_.offsets_retention
+                                                   : NEVER;
 }
 
 void Coordinator::keep_deadlines(Fiber& fiber) {
@@ -253,15 +276,24 @@ void Coordinator::keep_deadlines(Fiber& fiber) {
 }
 
 void Coordinator::on_due(Groups::iterator group) {
-    auto& [name, entry] = *group;
-    if (!entry.group.is_unused()) {
-        entry.group.on_deadline(env_.clock.now());
-    } else if (log_.is_open() && !has_live_offsets(name) &&
-               (offsets_of(name) == nullptr ||
-                !log_.append(group_deleted_record(name)).outcome())) {
-        return erase_group(group);
+    if (!group->second.group.is_unused()) {
+        group->second.group.on_deadline(env_.clock.now());
+        after_change(group);
+    } else if (!delete_if_abandoned(group)) {
+        schedule(group);
     }
-    after_change(group);
+}
+
+bool Coordinator::delete_if_abandoned(Groups::iterator group) {
+    const auto& [name, entry] = *group;
+    if (!log_.is_open() || !options_.check_lease().ok()) return false;
+    const bool has_offsets = has_live_offsets(name);
+    if (has_offsets && env_.clock.now() < offsets_expiry(entry)) return false;
+    if (offsets_of(name) != nullptr && log_.append(group_deleted_record(name)).outcome())
+        return false;
+    if (has_offsets) env_.log.info("kafka_group_expired", {{"group", shown_name(name)}});
+    erase_group(group);
+    return true;
 }
 
 void Coordinator::keep_log(Fiber& fiber) {

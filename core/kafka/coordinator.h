@@ -14,8 +14,8 @@ namespace mortar::kafka {
 
 inline constexpr Duration SESSION_TIMEOUT_MIN = seconds(1);
 inline constexpr Duration SESSION_TIMEOUT_MAX = seconds(1800);
-// A group without members and offsets is deleted after this.
-inline constexpr Duration UNUSED_GROUP_LIFETIME = seconds(600);
+// A group without members is checked this often, and deleted if it has no offsets left.
+inline constexpr Duration UNUSED_GROUP_CHECK_INTERVAL = seconds(600);
 
 class Coordinator {
   public:
@@ -23,11 +23,13 @@ class Coordinator {
         std::size_t member_count_max = 0;  // of one group
         std::size_t bytes_max = 0;         // of all stored state, and again of all members
         std::uint64_t compaction_bytes_min = 0;
+        Duration offsets_retention = {};  // of an unused group; zero keeps them
         std::function<Result<void>()> check_lease = nullptr;
     };
     struct Entry {
         ConsumerGroup group;
         MonoTime due = NEVER;  // its place in the agenda
+        // Not stored: each leader measures the whole time itself, so no wall clock can shorten it.
         MonoTime used_at = {};
         std::size_t size_bytes = 0;
     };
@@ -63,10 +65,13 @@ class Coordinator {
     std::optional<Stored> after_change(Groups::iterator group);
     void schedule(Groups::iterator group);
     bool has_live_offsets(std::string_view name) const;
-    bool has_memory(bool is_new_group);
+    MonoTime offsets_expiry(const Entry& entry) const;
+    bool has_memory(bool is_new_group, std::size_t added_bytes = 0);
     std::string new_member_id(std::string_view prefix);
     void keep_deadlines(Fiber& fiber);
     void on_due(Groups::iterator group);
+    // False if it stays.
+    bool delete_if_abandoned(Groups::iterator group);
     void keep_log(Fiber& fiber);
 
     Env& env_;

@@ -58,7 +58,7 @@ void measure_lag(PartitionReport& report, const Term& term, PartitionKey key) {
     if (!range.ok() || !term.knows_end(*range)) return;
     const std::uint64_t end = range->last.value;
     report.end_offset = end;
-    if (report.offset) report.lag = end - std::clamp(*report.offset, range->first.value - 1, end);
+    report.lag = end - std::clamp(report.offset.value_or(0), range->first.value - 1, end);
 }
 
 GroupReport summarize_group(const Catalog& catalog, const Term& term, const NamedGroup& named) {
@@ -152,16 +152,15 @@ class GroupWalk {
 }  // namespace
 
 void LagTotals::add(const PartitionReport& partition) {
-    if (!partition.offset) return;
-    has_offset_ = true;
+    has_partition_ = true;
     has_unavailable_ = has_unavailable_ || !partition.lag;
     largest_ = std::max(largest_, partition.lag.value_or(0));
     sum_ += partition.lag.value_or(0);
-    offset_sum_ += std::min(*partition.offset, partition.end_offset.value_or(0));
+    offset_sum_ += std::min(partition.offset.value_or(0), partition.end_offset.value_or(0));
 }
 
 std::optional<std::uint64_t> LagTotals::if_known(std::uint64_t value) const {
-    return has_offset_ && !has_unavailable_ ? std::optional(value) : std::nullopt;
+    return has_partition_ && !has_unavailable_ ? std::optional(value) : std::nullopt;
 }
 
 Result<bool> load_groups(Fiber& fiber, const Node& node) {

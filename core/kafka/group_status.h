@@ -23,11 +23,11 @@ struct PartitionReport {
     PartitionIndex partition;
     std::optional<std::uint64_t> offset = {};      // nothing before the first commit
     std::optional<std::uint64_t> end_offset = {};  // nothing while the partition is unavailable
-    std::optional<std::uint64_t> lag = {};         // without records that retention has removed
-    std::optional<std::uint64_t> member = {};      // its place among the members, from 1
+    std::optional<std::uint64_t> lag = {};     // stored records from the offset on, or all of them
+    std::optional<std::uint64_t> member = {};  // its place among the members, from 1
 };
 
-// Over the partitions that have an offset. The lags are unknown if there is none, or if one is unavailable.
+// The lags are unknown if there is no partition, or if one is unavailable.
 class LagTotals {
   public:
     void add(const PartitionReport& partition);
@@ -38,7 +38,7 @@ class LagTotals {
   private:
     std::optional<std::uint64_t> if_known(std::uint64_t value) const;
 
-    bool has_offset_ = false;
+    bool has_partition_ = false;
     bool has_unavailable_ = false;
     std::uint64_t largest_ = 0;
     std::uint64_t sum_ = 0;

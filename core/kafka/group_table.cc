@@ -126,20 +126,28 @@ bool GroupTable::apply(ByteSpan record) {
 
 std::vector<ByteVector> GroupTable::restate(std::string_view name, const Catalog& catalog) {
     StoredGroup& group = groups_.find(name)->second;
+    forget_deleted_topics(group, catalog);
     std::vector<ByteVector> records{membership_record(name, group.membership)};
     Offsets piece;
-    for (auto at = group.offsets.begin(); at != group.offsets.end();) {
-        const auto current = at++;
-        if (topic_of(*current, catalog) != nullptr) {
-            piece.insert(*current);
-        } else {
-            erase_offset(group, current->first);
-        }
+    for (const auto& offset : group.offsets) {
+        piece.insert(offset);
         if (piece.size() == RESTATED_OFFSET_COUNT)
             records.push_back(offsets_record(name, std::exchange(piece, {})));
     }
     if (!piece.empty()) records.push_back(offsets_record(name, piece));
     return records;
+}
+
+void GroupTable::forget_deleted_topics(const Catalog& catalog) {
+    for (auto& [name, group] : groups_)
+        forget_deleted_topics(group, catalog);
+}
+
+void GroupTable::forget_deleted_topics(StoredGroup& group, const Catalog& catalog) {
+    for (auto at = group.offsets.begin(); at != group.offsets.end();) {
+        const auto current = at++;
+        if (topic_of(*current, catalog) == nullptr) erase_offset(group, current->first);
+    }
 }
 
 void GroupTable::erase_offset(StoredGroup& group, PartitionKey key) {

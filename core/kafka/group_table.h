@@ -44,8 +44,10 @@ class GroupTable {
     std::size_t size_bytes() const { return size_bytes_; }
     // The records that restate a group. It first forgets the offsets of topics that are gone.
     std::vector<ByteVector> restate(std::string_view group, const Catalog& catalog);
+    void forget_deleted_topics(const Catalog& catalog);
 
   private:
+    void forget_deleted_topics(StoredGroup& group, const Catalog& catalog);
     void erase_offset(StoredGroup& group, PartitionKey key);
     void erase_group(Groups::iterator group);
 

@@ -1,6 +1,7 @@
 // What the Kafka connections of one node share.
 #pragma once
 
+#include "core/fiber/quota.h"
 #include "core/kafka/controller.h"
 #include "core/kafka/producer_ids.h"
 
@@ -19,7 +20,9 @@ struct Node : NodeParts {
               static_cast<std::uint64_t>(std::ranges::count_if(
                   config.peers,
                   [this](const PeerConfig& peer) { return peer.node_id < config.node_id; })),
-              env.rng.stream("kafka.producers").next()) {}
+              env.rng.stream("kafka.producers").next()),
+          request_memory(std::make_shared<Quota>(2 * groups.bytes_max)),
+          response_memory(std::make_shared<Quota>(groups.bytes_max)) {}
 
     const Catalog& catalog() const { return metadata.catalog(); }
     // Nothing while none is known, or if it has no Kafka listener.
@@ -35,6 +38,10 @@ struct Node : NodeParts {
     Terms terms;
     Controller controller;
     ProducerIds producer_ids;
+    // For serving requests with many elements, which take far more than their frames.
+    std::shared_ptr<Quota> request_memory;
+    // For large responses that the outboxes' budget does not cover.
+    std::shared_ptr<Quota> response_memory;
 };
 
 }  // namespace mortar::kafka

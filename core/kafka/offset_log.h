@@ -49,6 +49,7 @@ class OffsetLog {
     // Counts how often table() was rebuilt from the log.
     std::uint64_t load_count() const { return load_count_; }
     const GroupTable& table() const { return table_; }
+    void forget_deleted_topics() { table_.forget_deleted_topics(parts_.metadata.catalog()); }
 
     // A refusal decides the ticket at once, and changes nothing.
     Stored append(ByteSpan record);

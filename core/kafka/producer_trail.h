@@ -26,7 +26,7 @@ class ProducerTrail {
     // A commit updates it, and may outlast the connection.
     std::shared_ptr<Place> place_in(const std::string& topic, PartitionIndex partition) {
         if (places_.size() > PLACE_COUNT_MAX) places_.clear();
-        std::shared_ptr<Place>& place = places_[{partition, topic}];
+        std::shared_ptr<Place>& place = places_[{partition, std::hash<std::string>()(topic)}];
         if (place == nullptr) place = std::make_shared<Place>();
         return place;
     }
@@ -34,7 +34,8 @@ class ProducerTrail {
   private:
     static constexpr std::size_t PLACE_COUNT_MAX = 1024;
 
-    std::map<std::pair<PartitionIndex, std::string>, std::shared_ptr<Place>> places_;
+    // By the hash of the name: copies of a long one would exceed the memory of a connection.
+    std::map<std::pair<PartitionIndex, std::size_t>, std::shared_ptr<Place>> places_;
 };
 
 }  // namespace mortar::kafka

@@ -285,6 +285,7 @@ Result<Request> decode_request(ByteSpan frame) {
                       "has more than " + std::to_string(REQUEST_ELEMENT_COUNT_MAX) + " elements");
     }
     if (in.failed()) return refuse(ErrorCode::MALFORMED_PAYLOAD, "is malformed");
+    request.element_count = in.element_count();
     return request;
 }
 

@@ -5,6 +5,7 @@
 namespace mortar::kafka {
 
 void Response::attach(ByteVector bytes) {
+    earlier_tail_bytes_ += tail_.size();
     if (!tail_.empty()) parts_.push_back(std::exchange(tail_, {}));
     parts_.push_back(std::move(bytes));
 }

@@ -19,6 +19,8 @@ class Response {
     ByteVector& tail() { return tail_; }
     // Adds bytes without copying them, and leaves tail() empty.
     void attach(ByteVector bytes);
+    // Its size without what was attached.
+    std::size_t written_bytes() const { return earlier_tail_bytes_ + tail_.size(); }
     // It is sent once every hold is released. It starts with one.
     void hold() { ++hold_count_; }
     void release();
@@ -30,6 +32,7 @@ class Response {
     ResponseQueue* queue_ = nullptr;
     std::vector<ByteVector> parts_;  // before tail_
     ByteVector tail_;
+    std::size_t earlier_tail_bytes_ = 0;
     std::size_t hold_count_ = 1;
     std::size_t request_bytes_ = 0;
     bool is_suppressed_ = false;

@@ -69,6 +69,16 @@ OffsetsByName named_offsets(const Call& call, const Offsets& offsets,
     return found;
 }
 
+std::size_t memory_of(const OffsetsByName& found) {
+    constexpr std::size_t COPIED_OFFSET_BYTES = 112;
+    std::size_t bytes = 0;
+    for (const auto& [name, topic] : found) {
+        for (const auto& [index, committed] : topic.partitions)
+            bytes += COPIED_OFFSET_BYTES + committed.metadata.size();
+    }
+    return bytes;
+}
+
 // Nothing if a subscription cannot be read.
 std::optional<std::set<std::string_view>> subscribed_topics(const Membership& membership) {
     std::set<std::string_view> topics;
@@ -122,6 +132,11 @@ void serve(Call& call, const OffsetFetchRequest& request) {
     const Offsets& offsets = stored == nullptr ? none : *stored;
     OffsetsByName found =
         request.topics ? named_offsets(call, offsets, *request.topics) : all_offsets(call, offsets);
+    // Any number of requests may hold their copies while a commit is under way.
+    const std::size_t bytes = memory_of(found);
+    const Quota::Claim memory(
+        bytes > 2 * OutboxBudget::SHARE_BYTES ? call.node.response_memory : nullptr, bytes);
+    if (code == Code::NONE && !memory.is_granted()) code = Code::COORDINATOR_LOAD_IN_PROGRESS;
     if (code == Code::NONE) code = coordinator->wait_until_committed(call.fiber);
     // Older Java clients take that code as fatal here.
     if (code == Code::COORDINATOR_NOT_AVAILABLE) code = Code::COORDINATOR_LOAD_IN_PROGRESS;

@@ -515,6 +515,10 @@ constexpr Key KEYS[] = {
                                     print_text<&Config::advertise_kafka>, ADDRESS_SCHEMA, false),
     flag_key<&Config::kafka_auto_create_topics>(
         "kafka_auto_create_topics", "Kafka clients create a topic by using it, true or false"),
+    number_key<&Config::kafka_offsets_retention_minutes>(
+        "kafka_offsets_retention_minutes",
+        "an unused Kafka group is deleted after this time, 1..5256000, or 0 for never",
+        "0..5256000", 0, 5'256'000),
     address_key<&Config::listen_admin>("listen_admin", "address of the admin HTTP server"),
     flag_key<&Config::admin_requires_token>("admin_requires_token",
                                             "/stats and /metrics need a token, true or false"),

@@ -106,7 +106,7 @@ Result<void> drop_large_packets_of_the_leader(DrillCluster& cluster) {
 }
 
 void fail_next_creation(BrokerNode& broker) {
-    const std::uint16_t last = broker.broker()->catalog().topics().rbegin()->first.value;
+    const std::uint32_t last = broker.broker()->catalog().topics().rbegin()->first.value;
     broker.node().disk().faults().fails =
         [failing = "topics/" + std::to_string(last + 1)](const DiskOperation& each) {
             return each.path.starts_with(failing);

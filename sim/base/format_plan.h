@@ -23,4 +23,8 @@ inline FormatPlan format_plan(const Params& params) {
     return PLANS.at(params["format"] - 1);
 }
 
+inline bool has_long_ids(const Params& params) {
+    return params["long_ids"] != 0 && format_plan(params).first >= 3;
+}
+
 }  // namespace mortar::sim

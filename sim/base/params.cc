@@ -245,6 +245,10 @@ std::vector<Row> broker_rows() {
          "storage format: 1, 2, 4 = format 3; raised during the run: 3 = 1 to 2, 5 = 1 to 3, 6 = 2 "
          "to 3",
          1, 6, one_of({1, 2, 3, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 5, 6, 6})},
+        {BROKER, "long_ids", "",
+         "topic ids above 65535: 1 = from 65531, 2 = 1 and then from 65537, 3 = from 131071; needs "
+         "format 3, which a pin implies",
+         0, 3, one_of({1, 2, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
         {BROKER, "replication_window_bytes", "bytes",
          "unconfirmed by one follower; frames and fetches are a 16th of it", 4096, 16777216,
          one_of({16777216, 131072, 32768, 32768})},
@@ -310,6 +314,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 3) pins.try_emplace("format", FORMAT_STAYS_1);
     if (version->second <= 6) pins.try_emplace("kafka", 0);
     if (version->second <= 6) pins.try_emplace("growth", 0);
+    if (version->second <= 6) pins.try_emplace("long_ids", 0);
 }
 
 }  // namespace
@@ -319,8 +324,10 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
     const bool is_wide = wide != pins.end() && wide->second != 0;
     std::map<std::string, std::uint64_t> fixed = pins;
     add_implied_pins(fixed, is_wide);
-    if (const auto kafka = pins.find("kafka"); kafka != pins.end() && kafka->second != 0)
-        fixed.try_emplace("format", FORMAT_STARTS_AT_3);
+    for (const char* name : {"kafka", "long_ids"}) {
+        if (const auto pin = pins.find(name); pin != pins.end() && pin->second != 0)
+            fixed.try_emplace("format", FORMAT_STARTS_AT_3);
+    }
     for (const Row& row : rows()) {
         const auto pin = fixed.find(row.name);
         const Draw& draw = is_wide && !row.wide.values.empty() ? row.wide : row.draw;

@@ -456,6 +456,10 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "terms: a peer has forked", "its disk and this one went on from the same copies"},
         {THREE, "terms: a blank node holds the data of another cluster", "it must not join"},
 
+        // Runs with long_ids.
+        {BOTH, "observer: a PUB to a long topic id gets its OK", "the id does not fit in 16 bits"},
+        {BOTH, "checker: a dead letter has a long topic id", "its envelope is of version 2"},
+
         // The Kafka listener, which only runs with kafka=1 have.
         {BOTH, "kafka: the offsets topic is compacted", "its older records are then trimmed"},
         {THREE, "kafka: a write of offsets has an unknown outcome", "the topic is read again"},

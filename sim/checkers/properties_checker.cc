@@ -114,6 +114,7 @@ class PropertiesKept : public Checker {
             sources_[{TopicId(death.topic_id), PartitionIndex(death.partition)}];
         if (death.sequence - 1 >= source.size()) return;
         MORTAR_SOMETIMES(letter.headers_digest != 0, "checker: a dead letter has headers");
+        MORTAR_SOMETIMES(is_long(log.topic_id), "checker: a dead letter has a long topic id");
         judge(inherits(letter, source[death.sequence - 1]),
               "a dead letter has the headers and the timestamp of its message", [&] {
                   return seen_at(log, letter.sequence,

@@ -57,7 +57,7 @@ class QueriesTrue : public Checker {
             for (const wire::Location& location : *locations)
                 judge_location(*locate, location, before);
         } else if (const auto* list = std::get_if<wire::List>(&query.request)) {
-            judge_list(*list, *wire::decode_list_result(result), before);
+            judge_list(*list, *wire::decode_list_result(result, list->subject), before);
         } else if (const auto* describe = std::get_if<wire::Describe>(&query.request)) {
             if (describe->subject == wire::Subject::TOPIC)
                 judge_description(*wire::decode_topic_description(result), before);
@@ -312,7 +312,7 @@ class QueriesTrue : public Checker {
 
     void judge_list(const wire::List& list, const wire::ListResult& page, const Known& before) {
         std::set<TopicId> listed;
-        std::uint16_t last_id = list.after_id;
+        std::uint32_t last_id = list.after_id;
         for (const wire::ListEntry& entry : page.entries) {
             judge(entry.id > last_id, "LIST is in order of id, after the one that was given",
                   [&] { return Seen{fmt::format("{} follows {}", entry.id, last_id)}; });

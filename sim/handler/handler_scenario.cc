@@ -49,6 +49,7 @@ class HandlerScenario : public Scenario {
             return std::min((times * 1000 + count - 1) / count, PER_MILLE_MAX);
         };
         return {{"duration_s", FAULTS_S},
+                {"long_ids", 0},
                 {"topics", 1},
                 {"groups", 1},
                 {"producers", 1},

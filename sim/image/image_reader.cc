@@ -24,8 +24,10 @@ constexpr std::uint8_t EXTENSION_OF_FIRST_TIME = 2;
 constexpr std::uint8_t EXTENSION_OF_BATCH = 4;
 constexpr std::uint64_t KIND_DEAD_LETTER = 1;
 constexpr std::uint64_t KIND_REPLAY = 2;
+constexpr std::size_t ENVELOPE_VERSION_AT = 4;
 constexpr std::size_t ENVELOPE_HOPS_AT = 6;
 constexpr std::size_t ENVELOPE_HOP_BYTES = 35;
+constexpr std::size_t ENVELOPE_LONG_HOP_BYTES = 37;
 constexpr std::uint64_t SECTOR_BYTES = 512;
 constexpr std::uint64_t GAP_BYTES_MIN = 4;
 constexpr std::uint64_t INNER_GAP_BYTES = 8;
@@ -40,13 +42,20 @@ T number(ByteSpan bytes, std::size_t at) {
     return load_be<T>(bytes.data() + at);
 }
 
-// at: where the letter's value begins.
-SeenDeath death_of(ByteSpan bytes, std::size_t at) {
-    const std::uint64_t hop_count = number<std::uint8_t>(bytes, at + ENVELOPE_HOPS_AT - 1);
-    const std::size_t hop =
-        at + ENVELOPE_HOPS_AT + ENVELOPE_HOP_BYTES * static_cast<std::size_t>(hop_count - 1);
-    return {number<std::uint16_t>(bytes, hop), number<std::uint16_t>(bytes, hop + 2),
-            number<std::uint64_t>(bytes, hop + 4), number<std::uint16_t>(bytes, hop + 12)};
+bool has_long_hops(ByteSpan envelope) {
+    return number<std::uint8_t>(envelope, ENVELOPE_VERSION_AT) == 2;
+}
+
+std::size_t offset_of_hop(ByteSpan envelope, std::size_t index) {
+    return ENVELOPE_HOPS_AT +
+           index * (has_long_hops(envelope) ? ENVELOPE_LONG_HOP_BYTES : ENVELOPE_HOP_BYTES);
+}
+
+SeenDeath death_of(ByteSpan envelope) {
+    const std::size_t hop_count = number<std::uint8_t>(envelope, ENVELOPE_HOPS_AT - 1);
+    ByteReader hop(envelope.subspan(offset_of_hop(envelope, hop_count - 1)));
+    const std::uint32_t topic_id = has_long_hops(envelope) ? hop.u32() : hop.u16();
+    return {topic_id, hop.u16(), hop.u64(), hop.u16()};
 }
 
 void read_extensions(ByteSpan extensions, SeenRecord& record) {
@@ -68,8 +77,7 @@ void read_extensions(ByteSpan extensions, SeenRecord& record) {
 ByteSpan original_of(ByteSpan envelope) {
     if (envelope.size() < ENVELOPE_HOPS_AT) return {};
     const std::size_t hop_count = number<std::uint8_t>(envelope, ENVELOPE_HOPS_AT - 1);
-    return envelope.subspan(
-        std::min(envelope.size(), ENVELOPE_HOPS_AT + ENVELOPE_HOP_BYTES * hop_count));
+    return envelope.subspan(std::min(envelope.size(), offset_of_hop(envelope, hop_count)));
 }
 
 // Where the record after the offset `here` stands in a segment with blocks. len: the four bytes there.
@@ -192,7 +200,7 @@ std::optional<ParsedRecord> parse_seen_record(ByteSpan bytes) {
         payload_digest(bytes.data() + FIXED_BYTES, key_bytes, value.data(), value.size());
     const std::uint64_t kind = number<std::uint8_t>(bytes, KIND_AT);
     record.is_published = kind == 0 || kind == KIND_REPLAY;
-    if (kind == KIND_DEAD_LETTER) record.death = death_of(value, 0);
+    if (kind == KIND_DEAD_LETTER) record.death = death_of(value);
     if (kind == KIND_REPLAY) {
         const ByteSpan original = original_of(value);
         record.original_digest =
@@ -239,7 +247,7 @@ std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const 
     return hash;
 }
 
-std::string partition_folder(std::uint16_t topic_id, std::uint16_t partition) {
+std::string partition_folder(std::uint32_t topic_id, std::uint16_t partition) {
     return "topics/" + std::to_string(topic_id) + "/" + std::to_string(partition);
 }
 

@@ -41,7 +41,7 @@ struct Image {
 
 // Whose dead letter a record is: contract 7, MMDL, the last hop.
 struct SeenDeath {
-    std::uint16_t topic_id = 0;
+    std::uint32_t topic_id = 0;
     std::uint16_t partition = 0;
     std::uint64_t sequence = 0;
     std::uint16_t group_id = 0;
@@ -158,7 +158,7 @@ std::vector<std::byte> read_checked_file(const Image& image, const std::string& 
 std::optional<std::uint64_t> base_of_segment(const std::string& path);
 
 // topics/<topic_id>/<partition>
-std::string partition_folder(std::uint16_t topic_id, std::uint16_t partition);
+std::string partition_folder(std::uint32_t topic_id, std::uint16_t partition);
 // Its inverse.
 std::optional<PartitionKey> log_of_folder(std::string_view folder);
 

@@ -28,9 +28,11 @@ std::vector<std::byte> read_round(const Image& image, const std::string& path, s
     return sections;
 }
 
-PartitionKey read_log_key(ByteReader& reader) {
-    const auto topic_id = reader.id<TopicId>();
-    return {topic_id, reader.id<PartitionIndex>()};
+PartitionKey read_journaled_key(ByteReader& reader) {
+    const PartitionKey key{TopicId(reader.u16()), PartitionIndex(reader.u16())};
+    const bool long_key_follows = key.topic_id.value == 0 && key.partition.value == UINT16_MAX;
+    if (!long_key_follows) return key;
+    return {TopicId(reader.u32()), PartitionIndex(reader.u16())};
 }
 
 }  // namespace
@@ -116,7 +118,7 @@ void JournalView::read_on(const Image& image, std::uint64_t number, File& file) 
 void JournalView::add_round(File& file, std::uint64_t offset, std::vector<std::byte> sections) {
     ByteReader reader(file.rounds.emplace_back(std::move(sections)));
     while (reader.remaining() > 0 && !reader.failed()) {
-        const PartitionKey log = read_log_key(reader);
+        const PartitionKey log = read_journaled_key(reader);
         file.logs.insert(log);
         const std::uint64_t cut_id = reader.u64();
         (void)reader.u64();  // the previous sequence
@@ -176,7 +178,7 @@ Sequence manifested_through(const Image& image, PartitionKey log) {
     ByteReader reader(manifest);
     (void)reader.bytes(2 * sizeof(std::uint64_t));  // the numbers of the files
     while (reader.remaining() > 0 && !reader.failed()) {
-        const PartitionKey key = read_log_key(reader);
+        const PartitionKey key = read_journaled_key(reader);
         const std::uint64_t cut_id = reader.u64();
         (void)reader.bytes(sizeof(std::uint64_t) + sizeof(std::uint32_t));  // stored
         const auto durable = reader.id<Sequence>();

@@ -18,7 +18,8 @@ namespace {
 constexpr std::size_t SNAPSHOT_CHECKSUM_AT = 5;
 constexpr std::size_t SNAPSHOT_MUTATION_AT = 9;
 constexpr std::size_t SNAPSHOT_TOPIC_PAIRS_AT = 41;
-constexpr std::size_t SNAPSHOT_LAST_LEDGER_AT = 55;
+constexpr std::size_t SNAPSHOT_BYTES_MIN = 63;
+constexpr std::uint64_t PAIRS_WITH_SHORT_IDS = 32'767;
 constexpr std::size_t MUTATION_ALIGNMENT = 512;
 constexpr std::size_t MUTATION_CHECKSUM_AT = 4;
 constexpr std::size_t MUTATION_TYPE_AT = 8;
@@ -31,14 +32,17 @@ class MetadataReader {
   public:
     // Takes the snapshot if it is valid and newer than what was read so far.
     void read_snapshot(ByteSpan file) {
-        if (file.size() < SNAPSHOT_LAST_LEDGER_AT + sizeof(std::uint64_t)) return;
+        if (file.size() < SNAPSHOT_BYTES_MIN) return;
         const auto checksum = load_be<std::uint32_t>(&file[SNAPSHOT_CHECKSUM_AT]);
         const auto mutation = load_be<std::uint64_t>(&file[SNAPSHOT_MUTATION_AT]);
         if (crc32c(file.subspan(SNAPSHOT_MUTATION_AT)) != checksum || mutation < last_) return;
         last_ = mutation;
-        created_.last_topic_id =
-            std::uint64_t{2} * load_be<std::uint16_t>(&file[SNAPSHOT_TOPIC_PAIRS_AT]);
-        created_.last_ledger = load_be<std::uint64_t>(&file[SNAPSHOT_LAST_LEDGER_AT]);
+        ByteReader reader(file.subspan(SNAPSHOT_TOPIC_PAIRS_AT));
+        pair_count_ = reader.u16();
+        if (pair_count_ == UINT16_MAX) pair_count_ = reader.u32();
+        (void)reader.u32();  // the next group id
+        (void)reader.u64();  // the first ledger
+        last_ledger_ = reader.u64();
     }
 
     // end: the first mutation of the next file, which overrides this one from there on.
@@ -52,7 +56,9 @@ class MetadataReader {
     }
 
     CreatedLogs created() const {
-        return {created_.last_topic_id, created_.last_ledger, MutationId(last_)};
+        // No topic has the id 65535 or 65536.
+        const std::uint64_t skipped = pair_count_ > PAIRS_WITH_SHORT_IDS ? 2 : 0;
+        return {2 * pair_count_ + skipped, last_ledger_, MutationId(last_)};
     }
 
   private:
@@ -62,12 +68,13 @@ class MetadataReader {
         if (crc32c(record.subspan(MUTATION_TYPE_AT)) != checksum) return;
         ++last_;
         const auto type = load_be<std::uint16_t>(&record[MUTATION_TYPE_AT]);
-        if (type == TOPIC_CREATED) created_.last_topic_id += 2;
-        if (type == LEDGER_STARTED) ++created_.last_ledger;
+        if (type == TOPIC_CREATED) ++pair_count_;
+        if (type == LEDGER_STARTED) ++last_ledger_;
     }
 
     std::uint64_t last_ = 0;  // the last mutation that was read
-    CreatedLogs created_;
+    std::uint64_t pair_count_ = 0;
+    std::uint64_t last_ledger_ = CreatedLogs{}.last_ledger;
 };
 
 }  // namespace

@@ -18,7 +18,7 @@ std::vector<std::uint64_t> numbers_of(const std::vector<Sequence>& sequences) {
 }
 
 PartitionKey partition_key_of(std::uint64_t topic, std::uint64_t partition) {
-    return {TopicId(static_cast<std::uint16_t>(topic)),
+    return {TopicId(static_cast<std::uint32_t>(topic)),
             PartitionIndex(static_cast<std::uint16_t>(partition))};
 }
 

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "core/base/assert.h"
 #include "core/wire/codec.h"
 
 namespace mortar::sim {
@@ -40,8 +41,8 @@ Result<void> check_query_result(const QueryRequest& request, ByteSpan result) {
                    ? without_value(wire::decode_topic_description(result))
                    : without_value(wire::decode_group_description(result));
     }
-    if (std::holds_alternative<wire::List>(request))
-        return without_value(wire::decode_list_result(result));
+    if (const auto* list = std::get_if<wire::List>(&request))
+        return without_value(wire::decode_list_result(result, list->subject));
     if (std::holds_alternative<wire::Locate>(request))
         return without_value(wire::decode_locate_result(result));
     if (std::holds_alternative<wire::Read>(request))
@@ -64,7 +65,10 @@ void Tap::on_client_bytes(ConnId conn, ByteSpan bytes) {
 void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload) {
     if (!std::exchange(connection.has_sent_frame, true) && wire::Op{op} == wire::Op::CONNECT) {
         const auto connect = wire::decode_connect_up_to(payload, wire::WIRE_VERSION_MAX);
-        if (connect.ok()) connection.version = connect->protocol_version;
+        if (connect.ok()) {
+            connection.version = connect->protocol_version;
+            connection.topic_ids = connect->topic_ids();
+        }
         connection.has_named_token =
             connect.ok() && as_string_view(connect->token).starts_with(NAMED_TOKEN_PREFIX);
     }
@@ -74,7 +78,8 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
     ConsumerRequest told;
     switch (request.op) {
         case wire::Op::PUB: {
-            const Result<wire::Pub> pub = wire::decode_pub_of(connection.version, payload);
+            const Result<wire::Pub> pub =
+                wire::decode_pub_of(connection.version, payload, connection.topic_ids);
             if (!pub.ok()) break;
             const wire::Properties properties = pub->properties.value_or(wire::Properties{});
             request.pub = {
@@ -91,12 +96,13 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             break;
         }
         case wire::Op::DECLARE: {
-            const Result<wire::Declare> declare = wire::decode_declare(payload);
+            const Result<wire::Declare> declare =
+                wire::decode_declare(payload, connection.topic_ids);
             if (declare.ok()) client_declare(*declare, request);
             break;
         }
         case wire::Op::SUB: {
-            const Result<wire::Sub> sub = wire::decode_sub(payload);
+            const Result<wire::Sub> sub = wire::decode_sub(payload, connection.topic_ids);
             if (!sub.ok()) break;
             request.group = std::string(sub->group);
             // The group of `dlq replay` holds nothing.
@@ -116,7 +122,8 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
         case wire::Op::LOCATE:
         case wire::Op::READ:
         case wire::Op::SEEK: {
-            const Result<QueryRequest> decoded = decode_query(request.op, payload);
+            const Result<QueryRequest> decoded =
+                decode_query(request.op, payload, connection.topic_ids);
             // Such a token is shown only some names, which checker 34 judges.
             if (!decoded.ok() || (request.op == wire::Op::LIST && connection.has_named_token))
                 break;
@@ -127,7 +134,7 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
         default:
             told = client_consumer_request(id, connection, payload, request);
     }
-    client_admin(payload, request);
+    client_admin(payload, connection.topic_ids, request);
     if (request.op != wire::Op::PUB)
         tell([&](Checker& checker) { checker.on_consumer_request(id, told); });
     connection.waiting.push_back(std::move(request));
@@ -139,7 +146,7 @@ ConsumerRequest Tap::client_consumer_request(ConnId id, Connection& connection, 
     ConsumerRequest told;
     switch (request.op) {
         case wire::Op::ACK: {
-            const Result<wire::Ack> ack = wire::decode_ack(payload);
+            const Result<wire::Ack> ack = wire::decode_ack(payload, connection.topic_ids);
             if (!ack.ok()) break;
             request.where = where(connection, ack->subscription_id, ack->topic_id, ack->partition);
             request.sequence = ack->seq;
@@ -150,7 +157,7 @@ ConsumerRequest Tap::client_consumer_request(ConnId id, Connection& connection, 
             break;
         }
         case wire::Op::NACK: {
-            const Result<wire::Nack> nack = wire::decode_nack(payload);
+            const Result<wire::Nack> nack = wire::decode_nack(payload, connection.topic_ids);
             if (!nack.ok()) break;
             request.where =
                 where(connection, nack->subscription_id, nack->topic_id, nack->partition);
@@ -205,14 +212,14 @@ void Tap::client_declare(const wire::Declare& declare, Request& request) {
         tell([&](Checker& checker) { checker.on_topic_delete_sent(request.topic_id); });
 }
 
-void Tap::client_admin(ByteSpan payload, Request& request) {
+void Tap::client_admin(ByteSpan payload, wire::TopicIds topic_ids, Request& request) {
     const auto take = [&](auto decoded) {
         const AdminRequest& admin =
             request.admin.emplace(AdminRequest{++last_query_id_, std::move(decoded)});
         tell([&](Checker& checker) { checker.on_admin(admin); });
     };
     if (request.op == wire::Op::DECLARE) {
-        if (const auto sent = wire::decode_declare(payload); sent.ok())
+        if (const auto sent = wire::decode_declare(payload, topic_ids); sent.ok())
             take(DeclareRequest{std::string(sent->topic), sent->partition_count, sent->flags,
                                 sent->manage});
     } else if (request.op == wire::Op::TOKEN) {
@@ -345,6 +352,8 @@ void Tap::answer_ok(ConnId id, Connection& connection, const wire::Ok& ok) {
                 });
             }
             ++acked_pubs_;
+            MORTAR_SOMETIMES(is_long(request.pub.asked.topic_id),
+                             "observer: a PUB to a long topic id gets its OK");
             return tell([&](Checker& checker) { checker.on_pub_ok(request.pub, *result); });
         }
         case wire::Op::DECLARE:

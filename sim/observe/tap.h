@@ -52,6 +52,7 @@ class Tap {
     };
     struct Connection {
         std::uint8_t version = wire::WIRE_VERSION;
+        wire::TopicIds topic_ids = wire::TopicIds::SHORT;
         bool has_sent_frame = false;
         bool has_named_token = false;
         ByteVector from_client;
@@ -66,7 +67,7 @@ class Tap {
     ConsumerRequest client_consumer_request(ConnId id, Connection& connection, ByteSpan payload,
                                             Request& request);
     void client_declare(const wire::Declare& declare, Request& request);
-    void client_admin(ByteSpan payload, Request& request);
+    void client_admin(ByteSpan payload, wire::TopicIds topic_ids, Request& request);
     void on_bytes_to_nobody(Connection& connection, ByteSpan bytes);
     void broker_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload);
     void answer_ok(ConnId id, Connection& connection, const wire::Ok& ok);

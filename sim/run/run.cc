@@ -9,6 +9,7 @@
 
 #include "core/base/assert.h"
 #include "nemesis/nemesis.h"
+#include "sim/base/format_plan.h"
 #include "sim/base/personality.h"
 #include "sim/base/phases.h"
 #include "sim/checkers/checkers.h"
@@ -16,6 +17,7 @@
 #include "sim/checkers/model_checker.h"
 #include "sim/observe/disk_watch.h"
 #include "sim/run/ending.h"
+#include "sim/run/long_ids.h"
 #include "sim/run/low_disks.h"
 #include "sim/run/old_images.h"
 #include "sim/run/releases.h"
@@ -253,6 +255,8 @@ class Run {
     }
 
     void prepare() {
+        // While the disks are still fast, so that it fits into the setup.
+        if (has_long_ids(state_.params)) restore_cluster_with_long_ids(state_);
         charge_for_work(state_);
         Rng rng = state_.world.stream("run", "personality");
         for (const auto& broker : state_.brokers) {
@@ -275,7 +279,7 @@ class Run {
         });
         for (const auto& broker : state_.brokers)
             broker->install();
-        state_.world.run_for(SETUP);
+        state_.world.run_until(MonoTime{} + SETUP);
         for (std::size_t i = 0; i < watches_.size(); ++i)
             watches_[i]->start(i == state_.options.crash.broker);
         schedule_view();

@@ -35,6 +35,7 @@ RunOptions scenario(std::uint64_t format) {
                     {"jobs", 0},
                     {"queries", 0},
                     {"growth", 0},
+                    {"long_ids", 0},
                     {"deadlines", 0},
                     {"tokens", 0},
                     {"backups", 0},

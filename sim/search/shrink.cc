@@ -46,6 +46,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"acceptance", {0}},
         {"drill", {0}},
         {"growth", {0}},
+        {"long_ids", {0}},
         {"tokens", {0}},
         {"backups", {0}},
         {"retention_rounds", {0}},

@@ -137,8 +137,14 @@ void TraceRecorder::from_client(Connection& connection, std::uint8_t op, ByteSpa
         return found == connection.groups.end() ? std::string() : found->second;
     };
     switch (static_cast<wire::Op>(op)) {
+        case wire::Op::CONNECT: {
+            const auto connect = wire::decode_connect_up_to(payload, wire::WIRE_VERSION_MAX);
+            if (connect.ok()) connection.topic_ids = connect->topic_ids();
+            return;
+        }
         case wire::Op::PUB: {
-            const Result<wire::Pub> pub = wire::decode_pub(payload);
+            const Result<wire::Pub> pub =
+                wire::decode_pub_of(wire::WIRE_VERSION, payload, connection.topic_ids);
             if (!pub.ok()) return;
             event.logs.push_back(one_record({pub->topic_id, pub->partition}, Sequence(0)));
             event.producer_id = pub->producer_id.value;
@@ -146,7 +152,8 @@ void TraceRecorder::from_client(Connection& connection, std::uint8_t op, ByteSpa
             return;
         }
         case wire::Op::DECLARE: {
-            const Result<wire::Declare> declare = wire::decode_declare(payload);
+            const Result<wire::Declare> declare =
+                wire::decode_declare(payload, connection.topic_ids);
             if (!declare.ok()) return;
             const bool deletes = (declare->flags & wire::DECLARE_FLAG_DELETE) != 0;
             const bool looks_up = (declare->flags & wire::DECLARE_FLAG_LOOKUP) != 0;
@@ -157,14 +164,14 @@ void TraceRecorder::from_client(Connection& connection, std::uint8_t op, ByteSpa
             return;
         }
         case wire::Op::SUB: {
-            const Result<wire::Sub> sub = wire::decode_sub(payload);
+            const Result<wire::Sub> sub = wire::decode_sub(payload, connection.topic_ids);
             if (!sub.ok()) return;
             event.group = sub->group;
             event.logs.push_back(one_record({sub->topic_id, sub->partition}, Sequence(0)));
             return;
         }
         case wire::Op::ACK: {
-            const Result<wire::Ack> ack = wire::decode_ack(payload);
+            const Result<wire::Ack> ack = wire::decode_ack(payload, connection.topic_ids);
             if (!ack.ok()) return;
             event.group = group_of(ack->subscription_id);
             event.logs.push_back(one_record({ack->topic_id, ack->partition}, ack->seq));
@@ -173,7 +180,7 @@ void TraceRecorder::from_client(Connection& connection, std::uint8_t op, ByteSpa
             return;
         }
         case wire::Op::NACK: {
-            const Result<wire::Nack> nack = wire::decode_nack(payload);
+            const Result<wire::Nack> nack = wire::decode_nack(payload, connection.topic_ids);
             if (!nack.ok()) return;
             event.group = group_of(nack->subscription_id);
             event.logs.push_back(one_record({nack->topic_id, nack->partition}, nack->seq));
@@ -186,14 +193,14 @@ void TraceRecorder::from_client(Connection& connection, std::uint8_t op, ByteSpa
             return;
         }
         case wire::Op::READ: {
-            const Result<wire::Read> read = wire::decode_read(payload);
+            const Result<wire::Read> read = wire::decode_read(payload, connection.topic_ids);
             if (!read.ok()) return;
             for (const wire::Position& from : read->positions)
                 event.logs.push_back(one_record({read->topic_id, from.partition}, from.sequence));
             return;
         }
         case wire::Op::SEEK: {
-            const Result<wire::Seek> seek = wire::decode_seek(payload);
+            const Result<wire::Seek> seek = wire::decode_seek(payload, connection.topic_ids);
             if (!seek.ok()) return;
             event.group = seek->group;
             for (const wire::Position& to : seek->positions)

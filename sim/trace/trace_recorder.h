@@ -56,6 +56,7 @@ class TraceRecorder {
         std::map<std::uint16_t, std::string> groups;  // by subscription_id
         std::map<std::uint32_t, std::size_t> asked;   // by request_id or correlation id
         std::uint16_t version = 1;                    // between brokers, once agreed
+        wire::TopicIds topic_ids = wire::TopicIds::SHORT;
     };
 
     // The length of the frame at the front, all included; 0: not all there.

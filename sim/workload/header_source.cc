@@ -6,7 +6,8 @@
 namespace mortar::sim {
 
 std::uint8_t draw_wire_version(const Params& params, Rng& rng) {
-    const std::uint64_t per_mille = params["version_1_per_mille"];
+    // Version 1 cannot name a topic with a long id.
+    const std::uint64_t per_mille = has_long_ids(params) ? 0 : params["version_1_per_mille"];
     return per_mille != 0 && rng.chance_per_mille(per_mille) ? wire::WIRE_VERSION
                                                              : wire::WIRE_VERSION_MAX;
 }

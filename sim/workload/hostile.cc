@@ -5,6 +5,7 @@
 #include "core/fiber/deadline.h"
 #include "core/wire/codec.h"
 #include "sim/base/broker_node.h"
+#include "sim/workload/raw_connection.h"
 
 namespace mortar::sim {
 namespace {
@@ -16,11 +17,9 @@ ByteVector random_bytes(Rng& rng, std::size_t count) {
     return bytes;
 }
 
-ByteVector connect_frame() {
+ByteVector connect_frame(TopicId target) {
     ByteVector bytes;
-    wire::encode(bytes, wire::Connect{.protocol_version = wire::WIRE_VERSION,
-                                      .client_flags = 0,
-                                      .token = as_byte_span(CLIENT_TOKEN)});
+    wire::encode(bytes, oldest_connect_for(target));
     return bytes;
 }
 
@@ -42,6 +41,11 @@ void spare_other_topics(ByteVector& pub, TopicId target) {
     constexpr std::uint16_t UNUSED_TOPIC_BIT = 0x4000;
     std::byte* const field = &pub[wire::FRAME_HEAD_BYTES];
     const auto topic_id = load_be<std::uint16_t>(field);
+    if (is_long(target)) {
+        std::byte* const long_id = field + sizeof(topic_id);
+        if (load_be<std::uint32_t>(long_id) != target.value) store_be(long_id, UNUSED_TOPIC_BIT);
+        return;
+    }
     if (topic_id == 0 || topic_id == target.value || topic_id >= UNUSED_TOPIC_BIT) return;
     MORTAR_SOMETIMES(true, "hostile: a flipped bit would name another client's topic");
     store_be<std::uint16_t>(field, topic_id | UNUSED_TOPIC_BIT);
@@ -50,7 +54,7 @@ void spare_other_topics(ByteVector& pub, TopicId target) {
 // What goes out in one round.
 ByteVector bad_bytes(Rng& rng, TopicId target) {
     const PartitionKey log{target, PartitionIndex(0)};
-    ByteVector bytes = rng.one_in(3) ? ByteVector() : connect_frame();
+    ByteVector bytes = rng.one_in(3) ? ByteVector() : connect_frame(target);
     ByteWriter writer(bytes);
     switch (rng.below(8)) {
         case 0:  // noise
@@ -81,8 +85,8 @@ ByteVector bad_bytes(Rng& rng, TopicId target) {
             break;
         }
         case 5:  // CONNECT again
-            writer.bytes(connect_frame());
-            writer.bytes(connect_frame());
+            writer.bytes(connect_frame(target));
+            writer.bytes(connect_frame(target));
             break;
         case 6: {  // the tail of a PUB cut off, then another frame
             ByteVector pub = pub_frame(rng, log);
@@ -100,7 +104,7 @@ ByteVector bad_bytes(Rng& rng, TopicId target) {
 
 ByteVector ledger_pubs(Rng& rng) {
     constexpr std::uint64_t GENERATIONS_TRIED = 4;
-    ByteVector bytes = connect_frame();
+    ByteVector bytes = connect_frame(LEDGER_TOPIC);
     for (std::uint64_t generation = 0; generation < GENERATIONS_TRIED; ++generation)
         ByteWriter(bytes).bytes(pub_frame(rng, ledger_log(generation)));
     return bytes;

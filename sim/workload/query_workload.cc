@@ -183,7 +183,7 @@ Result<void> QueryWorkload::replay_letters(Fiber& fiber, App& app) {
     for (const wire::StoredMessage& letter : MORTAR_TRY(wire::decode_read_result(result))) {
         replayed_through_[partition] = letter.sequence;
         wire::Pub pub;
-        pub.topic_id = TopicId(static_cast<std::uint16_t>(twin.topic_id.value - 1));
+        pub.topic_id = TopicId(twin.topic_id.value - 1);
         pub.partition = partition;
         pub.flags = wire::PUB_FLAG_REPLAY | wire::PUB_FLAG_PROPERTIES;
         pub.key = letter.key;

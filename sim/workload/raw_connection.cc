@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "sim/base/broker_node.h"
 
 namespace mortar::sim {
 
@@ -34,6 +35,15 @@ Result<RawConnection::Frame> RawConnection::receive(Fiber& fiber, MonoTime deadl
         if (count == 0) return make_error(ErrorCode::CONNECTION_CLOSED);
         end_ += count;
     }
+}
+
+wire::Connect oldest_connect_for(TopicId topic_id) {
+    wire::Connect connect{.token = as_byte_span(CLIENT_TOKEN)};
+    if (is_long(topic_id)) {
+        connect.protocol_version = wire::WIRE_VERSION_MAX;
+        connect.client_flags = wire::CONNECT_FLAG_LONG_IDS;
+    }
+    return connect;
 }
 
 }  // namespace mortar::sim

@@ -37,4 +37,7 @@ class RawConnection {
     std::size_t end_ = 0;
 };
 
+// Wire version 1, unless the topic has a long id.
+wire::Connect oldest_connect_for(TopicId topic_id);
+
 }  // namespace mortar::sim

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
-#include "sim/base/broker_node.h"
 
 namespace mortar::sim {
 
@@ -42,7 +41,7 @@ RawConsumer::Action RawConsumer::draw_action() {
 Result<void> RawConsumer::run(Fiber& fiber) {
     // Longer than any PULL of ours waits.
     constexpr Duration PATIENCE = seconds(7);
-    send(wire::Op::CONNECT, wire::Connect{.token = as_byte_span(CLIENT_TOKEN)});
+    send(wire::Op::CONNECT, oldest_connect_for(topic_.topic_id));
     while (!topic_.is_over && !is_done_) {
         if (outstanding_.empty()) heard_at_ = env_.clock.now();
         const Action action = draw_action();

@@ -13,7 +13,6 @@ RawWorkload::RawWorkload(SimWorld& world, const Params& params, MonoTime faults_
     topic_.backlog = params["raw_backlog"];
     topic_.large_bursts = params["raw_large_bursts"];
     topic_.crowds = params["raw_crowd"] * 3;
-    topic_.sets_version_2_flags = params["version_1_per_mille"] != 0;
 }
 
 RawWorkload::~RawWorkload() {
@@ -43,6 +42,7 @@ Result<void> RawWorkload::keep_topic(Fiber& fiber) {
         client::create_topic(fiber, client::client_env(env), *link_, name, topic_.partition_count,
                              deadline_after(env.clock, PATIENCE)));
     topic_.topic_id = created.topic_id;
+    topic_.sets_version_2_flags = params_["version_1_per_mille"] != 0 && !is_long(topic_.topic_id);
     for (std::uint64_t i = 0; i < params_["raw_consumers"]; ++i)
         env.scheduler.spawn("app.raw.consumer", [this](Fiber& own) { run_consumer(own); });
     MORTAR_TRY(env.scheduler.sleep_until(fiber, node_.clock().from_true(faults_end_)));

@@ -296,7 +296,8 @@ class RightsEpisode final : public Episode {
     void list_topics(Fiber& fiber) {
         const Result<ByteVector> result = send(fiber, wire::Op::LIST, wire::List{}, Right::ALLOWED);
         if (!result.ok()) return;
-        const wire::ListResult page = wire::decode_list_result(*result).value();
+        const wire::ListResult page =
+            wire::decode_list_result(*result, wire::Subject::TOPIC).value();
         for (std::size_t i = 0; i < GUARDED_TOPICS.size() && !page.has_more; ++i) {
             checker_.on_disclosure(
                 "LIST", GUARDED_TOPICS[i],
@@ -309,7 +310,8 @@ class RightsEpisode final : public Episode {
         const Result<ByteVector> result =
             send(fiber, wire::Op::LIST, wire::List{wire::Subject::GROUP}, Right::ALLOWED);
         if (!result.ok()) return;
-        const wire::ListResult page = wire::decode_list_result(*result).value();
+        const wire::ListResult page =
+            wire::decode_list_result(*result, wire::Subject::GROUP).value();
         for (const wire::ListEntry& entry : page.entries) {
             for (std::size_t stem = 0; stem < GROUP_STEMS.size(); ++stem) {
                 for (std::size_t topic = 0; topic < GUARDED_TOPICS.size(); ++topic) {

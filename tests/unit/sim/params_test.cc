@@ -75,7 +75,7 @@ TEST(Params, of_older_scenario_versions_differ_only_in_nodes_format_and_kafka) {
         expected["scenario_version"] = version;
         if (version <= 2) expected["nodes"] = 1;
         if (version <= 3) expected["format"] = FORMAT_STAYS_1;
-        if (version <= 6) expected["kafka"] = 0;
+        if (version <= 6) expected["kafka"] = expected["long_ids"] = 0;
         EXPECT_EQ(Params(8, {{"scenario_version", version}}).all(), expected);
     }
     EXPECT_EQ(Params(8, {{"scenario_version", 1}, {"format", 3}})["format"], FORMAT_RAISED_LATER);

@@ -33,6 +33,19 @@ TEST(Run, a_checkpoint_that_is_not_synced_breaks_promise_17) {
     EXPECT_EQ(cut.violations.front().checker, 17);
 }
 
+TEST(Run, publishes_to_long_topic_ids_only_when_asked) {
+    HeapStackPool stacks;
+    RunOptions options = calm_run();
+    options.pins["topics"] = 3;
+    for (std::uint64_t kind = 0; kind <= 3; ++kind) {
+        options.pins["long_ids"] = kind;
+        const RunReport report = run_seed(options, stacks);
+        EXPECT_EQ(report.exit_code, EXIT_CLEAN) << kind;
+        EXPECT_EQ(report.rare.contains("observer: a PUB to a long topic id gets its OK"),
+                  kind != 0);
+    }
+}
+
 TEST(Run, names_each_sync_site_and_its_calls_when_asked) {
     HeapStackPool stacks;
     RunOptions options = calm_run();

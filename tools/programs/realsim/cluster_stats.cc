@@ -56,7 +56,7 @@ Result<void> read_topics(const std::string& address, ClusterStats& stats,
     const json answer = MORTAR_TRY(bench::get_json(address, "/stats?topic=*&limit=1000"));
     for (const json& listed : list(answer, "topics")) {
         const json topic = MORTAR_TRY(ask_for(address, "topics", "topic", listed));
-        const TopicId topic_id(narrow<std::uint16_t>(topic, "topic_id"));
+        const TopicId topic_id(narrow<std::uint32_t>(topic, "topic_id"));
         topics[topic.value("topic", std::string())] = topic_id;
         for (const json& partition : list(topic, "partition_list")) {
             const PartitionKey key{topic_id,

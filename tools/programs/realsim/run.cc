@@ -52,6 +52,7 @@ std::map<std::string, std::uint64_t> with_defaults(const RealOptions& options) {
     pins.try_emplace("producer_crowd", 0);
     pins.try_emplace("backlog_ms", 0);
     pins["latest_groups"] = 0;
+    pins["long_ids"] = 0;
     return pins;
 }
 

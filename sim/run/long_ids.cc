@@ -1,0 +1,84 @@
+#include "sim/run/long_ids.h"
+
+#include "core/backup/restore.h"
+#include "core/base/assert.h"
+#include "core/meta/topic_ids.h"
+#include "sim/base/archive_source.h"
+#include "sim/base/phases.h"
+#include "sim/workload/workload.h"
+
+namespace mortar::sim {
+namespace {
+
+constexpr LeaderEpoch ARCHIVE_EPOCH(1);
+
+// The values of the parameter.
+enum class LongIds : std::uint8_t {
+    CROSSING = 1,      // 65531, 65533, 65537, ...
+    LIKE_A_TOPIC = 2,  // 1, 65537, ...: the first two are equal in their low 16 bits
+    LIKE_RESERVED = 3  // 131071 and its twin have the low 16 bits of the ledger and the metadata
+};
+
+// No mutation sets this counter, so it is changed in the encoded state.
+Catalog with_pairs_made(const Catalog& catalog, std::uint32_t count) {
+    ByteVector state;
+    catalog.encode(state);
+    ByteReader reader(state);
+    ByteVector changed;
+    ByteWriter writer(changed);
+    writer.bytes(reader.bytes(sizeof(MutationId) + sizeof(LeaderEpoch)));
+    (void)reader.u16();
+    if (count <= SHORT_PAIR_COUNT) {
+        writer.u16(static_cast<std::uint16_t>(count));
+    } else {
+        writer.u16(UINT16_MAX);
+        writer.u32(count);
+    }
+    writer.bytes(reader.rest());
+    return Catalog::decode(changed).value();
+}
+
+Catalog archived_catalog(const Params& params) {
+    Catalog catalog;
+    catalog.apply({MutationId(1), ARCHIVE_EPOCH, 0, FormatRaised{3}});
+    const auto kind = static_cast<LongIds>(params["long_ids"]);
+    if (kind == LongIds::CROSSING) return with_pairs_made(catalog, SHORT_PAIR_COUNT - 2);
+    if (kind == LongIds::LIKE_RESERVED) return with_pairs_made(catalog, 2 * SHORT_PAIR_COUNT);
+    catalog.apply({MutationId(2), ARCHIVE_EPOCH, 0,
+                   TopicCreated{topic_name(0), static_cast<std::uint16_t>(params["partitions"])}});
+    return with_pairs_made(catalog, SHORT_PAIR_COUNT);
+}
+
+Result<void> restore_from(Fiber& fiber, BrokerNode& broker, const BackupManifest& manifest) {
+    ByteVector archive;
+    backup::ArchiveWriter writer([&archive](Fiber&, ByteSpan bytes) -> Result<void> {
+        ByteWriter(archive).bytes(bytes);
+        return {};
+    });
+    MORTAR_TRY(writer.add(fiber, backup::Section::MANIFEST, manifest.encode()));
+    MORTAR_TRY(writer.add(fiber, backup::Section::END, {}));
+    Env env = broker.node().env();
+    const Config config = broker.options().config;
+    MORTAR_TRY(backup::restore(fiber, env, config, archive_source(archive)));
+    return {};
+}
+
+}  // namespace
+
+void restore_cluster_with_long_ids(RunState& state) {
+    const BackupManifest manifest{1, state.world.wall_start_unix_ms(), ARCHIVE_EPOCH,
+                                  archived_catalog(state.params)};
+    std::size_t left = state.brokers.size();
+    for (const auto& broker : state.brokers) {
+        broker->node().scheduler().spawn("operator", [&, &own = *broker](Fiber& fiber) {
+            const Result<void> restored = restore_from(fiber, own, manifest);
+            MORTAR_ASSERT(restored.ok());
+            --left;
+        });
+    }
+    while (left > 0 && state.world.step(MonoTime{} + SETUP)) {
+    }
+    MORTAR_ASSERT(left == 0);
+}
+
+}  // namespace mortar::sim

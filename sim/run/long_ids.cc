@@ -2,7 +2,10 @@
 
 #include "core/backup/restore.h"
 #include "core/base/assert.h"
+#include "core/log/whole_file.h"
 #include "core/meta/topic_ids.h"
+#include "core/node/data_folder.h"
+#include "core/replica/promise.h"
 #include "sim/base/archive_source.h"
 #include "sim/base/phases.h"
 #include "sim/workload/workload.h"
@@ -11,6 +14,7 @@ namespace mortar::sim {
 namespace {
 
 constexpr LeaderEpoch ARCHIVE_EPOCH(1);
+constexpr std::uint16_t ARCHIVE_FORMAT = 3;
 
 // The values of the parameter.
 enum class LongIds : std::uint8_t {
@@ -40,13 +44,25 @@ Catalog with_pairs_made(const Catalog& catalog, std::uint32_t count) {
 
 Catalog archived_catalog(const Params& params) {
     Catalog catalog;
-    catalog.apply({MutationId(1), ARCHIVE_EPOCH, 0, FormatRaised{3}});
+    catalog.apply({MutationId(1), ARCHIVE_EPOCH, 0, FormatRaised{ARCHIVE_FORMAT}});
     const auto kind = static_cast<LongIds>(params["long_ids"]);
     if (kind == LongIds::CROSSING) return with_pairs_made(catalog, SHORT_PAIR_COUNT - 2);
     if (kind == LongIds::LIKE_RESERVED) return with_pairs_made(catalog, 2 * SHORT_PAIR_COUNT);
     catalog.apply({MutationId(2), ARCHIVE_EPOCH, 0,
                    TopicCreated{topic_name(0), static_cast<std::uint16_t>(params["partitions"])}});
     return with_pairs_made(catalog, SHORT_PAIR_COUNT);
+}
+
+// A freshly restored node that misses the first election counts as a lost disk, which the fault budget of a run has no room for.
+// With an ordinary cluster id, all nodes are members from the start.
+Result<void> make_member(Fiber& fiber, SimDisk& disk, NodeId node_id) {
+    Promise promise = MORTAR_TRY(decode_promise(disk.durable_read("replica/state").value()));
+    promise.cluster_id.fill(std::byte{0x5A});
+    MORTAR_TRY(save_promise(fiber, disk, promise));
+    const std::string identity =
+        print_identity({node_id, promise.cluster_id, false, ARCHIVE_FORMAT});
+    MORTAR_TRY(replace_file(fiber, disk, "", "identity", as_byte_span(identity)));
+    return {};
 }
 
 Result<void> restore_from(Fiber& fiber, BrokerNode& broker, const BackupManifest& manifest) {
@@ -60,7 +76,7 @@ Result<void> restore_from(Fiber& fiber, BrokerNode& broker, const BackupManifest
     Env env = broker.node().env();
     const Config config = broker.options().config;
     MORTAR_TRY(backup::restore(fiber, env, config, archive_source(archive)));
-    return {};
+    return make_member(fiber, broker.node().disk(), config.node_id);
 }
 
 }  // namespace

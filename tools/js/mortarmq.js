@@ -232,6 +232,9 @@ class AddressBook {
 const LENGTH_BYTES = 4;
 const HEAD_BYTES = LENGTH_BYTES + 1;
 const NO_BYTES = new Uint8Array(0);
+const LONG_ID = 0xffff; // a topic id above 65535 is sent as this u16 and then a u32
+
+const idBytes = (id) => (id > LONG_ID ? 6 : 2);
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true }); // keeps a leading U+FEFF
@@ -265,6 +268,7 @@ class FrameWriter {
   u16(value) { return this.u8(value >>> 8).u8(value); }
   u32(value) { return this.u16(value >>> 16).u16(value); }
   u64(value) { return this.u32(value / 2 ** 32).u32(value); }
+  id(value) { return value > LONG_ID ? this.u16(LONG_ID).u32(value) : this.u16(value); }
   bytes(bytes) {
     this.frame.set(bytes, this.#at);
     this.#at += bytes.length;
@@ -295,6 +299,11 @@ class FieldReader {
   u32() { return this.u16() * 2 ** 16 + this.u16(); }
   // For counters only. Ids and epochs may exceed 2^53, so they are kept as bytes.
   u64() { return this.u32() * 2 ** 32 + this.u32(); }
+  topicId() {
+    const id = this.u16();
+    return id === LONG_ID ? this.u32() : id;
+  }
+  isLongIdAt(offset) { return this.#bytes[this.#at + offset] === 0xff && this.#bytes[this.#at + offset + 1] === 0xff; }
   bytes(count) { return this.#bytes.subarray(this.#at, this.skip(count).#at); }
 }
 
@@ -321,6 +330,7 @@ const ANY_PARTITION = 0xffff;
 
 const NAME_BYTES_MAX = 255;
 const CONNECT_FLAG_NAME = 1;
+const CONNECT_FLAG_LONG_IDS = 2;
 const PUB_FLAGS_OFFSET = 20;
 const PUB_FLAG_REPLAY = 1;
 const PUB_FLAG_PROPERTIES = 2;
@@ -345,17 +355,25 @@ function encodeClientName(name) {
 
 function connectFrame(version, token, clientName) {
   const hasName = version > 1 && clientName.length > 0;
+  const flags = (hasName ? CONNECT_FLAG_NAME : 0) | (version > 1 ? CONNECT_FLAG_LONG_IDS : 0);
   const writer = new FrameWriter(Op.CONNECT, 9 + token.length + (hasName ? 1 + clientName.length : 0))
-    .u8(version).u16(hasName ? CONNECT_FLAG_NAME : 0).u16(token.length).bytes(token).u32(0);
+    .u8(version).u16(flags).u16(token.length).bytes(token).u32(0);
   return (hasName ? writer.u8(clientName.length).bytes(clientName) : writer).frame;
 }
 
 const pingFrame = () => new FrameWriter(Op.PING, 0).frame;
 
-const declareFrame = (name, flags, countOrId = 0) =>
-  new FrameWriter(Op.DECLARE, 6 + name.length).u16(name.length).bytes(name).u16(countOrId).u16(flags).frame;
+function declareRequest(name, flags, countOrId, tailBytes) {
+  const writer = new FrameWriter(Op.DECLARE, 4 + name.length + idBytes(countOrId) + tailBytes).u16(name.length).bytes(name);
+  return countOrId > LONG_ID ? writer.u16(LONG_ID).u16(flags).u32(countOrId) : writer.u16(countOrId).u16(flags);
+}
 
-const readTopic = (result) => ({ id: result.u16(), partitionCount: result.u16(), existed: result.u8() === 1 });
+const declareFrame = (name, flags, countOrId = 0) => declareRequest(name, flags, countOrId, 0).frame;
+
+const readTopic = (result) => ({ id: result.topicId(), partitionCount: result.u16(), existed: result.u8() === 1 });
+
+// Skips the topic and the storage format in the result of a DECLARE with MANAGE.
+const skipToPolicy = (result) => result.skip(result.isLongIdAt(0) ? 11 : 7);
 
 // Copies its arguments. addressPub completes the frame.
 function draftPub(key, value, extras) {
@@ -371,13 +389,23 @@ function withoutProperties(frame) {
   return new FrameWriter(Op.PUB, payload.length).bytes(payload).seek(PUB_FLAGS_OFFSET).u16(PUB_FLAG_REPLAY).frame;
 }
 
-const addressPub = (draft, topicId, partition, producerId, producerSeq) =>
-  draft.seek(0).u16(topicId).u16(partition).bytes(producerId).u64(producerSeq).frame;
+// A draft has room for a short topic id. This makes room for a long one, unless it holds one already.
+function widenPub(draft) {
+  if (new FieldReader(draft.frame).isLongIdAt(HEAD_BYTES)) return;
+  const payload = draft.frame.subarray(HEAD_BYTES);
+  draft.frame = new FrameWriter(Op.PUB, 4 + payload.length).seek(4).bytes(payload).frame;
+}
+
+// A draft may be addressed again, but only to the same topic.
+function addressPub(draft, topicId, partition, producerId, producerSeq) {
+  if (topicId > LONG_ID) widenPub(draft);
+  return draft.seek(0).id(topicId).u16(partition).bytes(producerId).u64(producerSeq).frame;
+}
 
 const readReceipt = (result, partition) => ({ partition, sequence: result.u64(), isDuplicate: (result.skip(17).u8() & 1) !== 0 });
 
 const subFrame = (group, topicId, isLatest, credit, version) =>
-  new FrameWriter(Op.SUB, 15 + group.length).u16(group.length).bytes(group).u16(topicId).u16(ANY_PARTITION).u8(isLatest ? 1 : 0)
+  new FrameWriter(Op.SUB, 13 + group.length + idBytes(topicId)).u16(group.length).bytes(group).id(topicId).u16(ANY_PARTITION).u8(isLatest ? 1 : 0)
     .u16(credit).u32(FRAME_BYTES_MAX).u16(SUB_FLAG_RENEW | (version > 1 ? SUB_FLAG_PROPERTIES : 0)).frame;
 
 // `renewal` is null if the broker does not renew leases on a heartbeat, as in version 0.1.0.
@@ -400,18 +428,20 @@ const readContent = (reader, hasProperties) => ({
 
 // `address` and `ownershipEpoch` are the bytes that an ACK or NACK repeats.
 function readMessage(reader) {
-  const address = reader.bytes(22);
+  const topicIdBytes = reader.isLongIdAt(2) ? 6 : 2;
+  const address = reader.bytes(20 + topicIdBytes);
   const fields = new FieldReader(address);
   const attempt = reader.u16();
   const ownershipEpoch = reader.bytes(8);
   const flags = reader.skip(16).u16();
   return {
-    address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(2).u16(), sequence: fields.u64(),
+    address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(topicIdBytes).u16(), sequence: fields.u64(),
     isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, content: readContent(reader, (flags & 4) !== 0),
   };
 }
 
-const messageRequest = (op, tailBytes, message) => new FrameWriter(op, 30 + tailBytes).bytes(message.address).bytes(message.ownershipEpoch);
+const messageRequest = (op, tailBytes, message) =>
+  new FrameWriter(op, message.address.length + 8 + tailBytes).bytes(message.address).bytes(message.ownershipEpoch);
 
 const ackFrame = (message) => messageRequest(Op.ACK, 2, message).u16(0).frame;
 
@@ -425,7 +455,7 @@ function readNotice(reader) {
   const fields = new FieldReader(head);
   return {
     head, isRevoke: fields.skip(8).u8() === 1, groupId: fields.u16(), membershipEpoch: fields.u32(), assignmentEpoch: fields.u32(),
-    partition: reader.skip(2).u16(), memberId: reader.bytes(8),
+    partition: reader.skip(reader.isLongIdAt(0) ? 6 : 2).u16(), memberId: reader.bytes(8),
   };
 }
 
@@ -1324,7 +1354,7 @@ class Link {
 // ---- dead_letter.js
 // The envelope that is the value of a dead letter (docs/file-formats.md).
 
-const HOP_BYTES = 35;
+const HOP_BYTES_BY_VERSION = new Map([[1, 35], [2, 37]]);
 const DEATH_REASONS = ["failed", "rejected"];
 
 function decodeDeadLetter(envelope) {
@@ -1332,9 +1362,11 @@ function decodeDeadLetter(envelope) {
   if (reader.left < 6 || decodeText(reader.bytes(4)) !== "MMDL") throw invalidArgument("this message is not a dead letter: those are in the topic NAME.dlq");
   const version = reader.u8();
   const count = reader.u8();
-  if (version !== 1) throw invalidArgument(`this dead letter has version ${version}, and the client knows only version 1`);
-  const deaths = Array.from({ length: reader.left < count * HOP_BYTES ? 0 : count }, () => ({
-    topicId: reader.u16(), partition: reader.u16(), sequence: reader.u64(), groupId: reader.u16(), failures: reader.u32(),
+  const hopBytes = HOP_BYTES_BY_VERSION.get(version);
+  if (!hopBytes) throw invalidArgument(`this dead letter has version ${version}, and the client knows only versions 1 and 2`);
+  const deaths = Array.from({ length: reader.left < count * hopBytes ? 0 : count }, () => ({
+    topicId: version === 1 ? reader.u16() : reader.u32(),
+    partition: reader.u16(), sequence: reader.u64(), groupId: reader.u16(), failures: reader.u32(),
     firstFailure: new Date(reader.u64()), lastFailure: new Date(reader.u64()), reason: DEATH_REASONS[reader.u8()],
   }));
   if (deaths.length === 0 || deaths.some(({ reason }) => !reason)) throw invalidArgument("this dead letter's envelope is malformed");
@@ -2680,7 +2712,7 @@ class Queries {
 
   describeTopic(name) {
     return this.#ask(describeFrame(Subject.TOPIC, encodeName("topic", name)), (result) => ({
-      name, id: result.u16(), retention: readRetention(result),
+      name, id: result.topicId(), retention: readRetention(result),
       partitions: readRows(result, (partition) => ({
         partition, firstSequence: result.u64(), lastSequence: result.u64(), sizeBytes: result.u64(), isAvailable: result.u8() === 1,
       })),
@@ -2713,7 +2745,7 @@ class Queries {
     const time = origin === Origin.time ? values.get(ANY_PARTITION) : undefined;
     // A search by time reads the disk, and one request for all partitions might not finish in time.
     for (const [partition, value] of time === undefined ? values : Array.from({ length: partitionCount }, (_, index) => [index, time])) {
-      const { frame } = new FrameWriter(Op.LOCATE, 15).u16(id).u16(partition).u8(origin).u64(value);
+      const { frame } = new FrameWriter(Op.LOCATE, 13 + idBytes(id)).id(id).u16(partition).u8(origin).u64(value);
       for (const [index, sequence, last] of await this.#ask(frame, (result) => readRows(result, () => [result.u16(), result.u64(), result.u64()]))) {
         located.positions.set(index, sequence);
         located.ends.set(index, last);
@@ -2725,13 +2757,13 @@ class Queries {
   async seek(topic, group, start) {
     const name = encodeName("group", group);
     const { topicId, positions } = await this.locate(topic, start);
-    const writer = new FrameWriter(Op.SEEK, 8 + name.length + 10 * positions.size).u16(name.length).bytes(name).u16(topicId);
+    const writer = new FrameWriter(Op.SEEK, 6 + name.length + idBytes(topicId) + 10 * positions.size).u16(name.length).bytes(name).id(topicId);
     await this.#ask(withPositions(writer, positions), () => null, { effect: "change" });
     return Object.fromEntries(positions);
   }
 
   read(topicId, positions) {
-    const writer = new FrameWriter(Op.READ, 14 + 10 * positions.size).u16(topicId).u16(0).u32(0).u16(READ_WAIT_MS);
+    const writer = new FrameWriter(Op.READ, 12 + idBytes(topicId) + 10 * positions.size).id(topicId).u16(0).u32(0).u16(READ_WAIT_MS);
     return this.#ask(withPositions(writer, positions), (result) => {
       const expected = new Map(positions);
       return readRows(result, () => {
@@ -2750,9 +2782,12 @@ class Queries {
   async #list(subject) {
     const entries = [];
     for (;;) {
-      const { hasMore, page } = await this.#ask(new FrameWriter(Op.LIST, 5).u8(subject).u16(entries.at(-1)?.id ?? 0).frame, (result) => ({
+      const afterId = entries.at(-1)?.id ?? 0;
+      const { hasMore, page } = await this.#ask(new FrameWriter(Op.LIST, 3 + idBytes(afterId)).u8(subject).id(afterId).frame, (result) => ({
         hasMore: result.u8() === 1,
-        page: readRows(result, () => ({ id: result.u16(), name: readName(result), count: result.u16(), topic: readName(result) })),
+        page: readRows(result, () => ({
+          id: subject === Subject.TOPIC ? result.topicId() : result.u16(), name: readName(result), count: result.u16(), topic: readName(result),
+        })),
       }));
       entries.push(...page);
       if (!hasMore || page.length === 0) return entries;
@@ -2762,9 +2797,9 @@ class Queries {
   async #manage(topic, action, selected, [maxAgeMs = 0, maxBytes = 0, whenSettled = 0, dropsUnsettled = 0], read) {
     const name = encodeName("topic", topic);
     const { id } = await this.#lookUp(name); // with the id, a retry cannot change a newer topic of the same name
-    const { frame } = new FrameWriter(Op.DECLARE, 26 + name.length).u16(name.length).bytes(name).u16(id).u16(Declare.MANAGE | Declare.LOOKUP)
+    const { frame } = declareRequest(name, Declare.MANAGE | Declare.LOOKUP, id, 20)
       .u8(action).u8(selected).u64(maxAgeMs).u64(maxBytes).u8(whenSettled).u8(dropsUnsettled);
-    return this.#ask(frame, (result) => read(result.skip(7)), { effect: "change" });
+    return this.#ask(frame, (result) => read(skipToPolicy(result)), { effect: "change" });
   }
 
   #lookUp(name) { return this.#ask(declareFrame(name, Declare.LOOKUP), readTopic); }

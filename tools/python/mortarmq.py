@@ -290,7 +290,7 @@ import struct
 from typing import Literal, NamedTuple
 
 _ENVELOPE_HEAD = struct.Struct(">4sBB")
-_HOP = struct.Struct(">HHQHIQQB")
+_HOP_BY_VERSION = {1: struct.Struct(">HHQHIQQB"), 2: struct.Struct(">IHQHIQQB")}
 
 
 class Death(NamedTuple):
@@ -322,10 +322,11 @@ def decode_dead_letter(envelope: bytes) -> DeadLetter:
     if len(envelope) < _ENVELOPE_HEAD.size or not envelope.startswith(b"MMDL"):
         raise ValueError("this message is not a dead letter: those are in the topic NAME.dlq")
     _, version, count = _ENVELOPE_HEAD.unpack_from(envelope)
-    if version != 1:
-        raise ValueError(f"this dead letter has version {version}, and the client knows only version 1")
-    end = _ENVELOPE_HEAD.size + count * _HOP.size
-    hops = list(_HOP.iter_unpack(envelope[_ENVELOPE_HEAD.size:end])) if end <= len(envelope) else []
+    layout = _HOP_BY_VERSION.get(version)
+    if layout is None:
+        raise ValueError(f"this dead letter has version {version}, and the client knows only versions 1 and 2")
+    end = _ENVELOPE_HEAD.size + count * layout.size
+    hops = list(layout.iter_unpack(envelope[_ENVELOPE_HEAD.size:end])) if end <= len(envelope) else []
     if not hops or any(hop[-1] > 1 for hop in hops):
         raise ValueError("this dead letter's envelope is malformed")
     return DeadLetter(envelope[end:], tuple(Death._make((*hop[:-1], "rejected" if hop[-1] else "failed")) for hop in hops))
@@ -532,7 +533,7 @@ FRAME_BYTES_MAX = 16 << 20
 VALUE_BYTES_MAX = FRAME_BYTES_MAX - 1024
 KEY_BYTES_MAX = 255
 TOKEN_BYTES_MAX = 4096
-CONNECT_NAME = 1
+CONNECT_NAME, CONNECT_LONG_IDS = 1, 2
 NAME_BYTES_MAX = 255
 PARTITIONS_MAX = 1024
 FRAME_HEAD = struct.Struct(">IB")
@@ -543,6 +544,10 @@ _PUB_PROPERTIES, _SUB_PROPERTIES, _MSG_PROPERTIES = 2, 2, 4
 _CREDIT_COUNT, _CREDIT_BYTES = 0xFFFF, 32 << 20
 _PUB_HEAD = struct.Struct(">IBHHQQHH")
 _MSG_HEAD = struct.Struct(">HHHQQHQQQH")
+# A topic id above 65535 is sent as this u16 and then a u32.
+_LONG_ID = 0xFFFF
+_LONG_PUB_HEAD = struct.Struct(">IBHIHQQHH")
+_LONG_MSG_HEAD = struct.Struct(">H2xIHQQHQQQH")
 _PROPERTIES_HEAD = struct.Struct(">QI")
 
 
@@ -576,12 +581,28 @@ def sized(data: bytes) -> bytes:
     return struct.pack(">H", len(data)) + data
 
 
+def encode_id(value: int) -> bytes:
+    """Encodes the id of a topic or a group. Only a topic's can be long."""
+    return struct.pack(">HI", _LONG_ID, value) if value > _LONG_ID else struct.pack(">H", value)
+
+
+def decode_topic_id(data: bytes, offset: int) -> tuple[int, int]:
+    """Returns the id and the offset after it."""
+    topic_id, = struct.unpack_from(">H", data, offset)
+    if topic_id == _LONG_ID:
+        return struct.unpack_from(">I", data, offset + 2)[0], offset + 6
+    return topic_id, offset + 2
+
+
 def encode_connect(version: int, token: bytes, client_name: bytes = b"") -> bytes:
     tail = bytes([len(client_name)]) + client_name if client_name and version > 1 else b""
-    return encode_frame(CONNECT, struct.pack(">BH", version, CONNECT_NAME if tail else 0) + sized(token) + bytes(4) + tail)
+    flags = (CONNECT_NAME if tail else 0) | (CONNECT_LONG_IDS if version > 1 else 0)
+    return encode_frame(CONNECT, struct.pack(">BH", version, flags) + sized(token) + bytes(4) + tail)
 
 
 def encode_declare(name: str, flags: int, count_or_id: int = 0, tail: bytes = b"") -> bytes:
+    if count_or_id > _LONG_ID:
+        count_or_id, tail = _LONG_ID, struct.pack(">I", count_or_id) + tail
     return encode_frame(DECLARE, sized(name.encode()) + struct.pack(">HH", count_or_id, flags) + tail)
 
 
@@ -592,13 +613,17 @@ def encode_pub(topic_id: int, partition: int, producer_id: int, producer_seq: in
         flags = _PUB_REPLAY if extras.is_replay else 0
         if version > 1:
             flags, tail = flags | _PUB_PROPERTIES, _PROPERTIES_HEAD.pack(extras.timestamp_ms, len(extras.headers)) + extras.headers
-    head = _PUB_HEAD.pack(29 + len(key) + len(value) + len(tail), PUB, topic_id, partition, producer_id, producer_seq, flags, len(key))
+    length = 29 + len(key) + len(value) + len(tail)
+    if topic_id > _LONG_ID:
+        head = _LONG_PUB_HEAD.pack(length + 4, PUB, _LONG_ID, topic_id, partition, producer_id, producer_seq, flags, len(key))
+    else:
+        head = _PUB_HEAD.pack(length, PUB, topic_id, partition, producer_id, producer_seq, flags, len(key))
     return b"".join((head, key, len(value).to_bytes(4, "big"), value, tail))
 
 
 def encode_sub(group: str, topic_id: int, start: str, version: int) -> bytes:
     flags = _SUB_RENEW | (_SUB_PROPERTIES if version > 1 else 0)
-    fields = struct.pack(">HHBHIH", topic_id, ANY_PARTITION, START_POLICIES[start], _CREDIT_COUNT, _CREDIT_BYTES, flags)
+    fields = encode_id(topic_id) + struct.pack(">HBHIH", ANY_PARTITION, START_POLICIES[start], _CREDIT_COUNT, _CREDIT_BYTES, flags)
     return encode_frame(SUB, sized(group.encode()) + fields)
 
 
@@ -612,8 +637,13 @@ def encode_heartbeat(subscription: Subscription, is_leaving: bool = False) -> by
 
 def encode_settlement(message: Message, delivery_id: int, verdict: str) -> bytes:
     """`verdict` is "ack", "progress" or the reason of a NACK."""
-    delivery = struct.pack(">HHHQQQ", message.subscription_id, message.topic_id, message.partition, message.sequence, delivery_id,
-                           message.ownership_epoch)
+    topic_id = message.topic_id
+    if topic_id > _LONG_ID:
+        delivery = struct.pack(">HHIHQQQ", message.subscription_id, _LONG_ID, topic_id, message.partition, message.sequence, delivery_id,
+                               message.ownership_epoch)
+    else:
+        delivery = struct.pack(">HHHQQQ", message.subscription_id, topic_id, message.partition, message.sequence, delivery_id,
+                               message.ownership_epoch)
     if verdict in NACK_REASONS:
         return encode_frame(NACK, delivery + struct.pack(">BH", NACK_REASONS[verdict], 0))
     return encode_frame(ACK, delivery + struct.pack(">H", _ACK_PROGRESS if verdict == "progress" else 0))
@@ -628,7 +658,8 @@ def decode_error(payload: bytes) -> tuple[int, Refused]:
 
 
 def decode_topic(result: bytes) -> TopicInfo:
-    topic_id, partition_count, outcome = struct.unpack_from(">HHB", result)
+    topic_id, offset = decode_topic_id(result, 0)
+    partition_count, outcome = struct.unpack_from(">HB", result, offset)
     return TopicInfo(topic_id, partition_count, outcome != 0)
 
 
@@ -655,8 +686,12 @@ def decode_content(data: bytes, offset: int, has_properties: bool) -> tuple[byte
 
 
 def decode_message(payload: bytes) -> Message:
-    *fields, flags = _MSG_HEAD.unpack_from(payload)
-    key, value, headers, timestamp_ms, _ = decode_content(payload, _MSG_HEAD.size, bool(flags & _MSG_PROPERTIES))
+    head = _MSG_HEAD
+    *fields, flags = head.unpack_from(payload)
+    if fields[1] == _LONG_ID:
+        head = _LONG_MSG_HEAD
+        *fields, flags = head.unpack_from(payload)
+    key, value, headers, timestamp_ms, _ = decode_content(payload, head.size, bool(flags & _MSG_PROPERTIES))
     message = Message._make((*fields, flags & ~_MSG_PROPERTIES, key, value))
     if flags & _MSG_PROPERTIES:
         message.headers, message.timestamp_ms = headers, timestamp_ms
@@ -664,7 +699,7 @@ def decode_message(payload: bytes) -> Message:
 
 
 def decode_notice(payload: bytes) -> Notice:
-    partition, = struct.unpack_from(">H", payload, 29)
+    partition, = struct.unpack_from(">H", payload, decode_topic_id(payload, 27)[1])
     return Notice(payload[8] == _NOTICE_REVOKE, partition, encode_frame(CONTROL_ACK, payload[:27] + b"\0"))
 
 
@@ -771,7 +806,7 @@ def check_choice(what: str, choice: str, choices: Collection[str]) -> str:
 def check_message(message: Message) -> Message:
     if not isinstance(message, Message):
         raise TypeError(f"expected a Message that was received, not {type(message).__name__}")
-    limits = (1 << 16, 1 << 16, 1 << 16, 1 << 64, 1 << 64, 1 << 16, 1 << 64)
+    limits = (1 << 16, 1 << 32, 1 << 16, 1 << 64, 1 << 64, 1 << 16, 1 << 64)
     if not all(isinstance(field, int) and 0 <= field < limit for field, limit in zip(message, limits)):
         raise ValueError("this Message was not received from a broker")
     return message
@@ -2087,6 +2122,10 @@ class _Fields:
     def count(self) -> int:
         return int(self.take("H")[0])
 
+    def topic_id(self) -> int:
+        topic_id, self._offset = decode_topic_id(self._result, self._offset)
+        return topic_id
+
     def name(self) -> str:
         return str(self.take(f"{self.count()}s")[0], errors="replace")
 
@@ -2124,7 +2163,8 @@ def _manage_steps(name: str, action: int, selected: int, policy: list[int]) -> S
     topic = yield from lookup_steps(name)
     frame = encode_declare(name, DECLARE_MANAGE | DECLARE_LOOKUP, topic.topic_id, struct.pack(">BBQQBB", action, selected, *policy))
     fields = _Fields((yield Request(frame, "change", needs_version_2=True)))
-    fields.take("HHBH")
+    fields.topic_id()
+    fields.take("HBH")
     return fields
 
 
@@ -2143,9 +2183,10 @@ def purge_steps(name: str, force: bool) -> Steps[PurgeResult]:
 def _list_steps(subject: int) -> Steps[list[tuple[int, str, int, str]]]:
     entries: list[tuple[int, str, int, str]] = []
     while True:
-        fields = _Fields((yield _query(LIST, struct.pack(">BH", subject, entries[-1][0] if entries else 0))))
+        fields = _Fields((yield _query(LIST, bytes([subject]) + encode_id(entries[-1][0] if entries else 0))))
         has_more, count = fields.take("?H")
-        entries += [(fields.count(), fields.name(), fields.count(), fields.name()) for _ in range(count)]
+        take_id = fields.topic_id if subject == _SUBJECT_TOPIC else fields.count
+        entries += [(take_id(), fields.name(), fields.count(), fields.name()) for _ in range(count)]
         if not (has_more and count):
             return entries
 
@@ -2162,7 +2203,7 @@ def list_groups_steps() -> Steps[list[GroupSummary]]:
 
 def describe_topic_steps(name: str) -> Steps[TopicDescription]:
     fields = _Fields((yield _query(DESCRIBE, bytes([_SUBJECT_TOPIC]) + sized(name.encode()))))
-    return TopicDescription(name, fields.count(), fields.retention(),
+    return TopicDescription(name, fields.topic_id(), fields.retention(),
                             [TopicPartition(index, *row) for index, row in enumerate(fields.rows("QQQ?"))])
 
 
@@ -2179,7 +2220,7 @@ def locate_steps(name: str, start: StartPoint) -> Steps[Located]:
         # A search by time reads the disk, and one request for all partitions might not finish in time.
         values = dict.fromkeys(range(topic.partition_count), values[ANY_PARTITION])
     for partition, value in values.items():
-        result = yield _query(LOCATE, struct.pack(">HHBQ", topic.topic_id, partition, _ORIGINS[start.origin], value))
+        result = yield _query(LOCATE, encode_id(topic.topic_id) + struct.pack(">HBQ", partition, _ORIGINS[start.origin], value))
         for index, sequence, last in _Fields(result).rows("HQQ"):
             located.positions[index], located.ends[index] = sequence, last
     return located
@@ -2187,12 +2228,12 @@ def locate_steps(name: str, start: StartPoint) -> Steps[Located]:
 
 def seek_steps(topic: str, group: str, start: StartPoint) -> Steps[dict[int, int]]:
     topic_id, positions, _ = yield from locate_steps(topic, start)
-    yield _query(SEEK, sized(group.encode()) + struct.pack(">H", topic_id) + _encode_positions(positions))
+    yield _query(SEEK, sized(group.encode()) + encode_id(topic_id) + _encode_positions(positions))
     return positions
 
 
 def read_steps(topic_id: int, positions: dict[int, int]) -> Steps[list[StoredMessage]]:
-    result = yield _query(READ, struct.pack(">HHIH", topic_id, 0, 0, _READ_WAIT_MS) + _encode_positions(positions))
+    result = yield _query(READ, encode_id(topic_id) + struct.pack(">HIH", 0, 0, _READ_WAIT_MS) + _encode_positions(positions))
     messages, offset, expected = [], 2, dict(positions)
     for _ in range(_Fields(result).count()):
         partition, sequence, flags = _STORED_HEAD.unpack_from(result, offset)

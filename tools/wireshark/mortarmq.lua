@@ -9,11 +9,14 @@
 -- A list without a type is one of items. rename: for a name that another message has with another type or meaning.
 -- optional: fields that may follow, and may have an optional of their own. With when, they follow only if it holds for the fields
 -- before them. With repeats, they fill the rest of the result.
+-- A topic_id may have the long form: that of a log key between peers and with has_log_key, and otherwise the bare one.
+local LONG_ID = 0xffff
 local function has_flag(bit, name)
     return function(seen) return math.floor(seen[name or "flags"] / bit) % 2 == 1 end
 end
 local function is_named(seen) return seen.protocol_version > 1 and has_flag(1, "client_flags")(seen) end
 local function is_manage(seen) return seen.flags % 16 == 10 end
+local function names_long_id(seen) return seen.partition_count == LONG_ID and (has_flag(1)(seen) or is_manage(seen)) end
 local function is_bounded_purge(seen) return seen.action == 2 and seen.fields == 128 end
 
 local properties = "timestamp_unix_ms u64, headers_len u32, headers"
@@ -28,7 +31,7 @@ local client = {
         [0x01] = { "CONNECT", "protocol_version u8, client_flags u16, token_len u16, token, reserved u32",
             "version {protocol_version}",
             optional = { "", "client_name_len u8, client_name", "name {client_name}", when = is_named } },
-        [0x02] = { "DECLARE", "topic_len u16, topic, partition_count u16, flags u16", "{topic}",
+        [0x02] = { "DECLARE", "topic_len u16, topic, partition_count u16, flags u16", "{topic}", may_end_with_id = true,
             optional = { "", "action u8, fields u8, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8", "{action}", when = is_manage,
                 optional = { "", "through_len u16, *through u64", "{through_len} bounds", when = is_bounded_purge } } },
         [0x03] = { "PUB", "topic_id u16, partition u16, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value",
@@ -71,7 +74,7 @@ local client = {
         [0x15] = { "TOKEN", "action u8, name_len u16, name, expected u64, digest 32, permissions_len u16, permissions, flags u16",
             "{token_action} {name}", rename = { action = "token_action" } },
         [0x16] = { "BACKUP", "action u8, backup_id u64, topic_id u16, partition u16, from u64, through u64, flags u16",
-            "{backup_action} log {topic_id}/{partition} from {from}", rename = { action = "backup_action" } },
+            "{backup_action} log {topic_id}/{partition} from {from}", rename = { action = "backup_action" }, has_log_key = true },
     },
     items = {
         entries = { "entry", "id u16, name_len u16, name, count u16, topic_len u16, topic", "{id} {name}" },
@@ -136,6 +139,7 @@ local peer = {
     name = "mortarmq_peer",
     title = "MortarMQ peer",
     head = "length u32, op u8, crc32c u32",
+    has_log_key = true,
     length_max = 20 * 1024 * 1024,
     ops = {
         [1] = { "HELLO", "version_min u16, version_max u16, nonce 32", "versions {version_min} to {version_max}" },
@@ -200,6 +204,19 @@ local function parse(text, rename)
     return fields
 end
 
+local function has_number(tvb, offset, size, value) return offset + size <= tvb:len() and tvb(offset, size):uint() == value end
+
+-- The size of the marker before a long topic id at offset, or 0 if the field is anything else.
+local function long_marker_bytes(name, is_log_key, tvb, offset, seen)
+    if name == "topic_id" and is_log_key then return has_number(tvb, offset, 4, LONG_ID) and 4 or 0 end
+    if name ~= "topic_id" and name ~= "id" and (name ~= "after_id" or seen.subject ~= 0) then return 0 end
+    if not has_number(tvb, offset, 2, LONG_ID) or offset + 6 > tvb:len() then return 0 end
+    -- A capture may lack the CONNECT. Without LONG_IDS, this is the id 65535 and then the first or any partition.
+    if has_number(tvb, offset + 2, 2, 0) or has_number(tvb, offset + 2, 2, 0xffff) then return 0 end
+    -- A group may have the id 65535. A LIST of groups ends with a topic's name, and one of topics with a topic_len of 0.
+    return name == "id" and not has_number(tvb, tvb:len() - 2, 2, 0) and 0 or 2
+end
+
 -- Whether the bytes from offset to ends describe a topic, with or without a hold.
 local function fits_topic(tvb, offset, ends)
     if offset + 22 > ends then return false end
@@ -243,6 +260,9 @@ local function result_key(request_op, tvb, offset, size)
     if size < 4 then return request_op end
     local ends = offset + size
     if request_op == 0x13 and not fits_messages(tvb, offset, ends, 0) and fits_messages(tvb, offset, ends, 4) then return "peek" end
+    if request_op == 0x11 and has_number(tvb, offset, 2, LONG_ID) then
+        return fits_topic(tvb, offset + 4, ends) and not fits_group(tvb, offset, ends) and request_op or "group"
+    end
     -- A group's topic has a name, whose length stands where a topic has the highest bits of max_age_ms.
     if request_op ~= 0x11 or tvb(offset + 2, 2):uint() == 0 then return request_op end
     return fits_topic(tvb, offset, ends) and not fits_group(tvb, offset, ends) and request_op or "group"
@@ -263,6 +283,7 @@ local function define(protocol)
             local bits = field.type and field.type:match("^u(%d+)$")
             -- max_bytes has 32 bits in PULL and 64 in DECLARE, and a field takes any size up to its own.
             if name == "max_bytes" then bits = "64" end
+            if name == "topic_id" or name == "id" or name == "after_id" then bits = "32" end
             -- The result of OK has fields of its own.
             if not by_name[name] and (bits or name ~= "result") and (field.type or not items[name]) then
                 if bits then
@@ -297,6 +318,8 @@ local function define(protocol)
         local function add_field(field)
             local size = field.type and tonumber((field.type:match("%d+"))) or seen[field.name .. "_len"]
             if field.type and field.type:sub(1, 1) == "u" then size = size / 8 end
+            local marker_bytes = size == 2 and long_marker_bytes(field.name, protocol.has_log_key or message.has_log_key, tvb, offset, seen) or 0
+            if marker_bytes > 0 then offset, size = offset + marker_bytes, 4 end
             if offset + size > tvb:len() then return false end
             if size == 0 then
                 seen[field.name] = ""
@@ -362,6 +385,7 @@ local function define(protocol)
             end
             index = index + 1
         end
+        if message.may_end_with_id and names_long_id(seen) and not add_field({ name = "topic_id", type = "u32" }) then return nil, "topic_id" end
         return offset
     end
 

@@ -1,7 +1,7 @@
 // The requests that purge, alter and seek. Each names what the user confirmed, so sending it again after a failover does nothing more.
-import { FrameWriter } from "../../../tools/js/src/bytes.js";
+import { FrameWriter, idBytes } from "../../../tools/js/src/bytes.js";
 import { MortarError } from "../../../tools/js/src/errors.js";
-import { Declare, Op, encodeName } from "../../../tools/js/src/protocol.js";
+import { Declare, Op, declareRequest, encodeName, skipToPolicy } from "../../../tools/js/src/protocol.js";
 import { readRetention } from "../../../tools/js/src/queries.js";
 import { now } from "../../../tools/js/src/time.js";
 import { QUERY_FLAG, readHold, withPositions } from "./cluster.js";
@@ -9,7 +9,6 @@ import { QUERY_FLAG, readHold, withPositions } from "./cluster.js";
 export const CHANGE_MS = 60000;
 const Action = { ALTER: 1, PURGE: 2 };
 const PURGE_BOUNDED = 0x80;
-const RESULT_HEAD_BYTES = 7;
 const POLICY_BYTES = 18;
 const POLICY_FIELDS = /** @type {const} */ (["maxAgeMs", "maxBytes", "whenSettled", "dropsUnsettled"]);
 
@@ -23,7 +22,7 @@ const change = ({ link }, writer, read) => link.request(writer.frame, read, now(
 /** @type {(topic: Topic, action: number, fields: number, policy: Retention, tailBytes?: number) => FrameWriter} */
 function manageRequest(topic, action, fields, { maxAgeMs, maxBytes, whenSettled, dropsUnsettled }, tailBytes = 0) {
   const name = encodeName("topic", topic.name);
-  return new FrameWriter(Op.DECLARE, 8 + name.length + POLICY_BYTES + tailBytes).u16(name.length).bytes(name).u16(topic.id).u16(Declare.MANAGE | Declare.LOOKUP)
+  return declareRequest(name, Declare.MANAGE | Declare.LOOKUP, topic.id, 2 + POLICY_BYTES + tailBytes)
     .u8(action).u8(fields).u64(maxAgeMs).u64(maxBytes).u8(Number(whenSettled)).u8(Number(dropsUnsettled));
 }
 
@@ -36,7 +35,7 @@ export const changedFields = (before, after) => POLICY_FIELDS.reduce((bits, name
 // Sets only the fields that differ from the description. Resolves with the whole new policy.
 /** @type {(cluster: Cluster, topic: Topic, policy: Retention) => Promise<Retention>} */
 export const alter = (cluster, topic, policy) =>
-  change(cluster, manageRequest(topic, Action.ALTER, changedFields(topic.retention, policy), policy), (result) => readRetention(result.skip(RESULT_HEAD_BYTES)));
+  change(cluster, manageRequest(topic, Action.ALTER, changedFields(topic.retention, policy), policy), (result) => readRetention(skipToPolicy(result)));
 
 /**
  * Removes at most the messages in the description.
@@ -50,7 +49,7 @@ export function purge(cluster, topic, dropsUnsettled) {
   for (const { last } of partitions) writer.u64(last);
   return change(cluster, writer, (result) => {
     // The broker's count of removed messages leaves out those of an attempt whose response was lost.
-    const kept = result.skip(RESULT_HEAD_BYTES + POLICY_BYTES + 8).u64();
+    const kept = skipToPolicy(result).skip(POLICY_BYTES + 8).u64();
     return { removed: messageCount(topic) - kept, kept, hold: readHold(result) };
   });
 }
@@ -58,7 +57,7 @@ export function purge(cluster, topic, dropsUnsettled) {
 /** @type {(cluster: Cluster, group: import("./cluster.js").Group, topicId: number, positions: import("./cluster.js").Position[]) => Promise<void>} */
 export async function seek(cluster, group, topicId, positions) {
   const name = encodeName("group", group.name);
-  const writer = new FrameWriter(Op.SEEK, 10 + name.length + 10 * positions.length).u16(name.length).bytes(name).u16(topicId);
+  const writer = new FrameWriter(Op.SEEK, 8 + name.length + idBytes(topicId) + 10 * positions.length).u16(name.length).bytes(name).id(topicId);
   try {
     await change(cluster, withPositions(writer, positions).u16(QUERY_FLAG).u16(group.id), () => null);
   } catch (error) {

@@ -1,5 +1,5 @@
 // The console's connection to the leader. It is a client like any other, which enters through the admin ports.
-import { FrameWriter, decodeText } from "../../../tools/js/src/bytes.js";
+import { FrameWriter, decodeText, idBytes } from "../../../tools/js/src/bytes.js";
 import { MortarError } from "../../../tools/js/src/errors.js";
 import { Link } from "../../../tools/js/src/link.js";
 import { Op, encodeName, readContent } from "../../../tools/js/src/protocol.js";
@@ -65,7 +65,7 @@ export class Cluster {
   describeTopic(name) {
     const bytes = encodeName("topic", name);
     return this.#ask(new FrameWriter(Op.DESCRIBE, 5 + bytes.length).u8(0).u16(bytes.length).bytes(bytes), (result) => ({
-      name, id: result.u16(), retention: readRetention(result),
+      name, id: result.topicId(), retention: readRetention(result),
       partitions: readRows(result, (partition) => ({ partition, first: result.u64(), last: result.u64(), sizeBytes: result.u64(), isAvailable: result.u8() === 1 })),
       hold: readHold(result),
     }));
@@ -76,7 +76,7 @@ export class Cluster {
   async locate(topicId, partitions, origin, value) {
     const positions = [];
     for (const partition of partitions) {
-      const writer = new FrameWriter(Op.LOCATE, 15).u16(topicId).u16(partition).u8(origin).u64(value).u16(QUERY_FLAG);
+      const writer = new FrameWriter(Op.LOCATE, 13 + idBytes(topicId)).id(topicId).u16(partition).u8(origin).u64(value).u16(QUERY_FLAG);
       positions.push({ partition, sequence: await this.#ask(writer, (result) => result.skip(4).u64()) });
     }
     return positions;
@@ -90,7 +90,8 @@ export class Cluster {
    * @param {number} valueBytesMax
    */
   peek(topicId, from, count, valueBytesMax) {
-    const writer = withPositions(new FrameWriter(Op.READ, 28).u16(topicId).u16(count).u32(0).u16(0), [from]).u16(QUERY_FLAG).u32(valueBytesMax);
+    const writer = withPositions(new FrameWriter(Op.READ, 26 + idBytes(topicId)).id(topicId).u16(count).u32(0).u16(0), [from])
+      .u16(QUERY_FLAG).u32(valueBytesMax);
     return this.#ask(writer, (result) => readRows(result, () => ({
       partition: result.u16(), sequence: result.u64(), isReplayed: (result.skip(16).u16() & MSG_FLAG_REPLAYED) !== 0,
       ...readContent(result, true), valueBytes: result.u32(),

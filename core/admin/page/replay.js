@@ -1,6 +1,6 @@
 // Replays one dead letter as `mortarmq dlq replay` does: takes it as a member of the group NAME.dlq, publishes it, then settles it.
 // The PUB's producer id follows from the letter, so the broker drops a repetition, even one from another page.
-import { FrameWriter, encodeText } from "../../../tools/js/src/bytes.js";
+import { FrameWriter, encodeText, idBytes } from "../../../tools/js/src/bytes.js";
 import { shouldRetry } from "../../../tools/js/src/connection.js";
 import { decodeDeadLetter } from "../../../tools/js/src/dead_letter.js";
 import { MortarError, connectionClosed } from "../../../tools/js/src/errors.js";
@@ -145,7 +145,8 @@ class Replay {
     if (group?.memberCount) throw refusal("another client is reading or replaying these dead letters: try again when it has finished");
     this.#hasJoined = true;
     const name = encodeName("group", this.#topic.name);
-    const { frame } = new FrameWriter(Op.SUB, 15 + name.length).u16(name.length).bytes(name).u16(this.#topic.id).u16(ANY_PARTITION).u8(0)
+    const { id } = this.#topic;
+    const { frame } = new FrameWriter(Op.SUB, 13 + name.length + idBytes(id)).u16(name.length).bytes(name).id(id).u16(ANY_PARTITION).u8(0)
       .u16(CREDIT_COUNT).u32(CREDIT_BYTES).u16(SUB_FLAGS);
     await call(connection, frame, (result) => {
       const { member, renewal } = readSubscription(result);

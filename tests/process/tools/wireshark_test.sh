@@ -152,6 +152,20 @@ message="0000 $(u64 7 0 0) 0000 0001 6b 00000002 6162 $(u64 1) 00000005 01 6e 00
 expect_result 13 "0002 $message 00000400 $message 00000002" whole_value_len "OK READ 2 messages, peek;1024,2"
 expect_result 13 "0002 $message $message" whole_value_len "OK READ 2 messages;"
 
+# --- long topic ids, and the ids 65535 of a group and of the ledger
+long="ffff 00010001"
+expect_request 03 "$long 0002 $(u64 7 1) 0000 0000 00000001 61" topic_id "PUB topic 65537/2 seq 1, 1 bytes;65537"
+expect_request 02 "0001 74 ffff 000a 00010001 01 0f $policy" topic_id "DECLARE t, ALTER;65537"
+expect_request 02 "0001 67 ffff 0005 00010001" topic_id "DECLARE g;65537"
+expect_request 10 "00 $long 0000" after_id "LIST TOPIC after 65537;65537"
+expect_request 16 "02 $(u64 1) 0000 $long 0003 $(u64 7 9) 0000" topic_id "BACKUP RECORDS log 65537/3 from 7;65537"
+expect_result 02 "$long 0004 01" topic_id "OK DECLARE topic 65537, 4 partitions;65537"
+expect_result 10 "00 0002 0001 0001 73 0001 0000 $long 0001 74 0001 0000" id "OK LIST 2 entries;1,65537"
+expect_result 10 "00 0001 ffff 0001 67 0000 0001 74" id "OK LIST 1 entries;65535"
+expect_result 11 "$long $policy 0001 $(u64 1 9 500) 01" topic_id "OK DESCRIBE topic 65537, 1 partitions;65537"
+expect_result 11 "ffff 0001 74 0000 0001 $(u64 7 9 2 0 0)" group_id "OK DESCRIBE group 65535 of t;65535"
+expect_peer 21 "$(u64 1) 00000002 ffff 0001 $(u64 5) 0000 $long 0002 $(u64 6)" topic_id "FLUSHED epoch 1, 2 logs;65535,65537"
+
 # --- a real cluster
 dumpcap -q -i lo -B 64 -w "$work/real.pcap" -f 'udp or tcp port 7188 or 7189 or 7198 or 7199 or 7208 or 7209' 2>"$work/dumpcap" &
 capture=$!

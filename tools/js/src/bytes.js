@@ -4,6 +4,10 @@ import { invalidArgument } from "./errors.js";
 export const LENGTH_BYTES = 4;
 export const HEAD_BYTES = LENGTH_BYTES + 1;
 export const NO_BYTES = new Uint8Array(0);
+export const LONG_ID = 0xffff; // a topic id above 65535 is sent as this u16 and then a u32
+
+/** @param {number} id */
+export const idBytes = (id) => (id > LONG_ID ? 6 : 2);
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true }); // keeps a leading U+FEFF
@@ -48,6 +52,8 @@ export class FrameWriter {
   u32(value) { return this.u16(value >>> 16).u16(value); }
   /** @param {number} value a safe integer */
   u64(value) { return this.u32(value / 2 ** 32).u32(value); }
+  /** @param {number} value the id of a topic or a group; only a topic's can be long */
+  id(value) { return value > LONG_ID ? this.u16(LONG_ID).u32(value) : this.u16(value); }
   /** @param {Uint8Array} bytes */
   bytes(bytes) {
     this.frame.set(bytes, this.#at);
@@ -82,6 +88,12 @@ export class FieldReader {
   u32() { return this.u16() * 2 ** 16 + this.u16(); }
   // For counters only. Ids and epochs may exceed 2^53, so they are kept as bytes.
   u64() { return this.u32() * 2 ** 32 + this.u32(); }
+  topicId() {
+    const id = this.u16();
+    return id === LONG_ID ? this.u32() : id;
+  }
+  /** @param {number} offset of a topic id, from the next field */
+  isLongIdAt(offset) { return this.#bytes[this.#at + offset] === 0xff && this.#bytes[this.#at + offset + 1] === 0xff; }
   /** @param {number} count */
   bytes(count) { return this.#bytes.subarray(this.#at, this.skip(count).#at); }
 }

@@ -1,5 +1,5 @@
 // The requests, results and events of the wire protocol. Those of queries are in queries.js.
-import { FieldReader, FrameWriter, HEAD_BYTES, NO_BYTES, decodeText, encodeText } from "./bytes.js";
+import { FieldReader, FrameWriter, HEAD_BYTES, LONG_ID, NO_BYTES, decodeText, encodeText, idBytes } from "./bytes.js";
 import { brokerError, invalidArgument } from "./errors.js";
 
 export const Op = {
@@ -22,6 +22,7 @@ export const ANY_PARTITION = 0xffff;
 
 const NAME_BYTES_MAX = 255;
 const CONNECT_FLAG_NAME = 1;
+const CONNECT_FLAG_LONG_IDS = 2;
 const PUB_FLAGS_OFFSET = 20;
 const PUB_FLAG_REPLAY = 1;
 const PUB_FLAG_PROPERTIES = 2;
@@ -55,19 +56,29 @@ export function encodeClientName(name) {
 /** @type {(version: number, token: Uint8Array, clientName: Uint8Array) => Uint8Array} */
 export function connectFrame(version, token, clientName) {
   const hasName = version > 1 && clientName.length > 0;
+  const flags = (hasName ? CONNECT_FLAG_NAME : 0) | (version > 1 ? CONNECT_FLAG_LONG_IDS : 0);
   const writer = new FrameWriter(Op.CONNECT, 9 + token.length + (hasName ? 1 + clientName.length : 0))
-    .u8(version).u16(hasName ? CONNECT_FLAG_NAME : 0).u16(token.length).bytes(token).u32(0);
+    .u8(version).u16(flags).u16(token.length).bytes(token).u32(0);
   return (hasName ? writer.u8(clientName.length).bytes(clientName) : writer).frame;
 }
 
 export const pingFrame = () => new FrameWriter(Op.PING, 0).frame;
 
+/** @type {(name: Uint8Array, flags: number, countOrId: number, tailBytes: number) => FrameWriter} */
+export function declareRequest(name, flags, countOrId, tailBytes) {
+  const writer = new FrameWriter(Op.DECLARE, 4 + name.length + idBytes(countOrId) + tailBytes).u16(name.length).bytes(name);
+  return countOrId > LONG_ID ? writer.u16(LONG_ID).u16(flags).u32(countOrId) : writer.u16(countOrId).u16(flags);
+}
+
 /** @type {(name: Uint8Array, flags: number, countOrId?: number) => Uint8Array} */
-export const declareFrame = (name, flags, countOrId = 0) =>
-  new FrameWriter(Op.DECLARE, 6 + name.length).u16(name.length).bytes(name).u16(countOrId).u16(flags).frame;
+export const declareFrame = (name, flags, countOrId = 0) => declareRequest(name, flags, countOrId, 0).frame;
 
 /** @param {FieldReader} result */
-export const readTopic = (result) => ({ id: result.u16(), partitionCount: result.u16(), existed: result.u8() === 1 });
+export const readTopic = (result) => ({ id: result.topicId(), partitionCount: result.u16(), existed: result.u8() === 1 });
+
+// Skips the topic and the storage format in the result of a DECLARE with MANAGE.
+/** @param {FieldReader} result */
+export const skipToPolicy = (result) => result.skip(result.isLongIdAt(0) ? 11 : 7);
 
 // Copies its arguments. addressPub completes the frame.
 /** @type {(key: Uint8Array, value: Uint8Array, extras: Extras | null) => FrameWriter} */
@@ -85,16 +96,27 @@ export function withoutProperties(frame) {
   return new FrameWriter(Op.PUB, payload.length).bytes(payload).seek(PUB_FLAGS_OFFSET).u16(PUB_FLAG_REPLAY).frame;
 }
 
+// A draft has room for a short topic id. This makes room for a long one, unless it holds one already.
+/** @param {FrameWriter} draft */
+function widenPub(draft) {
+  if (new FieldReader(draft.frame).isLongIdAt(HEAD_BYTES)) return;
+  const payload = draft.frame.subarray(HEAD_BYTES);
+  draft.frame = new FrameWriter(Op.PUB, 4 + payload.length).seek(4).bytes(payload).frame;
+}
+
+// A draft may be addressed again, but only to the same topic.
 /** @type {(draft: FrameWriter, topicId: number, partition: number, producerId: Uint8Array, producerSeq: number) => Uint8Array} */
-export const addressPub = (draft, topicId, partition, producerId, producerSeq) =>
-  draft.seek(0).u16(topicId).u16(partition).bytes(producerId).u64(producerSeq).frame;
+export function addressPub(draft, topicId, partition, producerId, producerSeq) {
+  if (topicId > LONG_ID) widenPub(draft);
+  return draft.seek(0).id(topicId).u16(partition).bytes(producerId).u64(producerSeq).frame;
+}
 
 /** @type {(result: FieldReader, partition: number) => import("../mortarmq.js").Receipt} */
 export const readReceipt = (result, partition) => ({ partition, sequence: result.u64(), isDuplicate: (result.skip(17).u8() & 1) !== 0 });
 
 /** @type {(group: Uint8Array, topicId: number, isLatest: boolean, credit: number, version: number) => Uint8Array} */
 export const subFrame = (group, topicId, isLatest, credit, version) =>
-  new FrameWriter(Op.SUB, 15 + group.length).u16(group.length).bytes(group).u16(topicId).u16(ANY_PARTITION).u8(isLatest ? 1 : 0)
+  new FrameWriter(Op.SUB, 13 + group.length + idBytes(topicId)).u16(group.length).bytes(group).id(topicId).u16(ANY_PARTITION).u8(isLatest ? 1 : 0)
     .u16(credit).u32(FRAME_BYTES_MAX).u16(SUB_FLAG_RENEW | (version > 1 ? SUB_FLAG_PROPERTIES : 0)).frame;
 
 // `renewal` is null if the broker does not renew leases on a heartbeat, as in version 0.1.0.
@@ -126,19 +148,21 @@ export const readContent = (reader, hasProperties) => ({
 // `address` and `ownershipEpoch` are the bytes that an ACK or NACK repeats.
 /** @param {FieldReader} reader */
 export function readMessage(reader) {
-  const address = reader.bytes(22);
+  const topicIdBytes = reader.isLongIdAt(2) ? 6 : 2;
+  const address = reader.bytes(20 + topicIdBytes);
   const fields = new FieldReader(address);
   const attempt = reader.u16();
   const ownershipEpoch = reader.bytes(8);
   const flags = reader.skip(16).u16();
   return {
-    address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(2).u16(), sequence: fields.u64(),
+    address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(topicIdBytes).u16(), sequence: fields.u64(),
     isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, content: readContent(reader, (flags & 4) !== 0),
   };
 }
 
 /** @type {(op: number, tailBytes: number, message: MessageFrame) => FrameWriter} */
-const messageRequest = (op, tailBytes, message) => new FrameWriter(op, 30 + tailBytes).bytes(message.address).bytes(message.ownershipEpoch);
+const messageRequest = (op, tailBytes, message) =>
+  new FrameWriter(op, message.address.length + 8 + tailBytes).bytes(message.address).bytes(message.ownershipEpoch);
 
 /** @param {MessageFrame} message */
 export const ackFrame = (message) => messageRequest(Op.ACK, 2, message).u16(0).frame;
@@ -156,7 +180,7 @@ export function readNotice(reader) {
   const fields = new FieldReader(head);
   return {
     head, isRevoke: fields.skip(8).u8() === 1, groupId: fields.u16(), membershipEpoch: fields.u32(), assignmentEpoch: fields.u32(),
-    partition: reader.skip(2).u16(), memberId: reader.bytes(8),
+    partition: reader.skip(reader.isLongIdAt(0) ? 6 : 2).u16(), memberId: reader.bytes(8),
   };
 }
 

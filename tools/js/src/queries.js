@@ -1,6 +1,6 @@
 // The calls that need wire version 2: listing, describing, retention, positions and reading. One instance serves one call.
-import { FrameWriter, decodeText } from "./bytes.js";
-import { ANY_PARTITION, Declare, Op, declareFrame, encodeName, readContent, readTopic } from "./protocol.js";
+import { FrameWriter, decodeText, idBytes } from "./bytes.js";
+import { ANY_PARTITION, Declare, Op, declareFrame, declareRequest, encodeName, readContent, readTopic, skipToPolicy } from "./protocol.js";
 import { Origin } from "./start_point.js";
 
 const Subject = { TOPIC: 0, GROUP: 1 };
@@ -53,7 +53,7 @@ export class Queries {
   /** @param {string} name */
   describeTopic(name) {
     return this.#ask(describeFrame(Subject.TOPIC, encodeName("topic", name)), (result) => ({
-      name, id: result.u16(), retention: readRetention(result),
+      name, id: result.topicId(), retention: readRetention(result),
       partitions: readRows(result, (partition) => ({
         partition, firstSequence: result.u64(), lastSequence: result.u64(), sizeBytes: result.u64(), isAvailable: result.u8() === 1,
       })),
@@ -93,7 +93,7 @@ export class Queries {
     const time = origin === Origin.time ? values.get(ANY_PARTITION) : undefined;
     // A search by time reads the disk, and one request for all partitions might not finish in time.
     for (const [partition, value] of time === undefined ? values : Array.from({ length: partitionCount }, (_, index) => [index, time])) {
-      const { frame } = new FrameWriter(Op.LOCATE, 15).u16(id).u16(partition).u8(origin).u64(value);
+      const { frame } = new FrameWriter(Op.LOCATE, 13 + idBytes(id)).id(id).u16(partition).u8(origin).u64(value);
       for (const [index, sequence, last] of await this.#ask(frame, (result) => readRows(result, () => [result.u16(), result.u64(), result.u64()]))) {
         located.positions.set(index, sequence);
         located.ends.set(index, last);
@@ -106,7 +106,7 @@ export class Queries {
   async seek(topic, group, start) {
     const name = encodeName("group", group);
     const { topicId, positions } = await this.locate(topic, start);
-    const writer = new FrameWriter(Op.SEEK, 8 + name.length + 10 * positions.size).u16(name.length).bytes(name).u16(topicId);
+    const writer = new FrameWriter(Op.SEEK, 6 + name.length + idBytes(topicId) + 10 * positions.size).u16(name.length).bytes(name).id(topicId);
     await this.#ask(withPositions(writer, positions), () => null, { effect: "change" });
     return Object.fromEntries(positions);
   }
@@ -116,7 +116,7 @@ export class Queries {
    * @param {Map<number, number>} positions
    */
   read(topicId, positions) {
-    const writer = new FrameWriter(Op.READ, 14 + 10 * positions.size).u16(topicId).u16(0).u32(0).u16(READ_WAIT_MS);
+    const writer = new FrameWriter(Op.READ, 12 + idBytes(topicId) + 10 * positions.size).id(topicId).u16(0).u32(0).u16(READ_WAIT_MS);
     return this.#ask(withPositions(writer, positions), (result) => {
       const expected = new Map(positions);
       return readRows(result, () => {
@@ -137,9 +137,12 @@ export class Queries {
     /** @type {{ id: number, name: string, count: number, topic: string }[]} */
     const entries = [];
     for (;;) {
-      const { hasMore, page } = await this.#ask(new FrameWriter(Op.LIST, 5).u8(subject).u16(entries.at(-1)?.id ?? 0).frame, (result) => ({
+      const afterId = entries.at(-1)?.id ?? 0;
+      const { hasMore, page } = await this.#ask(new FrameWriter(Op.LIST, 3 + idBytes(afterId)).u8(subject).id(afterId).frame, (result) => ({
         hasMore: result.u8() === 1,
-        page: readRows(result, () => ({ id: result.u16(), name: readName(result), count: result.u16(), topic: readName(result) })),
+        page: readRows(result, () => ({
+          id: subject === Subject.TOPIC ? result.topicId() : result.u16(), name: readName(result), count: result.u16(), topic: readName(result),
+        })),
       }));
       entries.push(...page);
       if (!hasMore || page.length === 0) return entries;
@@ -150,9 +153,9 @@ export class Queries {
   async #manage(topic, action, selected, [maxAgeMs = 0, maxBytes = 0, whenSettled = 0, dropsUnsettled = 0], read) {
     const name = encodeName("topic", topic);
     const { id } = await this.#lookUp(name); // with the id, a retry cannot change a newer topic of the same name
-    const { frame } = new FrameWriter(Op.DECLARE, 26 + name.length).u16(name.length).bytes(name).u16(id).u16(Declare.MANAGE | Declare.LOOKUP)
+    const { frame } = declareRequest(name, Declare.MANAGE | Declare.LOOKUP, id, 20)
       .u8(action).u8(selected).u64(maxAgeMs).u64(maxBytes).u8(whenSettled).u8(dropsUnsettled);
-    return this.#ask(frame, (result) => read(result.skip(7)), { effect: "change" });
+    return this.#ask(frame, (result) => read(skipToPolicy(result)), { effect: "change" });
   }
 
   /** @param {Uint8Array} name */

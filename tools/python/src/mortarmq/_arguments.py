@@ -96,7 +96,7 @@ def check_choice(what: str, choice: str, choices: Collection[str]) -> str:
 def check_message(message: Message) -> Message:
     if not isinstance(message, Message):
         raise TypeError(f"expected a Message that was received, not {type(message).__name__}")
-    limits = (1 << 16, 1 << 16, 1 << 16, 1 << 64, 1 << 64, 1 << 16, 1 << 64)
+    limits = (1 << 16, 1 << 32, 1 << 16, 1 << 64, 1 << 64, 1 << 16, 1 << 64)
     if not all(isinstance(field, int) and 0 <= field < limit for field, limit in zip(message, limits)):
         raise ValueError("this Message was not received from a broker")
     return message

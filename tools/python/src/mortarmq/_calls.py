@@ -32,8 +32,10 @@ from ._wire import (
     SEEK,
     decode_content,
     decode_topic,
+    decode_topic_id,
     encode_declare,
     encode_frame,
+    encode_id,
     sized,
 )
 
@@ -64,6 +66,10 @@ class _Fields:
 
     def count(self) -> int:
         return int(self.take("H")[0])
+
+    def topic_id(self) -> int:
+        topic_id, self._offset = decode_topic_id(self._result, self._offset)
+        return topic_id
 
     def name(self) -> str:
         return str(self.take(f"{self.count()}s")[0], errors="replace")
@@ -102,7 +108,8 @@ def _manage_steps(name: str, action: int, selected: int, policy: list[int]) -> S
     topic = yield from lookup_steps(name)
     frame = encode_declare(name, DECLARE_MANAGE | DECLARE_LOOKUP, topic.topic_id, struct.pack(">BBQQBB", action, selected, *policy))
     fields = _Fields((yield Request(frame, "change", needs_version_2=True)))
-    fields.take("HHBH")
+    fields.topic_id()
+    fields.take("HBH")
     return fields
 
 
@@ -121,9 +128,10 @@ def purge_steps(name: str, force: bool) -> Steps[PurgeResult]:
 def _list_steps(subject: int) -> Steps[list[tuple[int, str, int, str]]]:
     entries: list[tuple[int, str, int, str]] = []
     while True:
-        fields = _Fields((yield _query(LIST, struct.pack(">BH", subject, entries[-1][0] if entries else 0))))
+        fields = _Fields((yield _query(LIST, bytes([subject]) + encode_id(entries[-1][0] if entries else 0))))
         has_more, count = fields.take("?H")
-        entries += [(fields.count(), fields.name(), fields.count(), fields.name()) for _ in range(count)]
+        take_id = fields.topic_id if subject == _SUBJECT_TOPIC else fields.count
+        entries += [(take_id(), fields.name(), fields.count(), fields.name()) for _ in range(count)]
         if not (has_more and count):
             return entries
 
@@ -140,7 +148,7 @@ def list_groups_steps() -> Steps[list[GroupSummary]]:
 
 def describe_topic_steps(name: str) -> Steps[TopicDescription]:
     fields = _Fields((yield _query(DESCRIBE, bytes([_SUBJECT_TOPIC]) + sized(name.encode()))))
-    return TopicDescription(name, fields.count(), fields.retention(),
+    return TopicDescription(name, fields.topic_id(), fields.retention(),
                             [TopicPartition(index, *row) for index, row in enumerate(fields.rows("QQQ?"))])
 
 
@@ -157,7 +165,7 @@ def locate_steps(name: str, start: StartPoint) -> Steps[Located]:
         # A search by time reads the disk, and one request for all partitions might not finish in time.
         values = dict.fromkeys(range(topic.partition_count), values[ANY_PARTITION])
     for partition, value in values.items():
-        result = yield _query(LOCATE, struct.pack(">HHBQ", topic.topic_id, partition, _ORIGINS[start.origin], value))
+        result = yield _query(LOCATE, encode_id(topic.topic_id) + struct.pack(">HBQ", partition, _ORIGINS[start.origin], value))
         for index, sequence, last in _Fields(result).rows("HQQ"):
             located.positions[index], located.ends[index] = sequence, last
     return located
@@ -165,12 +173,12 @@ def locate_steps(name: str, start: StartPoint) -> Steps[Located]:
 
 def seek_steps(topic: str, group: str, start: StartPoint) -> Steps[dict[int, int]]:
     topic_id, positions, _ = yield from locate_steps(topic, start)
-    yield _query(SEEK, sized(group.encode()) + struct.pack(">H", topic_id) + _encode_positions(positions))
+    yield _query(SEEK, sized(group.encode()) + encode_id(topic_id) + _encode_positions(positions))
     return positions
 
 
 def read_steps(topic_id: int, positions: dict[int, int]) -> Steps[list[StoredMessage]]:
-    result = yield _query(READ, struct.pack(">HHIH", topic_id, 0, 0, _READ_WAIT_MS) + _encode_positions(positions))
+    result = yield _query(READ, encode_id(topic_id) + struct.pack(">HIH", 0, 0, _READ_WAIT_MS) + _encode_positions(positions))
     messages, offset, expected = [], 2, dict(positions)
     for _ in range(_Fields(result).count()):
         partition, sequence, flags = _STORED_HEAD.unpack_from(result, offset)

@@ -6,7 +6,7 @@ import struct
 from typing import Literal, NamedTuple
 
 _ENVELOPE_HEAD = struct.Struct(">4sBB")
-_HOP = struct.Struct(">HHQHIQQB")
+_HOP_BY_VERSION = {1: struct.Struct(">HHQHIQQB"), 2: struct.Struct(">IHQHIQQB")}
 
 
 class Death(NamedTuple):
@@ -38,10 +38,11 @@ def decode_dead_letter(envelope: bytes) -> DeadLetter:
     if len(envelope) < _ENVELOPE_HEAD.size or not envelope.startswith(b"MMDL"):
         raise ValueError("this message is not a dead letter: those are in the topic NAME.dlq")
     _, version, count = _ENVELOPE_HEAD.unpack_from(envelope)
-    if version != 1:
-        raise ValueError(f"this dead letter has version {version}, and the client knows only version 1")
-    end = _ENVELOPE_HEAD.size + count * _HOP.size
-    hops = list(_HOP.iter_unpack(envelope[_ENVELOPE_HEAD.size:end])) if end <= len(envelope) else []
+    layout = _HOP_BY_VERSION.get(version)
+    if layout is None:
+        raise ValueError(f"this dead letter has version {version}, and the client knows only versions 1 and 2")
+    end = _ENVELOPE_HEAD.size + count * layout.size
+    hops = list(layout.iter_unpack(envelope[_ENVELOPE_HEAD.size:end])) if end <= len(envelope) else []
     if not hops or any(hop[-1] > 1 for hop in hops):
         raise ValueError("this dead letter's envelope is malformed")
     return DeadLetter(envelope[end:], tuple(Death._make((*hop[:-1], "rejected" if hop[-1] else "failed")) for hop in hops))

@@ -22,7 +22,7 @@ FRAME_BYTES_MAX = 16 << 20
 VALUE_BYTES_MAX = FRAME_BYTES_MAX - 1024
 KEY_BYTES_MAX = 255
 TOKEN_BYTES_MAX = 4096
-CONNECT_NAME = 1
+CONNECT_NAME, CONNECT_LONG_IDS = 1, 2
 NAME_BYTES_MAX = 255
 PARTITIONS_MAX = 1024
 FRAME_HEAD = struct.Struct(">IB")
@@ -33,6 +33,10 @@ _PUB_PROPERTIES, _SUB_PROPERTIES, _MSG_PROPERTIES = 2, 2, 4
 _CREDIT_COUNT, _CREDIT_BYTES = 0xFFFF, 32 << 20
 _PUB_HEAD = struct.Struct(">IBHHQQHH")
 _MSG_HEAD = struct.Struct(">HHHQQHQQQH")
+# A topic id above 65535 is sent as this u16 and then a u32.
+_LONG_ID = 0xFFFF
+_LONG_PUB_HEAD = struct.Struct(">IBHIHQQHH")
+_LONG_MSG_HEAD = struct.Struct(">H2xIHQQHQQQH")
 _PROPERTIES_HEAD = struct.Struct(">QI")
 
 
@@ -66,12 +70,28 @@ def sized(data: bytes) -> bytes:
     return struct.pack(">H", len(data)) + data
 
 
+def encode_id(value: int) -> bytes:
+    """Encodes the id of a topic or a group. Only a topic's can be long."""
+    return struct.pack(">HI", _LONG_ID, value) if value > _LONG_ID else struct.pack(">H", value)
+
+
+def decode_topic_id(data: bytes, offset: int) -> tuple[int, int]:
+    """Returns the id and the offset after it."""
+    topic_id, = struct.unpack_from(">H", data, offset)
+    if topic_id == _LONG_ID:
+        return struct.unpack_from(">I", data, offset + 2)[0], offset + 6
+    return topic_id, offset + 2
+
+
 def encode_connect(version: int, token: bytes, client_name: bytes = b"") -> bytes:
     tail = bytes([len(client_name)]) + client_name if client_name and version > 1 else b""
-    return encode_frame(CONNECT, struct.pack(">BH", version, CONNECT_NAME if tail else 0) + sized(token) + bytes(4) + tail)
+    flags = (CONNECT_NAME if tail else 0) | (CONNECT_LONG_IDS if version > 1 else 0)
+    return encode_frame(CONNECT, struct.pack(">BH", version, flags) + sized(token) + bytes(4) + tail)
 
 
 def encode_declare(name: str, flags: int, count_or_id: int = 0, tail: bytes = b"") -> bytes:
+    if count_or_id > _LONG_ID:
+        count_or_id, tail = _LONG_ID, struct.pack(">I", count_or_id) + tail
     return encode_frame(DECLARE, sized(name.encode()) + struct.pack(">HH", count_or_id, flags) + tail)
 
 
@@ -82,13 +102,17 @@ def encode_pub(topic_id: int, partition: int, producer_id: int, producer_seq: in
         flags = _PUB_REPLAY if extras.is_replay else 0
         if version > 1:
             flags, tail = flags | _PUB_PROPERTIES, _PROPERTIES_HEAD.pack(extras.timestamp_ms, len(extras.headers)) + extras.headers
-    head = _PUB_HEAD.pack(29 + len(key) + len(value) + len(tail), PUB, topic_id, partition, producer_id, producer_seq, flags, len(key))
+    length = 29 + len(key) + len(value) + len(tail)
+    if topic_id > _LONG_ID:
+        head = _LONG_PUB_HEAD.pack(length + 4, PUB, _LONG_ID, topic_id, partition, producer_id, producer_seq, flags, len(key))
+    else:
+        head = _PUB_HEAD.pack(length, PUB, topic_id, partition, producer_id, producer_seq, flags, len(key))
     return b"".join((head, key, len(value).to_bytes(4, "big"), value, tail))
 
 
 def encode_sub(group: str, topic_id: int, start: str, version: int) -> bytes:
     flags = _SUB_RENEW | (_SUB_PROPERTIES if version > 1 else 0)
-    fields = struct.pack(">HHBHIH", topic_id, ANY_PARTITION, START_POLICIES[start], _CREDIT_COUNT, _CREDIT_BYTES, flags)
+    fields = encode_id(topic_id) + struct.pack(">HBHIH", ANY_PARTITION, START_POLICIES[start], _CREDIT_COUNT, _CREDIT_BYTES, flags)
     return encode_frame(SUB, sized(group.encode()) + fields)
 
 
@@ -102,8 +126,13 @@ def encode_heartbeat(subscription: Subscription, is_leaving: bool = False) -> by
 
 def encode_settlement(message: Message, delivery_id: int, verdict: str) -> bytes:
     """`verdict` is "ack", "progress" or the reason of a NACK."""
-    delivery = struct.pack(">HHHQQQ", message.subscription_id, message.topic_id, message.partition, message.sequence, delivery_id,
-                           message.ownership_epoch)
+    topic_id = message.topic_id
+    if topic_id > _LONG_ID:
+        delivery = struct.pack(">HHIHQQQ", message.subscription_id, _LONG_ID, topic_id, message.partition, message.sequence, delivery_id,
+                               message.ownership_epoch)
+    else:
+        delivery = struct.pack(">HHHQQQ", message.subscription_id, topic_id, message.partition, message.sequence, delivery_id,
+                               message.ownership_epoch)
     if verdict in NACK_REASONS:
         return encode_frame(NACK, delivery + struct.pack(">BH", NACK_REASONS[verdict], 0))
     return encode_frame(ACK, delivery + struct.pack(">H", _ACK_PROGRESS if verdict == "progress" else 0))
@@ -118,7 +147,8 @@ def decode_error(payload: bytes) -> tuple[int, Refused]:
 
 
 def decode_topic(result: bytes) -> TopicInfo:
-    topic_id, partition_count, outcome = struct.unpack_from(">HHB", result)
+    topic_id, offset = decode_topic_id(result, 0)
+    partition_count, outcome = struct.unpack_from(">HB", result, offset)
     return TopicInfo(topic_id, partition_count, outcome != 0)
 
 
@@ -145,8 +175,12 @@ def decode_content(data: bytes, offset: int, has_properties: bool) -> tuple[byte
 
 
 def decode_message(payload: bytes) -> Message:
-    *fields, flags = _MSG_HEAD.unpack_from(payload)
-    key, value, headers, timestamp_ms, _ = decode_content(payload, _MSG_HEAD.size, bool(flags & _MSG_PROPERTIES))
+    head = _MSG_HEAD
+    *fields, flags = head.unpack_from(payload)
+    if fields[1] == _LONG_ID:
+        head = _LONG_MSG_HEAD
+        *fields, flags = head.unpack_from(payload)
+    key, value, headers, timestamp_ms, _ = decode_content(payload, head.size, bool(flags & _MSG_PROPERTIES))
     message = Message._make((*fields, flags & ~_MSG_PROPERTIES, key, value))
     if flags & _MSG_PROPERTIES:
         message.headers, message.timestamp_ms = headers, timestamp_ms
@@ -154,7 +188,7 @@ def decode_message(payload: bytes) -> Message:
 
 
 def decode_notice(payload: bytes) -> Notice:
-    partition, = struct.unpack_from(">H", payload, 29)
+    partition, = struct.unpack_from(">H", payload, decode_topic_id(payload, 27)[1])
     return Notice(payload[8] == _NOTICE_REVOKE, partition, encode_frame(CONTROL_ACK, payload[:27] + b"\0"))
 
 

@@ -23,6 +23,8 @@ add_test(NAME process.full_disk COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}
 set_tests_properties(process.full_disk PROPERTIES TIMEOUT 600 LABELS full SKIP_REGULAR_EXPRESSION "OK [(]skipped")
 add_test(NAME process.many_topics COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/many_topics_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.many_topics PROPERTIES TIMEOUT 600)
+add_test(NAME process.topic_churn COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/topic_churn_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.topic_churn PROPERTIES TIMEOUT 1800 LABELS full)
 foreach(load large_messages many_partitions)
   add_test(NAME process.load_${load} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/load_test.py ${CMAKE_BINARY_DIR}/bin ${load})
   set_tests_properties(process.load_${load} PROPERTIES TIMEOUT 600 RUN_SERIAL TRUE LABELS full)

@@ -19,6 +19,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "lib"))
 from chromium import Chromium
 from console_case import ROOT_TOKEN, ConsoleCase
 from local_cluster import wait_until
+from topic_churn import FROZEN_BACKUP
 
 EVIL = "<img/src=x/onerror=document.title=1//"
 MARKUP = "</td></script><script>document.title=1</script><img src=x onerror=\"document.title=1\">\x1b[2J\u202e"
@@ -249,6 +250,24 @@ class Pages(BrowserCase):
         self.assertEqual(self.topic("t")["retention"]["max_bytes"], 5 << 20)
         for action in "replay dead letters", "move group", "purge topic", "alter topic":
             self.assertEqual(sum("ops" in line and "console" in line for line in self.audited(action)), 1, action)
+
+    def test_a_topic_with_a_long_id(self):
+        self.prepare(1, admin_console=True)
+        self.cli("restore", FROZEN_BACKUP, "--config", self.cluster.nodes[0].config)
+        self.node, self.client = self.cluster.start().leader(), self.new_client()
+        self.sign_in()
+        self.go(topic="long.dlq")
+        self.act("Replay", "Replay")
+        self.assertIn("message 0:5 of long", self.outcome())
+        self.go(group="long")
+        self.act("Seek…", "Seek", **{"from": "sequence", "sequence": 5})
+        self.assertIn("The group was moved", self.outcome())
+        self.go(topic="long")
+        self.act("Change retention…", "Change retention", age=3)
+        self.assertIn("The policy is now: 3 d, 1 GiB", self.outcome())
+        self.act("Purge…", "Purge")
+        self.assertIn("messages removed", self.outcome())
+        self.assertEqual((self.values("long")[-1], len(self.values("short"))), (b"long 3", 3))
 
     def test_a_replay_from_deep_in_a_backlog(self):
         self.start(1)

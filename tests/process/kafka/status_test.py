@@ -105,6 +105,12 @@ class Status(KafkaCase):
         self.cluster.create_topic("orders", 2)
         self.assertEqual(self.get("/kafka/groups?group=ahead")["groups"][0]["topics"], [])
 
+    def test_lag_counts_assigned_partitions_before_their_first_commit(self):
+        self.start_with_orders()
+        self.join("stuck")
+        self.assertEqual(self.cluster.cli("groups", "describe", "stuck", "--kafka", "--partitions"), "orders\t0\t-\t5\t5\t1\norders\t1\t-\t3\t3\t1\n")
+        self.assertIn('group_total_lag{topic="orders",group="stuck"} 8', self.samples())
+
     def test_any_name_is_distinct_text_and_can_be_looked_up(self):
         self.start_with_orders()
         names = {b"*": "*", b"\xff": r"\xff", b"\xfe": r"\xfe", rb"\xff": r"\x5cxff", b'a"\n\0&+ %': r'a"\x0a\x00&+ %', "é\x9b".encode(): r"é\xc2\x9b",

@@ -9,6 +9,7 @@ namespace {
 // A refused batch would be overtaken by later ones, so a request first waits this long for the disk to free memory.
 constexpr Duration MEMORY_WAIT_MAX = seconds(10);
 constexpr Duration MEMORY_POLL_INTERVAL = milliseconds(2);
+constexpr std::size_t LONG_DECOMPRESSION_BYTES = 4u << 20;
 constexpr std::int16_t FIRST_PRODUCE_WITH_ZSTD = 7;
 
 struct PendingBatch {
@@ -67,6 +68,8 @@ class Produce {
         if (status.ok()) status.code = topic.code_of(partition.index);
         if (status.ok())
             status = append(topic, key, partition.records.value_or(ByteSpan()), code_at);
+        if (std::exchange(has_taken_long_, false))
+            call_.node.parsing_paused_until = deadline_after(env_.clock, MEMORY_POLL_INTERVAL);
         std::byte* code = &call_.response->tail()[code_at];
         if (!status.ok()) store_be(code, static_cast<std::uint16_t>(status.code));
         // That is how a producer without acknowledgements learns of a new leader.
@@ -99,14 +102,18 @@ class Produce {
     Status append(const FoundTopic& topic, PartitionKey key, ByteSpan records,
                   std::size_t code_at) {
         for (std::size_t needed_bytes = 0;;) {
-            if (const Result<void> ready = wait_for_memory(needed_bytes); !ready.ok())
-                return {partition_code(ready.error()), ready.error().detail};
+            // Hundreds of batches that are decompressed in vain would keep the event loop from committing any.
+            if (needed_bytes > 0) call_.node.blocked_batch_bytes = needed_bytes;
+            const Result<void> ready = wait_for_memory(needed_bytes);
+            if (needed_bytes > 0) call_.node.blocked_batch_bytes = 0;
+            if (!ready.ok()) return {partition_code(ready.error()), ready.error().detail};
             ParsedBatch parsed;
             StoredBatch stored;
             Status status = parse_batch(records, parsed);
             if (parsed.compression == Compression::ZSTD && call_.version < FIRST_PRODUCE_WITH_ZSTD)
                 status = {Code::UNSUPPORTED_COMPRESSION_TYPE, "zstd needs Produce version 7"};
             if (status.ok()) status = stored.build(key, parsed);
+            has_taken_long_ = parsed.decompressed.size() > LONG_DECOMPRESSION_BYTES;
             if (status.ok() && !call_.node.catalog().features().kafka)
                 status = {Code::UNSUPPORTED_FOR_MESSAGE_FORMAT,
                           "Kafka producers need storage format 3: run mortarmq cluster upgrade"};
@@ -124,7 +131,10 @@ class Produce {
     Result<void> wait_for_memory(std::size_t bytes) {
         while (true) {
             MORTAR_TRY(call_.node.gate.check(wire::Op::PUB));
-            if (publisher().admission().has_memory_for(bytes)) return {};
+            const std::size_t wanted = std::max(bytes, call_.node.blocked_batch_bytes);
+            if (publisher().admission().has_memory_for(wanted) &&
+                env_.clock.recent() >= call_.node.parsing_paused_until)
+                return {};
             if (env_.clock.now() >= memory_deadline_)
                 return make_error(ErrorCode::BACKPRESSURE, "too much waits for the disk: retry");
             MORTAR_TRY(env_.scheduler.sleep_until(
@@ -156,6 +166,7 @@ class Produce {
     Env& env_;
     Result<std::shared_ptr<Term>> term_;
     MonoTime memory_deadline_;
+    bool has_taken_long_ = false;  // to decompress the current batch
 };
 
 }  // namespace

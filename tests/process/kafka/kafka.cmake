@@ -16,6 +16,10 @@ endfunction()
 mortar_kafka_test(smoke smoke_test.py)
 mortar_kafka_test(setup setup_test.py)
 mortar_kafka_test(status status_test.py)
+if(NOT MORTAR_ASAN)
+  mortar_kafka_test(memory memory_test.py)
+  set_tests_properties(process.kafka_memory PROPERTIES LABELS full)
+endif()
 
 # It downloads, so it does not get a network of its own.
 add_test(NAME process.kafka_install_clients COMMAND python3 -B ${KAFKA_TESTS}/install_clients.py)

@@ -14,6 +14,12 @@ struct Fetched {
     std::size_t bytes = 0;
 };
 
+struct Joined {
+    Code code = Code::NONE;
+    std::int32_t generation = 0;
+    std::string member_id;
+};
+
 class Client {
   public:
     Client(Fiber& fiber, Env env, const std::string& node)
@@ -101,7 +107,8 @@ class Client {
                            std::get<ByteSpan>(fields).size()};
         });
     }
-    Code commit(std::string_view group, std::int32_t partition = 0) {
+    Code commit(std::string_view group, std::int32_t partition = 0,
+                std::size_t metadata_bytes = 0) {
         send(ApiKey::OFFSET_COMMIT, 5, [&](Writer& out) {
             out.string(group);
             out.i32(-1);
@@ -110,13 +117,62 @@ class Client {
             out.count(1);
             out.i32(partition);
             out.i64(7);
-            out.string("");
+            out.string(std::string(metadata_bytes, 'm'));
         });
         Reader in = receive();
         const std::tuple fields{in.i32(), in.i32(), in.string(),
                                 in.i32(), in.i32(), Code{in.i16()}};
         EXPECT_FALSE(in.failed());
         return std::get<Code>(fields);
+    }
+    void send_join(std::string_view group, std::string_view member_id = "") {
+        send(ApiKey::JOIN_GROUP, 0, [&](Writer& out) {
+            out.string(group);
+            out.i32(1'800'000);  // session and rebalance timeout
+            out.string(member_id);
+            out.string("test");
+            out.count(1);
+            out.string("p");
+            out.bytes({});
+        });
+    }
+    Joined joined() {
+        Reader in = receive();
+        const std::tuple fields{Code{in.i16()}, in.i32(), in.string(), in.string(), in.string()};
+        EXPECT_FALSE(in.failed());
+        return {std::get<0>(fields), std::get<1>(fields), std::string(std::get<4>(fields))};
+    }
+    void send_sync(std::string_view group, const Joined& member) {
+        send(ApiKey::SYNC_GROUP, 0, [&](Writer& out) {
+            out.string(group);
+            out.i32(member.generation);
+            out.string(member.member_id);
+            out.count(0);
+        });
+    }
+    Code synced() {
+        Reader in = receive();
+        EXPECT_FALSE(in.failed());
+        return Code{in.i16()};
+    }
+    // Each is followed by a space.
+    std::string groups() {
+        send(ApiKey::LIST_GROUPS, 0, [](Writer&) {});
+        Reader in = receive();
+        EXPECT_EQ(in.i16(), 0);
+        std::string names;
+        for (const auto& group : in.array([&in] { return std::pair{in.string(), in.string()}; }))
+            names.append(group.first).append(" ");
+        EXPECT_FALSE(in.failed());
+        return names;
+    }
+    void replace_topic() {
+        send(ApiKey::DELETE_TOPICS, 0, [](Writer& out) {
+            write_topic(out);
+            out.i32(1000);
+        });
+        EXPECT_FALSE(receive().failed());
+        EXPECT_EQ(use_topic(), 4);
     }
 
   private:
@@ -143,8 +199,9 @@ class Client {
 
 class KafkaListener : public testing::ClusterWorld {
   protected:
-    KafkaListener() {
-        configure = [](std::size_t, Config& config) {
+    explicit KafkaListener(std::uint32_t retention_minutes = 0) {
+        configure = [retention_minutes](std::size_t, Config& config) {
+            config.kafka_offsets_retention_minutes = retention_minutes;
             config.listen_kafka = "0.0.0.0:7192";
             config.memory_max_bytes = 512U << 20;
         };
@@ -165,7 +222,17 @@ class KafkaListener : public testing::ClusterWorld {
     void pause(Fiber& fiber, Duration time) {
         EXPECT_TRUE(app.scheduler().sleep_until(fiber, deadline_after(app.env().clock, time)).ok());
     }
-    // Well within the 20 s that a fetch may wait.
+    std::vector<sim::PathFaultId> cut_off(std::size_t node) {
+        sim::PathFault blocked;
+        blocked.is_blocked = true;
+        std::vector<sim::PathFaultId> faults;
+        for (const sim::SimNode* other : nodes) {
+            if (other == nodes.at(node)) continue;
+            faults.push_back(world.network().break_path(*nodes.at(node), *other, blocked));
+            faults.push_back(world.network().break_path(*other, *nodes.at(node), blocked));
+        }
+        return faults;
+    }
     void run(
         const std::function<void(Fiber&)>& script,
         const std::function<void()>& after_a_second = [] {}) {
@@ -176,10 +243,11 @@ class KafkaListener : public testing::ClusterWorld {
         });
         world.run_for(seconds(1));
         after_a_second();
-        EXPECT_TRUE(run_until([&] { return is_done; }, seconds(12)));
+        EXPECT_TRUE(run_until([&] { return is_done; }, patience));
         app.kill();
     }
 
+    Duration patience = seconds(12);  // well within the 20 s that a fetch may wait
     sim::SimNode& app = world.add_node("app");
 };
 
@@ -287,6 +355,94 @@ TEST_F(KafkaListener, abandoned_groups_leave_memory_for_those_that_exist) {
         EXPECT_EQ(client.commit("old", 1), Code::NONE);
     });
     EXPECT_EQ(count_lines("kafka_groups_full"), 1U);
+}
+
+TEST_F(KafkaListener, deleting_a_topic_frees_its_offsets_and_then_their_groups) {
+    patience = seconds(800);
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber);
+        Code code = Code::NONE;
+        for (int i = 0; i < 2000 && code == Code::NONE; ++i)
+            code = client.commit(std::to_string(i / 4), i % 4, 4096);
+        EXPECT_EQ(code, Code::INVALID_COMMIT_OFFSET_SIZE);
+        client.replace_topic();
+        pause(fiber, seconds(60));
+        EXPECT_EQ(client.commit("new"), Code::NONE);
+        pause(fiber, seconds(610));
+        EXPECT_EQ(connect(fiber).groups(), "new ");
+    });
+}
+
+class KafkaExpiry : public KafkaListener {
+  protected:
+    KafkaExpiry() : KafkaListener(1) { patience = seconds(400); }
+};
+
+TEST_F(KafkaExpiry, counts_from_the_last_commit_and_spares_groups_with_members) {
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber);
+        for (const char* group : {"abandoned", "committing", "joined"})
+            EXPECT_EQ(client.commit(group), Code::NONE);
+        client.send_join("joined");
+        client.send_sync("joined", client.joined());
+        EXPECT_EQ(client.synced(), Code::NONE);
+        nodes[0]->clock().set_wall_offset(seconds(86'400));
+        pause(fiber, seconds(58));
+        EXPECT_EQ(client.groups(), "abandoned committing joined ");
+        EXPECT_EQ(client.commit("committing"), Code::NONE);
+        pause(fiber, seconds(58));
+        EXPECT_EQ(client.groups(), "committing joined ");
+        pause(fiber, seconds(4));
+        EXPECT_EQ(client.groups(), "joined ");
+        cut_off(0);
+        pause(fiber, seconds(10));
+        EXPECT_EQ(connect(fiber, 1).groups(), "joined ");
+    });
+    EXPECT_EQ(count_lines("kafka_group_expired"), 2U);
+}
+
+TEST_F(KafkaExpiry, starts_again_after_an_outage) {
+    run([&](Fiber& fiber) {
+        EXPECT_EQ(connect(fiber).commit("g"), Code::NONE);
+        cut_off(2);
+        const std::vector<sim::PathFaultId> faults = cut_off(1);
+        pause(fiber, seconds(70));
+        for (const sim::PathFaultId fault : faults)
+            world.network().heal_path(fault);
+        pause(fiber, seconds(55));
+        Client client = connect(fiber);
+        EXPECT_EQ(client.groups(), "g ");
+        pause(fiber, seconds(30));
+        EXPECT_EQ(client.groups(), "");
+    });
+}
+
+TEST_F(KafkaListener, a_leader_that_is_cut_off_responds_to_waiting_joins_and_syncs) {
+    run([&](Fiber& fiber) {
+        Client first = connect(fiber);
+        Client joining = connect(fiber);
+        Client syncing = connect(fiber);
+        // One waits for the first member to join again, and one for its assignment.
+        first.send_join("a");
+        EXPECT_EQ(first.joined().code, Code::NONE);
+        joining.send_join("a");
+        first.send_join("b");
+        const std::string first_id = first.joined().member_id;
+        syncing.send_join("b");
+        pause(fiber, seconds(1));
+        first.send_join("b", first_id);
+        EXPECT_EQ(first.joined().generation, 2);
+        syncing.send_sync("b", syncing.joined());
+        first.send_join("c");
+        const Joined alone = first.joined();
+        pause(fiber, seconds(1));
+        cut_off(0);
+        // This one waits for its assignment to be stored.
+        first.send_sync("c", alone);
+        EXPECT_EQ(joining.joined().code, Code::NOT_COORDINATOR);
+        EXPECT_EQ(syncing.synced(), Code::NOT_COORDINATOR);
+        EXPECT_NE(first.synced(), Code::NONE);
+    });
 }
 
 TEST_F(KafkaListener, a_fetch_stops_reading_records_that_do_not_fit) {

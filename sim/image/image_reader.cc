@@ -145,15 +145,18 @@ std::uint64_t read_cut_id(const Image& image, PartitionKey key) {
     return ByteReader(bytes).u64();
 }
 
-std::vector<std::byte> read_checked_file(const Image& image, const std::string& path,
-                                         std::uint64_t size_bytes) {
+std::vector<std::byte> checked_body(const std::vector<std::byte>& bytes) {
     constexpr std::size_t CHECKSUM_AT = 4;
     constexpr std::size_t VERSION_AT = 8;
-    const std::vector<std::byte> bytes = image.read(path, 0, size_bytes);
     if (bytes.size() <= VERSION_AT ||
         crc32c(ByteSpan(bytes).subspan(VERSION_AT)) != number<std::uint32_t>(bytes, CHECKSUM_AT))
         return {};
     return {bytes.begin() + VERSION_AT + 1, bytes.end()};
+}
+
+std::vector<std::byte> read_checked_file(const Image& image, const std::string& path,
+                                         std::uint64_t size_bytes) {
+    return checked_body(image.read(path, 0, size_bytes));
 }
 
 SeenEnd read_start_file(const Image& image, const std::string& path) {

@@ -153,6 +153,7 @@ std::uint64_t read_cut_id(const Image& image, PartitionKey key);
 // The body of a file that begins with magic, checksum and version; empty if it is absent or corrupt.
 std::vector<std::byte> read_checked_file(const Image& image, const std::string& path,
                                          std::uint64_t size_bytes = UINT32_MAX);
+std::vector<std::byte> checked_body(const std::vector<std::byte>& bytes);
 
 // What a segment's file is named by; nothing of any other file.
 std::optional<std::uint64_t> base_of_segment(const std::string& path);

@@ -68,7 +68,9 @@ void JournalView::read_on(const Image& image, std::uint64_t number, File& file) 
     const std::string& path = paths_.at(number);
     const std::uint64_t stamp = image.stamp ? image.stamp(path) : 0;
     if (stamp != 0 && stamp == file.stamp) return;
-    std::vector<std::byte> head = read_checked_file(image, path, JOURNAL_HEAD_SIZE);
+    // Read only once, because a real broker may free the file at any time.
+    const std::vector<std::byte> start = image.read(path, 0, JOURNAL_HEAD_SIZE);
+    std::vector<std::byte> head = checked_body(start);
     const bool is_misdirected = !head.empty() && ByteReader(head).u64() != number;
     MORTAR_SOMETIMES(is_misdirected, "observer: a journal file has another one's head");
     if (is_misdirected) head.clear();
@@ -89,8 +91,7 @@ void JournalView::read_on(const Image& image, std::uint64_t number, File& file) 
     // The broker goes on writing to a file whose head is corrupt.
     const std::uint64_t salt = head.empty() ? file.salt : reader.u64();
     const std::uint64_t previous_end = head.empty() ? file.previous_end : reader.u64();
-    if (!head.empty())
-        file.alignment = image.read(path, JOURNAL_VERSION_AT, 1).at(0) == std::byte{1} ? 512 : 4096;
+    if (!head.empty()) file.alignment = start[JOURNAL_VERSION_AT] == std::byte{1} ? 512 : 4096;
     const std::uint64_t alignment = file.alignment;
     // A crash or a failed sync can take the last round away.
     if (salt != file.salt || file.rounds.empty() ||

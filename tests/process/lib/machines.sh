@@ -13,12 +13,16 @@ make_machines() {
     cat >"$work/programs/systemctl" <<'SH'
 #!/bin/bash
 # The service of tools/package/mortarmqd.service.
-running() { [ -n "$(readlink "/proc/$(cat /run/mortarmqd.pid 2>/dev/null)/exe")" ]; }
+some_thread() { grep -qsE "$1" "/proc/$(cat /run/mortarmqd.pid 2>/dev/null)"/task/*/status; }
+# A process holds its ports until its last thread has ended.
+running() { some_thread '^State:.[^ZX]'; }
+was_killed() { some_thread '^ShdPnd:.*[13579bdf]..$'; }
 stop() {
     ! running || kill "$(cat /run/mortarmqd.pid)"
     while running; do sleep 0.02; done
 }
 start() {
+    while running && was_killed; do sleep 0.02; done
     ! running || return 0
     install -d -m 0750 -o mortarmq -g mortarmq /var/lib/mortarmq
     local before=$(grep -c ' ready ' /run/journal)

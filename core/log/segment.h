@@ -97,7 +97,7 @@ class RecordScan {
     std::uint64_t place() const { return place_; }
     void set_place(std::uint64_t file_offset) { place_ = file_offset; }
     std::uint64_t bytes_read() const { return bytes_read_; }
-    // It owns the bytes of the record that was found last.
+    // It owns the bytes of a Found, which are otherwise valid only until the scan reads on.
     const std::shared_ptr<const void>& block() const { return block_; }
     // The size of further reads, unless a record needs more.
     void set_block_bytes(std::size_t block_bytes) { block_bytes_ = block_bytes; }

@@ -23,7 +23,7 @@ inline constexpr std::size_t PEER_HEAD_BYTES = PEER_LENGTH_BYTES + 1 + 4;  // le
 inline constexpr std::uint32_t PEER_FRAME_LEN_MIN = 1 + 4;
 // host:port of a listener.
 inline constexpr std::size_t PEER_ADDRESS_BYTES_MAX = 512;
-// What APPEND and FETCHED cost besides their records.
+// What APPEND and FETCHED cost besides their records, with short topic ids.
 inline constexpr std::size_t APPEND_SECTION_BYTES = 4 + 8 + 8 + 8 + 4;
 inline constexpr std::size_t APPEND_FIXED_BYTES = PEER_HEAD_BYTES + 8 + 8 + 4;
 inline constexpr std::size_t FETCHED_FIXED_BYTES = PEER_HEAD_BYTES + 4 + 1 + 8 + 4;

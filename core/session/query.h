@@ -1,5 +1,5 @@
 // QueryHandler serves LIST, DESCRIBE, LOCATE, READ and SEEK for one term. Each function returns the result of the OK.
-// Errors:   those of TopicReader and GroupAdmin; INVALID_TOPIC.
+// Errors:   those of TopicReader and GroupAdmin; INVALID_TOPIC; QUOTA_EXCEEDED for a long id that the client cannot use.
 // Suspends: all but LIST.
 #pragma once
 

@@ -1,12 +1,14 @@
-// The Kafka protocol's fixed-width encoding. A Reader that meets invalid bytes stays failed and yields zeros, so a decoder checks once.
+// The Kafka protocol's encodings. A Reader that meets invalid bytes stays failed and yields zeros, so a decoder checks once.
 // What it returns borrows from its bytes.
 #pragma once
 
+#include <array>
 #include <optional>
 #include <string_view>
 #include <vector>
 
 #include "core/base/bytes.h"
+#include "core/base/varint.h"
 #include "core/kafka/protocol.h"
 
 namespace mortar::kafka {
@@ -16,10 +18,15 @@ inline constexpr std::size_t REQUEST_ELEMENT_COUNT_MAX = 100'000;
 
 using NullableString = std::optional<std::string_view>;
 using NullableBytes = std::optional<ByteSpan>;
+using Uuid = std::array<std::byte, 16>;
+
+// In the flexible encoding a length is a varint, plus one so that 0 means null, and each structure ends with tagged fields.
+enum class Encoding : std::uint8_t { FIXED, FLEXIBLE };
 
 class Reader {
   public:
     explicit Reader(ByteSpan bytes) : bytes_(bytes) {}
+    void set_encoding(Encoding encoding) { is_flexible_ = encoding == Encoding::FLEXIBLE; }
 
     bool boolean() { return bytes_.u8() != 0; }
     std::int8_t i8() { return static_cast<std::int8_t>(bytes_.u8()); }
@@ -27,21 +34,30 @@ class Reader {
     std::int32_t i32() { return static_cast<std::int32_t>(bytes_.u32()); }
     std::int64_t i64() { return static_cast<std::int64_t>(bytes_.u64()); }
     NullableString nullable_string() {
-        const NullableBytes bytes = sized(i16());
+        const NullableBytes bytes = sized(is_flexible_ ? compact_length(INT16_MAX) : i16());
         return bytes ? NullableString(as_string_view(*bytes)) : std::nullopt;
     }
     std::string_view string() { return required(nullable_string()); }
-    NullableBytes nullable_bytes() { return sized(i32()); }
+    NullableBytes nullable_bytes() { return sized(length()); }
     ByteSpan bytes() { return required(nullable_bytes()); }
+    void skip_uuid() { (void)bytes_.bytes(sizeof(Uuid)); }
+    void skip_tags() {
+        if (!is_flexible_) return;
+        const std::uint64_t count = read_varint(bytes_);
+        add_elements(std::min<std::uint64_t>(count, INT32_MAX));
+        for (std::uint64_t i = 0; i < count && !failed(); ++i) {
+            (void)read_varint(bytes_);  // tag
+            (void)bytes_.bytes(read_varint(bytes_));
+        }
+    }
 
     template <class ReadOne>
     auto nullable_array(const ReadOne& read_one) {
         std::optional<std::vector<decltype(read_one())>> items;
-        const std::int32_t count = i32();
+        const std::int32_t count = length();
         if (count < 0) return items;
         items.emplace();
-        element_count_ += static_cast<std::size_t>(count);
-        if (has_too_many_elements()) fail();
+        add_elements(static_cast<std::size_t>(count));
         for (std::int32_t i = 0; i < count && !failed(); ++i)
             items->push_back(read_one());
         return items;
@@ -63,6 +79,16 @@ class Reader {
 
   private:
     void fail() { (void)bytes_.bytes(SIZE_MAX); }
+    void add_elements(std::size_t count) {
+        element_count_ += count;
+        if (has_too_many_elements()) fail();
+    }
+    std::int32_t length() { return is_flexible_ ? compact_length(INT32_MAX) : i32(); }
+    std::int32_t compact_length(std::uint64_t length_max) {
+        const std::uint64_t stored = read_varint(bytes_);
+        if (stored > length_max + 1) fail();
+        return failed() ? 0 : static_cast<std::int32_t>(stored - 1);
+    }
     NullableBytes sized(std::int32_t size) {
         if (size < 0) return std::nullopt;
         return bytes_.bytes(static_cast<std::size_t>(size));
@@ -76,11 +102,13 @@ class Reader {
 
     ByteReader bytes_;
     std::size_t element_count_ = 0;
+    bool is_flexible_ = false;
 };
 
 class Writer {
   public:
-    explicit Writer(ByteVector& into) : bytes_(into) {}
+    explicit Writer(ByteVector& into, Encoding encoding = Encoding::FIXED)
+        : bytes_(into), encoding_(encoding) {}
 
     void boolean(bool value) { bytes_.u8(value ? 1 : 0); }
     void i8(std::int8_t value) { bytes_.u8(static_cast<std::uint8_t>(value)); }
@@ -89,26 +117,42 @@ class Writer {
     void i64(std::int64_t value) { bytes_.u64(static_cast<std::uint64_t>(value)); }
     void code(Code value) { i16(static_cast<std::int16_t>(value)); }
     // Of an array.
-    void count(std::size_t value) { bytes_.u32(static_cast<std::uint32_t>(value)); }
+    void count(std::size_t value) {
+        is_flexible() ? varint(value + 1) : bytes_.u32(static_cast<std::uint32_t>(value));
+    }
     void string(std::string_view text) {
         text = text.substr(0, INT16_MAX);
-        i16(static_cast<std::int16_t>(text.size()));
+        is_flexible() ? count(text.size()) : i16(static_cast<std::int16_t>(text.size()));
         bytes_.bytes(as_byte_span(text));
     }
-    void nullable_string(const NullableString& text) { text ? string(*text) : i16(-1); }
+    void nullable_string(const NullableString& text) { text ? string(*text) : null_string(); }
     void bytes(ByteSpan view) {
         count(view.size());
         bytes_.bytes(view);
     }
     void message(const Status& status) {
-        status.message.empty() ? i16(-1) : string(status.message);
+        status.message.empty() ? null_string() : string(status.message);
+    }
+    void uuid(const Uuid& id) { bytes_.bytes(id); }
+    // Ends a structure.
+    void no_tags() {
+        if (is_flexible()) varint(0);
     }
     // Requests are never throttled.
     void throttle_time() { i32(0); }
     std::size_t size() const { return bytes_.size(); }
+    Encoding encoding() const { return encoding_; }
 
   private:
+    bool is_flexible() const { return encoding_ == Encoding::FLEXIBLE; }
+    void null_string() { is_flexible() ? varint(0) : i16(-1); }
+    void varint(std::uint64_t value) {
+        std::array<std::byte, VARINT_BYTES_MAX> stored{};
+        bytes_.bytes(ByteSpan(stored.data(), store_varint(stored.data(), value)));
+    }
+
     ByteWriter bytes_;
+    Encoding encoding_;
 };
 
 }  // namespace mortar::kafka

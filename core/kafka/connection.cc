@@ -173,9 +173,10 @@ Result<void> Connection::admit_response(std::size_t bytes) {
 
 Result<void> Connection::dispatch(Fiber& fiber, const Request& request,
                                   const std::shared_ptr<Response>& response) {
-    Writer out(response->tail());
+    Writer out(response->tail(), request.encoding);
+    out.no_tags();  // of the header
     if (std::holds_alternative<ApiVersionsRequest>(request.body)) {
-        write_api_versions(out, request.version);
+        write_api_versions(response->tail(), request.version);
         return {};
     }
     if (const auto* handshake = std::get_if<SaslHandshakeRequest>(&request.body))
@@ -192,6 +193,7 @@ Result<void> Connection::dispatch(Fiber& fiber, const Request& request,
             if constexpr (NeedsLogin<Body>) serve(call, body);
         },
         request.body);
+    out.no_tags();
     if (!call.refusal.empty()) log_.warn("kafka_batch_refused", peer_, call.refusal);
     if (call.close_reason.empty()) return {};
     return make_error(ErrorCode::INVALID_ARGUMENT, call.close_reason);

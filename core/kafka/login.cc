@@ -12,22 +12,21 @@ constexpr std::size_t LOGGED_CLIENT_ID_BYTES_MAX = 128;
 
 }  // namespace
 
-void write_api_versions(Writer& out, std::int16_t version) {
+void write_api_versions(ByteVector& into, std::int16_t version) {
     // A client that is too new gets the list in version 0, and asks again.
     const bool is_known = version >= 0 && version <= FLEXIBLE_API_VERSIONS;
-    const bool is_flexible = version == FLEXIBLE_API_VERSIONS;
+    Writer out(into, version == FLEXIBLE_API_VERSIONS ? Encoding::FLEXIBLE : Encoding::FIXED);
     out.code(is_known ? Code::NONE : Code::UNSUPPORTED_VERSION);
-    const std::size_t count = all_apis().size();
-    is_flexible ? out.i8(static_cast<std::int8_t>(count + 1)) : out.count(count);
+    out.count(all_apis().size());
     for (const Api& api : all_apis()) {
         out.i16(static_cast<std::int16_t>(api.key));
         // librdkafka compresses only if Produce version 0 is listed.
         out.i16(api.key == ApiKey::PRODUCE ? std::int16_t{0} : api.version_min);
         out.i16(api.version_max);
-        if (is_flexible) out.i8(0);  // tagged fields
+        out.no_tags();
     }
     if (is_known && version >= 1) out.throttle_time();
-    if (is_flexible) out.i8(0);
+    out.no_tags();
 }
 
 Result<Access*> Login::access(std::string_view client_id) {

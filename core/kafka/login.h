@@ -8,7 +8,7 @@
 
 namespace mortar::kafka {
 
-void write_api_versions(Writer& out, std::int16_t version);
+void write_api_versions(ByteVector& into, std::int16_t version);
 
 class Login {
   public:

@@ -9,17 +9,20 @@ namespace {
 using Version = std::int16_t;
 
 template <class ReadPartition>
+auto read_topic(Reader& in, const ReadPartition& read_partition) {
+    TopicOf<decltype(read_partition())> topic{in.string(), in.array(read_partition)};
+    in.skip_tags();
+    return topic;
+}
+
+template <class ReadPartition>
 auto read_nullable_topics(Reader& in, const ReadPartition& read_partition) {
-    return in.nullable_array([&] {
-        return TopicOf<decltype(read_partition())>{in.string(), in.array(read_partition)};
-    });
+    return in.nullable_array([&] { return read_topic(in, read_partition); });
 }
 
 template <class ReadPartition>
 auto read_topics(Reader& in, const ReadPartition& read_partition) {
-    return in.array([&] {
-        return TopicOf<decltype(read_partition())>{in.string(), in.array(read_partition)};
-    });
+    return in.array([&] { return read_topic(in, read_partition); });
 }
 
 MemberName read_member(Reader& in, bool has_instance_id) {
@@ -43,9 +46,8 @@ std::vector<ConfigChange> read_config_changes(Reader& in, bool has_operation) {
     });
 }
 
-template <class Empty>
-RequestBody read_nothing(Reader&, Version) {
-    return Empty();
+RequestBody read_api_versions(Reader&, Version) {
+    return ApiVersionsRequest();
 }
 
 RequestBody read_sasl_handshake(Reader& in, Version) {
@@ -57,8 +59,13 @@ RequestBody read_sasl_authenticate(Reader& in, Version) {
 }
 
 RequestBody read_metadata(Reader& in, Version version) {
-    MetadataRequest request{version == 0 ? in.strings()
-                                         : in.nullable_array([&in] { return in.string(); })};
+    const auto read_name = [&] {
+        if (version >= 10) in.skip_uuid();  // only version 12 looks topics up by id
+        const std::string_view name = in.string();
+        in.skip_tags();
+        return name;
+    };
+    MetadataRequest request{version == 0 ? in.strings() : in.nullable_array(read_name)};
     if (version == 0 && request.topics && request.topics->empty()) request.topics.reset();
     if (version >= 4) request.may_create = in.boolean();
     if (version >= 8) (void)in.i16();  // two flags that ask for the authorized operations
@@ -144,6 +151,10 @@ RequestBody read_describe_groups(Reader& in, Version version) {
     return request;
 }
 
+RequestBody read_list_groups(Reader& in, Version version) {
+    return version >= 4 ? ListGroupsRequest{in.strings()} : ListGroupsRequest();
+}
+
 RequestBody read_delete_groups(Reader& in, Version) {
     return DeleteGroupsRequest{in.strings()};
 }
@@ -160,8 +171,10 @@ RequestBody read_offset_commit(Reader& in, Version version) {
 
 RequestBody read_offset_fetch(Reader& in, Version version) {
     const auto read_index = [&in] { return in.i32(); };
-    return OffsetFetchRequest{in.string(), version >= 2 ? read_nullable_topics(in, read_index)
-                                                        : read_topics(in, read_index)};
+    OffsetFetchRequest request{in.string(), version >= 2 ? read_nullable_topics(in, read_index)
+                                                         : read_topics(in, read_index)};
+    if (version >= 7) (void)in.boolean();  // asks to wait for open transactions
+    return request;
 }
 
 RequestBody read_offset_delete(Reader& in, Version) {
@@ -228,18 +241,18 @@ constexpr std::array APIS = {
     Api{ApiKey::PRODUCE, 3, 8, read_produce},
     Api{ApiKey::FETCH, 4, 11, read_fetch},
     Api{ApiKey::LIST_OFFSETS, 1, 5, read_list_offsets},
-    Api{ApiKey::METADATA, 0, 8, read_metadata},
+    Api{ApiKey::METADATA, 0, 10, read_metadata, 8},
     Api{ApiKey::OFFSET_COMMIT, 2, 7, read_offset_commit},
-    Api{ApiKey::OFFSET_FETCH, 1, 5, read_offset_fetch},
+    Api{ApiKey::OFFSET_FETCH, 1, 7, read_offset_fetch, 5},
     Api{ApiKey::FIND_COORDINATOR, 0, 2, read_find_coordinator},
     Api{ApiKey::JOIN_GROUP, 0, 5, read_join_group},
     Api{ApiKey::HEARTBEAT, 0, 3, read_heartbeat},
     Api{ApiKey::LEAVE_GROUP, 0, 3, read_leave_group},
     Api{ApiKey::SYNC_GROUP, 0, 3, read_sync_group},
     Api{ApiKey::DESCRIBE_GROUPS, 0, 4, read_describe_groups},
-    Api{ApiKey::LIST_GROUPS, 0, 2, read_nothing<ListGroupsRequest>},
+    Api{ApiKey::LIST_GROUPS, 0, 4, read_list_groups, 2},
     Api{ApiKey::SASL_HANDSHAKE, 0, 1, read_sasl_handshake},
-    Api{ApiKey::API_VERSIONS, 0, 3, read_nothing<ApiVersionsRequest>},
+    Api{ApiKey::API_VERSIONS, 0, 3, read_api_versions},
     Api{ApiKey::CREATE_TOPICS, 0, 4, read_create_topics},
     Api{ApiKey::DELETE_TOPICS, 0, 3, read_delete_topics},
     Api{ApiKey::DELETE_RECORDS, 0, 1, read_delete_records},
@@ -279,7 +292,11 @@ Result<Request> decode_request(ByteSpan frame) {
                       "is not among the versions " + std::to_string(api->version_min) + " to " +
                           std::to_string(api->version_max));
     }
+    if (request.version > api->last_fixed) request.encoding = Encoding::FLEXIBLE;
+    in.set_encoding(request.encoding);
+    in.skip_tags();  // of the header
     request.body = api->decode(in, request.version);
+    in.skip_tags();
     if (in.has_too_many_elements()) {
         return refuse(ErrorCode::MALFORMED_PAYLOAD,
                       "has more than " + std::to_string(REQUEST_ELEMENT_COUNT_MAX) + " elements");

@@ -100,7 +100,9 @@ struct LeaveGroupRequest {
 struct DescribeGroupsRequest {
     std::vector<std::string_view> groups;
 };
-struct ListGroupsRequest {};
+struct ListGroupsRequest {
+    std::vector<std::string_view> states;  // none: all
+};
 struct DeleteGroupsRequest {
     std::vector<std::string_view> groups;
 };
@@ -195,14 +197,16 @@ struct Request {
     std::string_view client_id;
     RequestBody body;
     std::size_t element_count = 0;  // of all its arrays
+    Encoding encoding = Encoding::FIXED;
 };
 
-// These are the versions before each request's flexible encoding.
 struct Api {
     ApiKey key;
     std::int16_t version_min;
     std::int16_t version_max;
     RequestBody (*decode)(Reader& reader, std::int16_t version);
+    // Later versions have the flexible encoding. ApiVersions has none here, because its response header stays fixed.
+    std::int16_t last_fixed = INT16_MAX;
 };
 std::span<const Api> all_apis();
 

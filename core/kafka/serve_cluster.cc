@@ -16,7 +16,17 @@ struct TopicSummary {
     std::string name;
     Code code = Code::NONE;
     std::uint16_t partition_count = 0;
+    Uuid id = {};
 };
+
+// librdkafka accepts a lower partition count only with a new id, and franz-go stops at one. So the id depends on committed
+// metadata alone, and not on the cluster id, which a blank node lacks.
+Uuid uuid_of(TopicId topic_id, MutationId created_by) {
+    Uuid id{std::byte{1}};  // Kafka reserves the lowest ids
+    store_be(&id[4], std::uint32_t{topic_id.value});
+    store_be(&id[8], std::uint64_t{created_by.value});
+    return id;
+}
 
 void write_nodes(Writer& out, const std::vector<NodeId>& nodes) {
     out.count(nodes.size());
@@ -40,13 +50,14 @@ ByteVector encode_placement(const Call& call, std::optional<NodeId> leader,
         if (!call.node.brokers.live().contains(peer.node_id)) offline.push_back(peer.node_id);
     }
     ByteVector bytes;
-    Writer out(bytes);
+    Writer out(bytes, call.out.encoding());
     out.i32(leader ? leader->value : -1);
     // Clients use the leader epoch to detect truncation, and what they have fetched here is never truncated.
     if (call.version >= 7) out.i32(-1);
     write_nodes(out, replicas);
     write_nodes(out, in_sync);
     if (call.version >= 5) write_nodes(out, offline);
+    out.no_tags();
     return bytes;
 }
 
@@ -55,7 +66,8 @@ std::vector<TopicSummary> visible_topics(const Call& call) {
     for (const auto& [topic_id, topic] : call.node.catalog().topics()) {
         if (topic.is_twin() || !call.has_right(Right::SEE, topic.name)) continue;
         if (std::optional<std::string> name = kafka_topic_name(topic.name))
-            topics.push_back({std::move(*name), Code::NONE, topic.partition_count});
+            topics.push_back({std::move(*name), Code::NONE, topic.partition_count,
+                              uuid_of(topic_id, topic.created_by)});
     }
     return topics;
 }
@@ -85,6 +97,7 @@ std::vector<TopicSummary> named_topics(Call& call, const std::vector<std::string
             }
         }
         topics.push_back({std::string(name), found.code, found.partition_count});
+        if (found.code == Code::NONE) topics.back().id = uuid_of(found.topic_id, found.created_by);
     }
     return topics;
 }
@@ -93,6 +106,7 @@ void write_topic(Call& call, const TopicSummary& topic, bool has_leader, ByteSpa
     Writer& out = call.out;
     out.code(topic.code);
     out.string(topic.name);
+    if (call.version >= 10) out.uuid(topic.id);
     if (call.version >= 1) out.boolean(false);  // internal
     out.count(topic.partition_count);
     for (std::int32_t index = 0; index < topic.partition_count; ++index) {
@@ -101,6 +115,7 @@ void write_topic(Call& call, const TopicSummary& topic, bool has_leader, ByteSpa
         ByteWriter(call.response->tail()).bytes(placement);
     }
     if (call.version >= 8) out.i32(OPERATIONS_OMITTED);
+    out.no_tags();
 }
 
 Status check_coordinator_key(const Call& call, const FindCoordinatorRequest& request) {
@@ -136,6 +151,7 @@ void serve(Call& call, const MetadataRequest& request) {
     for (const auto& [node_id, broker] : node.brokers.live()) {
         write_broker(out, node_id, broker);
         if (call.version >= 1) out.nullable_string(std::nullopt);  // rack
+        out.no_tags();
     }
     if (call.version >= 2) out.string(to_hex(node.promises.cluster_id()));
     if (call.version >= 1) out.i32(leader ? leader->value : -1);

@@ -1,4 +1,5 @@
 // The requests of a group's members, and those that list, describe and delete groups.
+#include <cctype>
 #include <set>
 
 #include "core/kafka/call.h"
@@ -16,6 +17,13 @@ std::vector<std::string_view> distinct(std::vector<std::string_view> names) {
     std::set<std::string_view> seen;
     std::erase_if(names, [&seen](std::string_view name) { return !seen.insert(name).second; });
     return names;
+}
+
+std::string lower_case(std::string_view text) {
+    std::string lower(text);
+    for (char& each : lower)
+        each = static_cast<char>(std::tolower(static_cast<unsigned char>(each)));
+    return lower;
 }
 
 void describe_members(Call& call, const ConsumerGroup& group) {
@@ -130,11 +138,16 @@ void serve(Call& call, const DescribeGroupsRequest& request) {
     }
 }
 
-void serve(Call& call, const ListGroupsRequest&) {
+void serve(Call& call, const ListGroupsRequest& request) {
     auto [code, coordinator] = call.open_coordinator(OffsetLog::Use::READ);
     std::vector<const Coordinator::Groups::value_type*> groups;
     if (code == Code::NONE) {
+        std::set<std::string> states;
+        for (const std::string_view state : request.states)
+            states.insert(lower_case(state));
         for (const auto& group : coordinator->groups()) {
+            if (!states.empty() && !states.contains(lower_case(group.second.group.state_name())))
+                continue;
             if (call.has_group_right(Right::SEE, group.first)) groups.push_back(&group);
         }
     } else if (code == Code::NOT_COORDINATOR) {
@@ -149,6 +162,8 @@ void serve(Call& call, const ListGroupsRequest&) {
     for (const auto* group : groups) {
         call.out.string(group->first);
         call.out.string(group->second.group.membership().protocol_type);
+        if (call.version >= 4) call.out.string(group->second.group.state_name());
+        call.out.no_tags();
     }
 }
 

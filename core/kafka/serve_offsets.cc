@@ -153,7 +153,9 @@ void serve(Call& call, const OffsetFetchRequest& request) {
             if (call.version >= 5) out.i32(committed.leader_epoch);
             out.string(committed.metadata);
             out.code(code == Code::NONE ? topic.code : code);
+            out.no_tags();
         }
+        out.no_tags();
     }
     if (call.version >= 2) out.code(code);
 }

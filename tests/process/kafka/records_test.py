@@ -156,6 +156,32 @@ class Topics(ConfluentCase):
             self.assertEqual(self.cluster.cli("consume", "t"), value + "\n")
             self.cluster.cli("topics", "delete", "t", "--yes")
 
+    def test_a_producer_goes_on_when_its_topic_is_created_again_with_fewer_partitions(self):
+        self.start(kafka_auto_create_topics=False)
+        producer = kafka.Producer(self.config({}))
+        for partition_count in (10, 3):
+            self.cluster.create_topic("t", partition_count)
+            self.assertEqual(len(producer.list_topics("t").topics["t"].partitions), partition_count)
+            for key in range(50):
+                producer.produce("t", "v", str(key))
+            self.assertEqual(producer.flush(PATIENCE_S), 0)
+            self.assertEqual(self.cluster.cli("consume", "t"), "v\n" * 50)
+            self.cluster.cli("topics", "delete", "t", "--yes")
+
+    def test_topics_keep_their_ids_through_a_failover(self):
+        def ids():
+            topics = self.admin().describe_topics(kafka.TopicCollection(["a", "b"]))
+            return [str(topics[name].result(PATIENCE_S).topic_id) for name in "ab"]
+
+        cluster = self.start(3)
+        for name in "ab":
+            cluster.create_topic(name)
+        before = ids()
+        self.assertNotEqual(*before)
+        cluster.leader().kill()
+        cluster.create_topic("c")
+        self.assertEqual(ids(), before)
+
     def test_common_topic_names_work(self):
         self.start(partition_default_count=1)
         for name in ("Orders_v2-eu.west", "_schemas", "orders.DLT", "orders-dlq", "0", "x" * 249):

@@ -26,11 +26,17 @@ def metadata(s):
     topic = s.topic(partitions=3)
     for version in APIS["Metadata"].versions:
         s.ask(f"version {version}", "Metadata", version, topics=[topic])
-    for step, version, topics in (("null", 8, None), ("empty", 8, []), ("empty in version 0", 0, []), ("null in version 0", 0, None)):
+    for step, version, topics in (("null", 8, None), ("empty", 8, []), ("empty in version 0", 0, []), ("null in version 0", 0, None),
+                                  ("null in version 10", 10, None), ("empty in version 10", 10, [])):
         response = s.ask(step, "Metadata", version, topics=topics)
         if isinstance(response, dict):
             response["topics"] = [each for each in response["topics"] if each["name"] == topic]
     s.ask("operations", "Metadata", topics=[topic], cluster_operations=True, topic_operations=True)
+    tags = b"\2\5\3abc\x80\1\0"
+    s.ask("unknown tags", "Metadata", topics=[{"name": topic, "tags": tags}, s.name("missing")], tags=tags)
+    s.ask("a tag beyond the end", "Metadata", topics=[{"name": topic, "tags": b"\1\5\x7f"}])
+    s.ask("too many tags", "Metadata", topics=[{"name": topic, "tags": b"\xff\xff\xff\xff\7"}])
+    s.ask("a name beyond the limit of strings", "Metadata", topics=["t" * 32768])
     s.ask("a topic twice", "Metadata", topics=[topic, topic])
     s.ask("unknown topic", "Metadata", topics=[s.name("missing")])
     for auto_create in (False, True):

@@ -6,9 +6,10 @@ from typing import NamedTuple
 
 from schemas import APIS, ERRORS
 
-NUMBERS = {"i8": ">b", "i16": ">h", "i32": ">i", "i64": ">q", "bool": ">?"}
+NUMBERS = {"i8": ">b", "i16": ">h", "i32": ">i", "i64": ">q", "bool": ">?", "uuid": "16s"}
 LENGTHS = {"str": ">h", "bytes": ">i"}
-EMPTY = {"str": "", "bytes": b""}
+EMPTY = {"str": "", "bytes": b"", "uuid": bytes(16)}
+NO_TAGS = b"\0"
 
 
 class Field(NamedTuple):
@@ -46,16 +47,25 @@ def parse_type(tokens):
     return [element]
 
 
-def encode(kind, value, version=0):
+def encode(kind, value, version=0, flexible=False):
+    """A structure may have its encoded tagged fields under `tags`."""
     if isinstance(kind, tuple):
-        assert value.keys() <= {field.name for field in kind}, f"unknown field among {list(value)}"
-        return b"".join(encode(field.type, value.get(field.name, field.default), version) for field in kind if version in field.versions)
+        value = value if isinstance(value, dict) else {"name": value}
+        assert value.keys() - {"tags"} <= {field.name for field in kind}, f"unknown field among {list(value)}"
+        data = b"".join(encode(field.type, value.get(field.name, field.default), version, flexible)
+                        for field in kind if version in field.versions)
+        return data + value.get("tags", NO_TAGS) if flexible else data
     if isinstance(kind, list):
-        return encode("i32", -1 if value is None else len(value)) + b"".join(encode(kind[0], each, version) for each in value or [])
+        return length_of(value, ">i", flexible) + b"".join(encode(kind[0], each, version, flexible) for each in value or [])
     if kind in NUMBERS:
         return struct.pack(NUMBERS[kind], value)
     data = value.encode(errors="surrogateescape") if isinstance(value, str) else value
-    return struct.pack(LENGTHS[kind], -1 if data is None else len(data)) + (data or b"")
+    return length_of(data, LENGTHS[kind], flexible) + (data or b"")
+
+
+def length_of(value, layout, flexible):
+    length = -1 if value is None else len(value)
+    return unsigned_varint(length + 1) if flexible else struct.pack(layout, length)
 
 
 def unsigned_varint(number):
@@ -67,8 +77,9 @@ def unsigned_varint(number):
 
 
 class Reader:
-    def __init__(self, data):
+    def __init__(self, data, flexible=False):
         self.data = data
+        self.flexible = flexible
         self.position = 0
 
     def remaining(self):
@@ -90,22 +101,26 @@ class Reader:
         return number | byte << shift
 
     def skip_tags(self):
-        for _ in range(self.unsigned_varint()):
+        for _ in range(self.unsigned_varint() if self.flexible else 0):
             self.unsigned_varint()
             self.take(self.unsigned_varint())
+
+    def length(self, layout):
+        return self.unsigned_varint() - 1 if self.flexible else self.unpack(layout)[0]
 
     def read(self, kind, version=0):
         if isinstance(kind, tuple):
             fields = {field.name: self.read(field.type, version) for field in kind if version in field.versions}
+            self.skip_tags()
             if "error" in fields:
                 fields["error"] = ERRORS.get(fields["error"], fields["error"])
             return fields
         if isinstance(kind, list):
-            count = self.read("i32")
+            count = self.length(">i")
             return None if count == -1 else [self.read(kind[0], version) for _ in range(count)]
         if kind in NUMBERS:
             return self.unpack(NUMBERS[kind])[0]
-        [size] = self.unpack(LENGTHS[kind])
+        size = self.length(LENGTHS[kind])
         if size == -1:
             return None
         return self.take(size).decode(errors="surrogateescape") if kind == "str" else self.take(size)
@@ -116,30 +131,18 @@ def request_header(key, version, correlation, client="differential"):
 
 
 def request_body(api, version, fields):
-    if api == "ApiVersions" and version >= 3:
-        names = (fields.get("software", "differential").encode(), fields.get("software_version", "1.0").encode())
-        # The first byte is the empty set of tagged fields that ends a flexible header.
-        return b"\0" + b"".join(unsigned_varint(len(name) + 1) + name for name in names) + fields.get("tags", b"\0")
-    return encode(parse(APIS[api].request), fields, version)
+    """Begins with the tagged fields of a flexible header, which are the same as the body's."""
+    flexible = version >= APIS[api].first_flexible
+    header_tags = fields.get("tags", NO_TAGS) if flexible else b""
+    return header_tags + encode(parse(APIS[api].request), fields, version, flexible)
 
 
 def decode_response(api, version, body):
-    reader = Reader(body)
     if api == "ApiVersions" and body[:2] == encode("i16", 35):
         version = 0  # UNSUPPORTED_VERSION comes in the version that every client can read
-    if api == "ApiVersions" and version >= 3:
-        response = read_flexible_versions(reader)
-    else:
-        response = reader.read(parse(APIS[api].response), version)
-    assert reader.remaining() == 0, f"{reader.remaining()} bytes follow a response to {api} {version}"
-    return response
-
-
-def read_flexible_versions(reader):
-    response = reader.read(parse("error:i16")) | {"apis": []}
-    for _ in range(reader.unsigned_varint() - 1):
-        response["apis"].append(reader.read(parse("index:i16 first:i16 last:i16")))
+    reader = Reader(body, version >= APIS[api].first_flexible)
+    if api != "ApiVersions":
         reader.skip_tags()
-    response["throttle"] = reader.read("i32")
-    reader.skip_tags()
+    response = reader.read(parse(APIS[api].response), version)
+    assert reader.remaining() == 0, f"{reader.remaining()} bytes follow a response to {api} {version}"
     return response

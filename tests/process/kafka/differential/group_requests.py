@@ -96,8 +96,8 @@ class Group:
     def offsets(self, step, topics=None, version=None):
         return self.s.ask(step, "OffsetFetch", version, group=self.name, topics=topics)
 
-    def listed(self, step, version=None):
-        response = self.s.ask(step, "ListGroups", version)
+    def listed(self, step, version=None, **fields):
+        response = self.s.ask(step, "ListGroups", version, **fields)
         response["groups"] = [each for each in response["groups"] if each["name"] == self.name]
 
     def await_state(self, state, member_count):

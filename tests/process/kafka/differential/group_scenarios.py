@@ -22,6 +22,8 @@ def probe(group, step, member, topic):
             group.sync(f"{step}, sync, {case}", who, **fields)
     group.describe(f"{step}, describe")
     group.listed(f"{step}, list")
+    for states in (["Stable"], ["EMPTY", "preparingrebalance"], ["no state"]):
+        group.listed(f"{step}, list {states}", states=states)
     group.offsets(f"{step}, offsets")
 
 
@@ -32,7 +34,7 @@ def group_versions(s):
         group.sync(f"sync {version}", member, [member], min(version, 3))
         group.heartbeat(f"heartbeat {version}", member, min(version, 3))
         group.describe(f"describe {version}", min(version, 4))
-        group.listed(f"list {version}", min(version, 2))
+        group.listed(f"list {version}", min(version, 4))
         group.leave(f"leave {version}", member, min(version, 3))
         group.leave(f"leave again {version}", member, min(version, 3))
         s.ask(f"delete {version}", "DeleteGroups", min(version, 1), groups=[group.name])

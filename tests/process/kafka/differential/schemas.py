@@ -1,7 +1,8 @@
 """The messages and error codes of the Kafka protocol, up to the versions that the listener offers.
 
 A field is `name:type`, then optionally `@first` or `@first-last` for its versions and `=default`. A type is i8, i16, i32, i64, bool,
-str, bytes, `[type]` or `[fields]`. Any string, byte string or array may be None, so that a test can send null where it is not allowed.
+uuid, str, bytes, `[type]` or `[fields]`. Any string, byte string or array may be None, so that a test can send null where it is not
+allowed. A name alone stands for a structure with that name.
 """
 from typing import NamedTuple
 
@@ -11,6 +12,7 @@ class Api(NamedTuple):
     versions: range
     request: str
     response: str
+    first_flexible: int = 1000
 
 
 def between(first, last):
@@ -38,20 +40,20 @@ APIS = {
         "replica:i32=-1 isolation:i8@2 topics:[name:str partitions:[index:i32 leader_epoch:i32@4=-1 timestamp:i64]]",
         "throttle:i32@2 topics:[name:str partitions:[index:i32 error:i16 timestamp:i64 offset:i64 leader_epoch:i32@4]]"),
     "Metadata": Api(
-        3, between(0, 8),
-        "topics:[str] auto_create:bool@4 cluster_operations:bool@8 topic_operations:bool@8",
+        3, between(0, 10),
+        "topics:[id:uuid@10 name:str] auto_create:bool@4 cluster_operations:bool@8 topic_operations:bool@8",
         "throttle:i32@3 brokers:[node:i32 host:str port:i32 rack:str@1] cluster:str@2 controller:i32@1 "
-        "topics:[error:i16 name:str internal:bool@1 partitions:[error:i16 index:i32 leader:i32 leader_epoch:i32@7 replicas:[i32] "
-        "in_sync:[i32] offline:[i32]@5] operations:i32@8] operations:i32@8"),
+        "topics:[error:i16 name:str id:uuid@10 internal:bool@1 partitions:[error:i16 index:i32 leader:i32 leader_epoch:i32@7 "
+        "replicas:[i32] in_sync:[i32] offline:[i32]@5] operations:i32@8] operations:i32@8", 9),
     "OffsetCommit": Api(
         8, between(2, 7),
         "group:str generation:i32=-1 member:str instance:str@7=null retention:i64@2-4=-1 "
         "topics:[name:str partitions:[index:i32 offset:i64 leader_epoch:i32@6=-1 metadata:str]]",
         f"throttle:i32@3 {PARTITION_ERRORS}"),
     "OffsetFetch": Api(
-        9, between(1, 5),
-        "group:str topics:[name:str partitions:[i32]]",
-        "throttle:i32@3 topics:[name:str partitions:[index:i32 offset:i64 leader_epoch:i32@5 metadata:str error:i16]] error:i16@2"),
+        9, between(1, 7),
+        "group:str topics:[name:str partitions:[i32]] stable:bool@7",
+        "throttle:i32@3 topics:[name:str partitions:[index:i32 offset:i64 leader_epoch:i32@5 metadata:str error:i16]] error:i16@2", 6),
     "FindCoordinator": Api(
         10, between(0, 2),
         "key:str key_type:i8@1",
@@ -79,18 +81,17 @@ APIS = {
         "throttle:i32@1 groups:[error:i16 name:str state:str protocol_type:str protocol:str "
         "members:[member:str instance:str@4 client:str client_host:str metadata:bytes assignment:bytes] operations:i32@3]"),
     "ListGroups": Api(
-        16, between(0, 2),
-        "",
-        "throttle:i32@1 error:i16 groups:[name:str protocol_type:str]"),
+        16, between(0, 4),
+        "states:[str]@4",
+        "throttle:i32@1 error:i16 groups:[name:str protocol_type:str state:str@4]", 3),
     "SaslHandshake": Api(
         17, between(0, 1),
         "mechanism:str",
         "error:i16 mechanisms:[str]"),
-    # Version 3 has the flexible encoding, which codec.py spells out for this one message.
     "ApiVersions": Api(
         18, between(0, 3),
-        "",
-        "error:i16 apis:[index:i16 first:i16 last:i16] throttle:i32@1"),
+        "software:str@3=differential software_version:str@3=1",
+        "error:i16 apis:[index:i16 first:i16 last:i16] throttle:i32@1", 3),
     "CreateTopics": Api(
         19, between(0, 4),
         "topics:[name:str partitions:i32=1 replicas:i16=1 assignments:[index:i32 nodes:[i32]] configs:[name:str value:str]] "

@@ -82,6 +82,8 @@ class Session:
         if isinstance(value, list | tuple):
             elements = [self.normalize(each) for each in value]
             return by_key(elements) if all(isinstance(each, dict) for each in elements) else elements
+        if field == "id" and any(value):
+            return "an id"
         if isinstance(value, bytes):
             return shortened(value.decode("latin-1"))
         if field in ("member", "leader") and value in self.aliases:

@@ -47,9 +47,9 @@ class Status(KafkaCase):
                 self.assertEqual(stream.read(int.from_bytes(stream.read(4))), accepted)
 
     def join(self, group, *options):
-        """A member that commits nothing."""
-        self.background("member", "kcat", "-b", self.cluster.bootstrap, "-G", group, "-X", "client.id=<b>\tone", "-X", "enable.auto.commit=false",
-                        *options, "orders")
+        """A member that commits nothing. With enable.auto.commit=false, kcat would still commit."""
+        self.background("member", "kcat", "-b", self.cluster.bootstrap, "-G", group, "-X", "client.id=<b>\tone",
+                        "-X", "enable.auto.offset.store=false", *options, "orders")
         self.wait_until(lambda: "stable" in self.cluster.cli("groups", "list", "--kafka"), "a stable group")
 
     def get(self, path, status=200, **headers):

@@ -387,7 +387,8 @@ void Broker::build_kafka() {
     // A new leader reads the offsets topic before it serves a group, so it is kept smaller than the ledger.
     const kafka::Coordinator::Options groups{
         config.group_members_max, parts.memory.kafka_group_bytes, options_.ledger_bytes_min / 16,
-        seconds(std::int64_t{60} * config.kafka_offsets_retention_minutes)};
+        seconds(std::int64_t{60} * config.kafka_offsets_retention_minutes),
+        milliseconds(config.kafka_initial_rebalance_delay_ms)};
     parts.kafka_node = std::make_unique<kafka::Node>(
         kafka::NodeParts{env_, *parts.office, *parts.replica, *storage.metadata(),
                          *storage.partitions(), *storage.keeper()},

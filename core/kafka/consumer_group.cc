@@ -47,10 +47,12 @@ MonoTime expiry_of(const Member& member) {
 
 }  // namespace
 
-ConsumerGroup::ConsumerGroup(Membership stored, std::size_t member_count_max, MonoTime now)
+ConsumerGroup::ConsumerGroup(Membership stored, std::size_t member_count_max,
+                             Duration initial_delay, MonoTime now)
     : membership_(std::move(stored)),
       state_(membership_.members.empty() ? State::EMPTY : State::STABLE),
-      member_count_max_(member_count_max) {
+      member_count_max_(member_count_max),
+      initial_delay_(initial_delay) {
     for (auto& [member_id, member] : membership_.members)
         member.heard_at = now;
 }
@@ -110,6 +112,7 @@ Ticket<JoinResult> ConsumerGroup::join_new(const JoinGroupRequest& request, cons
         membership_.protocol_type = request.protocol_type;
         membership_.leader_id = member_id;
     }
+    if (state_ == State::EMPTY || delayed_until_) delayed_until_ = now + initial_delay_;
     Member& member = membership_.members[member_id];
     member.instance_id = name.instance_id;
     update_member(member, request, joiner, now);
@@ -210,6 +213,10 @@ void ConsumerGroup::start_rebalance(MonoTime now) {
 
 void ConsumerGroup::try_to_complete_join(MonoTime now) {
     if (state_ != State::PREPARING) return;
+    if (membership_.members.empty() ||
+        std::min(delayed_until_.value_or(NEVER), phase_deadline_) <= now)
+        delayed_until_.reset();
+    if (delayed_until_) return;
     const auto has_joined = [](const auto& each) { return each.second.joining.has_value(); };
     const bool have_all =
         promised_ids_.empty() && std::ranges::all_of(membership_.members, has_joined);
@@ -362,7 +369,7 @@ bool ConsumerGroup::remove_members(const Predicate& is_gone) {
 }
 
 MonoTime ConsumerGroup::next_deadline() const {
-    MonoTime next = phase_deadline_;
+    MonoTime next = std::min(phase_deadline_, delayed_until_.value_or(NEVER));
     for (const auto& [member_id, member] : membership_.members)
         next = std::min(next, expiry_of(member));
     for (const auto& [member_id, lapses_at] : promised_ids_)

@@ -26,7 +26,8 @@ class ConsumerGroup {
         bool takes_id_first = false;  // it expects MEMBER_ID_REQUIRED, and then joins again
     };
 
-    ConsumerGroup(Membership stored, std::size_t member_count_max, MonoTime now);
+    ConsumerGroup(Membership stored, std::size_t member_count_max, Duration initial_delay,
+                  MonoTime now);
 
     Ticket<JoinResult> join(const JoinGroupRequest& request, const Joiner& joiner, MonoTime now);
     Ticket<SyncResult> sync(const SyncGroupRequest& request, MonoTime now);
@@ -81,6 +82,10 @@ class ConsumerGroup {
     Membership membership_;
     State state_;
     std::size_t member_count_max_;
+    // An empty group waits this long after each new member. Clients rely on it: kafka-python joins before it has the metadata
+    // to assign with, and can stall in the rebalance that corrects this.
+    Duration initial_delay_;
+    std::optional<MonoTime> delayed_until_;  // only in PREPARING
     // Given out with MEMBER_ID_REQUIRED, and when each lapses.
     std::map<std::string, MonoTime, std::less<>> promised_ids_;
     MonoTime phase_deadline_ = NEVER;  // of PREPARING and COMPLETING

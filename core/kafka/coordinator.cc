@@ -199,7 +199,8 @@ Code Coordinator::delete_group(Fiber& fiber, std::string_view name) {
 Coordinator::Groups::iterator Coordinator::add_group(std::string_view name, Membership stored) {
     const MonoTime now = env_.clock.now();
     return groups_
-        .emplace(name, Entry{ConsumerGroup(std::move(stored), options_.member_count_max, now)})
+        .emplace(name, Entry{ConsumerGroup(std::move(stored), options_.member_count_max,
+                                           options_.initial_rebalance_delay, now)})
         .first;
 }
 

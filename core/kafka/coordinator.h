@@ -24,6 +24,7 @@ class Coordinator {
         std::size_t bytes_max = 0;         // of all stored state, and again of all members
         std::uint64_t compaction_bytes_min = 0;
         Duration offsets_retention = {};  // of an unused group; zero keeps them
+        Duration initial_rebalance_delay = {};
         std::function<Result<void>()> check_lease = nullptr;
     };
     struct Entry {

@@ -118,6 +118,8 @@ std::vector<Setting> broker_settings(const Config& config) {
     return {{"auto.create.topics.enable", config.kafka_auto_create_topics ? "true" : "false"},
             {"default.replication.factor", std::to_string(config.peers.size())},
             {"delete.topic.enable", "true"},
+            {"group.initial.rebalance.delay.ms",
+             std::to_string(config.kafka_initial_rebalance_delay_ms)},
             {"group.max.session.timeout.ms", std::to_string(SESSION_TIMEOUT_MAX.to_ms())},
             {"group.max.size", std::to_string(config.group_members_max)},
             {"group.min.session.timeout.ms", std::to_string(SESSION_TIMEOUT_MIN.to_ms())},

@@ -519,6 +519,11 @@ constexpr Key KEYS[] = {
         "kafka_offsets_retention_minutes",
         "an unused Kafka group is deleted after this time, 1..5256000, or 0 for never",
         "0..5256000", 0, 5'256'000),
+    number_key<&Config::kafka_initial_rebalance_delay_ms>(
+        "kafka_initial_rebalance_delay_ms",
+        "an empty Kafka group waits this long for further members before it assigns partitions, "
+        "0..60000",
+        "0..60000", 0, 60'000),
     address_key<&Config::listen_admin>("listen_admin", "address of the admin HTTP server"),
     flag_key<&Config::admin_requires_token>("admin_requires_token",
                                             "/stats and /metrics need a token, true or false"),

@@ -49,6 +49,7 @@ struct Config {
     std::string advertise_kafka;  // empty = derived
     bool kafka_auto_create_topics = true;
     std::uint32_t kafka_offsets_retention_minutes = 0;  // 0 = for ever
+    std::uint32_t kafka_initial_rebalance_delay_ms = 3000;
     std::string listen_admin = "127.0.0.1:7190";
     std::vector<std::string> ws_origins = {"http://localhost:*", "https://localhost:*",
                                            "http://127.0.0.1:*", "https://127.0.0.1:*"};

@@ -111,6 +111,8 @@ BrokerOptions BrokerNode::options() const {
     if (has_kafka(params_)) {
         options.config.listen_kafka = address_of("0.0.0.0", KAFKA_PORT);
         options.config.advertise_kafka = kafka_address(index_, count);
+        options.config.kafka_initial_rebalance_delay_ms =
+            static_cast<std::uint32_t>(params_["kafka_join_delay_ms"]);
     }
     if (count == 1) return options;
     options.config.node_id = NodeId(static_cast<std::uint16_t>(index_ + 1));

@@ -52,6 +52,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"retention_rounds", {0}},
         {"kafka", {0}},
         {"kafka_producers", {1, 2}},
+        {"kafka_join_delay_ms", {0}},
         {"kafka_members", {1, 2}},
         {"hostile", {0}},
         {"intruder", {0}},

@@ -74,6 +74,7 @@ class ServeScenario : public Scenario {
                 {"unsettled_max", 1'048'576},
                 {"format", FORMAT_STARTS_AT_3},
                 {"kafka", options_.first_kafka_port ? 1 : 0},
+                {"kafka_join_delay_ms", Config().kafka_initial_rebalance_delay_ms},
                 {"long_ids", 0},
                 {"disk", 1},
                 {"segment_max_bytes", 1'048'576},

@@ -36,7 +36,7 @@ def is_one_served(clients):
 
 class Memory(KafkaCase):
     def start_with_topic(self, node_count=1, partition_count=1):
-        self.start(node_count, memory_max_bytes=BOUND_MIB * MIB).create_topic(TOPIC, partition_count)
+        self.start(node_count, memory_max_bytes=BOUND_MIB * MIB, kafka_initial_rebalance_delay_ms=0).create_topic(TOPIC, partition_count)
         self.connections = self.enterContext(contextlib.ExitStack())
         self.find_leader()
 

@@ -381,11 +381,12 @@ class KafkaExpiry : public KafkaListener {
 TEST_F(KafkaExpiry, counts_from_the_last_commit_and_spares_groups_with_members) {
     run([&](Fiber& fiber) {
         Client client = connect(fiber);
-        for (const char* group : {"abandoned", "committing", "joined"})
-            EXPECT_EQ(client.commit(group), Code::NONE);
+        EXPECT_EQ(client.commit("joined"), Code::NONE);
         client.send_join("joined");
         client.send_sync("joined", client.joined());
         EXPECT_EQ(client.synced(), Code::NONE);
+        for (const char* group : {"abandoned", "committing"})
+            EXPECT_EQ(client.commit(group), Code::NONE);
         nodes[0]->clock().set_wall_offset(seconds(86'400));
         pause(fiber, seconds(58));
         EXPECT_EQ(client.groups(), "abandoned committing joined ");
@@ -417,7 +418,35 @@ TEST_F(KafkaExpiry, starts_again_after_an_outage) {
     });
 }
 
+TEST_F(KafkaListener, an_empty_group_waits_three_seconds_after_each_new_member) {
+    run([&](Fiber& fiber) {
+        std::array members{connect(fiber), connect(fiber), connect(fiber)};
+        const MonoTime began_at = world.now();
+        for (Client& member : members) {
+            member.send_join("g");
+            pause(fiber, seconds(2));
+        }
+        std::vector<std::string> ids;
+        for (Client& member : members) {
+            const Joined joined = member.joined();
+            EXPECT_EQ(joined.generation, 1);
+            ids.push_back(joined.member_id);
+        }
+        EXPECT_EQ((world.now() - began_at).to_ms() / 1000, 7);
+
+        // Later rebalances wait only for the members.
+        Client late = connect(fiber);
+        late.send_join("g");
+        pause(fiber, seconds(1));
+        for (std::size_t i = 0; i < members.size(); ++i)
+            members.at(i).send_join("g", ids[i]);
+        EXPECT_EQ(late.joined().generation, 2);
+        EXPECT_EQ((world.now() - began_at).to_ms() / 1000, 8);
+    });
+}
+
 TEST_F(KafkaListener, a_leader_that_is_cut_off_responds_to_waiting_joins_and_syncs) {
+    patience = patience + seconds(9);  // the initial delays of three groups
     run([&](Fiber& fiber) {
         Client first = connect(fiber);
         Client joining = connect(fiber);

@@ -78,7 +78,8 @@ def mortarmq(programs):
         digests = guarded.root / "client.sha256"
         digests.write_text(hashlib.sha256(PASSWORD.encode()).hexdigest() + "\n")
         digests.chmod(0o600)
-        plain.start(node_id=1, listen_kafka=f"127.0.0.1:{ports[0]}", partition_default_count=DEFAULT_PARTITIONS)
+        plain.start(node_id=1, listen_kafka=f"127.0.0.1:{ports[0]}", partition_default_count=DEFAULT_PARTITIONS,
+                    kafka_initial_rebalance_delay_ms=0)
         guarded.start(node_id=1, listen_kafka=f"127.0.0.1:{ports[1]}", client_digests_file=str(digests))
         try:
             yield Server(*ports)

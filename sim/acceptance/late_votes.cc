@@ -31,6 +31,7 @@ Result<void> append_after_a_vote(DrillCluster& cluster, PartitionKey log) {
     MORTAR_TRY(cluster.step_until("two nodes hold an election",
                                   [&] { return has_voted(candidate) && has_voted(voter); }));
     if (voter->broker()->node_status().role != "follower") std::swap(candidate, voter);
+    const bool is_split_vote = voter->broker()->node_status().role != "follower";
     const std::vector<PathFaultId> cuts = cluster.isolate(*candidate);
     cluster.heal(delay);
     const Sequence voted_end = last_record(*voter);
@@ -40,7 +41,11 @@ Result<void> append_after_a_vote(DrillCluster& cluster, PartitionKey log) {
     const LeaderEpoch voted_epoch = saved_state(*voter).promised_epoch;
     while (cluster.world().now() < until && is_in_old_term() &&
            saved_state(*voter).promised_epoch == voted_epoch) {
-        MORTAR_TRY(cluster.expect(last_record(*voter) == voted_end,
+        const bool has_record = last_record(*voter) != voted_end;
+        // If both voted for themselves, this one can win with the old leader's vote, and must then fetch its record.
+        const bool has_won = is_split_vote && saved_state(deposed).promised_epoch == voted_epoch;
+        MORTAR_SOMETIMES(has_record && has_won, "acceptance: the old leader decides a split vote");
+        MORTAR_TRY(cluster.expect(!has_record || has_won,
                                   "a node takes no APPEND from the old leader after its vote"));
         cluster.wait(milliseconds(1));
     }

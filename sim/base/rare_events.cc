@@ -31,6 +31,8 @@ const std::vector<RareEvent>& rare_events() {
          "its first records may already be placed in the sector layout"},
         {NONE, "acceptance: a vote waits until the leader is heard again",
          "the save of an earlier promise is stalled"},
+        {NONE, "acceptance: the old leader decides a split vote",
+         "the winner fetches its uncommitted record"},
         {NONE, "acceptance: a handover comes while a backup is idle",
          "the preferred node lost the election after a restart"},
         {NONE, "log: a batch continues after a full write chunk",

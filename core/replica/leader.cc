@@ -383,9 +383,20 @@ Result<void> Leader::send_some(Fiber& fiber, std::size_t index) {
         if (follower.install_count != install_count) return {};
         if (is_gathered) frame_bytes += append.sections.back().records.size_bytes;
     }
+    repeat_commits(index, append);
     if (!append.sections.empty()) send(index, std::move(append));
     keep_to_rate(follower, frame_bytes);
     return {};
+}
+
+// While the frame waited for a read, tell_commits may have overtaken it, and a follower forgets a commit beyond its log's end.
+void Leader::repeat_commits(std::size_t index, peer::OutAppend& append) const {
+    for (auto& section : append.sections) {
+        const auto found = states_.find(section.log);
+        if (found == states_.end() || section.records.size_bytes == 0) continue;
+        section.commit_seq =
+            std::max(section.commit_seq, found->second.progress[index].told_commit);
+    }
 }
 
 std::uint64_t Leader::in_sync_bytes() const {

@@ -168,6 +168,7 @@ class Leader {
     bool send(std::size_t index, peer::OutAppend append);
     void retry_reads(MonoTime now);
     void tell_commits(std::size_t index);
+    void repeat_commits(std::size_t index, peer::OutAppend& append) const;
     void judge_lag(Follower& follower, MonoTime now);
     void tell_lag(Follower& follower);
 

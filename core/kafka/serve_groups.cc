@@ -1,5 +1,4 @@
 // The requests of a group's members, and those that list, describe and delete groups.
-#include <cctype>
 #include <set>
 
 #include "core/kafka/call.h"
@@ -22,7 +21,7 @@ std::vector<std::string_view> distinct(std::vector<std::string_view> names) {
 std::string lower_case(std::string_view text) {
     std::string lower(text);
     for (char& each : lower)
-        each = static_cast<char>(std::tolower(static_cast<unsigned char>(each)));
+        each = each >= 'A' && each <= 'Z' ? static_cast<char>(each - 'A' + 'a') : each;
     return lower;
 }
 

@@ -61,9 +61,11 @@ class MemoryLog final : public ReplicatedLog {
         return is_torn;
     }
 
-    Result<RecordBytes> read_bytes(Fiber&, Sequence from, Sequence through,
+    Result<RecordBytes> read_bytes(Fiber& fiber, Sequence from, Sequence through,
                                    std::uint64_t max_bytes) override {
         ++read_count;
+        if (const Duration time = std::exchange(next_read_time, {}); time > Duration())
+            MORTAR_TRY(env_->scheduler.sleep_until(fiber, deadline_after(env_->clock, time)));
         if (faulty_from_ && from <= *faulty_from_ && through >= *faulty_from_)
             return make_error(ErrorCode::CHECKSUM_MISMATCH, "rotten");
         if (from <= snapshot_through_) return make_error(ErrorCode::NOT_FOUND, "in a snapshot");
@@ -233,6 +235,7 @@ class MemoryLog final : public ReplicatedLog {
     std::vector<Record> records;
     int cut_count = 0;
     int repair_count = 0;
+    Duration next_read_time;
     bool cannot_repair = false;
     bool cannot_truncate = false;
     bool is_one_segment = false;  // from the corrupt record on, so that a repair may end earlier

@@ -588,6 +588,25 @@ void add_other_log(Cluster& cluster) {
         node->logs.add(OTHER_LOG, cluster.flush_time);
 }
 
+TEST(ReplicaNode, a_follower_learns_a_commit_that_overtook_its_records) {
+    Cluster cluster;
+    add_other_log(cluster);
+    start_with_records(cluster);
+    ASSERT_EQ(cluster.leader(), &cluster[0]);
+    // A reopened log reports its end, and does not report a gap there again.
+    cluster[1].log().reopen();
+    cluster[2].log().reopen();
+    cluster.world.run_for(seconds(1));
+    // One follower's APPEND waits for this read, while the other follower commits.
+    MemoryLog& other = *cluster[0].logs.logs.at(OTHER_LOG);
+    other.next_read_time = milliseconds(500);
+    cluster.publish();
+    other.append(*cluster[0].office_epoch, "slow");
+    cluster.world.run_for(seconds(5));
+    for (auto& node : cluster.nodes)
+        EXPECT_EQ(node->log().commit_seq(), Sequence(21));
+}
+
 // A log whose copies do not suffice refuses for itself; what can commit is not kept from it.
 TEST(ReadOnly, is_not_the_node_when_one_log_lacks_copies) {
     Cluster cluster;

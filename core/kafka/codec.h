@@ -13,7 +13,7 @@
 
 namespace mortar::kafka {
 
-// In all arrays of one request together. It bounds the memory of the decoded request and of its response.
+// In all arrays and tagged fields of one request. It bounds the memory of the decoded request and of its response.
 inline constexpr std::size_t REQUEST_ELEMENT_COUNT_MAX = 100'000;
 
 using NullableString = std::optional<std::string_view>;

@@ -196,7 +196,7 @@ struct Request {
     std::int32_t correlation_id = 0;
     std::string_view client_id;
     RequestBody body;
-    std::size_t element_count = 0;  // of all its arrays
+    std::size_t element_count = 0;  // of all its arrays and tagged fields
     Encoding encoding = Encoding::FIXED;
 };
 

@@ -1,6 +1,7 @@
 // The part of SimDisk that corrupts whole ranges of a file at rest, and remembers where files are corrupt.
 #include <algorithm>
 
+#include "core/base/assert.h"
 #include "io-sim/sim_disk.h"
 
 namespace mortar::sim {
@@ -15,6 +16,7 @@ std::byte cached_byte(const Inode& file, std::uint64_t file_offset) {
 
 void SimDisk::overwrite(const std::string& path, std::uint64_t file_offset, ByteSpan bytes) {
     Inode& file = state_.inode(state_.find_durable(path).value());
+    const bool is_renamed = state_.find(path) != state_.find_durable(path);
     const std::uint64_t size = std::min(file.cached.size_bytes, file.durable.size_bytes);
     bytes = bytes.first(std::min<std::uint64_t>(bytes.size(), size - std::min(size, file_offset)));
     while (!bytes.empty()) {
@@ -28,8 +30,13 @@ void SimDisk::overwrite(const std::string& path, std::uint64_t file_offset, Byte
         // One page stays one page, else the next sync would take it for changed.
         const bool is_shared = file.cached.page(index) == file.durable.page(index);
         file.durable.set_page(index, changed(file.durable.page(index)));
-        file.cached.set_page(
-            index, is_shared ? file.durable.page(index) : changed(file.cached.page(index)));
+        // What is being written under a newer name is not at rest: its sync replaces the corrupt page.
+        const bool is_rewritten = is_renamed && std::ranges::binary_search(file.dirty, index);
+        MORTAR_SOMETIMES(is_rewritten, "disk: a page that is being reused is corrupted");
+        if (!is_rewritten) {
+            file.cached.set_page(
+                index, is_shared ? file.durable.page(index) : changed(file.cached.page(index)));
+        }
         if (file.written_back) {
             for (auto& [written, page] : file.written_back->pages) {
                 if (written == index) page = changed(page);

@@ -326,6 +326,8 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "follower: out of space, it takes no messages",
          "it keeps room for metadata and trimming"},
         {THREE, "format: a directory with topics is converted", "an upgrade of a cluster in use"},
+        {NONE, "disk: a page that is being reused is corrupted",
+         "a fault strikes a freed file under its old name"},
         {BOTH, "disk: a 4 KiB sector is garbled", "a torn write takes all of its block"},
         {BOTH, "log: it goes on in the block layout", "the storage format was raised to 3"},
         {BOTH, "log: its END mark is missing", "its last batch is torn, zeroed or cut off"},

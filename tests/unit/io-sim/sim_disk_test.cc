@@ -618,6 +618,29 @@ TEST_F(SimDiskTest, a_flipped_bit_is_there_after_a_power_loss_and_a_wiped_disk_i
     EXPECT_EQ(disk.cached_names(""), std::vector<std::string>());
 }
 
+TEST_F(SimDiskTest, a_sync_under_a_new_name_replaces_corruption_under_the_old_one) {
+    disk.set_speed({.sync = milliseconds(50), .hiccup_one_in = 1'000'000});
+    make_durable("old", std::string(2 * PAGE_BYTES, 'o'));
+    bool synced = false;
+    node.scheduler().spawn("reuse", [&](Fiber& fiber) {
+        ASSERT_TRUE(disk.rename(fiber, "old", "new").ok());
+        const auto file = disk.open(fiber, "new", OpenMode::READ_WRITE).value();
+        ASSERT_TRUE(write_text(fiber, *file, 0, std::string(PAGE_BYTES, 'n')).ok());
+        synced = file->sync_data(fiber).ok();
+    });
+    world.run_for(milliseconds(10));
+    ASSERT_FALSE(synced);
+    const std::string garbage(2 * PAGE_BYTES, '#');
+    disk.overwrite("old", 0, as_byte_span(garbage));
+    EXPECT_EQ(durable("old"), garbage);
+
+    world.run_for(seconds(1));
+    ASSERT_TRUE(synced);
+    EXPECT_FALSE(disk.is_dirty("new"));
+    EXPECT_EQ(cached("new"), std::string(PAGE_BYTES, 'n') + std::string(PAGE_BYTES, '#'));
+    EXPECT_EQ(durable("old"), cached("new"));
+}
+
 TEST_F(SimDiskTest, durable_files_are_listed_by_path_without_those_that_a_power_loss_may_take) {
     run_on(node, [&](Fiber& fiber) {
         ASSERT_TRUE(disk.make_folders(fiber, "a/b").ok());

@@ -190,6 +190,7 @@ class SimDisk : public Disk {
     // Bit rot at rest: cached and durable bytes alike. False when the file has no such byte.
     bool flip_bit(const std::string& path, std::uint64_t file_offset, unsigned bit);
     // The same for a range, as far as the file reaches: a block that was zeroed, or that a misdirected write hit.
+    // `path` is the durable name. If the file has lost it since, its unsynced pages stay intact in the cache.
     void overwrite(const std::string& path, std::uint64_t file_offset, ByteSpan bytes);
     // A file system's repair has cut the file short.
     void shorten(const std::string& path, std::uint64_t size_bytes);

@@ -97,6 +97,17 @@ class Compare(unittest.TestCase):
         self.assertIn("- broken: 1 of 1 runs failed.", done.stdout)
         self.assertEqual([run["peer"] for run in self.runs()], ["this"])
 
+    def test_a_failed_load_is_reported_with_the_log_of_each_node(self):
+        (self.scratch / "mortarmqd").symlink_to(BIN / "mortarmqd")
+        bench = self.scratch / "mortarmq-bench"
+        bench.write_text('#!/bin/sh\n[ "$1" = versus ] || exec "$REAL_BENCH" "$@"\necho no leader\nexit 3\n')
+        bench.chmod(0o755)
+        done = self.compare("--peers", "this", "--bin", self.scratch, "--shapes", "1x1", exit_code=3,
+                            env=os.environ | {"REAL_BENCH": str(BIN / "mortarmq-bench")})
+        self.assertIn("ended with 3: no leader", done.stderr)
+        for node in range(3):
+            self.assertRegex(done.stderr, rf"log of node {node}:\n.+")
+
     def test_names_what_is_missing(self):
         bare = {"PATH": str(self.scratch), "XDG_CACHE_HOME": str(self.scratch)}
         self.assertIn("go is needed", self.compare("--peers", "nats", exit_code=77, env=bare).stderr)

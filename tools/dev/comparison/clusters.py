@@ -96,7 +96,7 @@ class Cluster:
     def check_alive(self) -> None:
         for node, process in enumerate(self.processes):
             if process.poll() is not None:
-                raise Failed(f"node {node} ended with {process.returncode}:\n{self.log(node)[-OUTPUT_CHARACTERS_MAX:]}")
+                raise Failed(f"node {node} ended with {process.returncode}")
 
     def wait_for_each(self, what: str, holds: Callable[[int], bool]) -> None:
         deadline = time.monotonic() + START_SECONDS_MAX
@@ -104,7 +104,7 @@ class Cluster:
             while not holds(node):
                 self.check_alive()
                 if time.monotonic() > deadline:
-                    raise Failed(f"node {node} did not {what} in {START_SECONDS_MAX} s:\n{self.log(node)[-OUTPUT_CHARACTERS_MAX:]}")
+                    raise Failed(f"node {node} did not {what} in {START_SECONDS_MAX} s")
                 time.sleep(0.1)
 
 
@@ -123,6 +123,9 @@ class Peer:
         try:
             self.start(cluster)
             yield cluster
+        except Failed as failure:
+            logs = (f"log of node {node}:\n{cluster.log(node)[-OUTPUT_CHARACTERS_MAX:]}" for node in range(len(cluster.processes)))
+            raise Failed("\n".join([str(failure), *logs])) from failure
         finally:
             with uninterrupted():
                 for process in cluster.processes:

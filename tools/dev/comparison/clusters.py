@@ -148,6 +148,8 @@ def mortarmq(name: str, program: Path, serves_kafka: bool = False) -> Peer:
                 **({"listen_kafka": cluster.kafka[node]} if serves_kafka else {}),
                 "peers": [{"node_id": other, "addr": address} for other, address in enumerate(cluster.peers)]})))
         cluster.wait_for_each("become healthy", lambda node: is_healthy(cluster.admins[node]))
+        # Any other leader hands over to node 0 after 30 s, which would end a run.
+        cluster.wait_for_each("become the leader", lambda node: node != 0 or " leader leader_epoch=" in cluster.log(node))
 
     version = call(program, "--version").strip() + (" with its Kafka listener" if serves_kafka else "")
     return Peer(name, "mortarmq", f"{version}; synced on a majority", start)

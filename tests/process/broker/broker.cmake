@@ -82,6 +82,8 @@ if(NOT MORTAR_ASAN)
   set_tests_properties(process.disk_errors PROPERTIES TIMEOUT 300)
   add_library(hold_writes MODULE tests/process/broker/hold_writes.cc)
   target_link_libraries(hold_writes PRIVATE mortar_flags ${CMAKE_DL_LIBS})
+  add_library(slow_syncs MODULE tests/process/lib/slow_syncs.cc)
+  target_link_libraries(slow_syncs PRIVATE mortar_flags ${CMAKE_DL_LIBS})
   add_library(shift_clock MODULE tests/process/broker/shift_clock.cc)
   target_link_libraries(shift_clock PRIVATE mortar_flags ${CMAKE_DL_LIBS})
   add_test(NAME process.wall_clock COMMAND ${OWN_NETWORK}

@@ -1,0 +1,58 @@
+"""Real brokers with slow disks and slow, distant links between them. They serve Kafka clients too, and need no token."""
+
+import itertools
+import json
+import os
+from pathlib import Path
+
+from local_broker import free_ports
+from local_cluster import LocalCluster
+from relay import Relay
+
+HANG_MS = 3_600_000
+
+
+def sync_library(programs):
+    """A release's build may lack the library, and then this checkout's is used."""
+    for build in (Path(programs).resolve().parent, Path(__file__).resolve().parents[3] / "build"):
+        if (library := build / "libslow_syncs.so").exists():
+            return library
+    raise FileNotFoundError("libslow_syncs.so is missing: cmake --build build --target slow_syncs")
+
+
+class SlowCluster(LocalCluster):
+    def __init__(self, programs, root, count=3, sync_ms=0, round_trip_ms=0, mbit_per_s=0, **settings):
+        super().__init__(programs, root, count, **settings)
+        self.relays = {(source, target): Relay(target.peer, round_trip_ms, mbit_per_s)
+                       for source, target in itertools.permutations(self.nodes, 2)}
+        for node, port in zip(self.nodes, free_ports(count), strict=True):
+            node.kafka = f"127.0.0.1:{port}"
+            node.environment = {"LD_PRELOAD": str(sync_library(programs)), "MORTAR_SLOW_SYNCS": str(self.root / f"{node.number}.sync")}
+            peers = [{"node_id": peer.number, "addr": peer.peer if peer is node else self.relays[node, peer].address}
+                     for peer in self.nodes]
+            config = json.loads(node.config.read_text()) | {"listen_kafka": node.kafka, "peers": peers}
+            del config["client_digests_file"]
+            node.config.write_text(json.dumps(config))
+        self.bootstrap = ",".join(node.kafka for node in self.nodes)
+        self.delay_syncs(sync_ms)
+
+    def __exit__(self, *_):
+        self.kill()
+        for relay in self.relays.values():
+            relay.close()
+
+    def popen(self, *arguments, **options):
+        return super().popen(*arguments, **options | {"token": ""})
+
+    def delay_syncs(self, delay_ms, *nodes):
+        """On these nodes, or on all. The delay also applies to the syncs that are waiting."""
+        for node in nodes or self.nodes:
+            control = node.environment["MORTAR_SLOW_SYNCS"]
+            Path(f"{control}.new").write_text(str(int(delay_ms)))
+            os.replace(f"{control}.new", control)
+
+    def shape_links(self, round_trip_ms=0, mbit_per_s=0, node=None):
+        """The links of this node, or all."""
+        for ends, relay in self.relays.items():
+            if node is None or node in ends:
+                relay.shape(round_trip_ms, mbit_per_s)

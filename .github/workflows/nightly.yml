@@ -103,7 +103,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [sweeplarge, mutants, frozen, mechanical, coverage, determinism, fuzz, crashpoints, syncs, killround, killcluster, mqttbridge, realsim]
+        step: [sweeplarge, mutants, frozen, mechanical, coverage, determinism, fuzz, crashpoints, syncs, killround, killcluster, mqttbridge, realsim, rehearsal]
     runs-on: ubuntu-latest
     container:
       image: buildpack-deps:bookworm
@@ -114,7 +114,11 @@ jobs:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/prepare
         with:
-          packages: ${{ matrix.step == 'determinism' && '--all' || matrix.step == 'fuzz' && '--all' || matrix.step == 'mqttbridge' && '--test' || '' }}
+          packages: ${{ matrix.step == 'determinism' && '--all' || matrix.step == 'fuzz' && '--all' || matrix.step == 'mqttbridge' && '--test' || matrix.step == 'rehearsal' && '--test' || '' }}
+      - uses: actions/setup-go@v5
+        if: matrix.step == 'rehearsal'
+        with:
+          go-version-file: tests/process/kafka/clients/go/go.mod
       - env:
           DATE: ${{ needs.date.outputs.date }}
           STEP: ${{ matrix.step }}

@@ -2,6 +2,7 @@
 
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import Consumer, Producer
 
@@ -13,11 +14,19 @@ def report(error, message):
         print("ack", message.partition(), message.offset(), message.value().decode(), flush=True)
 
 
-def produce(bootstrap, topic, *settings):
-    producer = Producer({"bootstrap.servers": bootstrap} | dict(setting.split("=") for setting in settings))
+def send_lines(producer, topic):
     for line in sys.stdin:
         producer.produce(topic, key=line.strip(), value=line.strip(), on_delivery=report)
-        producer.poll(0)
+
+
+def produce(bootstrap, topic, *settings):
+    producer = Producer({"bootstrap.servers": bootstrap} | dict(setting.split("=") for setting in settings))
+    # Results are reported also while the input pauses.
+    with ThreadPoolExecutor(1) as pool:
+        sending = pool.submit(send_lines, producer, topic)
+        while not sending.done():
+            producer.poll(0.1)
+        sending.result()
     producer.flush()
 
 

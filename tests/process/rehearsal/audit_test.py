@@ -1,0 +1,57 @@
+"""Each rule of the rehearsal's audit fails a history that breaks it."""
+
+import unittest
+
+from audit import Audit, record_id, value_of
+
+
+class AuditTest(unittest.TestCase):
+    def setUp(self):
+        self.found = []
+        self.audit = Audit(lambda kind, _: self.found.append(kind))
+
+    def read(self, *numbers, first=0):
+        """The record at offset N was stored at 100 x N seconds."""
+        for offset, number in enumerate(numbers, first):
+            self.audit.read("reader", 0, offset, value_of(record_id(1, number)), 100_000 * offset)
+
+    def test_a_redelivery_is_no_violation(self):
+        self.audit.place(0, 1, record_id(1, 1))
+        self.read(0, 1, 2)
+        self.read(1, first=1)
+        self.audit.check_idempotent(1)
+        self.audit.check_all_accounted_for()
+        self.assertEqual((self.found, self.audit.unread_by("reader")), ([], 0))
+
+    def test_another_record_at_an_acknowledged_offset(self):
+        self.audit.place(0, 0, record_id(1, 7))
+        self.read(0)
+        self.assertEqual(self.found, ["record replaced"])
+
+    def test_an_acknowledged_record_that_never_arrives(self):
+        self.audit.place(0, 1, record_id(1, 1))
+        self.read(0)
+        self.assertEqual(self.audit.unread_by("reader"), 1)
+
+    def test_a_changed_byte(self):
+        self.audit.read("reader", 0, 0, value_of(1)[:-1] + b"!")
+        self.assertEqual(self.found, ["record altered"])
+
+    def test_a_gap(self):
+        self.read(1, first=1)
+        self.audit.check_all_accounted_for()
+        self.assertEqual(self.found, ["records skipped", "record not accounted for"])
+
+    def test_an_idempotent_producer_is_neither_reordered_nor_doubled(self):
+        self.read(1, 0, 1)
+        self.audit.check_idempotent(1)
+        self.assertEqual(self.found, ["records reordered", "record doubled"])
+
+    def test_a_cause_excuses_only_the_next_copy(self):
+        self.read(0, 0, 0, 0)
+        self.assertEqual(self.audit.check_duplicates(1, [150]), 1)
+        self.assertEqual(self.found, ["record doubled"] * 2)
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,60 @@
+"""Watches the nodes from outside: their disk use, their memory, and whether they run."""
+
+import contextlib
+import datetime
+import re
+import threading
+from pathlib import Path
+
+from relay import in_thread
+from topics import MIB, bytes_in
+
+MEMORY_BYTES_MAX = 512 * MIB
+JOURNAL_BYTES_MAX = (192 + 8) * MIB
+INTERVAL_S = 0.5
+
+
+def peak_memory(process):
+    with contextlib.suppress(OSError):
+        if found := re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{process.pid}/status").read_text()):
+            return int(found[1]) * 1024
+    return 0
+
+
+def leader_changes(cluster):
+    """When an election was decided, in Unix time. That is after the old leader's last commit and before the new one's first record."""
+    stamps = re.findall(r"^(\S+) info election_decided ", cluster.logs(), re.MULTILINE)
+    return sorted(datetime.datetime.fromisoformat(stamp).timestamp() for stamp in stamps)[1:]
+
+
+class Monitor:
+    def __init__(self, cluster, capped_topics, bytes_per_s, report):
+        self.cluster, self.report, self.stopping = cluster, report, threading.Event()
+        self.gauges = {
+            "memory": (lambda node: peak_memory(node.process), MEMORY_BYTES_MAX),
+            "journal": (lambda node: bytes_in(node.data / "journal"), JOURNAL_BYTES_MAX),
+            **{f"disk of {topic.name}": (topic.bytes_on, topic.bytes_max(bytes_per_s)) for topic in capped_topics}}
+        self.peaks = dict.fromkeys(self.gauges, 0)
+
+    def __enter__(self):
+        self.thread = in_thread(self.watch)
+        return self
+
+    def __exit__(self, *_):
+        self.stopping.set()
+        self.thread.join()
+
+    def watch(self):
+        while not self.stopping.wait(INTERVAL_S):
+            for node in self.cluster.nodes:
+                self.sample(node)
+
+    def sample(self, node):
+        process = node.process
+        if process.poll() is not None and not getattr(process, "was_stopped", False):
+            self.report("node exited", f"node {node.number} with {process.returncode}")
+        for name, (measure, bound) in self.gauges.items():
+            used = measure(node)
+            self.peaks[name] = max(self.peaks[name], used)
+            if used > bound:
+                self.report(f"{name} above its bound", f"{used / MIB:.0f} of {bound / MIB:.0f} MiB on node {node.number}")

@@ -1,0 +1,197 @@
+"""Overloads three real nodes on slow disks and links, with retention on, through restarts and stalls."""
+
+import argparse
+import collections
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+sys.path[1:1] = [str(Path(__file__).resolve().parents[1] / name) for name in ("lib", "kafka")]
+import install_clients
+from applications import KAFKA_CLIENTS
+from faults import OUTAGE_S, Faults
+from monitor import MEMORY_BYTES_MAX, Monitor, leader_changes
+from slow_cluster import SlowCluster, sync_library
+from topics import MIB, Capped, Queue
+
+FAULT_INTERVAL_S = 30
+# Longer than librdkafka keeps a record in its queue.
+DRAIN_S_MAX = 330
+PATIENCE_S = 90
+LACKING = 77
+HELP = f"""
+librdkafka, franz-go and native producers send as fast as they can, with default settings. After each {FAULT_INTERVAL_S} s without
+a fault, a node is killed, stopped or paused, or disks or links stall, for {OUTAGE_S} s. The run fails if:
+
+  - a record is refused, lost, altered or not delivered, or an idempotent producer's is doubled or reordered;
+  - another is doubled without a lost connection, a lost leader or the client's own deadline;
+  - a node exits, or uses more disk or memory than the manual says;
+  - a client gets no result for longer than --pause-max.
+
+Exit 0 when all holds, 1 for a violation, 2 for wrong arguments, {LACKING} when a program is missing. A failed run keeps its logs.
+
+examples:
+  tools/rehearsal
+  tools/rehearsal --minutes 2 --mbit 500 --bin /opt/mortarmq/bin
+"""
+
+
+class Rehearsal:
+    def __init__(self, cluster, options):
+        self.cluster, self.options, self.began_at = cluster, options, time.time()
+        self.violations = collections.Counter()
+        self.queues = [
+            Queue("bulk", 4, producers=["librdkafka"] * 3, consumers=["native", "librdkafka"]),
+            Queue("wide", 64, producers=["franz-go", "librdkafka-idempotent"], consumers=["native", "franz-go"]),
+            Queue("jobs", 16, producers=["native"] * 2, consumers=["native"])]
+        self.capped = [Capped("capped", 1, producers=["native", "franz-go"])]
+        self.topics = self.queues + self.capped
+        self.monitor = Monitor(cluster, self.capped, options.mbit * 125_000, self.report)
+
+    def say(self, text):
+        print(f"{time.strftime('%T', time.gmtime())} {time.time() - self.began_at:5.0f} s  {text}", flush=True)
+
+    def report(self, kind, details):
+        self.violations[kind] += 1
+        if self.violations[kind] == 1:
+            self.say(f"VIOLATION {kind}: {details}")
+
+    def expect(self, condition, what, patience_s=PATIENCE_S):
+        deadline = time.monotonic() + patience_s
+        while not condition():
+            if time.monotonic() > deadline:
+                self.report(f"not true that {what}", f"after {patience_s} s")
+                return
+            time.sleep(0.5)
+
+    def producers(self):
+        return [producer for topic in self.topics for producer in topic.producers]
+
+    def consumers(self):
+        return [consumer for topic in self.topics for consumer in topic.consumers]
+
+    def run(self):
+        self.cluster.start()
+        for topic in self.topics:
+            topic.create(self.cluster, self.report)
+        try:
+            with self.monitor:
+                end = time.monotonic() + 60 * self.options.minutes
+                self.start_load()
+                self.inject_faults(end)
+                self.drain()
+        finally:
+            for application in self.producers() + self.consumers():
+                application.kill()
+        self.check()
+
+    def start_load(self):
+        for topic in self.topics:
+            topic.start()
+        # A group holds nothing before it exists.
+        self.expect(lambda: all(queue.are_all_groups_reading() for queue in self.queues), "all groups read")
+        for queue in self.queues:
+            queue.start_retention()
+
+    def inject_faults(self, end):
+        for fault in Faults(self.cluster, self.options, random.Random(self.options.seed)):
+            time.sleep(max(min(FAULT_INTERVAL_S, end - time.monotonic()), 0))
+            if time.monotonic() >= end:
+                return
+            self.say(f"{fault.__name__.replace('_', ' ')}; {sum(each.count for each in self.producers()):,} records acknowledged")
+            fault()
+
+    def drain(self):
+        self.say("the producers send what they have queued")
+        for application in self.producers() + self.consumers():
+            if not application.is_running():
+                self.report(f"{application.name} ended", application.log.read_text()[-300:].strip())
+        for producer in self.producers():
+            producer.stopping.set()
+        self.expect(lambda: not any(each.is_running() for each in self.producers()), "all producers finish", DRAIN_S_MAX)
+        self.expect(lambda: not any(each.is_running() and each.audit.unread_by(each.name) for each in self.consumers()),
+                    "all consumers catch up")
+        self.expect(lambda: all(queue.is_freed() for queue in self.queues), "settled records are freed")
+        self.expect(lambda: all(node.status().get("status") == "healthy" for node in self.cluster.nodes), "all nodes are healthy")
+
+    def check(self):
+        for topic in self.topics:
+            topic.check_records(leader_changes(self.cluster))
+        for each in self.producers() + self.consumers():
+            if each.longest_pause_s > self.options.pause_max:
+                self.report(f"{each.name} paused", f"for {each.longest_pause_s:.1f} s")
+
+    def print_summary(self):
+        print(f"\n{'client':40}{'records':>12}  longest pause")
+        for each in self.producers() + self.consumers():
+            print(f"{each.name:40}{each.count:12,}  {each.longest_pause_s:.1f} s, until {max(each.pause_ended_at - self.began_at, 0):.0f} s")
+        for name, (_, bound) in self.monitor.gauges.items():
+            print(f"{name}: at most {self.monitor.peaks[name] / MIB:.0f} of {bound / MIB:.0f} MiB")
+        print(f"leader changes: {len(leader_changes(self.cluster))}")
+        print(f"duplicates with a cause: {sum(topic.duplicate_count for topic in self.topics):,}")
+        for kind, count in self.violations.items():
+            print(f"VIOLATION {kind} ({count:,})")
+
+
+def positive(text):
+    if not 0 < (number := float(text)) < 1e6:
+        raise argparse.ArgumentTypeError(f"{text} is not between 0 and 1,000,000")
+    return number
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(prog="tools/rehearsal", description=__doc__, epilog=HELP,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--bin", type=Path, default=Path(__file__).resolve().parents[3] / "build/bin", metavar="DIR",
+                        help="the directory of mortarmqd and mortarmq (default: build/bin)")
+    parser.add_argument("--seed", type=int, default=1, metavar="N", help="selects the order of the faults (default: 1)")
+    for name, default, meaning in (("--minutes", 15, "duration of the load"), ("--mbit", 100, "Mbit/s between two nodes"),
+                                   ("--round-trip-ms", 20, "round trip between two nodes"), ("--sync-ms", 5, "added to each sync"),
+                                   ("--pause-max", 30, "seconds that a client may go without a result")):
+        parser.add_argument(name, type=positive, default=default, metavar="N", help=f"{meaning} (default: {default})")
+    return parser.parse_args()
+
+
+def prepare(programs):
+    for name in ("mortarmqd", "mortarmq"):
+        if not (programs / name).is_file():
+            raise FileNotFoundError(f"there is no {name} in {programs}: build it, or give --bin")
+    sync_library(programs)
+    for driver, _ in KAFKA_CLIENTS.values():
+        install_clients.DRIVER_COMMANDS[driver]()
+
+
+def main():
+    options = parse_options()
+    try:
+        prepare(options.bin)
+    except (FileNotFoundError, install_clients.Unavailable, install_clients.Missing) as reason:
+        print(reason, file=sys.stderr)
+        return LACKING
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    root = Path(tempfile.mkdtemp(prefix="mortarmq-rehearsal-"))
+    with SlowCluster(options.bin.resolve(), root / "cluster", 3, options.sync_ms, options.round_trip_ms, options.mbit,
+                     memory_max_bytes=MEMORY_BYTES_MAX) as cluster:
+        rehearsal = Rehearsal(cluster, options)
+        threading.excepthook = lambda failure: rehearsal.report("a check broke down", repr(failure.exc_value))
+        try:
+            rehearsal.run()
+        except (AssertionError, subprocess.TimeoutExpired, KeyboardInterrupt) as failure:
+            rehearsal.report("the run did not finish", repr(failure))
+    rehearsal.print_summary()
+    if rehearsal.violations:
+        print(f"FAILED; the logs and data are in {cluster.root}")
+        return 1
+    shutil.rmtree(root)
+    print("passed")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

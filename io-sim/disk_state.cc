@@ -24,6 +24,11 @@ std::size_t page_count(std::uint64_t size_bytes) {
     return static_cast<std::size_t>((size_bytes + PAGE_BYTES - 1) / PAGE_BYTES);
 }
 
+std::string_view last_part_of(std::string_view path) {
+    if (path.ends_with('/')) path.remove_suffix(1);
+    return path.substr(path.rfind('/') + 1);
+}
+
 // One count for all disks: an image of one may be given to another.
 Stamp new_stamp() {
     static Stamp last = 0;
@@ -128,29 +133,47 @@ DiskState::DiskState() {
 }
 
 std::optional<InodeNumber> DiskState::find(const std::string& path) const {
-    return cached_paths_.get(path, [&] { return walk(path, false); });
+    return resolve(path, false);
 }
 
 std::optional<InodeNumber> DiskState::find_durable(const std::string& path) const {
-    return durable_paths_.get(path, [&] { return walk(path, true); });
+    return resolve(path, true);
 }
 
-std::optional<InodeNumber> DiskState::walk(const std::string& path, bool durable) const {
-    InodeNumber at = ROOT_INODE;
-    std::size_t start = 0;
-    while (start < path.size()) {
-        const std::size_t slash = std::min(path.find('/', start), path.size());
-        const std::string_view part = std::string_view(path).substr(start, slash - start);
+std::optional<InodeNumber> DiskState::resolve(const std::string& path, bool durable) const {
+    if (path.empty()) return ROOT_INODE;
+    Resolved& known = (durable ? durable_paths_ : cached_paths_).get(path, [&] {
+        return Resolved{directory_of(path, durable)};
+    });
+    const Inode* directory = known.directory;
+    if (directory == nullptr) return std::nullopt;
+    const Stamp stamp = durable ? directory->durable_names_stamp : directory->cached_names_stamp;
+    if (std::exchange(known.names_stamp, stamp) == stamp) return known.found;
+    const Names& names = durable ? directory->durable_names : directory->cached_names;
+    const auto found = names.find(last_part_of(path));
+    known.found = found == names.end() ? std::nullopt : std::optional(found->second);
+    return known.found;
+}
+
+const Inode* DiskState::directory_of(std::string_view path, bool durable) const {
+    const Inode* directory = &inode(ROOT_INODE);
+    while (true) {
+        const std::string_view part = path.substr(0, path.find('/'));
         MORTAR_ASSERT(!part.empty() && part != "." && part != "..");
-        const Inode& folder = inode(at);
-        if (!folder.is_folder) return std::nullopt;
-        const auto& names = durable ? folder.durable_names : folder.cached_names;
+        if (part.size() + 1 >= path.size()) return directory;
+        const Names& names = durable ? directory->durable_names : directory->cached_names;
         const auto found = names.find(part);
-        if (found == names.end()) return std::nullopt;
-        at = found->second;
-        start = slash + 1;
+        if (found == names.end()) return nullptr;
+        directory = &inode(found->second);
+        if (!directory->is_folder) return nullptr;
+        path.remove_prefix(part.size() + 1);
     }
-    return at;
+}
+
+bool DiskState::changes_directory(const Names& names, const NameEdit& edit) const {
+    if (edit.inode != NO_INODE && inode(edit.inode).is_folder) return true;
+    const auto old = names.find(edit.name);
+    return old != names.end() && inode(old->second).is_folder;
 }
 
 Inode& DiskState::inode(InodeNumber number) {
@@ -194,9 +217,9 @@ void DiskState::unlink(InodeNumber number) {
 }
 
 void DiskState::change_names(std::vector<NameEdit> edits) {
-    cached_paths_.clear();
     for (const NameEdit& edit : edits) {
         auto& names = inode(edit.folder).cached_names;
+        if (changes_directory(names, edit)) cached_paths_.clear();
         if (edit.inode == NO_INODE) {
             names.erase(edit.name);
         } else {
@@ -228,9 +251,9 @@ void DiskState::commit_folder(InodeNumber folder, std::uint64_t before_change) {
 }
 
 void DiskState::apply_durable(NameEdit& edit) {
-    durable_paths_.clear();
     const auto found = inodes_.find(edit.folder);
     if (found == inodes_.end()) return;  // the folder itself is gone
+    if (changes_directory(found->second.durable_names, edit)) durable_paths_.clear();
     found->second.durable_names_stamp = new_stamp();
     if (edit.inode == NO_INODE) {
         found->second.durable_names.erase(edit.name);

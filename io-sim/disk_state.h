@@ -212,7 +212,16 @@ class DiskState {
     enum class Fate : std::uint8_t { LOST, KEPT, FIRST_HALF, CUT, CUT_REVERSED, GARBAGE };
     class Chooser;
 
-    std::optional<InodeNumber> walk(const std::string& path, bool durable) const;
+    // A path's directory stays the same until some directory gains or loses its name.
+    struct Resolved {
+        const Inode* directory = nullptr;  // null if there is none
+        Stamp names_stamp = 0;             // for which `found` holds
+        std::optional<InodeNumber> found = {};
+    };
+
+    std::optional<InodeNumber> resolve(const std::string& path, bool durable) const;
+    const Inode* directory_of(std::string_view path, bool durable) const;
+    bool changes_directory(const Names& names, const NameEdit& edit) const;
     void change_names(std::vector<NameEdit> edits);
     void apply_durable(NameEdit& edit);
     void supersede(const NameEdit& edit, std::uint64_t order);
@@ -232,8 +241,8 @@ class DiskState {
     std::uint64_t used_bytes_ = 0;
     std::size_t names_gone_ = 0;  // since garbage was collected
     // The checkers read the same few files after every operation.
-    mutable LookupCache<std::string, std::optional<InodeNumber>> cached_paths_;
-    mutable LookupCache<std::string, std::optional<InodeNumber>> durable_paths_;
+    mutable LookupCache<std::string, Resolved> cached_paths_;
+    mutable LookupCache<std::string, Resolved> durable_paths_;
     mutable LookupCache<InodeNumber, const Inode*> recent_inodes_;
 };
 

@@ -22,8 +22,9 @@ class LookupCache {
     }
     ~LookupCache() = default;
 
+    // The result lives until the next call.
     template <class LookUp>
-    Value get(const Key& key, const LookUp& look_up) {
+    Value& get(const Key& key, const LookUp& look_up) {
         if (slots_.empty()) slots_.resize(SLOT_COUNT);
         Slot& slot = slots_[std::hash<Key>{}(key) % SLOT_COUNT];
         if (slot.generation != generation_ || slot.key != key) {
@@ -36,7 +37,7 @@ class LookupCache {
     void clear() { ++generation_; }
 
   private:
-    static constexpr std::size_t SLOT_COUNT = 128;
+    static constexpr std::size_t SLOT_COUNT = 512;
     struct Slot {
         std::uint64_t generation = 0;
         Key key{};

@@ -8,6 +8,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <unordered_map>
 
 #include "io-sim/node.h"
 #include "sim/base/run_options.h"
@@ -69,7 +70,7 @@ class DiskWatch {
     std::map<FiberId, std::string> replaced_;
     std::map<FiberId, std::string> owes_sync_;  // the same, until its next operation
     // By what is not synced yet, file or folder: files that are cut, or others by name.
-    std::map<std::string, std::set<std::string>> rewritten_;
+    std::unordered_map<std::string, std::set<std::string>> rewritten_;
     int crashes_ = 0;
     std::uint64_t crashed_at_operation_ = 0;
 };

@@ -116,11 +116,15 @@ class SimFile final : public File {
         const std::size_t reach =
             failing ? static_cast<std::size_t>(disk_.rng_.below(std::min(room, total) + 1))
                     : std::min(room, total);
+        if (room < total) disk_.injected_.lacked_space = true;
+        const std::uint64_t corruptions_before = disk_.corruption_count_;
         const std::uint64_t shape = disk_.rng_.below(3);
         const std::size_t at_once = shape == 0 ? 0 : shape == 1 ? reach / 2 : reach;
         put(file_offset, parts, 0, at_once);
         disk_.wait(fiber, disk_.speed_.write);
         put(file_offset, parts, at_once, reach);
+        if (disk_.corruption_count_ != corruptions_before)
+            disk_.on_corruption_during_write(path_, parts);
         if (failing) return io_error(operation, "Input/output error");
         disk_.after(fiber, operation);
         if (reach < total) {
@@ -303,10 +307,12 @@ void SimDisk::wait_until(Fiber& fiber, MonoTime done) {
 }
 
 bool SimDisk::fails(const DiskOperation& operation, std::uint64_t per_mille) {
-    if (faults_.fails && faults_.fails(operation)) return true;
+    const bool is_scripted = faults_.fails && faults_.fails(operation);
     if (faults_.failing_files.affects(operation))
         per_mille = std::max(per_mille, faults_.failing_files.error_per_mille);
-    return per_mille > 0 && rng_.chance_per_mille(per_mille);
+    const bool has_failed = is_scripted || (per_mille > 0 && rng_.chance_per_mille(per_mille));
+    if (has_failed) injected_.failed_paths.emplace(operation.path);
+    return has_failed;
 }
 
 bool SimDisk::is_dropped(const DiskOperation& operation) const {
@@ -364,8 +370,10 @@ Result<std::unique_ptr<File>> SimDisk::open(Fiber& fiber, const std::string& pat
     if (!inode) {
         const auto parent = parent_of(path);
         if (mode != OpenMode::CREATE || !parent) return make_error(ErrorCode::NOT_FOUND, path);
-        if (faults_.creation_needs_space && state_.used_bytes() >= faults_.capacity_bytes)
+        if (faults_.creation_needs_space && state_.used_bytes() >= faults_.capacity_bytes) {
+            injected_.lacked_space = true;
             return make_error(ErrorCode::NO_SPACE, "creation of " + path);
+        }
         inode = state_.create(parent->first, parent->second, false);
     }
     std::unique_ptr<File> file =
@@ -487,6 +495,7 @@ Result<DiskSpace> SimDisk::space(Fiber& fiber) {
     if (fails(operation, 0)) return io_error(operation, "Input/output error");
     const std::uint64_t used = std::min(state_.used_bytes(), faults_.capacity_bytes);
     after(fiber, operation);
+    if (faults_.capacity_bytes < DiskFaults{}.capacity_bytes) injected_.lacked_space = true;
     return DiskSpace{faults_.capacity_bytes - used, faults_.capacity_bytes};
 }
 
@@ -514,6 +523,7 @@ void SimDisk::on_kill() {
     state_.close_all();
     open_files_ = 0;
     locks_.clear();
+    injected_ = {};
 }
 
 void SimDisk::on_power_loss(const PowerImage& image) {
@@ -635,6 +645,7 @@ bool SimDisk::flip_bit(const std::string& path, std::uint64_t file_offset, unsig
     if (!number) return false;
     Inode& file = state_.inode(*number);
     if (file_offset >= file.cached.size_bytes) return false;
+    before_corruption(path, *number);
     const auto index = static_cast<std::size_t>(file_offset / PAGE_BYTES);
     const auto within = static_cast<std::size_t>(file_offset % PAGE_BYTES);
     const std::byte mask{static_cast<unsigned char>(1u << bit)};

@@ -12,6 +12,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -128,6 +129,15 @@ struct DiskFaults {
     std::function<bool(const SyncCall&)> drop_sync;
 };
 
+// What the faults have done to the calls of one process.
+struct InjectedErrors {
+    std::set<std::string> failed_paths;  // with IO_ERROR
+    bool lacked_space = false;
+};
+
+// Gets the bytes of a file, or of a write to it that is under way, that a corruption may destroy.
+using CorruptionHook = std::function<void(const std::string& path, ByteSpan intact)>;
+
 class SimDisk : public Disk {
   public:
     SimDisk(SimNode& node, Rng rng, Rng write_back_rng);
@@ -155,6 +165,9 @@ class SimDisk : public Disk {
     void set_operation_hook(OperationHook hook) { hook_ = std::move(hook); }
     std::uint64_t operation_count() const { return operations_; }
     std::size_t open_files() const { return open_files_; }
+    // Since the node last started.
+    const InjectedErrors& injected_errors() const { return injected_; }
+    void set_corruption_hook(CorruptionHook hook) { corruption_hook_ = std::move(hook); }
 
     // What survives a power loss for certain: names whose folder was synced, bytes as of the last
     // sync. A name that is being replaced or removed still counts with its old file until that is
@@ -172,6 +185,9 @@ class SimDisk : public Disk {
     // The same as long as the folder's names or the file's bytes are; 0 when there is no such thing, or nothing in it.
     Stamp durable_stamp(const std::string& path) const;
     Stamp cached_stamp(const std::string& path) const;
+    std::optional<InodeNumber> durable_inode(const std::string& path) const {
+        return state_.find_durable(path);
+    }
     // A sync of this file would have something to do.
     bool is_dirty(const std::string& path) const {
         const std::optional<InodeNumber> file = state_.find(path);
@@ -228,6 +244,8 @@ class SimDisk : public Disk {
                                       const std::string& path) const;
     std::optional<std::pair<InodeNumber, std::string>> parent_of(const std::string& path) const;
     void fail_sync(InodeNumber file, const SyncSnapshot& snapshot);
+    void before_corruption(const std::string& path, InodeNumber number);
+    void on_corruption_during_write(const std::string& path, std::span<const ByteSpan> parts);
     // Before each change of a file.
     void maybe_write_back(InodeNumber file);
 
@@ -240,6 +258,9 @@ class SimDisk : public Disk {
     DiskSpeed speed_;
     DiskFaults faults_;
     OperationHook hook_;
+    CorruptionHook corruption_hook_;
+    std::uint64_t corruption_count_ = 0;
+    InjectedErrors injected_;
     DiskState state_;
     std::uint64_t operations_ = 0;
     std::size_t open_files_ = 0;

@@ -14,7 +14,27 @@ std::byte cached_byte(const Inode& file, std::uint64_t file_offset) {
 
 }  // namespace
 
+void SimDisk::before_corruption(const std::string& path, InodeNumber number) {
+    if (!corruption_hook_) return;
+    ++corruption_count_;
+    const auto tell = [&](const FileContent& content) {
+        ByteVector bytes(content.size_bytes);
+        content.read(0, bytes);
+        corruption_hook_(path, bytes);
+    };
+    tell(state_.inode(number).durable);
+    if (state_.is_dirty(number)) tell(state_.inode(number).cached);
+}
+
+void SimDisk::on_corruption_during_write(const std::string& path, std::span<const ByteSpan> parts) {
+    ByteVector bytes;
+    for (const ByteSpan part : parts)
+        ByteWriter(bytes).bytes(part);
+    corruption_hook_(path, bytes);
+}
+
 void SimDisk::overwrite(const std::string& path, std::uint64_t file_offset, ByteSpan bytes) {
+    before_corruption(path, state_.find_durable(path).value());
     Inode& file = state_.inode(state_.find_durable(path).value());
     const bool is_renamed = state_.find(path) != state_.find_durable(path);
     const std::uint64_t size = std::min(file.cached.size_bytes, file.durable.size_bytes);
@@ -49,6 +69,7 @@ void SimDisk::overwrite(const std::string& path, std::uint64_t file_offset, Byte
 
 void SimDisk::shorten(const std::string& path, std::uint64_t size_bytes) {
     const InodeNumber number = state_.find_durable(path).value();
+    before_corruption(path, number);
     state_.truncate(number, std::min(size_bytes, state_.inode(number).cached.size_bytes));
     state_.commit_sync(number, state_.begin_sync(number));
     state_.inode(number).durable.truncate(state_.inode(number).cached.size_bytes);

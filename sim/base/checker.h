@@ -25,6 +25,7 @@
 #include "core/session/query.h"
 #include "core/wire/admin_ops.h"
 #include "core/wire/messages.h"
+#include "sim/base/corruptions.h"
 #include "sim/image/durable_logs.h"
 #include "sim/image/image_reader.h"
 #include "sim/image/replaced_disk.h"
@@ -127,6 +128,7 @@ struct Query {
 struct AdminRequest {
     std::uint64_t id = 0;  // rises in the order of sending
     std::variant<DeclareRequest, wire::TokenRequest, wire::BackupRequest> request;
+    ConnId conn = 0;
 
     // Null unless it alters or purges a topic, or describes its policy or raises the format.
     const DeclareRequest* managing() const {
@@ -220,8 +222,7 @@ class Checker {
     virtual void on_sub(const wire::Sub&) {}
     virtual void on_sub_ok(ConnId, const std::string& /*group*/, TopicId, const wire::SubResult&) {}
     virtual void on_group_delete_sent(const std::string& /*group*/) {}
-    // A retention policy or a purge was sent that removes unsettled messages too.
-    virtual void on_expiry_allowed() {}
+    virtual void on_group_delete_refused(const std::string& /*group*/) {}
     virtual void on_query(const Query&) {}
     // The result is known to decode.
     virtual void on_query_ok(const Query&, ByteSpan /*result*/) {}
@@ -324,6 +325,9 @@ struct WorldView {
     std::function<Sequence(PartitionKey)> trimmed_through = [](PartitionKey) {
         return Sequence(0);
     };
+    Corruptions corruptions = {};
+    // Of a topic whose deletion was sent: false while no broker has applied it.
+    std::function<bool(TopicId)> may_be_deleted = [](TopicId) { return true; };
 
     // The disk that a broker had before it became blank; null unless it still is.
     const ReplacedDisk* disk_before_blank(std::size_t broker) const {

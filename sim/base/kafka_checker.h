@@ -32,6 +32,15 @@ struct KafkaOffset {
     std::string metadata = {};
 };
 
+// The committed offsets that one entry of a request deletes. An absent field stands for all.
+struct KafkaDeletion {
+    enum class Outcome : std::uint8_t { DONE, REFUSED };
+    std::optional<std::string> group = {};
+    std::optional<std::string> topic = {};
+    std::optional<std::int32_t> partition = {};
+    auto operator<=>(const KafkaDeletion&) const = default;
+};
+
 class KafkaChecker : public Checker {
   public:
     using Checker::Checker;
@@ -53,8 +62,9 @@ class KafkaChecker : public Checker {
     virtual void on_commit_answered(KafkaTicks, const KafkaOffset&, std::int32_t /*generation*/,
                                     std::int16_t /*error*/) {}
     virtual void on_offset_fetched(KafkaTicks, const KafkaOffset&) {}
-    // A request was sent that deletes the group, or some of its offsets.
-    virtual void on_offsets_delete_sent(const std::string& /*group*/) {}
+    virtual void on_deletion_sent(std::uint64_t /*tick*/, const KafkaDeletion&) {}
+    // Not called if the outcome is unknown.
+    virtual void on_deletion_answered(KafkaTicks, const KafkaDeletion&, KafkaDeletion::Outcome) {}
 };
 
 }  // namespace mortar::sim

@@ -6,7 +6,7 @@
 
 #include "core/base/assert.h"
 #include "core/wire/codec.h"
-#include "sim/image/metadata_reader.h"
+#include "sim/checkers/synced_copies.h"
 
 namespace mortar::sim {
 namespace {
@@ -234,10 +234,7 @@ class AdminDurable final : public Checker {
         std::size_t copies = 0;
         for (std::size_t broker = 0; broker < brokers_.size() && copies <= brokers_.size() / 2;
              ++broker) {
-            if (world_.rotten.contains({broker, METADATA_LOG}) ||
-                world_.replaced.contains(broker) ||
-                read_created_logs(world_.durable[broker]).last_mutation >= last)
-                ++copies;
+            if (has_synced_mutation(world_, broker, last)) ++copies;
         }
         judge(copies > brokers_.size() / 2,
               "an administrative request gets OK only after a majority has synced it", [&] {

@@ -8,12 +8,28 @@
 namespace mortar::sim {
 namespace {
 
+// The first TOPIC/PARTITION in an alarm's text, which may be part of a path.
+std::optional<PartitionKey> log_named_in(std::string_view detail) {
+    constexpr std::string_view DIGITS = "0123456789";
+    for (std::size_t at = detail.find_first_of(DIGITS); at != std::string_view::npos;) {
+        const std::size_t slash = detail.find_first_not_of(DIGITS, at);
+        if (slash == std::string_view::npos) break;
+        const std::size_t end = detail.find_first_not_of(DIGITS, slash + 1);
+        if (const auto log = log_of_folder("topics/" + std::string(detail.substr(at, end - at))))
+            return log;
+        at = detail.find_first_of(DIGITS, slash);
+    }
+    return std::nullopt;
+}
+
 class NoFalseAlarm : public Checker {
   public:
-    explicit NoFalseAlarm(Violations& violations) : Checker(24, violations) {}
+    NoFalseAlarm(const WorldView& world, Violations& violations)
+        : Checker(24, violations), world_(world) {}
 
-    void on_rot(std::size_t broker) override { rotted_.insert(broker); }
-    void on_disk_replaced(std::size_t broker) override { rotted_.erase(broker); }
+    void on_log_removed(std::size_t broker, PartitionKey log) override {
+        removed_.emplace(broker, log);
+    }
     void on_alarm(std::size_t broker, Alarm alarm, std::string_view detail) override {
         if (is_torn_tail(alarm)) return;
         const auto seen = [&] {
@@ -24,19 +40,33 @@ class NoFalseAlarm : public Checker {
         } else if (alarm == Alarm::LEDGER_NOT_MOVED) {
             judge(false, "a broker can decode every cursor that it encodes", seen);
         } else {
-            judge(rotted_.contains(broker),
+            judge(has_cause(broker, alarm, detail),
                   "a broker reports damage only when its disk has lost what was synced", seen);
         }
     }
 
   private:
-    std::set<std::size_t> rotted_;  // brokers, since their disks are new
+    bool has_cause(std::size_t broker, Alarm alarm, std::string_view detail) const {
+        const Corruptions& corrupt = world_.corruptions;
+        for (const std::string_view directory : {"journal", "metadata"}) {
+            if (alarm_name(alarm).starts_with(directory))
+                return corrupt.has_file(broker, directory);
+        }
+        const std::optional<PartitionKey> log = log_named_in(detail);
+        if (!log) return corrupt.has_file(broker);
+        // The manifest speaks for every log, and only the metadata can tell a deleted log from a lost one.
+        return corrupt.affects(broker, *log) || corrupt.has_file(broker, "journal/manifest") ||
+               (removed_.contains({broker, *log}) && corrupt.affects(broker, METADATA_LOG));
+    }
+
+    const WorldView& world_;
+    std::set<std::pair<std::size_t, PartitionKey>> removed_;
 };
 
 }  // namespace
 
-std::unique_ptr<Checker> make_alarm_checker(Violations& violations) {
-    return std::make_unique<NoFalseAlarm>(violations);
+std::unique_ptr<Checker> make_alarm_checker(const WorldView& world, Violations& violations) {
+    return std::make_unique<NoFalseAlarm>(world, violations);
 }
 
 }  // namespace mortar::sim

@@ -9,6 +9,7 @@
 #include "core/base/errors.h"
 #include "sim/checkers/checkers.h"
 #include "sim/checkers/subjects.h"
+#include "sim/checkers/synced_copies.h"
 
 namespace mortar::sim {
 namespace {
@@ -21,7 +22,9 @@ class AckedDurable : public Checker {
     // What was stored and is on its way to be told may be gone by then, with its topic.
     void on_topic_delete_sent(TopicId topic_id) override { deleted_.insert(topic_id); }
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
-        if (deleted_.contains(request.asked.topic_id)) return;
+        if (deleted_.contains(request.asked.topic_id) &&
+            world_.may_be_deleted(request.asked.topic_id))
+            return;
         if (request.asked.partition == ANY_PARTITION) {
             // The answer does not name the partition that the broker chose: some partition must hold it.
             const bool held = is_anywhere(request, result, DurableLogs::Read::ON) ||
@@ -52,7 +55,6 @@ class AckedDurable : public Checker {
 
   private:
     static constexpr const char* PROMISE = "a PUB is answered OK only after its record is durable";
-    static constexpr std::uint16_t PARTITIONS_PROBED = 64;  // as many as a run may have
     static std::string text(const wire::PubResult& result) {
         return std::to_string(result.sequence.value);
     }
@@ -74,7 +76,7 @@ class AckedDurable : public Checker {
     }
     bool is_anywhere(const PubRequest& request, const wire::PubResult& result,
                      DurableLogs::Read read) {
-        for (std::uint16_t p = 0; p < PARTITIONS_PROBED; ++p) {
+        for (std::uint16_t p = 0; p < PARTITION_COUNT_MAX; ++p) {
             const PartitionKey key{request.asked.topic_id, PartitionIndex(p)};
             if (count_copies(key, request, result, read) >= majority()) return true;
         }
@@ -88,28 +90,21 @@ class AckedDurable : public Checker {
     }
     std::size_t count_copies(PartitionKey key, const PubRequest& request,
                              const wire::PubResult& result, DurableLogs::Read read) {
+        const SyncedCopies::Accept is_it = [&request](const SeenRecord& record) {
+            return is_of(request, &record);
+        };
         std::size_t count = 0;
         for (std::size_t broker = 0; broker < world_.durable.size() && count < majority();
              ++broker) {
-            // It was durable there, and the reader here stops at what has rotted since.
-            if (world_.rotten.contains({broker, key}) ||
-                is_of(request, logs_->find(broker, key, result.sequence, read)) ||
-                (read == DurableLogs::Read::FROM_START &&
-                 was_on_replaced_disk(broker, key, request, result.sequence)))
+            if (synced_.is_on_disk(broker, key, result.sequence, read, is_it)) {
                 ++count;
+            } else if (read == DurableLogs::Read::FROM_START &&
+                       synced_.was_on_replaced_disk(broker, key, result.sequence, is_it)) {
+                MORTAR_SOMETIMES(true, "checker: a majority includes a disk that was replaced");
+                ++count;
+            }
         }
         return count;
-    }
-    bool was_on_replaced_disk(std::size_t broker, PartitionKey key, const PubRequest& request,
-                              Sequence sequence) const {
-        const ReplacedDisk* disk = world_.disk_before_blank(broker);
-        if (disk == nullptr) return false;
-        const std::vector<Image> images = {disk->logs};
-        const bool was_there =
-            disk->rotten.contains(key) ||
-            is_of(request, DurableLogs(images).find(0, key, sequence, DurableLogs::Read::ON));
-        MORTAR_SOMETIMES(was_there, "checker: a majority includes a disk that was replaced");
-        return was_there;
     }
     static bool is_of(const PubRequest& request, const SeenRecord* record) {
         return record != nullptr && record->digest == request.digest &&
@@ -118,6 +113,7 @@ class AckedDurable : public Checker {
     }
     const WorldView& world_;
     std::shared_ptr<DurableLogs> logs_;
+    SyncedCopies synced_{world_, *logs_};
     std::set<TopicId> deleted_;
 };
 
@@ -285,6 +281,14 @@ class NeverBack : public Checker {
         if (const auto* seek = std::get_if<wire::Seek>(&query.request))
             replaced_groups_.insert(seek->group);
     }
+    void on_query_error(const Query& query, ErrorCode code) override {
+        const auto* seek = std::get_if<wire::Seek>(&query.request);
+        if (seek != nullptr && error_info(code).outcome != ErrorOutcome::UNKNOWN)
+            replaced_groups_.extract(seek->group);
+    }
+    void on_group_delete_refused(const std::string& group) override {
+        replaced_groups_.extract(group);
+    }
     void on_group_delete_sent(const std::string& group) override { replaced_groups_.insert(group); }
     void on_sub_ok(ConnId conn, const std::string& group, TopicId,
                    const wire::SubResult& result) override {
@@ -385,7 +389,7 @@ class NeverBack : public Checker {
     std::map<std::string, std::uint64_t> newest_membership_;                   // by group
     std::map<std::pair<ConnId, GroupPartition>, std::uint64_t> ownership_;
     std::map<GroupPartition, std::uint64_t> floor_;
-    std::set<std::string> replaced_groups_;
+    std::multiset<std::string> replaced_groups_;  // once for each request that was not refused
     std::set<std::uint64_t> members_;
     std::set<std::uint64_t> deliveries_;
     std::map<std::pair<GroupPartition, std::uint64_t>, Failures> failures_;
@@ -484,7 +488,7 @@ std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world,
     checkers.push_back(std::make_unique<BadInputHarmless>(violations));
     checkers.push_back(std::make_unique<DeletedIsGone>(violations));
     checkers.push_back(make_claim_checker(world, logs, violations));
-    checkers.push_back(make_alarm_checker(violations));
+    checkers.push_back(make_alarm_checker(world, violations));
     checkers.push_back(make_properties_checker(violations));
     checkers.push_back(make_query_checker(world, logs, violations));
     checkers.push_back(make_seek_checker(world, violations));

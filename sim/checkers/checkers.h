@@ -24,7 +24,7 @@ std::unique_ptr<Checker> make_claim_checker(const WorldView& world,
                                             Violations& violations);
 // Among them too: those of consumers, and 24.
 std::vector<std::unique_ptr<Checker>> make_delivery_checkers(Violations& violations);
-std::unique_ptr<Checker> make_alarm_checker(Violations& violations);
+std::unique_ptr<Checker> make_alarm_checker(const WorldView& world, Violations& violations);
 // And those of wire version 2: 31, 32 and 33.
 std::unique_ptr<Checker> make_properties_checker(Violations& violations);
 std::unique_ptr<Checker> make_query_checker(const WorldView& world,

@@ -4,8 +4,8 @@
 #include <fmt/format.h>
 
 #include "sim/checkers/checkers.h"
+#include "sim/checkers/synced_copies.h"
 #include "sim/image/journal_view.h"
-#include "sim/image/metadata_reader.h"
 
 namespace mortar::sim {
 namespace {
@@ -61,8 +61,6 @@ class ClaimsDurable : public Checker {
         removed_.insert({broker, key});
     }
 
-    void on_rot(std::size_t broker) override { rotted_.insert(broker); }
-
   private:
     std::optional<SeenState> state_of(std::size_t broker) const {
         return read_state(world_.durable[broker]);
@@ -106,8 +104,11 @@ class ClaimsDurable : public Checker {
             if (is_beyond_judging(broker, each.log)) continue;
             judge(holds(broker, each.log, each.end.last), PROMISE,
                   [&] { return lacks(broker, "is installed with", each.log, each.end.last); });
-            // The next start distrusts every log if the manifest has rotted.
-            if (rotted_.contains(broker) && has_corrupt_manifest(world_.durable[broker])) continue;
+            // Its repair takes the checkpoint back, and the next start distrusts every log if the manifest is corrupt.
+            if (world_.rotten.contains({broker, each.log}) ||
+                (world_.corruptions.has_file(broker, "journal/manifest") &&
+                 has_corrupt_manifest(world_.durable[broker])))
+                continue;
             const Sequence covered =
                 std::max(checkpointed_through(world_.durable[broker], each.log),
                          manifested_through(world_.durable[broker], each.log));
@@ -132,9 +133,8 @@ class ClaimsDurable : public Checker {
     bool has_moved_on(std::size_t broker, LeaderEpoch leader_epoch) const {
         return state_of(broker).value_or(SeenState{}).promised_epoch > leader_epoch;
     }
-    // It has rotted, or its files are removed: those of a deleted topic, of a ledger that has moved.
+    // Its files are removed: those of a deleted topic, of a ledger that has moved.
     bool is_beyond_judging(std::size_t broker, PartitionKey key) const {
-        if (world_.rotten.contains({broker, key})) return true;
         const std::string folder = partition_folder(key.topic_id.value, key.partition.value);
         if (key == METADATA_LOG || !world_.durable[broker].names(folder).empty()) return false;
         // With a journal, a young log has no files either.
@@ -143,15 +143,15 @@ class ClaimsDurable : public Checker {
     }
     // It reads the whole metadata log, so it samples the claims.
     bool holds_mutation(std::size_t broker, Sequence sequence) {
-        if (rotted_.contains(broker) || ++metadata_claim_count_ % 16 != 0) return true;
-        return read_created_logs(world_.durable[broker]).last_mutation.value >= sequence.value;
+        return ++metadata_claim_count_ % 16 != 0 ||
+               is_mutation_on_disk(world_, broker, MutationId(sequence.value));
     }
     bool holds(std::size_t broker, PartitionKey key, Sequence sequence) {
         if (key == METADATA_LOG) return holds_mutation(broker, sequence);
         return sequence == Sequence(0) ||
-               logs_->find(broker, key, sequence, DurableLogs::Read::ON) != nullptr ||
+               synced_.is_on_disk(broker, key, sequence, DurableLogs::Read::ON) ||
                is_beyond_judging(broker, key) ||
-               logs_->find(broker, key, sequence, DurableLogs::Read::FROM_START) != nullptr;
+               synced_.is_on_disk(broker, key, sequence, DurableLogs::Read::FROM_START);
     }
     static Seen lacks(std::size_t broker, const char* claim, PartitionKey key, Sequence sequence) {
         return {fmt::format("broker{} {} {}:{}, which a loss of power now may take from it",
@@ -161,7 +161,7 @@ class ClaimsDurable : public Checker {
 
     const WorldView& world_;
     std::shared_ptr<DurableLogs> logs_;
-    std::set<std::size_t> rotted_;
+    SyncedCopies synced_{world_, *logs_};
     std::uint64_t metadata_claim_count_ = 0;
     std::set<std::pair<std::size_t, PartitionKey>> removed_;
     std::map<LeaderEpoch, std::vector<peer::InstallBase>> bases_;

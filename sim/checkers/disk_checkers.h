@@ -18,7 +18,7 @@ class DiskChecker : public Checker {
 std::unique_ptr<DiskChecker> make_corruption_checker(Violations& violations);
 // It also gives a broker's disk its 4 KiB sectors, once that writes only in storage format 3.
 std::unique_ptr<DiskChecker> make_block_checker(const Params& params, Violations& violations);
-std::unique_ptr<DiskChecker> make_order_checker(Violations& violations);
+std::unique_ptr<DiskChecker> make_order_checker(const WorldView& world, Violations& violations);
 std::unique_ptr<DiskChecker> make_mark_checker(Violations& violations);
 
 }  // namespace mortar::sim

@@ -1,7 +1,9 @@
 // 71: a Kafka batch is in the log completely or not at all, and no client is shown a part before a majority has all of it.
 // The bounds of a batch are taken from its Produce request, and not from the marks that the broker stores.
+#include <algorithm>
+
 #include "sim/checkers/kafka_checkers.h"
-#include "sim/image/durable_logs.h"
+#include "sim/checkers/synced_copies.h"
 
 namespace mortar::sim {
 namespace {
@@ -23,7 +25,8 @@ class KafkaBatchesWhole final : public KafkaChecker {
 
     // It can be inside a batch that both followers have synced before the leader.
     void on_high_watermark(PartitionKey log, Sequence last) override {
-        if (last <= shown_ends_[log] || world_.durable.empty() || deleted_.contains(log.topic_id))
+        if (last <= shown_ends_[log] || world_.durable.empty() ||
+            (deleted_.contains(log.topic_id) && world_.may_be_deleted(log.topic_id)))
             return;
         shown_ends_[log] = last;
         judge(is_whole_on_majority(log, last, DurableLogs::Read::ON) ||
@@ -38,6 +41,7 @@ class KafkaBatchesWhole final : public KafkaChecker {
         deleted_.insert({topic_id, topic_id.next()});
     }
     void on_broker_down() override { logs_.doubt_all(); }
+    void on_disk_replaced(std::size_t) override { logs_.doubt_all(); }
     void on_log_rewritten(std::size_t broker, PartitionKey key) override {
         logs_.doubt(broker, key);
     }
@@ -85,13 +89,16 @@ class KafkaBatchesWhole final : public KafkaChecker {
 
     bool is_whole_on_majority(PartitionKey log, Sequence shown, DurableLogs::Read read) {
         const auto may_hold = [&](std::size_t broker) {
-            if (world_.rotten.contains({broker, log}) || world_.replaced.contains(broker))
-                return true;
-            const SeenRecord* record = logs_.find(broker, log, shown, read);
-            if (record == nullptr) return false;
-            const Place place = place_of(*record).value_or(Place{});
-            const Sequence end = shown.plus(place.count - place.index - 1);
-            return logs_.find(broker, log, end, DurableLogs::Read::ON) != nullptr;
+            std::set<Sequence> ends;  // a repaired replica can have had two records there
+            const auto note_end = [&](const SeenRecord& record) {
+                const Place place = place_of(record).value_or(Place{});
+                ends.insert(shown.plus(place.count - place.index - 1));
+                return place.is_last();
+            };
+            return synced_.has_synced(broker, log, shown, read, note_end) ||
+                   std::ranges::any_of(ends, [&](Sequence end) {
+                       return synced_.has_synced(broker, log, end, read);
+                   });
         };
         std::size_t copies = 0;
         for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
@@ -102,6 +109,7 @@ class KafkaBatchesWhole final : public KafkaChecker {
 
     const WorldView& world_;
     DurableLogs logs_;
+    SyncedCopies synced_{world_, logs_};
     std::map<Identity, std::optional<Place>> places_;
     std::map<PartitionKey, Sequence> shown_ends_;
     std::set<TopicId> deleted_;

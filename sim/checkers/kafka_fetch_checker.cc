@@ -37,7 +37,7 @@ class KafkaFetchesTrue final : public KafkaChecker {
 
     void on_out_of_range(KafkaTicks ticks, PartitionKey log, std::int64_t offset) override {
         MORTAR_SOMETIMES(offset < start_of(log), "kafka checker: retention has overtaken a fetch");
-        expect(offset < start_of(log) || offset > end_before(ticks, log),
+        expect(offset < start_of(log) || offset > end_before(ticks, log) || is_deleted(log),
                "OFFSET_OUT_OF_RANGE is only for an offset that is neither stored nor the next one",
                log, offset, "is refused");
     }
@@ -45,7 +45,7 @@ class KafkaFetchesTrue final : public KafkaChecker {
     void on_offset_listed(KafkaTicks ticks, PartitionKey log, std::int64_t time,
                           std::int64_t offset) override {
         if (time == kafka_wire::EARLIEST_TIME) {
-            expect(offset >= 0 && offset <= start_of(log),
+            expect(offset >= 0 && (offset <= start_of(log) || is_deleted(log)),
                    "the earliest offset is the first that retention has kept", log, offset,
                    "is given");
         } else if (time == kafka_wire::LATEST_TIME) {
@@ -53,7 +53,7 @@ class KafkaFetchesTrue final : public KafkaChecker {
                    "the latest offset follows all that was acknowledged or fetched before", log,
                    offset, "is given");
             note_end(ticks, log, offset);
-        } else if (time >= 0) {
+        } else if (time >= 0 && !is_deleted(log)) {
             const std::int64_t end = offset < 0 ? end_before(ticks, log) : offset;
             logs_[log].searches.push_back({time, start_of(log), end, offset >= 0});
         }
@@ -99,14 +99,17 @@ class KafkaFetchesTrue final : public KafkaChecker {
         if (!world_.clocks_keep_margin) return 0;
         return std::prev(logs_[log].ends.upper_bound(ticks.asked))->second;
     }
+    // Its last trim may then not have been seen.
+    bool is_deleted(PartitionKey log) const {
+        return deleted_.contains(log.topic_id) && world_.may_be_deleted(log.topic_id);
+    }
     std::int64_t start_of(PartitionKey log) const {
         return static_cast<std::int64_t>(world_.trimmed_through(log).value);
     }
 
     void expect(bool holds, const char* promise, PartitionKey log, std::int64_t offset,
                 const char* otherwise) {
-        judge(holds || deleted_.contains(log.topic_id), promise,
-              [&] { return seen_at_offset(log, offset, otherwise); });
+        judge(holds, promise, [&] { return seen_at_offset(log, offset, otherwise); });
     }
 
     const WorldView& world_;

@@ -16,6 +16,12 @@ class KafkaGenerationsFence final : public KafkaChecker {
 
     // A group without members and offsets may be forgotten, and then counts from the start.
     void on_joined(const std::string& group, std::int32_t generation) override {
+        if (const Deletions& deletions = deletions_[group];
+            deletions.open_count > 0 || deletions.done_at) {
+            // These may belong to the group that was deleted.
+            for (auto at = groups_[group].lower_bound(generation); at != groups_[group].end(); ++at)
+                at->second.synced_at = NOT_YET;
+        }
         if (generation != 1 || with_offsets_.contains(group)) return;
         // Or a member returns to the generation that it had, and gets its assignment again.
         Generation first{.proposals = std::move(groups_[group][1].proposals)};
@@ -31,7 +37,7 @@ class KafkaGenerationsFence final : public KafkaChecker {
     void on_synced(KafkaTicks ticks, const kafka_wire::Membership& member,
                    const ByteVector& assignment) override {
         const auto found = groups_[member.group].find(member.generation);
-        if (found == groups_[member.group].end() || deleted_groups_.contains(member.group)) return;
+        if (found == groups_[member.group].end()) return;
         Generation& generation = found->second;
         generation.synced_at = std::min(generation.synced_at, ticks.answered);
         if (assignment.empty()) return;
@@ -52,7 +58,9 @@ class KafkaGenerationsFence final : public KafkaChecker {
     void on_commit_answered(KafkaTicks ticks, const KafkaOffset& offset, std::int32_t generation,
                             std::int16_t error) override {
         if (error == kafka_wire::NO_ERROR) with_offsets_.insert(offset.group);
-        if (generation < 0 || deleted_groups_.contains(offset.group)) return;
+        if (generation < 0) return;
+        std::optional<std::uint64_t>& deleted_at = deletions_[offset.group].done_at;
+        if (error == kafka_wire::NO_ERROR && deleted_at < ticks.asked) deleted_at.reset();
         const std::map<std::int32_t, Generation>& generations = groups_[offset.group];
         const auto newer =
             std::find_if(generations.upper_bound(generation), generations.end(),
@@ -65,12 +73,23 @@ class KafkaGenerationsFence final : public KafkaChecker {
         });
     }
 
-    void on_offsets_delete_sent(const std::string& group) override {
-        deleted_groups_.insert(group);
+    void on_deletion_sent(std::uint64_t, const KafkaDeletion& deletion) override {
+        if (deletion.group) ++deletions_[*deletion.group].open_count;
+    }
+    void on_deletion_answered(KafkaTicks ticks, const KafkaDeletion& deletion,
+                              KafkaDeletion::Outcome outcome) override {
+        Deletions& deletions = deletions_[deletion.group.value()];
+        --deletions.open_count;
+        if (outcome == KafkaDeletion::Outcome::DONE) deletions.done_at = ticks.answered;
     }
 
   private:
     static constexpr std::uint64_t NOT_YET = UINT64_MAX;
+    // Of a group or of some of its offsets. Either can make it count its generations from the start.
+    struct Deletions {
+        std::size_t open_count = 0;
+        std::optional<std::uint64_t> done_at;  // the tick of the last, until a member commits again
+    };
     struct Generation {
         std::uint64_t synced_at = NOT_YET;  // the tick of its first successful SyncGroup
         // What group leaders have sent, as far as it agrees with what members have received.
@@ -79,7 +98,7 @@ class KafkaGenerationsFence final : public KafkaChecker {
 
     std::map<std::string, std::map<std::int32_t, Generation>> groups_;
     std::set<std::string> with_offsets_;
-    std::set<std::string> deleted_groups_;
+    std::map<std::string, Deletions> deletions_;
 };
 
 }  // namespace

@@ -1,5 +1,6 @@
 // 73: a group's committed offset behaves as one register. OffsetFetch returns a commit that was sent, and never one that a
 // later commit had replaced before the request. A commit without a response may take effect at any time, or never.
+// A deletion counts as a commit of "no offset".
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -34,7 +35,6 @@ class KafkaOffsetsKept final : public KafkaChecker {
     }
 
     void on_offset_fetched(KafkaTicks ticks, const KafkaOffset& offset) override {
-        if (deleted_groups_.contains(offset.group)) return;
         std::vector<Commit>& commits = commits_of(offset);
         bool was_sent = false;
         std::vector<Commit*> candidates;
@@ -56,11 +56,33 @@ class KafkaOffsetsKept final : public KafkaChecker {
         confirm(commits, *candidates.front(), ticks);
     }
 
-    void on_offsets_delete_sent(const std::string& group) override {
-        deleted_groups_.insert(group);
+    void on_deletion_sent(std::uint64_t tick, const KafkaDeletion& deletion) override {
+        open_deletions_.emplace(tick, deletion);
+        for (auto& [key, commits] : registers_) {
+            if (covers(deletion, key)) commits.push_back({tick});
+        }
+    }
+
+    void on_deletion_answered(KafkaTicks ticks, const KafkaDeletion& deletion,
+                              KafkaDeletion::Outcome outcome) override {
+        open_deletions_.erase({ticks.asked, deletion});
+        for (auto& [key, commits] : registers_) {
+            if (!covers(deletion, key)) continue;
+            const auto commit = std::ranges::find(commits, ticks.asked, &Commit::sent_at);
+            MORTAR_ASSERT(commit != commits.end());
+            if (outcome == KafkaDeletion::Outcome::DONE) {
+                confirm(commits, *commit, ticks);
+                continue;
+            }
+            judge(commit->confirmed_at == NOT_YET, "a refused deletion has no effect",
+                  [&] { return Seen{deletion.group.value_or("a group") + " has lost an offset"}; });
+            commits.erase(commit);
+        }
     }
 
   private:
+    // Group, topic and partition.
+    using Key = std::tuple<std::string, std::string, std::int32_t>;
     static constexpr std::uint64_t NOT_YET = UINT64_MAX;
     // The times are ticks.
     struct Commit {
@@ -71,10 +93,21 @@ class KafkaOffsetsKept final : public KafkaChecker {
         std::uint64_t replaced_at = NOT_YET;
     };
 
+    static bool covers(const KafkaDeletion& deletion, const Key& key) {
+        const auto& [group, topic, partition] = key;
+        return deletion.group.value_or(group) == group && deletion.topic.value_or(topic) == topic &&
+               deletion.partition.value_or(partition) == partition;
+    }
+
     std::vector<Commit>& commits_of(const KafkaOffset& offset) {
-        std::vector<Commit>& commits = registers_[{offset.group, offset.topic, offset.partition}];
+        const Key key{offset.group, offset.topic, offset.partition};
+        std::vector<Commit>& commits = registers_[key];
+        if (!commits.empty()) return commits;
         // The state before the first commit.
-        if (commits.empty()) commits.push_back({.confirmed_at = 0});
+        commits.push_back({.confirmed_at = 0});
+        for (const auto& [tick, deletion] : open_deletions_) {
+            if (covers(deletion, key)) commits.push_back({tick});
+        }
         return commits;
     }
 
@@ -93,9 +126,8 @@ class KafkaOffsetsKept final : public KafkaChecker {
     }
 
     const WorldView& world_;
-    // By group, topic and partition.
-    std::map<std::tuple<std::string, std::string, std::int32_t>, std::vector<Commit>> registers_;
-    std::set<std::string> deleted_groups_;
+    std::map<Key, std::vector<Commit>> registers_;
+    std::set<std::pair<std::uint64_t, KafkaDeletion>> open_deletions_;  // with their ticks
 };
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include "core/base/assert.h"
 #include "sim/checkers/checkers.h"
 #include "sim/checkers/subjects.h"
+#include "sim/checkers/synced_copies.h"
 
 namespace mortar::sim {
 namespace {
@@ -156,18 +157,19 @@ class QueriesTrue : public Checker {
         end = std::max(end, sequence);
     }
 
+    bool is_deleted(TopicId topic_id) const {
+        return doomed_.contains(topic_id) && world_.may_be_deleted(topic_id);
+    }
     // The trims of a topic that is gone may not have been seen.
     bool may_be_trimmed(PartitionKey log, std::uint64_t sequence) const {
-        return sequence == 0 || doomed_.contains(log.topic_id) ||
+        return sequence == 0 || is_deleted(log.topic_id) ||
                sequence <= world_.trimmed_through(log).value;
     }
 
     bool is_on_majority(PartitionKey log, std::uint64_t sequence, DurableLogs::Read read) {
         std::size_t copies = 0;
         for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
-            if (world_.rotten.contains({broker, log}) || world_.replaced.contains(broker) ||
-                logs_->find(broker, log, Sequence(sequence), read) != nullptr)
-                ++copies;
+            if (synced_.has_synced(broker, log, Sequence(sequence), read)) ++copies;
         }
         return copies > world_.durable.size() / 2;
     }
@@ -330,7 +332,7 @@ class QueriesTrue : public Checker {
             expect_listed(topic_id, false);
         for (const auto& entry : before.ends) {
             const TopicId topic_id = entry.first.topic_id;
-            if (topic_id.value > list.after_id && !page.has_more && !doomed_.contains(topic_id))
+            if (topic_id.value > list.after_id && !page.has_more && !is_deleted(topic_id))
                 expect_listed(topic_id, true);
         }
     }
@@ -351,6 +353,7 @@ class QueriesTrue : public Checker {
 
     const WorldView& world_;
     std::shared_ptr<DurableLogs> logs_;
+    SyncedCopies synced_{world_, *logs_};
     Known known_;
     bool has_unmarked_steps_ = false;        // messages were stored in a format without clock steps
     std::map<std::uint64_t, Known> before_;  // by the id of an unanswered query

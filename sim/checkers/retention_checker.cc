@@ -20,6 +20,8 @@ void RetentionChecker::on_admin(const AdminRequest& admin) {
     if (request == nullptr) return;
     catch_up();
     Asked& asked = asked_[request->name];
+    if (const auto broker = world_.broker_of.find(admin.conn); broker != world_.broker_of.end())
+        open_.emplace(admin.id, OpenRequest{admin, broker->second});
     const RetentionPolicy& policy = request->manage->policy;
     asked.ever_drops = asked.ever_drops || policy.drops_unsettled;
     if (request->manage->action == wire::ManageAction::PURGE) {
@@ -41,28 +43,58 @@ void RetentionChecker::on_admin(const AdminRequest& admin) {
 void RetentionChecker::on_admin_ok(const AdminRequest& admin, ByteSpan) {
     const DeclareRequest* request = admin.managing();
     if (request == nullptr) return;
-    catch_up();
     Asked& asked = asked_[request->name];
-    if (request->manage->action == wire::ManageAction::PURGE) {
-        --asked.open_purges;
-        asked.purged_at = clock_.now();
-    } else if (request->manage->action == wire::ManageAction::ALTER) {
-        const bool is_final = --asked.open_alters == 0 && asked.last_alter == admin.id;
-        if (is_final && request->manage->fields == UINT8_MAX)
-            asked.widest = request->manage->policy;
-    }
+    const bool is_final = request->manage->action == wire::ManageAction::ALTER &&
+                          asked.open_alters == 1 && asked.last_alter == admin.id;
+    end_request(admin, true);
+    if (is_final && request->manage->fields == UINT8_MAX) asked.widest = request->manage->policy;
 }
 
 void RetentionChecker::on_admin_error(const AdminRequest& admin, ErrorCode code) {
     const DeclareRequest* request = admin.managing();
+    if (request == nullptr) return;
     // UNKNOWN_TOPIC can follow the effect.
-    if (request == nullptr || error_info(code).outcome == ErrorOutcome::UNKNOWN ||
-        code == ErrorCode::UNKNOWN_TOPIC)
-        return;
+    if (error_info(code).outcome == ErrorOutcome::UNKNOWN || code == ErrorCode::UNKNOWN_TOPIC)
+        return end_request(admin);
     catch_up();
+    open_.erase(admin.id);
     Asked& asked = asked_[request->name];
     if (request->manage->action == wire::ManageAction::PURGE) --asked.open_purges;
     if (request->manage->action == wire::ManageAction::ALTER) --asked.open_alters;
+}
+
+// A request without a response ends with the process that it was sent to.
+void RetentionChecker::on_replica_views(const std::vector<ReplicaView>& views) {
+    std::vector<AdminRequest> ended;
+    for (auto& [id, open] : open_) {
+        const auto view = std::ranges::find(views, open.broker, &ReplicaView::broker);
+        if (view == views.end()) continue;
+        if (!open.life) open.life = view->life;
+        if (open.life != view->life) ended.push_back(open.admin);
+    }
+    for (const AdminRequest& admin : ended)
+        end_request(admin);
+}
+
+void RetentionChecker::end_request(const AdminRequest& admin, bool is_acknowledged) {
+    catch_up();
+    open_.erase(admin.id);
+    const DeclareRequest& request = *admin.managing();
+    Asked& asked = asked_[request.name];
+    if (request.manage->action == wire::ManageAction::PURGE) {
+        --asked.open_purges;
+        asked.purged_at = clock_.now();
+        for (auto& [log, count] : asked.used_purges) {
+            if (count > 0) --count;
+        }
+    } else if (request.manage->action == wire::ManageAction::ALTER) {
+        --asked.open_alters;
+        if (!is_acknowledged) asked.last_alter = 0;  // it may have overtaken any other that is open
+    }
+}
+
+bool RetentionChecker::use_open_purge(Asked& asked, PartitionKey log) {
+    return ++asked.used_purges[log] <= asked.open_purges;
 }
 
 void RetentionChecker::on_pub(const PubRequest& request) {
@@ -84,10 +116,10 @@ void RetentionChecker::on_msg_to_nobody(const GroupPartition& where, Sequence se
     was_sent[sequence.value] = true;
 }
 
-// Or by a purge. Checker 50 judges how much a size limit removes.
+// Or by a purge that has ended. Checker 50 judges how much a size limit removes.
 bool RetentionChecker::is_named_by_limit(const Asked& asked, const Log& log,
                                          Sequence sequence) const {
-    if (asked.widest.max_bytes > 0 || asked.open_purges > 0) return true;
+    if (asked.widest.max_bytes > 0) return true;
     // An earlier message that a client has published is at least as old.
     const auto next = log.published_at.upper_bound(sequence);
     const MonoTime published_at =
@@ -103,7 +135,7 @@ void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey 
                                          Sequence through) {
     // The coordinator trims it behind its snapshots, and checker 73 notices if it loses an offset.
     if (topic == KAFKA_OFFSETS_TOPIC) return;
-    const Asked& asked = asked_[topic];
+    Asked& asked = asked_[topic];
     Log& log = logs_[key];
     const Sequence before = std::exchange(log.trimmed, through);
     // The last message that only a limit or a purge can have removed.
@@ -119,7 +151,7 @@ void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey 
                           : asked.widest.when_settled ? "a message that no group has settled stays"
                           : asked.purged_at ? "a purge removes nothing that is published after it"
                                             : "a topic without a policy keeps everything";
-    judge(is_named_by_limit(asked, log, unsettled), promise, [&] {
+    judge(is_named_by_limit(asked, log, unsettled) || use_open_purge(asked, key), promise, [&] {
         return Seen{fmt::format("{} is trimmed through {}, including {}", name_of(key),
                                 through.value, unsettled.value),
                     about(key, unsettled.value)};

@@ -17,6 +17,7 @@ class RetentionChecker final : public KafkaChecker {
     void on_admin(const AdminRequest& admin) override;
     void on_admin_ok(const AdminRequest& admin, ByteSpan result) override;
     void on_admin_error(const AdminRequest& admin, ErrorCode code) override;
+    void on_replica_views(const std::vector<ReplicaView>& views) override;
     void on_pub(const PubRequest& request) override;
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override;
     void on_batch_sent(const kafka_wire::Batch& batch) override;
@@ -38,8 +39,15 @@ class RetentionChecker final : public KafkaChecker {
         // Requests that may yet take effect.
         std::size_t open_alters = 0;
         std::size_t open_purges = 0;
+        // A purge trims each log once at most: by log, how many of the open ones have.
+        std::map<PartitionKey, std::size_t> used_purges;
         std::uint64_t last_alter = 0;       // its id
-        std::optional<MonoTime> purged_at;  // of the last response to a purge
+        std::optional<MonoTime> purged_at;  // when the last purge ended
+    };
+    struct OpenRequest {
+        AdminRequest admin;
+        std::size_t broker = 0;
+        std::optional<std::uint64_t> life = {};  // in which that broker was first seen afterwards
     };
     struct Log {
         Sequence trimmed;
@@ -49,11 +57,15 @@ class RetentionChecker final : public KafkaChecker {
 
     // Judges the trims that the brokers have applied by now, before the rules change.
     void catch_up() const { (void)world_.trimmed_through({}); }
+    // No broker works on the request any more, but what it has proposed may still be committed.
+    void end_request(const AdminRequest& admin, bool is_acknowledged = false);
+    static bool use_open_purge(Asked& asked, PartitionKey log);
     bool is_named_by_limit(const Asked& asked, const Log& log, Sequence sequence) const;
 
     const WorldView& world_;
     const SimWorld& clock_;
     std::map<std::string, Asked> asked_;
+    std::map<std::uint64_t, OpenRequest> open_;               // by id
     std::unordered_map<std::uint64_t, MonoTime> first_sent_;  // by digest
     std::map<PartitionKey, Log> logs_;
 };

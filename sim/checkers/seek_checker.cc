@@ -48,7 +48,12 @@ class SeekHolds : public Checker {
         name.ids.insert(group_id);
     }
     void on_group_delete_sent(const std::string& group) override { deleted_.insert(group); }
-    void on_expiry_allowed() override { may_expire_ = true; }
+    void on_group_delete_refused(const std::string& group) override { deleted_.extract(group); }
+    void on_admin(const AdminRequest& admin) override {
+        const DeclareRequest* request = admin.managing();
+        if (request != nullptr && request->manage->policy.drops_unsettled)
+            expiring_topics_.insert(request->name);
+    }
 
     void on_msg(const MsgSent& msg) override {
         if (msg.is_last) cursor_of(msg.where).may_be_settled.insert(msg.sequence.value);
@@ -75,10 +80,13 @@ class SeekHolds : public Checker {
         Name& name = found->second;
         name.ids.insert(view.group_id);
         judge_identity(view, name);
+        // The group of `dlq replay` holds nothing.
+        const bool may_expire =
+            expiring_topics_.contains(view.topic) || view.group.ends_with(DLQ_SUFFIX);
         for (const Delivery::PartitionState& state : view.partitions) {
             const GroupPartition where{view.group, {view.topic_id, state.partition}, view.group_id};
             const std::uint64_t start = view.start_after.at(state.partition.value).value;
-            judge_kept(where, start, name);
+            judge_kept(where, start, name, may_expire);
             Cursor& cursor = cursor_of(where);
             std::uint64_t floor = cursor.floor.value_or(start);
             for (; floor < state.ack_floor.value; ++floor) {
@@ -157,7 +165,8 @@ class SeekHolds : public Checker {
                                                                   : std::nullopt;
     }
 
-    void judge_kept(const GroupPartition& where, std::uint64_t start, const Name& name) {
+    void judge_kept(const GroupPartition& where, std::uint64_t start, const Name& name,
+                    bool may_expire) {
         const auto sought = sought_.find(where.group_id);
         const std::optional<GroupId> replaced = replaced_by(where.group_id, name);
         if (sought == sought_.end() ||
@@ -171,11 +180,11 @@ class SeekHolds : public Checker {
             "a partition without a position continues at its first unsettled message";
         // Retention goes on expiring messages for the old group until the SEEK is committed. The new group may still get those.
         for (std::uint64_t sequence = start + 1; sequence <= *old.floor; ++sequence) {
-            expect(may_expire_ && sequence > old.floor_at_seek &&
+            expect(may_expire && sequence > old.floor_at_seek &&
                        !old.may_be_settled.contains(sequence),
                    promise, where, sequence, "was settled, and comes again");
         }
-        for (std::uint64_t sequence = *old.floor + 1; sequence <= start && !may_expire_; ++sequence)
+        for (std::uint64_t sequence = *old.floor + 1; sequence <= start && !may_expire; ++sequence)
             expect(old.may_be_settled.contains(sequence), promise, where, sequence, "is skipped");
     }
 
@@ -183,8 +192,8 @@ class SeekHolds : public Checker {
     std::map<std::pair<std::string, TopicId>, Name> names_;  // that some SEEK has given
     std::map<GroupId, Positions> sought_;                    // by the result of the SEEK
     std::map<std::pair<GroupId, PartitionIndex>, Cursor> cursors_;
-    std::set<std::string> deleted_;
-    bool may_expire_ = false;
+    std::multiset<std::string> deleted_;  // once for each request that was not refused
+    std::set<std::string> expiring_topics_;
 };
 
 }  // namespace

@@ -61,7 +61,9 @@ class VotesNameConfirmedLogs final : public Checker {
     }
 
     void on_rot(std::size_t broker) override {
-        if (world_.rotten.contains({broker, METADATA_LOG})) disks_[broker].has_bad_metadata = true;
+        if (!world_.corruptions.affects(broker, METADATA_LOG)) return;
+        for (const auto& confirmed : disks_[broker].confirmed)
+            disks_[broker].in_corrupt_metadata.insert(confirmed.first);
     }
     void on_disk_replaced(std::size_t broker) override { disks_[broker] = {}; }
 
@@ -72,7 +74,7 @@ class VotesNameConfirmedLogs final : public Checker {
         std::map<PartitionKey, MutationId> confirmed;
         std::map<PartitionKey, MutationId> commit_at_removal;  // as saved on disk
         std::map<PartitionKey, LeaderEpoch> confirmed_in;
-        bool has_bad_metadata = false;
+        std::set<PartitionKey> in_corrupt_metadata;  // and not confirmed since its repair
     };
 
     void on_confirmed(std::size_t broker, PartitionKey log, Sequence sequence,
@@ -82,7 +84,11 @@ class VotesNameConfirmedLogs final : public Checker {
         MutationId& existed_at = disks_[broker].confirmed[log];
         if (!world_.has_deleted(broker, log)) existed_at = world_.applied(broker);
         // Corruption may have destroyed a creation that was synced. Then on_vote still applies.
-        if (disks_[broker].has_bad_metadata) return;
+        if (world_.corruptions.affects(broker, METADATA_LOG)) {
+            disks_[broker].in_corrupt_metadata.insert(log);
+            return;
+        }
+        disks_[broker].in_corrupt_metadata.erase(log);
         judge(is_created(broker, log),
               "a broker confirms records only of a log whose creation it has synced", [&] {
                   return Seen{fmt::format("broker{} confirms {}:{}, but would not know that log "
@@ -122,7 +128,9 @@ class VotesNameConfirmedLogs final : public Checker {
         if (has_files(broker, log) && !disks_[broker].commit_at_removal.contains(log))
             return !has_records(broker, log);
         // The broker removed the files. It may lack the mutation that told it to, but then its vote gives the commit position.
-        if (metadata.commit_seq > metadata.end.last || disks_[broker].has_bad_metadata) return true;
+        if (metadata.commit_seq > metadata.end.last ||
+            disks_[broker].in_corrupt_metadata.contains(log))
+            return true;
         if (has_files(broker, log) && !has_records(broker, log)) return true;
         // Or it has fetched that mutation again, and has not applied it yet.
         const auto removal = disks_[broker].commit_at_removal.find(log);

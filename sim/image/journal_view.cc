@@ -166,6 +166,20 @@ std::set<PartitionKey> JournalView::logs_after_corrupt_heads(const Image& image)
     return logs;
 }
 
+void JournalView::salvage(ByteSpan sectors, const OnRecord& on_record) {
+    File file;
+    for (std::size_t at = 0; at + ROUND_HEAD_SIZE < sectors.size(); at += file.alignment) {
+        ByteReader reader(sectors.subspan(at + sizeof(file.salt)));
+        const std::uint32_t size_bytes = reader.u32();
+        const std::uint32_t checksum = reader.u32();
+        const ByteSpan sections = reader.bytes(size_bytes);
+        if (!sections.empty() && crc32c(sections) == checksum)
+            add_round(file, at, {sections.begin(), sections.end()});
+    }
+    for (const auto& [place, entry] : file.entries)
+        on_record(std::get<PartitionKey>(place), entry.record, entry.value);
+}
+
 bool has_journal(const Image& image) {
     return image.stamp ? image.stamp(MANIFEST_PATH) != 0 : !image.read(MANIFEST_PATH, 0, 1).empty();
 }

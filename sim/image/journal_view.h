@@ -31,6 +31,11 @@ class JournalView {
     // With records in a file whose head is corrupt, all of which a restart loses.
     std::set<PartitionKey> logs_after_corrupt_heads(const Image& image);
 
+    using OnRecord =
+        std::function<void(PartitionKey, const SeenRecord&, std::span<const std::byte> value)>;
+    // Visits the records of every intact round in these sectors, whatever the file's head says.
+    static void salvage(std::span<const std::byte> sectors, const OnRecord& on_record);
+
   private:
     struct File {
         std::uint64_t stamp = 0;

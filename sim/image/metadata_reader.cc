@@ -103,6 +103,21 @@ CreatedLogs read_created_logs(const Image& image) {
     return reader.created();
 }
 
+MutationId last_intact_mutation(ByteSpan bytes) {
+    MetadataReader snapshot;
+    if (as_string_view(bytes).starts_with("MMMS")) snapshot.read_snapshot(bytes);
+    MutationId last = snapshot.created().last_mutation;
+    for (std::size_t at = 0; at + MUTATION_HEAD_BYTES <= bytes.size(); at += MUTATION_ALIGNMENT) {
+        const std::size_t size = sizeof(std::uint32_t) + load_be<std::uint32_t>(&bytes[at]);
+        if (size < MUTATION_HEAD_BYTES || size > bytes.size() - at) continue;
+        const ByteSpan record = bytes.subspan(at, size);
+        if (crc32c(record.subspan(MUTATION_TYPE_AT)) ==
+            load_be<std::uint32_t>(&record[MUTATION_CHECKSUM_AT]))
+            last = std::max(last, MutationId(load_be<std::uint64_t>(&record[MUTATION_ID_AT])));
+    }
+    return last;
+}
+
 MutationId read_saved_commit(const Image& image) {
     MutationId saved;
     for (const std::string& name : image.names("metadata")) {

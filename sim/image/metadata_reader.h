@@ -20,6 +20,8 @@ struct CreatedLogs {
 };
 
 CreatedLogs read_created_logs(const Image& image);
+// In a snapshot, or in these sectors of a log file, also after a corrupt one.
+MutationId last_intact_mutation(std::span<const std::byte> bytes);
 // The last mutation that a restart would know to be committed, by the name of a snapshot or of a commit marker.
 MutationId read_saved_commit(const Image& image);
 

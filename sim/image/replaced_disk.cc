@@ -23,8 +23,10 @@ Image copy_logs(const Image& image) {
                 copy->files[file] = image.read(file, 0, UINT32_MAX);
         }
     }
-    for (const std::string& file : list("journal"))
-        copy->files[file] = image.read(file, 0, UINT32_MAX);
+    for (const char* directory : {"journal", "metadata"}) {
+        for (const std::string& file : list(directory))
+            copy->files[file] = image.read(file, 0, UINT32_MAX);
+    }
     return {[copy](const std::string& directory) { return copy->directories[directory]; },
             [copy](const std::string& path, std::uint64_t offset, std::uint64_t count) {
                 const std::span<const std::byte> file = copy->files[path];

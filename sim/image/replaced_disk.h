@@ -3,15 +3,17 @@
 // just after the response: the broker is blank and in no majority until a later leader has installed it.
 #pragma once
 
-#include <set>
+#include <memory>
 
 #include "sim/image/image_reader.h"
 
 namespace mortar::sim {
 
+class SalvagedRecords;
+
 struct ReplacedDisk {
-    Image logs;                     // a copy of `topics` and `journal`
-    std::set<PartitionKey> rotten;  // logs that a reader cannot follow to their end
+    Image logs;  // a copy of `topics`, `journal` and `metadata`
+    std::shared_ptr<const SalvagedRecords> salvaged;  // null unless it had corrupt files
 };
 
 Image copy_logs(const Image& image);

@@ -5,6 +5,7 @@
 #include "core/base/assert.h"
 #include "core/base/bytes.h"
 #include "sim/image/journal_view.h"
+#include "sim/image/salvaged_records.h"
 
 namespace mortar::sim {
 namespace {
@@ -73,10 +74,14 @@ bool DurableLedger::holds(std::size_t broker, const Key& key, Read read) {
     if (read == Read::NOTHING) return false;
     if (read == Read::FROM_START) {
         // The reader stops at corruption, which may have come after the sync.
-        if (std::ranges::any_of(world_.rotten, [broker](const auto& copy) {
-                return copy.first == broker && copy.second.topic_id == LEDGER_TOPIC;
-            }))
-            return true;
+        if (world_.corruptions.has_file(broker)) {
+            SalvagedRecords& salvaged = *world_.corruptions.salvaged(broker);
+            for (const PartitionKey log : world_.corruptions.logs(broker)) {
+                if (log.topic_id == LEDGER_TOPIC) salvaged.add_log(world_.durable[broker], log);
+            }
+            disk.add(salvaged, key.first);
+            if (disk.entries.contains(key)) return true;
+        }
         disk.logs.clear();
     }
     disk.read_on(world_.durable[broker]);
@@ -86,9 +91,19 @@ bool DurableLedger::holds(std::size_t broker, const Key& key, Read read) {
     if (replaced == nullptr) return false;
     Disk earlier;
     earlier.read_on(replaced->logs);
-    return earlier.entries.contains(key) ||
-           std::ranges::any_of(replaced->rotten,
-                               [](PartitionKey log) { return log.topic_id == LEDGER_TOPIC; });
+    if (replaced->salvaged != nullptr) earlier.add(*replaced->salvaged, key.first);
+    return earlier.entries.contains(key);
+}
+
+void DurableLedger::Disk::add(std::uint32_t leader_epoch, ByteSpan record) {
+    parse_ledger_record(
+        record, [&](const model::LedgerEntry& entry) { entries.emplace(leader_epoch, entry); });
+}
+
+void DurableLedger::Disk::add(const SalvagedRecords& salvaged, std::uint64_t leader_epoch) {
+    for (const SalvagedRecords::LedgerRecord& record : salvaged.ledger()) {
+        if (record.leader_epoch == leader_epoch) add(record.leader_epoch, record.value);
+    }
 }
 
 void DurableLedger::Disk::read_on(const Image& image) {
@@ -101,9 +116,7 @@ void DurableLedger::Disk::read_on(const Image& image) {
     }
     for (const std::string& name : names) {
         const auto on_value = [this](const SeenRecord& record, ByteSpan value) {
-            parse_ledger_record(value, [&](const model::LedgerEntry& entry) {
-                entries.emplace(record.leader_epoch, entry);
-            });
+            add(record.leader_epoch, value);
         };
         const std::string directory = LEDGER_DIRECTORY + ("/" + name);
         (void)logs.try_emplace(name, directory, on_value).first->second.advance(image);

@@ -27,6 +27,8 @@ class DurableLedger {
         std::set<Key> entries;
 
         void read_on(const Image& image);
+        void add(std::uint32_t leader_epoch, ByteSpan record);
+        void add(const SalvagedRecords& salvaged, std::uint64_t leader_epoch);
     };
     enum class Read : std::uint8_t { NOTHING, ON, FROM_START };
 

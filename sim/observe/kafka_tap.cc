@@ -43,6 +43,77 @@ Field first_field_of(ByteSpan body, int version) {
     return field;
 }
 
+template <class Key>
+struct DeletionResult {
+    Key key = {};
+    std::int16_t error = 0;
+    void code(kafka_wire::Coder& io) { io(key, error); }
+};
+
+std::set<KafkaDeletion> deleted_groups(ByteSpan request) {
+    std::set<KafkaDeletion> deletions;
+    for (const std::string& group : first_field_of<std::vector<std::string>>(request, 0))
+        deletions.insert({group});
+    return deletions;
+}
+
+std::multimap<KafkaDeletion, std::int16_t> results_of_groups(const std::set<KafkaDeletion>&,
+                                                             ByteSpan response) {
+    std::int32_t throttle_ms = 0;
+    std::vector<DeletionResult<std::string>> groups;
+    kafka_wire::Coder::reading(response, 0)(throttle_ms, groups);
+    std::multimap<KafkaDeletion, std::int16_t> results;
+    for (const auto& group : groups)
+        results.emplace(KafkaDeletion{group.key}, group.error);
+    return results;
+}
+
+std::set<KafkaDeletion> deleted_offsets(ByteSpan request) {
+    std::string group;
+    kafka_wire::Topics<std::int32_t> topics;
+    kafka_wire::Coder::reading(request, 0)(group, topics);
+    std::set<KafkaDeletion> deletions;
+    for (const auto& topic : topics) {
+        for (const std::int32_t partition : topic.partitions)
+            deletions.insert({group, topic.name, partition});
+    }
+    return deletions;
+}
+
+std::multimap<KafkaDeletion, std::int16_t> results_of_offsets(const std::set<KafkaDeletion>& asked,
+                                                              ByteSpan response) {
+    std::int16_t error = 0;
+    std::int32_t throttle_ms = 0;
+    kafka_wire::Topics<DeletionResult<std::int32_t>> topics;
+    kafka_wire::Coder::reading(response, 0)(error, throttle_ms, topics);
+    std::multimap<KafkaDeletion, std::int16_t> results;
+    if (error != kafka_wire::NO_ERROR) {
+        for (const KafkaDeletion& deletion : asked)
+            results.emplace(deletion, error);
+        return results;
+    }
+    for (const auto& topic : topics) {
+        for (const auto& partition : topic.partitions)
+            results.emplace(KafkaDeletion{asked.begin()->group, topic.name, partition.key},
+                            partition.error);
+    }
+    return results;
+}
+
+// Nothing if it is unknown.
+std::optional<KafkaDeletion::Outcome> outcome_of_deletion(std::int16_t error) {
+    constexpr std::int16_t REFUSALS[] = {
+        29,  // TOPIC_AUTHORIZATION_FAILED
+        30,  // GROUP_AUTHORIZATION_FAILED
+        68,  // NON_EMPTY_GROUP
+        69,  // GROUP_ID_NOT_FOUND
+        86,  // GROUP_SUBSCRIBED_TO_TOPIC
+    };
+    if (error == kafka_wire::NO_ERROR) return KafkaDeletion::Outcome::DONE;
+    if (std::ranges::count(REFUSALS, error) > 0) return KafkaDeletion::Outcome::REFUSED;
+    return std::nullopt;
+}
+
 // Appends the bytes, and calls `each` for every whole frame at the front, which it then removes.
 void cut_kafka_frames(ByteVector& stream, ByteSpan bytes,
                       const std::function<void(ByteSpan)>& each) {
@@ -123,7 +194,8 @@ void KafkaTap::on_request(Connection& connection, ByteSpan frame) {
     watch<kafka_wire::SyncGroup>(pending, version, body);
     watch<kafka_wire::OffsetCommit>(pending, version, body);
     watch<kafka_wire::OffsetFetch>(pending, version, body);
-    on_admin_request(api_key, version, body);
+    on_admin_request(pending, version, body);
+    look_at_deleted_topics();
 }
 
 void KafkaTap::on_response(ConnId conn, Connection& connection, ByteSpan frame) {
@@ -141,6 +213,7 @@ void KafkaTap::on_response(ConnId conn, Connection& connection, ByteSpan frame) 
         return report(fmt::format("Kafka response {} is out of turn", correlation_id));
     const Pending request = std::move(pending.front());
     pending.pop_front();
+    asked_at_ = request.tick;
     if (request.on_response && !request.on_response({request.tick, ++tick_}, reader.rest()))
         return report(fmt::format("an invalid Kafka response to API key {}", request.api_key));
     tell([&](Checker& checker) { checker.on_broker_frame(conn); });
@@ -160,23 +233,29 @@ void KafkaTap::watch(Pending& pending, int version, ByteSpan body) {
     };
 }
 
-// The checkers do not follow these requests. They only stop judging what the request may remove.
-void KafkaTap::on_admin_request(std::int16_t api_key, int version, ByteSpan body) {
-    const auto allow_trims_of_all = [this](const auto& topics) {
+// Tells the checkers what the request may remove.
+void KafkaTap::on_admin_request(Pending& pending, int version, ByteSpan body) {
+    // The settings are not decoded, so any limit may be in force from now on.
+    const wire::Manage any_limit{wire::ManageAction::ALTER,
+                                 UINT8_MAX,
+                                 {.max_age_ms = 1, .max_bytes = 1, .drops_unsettled = true}};
+    const wire::Manage purge{wire::ManageAction::PURGE, 0, {.drops_unsettled = true}};
+    const auto allow_trims_of_all = [&](const auto& topics) {
         for (const auto& topic : topics)
-            allow_trims(topic.name);
+            allow_trims(topic.name, any_limit);
     };
-    const auto allow_offset_deletion = [this](const std::string& group) {
-        tell_kafka([&](KafkaChecker& checker) { checker.on_offsets_delete_sent(group); });
-    };
-    switch (api_key) {
+    switch (pending.api_key) {
         case kafka_wire::CreateTopics::API.key:
             for (const auto& topic : first_field_of<kafka_wire::CreateTopics>(body, version).topics)
-                if (!topic.settings.empty()) allow_trims(topic.name);
+                if (!topic.settings.empty()) allow_trims(topic.name, any_limit);
             return;
         case DELETE_RECORDS_KEY:
-            return allow_trims_of_all(
-                first_field_of<kafka_wire::Topics<DeletedBefore>>(body, version));
+            for (const auto& topic :
+                 first_field_of<kafka_wire::Topics<DeletedBefore>>(body, version)) {
+                for (std::size_t i = 0; i < topic.partitions.size(); ++i)
+                    allow_trims(topic.name, purge);
+            }
+            return;
         case ALTER_CONFIGS_KEY:
             return allow_trims_of_all(
                 first_field_of<std::vector<AlteredResource<false>>>(body, version));
@@ -188,29 +267,50 @@ void KafkaTap::on_admin_request(std::int16_t api_key, int version, ByteSpan body
                 allow_deletion(topic);
             return;
         case DELETE_GROUPS_KEY:
-            for (const auto& group : first_field_of<std::vector<std::string>>(body, version))
-                allow_offset_deletion(group);
-            return;
+            return watch_deletions(pending, deleted_groups(body), results_of_groups);
         case OFFSET_DELETE_KEY:
-            return allow_offset_deletion(first_field_of<std::string>(body, version));
+            return watch_deletions(pending, deleted_offsets(body), results_of_offsets);
         default:
             return;
     }
 }
 
-// A purge that is never answered may remove anything at any time.
-void KafkaTap::allow_trims(const std::string& topic) {
-    wire::Manage purge{wire::ManageAction::PURGE};
-    purge.policy.drops_unsettled = true;
-    const AdminRequest request{0, DeclareRequest{topic, 0, wire::DECLARE_FLAG_MANAGE, purge}};
-    tell([&](Checker& checker) {
-        checker.on_expiry_allowed();
-        checker.on_admin(request);
-    });
+// The checkers take it for a native request that gets no response.
+void KafkaTap::allow_trims(const std::string& topic, const wire::Manage& request) {
+    const AdminRequest admin{0, DeclareRequest{topic, 0, wire::DECLARE_FLAG_MANAGE, request}};
+    tell([&](Checker& checker) { checker.on_admin(admin); });
+}
+
+void KafkaTap::watch_deletions(Pending& pending, const std::set<KafkaDeletion>& deletions,
+                               ReadDeletionResults read) {
+    if (deletions.empty()) return;
+    for (const KafkaDeletion& deletion : deletions)
+        tell_kafka(
+            [&](KafkaChecker& checker) { checker.on_deletion_sent(pending.tick, deletion); });
+    pending.on_response = [this, deletions, read](KafkaTicks ticks, ByteSpan response) {
+        const auto results = read(deletions, response);
+        for (const KafkaDeletion& deletion : deletions) {
+            if (results.count(deletion) != 1) continue;
+            const auto outcome = outcome_of_deletion(results.find(deletion)->second);
+            if (!outcome) continue;
+            tell_kafka([&](KafkaChecker& checker) {
+                checker.on_deletion_answered(ticks, deletion, *outcome);
+            });
+        }
+        return true;
+    };
+}
+
+void KafkaTap::look_at_deleted_topics() {
+    for (auto& [name, known] : deleted_topics_) {
+        const std::optional<TopicId> topic_id = find_topic_(name);
+        if (topic_id != known.topic_id) known = {topic_id, tick_};
+    }
 }
 
 void KafkaTap::allow_deletion(const std::string& topic) {
-    deleted_topics_.insert(topic);
+    deleted_topics_.try_emplace(topic);
+    tell_kafka([&](KafkaChecker& checker) { checker.on_deletion_sent(tick_, {.topic = topic}); });
     if (const std::optional<TopicId> topic_id = find_topic_(topic))
         tell([&](Checker& checker) { checker.on_topic_delete_sent(*topic_id); });
 }
@@ -364,8 +464,7 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetch& requ
     if (response.error != kafka_wire::NO_ERROR) return true;
     for (const auto& topic : response.topics) {
         for (const kafka_wire::OffsetFetch::Committed& result : topic.partitions) {
-            if (result.error != kafka_wire::NO_ERROR || deleted_topics_.contains(topic.name))
-                continue;
+            if (result.error != kafka_wire::NO_ERROR) continue;
             const KafkaOffset offset{request.group, topic.name, result.index, result.offset,
                                      result.metadata.value_or("")};
             tell_kafka([&](KafkaChecker& checker) { checker.on_offset_fetched(ticks, offset); });
@@ -376,9 +475,13 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetch& requ
 
 std::optional<PartitionKey> KafkaTap::log_of(const std::string& topic,
                                              std::int32_t partition) const {
-    if (deleted_topics_.contains(topic)) return std::nullopt;
     const std::optional<TopicId> topic_id = find_topic_(topic);
     if (!topic_id) return std::nullopt;
+    // The response may be about an earlier topic of that name.
+    const auto deleted = deleted_topics_.find(topic);
+    if (deleted != deleted_topics_.end() &&
+        (deleted->second.topic_id != topic_id || deleted->second.since > asked_at_))
+        return std::nullopt;
     return PartitionKey{*topic_id, PartitionIndex(static_cast<std::uint16_t>(partition))};
 }
 

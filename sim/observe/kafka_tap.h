@@ -48,9 +48,15 @@ class KafkaTap {
     // If the body is such a request, tells of it and prepares for its response.
     template <class Request>
     void watch(Pending& pending, int version, ByteSpan body);
-    void on_admin_request(std::int16_t api_key, int version, ByteSpan body);
-    void allow_trims(const std::string& topic);
+    void on_admin_request(Pending& pending, int version, ByteSpan body);
+    void allow_trims(const std::string& topic, const wire::Manage& request);
     void allow_deletion(const std::string& topic);
+    // Gives the error code of each entry of a response.
+    using ReadDeletionResults = std::multimap<KafkaDeletion, std::int16_t> (*)(
+        const std::set<KafkaDeletion>& asked, ByteSpan response);
+    void watch_deletions(Pending& pending, const std::set<KafkaDeletion>& deletions,
+                         ReadDeletionResults read);
+    void look_at_deleted_topics();
 
     // Each returns what the handler of the response needs.
     std::vector<SentBatch> on_sent(Pending& pending, const kafka_wire::Produce& request);
@@ -86,7 +92,13 @@ class KafkaTap {
     std::vector<std::unique_ptr<Checker>>& checkers_;
     FindTopic find_topic_;
     std::map<ConnId, Connection> connections_;
-    std::set<std::string> deleted_topics_;  // their names may stand for several topics
+    // What a name has stood for since a tick, once its deletion was sent.
+    struct TopicName {
+        std::optional<TopicId> topic_id;
+        std::uint64_t since = 0;
+    };
+    std::map<std::string, TopicName> deleted_topics_;
+    std::uint64_t asked_at_ = 0;  // the tick of the request whose response is being read
     std::uint64_t tick_ = 0;
     std::uint64_t acked_records_ = 0;
 };

@@ -105,9 +105,6 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
             const Result<wire::Sub> sub = wire::decode_sub(payload, connection.topic_ids);
             if (!sub.ok()) break;
             request.group = std::string(sub->group);
-            // The group of `dlq replay` holds nothing.
-            if (request.group.ends_with(DLQ_SUFFIX))
-                tell([&](Checker& checker) { checker.on_expiry_allowed(); });
             request.topic_id = sub->topic_id;
             // The broker's default may be anything.
             request.credit_count = sub->credit_count != 0 ? sub->credit_count : UINT16_MAX;
@@ -134,7 +131,7 @@ void Tap::client_frame(ConnId id, Connection& connection, std::uint8_t op, ByteS
         default:
             told = client_consumer_request(id, connection, payload, request);
     }
-    client_admin(payload, connection.topic_ids, request);
+    client_admin(id, payload, connection.topic_ids, request);
     if (request.op != wire::Op::PUB)
         tell([&](Checker& checker) { checker.on_consumer_request(id, told); });
     connection.waiting.push_back(std::move(request));
@@ -199,10 +196,10 @@ ConsumerRequest Tap::client_consumer_request(ConnId id, Connection& connection, 
 
 void Tap::client_declare(const wire::Declare& declare, Request& request) {
     const std::string name(declare.topic);
-    if (declare.manage && declare.manage->policy.drops_unsettled)
-        tell([&](Checker& checker) { checker.on_expiry_allowed(); });
-    if (declare.flags == (wire::DECLARE_FLAG_DELETE | wire::DECLARE_FLAG_GROUP))
+    if (declare.flags == (wire::DECLARE_FLAG_DELETE | wire::DECLARE_FLAG_GROUP)) {
+        request.group = name;
         return tell([&](Checker& checker) { checker.on_group_delete_sent(name); });
+    }
     request.topic = name;
     if (declare.flags != wire::DECLARE_FLAG_DELETE) return;
     // Without an id it deletes whichever topic has the name when it arrives.
@@ -212,10 +209,10 @@ void Tap::client_declare(const wire::Declare& declare, Request& request) {
         tell([&](Checker& checker) { checker.on_topic_delete_sent(request.topic_id); });
 }
 
-void Tap::client_admin(ByteSpan payload, wire::TopicIds topic_ids, Request& request) {
+void Tap::client_admin(ConnId id, ByteSpan payload, wire::TopicIds topic_ids, Request& request) {
     const auto take = [&](auto decoded) {
         const AdminRequest& admin =
-            request.admin.emplace(AdminRequest{++last_query_id_, std::move(decoded)});
+            request.admin.emplace(AdminRequest{++last_query_id_, std::move(decoded), id});
         tell([&](Checker& checker) { checker.on_admin(admin); });
     };
     if (request.op == wire::Op::DECLARE) {
@@ -442,6 +439,9 @@ void Tap::answer_error(ConnId id, Connection& connection, const wire::Err& err) 
     }
     if (request.admin)
         tell([&](Checker& checker) { checker.on_admin_error(*request.admin, info->code); });
+    if (request.op == wire::Op::DECLARE && !request.group.empty() &&
+        info->outcome != ErrorOutcome::UNKNOWN)
+        tell([&](Checker& checker) { checker.on_group_delete_refused(request.group); });
     if (request.query)
         tell([&](Checker& checker) { checker.on_query_error(*request.query, info->code); });
 }

@@ -67,7 +67,7 @@ class Tap {
     ConsumerRequest client_consumer_request(ConnId id, Connection& connection, ByteSpan payload,
                                             Request& request);
     void client_declare(const wire::Declare& declare, Request& request);
-    void client_admin(ByteSpan payload, wire::TopicIds topic_ids, Request& request);
+    void client_admin(ConnId id, ByteSpan payload, wire::TopicIds topic_ids, Request& request);
     void on_bytes_to_nobody(Connection& connection, ByteSpan bytes);
     void broker_frame(ConnId id, Connection& connection, std::uint8_t op, ByteSpan payload);
     void answer_ok(ConnId id, Connection& connection, const wire::Ok& ok);

@@ -11,6 +11,8 @@ void TrimWatch::look() {
         if (broker->is_ready()) ready_life = broker->node().life();
         // A leader that is stopping still commits and responds.
         if (broker->broker() == nullptr || ready_life != broker->node().life()) continue;
+        const std::pair position{ready_life, broker->applied()};
+        if (std::exchange(read_at_[broker->index()], position) == position) continue;
         const bool has_news = read_catalog(broker->broker()->catalog());
         MORTAR_SOMETIMES(has_news && !broker->is_ready(),
                          "observer: a trim is first seen on a stopping broker");
@@ -18,6 +20,12 @@ void TrimWatch::look() {
 }
 
 bool TrimWatch::read_catalog(const Catalog& catalog) {
+    if (catalog.last_mutation() > newest_mutation_) {
+        newest_mutation_ = catalog.last_mutation();
+        topics_.clear();
+        for (const auto& entry : catalog.topics())
+            topics_.push_back(entry.first);
+    }
     bool has_news = false;
     for (const auto& [topic_id, topic] : catalog.topics()) {
         for (std::size_t i = 0; i < topic.retention.trimmed.size(); ++i) {
@@ -35,6 +43,11 @@ bool TrimWatch::read_catalog(const Catalog& catalog) {
 Sequence TrimWatch::committed(PartitionKey log) {
     look();
     return committed_[log];
+}
+
+bool TrimWatch::is_deleted(TopicId topic_id) {
+    look();
+    return !std::ranges::binary_search(topics_, topic_id);
 }
 
 void TrimWatch::on_written(BrokerNode& broker, std::string_view path) {

@@ -22,6 +22,10 @@ class TrimWatch {
     void look();
     // The last record whose removal some broker has applied.
     Sequence committed(PartitionKey log);
+    // Of a topic that once existed: whether some broker has applied its deletion.
+    bool is_deleted(TopicId topic_id);
+    // The broker may not be ready, and may die before the next look.
+    void on_log_removed(BrokerNode& broker) { read_catalog(broker.broker()->catalog()); }
     // A broker has written a file. A new start is not in place yet then, so the old segments still count.
     void on_written(BrokerNode& broker, std::string_view path);
 
@@ -34,6 +38,11 @@ class TrimWatch {
     std::vector<std::unique_ptr<Checker>>& checkers_;
     TrimmedRecords records_;
     std::map<PartitionKey, Sequence> committed_;
+    // Of the newest catalog that was read.
+    MutationId newest_mutation_;
+    std::vector<TopicId> topics_;  // ascending
+    // By broker: the life and the mutation at which its catalog was read last.
+    std::map<std::size_t, std::pair<std::uint64_t, MutationId>> read_at_;
     // By broker: the last life in which it was ready.
     std::map<std::size_t, std::uint64_t> ready_lives_;
 };

@@ -48,6 +48,10 @@ void DamageBudget::look() {
     state_.tell("the fault budget is whole again");
     std::erase_if(state_.view.rotten,
                   [this](const auto& copy) { return copy.first == damaged_->index(); });
+    // A file that was not replaced may be corrupt where nothing has had to read it yet.
+    state_.view.corruptions.forget_if(damaged_->index(), [this](const Corruptions::File& file) {
+        return damaged_->node().disk().durable_inode(file.path) != file.inode;
+    });
     damaged_ = nullptr;
     rotted_in_life_.reset();
 }

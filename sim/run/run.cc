@@ -16,6 +16,7 @@
 #include "sim/checkers/disk_checkers.h"
 #include "sim/checkers/model_checker.h"
 #include "sim/observe/disk_watch.h"
+#include "sim/run/corruption_watch.h"
 #include "sim/run/ending.h"
 #include "sim/run/long_ids.h"
 #include "sim/run/low_disks.h"
@@ -83,7 +84,7 @@ class Run {
         state_.checkers.push_back(
             make_model_checker(state_.brokers, state_.params, state_.view, state_.violations));
         add_disk_checker(make_block_checker(state_.params, state_.violations));
-        add_disk_checker(make_order_checker(state_.violations));
+        add_disk_checker(make_order_checker(state_.view, state_.violations));
         if (!state_.is_cluster()) return;
         add_disk_checker(make_mark_checker(state_.violations));
         add_disk_checker(make_corruption_checker(state_.violations));
@@ -210,11 +211,7 @@ class Run {
         control.on_wiped = [this](SimNode& node) {
             BrokerNode& broker = *state_.broker_of(node);
             broker.on_wiped();
-            if (read_state(broker.durable_image())) keep_replaced_disk(broker);
-            std::erase_if(state_.view.rotten,
-                          [&broker](const auto& copy) { return copy.first == broker.index(); });
-            for (auto& checker : state_.checkers)
-                checker->on_disk_replaced(broker.index());
+            corruptions_.before_wipe(broker);
         };
         for (const auto& broker : state_.brokers)
             control.brokers.push_back(&broker->node());
@@ -225,14 +222,7 @@ class Run {
         state_.tell(broker.name() + " rots: " + path);
         old_images_.on_rot(broker);
         budget_.on_rot(broker);
-        std::vector<PartitionKey> logs;
-        if (path.starts_with("journal/")) logs = broker.on_journal_rot();
-        if (path.starts_with("metadata/")) logs = {METADATA_LOG};
-        if (const auto key = log_of_folder(path.substr(0, path.rfind('/')))) logs = {*key};
-        for (const PartitionKey log : logs)
-            state_.view.rotten.insert({broker.index(), log});
-        for (auto& checker : state_.checkers)
-            checker->on_rot(broker.index());
+        corruptions_.on_corrupted(broker, path);
     }
 
     // A corrupt head also takes the records that were synced to its file afterwards.
@@ -244,14 +234,6 @@ class Run {
             MORTAR_SOMETIMES(is_new,
                              "observer: a log is synced to a journal file with a corrupt head");
         }
-    }
-
-    void keep_replaced_disk(BrokerNode& broker) {
-        ReplacedDisk disk{copy_logs(broker.durable_image()), {}};
-        for (const auto& [index, key] : state_.view.rotten) {
-            if (index == broker.index()) disk.rotten.insert(key);
-        }
-        state_.view.replaced[broker.index()] = std::move(disk);
     }
 
     void prepare() {
@@ -334,6 +316,7 @@ class Run {
     void on_alarm(const void* log, Alarm alarm, std::string_view detail) {
         for (const auto& broker : state_.brokers) {
             if (&broker->node().env().log != log) continue;
+            if (broker->is_ready()) corruptions_.before_recovery(*broker);
             for (auto& checker : state_.checkers)
                 checker->on_alarm(broker->index(), alarm, detail);
         }
@@ -365,6 +348,7 @@ class Run {
         if (done.op != DiskOp::SYNC_FOLDER && done.op != DiskOp::RENAME) return;
         const auto key = log_of_folder(done.path);
         if (!key) return;
+        if (done.op == DiskOp::RENAME) state_.trims.on_log_removed(broker);
         for (auto& checker : state_.checkers) {
             if (done.op == DiskOp::RENAME) {
                 checker->on_log_removed(broker.index(), *key);
@@ -379,6 +363,7 @@ class Run {
         if (state_.probe && key && base)
             state_.probe->on_rewritten(state_.brokers[broker]->name(), *key, *base);
         if (!key || !base) return;
+        corruptions_.on_segment_rewritten(broker, *key, path);
         for (auto& checker : state_.checkers)
             checker->on_log_rewritten(broker, *key);
     }
@@ -388,9 +373,11 @@ class Run {
         BrokerNode* broker = state_.broker_of(node);
         if (broker == nullptr) return clients_->on_node_down(node);
         leaders_.on_down(*broker);
+        state_.trims.look();
         ++state_.report.broker_restarts;
         state_.rare_watch.on_down(broker->index(), broker->is_ready());
         extend_journal_corruption(*broker);
+        corruptions_.before_recovery(*broker);
         broker->on_down();
         watches_[broker->index()]->on_down();
         for (auto& checker : state_.checkers)
@@ -473,6 +460,7 @@ class Run {
     Releases releases_{state_, supervisor_};
     OldImages old_images_{state_};
     DamageBudget budget_{state_};
+    CorruptionWatch corruptions_{state_};
     std::vector<DiskChecker*> disk_checkers_;
     std::optional<OperatorWorkload> operator_;
     bool had_respite_ = false;

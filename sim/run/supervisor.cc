@@ -1,10 +1,20 @@
 #include "sim/run/supervisor.h"
 
+#include <algorithm>
+
 #include "core/base/assert.h"
 #include "sim/base/phases.h"
 #include "sim/image/metadata_reader.h"
 
 namespace mortar::sim {
+
+bool is_injected(const Error& error, const InjectedErrors& injected) {
+    if (error.code == ErrorCode::NO_SPACE) return injected.lacked_space;
+    return error.code == ErrorCode::IO_ERROR &&
+           std::ranges::any_of(injected.failed_paths, [&](const std::string& path) {
+               return error.detail.find(" of " + path) != std::string::npos;
+           });
+}
 
 void Supervisor::start(BrokerNode& broker) {
     state_.tell(broker.name() + " starts");
@@ -28,7 +38,8 @@ void Supervisor::on_end(BrokerNode& broker, const Result<void>& ended) {
         return start_again(broker, SUPERVISOR_WAITS);
     }
     const bool may_give_up = disks_fail_ || faults_.fired().contains("fsync-fail");  // by an ambush
-    if (may_give_up && !(ended.ok() && broker.stopping)) {
+    if (may_give_up && !ended.ok() &&
+        is_injected(ended.error(), broker.node().disk().injected_errors())) {
         // A supervisor starts again what gave up.
         state_.tell(broker.name() + " stopped: " + how);
         broker.restart_asked = true;

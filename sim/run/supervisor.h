@@ -6,6 +6,9 @@
 
 namespace mortar::sim {
 
+// Whether a broker's exit with this error reports a failure that its own disk injected since it started.
+bool is_injected(const Error& error, const InjectedErrors& injected);
+
 class Supervisor {
   public:
     // on_down: called after the supervisor has killed a broker.

@@ -23,29 +23,8 @@ class CheckerAllowances : public Checker {
             checker->on_group_delete_sent(group);
     }
 
-    // If the broker chooses the partition, durable-ack searches only the first few for the record.
-    // It skips a topic that it takes for deleted.
-    void on_pub_ok(const PubRequest& request, const wire::PubResult&) override {
-        const TopicId topic_id = request.asked.topic_id;
-        if (request.asked.partition != ANY_PARTITION || !is_wide(topic_id)) return;
-        for (const auto& checker : state_.checkers) {
-            if (checker->number() == DURABLE_ACK_CHECKER) checker->on_topic_delete_sent(topic_id);
-        }
-    }
-
   private:
-    static constexpr int DURABLE_ACK_CHECKER = 1;
     static constexpr int RETENTION_CHECKER = 30;
-    static constexpr std::uint16_t PARTITIONS_SEARCHED = 64;
-
-    bool is_wide(TopicId topic_id) const {
-        for (const auto& node : state_.brokers) {
-            const Topic* topic =
-                node->is_ready() ? node->broker()->catalog().find_topic(topic_id) : nullptr;
-            if (topic != nullptr) return topic->partition_count > PARTITIONS_SEARCHED;
-        }
-        return true;  // the only broker that knows it is shutting down
-    }
 
     RunState& state_;
     std::map<std::string, TopicId> topic_of_group_;  // of its first subscription

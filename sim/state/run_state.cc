@@ -35,6 +35,7 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
         view.durable.push_back(brokers.back()->durable_image());
     }
     view.trimmed_through = [this](PartitionKey log) { return trims.committed(log); };
+    view.may_be_deleted = [this](TopicId topic_id) { return trims.is_deleted(topic_id); };
     view.knows_clock_steps = [this] {
         return std::ranges::any_of(brokers, [](const auto& broker) {
             return broker->is_ready() && broker->broker()->catalog().features().clock_steps;

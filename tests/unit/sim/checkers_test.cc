@@ -794,25 +794,46 @@ TEST_F(LatestIsLatest, fires_for_what_was_answered_before_the_first_sub) {
     EXPECT_TRUE(fired(23));
 }
 
+using MembershipEpochs = CheckerFixture;
+
+TEST_F(MembershipEpochs, may_start_again_only_after_a_deletion_that_was_not_refused) {
+    const auto join = [this](std::uint64_t member, MembershipEpoch membership_epoch) {
+        wire::SubResult joined;
+        joined.member_id = MemberId(member);
+        joined.membership_epoch = membership_epoch;
+        checker(8).on_sub_ok(member, "g", KEY.topic_id, joined);
+    };
+    join(1, MembershipEpoch(5));
+    checker(8).on_group_delete_sent("g");
+    join(2, MembershipEpoch(1));
+    ASSERT_TRUE(clean(8));
+    checker(8).on_group_delete_refused("g");
+    join(3, MembershipEpoch(2));
+    EXPECT_TRUE(fired(8));
+}
+
 using NoFalseAlarm = CheckerFixture;
 
 TEST_F(NoFalseAlarm, fires_for_damage_on_a_disk_that_has_not_rotted) {
-    checker(24).on_rot(0);
+    view_.corruptions.add(0, {"topics/1/0/start.mqs", {KEY}});
     checker(24).on_alarm(0, Alarm::LOG_DAMAGED, "log=1/0");
     EXPECT_TRUE(clean(24));
     checker(24).on_alarm(1, Alarm::LOG_DAMAGED, "log=1/0");
     EXPECT_TRUE(fired(24));
 }
 
-TEST_F(NoFalseAlarm, takes_a_new_disk_for_sound) {
-    checker(24).on_rot(0);
-    checker(24).on_disk_replaced(0);
+TEST_F(NoFalseAlarm, fires_for_each_file_but_the_corrupt_one) {
+    view_.corruptions.add(0, {"topics/1/0/start.mqs", {KEY}});
+    checker(24).on_alarm(0, Alarm::PRODUCER_WINDOWS_AHEAD, "path=topics/1/0/producers.mqp");
+    ASSERT_TRUE(clean(24));
+    checker(24).on_alarm(0, Alarm::LOG_DAMAGED, "log=log.11/0 faulty_from=1");
+    checker(24).on_alarm(0, Alarm::JOURNAL_DAMAGED, "found=journal/1.jnl");
     checker(24).on_alarm(0, Alarm::METADATA_QUARANTINED, "runbook=RB-2");
-    EXPECT_TRUE(fired(24));
+    EXPECT_EQ(violations_.all().size(), 3u);
 }
 
 TEST_F(NoFalseAlarm, fires_for_copies_that_diverge) {
-    checker(24).on_rot(0);
+    view_.corruptions.add(0, {"topics/1/0/start.mqs", {KEY}});
     checker(24).on_alarm(0, Alarm::COPIES_DIVERGED, "1/0");
     EXPECT_TRUE(fired(24));
 }

@@ -31,6 +31,7 @@ TEST_F(FaultBudget, is_renewed_only_after_a_gap_is_repaired_even_if_a_peer_holds
     DamageBudget budget(state);
     budget.on_rot(corrupt);
     state.view.rotten.insert({corrupt.index(), log});
+    state.view.corruptions.add(corrupt.index(), {"metadata/replaced.mml", {METADATA_LOG}, 1});
     cluster.restart(corrupt);
     ASSERT_TRUE(cluster.await_healthy().ok());
     const auto has_scrubbed = [&] { return corrupt.broker()->node_status().scrub_walk_count > 0; };
@@ -45,11 +46,13 @@ TEST_F(FaultBudget, is_renewed_only_after_a_gap_is_repaired_even_if_a_peer_holds
     ASSERT_TRUE(corrupt.node().disk().flip_bit(first, IN_FIRST_RECORD, 0));
     budget.look();
     EXPECT_EQ(budget.damaged(), &corrupt);
+    EXPECT_TRUE(state.view.corruptions.has_file(corrupt.index()));
 
     ASSERT_TRUE(corrupt.node().disk().flip_bit(first, IN_FIRST_RECORD, 0));
     budget.look();
     EXPECT_EQ(budget.damaged(), nullptr);
     EXPECT_TRUE(state.view.rotten.empty());
+    EXPECT_FALSE(state.view.corruptions.has_file(corrupt.index()));
 }
 
 }  // namespace

@@ -22,6 +22,46 @@ Batch batch_of(std::int32_t base_sequence, std::initializer_list<const char*> va
     return batch;
 }
 
+constexpr std::int16_t GROUP_NOT_EMPTY = 68;
+
+// Deletes the topic "t".
+struct TopicDeletion {
+    static constexpr Api API = {20, 0, 0};
+    std::vector<std::string> topics = {"t"};
+    void code(Coder& io) { io(topics); }
+};
+
+// Deletes the group "g".
+struct GroupDeletion {
+    static constexpr Api API = {42, 0, 1};
+    struct Response {
+        std::int16_t error = 0;
+        void code(Coder& io) {
+            io.unused<std::int32_t>(0);     // throttle time
+            io.unused<std::int32_t>(0, 1);  // count of groups
+            io.unused<std::string>(0, "g");
+            io(error);
+        }
+    };
+    std::vector<std::string> groups = {"g"};
+    void code(Coder& io) { io(groups); }
+};
+
+struct OffsetDeletion {
+    static constexpr Api API = {47, 0, 0};
+    struct Response {
+        Topics<OffsetCommit::Committed> topics;
+        void code(Coder& io) {
+            io.unused<std::int16_t>(0);  // error
+            io.unused<std::int32_t>(0);  // throttle time
+            io(topics);
+        }
+    };
+    std::string group;
+    Topics<std::int32_t> topics;
+    void code(Coder& io) { io(group, topics); }
+};
+
 class KafkaCheckers : public ::testing::Test {
   protected:
     KafkaCheckers() {
@@ -267,6 +307,56 @@ TEST_F(KafkaCheckers, accept_a_member_that_returns_to_the_first_generation) {
     checkers.back()->as_kafka_checker()->on_joined("g", 1);
     sync(1, "a", std::byte{1});
     EXPECT_EQ(broken(), "");
+}
+
+TEST_F(KafkaCheckers, judge_fetches_of_a_topic_whose_deletion_was_only_sent) {
+    produce(first, 0);
+    ask(TopicDeletion{});
+    fetch(1, -1, {}, 0, OFFSET_OUT_OF_RANGE);
+    EXPECT_EQ(broken(), "");
+    view.may_be_deleted = [](TopicId) { return false; };
+    fetch(1, -1, {}, 0, OFFSET_OUT_OF_RANGE);
+    EXPECT_PRED_FORMAT2(IsSubstring, "OFFSET_OUT_OF_RANGE", broken());
+}
+
+TEST_F(KafkaCheckers, let_a_deletion_without_a_response_remove_an_offset_once) {
+    ask(GroupDeletion{});
+    answer_commit(send_commit(3));
+    answer_offset(ask_offset(), -1);
+    answer_commit(send_commit(5));
+    EXPECT_EQ(broken(), "");
+    answer_offset(ask_offset(), -1);
+    EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", broken());
+}
+
+TEST_F(KafkaCheckers, report_an_offset_that_is_lost_after_a_refused_deletion) {
+    answer_commit(send_commit(3));
+    respond<GroupDeletion>(ask(GroupDeletion{}), {GROUP_NOT_EMPTY});
+    answer_offset(ask_offset(), -1);
+    EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", broken());
+}
+
+TEST_F(KafkaCheckers, report_an_offset_that_outlives_its_deletion) {
+    answer_commit(send_commit(3));
+    for (const std::int32_t partition : {1, 0}) {
+        EXPECT_EQ(broken(), "");
+        respond<OffsetDeletion>(ask(OffsetDeletion{"g", {{"t", {partition}}}}),
+                                {{{"t", {{partition, NO_ERROR}}}}});
+        answer_offset(ask_offset(), 3);
+    }
+    EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", broken());
+}
+
+TEST_F(KafkaCheckers, judge_the_generations_of_a_group_that_replaces_a_deleted_one) {
+    sync(2, "a", std::byte{1}, shares);
+    answer_commit(send_commit(3, 2));
+    respond<GroupDeletion>(ask(GroupDeletion{}), {});
+    checkers.back()->as_kafka_checker()->on_joined("g", 1);
+    answer_commit(send_commit(1, 1));
+    sync(2, "a", std::byte{3}, {{"a", {std::byte{3}}}});
+    EXPECT_EQ(broken(), "");
+    answer_commit(send_commit(2, 1));
+    EXPECT_EQ(broken(), "the commit of a stale generation is refused");
 }
 
 TEST_F(KafkaCheckers, report_two_assignments_in_one_generation) {

@@ -154,10 +154,18 @@ TEST_F(ClaimsDurable, fires_for_a_confirmation_of_what_is_not_synced) {
     for (const std::size_t broker : {0u, 1u, 2u})
         save_log(broker, 2, 0);
     say(1, 0, flushed(2));
-    world_.rotten.insert({2, KEY});
-    say(2, 0, flushed(3));
     save_state(0, NEW);  // may have cut since
     say(0, 1, flushed(3));
+    expect_broken_by([&] { say(1, 0, flushed(3)); }, "confirms only");
+}
+
+TEST_F(ClaimsDurable, reads_a_corrupt_log_beyond_its_corruption) {
+    const std::string path = "topics/1/0/" + segment_file_name(Sequence(1));
+    save_log(1, 2, 0);
+    files_[1][path][segment_head().size()] ^= std::byte{1};
+    world_.corruptions.add(1, {path, {KEY}});
+    world_.rotten.insert({1, KEY});
+    say(1, 0, flushed(2));
     expect_broken_by([&] { say(1, 0, flushed(3)); }, "confirms only");
 }
 
@@ -331,6 +339,14 @@ TEST_F(VoteChecker, a_follower_confirms_only_topics_whose_creation_is_durable) {
     confirm(1, KEY);
     confirm(1, {TopicId(4), PartitionIndex(0)});
     expect_broken_by([&] { confirm(1, {TopicId(5), PartitionIndex(0)}); }, "whose creation");
+}
+
+TEST_F(VoteChecker, corrupt_metadata_excuses_a_missing_creation_only_until_its_repair) {
+    world_.corruptions.add(1, {"metadata/log-1.mml", {METADATA_LOG}});
+    checker_->on_rot(1);
+    confirm(1, KEY);
+    world_.corruptions.forget(1);
+    expect_broken_by([&] { confirm(1, KEY); }, "whose creation");
 }
 
 TEST_F(VoteChecker, a_follower_confirms_only_ledger_logs_whose_start_is_durable) {

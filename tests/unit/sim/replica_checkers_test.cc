@@ -8,6 +8,8 @@
 #include "core/log/segment.h"
 #include "core/replica/promise.h"
 #include "sim/checkers/checkers.h"
+#include "sim/checkers/kafka_checkers.h"
+#include "sim/image/salvaged_records.h"
 
 namespace mortar::sim::replica_checkers_test {
 namespace {
@@ -185,15 +187,65 @@ TEST_F(ReplicaCheckers, acked_durable_is_content_with_any_two_also_when_one_was_
     EXPECT_TRUE(clean(1));
 }
 
-TEST_F(ReplicaCheckers, acked_durable_counts_a_copy_that_rotted_since) {
-    make_durable(0, 1, "value");
+TEST_F(ReplicaCheckers, acked_durable_counts_a_corrupt_replica_only_for_what_it_has_synced) {
+    const std::string path = "topics/1/0/" + segment_file_name(Sequence(1));
+    for (const std::uint64_t sequence : {1u, 2u, 3u})
+        make_durable(0, sequence, "value");
+    make_durable(1, 1, "value");
+    view_.corruptions.salvaged(1)->add_bytes(path, files_[1][path]);
+    files_[1][path].back() ^= std::byte{1};
+    view_.corruptions.add(1, {path, {KEY}});
     view_.rotten.insert({1, KEY});
+    make_durable(1, 2, "value");
     answer(1, "value");
-    EXPECT_TRUE(clean(1));
-    files_[0].clear();
-    checker(1).on_log_rewritten(0, KEY);
+    answer(2, "value");
+    ASSERT_TRUE(clean(1));
+    answer(3, "value");
+    EXPECT_TRUE(fired(1));
+}
+
+TEST_F(ReplicaCheckers, acked_durable_judges_a_topic_until_its_deletion_is_applied) {
+    checker(1).on_topic_delete_sent(KEY.topic_id);
+    view_.may_be_deleted = [](TopicId) { return false; };
     answer(1, "value");
     EXPECT_TRUE(fired(1));
+}
+
+// Checkers 32 and 71, with two records that only broker 0 holds.
+class ShownRecords : public ReplicaCheckers, public ::testing::WithParamInterface<int> {
+  protected:
+    ShownRecords() {
+        checkers_.push_back(make_kafka_batch_checker(view_, violations_));
+        make_durable(0, 1, "value");
+        make_durable(0, 2, "value");
+    }
+    void show(std::uint64_t last) { checker(GetParam()).on_high_watermark(KEY, Sequence(last)); }
+};
+INSTANTIATE_TEST_SUITE_P(Checkers, ShownRecords, ::testing::Values(32, KAFKA_BATCHES_CHECKER));
+
+TEST_P(ShownRecords, count_a_replaced_disk_only_for_what_it_held) {
+    make_durable(REMOVED_DISK, 1, "value");
+    view_.replaced[1].logs = image_of(REMOVED_DISK);
+    show(1);
+    ASSERT_TRUE(clean(GetParam()));
+    show(2);
+    EXPECT_TRUE(fired(GetParam()));
+}
+
+TEST_P(ShownRecords, do_not_count_a_replaced_disk_after_the_rebuild) {
+    make_durable(REMOVED_DISK, 1, "value");
+    view_.replaced[1].logs = image_of(REMOVED_DISK);
+    files_[1]["replica/state"] =
+        encode_promise({{}, {}, LeaderEpoch(2), {}, LeaderEpoch(2), 3, {}});
+    show(1);
+    EXPECT_TRUE(fired(GetParam()));
+}
+
+TEST_P(ShownRecords, do_not_count_a_corrupt_replica_that_never_had_them) {
+    view_.corruptions.add(1, {"topics/1/0/start.mqs", {KEY}});
+    view_.rotten.insert({1, KEY});
+    show(1);
+    EXPECT_TRUE(fired(GetParam()));
 }
 
 TEST_F(ReplicaCheckers, one_leader_fires_when_two_lead_in_one_epoch) {

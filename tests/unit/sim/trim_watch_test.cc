@@ -25,12 +25,14 @@ TEST_F(TrimObserver, sees_a_trim_whose_topic_is_deleted_before_the_next_look) {
     ASSERT_TRUE(admin.publish(log, 3).ok());
     ASSERT_TRUE(admin.purge("t", true).ok());
     ASSERT_TRUE(admin.publish(log).ok());
+    EXPECT_FALSE(state.trims.is_deleted(log.topic_id));
     ASSERT_TRUE(cluster.delete_topic("t").ok());
     for (const auto& broker : state.brokers)
         ASSERT_TRUE(
             cluster.await("the deletion", seconds(30), [&] { return broker->has_deleted(log); })
                 .ok());
 
+    EXPECT_TRUE(state.trims.is_deleted(log.topic_id));
     RetentionChecker checker(state.view, state.world, state.violations);
     checker.on_log_trimmed(0, log, Sequence(3));
     ASSERT_EQ(broken(), "");

@@ -72,10 +72,15 @@ class Version2Checkers : public ::testing::Test {
         ask_to_seek(sequence);
         respond(wire::Ok{wire::Op::SEEK, wire::encode_result(wire::SeekResult{GroupId(group_id)})});
     }
+    void allow_expiry(const std::string& topic) {
+        const wire::Manage purge{wire::ManageAction::PURGE, 0, {.drops_unsettled = true}};
+        checkers.back()->on_admin({1, DeclareRequest{topic, 0, wire::DECLARE_FLAG_MANAGE, purge}});
+    }
     void show_group(std::uint16_t group_id, std::uint64_t start, std::uint64_t floor,
                     std::uint64_t second_start = 0, std::uint64_t second_expired = 0) {
         GroupView group;
         group.group = "g";
+        group.topic = "t";
         group.group_id = GroupId(group_id);
         group.topic_id = TOPIC;
         group.start_after = {Sequence(start), Sequence(second_start)};
@@ -185,8 +190,17 @@ TEST_F(Version2Checkers, a_partition_without_a_position_must_not_skip_ahead) {
     EXPECT_EQ(broken(), "a partition without a position continues at its first unsettled message");
 }
 
+TEST_F(Version2Checkers, expiry_in_another_topic_does_not_let_a_seek_skip_messages) {
+    allow_expiry("other");
+    seek(1, 1);
+    show_group(1, 0, 0, 5);
+    seek(1, 2);
+    show_group(2, 0, 0, 6);
+    EXPECT_EQ(broken(), "a partition without a position continues at its first unsettled message");
+}
+
 TEST_F(Version2Checkers, a_seek_may_bring_back_only_what_expired_while_it_was_pending) {
-    checkers.back()->on_expiry_allowed();
+    allow_expiry("t");
     seek(1, 1);
     show_group(1, 0, 0, 5);
     ask_to_seek(1);

@@ -294,9 +294,6 @@ class Run {
         const std::vector<const sim::Nemesis*> families =
             choose_families(options_, params_["nodes"]);
         wants_faults_ = !families.empty();
-        for (const sim::Nemesis* family : families)
-            disks_fail_ =
-                disks_fail_ || family->name() == "fsync-fail" || family->name() == "disk-full";
         for (const sim::Fault& fault : sim::plan_faults(families, options_.seed, parameters))
             world_.at(fault.at, [this, fault] { strike(fault); });
     }
@@ -318,6 +315,13 @@ class Run {
             }
         }
         faults_->apply(fault);
+    }
+
+    bool has_disk_failed(RealBroker& broker) const {
+        return std::ranges::any_of(faults_->history(), [&](const sim::Fault& fault) {
+            return fault.node == broker.name() &&
+                   (fault.family == "fsync-fail" || fault.family == "disk-full");
+        });
     }
 
     RealBroker* broker_of(const SimNode& node) const {
@@ -358,7 +362,7 @@ class Run {
             return;
         }
         // After a failure of its disk a broker may give up; a supervisor starts it again.
-        if (!(broker.comes_back && is_orderly) && !(disks_fail_ && WIFEXITED(status))) {
+        if (!(broker.comes_back && is_orderly) && !(has_disk_failed(broker) && WIFEXITED(status))) {
             return judge(13, false, "the broker serves after every honest crash",
                          fmt::format("{}: {}; it says:\n{}", broker.name(), how,
                                      broker.process().log_tail()));
@@ -591,7 +595,6 @@ class Run {
     std::optional<ClusterStats> stats_;
     ClusterStats drained_;  // when every group had settled everything
     bool wants_faults_ = false;
-    bool disks_fail_ = false;
     MonoTime next_look_;
     MonoTime next_question_;
     MonoTime next_progress_;

@@ -1,0 +1,25 @@
+// CorruptionWatch keeps the checkers' view of corrupt and replaced disks up to date. It salvages a corrupt log's records before
+// anything can remove them: the corruption itself, a recovery, a repair or the loss of the disk.
+#pragma once
+
+#include "sim/state/run_state.h"
+
+namespace mortar::sim {
+
+class CorruptionWatch {
+  public:
+    explicit CorruptionWatch(RunState& state);
+
+    void on_corrupted(BrokerNode& broker, const std::string& path);
+    // The broker has died, or has met corruption.
+    void before_recovery(BrokerNode& broker);
+    // Call it while the durable image still has the old segment.
+    void on_segment_rewritten(std::size_t broker, PartitionKey log, const std::string& path);
+    void before_wipe(BrokerNode& broker);
+
+  private:
+    RunState& state_;
+    Corruptions& corruptions_;
+};
+
+}  // namespace mortar::sim

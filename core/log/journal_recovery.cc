@@ -57,12 +57,16 @@ class JournalReader {
         if (!numbers.empty()) manifest.last_file = std::max(manifest.last_file, numbers.back());
         // A file's end is in the head of the next one.
         std::optional<OpenFile> previous;
+        std::vector<JournalRound> unfenced;
         for (std::uint64_t number = manifest.first_file; number <= manifest.last_file; ++number) {
             std::optional<OpenFile> file = MORTAR_TRY(read_file(fiber, number));
-            if (previous) read_rounds(*previous, file ? file->head.previous_end : UNKNOWN_END);
+            if (previous && file) read_rounds(*previous, file->head.previous_end);
+            if (previous && !file) unfenced.push_back(read_unfenced_file(*previous));
             previous = std::move(file);
         }
         if (previous) read_last_file(*previous);
+        for (const JournalRound& round : unfenced)
+            add_unfenced_round(round);
         return std::move(found_);
     }
 
@@ -158,6 +162,27 @@ class JournalReader {
         if (end_offset != UNKNOWN_END && last.next_offset < end_offset)
             note_hole(file, last.next_offset);
         return last;
+    }
+
+    // Only the lost head of the next file said whether the sync of this one's last round had failed. Returns that round.
+    JournalRound read_unfenced_file(const OpenFile& file) {
+        const LastRound last = read_rounds(file, UNKNOWN_END);
+        std::vector<JournalSection>& sections = found_.sections;
+        const auto first = sections.end() - static_cast<std::ptrdiff_t>(last.section_count);
+        JournalRound round;
+        round.bytes = last.bytes;
+        round.sections.assign(first, sections.end());
+        sections.erase(first, sections.end());
+        return round;
+    }
+
+    // J6: it may be only in the page cache, so it is repeated with the last round.
+    void add_unfenced_round(const JournalRound& round) {
+        found_.sections.insert(found_.sections.end(), round.sections.begin(), round.sections.end());
+        if (are_last_redundant(found_.sections, round.sections.size())) return;
+        const std::size_t skipped_bytes = found_.last_round.empty() ? 0 : ROUND_HEAD_BYTES;
+        ByteWriter(found_.last_round).bytes(round.bytes.subspan(skipped_bytes));
+        found_.is_last_round_redundant = false;
     }
 
     void note_hole(const OpenFile& file, std::uint64_t file_offset) {

@@ -21,6 +21,24 @@ TEST_F(JournaledLogs, share_one_sync_and_survive_a_power_loss) {
         EXPECT_EQ(values_of(i), Values{std::to_string(i)});
 }
 
+TEST_F(JournaledLogs, recovery_repeats_a_failed_round_if_the_file_that_ended_it_is_corrupt) {
+    append_and_commit(0, "synced");
+    sim::DiskFaults& faults = node.disk().faults();
+    faults.failed_sync = sim::FailedSync::MARKED_CLEAN;
+    faults.sync_error_per_mille = 1000;
+    run([&](Fiber&) { append(0, "cached"); });
+    world.run_for(milliseconds(50));
+    faults.sync_error_per_mille = 0;
+    run([&](Fiber& fiber) { ASSERT_TRUE(journal->fence_failed_round(fiber).ok()); });
+    node.kill();
+    ASSERT_TRUE(node.disk().flip_bit("journal/00000000000000000002.jnl", 20, 0));
+    recover();
+    EXPECT_EQ(loss, JournalLoss::ROUNDS);
+    ASSERT_EQ(logs[0]->flushed_sequence(), Sequence(2));
+    crash_and_recover();
+    EXPECT_EQ(values_of(0), (Values{"synced", "cached"}));
+}
+
 TEST_F(JournaledLogs, are_in_their_segments_before_a_journal_file_is_freed) {
     append_and_commit(3, "a");
     clean();

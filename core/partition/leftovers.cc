@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/fiber/concurrently.h"
 #include "core/log/partition_log.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
@@ -43,17 +44,27 @@ Standing standing_of(const DirEntry& entry, const Catalog& catalog) {
 
 // One folder a partition, and the folder around them.
 Result<void> remove_tree(Fiber& fiber, Env& env, const std::string& folder) {
-    for (DirEntry& entry : MORTAR_TRY(env.disk.list(fiber, folder))) {
+    Result<std::vector<DirEntry>> entries = env.disk.list(fiber, folder);
+    if (entries.is(ErrorCode::NOT_FOUND)) return {};  // it was being removed during the sweep
+    if (!entries.ok()) return entries.error();
+    std::set<std::string> logs;
+    for (DirEntry& entry : *entries) {
         // One whose removal was cut short goes with the name that it had.
         if (entry.name.ends_with(TMP_SUFFIX))
             entry.name.resize(entry.name.size() - TMP_SUFFIX.size());
         const std::string path = join_path(folder, entry.name);
         if (id_of<PartitionIndex>(entry)) {
-            MORTAR_TRY(remove_log_files(fiber, env, path));
+            logs.insert(path);
         } else {
             report_unknown(env, path);
         }
     }
+    const std::vector<std::string> paths(logs.begin(), logs.end());
+    const auto remove_one = [&](Fiber& own, std::size_t i) {
+        return remove_log_files(own, env, paths[i]);
+    };
+    MORTAR_TRY(run_concurrently(fiber, env.scheduler, "partition.remove", paths.size(),
+                                file_fibers_for(paths.size()), remove_one));
     // Refused when something unknown is in it.
     MORTAR_TRY(env.disk.remove(fiber, folder));
     env.log.info("leftover_removed", {{"path", folder}});
@@ -85,12 +96,11 @@ Result<void> remove_ended_ledgers(Fiber& fiber, Env& env, const std::string& fol
 }
 
 Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata,
-                          const Catalog& at_start, const PostponeLeftover& postpone) {
+                          const Catalog& at_start, const OnLeftover& on_leftover) {
     const std::string folder(TOPICS);
     const Result<std::vector<DirEntry>> entries = env.disk.list(fiber, folder);
     if (entries.is(ErrorCode::NOT_FOUND)) return {};
     if (!entries.ok()) return entries.error();
-    Result<void> swept;
     for (const DirEntry& entry : *entries) {
         const std::string path = join_path(folder, entry.name);
         if (id_of<TopicId>(entry) == GROWTH_MARKER) continue;
@@ -105,12 +115,9 @@ Result<void> sweep_topics(Fiber& fiber, Env& env, const MetadataLog& metadata,
         if (standing == Standing::UNKNOWN) report_unknown(env, path);
         if (standing_of(entry, at_start) != Standing::DELETED) continue;
         MORTAR_SOMETIMES(true, "leftovers: folder of a deleted topic");
-        const TopicId topic_id = id_of<TopicId>(entry).value();
-        if (postpone && postpone(topic_id)) continue;
-        const Result<void> removed = remove_leftover_topic(fiber, env, topic_id);
-        if (!removed.ok()) swept = removed;
+        on_leftover(id_of<TopicId>(entry).value());
     }
-    return swept;
+    return {};
 }
 
 Result<void> report_unknown_in_root(Fiber& fiber, Env& env) {
@@ -239,7 +246,7 @@ Result<void> remove_leftover_topic(Fiber& fiber, Env& env, TopicId topic_id) {
 }
 
 bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const Catalog& at_start,
-                      const PostponeLeftover& postpone) {
+                      const OnLeftover& on_leftover) {
     const auto note = [&env](std::string_view folder, const Result<void>& looked) {
         if (!looked.ok())
             env.log.warn("folder_not_looked_through",
@@ -247,7 +254,7 @@ bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const
     };
     note(".", report_unknown_in_root(fiber, env));
     if (metadata.is_quarantined()) return true;
-    const Result<void> swept = sweep_topics(fiber, env, metadata, at_start, postpone);
+    const Result<void> swept = sweep_topics(fiber, env, metadata, at_start, on_leftover);
     note(TOPICS, swept);
     return swept.ok();
 }

@@ -22,15 +22,15 @@
 
 namespace mortar {
 
-// Asked before each deleted topic's directory is removed. True: the caller will remove it later, with remove_leftover_topic.
-using PostponeLeftover = std::function<bool(TopicId)>;
+// Called for the directory of each deleted topic, which the caller then removes with remove_leftover_topic.
+using OnLeftover = std::function<void(TopicId)>;
 Result<void> remove_leftover_topic(Fiber& fiber, Env& env, TopicId topic_id);
 
 // While the metadata is quarantined nobody can tell what was deleted: then nothing goes.
 // at_start: the catalog as this process found it, or a later one whose deletions are all carried out. Only what that one knows
 // as deleted goes: all else may still be written to.
 bool remove_leftovers(Fiber& fiber, Env& env, const MetadataLog& metadata, const Catalog& at_start,
-                      const PostponeLeftover& postpone = {});
+                      const OnLeftover& on_leftover);
 
 // The logs on disk whose creation is neither in the catalog nor in the tail of the metadata log. This node may have confirmed
 // their records: the creation was corrupted, or version 0.1.0 wrote them before it had synced the creation.

@@ -10,6 +10,39 @@
 
 namespace mortar {
 
+class LogReopener::Turn {
+  public:
+    Turn(LogReopener& owner, PartitionKey key) : owner_(&owner), key_(key) {
+        owner.turns_.insert(key);
+    }
+    Turn(Turn&& other) noexcept : owner_(std::exchange(other.owner_, nullptr)), key_(other.key_) {}
+    Turn& operator=(Turn&&) = delete;
+    ~Turn() {
+        if (owner_ == nullptr) return;
+        owner_->turns_.erase(key_);
+        owner_->turn_ended_.notify_all();
+    }
+
+  private:
+    LogReopener* owner_;
+    PartitionKey key_;
+};
+
+Result<LogReopener::Turn> LogReopener::take_turn(Fiber& fiber, PartitionKey key) {
+    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    while (turns_.size() >= REOPENING_LOGS_MAX || turns_.contains(key))
+        MORTAR_TRY(turn_ended_.wait(fiber));
+    MORTAR_SOMETIMES(!turns_.empty(), "partition: several logs are replaced at once");
+    return Turn(*this, key);
+}
+
+Result<void> LogReopener::wait_idle(Fiber& fiber) {
+    MORTAR_ASSERT(topology_.is_locked());
+    while (!turns_.empty())
+        MORTAR_TRY(turn_ended_.wait(fiber));
+    return {};
+}
+
 void LogReopener::reopen_later(PartitionKey key) {
     retrying_.spawn("produce.reopen", [this, key](Fiber& fiber) {
         const Result<void> reopened = reopen(fiber, key);
@@ -31,7 +64,7 @@ Result<void> LogReopener::reopen(Fiber& fiber, PartitionKey key) {
 }
 
 Result<void> LogReopener::try_reopen(Fiber& fiber, PartitionKey key) {
-    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    const Turn turn = MORTAR_TRY(take_turn(fiber, key));
     Partition* partition = find_(key);
     // The one that failed may be gone, and another topic may have its id.
     if (partition == nullptr || !partition->awaits_reopening()) return {};
@@ -69,7 +102,7 @@ void LogReopener::repair_tail_later(const Partition& partition) {
 }
 
 Result<void> LogReopener::drop_incomplete_batch(Fiber& fiber, PartitionKey key) {
-    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    const Turn turn = MORTAR_TRY(take_turn(fiber, key));
     Partition* partition = find_(key);
     // A failed log comes here again once it is open, and a corrupt one is not served.
     if (partition == nullptr || partition->is_closed() || partition->is_quarantined()) return {};
@@ -104,7 +137,7 @@ Result<void> LogReopener::repair_part(Fiber& fiber, PartitionKey key, Sequence t
         return make_error(ErrorCode::MALFORMED_PAYLOAD, "more records than asked for");
     MORTAR_TRY(rewritten.sync(fiber));
 
-    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    const Turn turn = MORTAR_TRY(take_turn(fiber, key));
     partition = find_(key);
     if (partition == nullptr || partition->shared_log() != log || partition->is_closed() ||
         log->damaged_part() != part)
@@ -137,7 +170,7 @@ Result<void> LogReopener::put_in_place(Fiber& fiber, Partition& partition,
 Result<void> LogReopener::adopt_start(Fiber& fiber, PartitionKey key, const LogStart& start) {
     if (!opener_.is_journaled())
         return make_error(ErrorCode::UPGRADE_REQUIRED, "this node's data is not in format 2 yet");
-    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    const Turn turn = MORTAR_TRY(take_turn(fiber, key));
     Partition* partition = find_(key);
     if (partition == nullptr || partition->is_closed()) return changed_meanwhile(key);
     // A corrupt log loses the segment that holds the start. What it claims must outlive that.
@@ -156,6 +189,8 @@ Result<void> LogReopener::move_start(Fiber& fiber, Partition& partition, const L
     // T4: the start only moves forward, and an intact log loses no record that follows it.
     MORTAR_ASSERT(start.trimmed.last > partition.trimmed().last);
     MORTAR_ASSERT(partition.faulty_from() || partition.end().last < start.trimmed.last);
+    // All of its records are about to go, and the journal keeps them until then.
+    if (!partition.faulty_from()) partition.log().skip_write_back();
     Result<void> written = partition.close_log(fiber);
     partition.end_log();
     if (partition.is_closed()) return written;  // it is opened again for that

@@ -79,12 +79,12 @@ Result<void> PartitionTable::recover_ledger(Fiber& fiber, PartitionKey key) {
 
 Result<void> PartitionTable::open(Fiber& fiber, PartitionKey first, std::uint16_t count,
                                   OnDiskError on_disk_error) {
-    std::optional<Mutex::Guard> guard(MORTAR_TRY(topology_.lock(fiber)));
+    std::optional<Mutex::Guard> guard(MORTAR_TRY(lock_set(fiber, first)));
     // Other logs had these numbers: their creation was cut away with the metadata's tail. Their files go first.
     while (retired_.contains(first)) {
         guard.reset();
         MORTAR_TRY(remove(fiber, first));
-        guard.emplace(MORTAR_TRY(topology_.lock(fiber)));
+        guard.emplace(MORTAR_TRY(lock_set(fiber, first)));
     }
     const std::uint16_t open_count = count_in(sets_, first);
     if (open_count >= count) return {};
@@ -195,25 +195,69 @@ void PartitionTable::retire(PartitionKey first, std::uint16_t kept_count) {
     }
 }
 
+// Waits for a removal of this set without keeping the others locked.
+Result<Mutex::Guard> PartitionTable::lock_set(Fiber& fiber, PartitionKey first) {
+    while (true) {
+        while (removing_.contains(first))
+            MORTAR_TRY(removed_.wait(fiber));
+        Result<Mutex::Guard> guard = topology_.lock(fiber);
+        if (!guard.ok() || !removing_.contains(first)) return guard;
+    }
+}
+
+Result<void> PartitionTable::prepare_removal(Fiber& fiber) {
+    return before_removal_ ? before_removal_(fiber) : Result<void>();
+}
+
+Result<void> PartitionTable::remove_prepared(Fiber& fiber, TopicId topic_id) {
+    Mutex::Guard guard = MORTAR_TRY(lock_set(fiber, {topic_id, {}}));
+    MORTAR_TRY(reopener_.wait_idle(fiber));
+    return remove_retired(fiber, {topic_id, {}}, std::move(guard));
+}
+
 Result<void> PartitionTable::remove(Fiber& fiber, PartitionKey first) {
-    const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
-    const auto found = retired_.find(first);
+    Mutex::Guard guard = MORTAR_TRY(lock_set(fiber, first));
+    MORTAR_TRY(reopener_.wait_idle(fiber));
+    const bool was_retired = retired_.contains(first);
     // Also for what was deleted before it was opened: a restart would open it.
-    if (before_removal_) MORTAR_TRY(before_removal_(fiber));
-    if (found == retired_.end()) {
+    MORTAR_TRY(prepare_removal(fiber));
+    // A deletion that came meanwhile is not prepared, and has a removal of its own.
+    if (!was_retired && retired_.contains(first)) return {};
+    return remove_retired(fiber, first, std::move(guard));
+}
+
+Result<void> PartitionTable::remove_retired(Fiber& fiber, PartitionKey first,
+                                            std::optional<Mutex::Guard> guard) {
+    const auto removed = retired_.extract(first);
+    if (removed.empty()) {
         if (!sets_.contains(first)) forget_in_journal(first);
         return {};
     }
-    const std::uint16_t kept_count = count_in(sets_, first);
-    const PartitionSet removed = std::move(found->second);
-    retired_.erase(found);
-    Result<void> first_failure;
+    removing_.insert(first);
+    guard.reset();
+    Result<void> done = remove_logs(fiber, first, removed.mapped(), count_in(sets_, first));
+    removing_.erase(first);
+    removed_.notify_all();
+    return done;
+}
+
+Result<void> PartitionTable::remove_logs(Fiber& fiber, PartitionKey first,
+                                         const PartitionSet& removed, std::uint16_t kept_count) {
     for (const std::unique_ptr<Partition>& partition : removed.partitions) {
         MORTAR_ASSERT(find(partition->key()) == nullptr);  // the files are not those of a successor
         MORTAR_TRY(partition->discard(fiber));
-        Result<void> gone = partition->log().remove_files(fiber);
-        if (!gone.ok() && first_failure.ok()) first_failure = std::move(gone);
+        env_.scheduler.yield_if_due(fiber);
     }
+    Result<void> first_failure;
+    const auto remove_one = [&](Fiber& own, std::size_t i) -> Result<void> {
+        Result<void> gone = removed.partitions[i]->log().remove_files(own);
+        if (!gone.ok() && first_failure.ok()) first_failure = std::move(gone);
+        return {};
+    };
+    // Half of the disk's threads stay free for the other topics.
+    const std::size_t count = removed.partitions.size();
+    MORTAR_TRY(run_concurrently(fiber, env_.scheduler, "partition.remove", count,
+                                file_fibers_for(count), remove_one));
     forget_in_journal(first, kept_count);
     if (!first_failure.ok() || kept_count > 0 || first.topic_id == LEDGER_TOPIC)
         return first_failure;
@@ -260,6 +304,9 @@ PartitionIndex PartitionTable::next_round_robin(TopicId topic_id) {
 Result<void> PartitionTable::close(Fiber& fiber) {
     reopener_.close(fiber);
     const Mutex::Guard guard = MORTAR_TRY(topology_.lock(fiber));
+    MORTAR_TRY(reopener_.wait_idle(fiber));
+    while (!removing_.empty())
+        MORTAR_TRY(removed_.wait(fiber));
     Result<void> first_failure;
     std::size_t written_count = 0;
     for (const PartitionSets* sets : {&sets_, &retired_}) {

@@ -82,6 +82,9 @@ class PartitionTable final : private Partition::Listener {
     Result<void> remove_topic(Fiber& fiber, TopicId topic_id) {
         return remove(fiber, {topic_id, {}});
     }
+    // The two steps of remove_topic. One preparation covers every deletion that was committed before it.
+    Result<void> prepare_removal(Fiber& fiber);
+    Result<void> remove_prepared(Fiber& fiber, TopicId topic_id);
     Result<void> remove_ledger(Fiber& fiber, PartitionKey key) { return remove(fiber, key); }
     Partition* find(PartitionKey key);
     // Ascending.
@@ -139,6 +142,11 @@ class PartitionTable final : private Partition::Listener {
     void retire(PartitionKey first, std::uint16_t kept_count = 0);
     static std::uint16_t count_in(const PartitionSets& sets, PartitionKey first);
     Result<void> remove(Fiber& fiber, PartitionKey first);
+    Result<Mutex::Guard> lock_set(Fiber& fiber, PartitionKey first);
+    Result<void> remove_retired(Fiber& fiber, PartitionKey first,
+                                std::optional<Mutex::Guard> guard);
+    Result<void> remove_logs(Fiber& fiber, PartitionKey first, const PartitionSet& removed,
+                             std::uint16_t kept_count);
     void forget_in_journal(PartitionKey first, std::uint16_t kept_count = 0);
     void note_state(const Partition& partition);
     std::size_t count_of(bool (*is_meant)(const Partition&)) const;
@@ -149,7 +157,7 @@ class PartitionTable final : private Partition::Listener {
     PartitionObserver* observer_ = nullptr;
     ReplicatedLogObserver* replication_ = nullptr;
     std::uint64_t unflushed_bytes_ = 0;
-    Mutex topology_;  // one opens, removes or reopens at a time
+    Mutex topology_;  // held while a set is opened, and to begin a removal or a reopening
     LogReopener reopener_;
     Partition::Parts parts_;
     PartitionSets sets_;
@@ -158,6 +166,8 @@ class PartitionTable final : private Partition::Listener {
     PartitionSets retired_;                 // deleted; their files are still there
     std::optional<PartitionKey> opening_;   // until its partitions stand in sets_
     std::uint16_t opening_kept_count_ = 0;  // the rest of it was retired meanwhile
+    std::set<PartitionKey> removing_;       // the sets whose files are being removed
+    Event removed_;
     std::set<TopicId> grown_topics_;
     // Every partition of sets_ that is quarantined or closed, and some that have recovered since.
     std::map<PartitionKey, const Partition*> troubled_;

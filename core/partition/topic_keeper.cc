@@ -24,10 +24,6 @@ std::set<PartitionKey> ledger_logs(const LedgerGenerations& ledger) {
     return keys;
 }
 
-MonoTime next_sweep(const Clock& clock) {
-    return deadline_after(clock, TOPIC_RETRY_BACKOFF_MAX);
-}
-
 // Other failures of a removal leave files, which a later sweep takes away.
 bool is_still_to_do(const Result<void>& removed) {
     return removed.is(ErrorCode::CANCELLED) || removed.is(ErrorCode::METADATA_READ_ONLY);
@@ -66,7 +62,8 @@ Result<void> TopicKeeper::open_all(Fiber& fiber) {
     // A restore, or a crash before they were first opened, leaves added partitions without the marker. A full disk must not
     // prevent the start, so the queue retries.
     if (std::ranges::any_of(topics, &Topic::added_count) && !mark_growth(fiber).ok())
-        enqueue({.mutation_id = metadata_.catalog().last_mutation(), .marks_growth = true});
+        changes_.push_back(
+            {.mutation_id = metadata_.catalog().last_mutation(), .marks_growth = true});
     MORTAR_TRY(partitions_.recover_topics(fiber, topics));
     env_.scheduler.yield_if_due(fiber);
     at_start_ = metadata_.catalog();
@@ -130,13 +127,8 @@ void TopicKeeper::on_applied(const Mutation& mutation) {
         listeners_.on_revoked();
     }
     end_service(change);
-    enqueue(std::move(change));
-    changed_.notify_all();
-}
-
-void TopicKeeper::enqueue(Change change) {
-    change.queued_at = env_.clock.now();
     changes_.push_back(std::move(change));
+    changed_.notify_all();
 }
 
 void TopicKeeper::add_group(const ConsumerGroup& group) {
@@ -195,7 +187,8 @@ void TopicKeeper::on_replaced() {
     for (const auto& topic : sources_) {
         const auto found = possible.find(topic.first);
         if (found == possible.end()) {
-            changes.push_back({.deleted = topic.first});
+            const bool is_truncated = !is_deleted_log({topic.first, {}}, catalog);
+            changes.push_back({.deleted = topic.first, .is_truncated = is_truncated});
             continue;
         }
         for (const TopicId id : {topic.first, twin_of(topic.first)}) {
@@ -219,7 +212,7 @@ void TopicKeeper::on_replaced() {
     for (Change& change : changes) {
         change.mutation_id = catalog.last_mutation();
         end_service(change);
-        enqueue(std::move(change));
+        changes_.push_back(std::move(change));
     }
     commit_saved_through_ = {};
     for (const auto& [topic_id, partition_count] : wanted)
@@ -236,24 +229,16 @@ bool TopicKeeper::waits_for_sync(const Change& change) const {
     return creates_log && !is_synced(change.mutation_id);
 }
 
-// A change that fails, or whose sync does, may need the space that a removal frees.
-bool TopicKeeper::is_queue_waiting(MonoTime retry_at) const {
-    return changes_.empty() || waits_for_sync(changes_.front()) || retry_at != NEVER;
+void TopicKeeper::run(Fiber& fiber) {
+    follow_catalog(fiber);
+    remover_.close(fiber);
 }
 
-void TopicKeeper::run(Fiber& fiber) {
+void TopicKeeper::follow_catalog(Fiber& fiber) {
     Duration backoff = TOPIC_RETRY_BACKOFF_MIN;
     MonoTime retry_at = NEVER;
     for (; !stopping_; env_.scheduler.yield_if_due(fiber)) {
-        if (!postponed_.empty() && is_queue_waiting(retry_at)) {
-            if (remove_postponed(fiber).is(ErrorCode::CANCELLED)) return;
-            continue;
-        }
-        if (!leftovers_.empty() && is_queue_waiting(retry_at)) {
-            remove_next_leftover(fiber);
-            continue;
-        }
-        // Every deletion in this catalog is carried out, so its logs are closed and its commit is saved.
+        // Every deletion in this catalog is carried out, so its commit is saved.
         if (changes_.empty() && env_.clock.now() >= sweep_at_) {
             at_start_ = metadata_.catalog();
             sweep_at_ = NEVER;
@@ -262,8 +247,8 @@ void TopicKeeper::run(Fiber& fiber) {
             (metadata_.is_all_applied() || metadata_.is_quarantined())) {
             const std::uint64_t first_ledger = metadata_.catalog().ledger().first;
             if (!remove_leftovers(fiber, env_, metadata_, *at_start_,
-                                  [this](TopicId topic_id) { return postpone_leftover(topic_id); }))
-                sweep_at_ = next_sweep(env_.clock);
+                                  [this](TopicId topic_id) { remover_.add_leftover(topic_id); }))
+                sweep_later();
             MORTAR_SOMETIMES(metadata_.catalog().ledger().first != first_ledger,
                              "leftovers: a ledger log ended during the search");
             at_start_.reset();
@@ -271,7 +256,7 @@ void TopicKeeper::run(Fiber& fiber) {
         }
         is_waiting_for_sync_ = !changes_.empty() && waits_for_sync(changes_.front());
         MORTAR_SOMETIMES(is_waiting_for_sync_, "topic_keeper: a creation waits for its sync");
-        if (is_queue_waiting(retry_at)) {
+        if (changes_.empty() || is_waiting_for_sync_ || retry_at != NEVER) {
             const Result<void> woken =
                 changed_.wait(fiber, changes_.empty() ? sweep_at_ : retry_at);
             if (woken.is(ErrorCode::CANCELLED)) return;
@@ -303,23 +288,9 @@ void TopicKeeper::run(Fiber& fiber) {
     }
 }
 
-// Thousands of leftovers take minutes on a slow disk.
-bool TopicKeeper::postpone_leftover(TopicId topic_id) {
-    const bool is_change_overdue =
-        !changes_.empty() &&
-        env_.clock.now() - changes_.front().queued_at >= TOPIC_REMOVAL_PATIENCE;
-    if (!is_change_overdue && !stopping_) return false;
-    leftovers_.push_back(topic_id);
-    return true;
-}
-
-void TopicKeeper::remove_next_leftover(Fiber& fiber) {
-    const TopicId topic_id = leftovers_.front();
-    leftovers_.pop_front();
-    // A repair may have replaced the catalog since the sweep.
-    if (!is_deleted_log({topic_id, {}}, metadata_.catalog()) ||
-        !remove_leftover_topic(fiber, env_, topic_id).ok())
-        sweep_at_ = std::min(sweep_at_, next_sweep(env_.clock));
+void TopicKeeper::sweep_later() {
+    sweep_at_ = std::min(sweep_at_, deadline_after(env_.clock, TOPIC_RETRY_BACKOFF_MAX));
+    changed_.notify_all();
 }
 
 // A creation may need the space that a later deletion frees. That deletion keeps its place in the queue, with nothing left to do.
@@ -483,46 +454,32 @@ Result<void> TopicKeeper::remove(Fiber& fiber, const Change& change) {
         Result<void> removed = partitions_.remove_ledger(fiber, *change.ledger_ended);
         if (is_still_to_do(removed)) return removed;
         if (!removed.ok()) {
-            sweep_at_ = std::min(sweep_at_, next_sweep(env_.clock));
+            sweep_later();
             env_.log.warn("ledger_files_left", {{"reason", removed.error().to_string()}});
         }
     }
     if (change.deleted == TopicId(0)) return {};
-    if (!may_postpone_removal(change)) return remove_pair(fiber, change.deleted);
-    MORTAR_SOMETIMES(true, "topic_keeper: a removal is postponed");
-    postponed_.push_back(change.deleted);
+    if (change.is_truncated) return remove_uncommitted(fiber, change.deleted);
+    if (change.mutation_id > commit_saved_through_) {
+        const MutationId committed = metadata_.catalog().last_mutation();
+        MORTAR_TRY(partitions_.prepare_removal(fiber));
+        commit_saved_through_ = std::min(committed, metadata_.catalog().last_mutation());
+    }
+    remover_.add_retired(change.deleted);
     return {};
 }
 
-// Only if a restart would not open these logs again, and no other topic can get their id.
-bool TopicKeeper::may_postpone_removal(const Change& change) const {
-    return env_.clock.now() - change.queued_at >= TOPIC_REMOVAL_PATIENCE &&
-           change.mutation_id <= commit_saved_through_ &&
-           is_deleted_log({change.deleted, {}}, metadata_.catalog());
-}
-
-// After a failure it returns to the queue, which retries with backoff.
-Result<void> TopicKeeper::remove_postponed(Fiber& fiber) {
-    const TopicId topic_id = postponed_.front();
-    postponed_.pop_front();
-    Result<void> removed = remove_pair(fiber, topic_id);
-    if (!removed.ok())
-        enqueue({.mutation_id = metadata_.catalog().last_mutation(), .deleted = topic_id});
-    return removed;
-}
-
-Result<void> TopicKeeper::remove_pair(Fiber& fiber, TopicId topic_id) {
-    const MutationId committed = metadata_.catalog().last_mutation();
+// Its creation was truncated, so its logs are empty and the next topic may get its id.
+Result<void> TopicKeeper::remove_uncommitted(Fiber& fiber, TopicId topic_id) {
     for (const TopicId id : {topic_id, twin_of(topic_id)}) {
         Result<void> removed = partitions_.remove_topic(fiber, id);
         if (is_still_to_do(removed)) return removed;
         if (!removed.ok()) {
-            sweep_at_ = std::min(sweep_at_, next_sweep(env_.clock));
+            sweep_later();
             env_.log.warn("topic_files_left", {{"topic_id", std::to_string(id.value)},
                                                {"reason", removed.error().to_string()}});
         }
     }
-    commit_saved_through_ = std::min(committed, metadata_.catalog().last_mutation());
     return {};
 }
 

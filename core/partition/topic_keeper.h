@@ -4,9 +4,8 @@
 //           fiber works it off in order. Whoever promises a client that a topic works waits for its
 //           mutation. A catalog that was replaced as a whole (a snapshot of a peer), or whose tail
 //           was cut, is compared with what is open here. Once all is applied that the log held, what
-//           earlier lives left over goes (leftovers). Elections and creations wait for this queue, so a deletion that has
-//           waited in it for TOPIC_REMOVAL_PATIENCE leaves its files until nothing else can be done.
-//           So do the remaining leftovers, once any change has waited that long or the keeper is stopped.
+//           earlier lives left over goes (leftovers). Elections and creations wait for this queue, so it only saves
+//           the commit of a deletion, and leaves the files to TopicRemover.
 // Invariant: a log is opened only after the mutation that creates it is synced on this node. A restart therefore finds every
 //           log that this node has written to, and its next vote names it.
 // Owns:     its queue. A creation that fails (disk) is tried again with backoff, and so is a removal that
@@ -28,13 +27,13 @@
 #include "core/env/env.h"
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
+#include "core/partition/topic_remover.h"
 
 namespace mortar {
 
 inline constexpr Duration TOPIC_RETRY_BACKOFF_MIN = milliseconds(100);
 inline constexpr Duration TOPIC_RETRY_BACKOFF_MAX = seconds(5);
 inline constexpr Duration TOPIC_FAILURE_PATIENCE = seconds(2);
-inline constexpr Duration TOPIC_REMOVAL_PATIENCE = seconds(1);
 
 // Neither may suspend.
 struct CatalogListeners {
@@ -51,7 +50,8 @@ class TopicKeeper {
         : env_(env),
           metadata_(metadata),
           partitions_(partitions),
-          listeners_(std::move(listeners)) {}
+          listeners_(std::move(listeners)),
+          remover_(env, metadata, partitions, [this] { sweep_later(); }) {}
 
     // At the start: every topic of the catalog, and of its tail: their records may be committed; the ledger's logs likewise.
     // Damage or a read error isolates a partition, a full disk or a newer format ends it. From then on changes of the
@@ -69,7 +69,7 @@ class TopicKeeper {
     // No delivery any more, once run does not use it. Not ended by a cancel.
     void release_delivery(Fiber& fiber);
     void run(Fiber& fiber);
-    // run returns once the change under way is carried out.
+    // run returns once the change and the removal under way are carried out.
     void stop();
 
     // What the synced part of the metadata log's tail creates and is not open yet: its creation, and records, may be committed.
@@ -93,15 +93,15 @@ class TopicKeeper {
         TopicId created{};                  // 0 = none; it may also have grown
         std::uint16_t partition_count = 0;  // of created, as of this mutation
         TopicId deleted{};                  // 0 = none; sources, as created
+        bool is_truncated = false;          // the creation of deleted was never committed
         std::vector<GroupId> deleted_groups{};
         std::optional<PartitionKey> ledger_started{};
         std::optional<PartitionKey> ledger_ended{};
         bool marks_growth = false;
-        MonoTime queued_at{};
     };
     void on_applied(const Mutation& mutation);
     void on_replaced();
-    void enqueue(Change change);
+    void follow_catalog(Fiber& fiber);
     void add_group(const ConsumerGroup& group);
     void forget_group(GroupId group_id);
     void end_service(const Change& change);
@@ -116,12 +116,8 @@ class TopicKeeper {
     Result<void> mark_growth(Fiber& fiber);
     std::vector<GroupId> groups_of_pair(TopicId topic_id) const;
     Result<void> remove(Fiber& fiber, const Change& change);
-    bool may_postpone_removal(const Change& change) const;
-    bool is_queue_waiting(MonoTime retry_at) const;
-    Result<void> remove_postponed(Fiber& fiber);
-    bool postpone_leftover(TopicId topic_id);
-    void remove_next_leftover(Fiber& fiber);
-    Result<void> remove_pair(Fiber& fiber, TopicId topic_id);
+    Result<void> remove_uncommitted(Fiber& fiber, TopicId topic_id);
+    void sweep_later();
 
     Env& env_;
     MetadataLog& metadata_;
@@ -136,8 +132,6 @@ class TopicKeeper {
     std::set<PartitionKey> ledgers_;  // the same for the logs of the delivery ledger
     std::deque<Change> changes_;
     MutationId done_through_;
-    std::deque<TopicId> postponed_;    // deleted topics whose files are still to be removed
-    std::deque<TopicId> leftovers_;    // directories that a sweep left for when the queue waits
     MutationId commit_saved_through_;  // by the last removal
     std::optional<Catalog> at_start_;  // what the pending sweep of leftovers goes by
     MonoTime sweep_at_ = NEVER;        // after a removal has left files
@@ -147,6 +141,7 @@ class TopicKeeper {
     bool is_growth_marked_ = false;
     bool stopping_ = false;
     Event changed_;
+    TopicRemover remover_;
 };
 
 }  // namespace mortar

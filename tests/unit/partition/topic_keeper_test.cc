@@ -104,7 +104,7 @@ class ManyLeftoversTest : public TopicKeeperTest {
   protected:
     static constexpr std::size_t COUNT = 20;
 
-    // The body runs once a keeper has begun to remove them, which takes many times its patience.
+    // The body runs once a keeper has begun to remove them.
     void during_sweep(const std::function<void(Fiber&, TopicKeeper&, Group&)>& body) {
         with_keeper([&](Fiber& fiber, TopicKeeper&) {
             for (std::size_t i = 0; i < COUNT; ++i) {
@@ -116,11 +116,10 @@ class ManyLeftoversTest : public TopicKeeperTest {
             }
             TopicKeeper restarted(env, *metadata, table);
             ASSERT_TRUE(restarted.open_all(fiber).ok());
-            node.disk().faults().slow_files = {.prefix = "topics/",
-                                               .delay = TOPIC_REMOVAL_PATIENCE / 2};
+            node.disk().faults().slow_files = {.prefix = "topics/", .delay = milliseconds(500)};
             Group running(env.scheduler);
             running.spawn("test.keeper", [&](Fiber& own) { restarted.run(own); });
-            sleep(fiber, TOPIC_REMOVAL_PATIENCE * 2);
+            sleep(fiber, seconds(2));
             body(fiber, restarted, running);
             running.cancel_and_join(fiber);
         });
@@ -144,7 +143,7 @@ TEST_F(ManyLeftoversTest, a_creation_overtakes_them_and_they_still_go) {
         ASSERT_TRUE(metadata->propose(fiber, TopicCreated{"new", 1}).ok());
         ASSERT_TRUE(keeper.wait_done(fiber, metadata->catalog().last_mutation()).ok());
         EXPECT_GT(count_left(fiber), COUNT / 2);
-        sleep(fiber, TOPIC_REMOVAL_PATIENCE * 2 * COUNT);
+        sleep(fiber, seconds(2) * COUNT);
         EXPECT_EQ(count_left(fiber), 0u);
     });
 }
@@ -157,71 +156,29 @@ TEST_F(ManyLeftoversTest, a_stop_does_not_wait_for_them) {
     });
 }
 
-class PostponedRemovalTest : public TopicKeeperTest {
-  protected:
-    static constexpr Duration REMOVAL_TIME = TOPIC_REMOVAL_PATIENCE * 2;
-
-    // Deletes three topics on a slow disk and creates a fourth. The body runs as soon as that is open.
-    void after_creation(const std::function<void(Fiber&)>& body) {
-        with_keeper([&](Fiber& fiber, TopicKeeper& keeper) {
-            Group running(env.scheduler);
-            running.spawn("test.keeper", [&](Fiber& own) { keeper.run(own); });
-            const auto create = [&](const std::string& name) {
-                EXPECT_TRUE(metadata->propose(fiber, TopicCreated{name, 1}).ok());
-                EXPECT_TRUE(keeper.wait_done(fiber, metadata->catalog().last_mutation()).ok());
-                return metadata->catalog().find_topic(name)->topic_id;
-            };
-            for (const char* name : {"a", "b", "c"}) {
-                deleted.push_back(create(name));
-                EXPECT_TRUE(env.disk.make_folders(fiber, directory_of(deleted.back())).ok());
-            }
-            before_removal = [this]() -> Result<void> {
-                sleep(*node.scheduler().current(), REMOVAL_TIME);
-                if (failures_left == 0) return {};
-                --failures_left;
-                return make_error(ErrorCode::METADATA_READ_ONLY);
-            };
-            for (const TopicId topic_id : deleted)
-                EXPECT_TRUE(metadata->propose(fiber, TopicDeleted{topic_id}).ok());
-            EXPECT_NE(table.find({create("d"), PartitionIndex(0)}), nullptr);
-            body(fiber);
-            running.cancel_and_join(fiber);
-        });
-    }
-
-    static std::string directory_of(TopicId topic_id) {
-        return "topics/" + std::to_string(topic_id.value);
-    }
-    bool has_files(Fiber& fiber, TopicId topic_id) {
-        return env.disk.list(fiber, directory_of(topic_id)).ok();
-    }
-    void sleep(Fiber& fiber, Duration duration) {
-        EXPECT_TRUE(env.scheduler.sleep_until(fiber, env.clock.now() + duration).ok());
-    }
-
-    std::vector<TopicId> deleted;
-    int failures_left = 0;
-};
-
-TEST_F(PostponedRemovalTest, a_creation_overtakes_only_a_deletion_whose_commit_is_saved) {
-    after_creation([&](Fiber& fiber) {
-        EXPECT_FALSE(has_files(fiber, deleted[0]));
-        // It has waited long enough, but was committed after the first removal began.
-        EXPECT_FALSE(has_files(fiber, deleted[1]));
-        EXPECT_TRUE(has_files(fiber, deleted[2]));
-        sleep(fiber, REMOVAL_TIME * 3);
-        EXPECT_FALSE(has_files(fiber, deleted[2]));
-    });
-}
-
-TEST_F(PostponedRemovalTest, is_retried_after_a_failure) {
-    after_creation([&](Fiber& fiber) {
-        failures_left = 3;
-        sleep(fiber, REMOVAL_TIME * 3);
-        EXPECT_TRUE(has_files(fiber, deleted[2]));
-        sleep(fiber, REMOVAL_TIME * 4);
-        EXPECT_EQ(failures_left, 0);
-        EXPECT_FALSE(has_files(fiber, deleted[2]));
+TEST_F(TopicKeeperTest, waits_until_a_deletion_is_saved_but_not_until_its_files_are_gone) {
+    with_keeper([&](Fiber& fiber, TopicKeeper& keeper) {
+        Group running(env.scheduler);
+        running.spawn("test.keeper", [&](Fiber& own) { keeper.run(own); });
+        const auto carry_out = [&](const MutationBody& body) {
+            EXPECT_TRUE(keeper.wait_done(fiber, metadata->propose(fiber, body).value()).ok());
+        };
+        const auto has_files = [&] { return env.disk.list(fiber, "topics/1").ok(); };
+        carry_out(TopicCreated{"old", 1});
+        EXPECT_TRUE(env.disk.make_folders(fiber, "topics/1/0").ok());
+        node.disk().faults().slow_files = {.prefix = "topics/1", .delay = seconds(1)};
+        int try_count = 0;
+        before_removal = [&]() -> Result<void> {
+            if (++try_count < 3) return make_error(ErrorCode::METADATA_READ_ONLY);
+            return {};
+        };
+        carry_out(TopicDeleted{TopicId(1)});
+        EXPECT_EQ(try_count, 3);
+        carry_out(TopicCreated{"new", 1});
+        EXPECT_TRUE(has_files());
+        keeper.stop();
+        EXPECT_TRUE(running.join(fiber).ok());
+        EXPECT_FALSE(has_files());
     });
 }
 

@@ -125,7 +125,7 @@ class GroupCoordinator {
         std::shared_ptr<JoinBatch> open_batch;  // waits for the metadata log, and takes more SUBs
         std::set<MemberId> arriving;            // committed in a batch; their SUBs have yet to run
         bool is_removed = false;
-        bool is_change_queued = false;
+        bool is_change_queued = false;  // or under way
         std::size_t joining_count = 0;  // MemberJoined proposed
         std::size_t awaited_count = 0;  // with fewer members nothing is assigned
         Event changed;                  // a change was committed, or something above changed
@@ -173,10 +173,11 @@ class GroupCoordinator {
                             const Ownership& ownership);
     static Result<MutationBody> make_join(const LiveGroup& group, const Catalog& catalog);
     static Result<MutationBody> next_change(const LiveGroup& group, const Catalog& catalog);
-    Result<MutationId> propose(Fiber& fiber,
+    Result<MutationId> propose(Fiber& fiber, GroupId group_id,
                                std::function<Result<MutationBody>(const Catalog&)> make);
     // What the catalog lacks of this group's truth is committed soon.
     void queue_change(const std::shared_ptr<LiveGroup>& group);
+    void add_change_fibers();
     void run_changes(Fiber& fiber);
     // What the catalog says of this group and its members do not know yet goes out.
     void carry_out(const std::shared_ptr<LiveGroup>& group);
@@ -199,7 +200,8 @@ class GroupCoordinator {
     wire::SubTerms terms_;
     std::map<GroupId, std::shared_ptr<LiveGroup>> groups_;
     std::deque<std::shared_ptr<LiveGroup>> to_change_;
-    bool is_changing_ = false;  // a fiber works to_change_ off
+    std::size_t change_fiber_count_ = 0;
+    std::size_t changing_count_ = 0;  // of them, those that have taken a group
     Timer gathering_;
     std::set<SubscriptionId> subscription_ids_;
     SubscriptionId last_subscription_id_;

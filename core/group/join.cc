@@ -1,5 +1,5 @@
 // How a SUB becomes a member in the catalog, and the limit on members.
-// The metadata log commits one mutation at a time, which is too slow for a thousand SUBs after a failover. In a large group,
+// The metadata log commits one mutation of a group at a time, which is too slow for a thousand SUBs after a failover. In a large group,
 // the SUBs that arrive while one waits for the log therefore share its mutation.
 #include <algorithm>
 #include <string>
@@ -74,7 +74,7 @@ Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, const LiveGroup& gro
         }
         return make_join(group, catalog);
     };
-    return joined_member_id(MORTAR_TRY(propose(fiber, make)), 0);
+    return joined_member_id(MORTAR_TRY(propose(fiber, group.group_id, make)), 0);
 }
 
 Result<MemberId> GroupCoordinator::join_together(Fiber& fiber, LiveGroup& group) {
@@ -97,7 +97,7 @@ Result<MemberId> GroupCoordinator::join_together(Fiber& fiber, LiveGroup& group)
 
 void GroupCoordinator::commit_batch(Fiber& fiber, LiveGroup& group, JoinBatch& batch) {
     Result<MutationId> outcome =
-        propose(fiber, [&](const Catalog& catalog) -> Result<MutationBody> {
+        propose(fiber, group.group_id, [&](const Catalog& catalog) -> Result<MutationBody> {
             group.open_batch = nullptr;
             const std::size_t free_count = MORTAR_TRY(free_places(group));
             batch.admitted_count = std::min(batch.count, free_count);

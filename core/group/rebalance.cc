@@ -98,9 +98,9 @@ Result<MutationBody> GroupCoordinator::next_change(const LiveGroup& group, const
 }
 
 Result<MutationId> GroupCoordinator::propose(
-    Fiber& fiber, std::function<Result<MutationBody>(const Catalog&)> make) {
+    Fiber& fiber, GroupId group_id, std::function<Result<MutationBody>(const Catalog&)> make) {
     if (observer_ != nullptr) observer_->on_proposal_started();
-    Result<MutationId> committed = metadata_.propose(fiber, std::move(make));
+    Result<MutationId> committed = metadata_.propose_for_group(fiber, group_id, std::move(make));
     if (observer_ != nullptr)
         observer_->on_proposal_ended(!committed.ok() && !committed.is(ErrorCode::NOT_FOUND));
     return committed;
@@ -109,32 +109,47 @@ Result<MutationId> GroupCoordinator::propose(
 void GroupCoordinator::queue_change(const std::shared_ptr<LiveGroup>& group) {
     if (stopping_ || group->is_removed || std::exchange(group->is_change_queued, true)) return;
     to_change_.push_back(group);
-    if (std::exchange(is_changing_, true)) return;
-    fibers_.spawn("group.changes", [this](Fiber& fiber) { run_changes(fiber); });
+    add_change_fibers();
 }
 
-// One fiber for all groups: the metadata log takes one mutation at a time anyway.
+// Any beyond the metadata log's window would only wait there, ahead of SUBs and other requests.
+void GroupCoordinator::add_change_fibers() {
+    const std::size_t wanted =
+        std::min(changing_count_ + to_change_.size(), metadata_.proposal_window());
+    for (; change_fiber_count_ < wanted; ++change_fiber_count_)
+        fibers_.spawn("group.changes", [this](Fiber& fiber) { run_changes(fiber); });
+}
+
 void GroupCoordinator::run_changes(Fiber& fiber) {
-    while (!to_change_.empty()) {
+    while (!stopping_ && !to_change_.empty() &&
+           change_fiber_count_ <= metadata_.proposal_window()) {
+        add_change_fibers();
         const std::shared_ptr<LiveGroup> group = std::move(to_change_.front());
         to_change_.pop_front();
-        group->is_change_queued = false;
+        ++changing_count_;
         const Result<MutationId> committed =
-            propose(fiber, [&](const Catalog& catalog) { return next_change(*group, catalog); });
+            propose(fiber, group->group_id,
+                    [&](const Catalog& catalog) { return next_change(*group, catalog); });
         if (stopping_ || committed.is(ErrorCode::CANCELLED)) return;
-        if (committed.ok() || committed.is(ErrorCode::NOT_FOUND)) {
-            carry_out(group);
-            group->changed.notify_all();
-            continue;
+        const bool has_failed = !committed.ok() && !committed.is(ErrorCode::NOT_FOUND);
+        if (has_failed) {
+            env_.log.warn("group_change_not_committed",
+                          {{"group_id", std::to_string(group->group_id.value)},
+                           {"reason", committed.error().to_string()}});
+            if (!env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, CHANGE_RETRY_DELAY))
+                     .ok())
+                return;
         }
-        env_.log.warn("group_change_not_committed",
-                      {{"group_id", std::to_string(group->group_id.value)},
-                       {"reason", committed.error().to_string()}});
-        if (!env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, CHANGE_RETRY_DELAY)).ok())
-            return;
-        queue_change(group);
+        --changing_count_;
+        group->is_change_queued = false;
+        if (has_failed) {
+            queue_change(group);
+        } else {
+            carry_out(group);  // which queues what has changed meanwhile
+            group->changed.notify_all();
+        }
     }
-    is_changing_ = false;
+    --change_fiber_count_;
 }
 
 void GroupCoordinator::carry_out(const std::shared_ptr<LiveGroup>& group) {

@@ -56,6 +56,11 @@ class DiskMetadataLog final : public MetadataLog {
     Result<MutationId> propose(Fiber& fiber, MetadataProposer::Make make) override {
         return proposer_.propose(fiber, make);
     }
+    Result<MutationId> propose_for_group(Fiber& fiber, GroupId group_id,
+                                         MetadataProposer::Make make) override {
+        return proposer_.propose_for_group(fiber, group_id, make);
+    }
+    std::size_t proposal_window() const override { return proposer_.window(); }
 
     const Catalog& catalog() const override { return state_.catalog(); }
     std::vector<Topic> topics_in_tail() const override { return state_.topics_in_tail(); }

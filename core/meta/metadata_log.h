@@ -1,7 +1,7 @@
 // metadata_log: MMML mutations and MMMS snapshots on disk, and the Catalog that they add up to: a replicated log whose
 // sequences are mutation ids.
 // Shape:    catalog() is what is committed. Behind it stands the tail: appended, not yet known to be committed, kept in memory
-//           too. A leader appends one mutation after the other: propose() validates against the state, writes, tells the
+//           too. On a leader, propose() validates against the state, writes, tells the
 //           observer, and waits for the commit while the log's own fiber syncs. A follower takes the leader's records.
 //           Snapshots hold committed state only. A snapshot and a new log file ("a generation") every snapshot_records, at an
 //           open that finds records behind the last one (they may not be durable yet), for a cut, for save_commit and after a failure;
@@ -66,6 +66,14 @@ class MetadataLog : public ReplicatedLog {
     // For a check that must hold at the moment of the commit: body is made from the state when it is this one's turn.
     virtual Result<MutationId> propose(
         Fiber& fiber, std::function<Result<MutationBody>(const Catalog& catalog)> make) = 0;
+    // For a change of one group's members or assignment that is made from that group's state alone. It does not wait for the
+    // commit of such changes to other groups.
+    virtual Result<MutationId> propose_for_group(
+        Fiber& fiber, GroupId, std::function<Result<MutationBody>(const Catalog& catalog)> make) {
+        return propose(fiber, std::move(make));
+    }
+    // How many of those can be in flight now.
+    virtual std::size_t proposal_window() const { return 1; }
 
     // What is committed.
     virtual const Catalog& catalog() const = 0;

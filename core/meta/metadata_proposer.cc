@@ -1,5 +1,6 @@
 #include "core/meta/metadata_proposer.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/fiber/deadline.h"
@@ -7,6 +8,22 @@
 
 namespace mortar {
 namespace {
+
+constexpr std::size_t PROPOSAL_WINDOW_MAX = 256;
+// The window shrinks when commits take longer, so that slow disks do not make a whole window miss its deadline.
+constexpr Duration PIPELINED_COMMIT_TARGET = METADATA_COMMIT_TIMEOUT / 4;
+constexpr Duration SPACE_CHECK_LIFETIME = milliseconds(100);
+
+template <class... Bodies>
+bool is_about_group(const MutationBody& body, GroupId group_id) {
+    return ((std::holds_alternative<Bodies>(body) && std::get<Bodies>(body).group_id == group_id) ||
+            ...);
+}
+
+bool changes_only_members(const MutationBody& body, GroupId group_id) {
+    return is_about_group<MemberJoined, MembersJoined, MembersLeft, TargetsChanged,
+                          PartitionsReleased>(body, group_id);
+}
 
 // Or ends what is half done: consuming goes on while the disk is full.
 bool makes_room(const MutationBody& body) {
@@ -36,6 +53,8 @@ Result<void> MetadataProposer::begin_term(LeaderEpoch leader_epoch) {
     }
     ++term_;
     leading_in_ = leader_epoch;
+    unguarded_ = state_.end().last;
+    window_ = 1;
     return {};
 }
 
@@ -50,9 +69,62 @@ Result<MutationId> MetadataProposer::propose(Fiber& fiber, const Make& make) {
     const std::uint64_t term = term_;
     MORTAR_TRY(check_term(term));
     const Mutex::Guard turn = MORTAR_TRY(lock_in_time(fiber, turn_));
-    MORTAR_TRY(wait_for_earlier(fiber, term));
+    MORTAR_TRY(wait_for_earlier(fiber, term, 1));
     const MutationId mutation_id = MORTAR_TRY(append(fiber, term, make));
+    unguarded_ = sequence_of(mutation_id);
     return wait_committed(fiber, term, mutation_id);
+}
+
+Result<MutationId> MetadataProposer::propose_for_group(Fiber& fiber, GroupId group_id,
+                                                       const Make& make) {
+    Result<MutationId> committed = pipeline(fiber, group_id, [&](const Catalog& catalog) {
+        Result<MutationBody> body = make(catalog);
+        MORTAR_ASSERT(!body.ok() || changes_only_members(*body, group_id));
+        return body;
+    });
+    if (!group_turns_[group_id].is_locked()) group_turns_.erase(group_id);
+    return committed;
+}
+
+Result<MutationId> MetadataProposer::pipeline(Fiber& fiber, GroupId group_id, const Make& make) {
+    const std::uint64_t term = term_;
+    MORTAR_TRY(check_term(term));
+    const Mutex::Guard group_turn = MORTAR_TRY(lock_in_time(fiber, group_turns_[group_id]));
+    std::optional<Mutex::Guard> turn(MORTAR_TRY(lock_in_time(fiber, turn_)));
+    // A record that follows others in flight is written later, so a full disk could not refuse it without closing the log.
+    const bool may_overlap = in_flight_count() > 0 && window_ > 1 && has_spare_space(fiber);
+    MORTAR_TRY(wait_for_earlier(fiber, term, may_overlap ? window_ : 1));
+    MutationId mutation_id;
+    if (in_flight_count() == 0) {
+        mutation_id = MORTAR_TRY(append(fiber, term, make));
+    } else {
+        mutation_id = publish(next_record(MORTAR_TRY(make_valid(make))));
+        MORTAR_SOMETIMES(true, "metadata: changes of groups are pipelined");
+    }
+    turn.reset();
+    const MonoTime appended_at = env_.clock.now();
+    Result<MutationId> committed = wait_committed(fiber, term, mutation_id);
+    if (term != term_) return committed;
+    if (!committed.ok()) unguarded_ = std::max(unguarded_, sequence_of(mutation_id));
+    adapt_window(committed.ok() ? env_.clock.now() - appended_at : METADATA_COMMIT_TIMEOUT);
+    return committed;
+}
+
+// As in TCP's slow start, it doubles with each round trip, and only while it is used.
+void MetadataProposer::adapt_window(Duration commit_time) {
+    if (commit_time > PIPELINED_COMMIT_TARGET) {
+        window_ = (window_ + 1) / 2;
+    } else if (window_ < std::min(2 * group_turns_.size(), PROPOSAL_WINDOW_MAX)) {
+        ++window_;
+    }
+}
+
+bool MetadataProposer::has_spare_space(Fiber& fiber) {
+    if (env_.clock.now() < has_space_until_) return true;
+    const Result<DiskSpace> space = env_.disk.space(fiber);
+    if (!space.ok() || space->free_bytes < METADATA_SPACE_RESERVE_BYTES) return false;
+    has_space_until_ = deadline_after(env_.clock, SPACE_CHECK_LIFETIME);
+    return true;
 }
 
 Result<void> MetadataProposer::check_term(std::uint64_t term) const {
@@ -82,8 +154,9 @@ Result<void> MetadataProposer::check_space(Fiber& fiber, const MutationBody& bod
                       "the disk is full; delete topics or free some space");
 }
 
-bool MetadataProposer::is_all_committed_and_synced() const {
-    return state_.committed() == state_.end().last && state_.flushed() == state_.end().last;
+// Mutations that are not both committed and synced on this node.
+std::uint64_t MetadataProposer::in_flight_count() const {
+    return sequence_distance(std::min(state_.committed(), state_.flushed()), state_.end().last);
 }
 
 Result<Mutex::Guard> MetadataProposer::lock_in_time(Fiber& fiber, Mutex& mutex) {
@@ -98,11 +171,12 @@ Result<Mutex::Guard> MetadataProposer::lock_in_time(Fiber& fiber, Mutex& mutex) 
     }
 }
 
-Result<void> MetadataProposer::wait_for_earlier(Fiber& fiber, std::uint64_t term) {
+Result<void> MetadataProposer::wait_for_earlier(Fiber& fiber, std::uint64_t term,
+                                                std::size_t window) {
     const MonoTime deadline = deadline_after(env_.clock, METADATA_COMMIT_TIMEOUT);
     while (true) {
         MORTAR_TRY(check_term(term));
-        if (is_all_committed_and_synced()) return {};
+        if (in_flight_count() < window && state_.committed() >= unguarded_) return {};
         Result<void> woken = events_.wait(fiber, deadline);
         if (woken.ok()) continue;
         if (!woken.is(ErrorCode::TIMED_OUT)) return woken;
@@ -116,20 +190,34 @@ Result<void> MetadataProposer::wait_for_earlier(Fiber& fiber, std::uint64_t term
 Result<MutationId> MetadataProposer::append(Fiber& fiber, std::uint64_t term, const Make& make) {
     const Mutex::Guard guard = MORTAR_TRY(lock_in_time(fiber, store_.mutex()));
     MORTAR_TRY(check_term(term));
-    MORTAR_ASSERT(is_all_committed_and_synced());
-    Mutation mutation;
-    mutation.body = MORTAR_TRY(make(state_.catalog()));
-    MORTAR_TRY(state_.catalog().validate(mutation.body));
-    MORTAR_TRY(check_space(fiber, mutation.body));
+    MORTAR_ASSERT(in_flight_count() == 0);
+    MutationBody body = MORTAR_TRY(make_valid(make));
+    MORTAR_TRY(check_space(fiber, body));
     MORTAR_TRY(check_term(term));
-    mutation.mutation_id = mutation_of(state_.end().last.next());
-    mutation.leader_epoch = *leading_in_;
-    mutation.timestamp_unix_ms = env_.clock.wall_unix_ms();
-    MetadataRecord record(std::move(mutation));
+    MetadataRecord record = next_record(std::move(body));
     // Nobody has seen it before it is written: until then it can be taken back, and its number given to another.
     Result<void> written = store_.append(fiber, record);
     if (written.ok()) written = check_term(term);
     if (!written.ok()) return undo_append(fiber, written.error());
+    return publish(std::move(record));
+}
+
+Result<MutationBody> MetadataProposer::make_valid(const Make& make) const {
+    Result<MutationBody> body = make(state_.catalog());
+    if (body.ok()) MORTAR_TRY(state_.catalog().validate(*body));
+    return body;
+}
+
+MetadataRecord MetadataProposer::next_record(MutationBody body) const {
+    Mutation mutation;
+    mutation.body = std::move(body);
+    mutation.mutation_id = mutation_of(state_.end().last.next());
+    mutation.leader_epoch = *leading_in_;
+    mutation.timestamp_unix_ms = env_.clock.wall_unix_ms();
+    return MetadataRecord(std::move(mutation));
+}
+
+MutationId MetadataProposer::publish(MetadataRecord record) {
     state_.push(std::move(record));
     // Before this node syncs it, so that the others work meanwhile.
     events_.appended();

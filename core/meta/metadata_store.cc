@@ -11,8 +11,17 @@ namespace mortar {
 namespace {
 
 // Records are synced one by one, so that no more than one can be torn. With more than this many waiting (a follower
-// catches up) a whole new log file is cheaper.
+// catches up, or many groups change) a whole new log file is cheaper.
 constexpr std::uint64_t SINGLE_SYNCS_MAX = 32;
+// On a slow disk that is so as soon as they need more syncs than the new file.
+constexpr std::uint64_t GENERATION_SYNCS = 5;
+constexpr Duration SINGLE_SYNCS_TIME_MAX = milliseconds(50);
+
+bool is_generation_cheaper(std::uint64_t waiting, Duration sync_time) {
+    return waiting > SINGLE_SYNCS_MAX ||
+           (waiting > GENERATION_SYNCS &&
+            sync_time * static_cast<std::int64_t>(waiting) > SINGLE_SYNCS_TIME_MAX);
+}
 
 }  // namespace
 
@@ -118,7 +127,7 @@ Result<bool> MetadataStore::write_step(Fiber& fiber) {
     MORTAR_ASSERT(mutex_.is_locked() && !status_.failure());
     if (status_.is_quarantined()) return false;
     const std::uint64_t waiting = sequence_distance(state_.flushed(), last());
-    if (waiting > 0 && (!files_.is_open() || waiting > SINGLE_SYNCS_MAX)) {
+    if (waiting > 0 && (!files_.is_open() || is_generation_cheaper(waiting, sync_time_))) {
         if (!files_.is_open()) MORTAR_TRY(files_.begin(fiber));
         MORTAR_SOMETIMES(waiting > SINGLE_SYNCS_MAX, "metadata: many records in one new file");
         MORTAR_TRY(write_generation(fiber, last()));
@@ -128,7 +137,9 @@ Result<bool> MetadataStore::write_step(Fiber& fiber) {
         const Sequence next = state_.flushed().next();
         const std::shared_ptr<const ByteVector> bytes = state_.find(next)->bytes;
         if (files_.last() < next) MORTAR_TRY(files_.append(fiber, *bytes));
+        const MonoTime began_at = env_.clock.now();
         MORTAR_TRY(files_.sync(fiber));
+        sync_time_ = env_.clock.now() - began_at;
         set_flushed(next);
         return true;
     }

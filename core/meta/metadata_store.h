@@ -87,6 +87,7 @@ class MetadataStore {
     Mutex mutex_;
     MetadataFiles files_;      // while they are not open, nothing is on disk
     MetadataSnapshot served_;  // to peers
+    Duration sync_time_;       // of the last single record
 };
 
 }  // namespace mortar

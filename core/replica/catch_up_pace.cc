@@ -46,24 +46,28 @@ CatchUpPace::Verdict CatchUpPace::on_sample(MonoTime now, std::uint64_t appended
 
 CatchUpPace::Change CatchUpPace::judge(MonoTime now, std::uint64_t appended_bytes,
                                        const FollowerStatus& follower) {
-    const auto known = behind_.find(follower.node_id);
-    if (!follower.is_installed || follower.is_in_sync) {
-        const bool held = known != behind_.end() && known->second.holds;
-        if (known != behind_.end()) behind_.erase(known);
-        MORTAR_SOMETIMES(held && follower.is_in_sync, "catch_up_pace: in sync, producers let go");
-        return held ? Change::RELEASED : Change::NONE;
-    }
-    if (known == behind_.end()) {
-        behind_[follower.node_id].confirmed_bytes = follower.confirmed_bytes;
-        return Change::NONE;
-    }
-    Behind& behind = known->second;
+    Behind& behind = behind_[follower.node_id];
     const std::uint64_t confirmed =
         follower.confirmed_bytes - std::exchange(behind.confirmed_bytes, follower.confirmed_bytes);
+    // One that has been sent everything is late because its syncs or its link take long, and fewer records would not change that.
+    const bool is_drained =
+        std::exchange(behind.drained_count, follower.drained_count) != follower.drained_count;
+    const bool is_behind = follower.is_installed && !follower.is_in_sync;
+    if (!is_behind) {
+        behind.was_away = !follower.is_installed;
+        behind.is_given_up = false;
+    }
+    if (!is_behind || is_drained) behind.period.reset();
     if (behind.holds) {
         if (follower.lag_records < behind.lag_records_min) {
             behind.lag_records_min = follower.lag_records;
             behind.lag_min_at = now;
+        }
+        if (!is_behind || (is_drained && now >= behind.lag_min_at + PACE_PERIOD)) {
+            MORTAR_SOMETIMES(follower.is_in_sync, "catch_up_pace: in sync, producers let go");
+            behind.holds = false;
+            behind.was_away = !follower.is_installed;
+            return Change::RELEASED;
         }
         if (now < behind.lag_min_at + CATCH_UP_PATIENCE) return Change::NONE;
         MORTAR_SOMETIMES(true, "catch_up_pace: a follower does not catch up in spite of it");
@@ -71,16 +75,30 @@ CatchUpPace::Change CatchUpPace::judge(MonoTime now, std::uint64_t appended_byte
         behind.is_given_up = true;
         return Change::GIVEN_UP;
     }
-    // A slow disk confirms many seconds' worth at once.
-    behind.appended_bytes += appended_bytes;
-    const bool is_too_slow = confirmed > 0 && confirmed * 100 / CATCH_UP_OVER_APPEND_PERCENT <
-                                                  std::exchange(behind.appended_bytes, 0);
-    if (behind.is_given_up || !is_too_slow) return Change::NONE;
+    if (!is_behind || is_drained || behind.is_given_up) return Change::NONE;
+    if (!needs_help(behind, now, appended_bytes, confirmed)) return Change::NONE;
     MORTAR_SOMETIMES(true, "catch_up_pace: producers are held back");
     behind.holds = true;
     behind.lag_records_min = follower.lag_records;
     behind.lag_min_at = now;
     return Change::HELD;
+}
+
+// A slow disk confirms many seconds' worth at once, so a period begins and ends with a confirmation.
+bool CatchUpPace::needs_help(Behind& behind, MonoTime now, std::uint64_t appended_bytes,
+                             std::uint64_t confirmed_bytes) {
+    if (!behind.period) {
+        if (confirmed_bytes > 0) behind.period = Period{now};
+        return false;
+    }
+    behind.period->appended_bytes += appended_bytes;
+    behind.period->confirmed_bytes += confirmed_bytes;
+    if (confirmed_bytes == 0 || now < behind.period->began_at + PACE_PERIOD) return false;
+    const Period ended = std::exchange(*behind.period, {now});
+    if (ended.appended_bytes == 0) return false;
+    const std::uint64_t percent = ended.confirmed_bytes * 100 / ended.appended_bytes;
+    return percent >= (behind.was_away ? RETURNED_OVER_APPEND_PERCENT : 100) &&
+           percent < CATCH_UP_OVER_APPEND_PERCENT;
 }
 
 bool CatchUpPace::holds_any() const {

@@ -349,6 +349,7 @@ bool Leader::is_held(const Follower& follower) const {
 void Leader::run_sender(Fiber& fiber, std::size_t index) {
     Follower& follower = *followers_[index];
     while (true) {
+        if (follower.queue.empty()) ++follower.drained_count;
         const Result<void> sent = !may_send(follower) ? follower.work.wait(fiber)
                                   : is_held(follower)
                                       ? follower.work.wait(fiber, follower.may_send_at)
@@ -591,6 +592,7 @@ std::vector<FollowerStatus> Leader::followers() const {
         status.needs_repair = follower->needs_repair;
         status.lag_records = follower->lag_records;
         status.confirmed_bytes = follower->confirmed_bytes;
+        status.drained_count = follower->drained_count;
         status.in_sync_since = follower->in_sync_since;
         all.push_back(status);
     }

@@ -55,6 +55,7 @@ struct FollowerStatus {
     std::uint64_t lag_records = 0;
     std::uint64_t confirmed_bytes = 0;  // of records sent to it and confirmed in this term
     MonoTime in_sync_since = NEVER;     // NEVER while it is not
+    std::uint64_t drained_count = 0;    // how often nothing was left to send to it
 };
 
 class Leader {
@@ -129,6 +130,7 @@ class Leader {
         bool needs_repair = false;
         std::uint64_t lag_records = 0;
         std::uint64_t confirmed_bytes = 0;
+        std::uint64_t drained_count = 0;
         bool is_lag_told = false;
         MonoTime in_sync_since = NEVER;
         MonoTime may_send_at{};  // it is behind, and others have the way

@@ -1,4 +1,4 @@
-// Three whole brokers in a simulated world: a follower whose disk cannot keep up, and what producers feel of it; metadata
+// Three whole brokers in a simulated world: a follower with a backlog, and what producers feel of it; metadata
 // that rots.
 #include <gtest/gtest.h>
 
@@ -136,6 +136,13 @@ class BrokerCluster : public testing::ClusterWorld {
         send(fiber, message);
         return read(fiber);
     }
+    // Node 2 misses more than the leader keeps in flight, and returns with a link that carries little more than the producer sends.
+    void bring_back_with_backlog() {
+        kill(2);
+        world.run_for(seconds(25));
+        world.network().break_path(*nodes[0], *nodes[2], {.latency = {}, .bytes_per_ms = 1'100});
+        restart(2);
+    }
     std::uint64_t answered_in(Duration time) {
         const std::uint64_t before = answered;
         world.run_for(time);
@@ -162,7 +169,7 @@ TEST_F(BrokerCluster, names_the_admin_servers_that_listen_to_others) {
     }
 }
 
-TEST_F(BrokerCluster, holds_producers_to_70_percent_until_a_slow_follower_is_in_sync) {
+TEST_F(BrokerCluster, holds_producers_to_70_percent_until_a_returned_follower_is_in_sync) {
     ASSERT_TRUE(run_until([&] { return all_in_sync(); }, seconds(20)));
     start_producer();
     world.run_for(seconds(5));
@@ -171,23 +178,16 @@ TEST_F(BrokerCluster, holds_producers_to_70_percent_until_a_slow_follower_is_in_
     EXPECT_EQ(count_lines("producers_held"), 0u);
     EXPECT_EQ(leader().producers_held_to, 0u);
 
-    // Its disk takes half of what comes; then it takes twice as much as comes.
-    sim::DiskSpeed slow;
-    slow.sync_bytes_per_ms = 500;
-    nodes[2]->disk().set_speed(slow);
+    bring_back_with_backlog();
     ASSERT_TRUE(run_until([&] { return leader().producers_held_to > 0; }, seconds(60)));
     EXPECT_FALSE(slow_one(leader()).is_in_sync);
     EXPECT_NEAR(static_cast<double>(leader().producers_held_to), 0.7 * 1e6, 0.03e6);
-    // Not for long: the next sync of the slow disk takes all that has gathered, at the speed with which it begins.
-    const std::uint64_t held_count = answered_in(seconds(3)) * 5 / 3;
+    const std::uint64_t held_count = answered_in(seconds(5));
     EXPECT_GE(held_count, free_count * 66 / 100);
     EXPECT_LE(held_count, free_count * 76 / 100);
 
-    slow.sync_bytes_per_ms = 2'000;
-    nodes[2]->disk().set_speed(slow);
     ASSERT_TRUE(run_until([&] { return leader().producers_held_to == 0; }, seconds(60)));
     EXPECT_TRUE(slow_one(leader()).is_in_sync);
-    nodes[2]->disk().set_speed({});
     world.run_for(seconds(2));
     EXPECT_NEAR(static_cast<double>(answered_in(seconds(5))), static_cast<double>(free_count), 20);
     EXPECT_EQ(count_lines("producers_held"), 1u);
@@ -199,10 +199,9 @@ TEST_F(BrokerCluster, holds_nobody_for_ever_when_a_follower_cannot_catch_up) {
     ASSERT_TRUE(run_until([&] { return all_in_sync(); }, seconds(20)));
     start_producer();
     world.run_for(seconds(5));
-    sim::DiskSpeed slow;
-    slow.sync_bytes_per_ms = 400;
-    nodes[2]->disk().set_speed(slow);
+    bring_back_with_backlog();
     ASSERT_TRUE(run_until([&] { return leader().producers_held_to > 0; }, seconds(60)));
+    world.network().break_path(*nodes[0], *nodes[2], {.latency = {}, .bytes_per_ms = 400});
     ASSERT_TRUE(run_until([&] { return leader().producers_held_to == 0; }, seconds(20)));
     EXPECT_FALSE(slow_one(leader()).is_in_sync);
     EXPECT_EQ(count_lines("does not catch up in spite of it"), 1u);

@@ -31,7 +31,7 @@ struct CatchUpPaceTest : ::testing::Test {
             second(appended_bytes, confirmed_bytes);
     }
     void hold() {
-        seconds_of(3, 1000, 1100);
+        seconds_of(5, 1000, 1100);
         ASSERT_EQ(last.bytes_per_second, 700u);
     }
 
@@ -49,8 +49,8 @@ TEST_F(CatchUpPaceTest, holds_nobody_while_the_follower_gains_enough) {
 }
 
 TEST_F(CatchUpPaceTest, holds_producers_to_70_percent_until_it_is_in_sync) {
-    EXPECT_EQ(second(1000, 1100).change, Change::NONE);  // a whole second must have been seen
-    EXPECT_EQ(second(1000, 1100).change, Change::NONE);
+    seconds_of(4, 1000, 1100);  // a whole period must have been seen
+    EXPECT_EQ(last.bytes_per_second, 0u);
     const auto verdict = second(1000, 1100);
     EXPECT_EQ(verdict.change, Change::HELD);
     EXPECT_EQ(verdict.node_id, NodeId(1));
@@ -69,10 +69,10 @@ TEST_F(CatchUpPaceTest, holds_producers_to_70_percent_until_it_is_in_sync) {
 TEST_F(CatchUpPaceTest, takes_the_rate_from_the_best_second_before) {
     other.is_installed = behind.is_installed = false;
     seconds_of(20, 9000, 0);
-    seconds_of(4, 3000, 0);
+    seconds_of(2, 3000, 0);
     seconds_of(2, 100, 0);
     behind.is_installed = true;
-    seconds_of(2, 500, 300);
+    seconds_of(4, 500, 450);
     EXPECT_EQ(last.change, Change::HELD);
     EXPECT_EQ(last.bytes_per_second, 6300u);
 }
@@ -82,7 +82,7 @@ TEST_F(CatchUpPaceTest, forgets_what_producers_did_long_ago) {
     seconds_of(20, 9000, 0);
     seconds_of(12, 3000, 0);
     behind.is_installed = true;
-    seconds_of(2, 3000, 300);
+    seconds_of(4, 3000, 2700);
     EXPECT_EQ(last.bytes_per_second, 2100u);
 }
 
@@ -93,7 +93,7 @@ TEST_F(CatchUpPaceTest, never_holds_to_less_again_because_it_held_before) {
         second(700, 700);
         EXPECT_EQ(last.change, Change::RELEASED);
         behind.is_in_sync = false;
-        seconds_of(2, 1000, 1100);
+        seconds_of(4, 1000, 1100);
         EXPECT_EQ(last.bytes_per_second, 700u);
     }
 }
@@ -104,6 +104,29 @@ TEST_F(CatchUpPaceTest, holds_nobody_for_a_follower_that_is_away_or_stalled) {
     behind.is_installed = false;
     seconds_of(30, 1000, 100);
     EXPECT_EQ(last.bytes_per_second, 0u);
+}
+
+TEST_F(CatchUpPaceTest, holds_nobody_for_a_follower_that_is_slower_than_the_producers) {
+    const auto is_ever_held = [this](std::uint64_t confirmed_bytes) {
+        for (int i = 0; i < 30; ++i) {
+            if (second(1000, confirmed_bytes).bytes_per_second > 0) return true;
+        }
+        return false;
+    };
+    EXPECT_FALSE(is_ever_held(790));
+    behind.is_in_sync = true;
+    second(1000, 1000);
+    behind.is_in_sync = false;
+    EXPECT_FALSE(is_ever_held(990));
+}
+
+TEST_F(CatchUpPaceTest, holds_nobody_for_a_late_follower_that_has_been_sent_everything) {
+    hold();
+    seconds_of(2, 700, 700);
+    for (int i = 0; i < 30; ++i) {
+        ++behind.drained_count;
+        EXPECT_EQ(second(1000, 1000).bytes_per_second, 0u);
+    }
 }
 
 TEST_F(CatchUpPaceTest, lets_go_when_the_follower_goes) {
@@ -129,7 +152,7 @@ TEST_F(CatchUpPaceTest, gives_up_on_one_that_falls_no_less_behind) {
     behind.is_in_sync = true;
     second(1000, 1000);
     behind.is_in_sync = false;
-    seconds_of(2, 1000, 1100);
+    seconds_of(4, 1000, 1100);
     EXPECT_EQ(last.change, Change::HELD);
 }
 
@@ -137,9 +160,10 @@ TEST_F(CatchUpPaceTest, holds_on_while_the_other_follower_needs_it) {
     hold();
     other.is_in_sync = false;
     other.lag_records = 500;
-    second(700, 1100);
-    other.confirmed_bytes += 10;
-    EXPECT_EQ(second(700, 1100).change, Change::NONE);
+    for (int i = 0; i < 4; ++i) {
+        other.confirmed_bytes += 750;
+        EXPECT_EQ(second(700, 1100).change, Change::NONE);
+    }
     behind.is_in_sync = true;
     EXPECT_EQ(second(700, 1100).change, Change::NONE);
     EXPECT_EQ(last.bytes_per_second, 700u);

@@ -5,6 +5,7 @@
 #include "core/base/alarm.h"
 #include "core/base/assert.h"
 #include "core/fiber/deadline.h"
+#include "core/replica/read_ahead.h"
 
 namespace mortar {
 namespace {
@@ -93,6 +94,11 @@ Result<void> CatchUp::try_reconcile(Fiber& fiber, PartitionKey key, const CopySo
             MORTAR_SOMETIMES(true, "catch_up: a log was cut");
             MORTAR_TRY(cut(fiber, key, common.last, source));
         }
+    }
+    Quota::Claim turn(fetching_, 1);
+    if (!turn.is_granted()) {
+        MORTAR_TRY(turn.wait(fiber));
+        MORTAR_TRY(still(source.leader_epoch));
     }
     MORTAR_TRY(fetch_rest(fiber, key, source));
     return wait_until_flushed(fiber, key);
@@ -205,10 +211,15 @@ Result<void> CatchUp::fetch_rest(Fiber& fiber, PartitionKey key, const CopySourc
                       log_name(key) + ": the copy does not end as it was said to");
 }
 
-Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, PartitionKey key, const CopySource& source,
-                                      Sequence from, Sequence through) {
-    MORTAR_ASSERT(requests_ != nullptr && Sequence(0) < from && from <= through);
-    if (env_.clock.now() >= source.give_up_at)
+// A repair or a fill takes no turn.
+std::size_t CatchUp::fetching_count() const {
+    return std::max<std::size_t>(fetching_->used(), 1);
+}
+
+Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, ReadAhead& reader, Sequence from,
+                                      Sequence through) {
+    const PartitionKey key = reader.log();
+    if (env_.clock.now() >= reader.source().give_up_at)
         return make_error(ErrorCode::TIMED_OUT, log_name(key) + " takes long to fetch");
     const auto check_space = [&](std::size_t bytes) -> Result<void> {
         if (space_ == nullptr || space_->may_fetch(key, bytes)) return {};
@@ -218,8 +229,7 @@ Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, PartitionKey key, const Copy
                           "purge topics while both other nodes run");
     };
     MORTAR_TRY(check_space(0));
-    FetchedRecords fetched =
-        MORTAR_TRY(requests_->fetch(fiber, source.node, source.leader_epoch, key, from, through));
+    FetchedRecords fetched = MORTAR_TRY(reader.fetch(fiber, from, through, fetching_count()));
     // The fetches of other logs may have taken the space meanwhile.
     MORTAR_TRY(check_space(fetched.bytes.size()));
     if (space_ != nullptr) space_->on_accepted(fetched.bytes.size());
@@ -228,6 +238,7 @@ Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, PartitionKey key, const Copy
 
 Result<void> CatchUp::fetch_through(Fiber& fiber, PartitionKey key, const CopySource& source) {
     std::uint64_t unflushed_bytes = 0;  // at most
+    ReadAhead reader(requests_, key, source);
     while (true) {
         ReplicatedLog* log = MORTAR_TRY(find(key));
         const LogEnd end = log->end();
@@ -238,7 +249,7 @@ Result<void> CatchUp::fetch_through(Fiber& fiber, PartitionKey key, const CopySo
             return log->cut(fiber, Sequence(0));
         }
         const FetchedRecords fetched =
-            MORTAR_TRY(fetch(fiber, key, source, end.last.next(), source.end.last));
+            MORTAR_TRY(fetch(fiber, reader, end.last.next(), source.end.last));
         if (fetched.is_below_snapshot) {
             const MetadataSnapshot snapshot =
                 MORTAR_TRY(requests_->snapshot(fiber, source.node, source.leader_epoch));
@@ -262,7 +273,7 @@ Result<void> CatchUp::fetch_through(Fiber& fiber, PartitionKey key, const CopySo
         log = MORTAR_TRY(find(key));
         unflushed_bytes += fetched.bytes.size();
         if (sequence_distance(log->flushed(), log->end().last) > CATCH_UP_UNFLUSHED_RECORDS_MAX ||
-            unflushed_bytes >= CATCH_UP_UNFLUSHED_BYTES_MAX) {
+            unflushed_bytes >= CATCH_UP_UNFLUSHED_BYTES_MAX / fetching_count()) {
             MORTAR_TRY(wait_until_flushed(fiber, key));
             unflushed_bytes = 0;
         }

@@ -17,11 +17,13 @@
 // Source:   design 4 (election, catch-up).
 #pragma once
 
+#include <memory>
 #include <utility>
 #include <vector>
 
 #include "core/env/env.h"
 #include "core/fiber/event.h"
+#include "core/fiber/quota.h"
 #include "core/replica/peer_requests.h"
 #include "core/replica/promise.h"
 #include "core/replica/replicated_log.h"
@@ -29,10 +31,14 @@
 
 namespace mortar {
 
+class ReadAhead;
+
 // Logs that are reconciled at one time.
-inline constexpr std::size_t CATCH_UP_FIBERS = 16;
+inline constexpr std::size_t CATCH_UP_FIBERS = 64;
+// Of them, those that fetch. Each holds a response, first in the peer's send queue and then here until it is synced.
+inline constexpr std::size_t FETCHING_LOGS_MAX = 32;
 inline constexpr std::uint64_t CATCH_UP_UNFLUSHED_RECORDS_MAX = 1u << 20;
-inline constexpr std::uint64_t CATCH_UP_UNFLUSHED_BYTES_MAX = 32u << 20;
+inline constexpr std::uint64_t CATCH_UP_UNFLUSHED_BYTES_MAX = 32u << 20;  // shared by those logs
 
 // Of this log, or nothing: the last record with leader_epoch <= at_most. By halving: log2(records) reads.
 // NOT_FOUND: there is no such log, or it went meanwhile. LOG_CLOSED: it was cut meanwhile.
@@ -113,14 +119,15 @@ class CatchUp {
                              const CopySource& source);
     Result<Sequence> last_common_of_damaged(Fiber& fiber, PartitionKey key, const DamagedPart& part,
                                             const CopySource& source);
-    // With key and source bound, each is a FetchRecords. The second is only for a log that is known to match the source's.
-    Result<ByteVector> fetch_for_repair(PartitionKey key, const CopySource& source, Fiber& fiber,
-                                        Sequence from, Sequence through);
-    Result<ByteVector> fetch_or_read(PartitionKey key, const CopySource& source, Fiber& fiber,
-                                     Sequence from, Sequence through);
+    // With reader bound, each is a FetchRecords. The second is only for a log that is known to match the source's.
+    Result<ByteVector> fetch_for_repair(ReadAhead* reader, Fiber& fiber, Sequence from,
+                                        Sequence through);
+    Result<ByteVector> fetch_or_read(ReadAhead* reader, Fiber& fiber, Sequence from,
+                                     Sequence through);
     Result<LogEnd> common_by_snapshot(Fiber& fiber, const CopySource& source);
-    Result<FetchedRecords> fetch(Fiber& fiber, PartitionKey key, const CopySource& source,
-                                 Sequence from, Sequence through);
+    Result<FetchedRecords> fetch(Fiber& fiber, ReadAhead& reader, Sequence from, Sequence through);
+    Result<MetadataSnapshot> fetch_start(Fiber& fiber, PartitionKey key, const CopySource& source);
+    std::size_t fetching_count() const;
     Result<void> fetch_through(Fiber& fiber, PartitionKey key, const CopySource& source);
     Result<void> fetch_rest(Fiber& fiber, PartitionKey key, const CopySource& source);
     Result<void> wait_until_flushed(Fiber& fiber, PartitionKey key);
@@ -133,6 +140,7 @@ class CatchUp {
     SpaceBudget* space_;  // null: no limit
     std::uint64_t bytes_per_second_;
     MonoTime may_fetch_at_{};
+    std::shared_ptr<Quota> fetching_ = std::make_shared<Quota>(FETCHING_LOGS_MAX);
     Event flushed_;
 };
 

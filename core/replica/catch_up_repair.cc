@@ -3,6 +3,7 @@
 #include <functional>
 
 #include "core/replica/catch_up.h"
+#include "core/replica/read_ahead.h"
 
 namespace mortar {
 namespace {
@@ -32,8 +33,9 @@ Result<void> CatchUp::try_repair(Fiber& fiber, PartitionKey key, const CopySourc
             continue;
         }
         MORTAR_SOMETIMES(common < log->end().last, "catch_up: copies part behind damage");
+        ReadAhead reader(requests_, key, source);
         MORTAR_TRY(log->repair(fiber, std::min(common, part->last),
-                               std::bind_front(&CatchUp::fetch_for_repair, this, key, source)));
+                               std::bind_front(&CatchUp::fetch_for_repair, this, &reader)));
         log = MORTAR_TRY(find(key));
         if (log->faulty_from() && *log->faulty_from() <= faulty_from)
             return make_error(ErrorCode::DAMAGED, log_name(key) + " is damaged again");
@@ -54,24 +56,25 @@ Result<void> CatchUp::try_repair_in_place(Fiber& fiber, PartitionKey key,
                               log_name(key) + ": the peer does not have all of the damaged part");
         }
         repaired_from = part->first;
+        ReadAhead reader(requests_, key, source);
         MORTAR_TRY(log->repair(fiber, part->last,
-                               std::bind_front(&CatchUp::fetch_or_read, this, key, source)));
+                               std::bind_front(&CatchUp::fetch_or_read, this, &reader)));
     }
 }
 
-Result<ByteVector> CatchUp::fetch_for_repair(PartitionKey key, const CopySource& source,
-                                             Fiber& fiber, Sequence from, Sequence through) {
-    FetchedRecords fetched = MORTAR_TRY(fetch(fiber, key, source, from, through));
+Result<ByteVector> CatchUp::fetch_for_repair(ReadAhead* reader, Fiber& fiber, Sequence from,
+                                             Sequence through) {
+    FetchedRecords fetched = MORTAR_TRY(fetch(fiber, *reader, from, through));
     MORTAR_TRY(keep_to_rate(fiber, fetched.bytes.size()));
     return std::move(fetched.bytes);
 }
 
 // Corruption goes unnoticed until it is read, so the source may have some elsewhere in the same segment.
-Result<ByteVector> CatchUp::fetch_or_read(PartitionKey key, const CopySource& source, Fiber& fiber,
-                                          Sequence from, Sequence through) {
-    Result<ByteVector> fetched = fetch_for_repair(key, source, fiber, from, through);
+Result<ByteVector> CatchUp::fetch_or_read(ReadAhead* reader, Fiber& fiber, Sequence from,
+                                          Sequence through) {
+    Result<ByteVector> fetched = fetch_for_repair(reader, fiber, from, through);
     if (!fetched.is(ErrorCode::DAMAGED)) return fetched;
-    ReplicatedLog* log = MORTAR_TRY(find(key));
+    ReplicatedLog* log = MORTAR_TRY(find(reader->log()));
     if (through > log->end().last) return fetched;
     const Result<RecordBytes> own = log->read_bytes(fiber, from, through, OWN_READ_BYTES);
     if (own.is(ErrorCode::CANCELLED)) return own.error();

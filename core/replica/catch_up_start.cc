@@ -48,11 +48,18 @@ Result<void> CatchUp::across_trims(Fiber& fiber, PartitionKey key, const CopySou
     }
 }
 
+Result<MetadataSnapshot> CatchUp::fetch_start(Fiber& fiber, PartitionKey key,
+                                              const CopySource& source) {
+    Quota::Claim turn(fetching_, 1);
+    MORTAR_TRY(turn.wait(fiber));
+    MORTAR_TRY(still(source.leader_epoch));
+    return requests_->snapshot(fiber, source.node, source.leader_epoch, key);
+}
+
 // The start's record is committed. So whatever an intact log without it holds is either trimmed too, or was never committed.
 Result<void> CatchUp::adopt_start(Fiber& fiber, PartitionKey key, const CopySource& source) {
     const Error changed = make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
-    const Result<MetadataSnapshot> file =
-        requests_->snapshot(fiber, source.node, source.leader_epoch, key);
+    const Result<MetadataSnapshot> file = fetch_start(fiber, key, source);
     if (file.is(ErrorCode::NOT_FOUND)) return changed;
     if (!file.ok()) return file.error();
     const LogStart start = MORTAR_TRY(decode_log_start(*file->bytes, "a peer's start file"));

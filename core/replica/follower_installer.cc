@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "core/fiber/concurrently.h"
 #include "core/fiber/deadline.h"
 #include "core/replica/fiber_names.h"
 
@@ -205,18 +206,21 @@ Result<void> FollowerInstaller::reconcile_logs(Fiber& fiber, NodeId leader,
 // prefixes: logs that hold a prefix of the leader's.
 Result<void> FollowerInstaller::learn_commits(Fiber& fiber, NodeId leader, LeaderEpoch leader_epoch,
                                               const std::vector<PartitionKey>& prefixes) {
-    for (const PartitionKey key : prefixes) {
+    const auto learn = [&](Fiber& own, std::size_t i) -> Result<void> {
+        const PartitionKey key = prefixes[i];
         ReplicatedLog* log = logs_.find(key);
-        if (log == nullptr || log->commit_seq() >= log->end().last) continue;
-        const Result<Sequence> committed = requests_->commit_seq(fiber, leader, leader_epoch, key);
-        if (committed.is(ErrorCode::NOT_FOUND)) continue;
+        if (log == nullptr || log->commit_seq() >= log->end().last) return {};
+        const Result<Sequence> committed = requests_->commit_seq(own, leader, leader_epoch, key);
+        if (committed.is(ErrorCode::NOT_FOUND)) return {};
         if (!committed.ok()) return committed.error();
         MORTAR_TRY(catch_up_.still(leader_epoch));
         log = logs_.find(key);
         if (log != nullptr && !log->is_closed() && !log->faulty_from())
             log->advance_commit(*committed);
-    }
-    return {};
+        return {};
+    };
+    return run_concurrently(fiber, env_.scheduler, RECONCILING_FIBER, prefixes.size(),
+                            CATCH_UP_FIBERS, learn);
 }
 
 // A log that cannot be reconciled is excluded, so that the others can still be confirmed.

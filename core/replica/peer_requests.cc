@@ -32,8 +32,9 @@ Error trimmed_there() {
 
 }  // namespace
 
-Result<FetchedRecords> PeerRequests::fetch(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
-                                           PartitionKey log, Sequence from, Sequence through) {
+Result<PeerRequests::Id> PeerRequests::send_fetch(NodeId node, LeaderEpoch leader_epoch,
+                                                  PartitionKey log, Sequence from,
+                                                  Sequence through) {
     peer::Fetch request;
     request.request_id = ++last_request_id_;
     request.leader_epoch = leader_epoch;
@@ -41,8 +42,19 @@ Result<FetchedRecords> PeerRequests::fetch(Fiber& fiber, NodeId node, LeaderEpoc
     request.from = from;
     request.through = through;
     request.bytes_max = fetch_bytes_;
-    const ByteVector payload =
-        MORTAR_TRY(ask(fiber, node, peer::Op::FETCHED, request.request_id, peer::encode(request)));
+    MORTAR_TRY(send(node, peer::Op::FETCHED, request.request_id, peer::encode(request)));
+    return request.request_id;
+}
+
+ByteSpan PeerRequests::peek_fetched(Id request_id) const {
+    const ByteVector& payload = waiting_.at(request_id)->payload;
+    if (payload.empty()) return {};
+    const Result<peer::Fetched> reply = peer::decode<peer::Fetched>(payload);
+    return reply.ok() ? reply->records : ByteSpan();
+}
+
+Result<FetchedRecords> PeerRequests::take_fetched(Fiber& fiber, Id request_id, PartitionKey log) {
+    const ByteVector payload = MORTAR_TRY(take(fiber, request_id));
     const peer::Fetched reply = MORTAR_TRY(peer::decode<peer::Fetched>(payload));
     FetchedRecords fetched;
     if (reply.outcome == peer::FetchOutcome::BELOW_SNAPSHOT && log != METADATA_LOG)
@@ -118,6 +130,11 @@ Result<MetadataSnapshot> PeerRequests::snapshot(Fiber& fiber, NodeId node, Leade
 
 Result<ByteVector> PeerRequests::ask(Fiber& fiber, NodeId node, peer::Op expected,
                                      std::uint32_t request_id, ByteVector frame) {
+    MORTAR_TRY(send(node, expected, request_id, std::move(frame)));
+    return take(fiber, request_id);
+}
+
+Result<void> PeerRequests::send(NodeId node, peer::Op expected, Id request_id, ByteVector frame) {
     peer::PeerChannel* channel = peers_.channel(node, peer::Lane::BULK);
     if (channel == nullptr) return make_error(ErrorCode::CONNECTION_CLOSED, "the peer is away");
     const auto waiting = std::make_shared<Waiting>();
@@ -125,6 +142,12 @@ Result<ByteVector> PeerRequests::ask(Fiber& fiber, NodeId node, peer::Op expecte
     waiting->expected = expected;
     waiting_.emplace(request_id, waiting);
     channel->send(std::move(frame));
+    return {};
+}
+
+Result<ByteVector> PeerRequests::take(Fiber& fiber, Id request_id) {
+    const std::shared_ptr<Waiting> waiting = waiting_.at(request_id);
+    waiting->is_awaited = true;
     const Result<void> waited = await_response(fiber, *waiting);
     waiting_.erase(request_id);
     if (!waited.ok()) return waited.error();
@@ -159,10 +182,22 @@ Result<void> PeerRequests::on_reply(NodeId node, peer::Op op, ByteSpan payload) 
     Waiting& waiting = *found->second;
     if (waiting.node != node || waiting.expected != op)
         return make_error(ErrorCode::MALFORMED_PAYLOAD, "an answer to another question");
+    // Any response may turn out to hold a record of 16 MiB.
+    if (!waiting.is_awaited && untaken_bytes() > 2 * READ_AHEAD_FETCHES * fetch_bytes()) {
+        fail(waiting, make_error(ErrorCode::BACKPRESSURE, "too much was fetched ahead"));
+        return {};
+    }
     waiting.payload.assign(payload.begin(), payload.end());
     waiting.is_answered = true;
     waiting.answered.notify_all();
     return {};
+}
+
+std::size_t PeerRequests::untaken_bytes() const {
+    std::size_t bytes = 0;
+    for (const auto& [request_id, waiting] : waiting_)
+        bytes += waiting->payload.size();
+    return bytes;
 }
 
 void PeerRequests::on_refused(NodeId node) {

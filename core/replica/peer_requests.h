@@ -1,5 +1,5 @@
 // peer_requests: reads from another node's logs: asks over the BULK channel that this node dialed, waits for the answer.
-// Shape:    one question at a time a fiber; answers find their question by request_id.
+// Shape:    answers find their question by request_id. Only FETCHes can be sent ahead.
 // Owns:     what it is answered, until the caller lets go.
 // Errors:   TIMED_OUT (no progress for PEER_REQUEST_TIMEOUT, or the snapshot kept changing), CONNECTION_CLOSED (no channel,
 //           or it was lost), MALFORMED_PAYLOAD, STALE_LEADER_EPOCH (the peer, or this node meanwhile, has promised a higher
@@ -21,6 +21,8 @@
 namespace mortar {
 
 inline constexpr Duration PEER_REQUEST_TIMEOUT = seconds(5);
+// The window of ReadAhead, in responses of full size.
+inline constexpr std::size_t READ_AHEAD_FETCHES = 16;
 
 struct FetchedRecords {
     ByteVector bytes;
@@ -32,8 +34,17 @@ class PeerRequests {
     PeerRequests(Env& env, peer::PeerRoster& peers, std::uint32_t fetch_bytes)
         : env_(env), peers_(peers), fetch_bytes_(fetch_bytes) {}
 
-    Result<FetchedRecords> fetch(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
-                                 PartitionKey log, Sequence from, Sequence through);
+    using Id = std::uint32_t;
+    std::size_t fetch_bytes() const { return fetch_bytes_; }
+    // The caller ends each request with take_fetched or abandon.
+    Result<Id> send_fetch(NodeId node, LeaderEpoch leader_epoch, PartitionKey log, Sequence from,
+                          Sequence through);
+    // BACKPRESSURE: the response came early, while twice the window was waiting to be taken, and was dropped.
+    Result<FetchedRecords> take_fetched(Fiber& fiber, Id request_id, PartitionKey log);
+    // Its records, if they have arrived.
+    ByteSpan peek_fetched(Id request_id) const;
+    void abandon(Id request_id) { waiting_.erase(request_id); }
+
     Result<LogEnd> epoch_end(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch, PartitionKey log,
                              LeaderEpoch at_most);
     // What the peer knows to be committed; 0 from one of an older protocol.
@@ -58,12 +69,16 @@ class PeerRequests {
         NodeId node;
         peer::Op expected{};
         std::optional<Error> failure;
+        bool is_awaited = false;
         bool is_answered = false;
         ByteVector payload;
         Event answered;
     };
     Result<ByteVector> ask(Fiber& fiber, NodeId node, peer::Op expected, std::uint32_t request_id,
                            ByteVector frame);
+    Result<void> send(NodeId node, peer::Op expected, Id request_id, ByteVector frame);
+    Result<ByteVector> take(Fiber& fiber, Id request_id);
+    std::size_t untaken_bytes() const;
     Result<void> await_response(Fiber& fiber, Waiting& waiting);
     Result<peer::EpochEndReply> ask_epoch_end(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
                                               PartitionKey log, LeaderEpoch at_most);

@@ -320,6 +320,18 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 6) pins.try_emplace("long_ids", 0);
 }
 
+// Null unless the pins select a version in which the parameter had fewer values.
+const Draw* earlier_draw(const std::map<std::string, std::uint64_t>& pins, const char* name) {
+    static const std::map<std::string, Draw> OF_VERSION_7 = {
+        {"drill", one_of({1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7, 7, 8, 9, 10, 11, 12, 13, 14})},
+        {"acceptance", one_of({0, 0, 0, 0, 0, 0, 17, 16, 15, 14, 14, 13,
+                               1, 2, 3, 4, 5, 6, 7,  8,  9,  10, 11, 12})}};
+    const auto version = pins.find(SCENARIO_VERSION_PARAMETER);
+    if (version == pins.end() || version->second > 7) return nullptr;
+    const auto found = OF_VERSION_7.find(name);
+    return found == OF_VERSION_7.end() ? nullptr : &found->second;
+}
+
 }  // namespace
 
 Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& pins) {
@@ -333,7 +345,9 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
     }
     for (const Row& row : rows()) {
         const auto pin = fixed.find(row.name);
-        const Draw& draw = is_wide && !row.wide.values.empty() ? row.wide : row.draw;
+        const Draw& current = is_wide && !row.wide.values.empty() ? row.wide : row.draw;
+        const Draw* earlier = earlier_draw(pins, row.name);
+        const Draw& draw = earlier != nullptr ? *earlier : current;
         Rng rng(stream_seed(seed, "params", row.name));
         values_[row.name] = pin == fixed.end() ? draw(rng) : pin->second;
     }

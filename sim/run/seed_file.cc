@@ -21,6 +21,9 @@ namespace mortar::sim {
 
 namespace {
 
+// Files of this version or a later one draw what they drew when they were saved.
+constexpr std::uint64_t EXACT_VERSION_MIN = 7;
+
 constexpr std::size_t SEED_FILE_BYTES_MAX = 1 << 20;
 constexpr std::string_view FAULT_LINE = "fault AT_US FAMILY NODE DURATION_US DRAW";
 
@@ -81,7 +84,7 @@ bool names_earlier_version(const TextLine& line) {
     std::istringstream words(normalized(std::string(line.text)));
     std::string key;
     std::uint64_t version = 0;
-    return words >> key >> version && key == "version" && version < SCENARIO_VERSION;
+    return words >> key >> version && key == "version" && version < EXACT_VERSION_MIN;
 }
 
 // One line that is neither empty nor a comment.

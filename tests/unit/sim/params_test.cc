@@ -69,9 +69,17 @@ TEST(Params, of_older_scenario_versions_default_to_one_node) {
     EXPECT_EQ(Params(8, {{"scenario_version", 3}})["nodes"], 3u);
 }
 
+TEST(Params, of_scenario_version_7_draw_no_later_drill_or_test) {
+    for (std::uint64_t seed = 1; seed <= 200; ++seed) {
+        const Params params(seed, {{"scenario_version", 7}});
+        EXPECT_LE(params["drill"], 14u);
+        EXPECT_LE(params["acceptance"], 17u);
+    }
+}
+
 TEST(Params, of_older_scenario_versions_differ_only_in_nodes_format_and_kafka) {
-    for (std::uint64_t version = 1; version <= SCENARIO_VERSION; ++version) {
-        Values expected = Params(8, {}).all();
+    for (std::uint64_t version = 1; version < 7; ++version) {
+        Values expected = Params(8, {{"scenario_version", 7}}).all();
         expected["scenario_version"] = version;
         if (version <= 2) expected["nodes"] = 1;
         if (version <= 3) expected["format"] = FORMAT_STAYS_1;

@@ -11,6 +11,7 @@ from builder import Builder, Runner
 from catchers import Trial
 from mutant_file import ROOT, Broken, Mutant
 
+EXACT_VERSION_MIN = 7  # as in sim/run/seed_file.cc
 CLAIMS = ("reaches", "mutant", "unproven")
 SEEDS_AT_A_TIME = 20
 CANDIDATES_MAX = 3  # from each source of earlier runs, which may be of other code
@@ -124,7 +125,7 @@ class Search:
     def drift(self, path: pathlib.Path, with_mutants: bool) -> str:
         """Why the file no longer shows what it claims, or "". Raises Broken if its run fails."""
         file = SeedFile.read(path)
-        if file.version != self.version:
+        if file.version < EXACT_VERSION_MIN:
             return f"scenario version {file.version}"
         code, text = self.runner.run(self.sim, "replay", "--expect-rare", "--verbose", path)
         if code not in (0, 3):

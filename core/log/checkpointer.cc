@@ -16,14 +16,14 @@ bool CheckpointPolicy::is_due(const StoredRecords& uncovered) const {
 
 Checkpointer::Checkpointer(Env& env, const LogStatus& status, const SegmentList& segments,
                            const LogAppender& appender, const JournalLink& link,
-                           BargingMutex& files, const CheckpointPolicy& policy,
+                           LogMutexes& mutexes, const CheckpointPolicy& policy,
                            const Recovered& recovered)
     : log_(env.log),
       status_(status),
       segments_(segments),
       appender_(appender),
       link_(link),
-      files_(files),
+      mutexes_(mutexes),
       policy_(policy),
       covered_(std::max(recovered.covered, segments.trimmed().last)),
       file_name_(covered_ > Sequence(0) ? FileName::MAYBE_UNSYNCED : FileName::SYNCED),
@@ -131,11 +131,13 @@ void Checkpointer::run(Fiber& fiber) {
 }
 
 Result<void> Checkpointer::write_if_due(Fiber& fiber) {
-    const BargingMutex::Guard guard = MORTAR_TRY(files_.lock(fiber));
+    const FileMutex::Guard guard = MORTAR_TRY(mutexes_.checkpoint.lock(fiber));
     // The previous holder may have written one.
     if (!is_due() || status_.is_closing()) return {};
     const std::uint64_t attempted_bytes = uncovered_.size_bytes;
     const Result<void> written = write(fiber);
+    // After a trim it may have covered further full segments, and no other checkpoint is due for those.
+    if (written.ok() && !has_uncovered_records()) finish_full_segments(fiber);
     if (written.ok()) return {};
     // The next attempt comes when as much again is stored.
     log_.warn("checkpoint_failed",
@@ -146,27 +148,51 @@ Result<void> Checkpointer::write_if_due(Fiber& fiber) {
 }
 
 Result<void> Checkpointer::write(Fiber& fiber) {
-    const LogPosition through = appender_.stored();
+    LogPosition through = appender_.stored();
     MORTAR_ASSERT(through.sequence > covered_ && through.segment != nullptr);
-    const std::uint64_t covered_bytes = uncovered_.size_bytes;
-    for (const LogPosition& end : std::exchange(uncovered_.full_segments, {})) {
-        free_unused_space(fiber, end);
-        save_index(fiber, *end.segment);
-        end.segment->close_file();
-    }
+    std::uint64_t covered_bytes = uncovered_.size_bytes;
+    const Sequence trimmed = segments_.trimmed().last;
+    finish_full_segments(fiber);
+    // This may wait for a commit, so trims go on meanwhile.
     if (before_checkpoint_) MORTAR_TRY(before_checkpoint_(fiber, through.sequence));
-    save_index(fiber, *through.segment);
-    MORTAR_TRY(write_at(fiber, through, link_.cut_id()));
-    covered_ = through.sequence;
-    file_name_ = FileName::SYNCED;
+    const FileMutex::Guard guard = mutexes_.segments.lock(fiber, CancelMode::DEFERRED).value();
+    // After a failed split, nobody knows which file holds the records.
+    if (status_.failure()) return status_.closed_error();
+    if (segments_.trimmed().last != trimmed) {
+        MORTAR_SOMETIMES(true, "log: it is trimmed during a checkpoint");
+        // The segment of the position may be gone.
+        through = appender_.stored();
+        covered_bytes = uncovered_.size_bytes;
+    }
+    if (through.sequence > covered_) {
+        save_index(fiber, *through.segment);
+        MORTAR_TRY(write_at(fiber, through, link_.cut_id()));
+        covered_ = through.sequence;
+        file_name_ = FileName::SYNCED;
+    }
     MORTAR_ASSERT(uncovered_.size_bytes >= covered_bytes);
     restart_count(uncovered_.size_bytes - covered_bytes);
     return {};
 }
 
+// One at a time, because a trim that waits may remove the others.
+void Checkpointer::finish_full_segments(Fiber& fiber) {
+    std::vector<LogPosition>& full = uncovered_.full_segments;
+    for (std::size_t left = full.size(); left > 0; --left) {
+        const FileMutex::Guard guard = mutexes_.segments.lock(fiber, CancelMode::DEFERRED).value();
+        if (full.empty()) return;
+        const LogPosition end = full.front();
+        full.erase(full.begin());
+        free_unused_space(fiber, end);
+        save_index(fiber, *end.segment);
+        end.segment->close_file();
+    }
+}
+
 Result<void> Checkpointer::write_at(Fiber& fiber, const LogPosition& through,
                                     std::uint64_t cut_id) {
-    MORTAR_ASSERT(files_.is_locked() && through.sequence <= appender_.stored().sequence);
+    MORTAR_ASSERT(mutexes_.checkpoint.is_locked() && mutexes_.segments.is_locked());
+    MORTAR_ASSERT(through.sequence <= appender_.stored().sequence);
     const std::uint64_t durable_offset =
         through.segment == nullptr ? 0 : through.end_offset - SEGMENT_HEAD_BYTES;
     if (durable_offset > std::numeric_limits<std::uint32_t>::max()) {

@@ -4,14 +4,14 @@
 //           logs need none.
 // Errors:   those of Disk and of the before_checkpoint callback. The previous checkpoint stays valid.
 // Suspends: what takes Fiber&.
-// Invariant: a checkpoint covers only stored records, and is written with the log's file mutex locked.
+// Invariant: a checkpoint covers only stored records, and is written with both of the log's mutexes locked.
 #pragma once
 
 #include <functional>
 #include <vector>
 
-#include "core/fiber/barging_mutex.h"
 #include "core/fiber/group.h"
+#include "core/log/file_mutex.h"
 #include "core/log/log_appender.h"
 
 namespace mortar {
@@ -40,7 +40,7 @@ class Checkpointer {
     };
 
     Checkpointer(Env& env, const LogStatus& status, const SegmentList& segments,
-                 const LogAppender& appender, const JournalLink& link, BargingMutex& files,
+                 const LogAppender& appender, const JournalLink& link, LogMutexes& mutexes,
                  const CheckpointPolicy& policy, const Recovered& recovered);
 
     void set_before_checkpoint(BeforeCheckpoint save) { before_checkpoint_ = std::move(save); }
@@ -57,7 +57,7 @@ class Checkpointer {
     // Whether a durable checkpoint covers this record and no later one.
     bool ends_durably_at(Sequence sequence) const;
 
-    // The caller of these three has locked the file mutex.
+    // The caller of these three has locked the checkpoint mutex, and for write_at also that of the segments.
     // Makes sure that a durable checkpoint covers all stored records.
     Result<void> cover_stored(Fiber& fiber);
     // The last checkpoint before the log closes.
@@ -78,6 +78,7 @@ class Checkpointer {
     // Only CANCELLED; other failures are logged.
     Result<void> write_if_due(Fiber& fiber);
     Result<void> write(Fiber& fiber);
+    void finish_full_segments(Fiber& fiber);
     void save_index(Fiber& fiber, Segment& segment);
     void free_unused_space(Fiber& fiber, const LogPosition& end);
 
@@ -86,7 +87,7 @@ class Checkpointer {
     const SegmentList& segments_;
     const LogAppender& appender_;
     const JournalLink& link_;
-    BargingMutex& files_;
+    LogMutexes& mutexes_;
     CheckpointPolicy policy_;
     BeforeCheckpoint before_checkpoint_;
     Sequence covered_;  // or trimmed, if that is more

@@ -44,7 +44,7 @@ class LogOnDisk final : public PartitionLog {
           appender_(status_, roller_, writer_, link_, last_record_of(recovered), options,
                     std::move(tail_budget)),
           reader_(status_, segments_, appender_, options.shared.disk_reads),
-          checkpointer_(env, status_, segments_, appender_, link_, files_,
+          checkpointer_(env, status_, segments_, appender_, link_, mutexes_,
                         CheckpointPolicy(options.checkpoint_every_bytes, roller_),
                         {Sequence(recovered.checkpointed_next.value - 1), recovered.read_bytes}),
           truncator_(status_, segments_, roller_, appender_, link_, checkpointer_),
@@ -111,7 +111,8 @@ class LogOnDisk final : public PartitionLog {
     }
 
     Result<void> cut(Fiber& fiber, Sequence keep_through) override {
-        const BargingMutex::Guard guard = MORTAR_TRY(files_.lock(fiber));
+        const FileMutex::Guard guard = MORTAR_TRY(mutexes_.checkpoint.lock(fiber));
+        const FileMutex::Guard of_segments = MORTAR_TRY(mutexes_.segments.lock(fiber));
         return truncator_.truncate(fiber, keep_through);
     }
     Result<void> make_durable(Fiber& fiber) override {
@@ -125,7 +126,7 @@ class LogOnDisk final : public PartitionLog {
         return trimmer_.bytes_through(fiber, through);
     }
     Result<void> trim(Fiber& fiber, Sequence through, ByteVector state) override {
-        const BargingMutex::Guard guard = MORTAR_TRY(files_.lock(fiber));
+        const FileMutex::Guard guard = MORTAR_TRY(mutexes_.segments.lock(fiber));
         return trimmer_.trim(fiber, through, std::move(state));
     }
     std::vector<SegmentExtent> extents() const override {
@@ -148,7 +149,10 @@ class LogOnDisk final : public PartitionLog {
         status_.begin_close();
         Result<void> done = appender_.close(fiber);
         checkpointer_.stop(fiber);
-        const BargingMutex::Guard guard = files_.lock(fiber, CancelMode::DEFERRED).value();
+        const FileMutex::Guard guard =
+            mutexes_.checkpoint.lock(fiber, CancelMode::DEFERRED).value();
+        // Waits for a running trim. Later ones find the log closing.
+        (void)mutexes_.segments.lock(fiber, CancelMode::DEFERRED);
         if (done.ok() && !appender_.skips_write_back()) done = checkpointer_.write_final(fiber);
         if (done.ok()) segments_.close_files();
         link_.close(fiber);
@@ -181,7 +185,7 @@ class LogOnDisk final : public PartitionLog {
                flushed_sequence() < std::min(asked, last_sequence()))
             MORTAR_TRY(appender_.wait_for_progress(fiber));
         while (status_.is_truncating())
-            MORTAR_TRY(files_.wait_for_unlock(fiber));
+            MORTAR_TRY(mutexes_.checkpoint.wait_for_unlock(fiber));
         MORTAR_TRY(status_.check_writable());
         return link_.save_progress(fiber);
     }
@@ -190,7 +194,7 @@ class LogOnDisk final : public PartitionLog {
         if (checkpointer_.ends_durably_at(last_sequence()) && !faulty_from() && !failure())
             return {};
         MORTAR_TRY(appender_.flush(fiber));
-        const BargingMutex::Guard guard = MORTAR_TRY(files_.lock(fiber));
+        const FileMutex::Guard guard = MORTAR_TRY(mutexes_.checkpoint.lock(fiber));
         MORTAR_TRY(status_.check_writable());
         return checkpointer_.cover_stored(fiber);
     }
@@ -222,7 +226,7 @@ class LogOnDisk final : public PartitionLog {
     Env& env_;
     std::uint64_t recovered_bytes_;
     std::function<void()> on_flushed_;
-    BargingMutex files_;  // held during a checkpoint, a trim, a truncation and the end of close
+    LogMutexes mutexes_;
     LogWriter writer_;
     JournalLink link_;
     LogStatus status_;

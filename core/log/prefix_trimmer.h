@@ -1,7 +1,7 @@
 // PrefixTrimmer removes the oldest records of a log. It writes the start file (log_start.h) and then removes whole segments;
 // a start inside a segment first splits that (segment_split.h). It also measures what a trim would free.
 // Errors:   as the functions of PartitionLog with the same names.
-// Suspends: what takes Fiber&. The caller of trim has locked the log's file mutex. Appends and reads go on meanwhile.
+// Suspends: what takes Fiber&. The caller of trim has locked the mutex of the segments. Appends and reads go on meanwhile.
 // Durable:  the new start, before any segment is removed.
 #pragma once
 

@@ -367,6 +367,10 @@ const std::vector<RareEvent>& rare_events() {
         {NONE, "retention: an open dead letter holds its topic",
          "the next leader may have to look for it"},
         {BOTH, "retention: unsettled messages expire", "the topic has opted in"},
+        {THREE, "run: a new cluster is saturated", "retention must keep up"},
+        {THREE, "log: it is trimmed during a checkpoint", "the checkpoint waits for a commit"},
+        {THREE, "journal: a write-back waits for space", "its log stays open"},
+        {THREE, "windows: a checkpoint does not save them", "reading the records costs less"},
         {BOTH, "windows: taken from the start file", "deduplication outlives the trimmed records"},
 
         // The client library's deadlines and recovery.

@@ -4,7 +4,6 @@
 #include <memory>
 #include <string>
 
-#include "core/fiber/barging_mutex.h"
 #include "core/fiber/event.h"
 #include "core/fiber/group.h"
 #include "core/fiber/mutex.h"
@@ -39,59 +38,6 @@ TEST(Event, may_die_before_a_killed_waiter) {
     world.scheduler.spawn("waits", [&](Fiber& fiber) { (void)event->wait(fiber); });
     world.scheduler.run_all();
     event.reset();
-    world.scheduler.kill_all();
-}
-
-TEST(BargingMutex, excludes_others_and_lets_its_holder_lock_again_first) {
-    ManualWorld world;
-    BargingMutex mutex;
-    std::string order;
-    for (const char name : {'a', 'b'}) {
-        world.scheduler.spawn("locks", [&, name](Fiber& fiber) {
-            for (int i = 0; i < 2; ++i) {
-                const BargingMutex::Guard guard = mutex.lock(fiber).value();
-                order += name;
-                fiber.scheduler().yield(fiber);
-                order += name;
-            }
-        });
-    }
-    world.scheduler.run_all();
-    EXPECT_EQ(order, "aaaabbbb");
-    EXPECT_FALSE(mutex.is_locked());
-}
-
-TEST(BargingMutex, ends_a_cancelled_wait_unless_it_is_deferred) {
-    ManualWorld world;
-    BargingMutex mutex;
-    Event done;
-    std::string order;
-    world.scheduler.spawn("holds", [&](Fiber& fiber) {
-        const BargingMutex::Guard guard = mutex.lock(fiber).value();
-        ASSERT_TRUE(done.wait(fiber).ok());
-        order += "released,";
-    });
-    world.scheduler.spawn("waits", [&](Fiber& fiber) {
-        world.scheduler.cancel(fiber.id());
-        if (mutex.lock(fiber).is(ErrorCode::CANCELLED)) order += "cancelled,";
-        done.notify_all();
-        if (mutex.lock(fiber, CancelMode::DEFERRED).ok()) order += "locked";
-    });
-    world.scheduler.run_all();
-    EXPECT_EQ(order, "cancelled,released,locked");
-}
-
-TEST(BargingMutex, may_die_before_a_killed_holder) {
-    ManualWorld world;
-    auto mutex = std::make_unique<BargingMutex>();
-    Event never;
-    world.scheduler.spawn("holds", [&](Fiber& fiber) {
-        const BargingMutex::Guard guard = mutex->lock(fiber).value();
-        (void)never.wait(fiber);
-    });
-    world.scheduler.run_all();
-    EXPECT_TRUE(mutex->is_locked());
-    mutex.reset();
     world.scheduler.kill_all();
 }
 

@@ -9,6 +9,7 @@
 #include "core/fiber/large_buffer.h"
 #include "core/partition/extensions.h"
 #include "core/partition/window_file.h"
+#include "core/partition/window_schedule.h"
 
 namespace mortar {
 namespace {
@@ -72,7 +73,9 @@ void Partition::adopt_log(Sequence known_committed) {
     raise_commit_floor(known_committed);
     log_->set_on_flushed([this] { on_log_event(); });
     log_->set_before_checkpoint(
-        [this](Fiber& fiber, Sequence) { return save_current_windows(fiber); });
+        [this, schedule = WindowSchedule(known_committed)](Fiber& fiber, Sequence) mutable {
+            return save_current_windows(fiber, schedule);
+        });
     check_invariants();
 }
 
@@ -167,8 +170,15 @@ void Partition::count_unflushed(std::uint64_t bytes) {
     parts_.unflushed_bytes -= std::exchange(counted_unflushed_bytes_, bytes);
 }
 
-Result<void> Partition::save_current_windows(Fiber& fiber) {
-    ByteVector buffer = large_buffer(fiber, windows_.bytes_through(log_->last_sequence()));
+Result<void> Partition::save_current_windows(Fiber& fiber, WindowSchedule& schedule) {
+    const std::size_t windows_bytes = windows_.bytes_through(log_->last_sequence());
+    if (!schedule.is_due(*log_, windows_bytes)) {
+        MORTAR_SOMETIMES(true, "windows: a checkpoint does not save them");
+        schedule.remove_obsolete_file(fiber, parts_.env.disk, partition_folder(key_),
+                                      trimmed().last);
+        return {};
+    }
+    ByteVector buffer = large_buffer(fiber, windows_bytes);
     const std::shared_ptr<PartitionLog> log = log_;
     const Sequence through = log->last_sequence();
     const auto fate = [&]() -> Result<WindowFate> {
@@ -176,8 +186,10 @@ Result<void> Partition::save_current_windows(Fiber& fiber) {
         if (readable_seq() >= through) return WindowFate::SAVE;
         return hurry_count_ > 0 ? WindowFate::DROP : WindowFate::WAIT;
     };
-    return save_windows(fiber, parts_.env.disk, partition_folder(key_), windows_, through,
-                        committed_, fate, std::move(buffer));
+    MORTAR_TRY(save_windows(fiber, parts_.env.disk, partition_folder(key_), windows_, through,
+                            committed_, fate, std::move(buffer)));
+    if (readable_seq() >= through) schedule.on_saved(through);
+    return {};
 }
 
 // --- commit and quarantine

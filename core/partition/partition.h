@@ -27,6 +27,8 @@
 
 namespace mortar {
 
+class WindowSchedule;
+
 struct OpenedLog {
     std::shared_ptr<PartitionLog> log;
     ProducerWindows windows;
@@ -204,7 +206,7 @@ class Partition final : public ReplicatedLog {
     void note_readable();
     void note_arrival(const Record& record, Sequence sequence, MonoTime now);
     void count_unflushed(std::uint64_t bytes);
-    Result<void> save_current_windows(Fiber& fiber);
+    Result<void> save_current_windows(Fiber& fiber, WindowSchedule& schedule);
     Result<void> wait_flushed(Fiber& fiber, PartitionLog& log, Sequence through);
     void check_invariants() const;
 

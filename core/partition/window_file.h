@@ -1,6 +1,6 @@
 // window_file: `producers.mqp` beside a partition's segments: its producer windows as of some
 // sequence.
-// Shape:    saved before a checkpoint, so that opening reads only the log behind it. A file that
+// Shape:    saved before a checkpoint if window_schedule.h says so. Opening reads only the log behind it. A file that
 //           is missing or damaged counts as absent: the windows are then read from the whole log,
 //           which after a trim begins with those in its start file.
 //           It covers only what is committed and synced here, so no cut goes below it, and one that

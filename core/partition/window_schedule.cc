@@ -1,0 +1,52 @@
+#include "core/partition/window_schedule.h"
+
+#include <algorithm>
+
+#include "core/log/whole_file.h"
+#include "core/partition/window_file.h"
+
+namespace mortar {
+namespace {
+
+constexpr std::uint64_t SMALL_WINDOWS_BYTES = 64u << 10;
+constexpr std::uint64_t REPLAYED_BYTES_PER_SAVED_BYTE = 2;
+
+// Assumes that the records of a segment are equally large.
+std::uint64_t estimate_bytes_after(const PartitionLog& log, Sequence after) {
+    std::uint64_t bytes = 0;
+    Sequence previous = log.trimmed().last;
+    for (const SegmentExtent& segment : log.extents()) {
+        if (const Sequence from = std::max(previous, after); segment.last > from) {
+            bytes += segment.size_bytes * sequence_distance(from, segment.last) /
+                     sequence_distance(previous, segment.last);
+        }
+        previous = segment.last;
+    }
+    return bytes;
+}
+
+}  // namespace
+
+std::uint64_t small_windows_bytes(const PartitionLog& log) {
+    return std::min(SMALL_WINDOWS_BYTES, log.segment_max_bytes() / 4);
+}
+
+bool WindowSchedule::is_due(const PartitionLog& log, std::uint64_t windows_bytes) const {
+    return windows_bytes <= small_windows_bytes(log) ||
+           estimate_bytes_after(log, saved_) >= REPLAYED_BYTES_PER_SAVED_BYTE * windows_bytes;
+}
+
+void WindowSchedule::on_saved(Sequence through) {
+    saved_ = through;
+    may_have_file_ = true;
+}
+
+void WindowSchedule::remove_obsolete_file(Fiber& fiber, Disk& disk, const std::string& folder,
+                                          Sequence trimmed) {
+    if (!may_have_file_ || saved_ > trimmed) return;
+    const Result<void> removed =
+        disk.remove(fiber, join_path(folder, std::string(WINDOW_FILE_NAME)));
+    may_have_file_ = !removed.ok() && !removed.is(ErrorCode::NOT_FOUND);
+}
+
+}  // namespace mortar

@@ -1,0 +1,32 @@
+// WindowSchedule decides which checkpoints of one open log save the producer windows (window_file.h). The file only spares the
+// next open from reading records, so a large one is written once those records take twice its size. It thus adds at most half
+// to what the log writes.
+// Suspends: remove_obsolete_file.
+#pragma once
+
+#include <string>
+
+#include "core/log/partition_log.h"
+
+namespace mortar {
+
+// Up to this size, writing the windows costs little more than its syncs.
+std::uint64_t small_windows_bytes(const PartitionLog& log);
+
+class WindowSchedule {
+  public:
+    // saved: the last record that the window file or the start file covers.
+    explicit WindowSchedule(Sequence saved) : saved_(saved) {}
+
+    bool is_due(const PartitionLog& log, std::uint64_t windows_bytes) const;
+    void on_saved(Sequence through);
+    // Does nothing unless the start file has superseded it. After a failure, the next call tries again.
+    void remove_obsolete_file(Fiber& fiber, Disk& disk, const std::string& folder,
+                              Sequence trimmed);
+
+  private:
+    Sequence saved_;
+    bool may_have_file_ = true;
+};
+
+}  // namespace mortar

@@ -88,7 +88,9 @@ struct BrokerParts {
           accepting(env.scheduler),
           keeping(env.scheduler),
           maintaining(env.scheduler),
-          playing(env.scheduler) {}
+          playing(env.scheduler) {
+        storage.journal().set_space_kept(disk.is_enabled());
+    }
 
     CatalogListeners catalog_listeners() {
         return {[this](const Mutation& mutation) {
@@ -571,6 +573,7 @@ StatusReporter Broker::reporter() const {
                            .links = parts.links.get(),
                            .replica = parts.replica.get(),
                            .server = parts.server.get(),
+                           .trimmer = parts.trimmer.get(),
                            .journal = &parts.storage.journal(),
                            .disk = parts.monitor.get()});
 }

@@ -73,6 +73,9 @@ HttpAnswer answer_health(const AdminState& state, const HttpTarget& target, Name
             .key("total")
             .number(node.recovering_count);
     }
+    if (node.is_trim_overdue) writer.key("trim_overdue").boolean(true);
+    if (node.oversized_topic_count > 0)
+        writer.key("topics_over_limit").number(std::uint64_t{node.oversized_topic_count});
     // Every other status says by itself what works.
     if (node.health == HealthStatus::SOFT &&
         (node.is_publishing_stopped || node.is_consuming_stopped)) {

@@ -77,6 +77,8 @@ struct NodeStatus {
     std::uint64_t unserved_partition_count = 0;  // damaged, or closed for the time being
     std::uint64_t closed_partition_count = 0;    // of them, those that are only closed
     bool is_disk_full = false;
+    bool is_trim_overdue = false;             // removed messages are not being freed
+    std::uint32_t oversized_topic_count = 0;  // beyond their size limit on this node
     struct Storage {
         std::uint16_t format = 0;  // of the cluster
         std::uint64_t free_bytes = 0;

@@ -90,6 +90,11 @@ NodeStatus StatusReporter::node_status() const {
         if (status.unserved_partition_count > 0)
             status.closed_partition_count = sources_.partitions->closed_count();
     }
+    if (sources_.trimmer != nullptr) {
+        status.is_trim_overdue = sources_.trimmer->is_overdue();
+        status.oversized_topic_count =
+            static_cast<std::uint32_t>(sources_.trimmer->oversized_topic_count());
+    }
     status.is_ledger_read = delivery() == nullptr || delivery()->is_loaded();
     status.knows_groups = delivery() != nullptr && delivery()->is_loaded();
     bool is_delivery_impaired = false;
@@ -121,7 +126,7 @@ NodeStatus StatusReporter::node_status() const {
                replica.quorum_state == QuorumState::READ_ONLY) {
         status.health = HealthStatus::READ_ONLY;
     } else if (status.unserved_partition_count > 0 || status.is_disk_full || is_delivery_impaired ||
-               replica.quorum_state == QuorumState::SOFT) {
+               status.is_trim_overdue || replica.quorum_state == QuorumState::SOFT) {
         status.health = HealthStatus::SOFT;
     }
     return status;

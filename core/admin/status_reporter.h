@@ -15,6 +15,7 @@
 #include "core/partition/partition_table.h"
 #include "core/peer/peer_channel.h"
 #include "core/replica/node.h"
+#include "core/retention/log_trimmer.h"
 #include "core/session/leader_office.h"
 #include "core/session/server.h"
 
@@ -33,6 +34,7 @@ struct StatusSources {
     const peer::PeerRoster* links = nullptr;  // always null on a single node
     const ReplicaNode* replica = nullptr;
     const SessionServer* server = nullptr;
+    const LogTrimmer* trimmer = nullptr;
     const Journal* journal = nullptr;
     const DiskMonitor* disk = nullptr;
 };

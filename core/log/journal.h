@@ -91,6 +91,9 @@ class Journal {
     std::uint64_t draw_cut_id();
     // Frees its files now, and not when they are full or their interval ends.
     void request_cleaning();
+    // Whether the disk refuses writes as kept_space.h describes.
+    bool is_space_kept() const { return is_space_kept_; }
+    void set_space_kept(bool is_kept) { is_space_kept_ = is_kept; }
 
     // --- for JournalLink
     bool is_hot(const JournalLink& link) const { return hot_ == &link; }
@@ -132,6 +135,7 @@ class Journal {
     bool is_enabled_ = false;
     bool has_failed_round_ = false;  // since the last roll
     bool is_last_round_large_ = false;
+    bool is_space_kept_ = false;
     JournalStats stats_;
 
     std::deque<JournalLink*> queue_;  // logs with records for the next round

@@ -1,9 +1,11 @@
 #include "core/log/journal_cleaner.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/log/kept_space.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
@@ -12,6 +14,8 @@ namespace {
 // Without new appends, a full file is written back in this part of the interval.
 constexpr int WRITE_BACKS_PER_INTERVAL = 8;
 constexpr Duration CLEAN_RETRY = milliseconds(500);
+constexpr Duration WRITE_BACK_SAMPLE_AGE_MAX = milliseconds(50);
+constexpr DiskSpace UNKNOWN_SPACE{.free_bytes = UINT64_MAX};
 // After a start, which should not compete with the write-back.
 constexpr Duration FIRST_CLEAN_AFTER = seconds(3);
 
@@ -162,7 +166,16 @@ bool JournalCleaner::is_paced() const {
 Result<void> JournalCleaner::write_back(Fiber& fiber) {
     std::vector<Target> writing;
     auto next = pass_->targets.begin();
+    MonoTime sample_at = env_.clock.now();
+    space_ = UNKNOWN_SPACE;
+    pass_->lacks_space = false;
     while (next != pass_->targets.end() || !writing.empty()) {
+        if (env_.clock.now() >= sample_at) {
+            sample_space(fiber);
+            sample_at = deadline_after(env_.clock, WRITE_BACK_SAMPLE_AGE_MAX);
+        }
+        // A log that was opened again has forgotten the request.
+        std::erase_if(writing, [this](const Target& each) { return !keep_writing(each); });
         MonoTime turn_at = NEVER;
         for (; next != pass_->targets.end() && writing.size() < journal_.options_.write_backs_max;
              ++next) {
@@ -172,26 +185,68 @@ Result<void> JournalCleaner::write_back(Fiber& fiber) {
                 turn_at = pacer_.due_at();
                 break;
             }
-            writing.push_back(*next);
+            if (keep_writing(*next)) writing.push_back(*next);
         }
-        // A log that was opened again has forgotten the request.
-        for (const Target& target : writing)
-            owing(target)->write_segment_through(target.through);
         if (writing.empty() && turn_at == NEVER) break;
         Result<void> waited = journal_.progress_.wait(fiber, turn_at);
         if (waited.is(ErrorCode::CANCELLED)) return waited;
-        std::erase_if(writing, [this](const Target& each) { return owing(each) == nullptr; });
     }
     return {};
+}
+
+// A sample may lack the writes that are under way, so it only lowers the estimate. If the disk cannot tell, the write will.
+void JournalCleaner::sample_space(Fiber& fiber) {
+    const Result<DiskSpace> measured = env_.disk.space(fiber);
+    if (!measured.ok()) return;
+    space_.free_bytes = std::min(space_.free_bytes, measured->free_bytes);
+    space_.free_inodes = std::min(space_.free_inodes, measured->free_inodes);
+}
+
+bool JournalCleaner::keep_writing(const Target& target) {
+    JournalLink* link = owing(target);
+    if (link == nullptr) return false;
+    if (!link->is_deferred(target.through)) return true;
+    if (!take_segment_space(space_, target.log, link->deferred_bytes(), journal_.is_space_kept())) {
+        MORTAR_SOMETIMES(true, "journal: a write-back waits for space");
+        pass_->lacks_space = true;
+        return false;
+    }
+    link->write_segment();
+    return true;
+}
+
+// Of the open logs that the write-back has left out. NO_SPACE unless carrying them fits, and frees more than it takes.
+Result<std::vector<JournalSection>> JournalCleaner::copy_owed_records() const {
+    std::map<PartitionKey, const JournalLink*> links;
+    std::uint64_t bytes = 0;
+    for (const Target& target : pass_->targets) {
+        const JournalLink* link = owing(target);
+        if (link == nullptr) continue;
+        if (!pass_->lacks_space || !link->is_deferred(target.through))
+            return make_error(ErrorCode::LOG_CLOSED,
+                              "a log was opened again during the write-back");
+        if (links.emplace(target.log, link).second)
+            bytes += section_head_bytes(target.log) + link->deferred_bytes();
+    }
+    const std::uint64_t kept_bytes = journal_.is_space_kept() ? KEPT_FROM_UPKEEP_BYTES : 0;
+    if (bytes > 0 && (2 * bytes > journal_.stats_.live_bytes ||
+                      space_.free_bytes < kept_bytes + bytes + 2 * BLOCK_BYTES))
+        return make_error(ErrorCode::NO_SPACE,
+                          "the disk is full or out of inodes, so messages stay in the journal");
+    std::vector<JournalSection> sections;
+    sections.reserve(links.size());
+    for (const auto& [log, link] : links)
+        sections.push_back(link->copy_unstored());
+    return sections;
 }
 
 Result<void> JournalCleaner::carry_backlog(Fiber& fiber) {
     const Mutex::Guard turn = MORTAR_TRY(journal_.turn_.lock(fiber));
     if (journal_.file_->is_broken()) MORTAR_TRY(journal_.roll(fiber));
-    if (std::ranges::any_of(pass_->targets, [this](const Target& each) { return owing(each); }))
-        return make_error(ErrorCode::LOG_CLOSED, "a log was opened again during the write-back");
-    std::vector<JournalSection> sections;
+    std::vector<JournalSection> sections = MORTAR_TRY(copy_owed_records());
     std::size_t bytes = 0;
+    for (const JournalSection& section : sections)
+        bytes += section_head_bytes(section.log) + section.records.size();
     for (const auto& [log, entry] : journal_.table_.entries()) {
         // J1: the records of a log are either in its own memory or in the backlog.
         MORTAR_ASSERT(entry.link == nullptr || entry.backlog.empty());

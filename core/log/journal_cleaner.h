@@ -2,6 +2,7 @@
 // saves a manifest that names the new file as the first, and only then removes the older ones.
 // While files fill up before their interval ends, it keeps the latest for reuse. A pass that comes on time or on request frees that space.
 // The records of a log that is closed or corrupt are written to the new file again, so that one such log does not keep all files.
+// So are those for whose segments the disk has no room. If they do not fit there either, the pass waits for space.
 // Errors: those of Disk, CANCELLED. run retries.
 #pragma once
 
@@ -42,6 +43,7 @@ class JournalCleaner {
         bool keeps_spare = false;  // the last of those files
         std::vector<Target> targets;
         bool has_carried = false;  // so a retry does not copy the backlog again
+        bool lacks_space = false;  // the last write-back left out a log
     };
 
     bool is_urgent() const;
@@ -54,6 +56,10 @@ class JournalCleaner {
     // False if the pace does not allow the log's write-back yet.
     bool take_turn(const JournalLink& link);
     Result<void> write_back(Fiber& fiber);
+    void sample_space(Fiber& fiber);
+    // False if the log owes nothing, or has no room for it.
+    bool keep_writing(const Target& target);
+    Result<std::vector<JournalSection>> copy_owed_records() const;
     Result<void> carry_backlog(Fiber& fiber);
     Result<void> keep_spare(Fiber& fiber);
     Result<void> remove_freed_files(Fiber& fiber);
@@ -62,6 +68,7 @@ class JournalCleaner {
     Journal& journal_;
     WriteBackPacer pacer_;
     std::optional<Pass> pass_;
+    DiskSpace space_;                  // less what the write-backs since the sample take
     bool has_rounds_ = true;           // since the last pass began
     std::uint64_t carried_bytes_ = 0;  // by the last pass
     bool has_freed_files_ = false;     // that are still to be removed

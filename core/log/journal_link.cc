@@ -107,15 +107,19 @@ void JournalLink::close(Fiber& fiber) {
 
 void JournalLink::detach() {
     if (entry_ == nullptr) return;
-    if (const std::size_t count = std::min(first_pending(), unstored_.size()); count > 0) {
-        const auto bytes = std::make_shared<ByteVector>();
-        for (const Unstored& record : std::span(unstored_).first(count))
-            bytes->insert(bytes->end(), record.bytes.begin(), record.bytes.end());
-        entry_->backlog.push_back({log_, cut_id(), stored(), durable(), *bytes, bytes});
-    }
+    if (first_pending() > 0 && !unstored_.empty()) entry_->backlog.push_back(copy_unstored());
     unstored_ = {};
     std::exchange(entry_, nullptr)->link = nullptr;
     journal_->on_detached(*this);
+}
+
+JournalSection JournalLink::copy_unstored() const {
+    const std::size_t count = std::min(first_pending(), unstored_.size());
+    MORTAR_ASSERT(count > 0);
+    const auto bytes = std::make_shared<ByteVector>();
+    for (const Unstored& record : std::span(unstored_).first(count))
+        bytes->insert(bytes->end(), record.bytes.begin(), record.bytes.end());
+    return {log_, cut_id(), stored(), durable(), *bytes, bytes};
 }
 
 std::size_t JournalLink::first_pending() const {
@@ -151,10 +155,10 @@ void JournalLink::on_journaled(const JournalSection& section) {
     on_durable_();
 }
 
-void JournalLink::write_segment_through(Sequence through) {
+bool JournalLink::is_deferred(Sequence through) const {
     const std::uint64_t count = sequence_distance(stored().last, std::min(through, durable().last));
     MORTAR_ASSERT(count > 0 && count <= unstored_.size());
-    if (writer_.is_deferred(unstored_[count - 1].mark)) write_segment();
+    return writer_.is_deferred(unstored_[count - 1].mark);
 }
 
 void JournalLink::publish_progress() {

@@ -60,12 +60,14 @@ class JournalLink {
     std::size_t describe_pending(JournalSection& section, std::size_t bytes_max) const;
     void copy_pending(const JournalSection& section, std::byte* to) const;
     void on_journaled(const JournalSection& section);
+    // A copy of the records that only the journal has made durable. There must be some.
+    JournalSection copy_unstored() const;
     // Appended, and not on their way to the segment yet.
     std::uint64_t deferred_bytes() const { return writer_.deferred_bytes(); }
     // Starts writing all appended records to the segment.
     void write_segment() { writer_.write_now(); }
-    // The same, unless the record at this sequence is on its way already.
-    void write_segment_through(Sequence through);
+    // Whether a durable record up to this sequence is not on its way to the segment yet. One of them is not stored.
+    bool is_deferred(Sequence through) const;
 
   private:
     friend class Journal;

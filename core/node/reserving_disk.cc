@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/log/block_layout.h"
+#include "core/log/kept_space.h"
 #include "core/log/whole_file.h"
 #include "core/replica/replicated_log.h"
 
@@ -13,18 +14,8 @@ enum class LogFileKind : std::uint8_t { OTHER, JOURNAL, LEDGER, MESSAGES, WINDOW
 
 namespace {
 
-// The more a write helps to free the disk, the less it must leave.
-constexpr std::uint64_t KEPT_FROM_MESSAGES_BYTES = 3u << 20;
-// Recovery may need a new segment before a log can be trimmed, and a full node's rounds hold acknowledgements or carried records.
-constexpr std::uint64_t KEPT_FROM_UPKEEP_BYTES = 2u << 20;
-// To free its files, the journal starts a new one and writes the ledger back.
-constexpr std::uint64_t KEPT_FROM_CLEANING_BYTES = 1536u << 10;
-// A start file frees space, but with many producers it takes megabytes first.
-constexpr std::uint64_t KEPT_FROM_WINDOWS_BYTES = 1u << 20;
-// The directory of a segment that is then refused stays, so it must not take what the journal needs.
-constexpr std::uint64_t KEPT_FROM_DIRECTORIES_BYTES = 1792u << 10;
-constexpr std::uint64_t KEPT_FROM_MESSAGES_INODES = 96;
-constexpr std::uint64_t KEPT_FROM_UPKEEP_INODES = 32;
+static_assert(KEPT_SPACE_LEDGER_TOPIC == LEDGER_TOPIC);
+
 // The first writes of a process to the journal and the ledger are never refused, because it cannot serve without them.
 constexpr std::uint64_t START_WRITES_BYTES = 128u << 10;
 

@@ -16,6 +16,7 @@ class ReservingDisk final : public Disk {
   public:
     // reserve_bytes: the size of the node's reserve file. One that could not provide the kept space turns this off.
     ReservingDisk(Disk& disk, std::uint64_t reserve_bytes);
+    bool is_enabled() const { return is_enabled_; }
 
     Result<std::unique_ptr<File>> open(Fiber& fiber, const std::string& path,
                                        OpenMode mode) override;

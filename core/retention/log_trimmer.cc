@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/fiber/concurrently.h"
 #include "core/fiber/deadline.h"
+#include "core/fiber/group.h"
 #include "core/log/block_layout.h"
 #include "core/log/journal.h"
-#include "core/retention/trim_log.h"
+#include "core/log/kept_space.h"
 
 namespace mortar {
 namespace {
@@ -66,13 +66,21 @@ LogTrimmer::LogTrimmer(Env& env, const MetadataLog& metadata, PartitionTable& pa
       partitions_(partitions),
       journal_(journal),
       interval_(interval),
+      context_{env.clock, partitions, interval},
+      sizes_(env, partitions),
       agenda_(TRIMMER_PATROL_COUNT) {}
 
 void LogTrimmer::run(Fiber& fiber) {
+    Group workers(env_.scheduler);
     while (true) {
         const MonoTime next = deadline_after(env_.clock, interval_ / LOOKS_PER_INTERVAL);
-        if (!run_round(fiber).ok() || !env_.scheduler.sleep_until(fiber, next).ok()) return;
+        find_jobs(fiber);
+        for (std::size_t i = 0; i < jobs_.size() && workers.size() < TRIMMING_FIBERS; ++i)
+            workers.spawn("broker.trim", [this](Fiber& worker) { run_jobs(worker); });
+        if (!env_.scheduler.sleep_until(fiber, next).ok()) break;
     }
+    jobs_.clear();
+    workers.cancel_and_join(fiber);
 }
 
 void LogTrimmer::on_applied(const Mutation& mutation) {
@@ -93,8 +101,7 @@ void LogTrimmer::on_applied(const Mutation& mutation) {
     }
 }
 
-// CANCELLED is the only error.
-Result<void> LogTrimmer::run_round(Fiber& fiber) {
+void LogTrimmer::find_jobs(Fiber& fiber) {
     // At the start, and when a snapshot has replaced the catalog.
     const MutationId last = metadata_.catalog().last_mutation();
     if (std::exchange(followed_, last) != last) {
@@ -102,61 +109,55 @@ Result<void> LogTrimmer::run_round(Fiber& fiber) {
             if (topic.retention != TopicRetention{}) agenda_.add(topic_id);
         }
     }
-    MORTAR_ASSERT(copying_bytes_ == 0);  // every job of the last round has ended
-    std::vector<Job> jobs;
+    std::optional<PartitionKey> overdue;
     for (const TopicId topic_id : agenda_.take_due(metadata_.catalog(), env_.clock.now())) {
-        visit(topic_id, jobs);
+        if (const std::optional<PartitionKey> key = visit(topic_id)) overdue = key;
         env_.scheduler.yield_if_due(fiber);
     }
-    if (jobs.empty()) return {};
-    const auto run_job = [&](Fiber& worker, std::size_t index) -> Result<void> {
-        const Job& job = jobs[index];
-        const Result<std::uint64_t> freed = trim(worker, job);
-        if (freed.is(ErrorCode::CANCELLED)) return freed.error();
-        if (freed.ok()) on_freed(*freed);
-        const Partition* partition = partitions_.find(job.key);
-        if (!freed.ok() && partition != nullptr && partition->trimmed().last > job.progress->start)
-            job.progress->has_leftovers = true;
-        const bool was_little = freed.ok() && *freed > 0 && *freed < WORTHWHILE_TRIM_BYTES;
-        if ((was_little && !job.is_limited) || (!freed.ok() && !freed.is(ErrorCode::TIMED_OUT)))
-            job.progress->paused_until = deadline_after(env_.clock, interval_ * PAUSE_INTERVALS);
-        if (!freed.ok() && !freed.is(ErrorCode::TIMED_OUT))
-            env_.log.warn("log_not_trimmed",
-                          {{"log", log_name(job.key)}, {"reason", freed.error().to_string()}});
-        // Most jobs find nothing to do, and then they never suspend.
-        env_.scheduler.yield_if_due(worker);
-        return {};
-    };
-    return run_concurrently(fiber, env_.scheduler, "broker.trim", jobs.size(), TRIMMING_FIBERS,
-                            run_job);
+    if (overdue && !overdue_) env_.log.warn("trim_overdue", {{"log", log_name(*overdue)}});
+    overdue_ = overdue;
 }
 
-void LogTrimmer::visit(TopicId topic_id, std::vector<Job>& jobs) {
+std::optional<PartitionKey> LogTrimmer::visit(TopicId topic_id) {
     const Topic* topic = metadata_.catalog().find_topic(topic_id);
     if (topic == nullptr) {
         progress_.erase(topic_id);
-        return;
+        sizes_.forget(topic_id);
+        return std::nullopt;
     }
     const TopicRetention& retention = topic->retention;
+    const MonoTime now = env_.clock.now();
+    std::optional<PartitionKey> overdue;
+    std::uint64_t windows_bytes = 0;
     for (std::uint16_t i = 0; i < topic->partition_count; ++i) {
         const PartitionKey key{topic_id, PartitionIndex(i)};
         Partition* partition = partitions_.find(key);
         if (partition == nullptr) {
             if (retention != TopicRetention{}) agenda_.add(topic_id);
-            return;
+            return overdue;
         }
         partition->log().limit_segments(next_segment_bytes(*topic, i, partition->log()));
         if (retention.trimmed.empty()) continue;
         MORTAR_ASSERT(retention.trimmed.size() == topic->partition_count);
-        std::vector<Progress>& of_topic = progress_[topic_id];
-        of_topic.resize(topic->partition_count);
-        Progress& progress = of_topic[i];
-        if (has_work(*partition, retention.trimmed[i], progress))
-            jobs.push_back({key, &progress, retention.policy.max_bytes > 0});
-        if (progress.has_leftovers ||
+        std::vector<std::shared_ptr<Progress>>& of_topic = progress_[topic_id];
+        if (of_topic.size() == i) of_topic.push_back(std::make_shared<Progress>(context_, key));
+        Progress& progress = *of_topic[i];
+        if (!progress.has_job && has_work(*partition, retention.trimmed[i], progress)) {
+            progress.has_job = true;
+            progress.overdue_at = std::min(progress.overdue_at, now + SizeWatch::GRACE);
+            jobs_.push_back({key, of_topic[i], retention.policy.max_bytes > 0});
+        }
+        if (!progress.has_job) progress.pipeline.clear();
+        if (!progress.has_job && now >= progress.paused_until) progress.overdue_at = NEVER;
+        if (now >= progress.overdue_at) overdue = key;
+        windows_bytes += progress.pipeline.windows_bytes();
+        if (progress.overdue_at != NEVER || progress.has_leftovers ||
             (progress.start < progress.through && !progress.is_weighed_at_rest))
             agenda_.add(topic_id);
     }
+    if (const MonoTime due = sizes_.check(*topic, windows_bytes); due != NEVER)
+        agenda_.add(topic_id, due);
+    return overdue;
 }
 
 bool LogTrimmer::has_work(const Partition& partition, Sequence through, Progress& progress) {
@@ -173,10 +174,12 @@ bool LogTrimmer::has_work(const Partition& partition, Sequence through, Progress
     const bool was_truncated = std::exchange(progress.cut_id, cut_id) != cut_id;
     if (has_moved || has_new_start || is_reopened || was_truncated)
         progress.is_trimmed = progress.is_weighed = progress.is_weighed_at_rest = false;
+    if (is_reopened || was_truncated) progress.pipeline.clear();
     if (now < progress.paused_until || partition.is_closed() || partition.is_quarantined())
         return false;
     if (progress.has_leftovers) return true;
     if (start >= through) return false;
+    if (!progress.pipeline.is_idle()) return true;
     return !progress.is_trimmed || (!progress.is_weighed && has_lasted(progress.start_since)) ||
            (!progress.is_weighed_at_rest && has_lasted(progress.through_since));
 }
@@ -185,9 +188,41 @@ bool LogTrimmer::has_lasted(MonoTime since) const {
     return env_.clock.now() >= since + interval_ * SPLIT_AFTER_INTERVALS;
 }
 
+void LogTrimmer::run_jobs(Fiber& fiber) {
+    while (!jobs_.empty()) {
+        const Job job = std::move(jobs_.front());
+        jobs_.pop_front();
+        const Result<std::uint64_t> freed = trim(fiber, job);
+        if (freed.is(ErrorCode::CANCELLED)) return;
+        on_job_ended(job, freed);
+        // Most jobs find nothing to do, and then they never suspend.
+        env_.scheduler.yield_if_due(fiber);
+    }
+}
+
+void LogTrimmer::on_job_ended(const Job& job, const Result<std::uint64_t>& freed) {
+    Progress& progress = *job.progress;
+    progress.has_job = false;
+    if (freed.ok()) {
+        on_freed(*freed);
+        if (*freed > 0 || progress.pipeline.is_idle()) progress.overdue_at = NEVER;
+        const bool was_little = *freed > 0 && *freed < WORTHWHILE_TRIM_BYTES;
+        if (!was_little || job.is_limited) return;
+    } else {
+        const Partition* partition = partitions_.find(job.key);
+        if (partition != nullptr && partition->trimmed().last > progress.start)
+            progress.has_leftovers = true;
+        env_.log.warn("log_not_trimmed",
+                      {{"log", log_name(job.key)}, {"reason", freed.error().to_string()}});
+    }
+    progress.pipeline.clear();
+    progress.paused_until = deadline_after(env_.clock, interval_ * PAUSE_INTERVALS);
+}
+
 // Returns the bytes that it has freed.
 Result<std::uint64_t> LogTrimmer::trim(Fiber& fiber, const Job& job) {
     Progress& progress = *job.progress;
+    const Sequence storable = storable_through(fiber, job.key);
     const Partition* partition = partitions_.find(job.key);
     const Topic* topic = metadata_.catalog().find_topic(job.key.topic_id);
     if (partition == nullptr || topic == nullptr || !journal_.is_enabled()) return 0;
@@ -200,19 +235,46 @@ Result<std::uint64_t> LogTrimmer::trim(Fiber& fiber, const Job& job) {
         progress.has_leftovers = false;
         return 0;
     }
-    // A round over many partitions is long, and the catalog moves on during it.
-    const Sequence through = topic->retention.trimmed_through(job.key.partition.value);
-    const std::uint64_t freed =
-        MORTAR_TRY(trim_log(fiber, env_.clock, partitions_, job.key, through, TrimAt::SEGMENT));
-    progress.is_trimmed = is_complete;
+    TrimPipeline& pipeline = progress.pipeline;
+    if (pipeline.is_splitting()) return split(fiber, job);
+    // The catalog moves on while a job is queued.
+    Sequence through = topic->retention.trimmed_through(job.key.partition.value);
+    const bool lacks_space = storable < partition->end().last;
+    // Only a trim of the whole log needs no room for the records that it removes.
+    if (through < partition->end().last) through = std::min(through, storable);
+    const bool is_accepted = pipeline.request(through, TrimAt::SEGMENT);
+    const std::uint64_t freed = MORTAR_TRY(pipeline.advance(fiber));
+    progress.is_trimmed = is_complete && is_accepted && pipeline.is_idle();
     const bool is_at_rest = has_lasted(progress.through_since);
-    if (freed > 0 || !is_complete || !(is_at_rest || has_lasted(progress.start_since)))
+    if (freed > 0 || !progress.is_trimmed || !(is_at_rest || has_lasted(progress.start_since)))
         return freed;
-    if (const std::optional<std::uint64_t> kept = MORTAR_TRY(weigh_split(fiber, job)))
-        return split(fiber, job, *kept);
+    if (lacks_space)
+        return make_error(ErrorCode::NO_SPACE, "no room to write the journal's records back");
+    if (const std::optional<std::uint64_t> kept = MORTAR_TRY(weigh_split(fiber, job))) {
+        progress.split_bytes = *kept;
+        return split(fiber, job);
+    }
     progress.is_weighed = true;
     progress.is_weighed_at_rest = is_at_rest;
     return 0;
+}
+
+// A trim beyond the stored records writes them back, and on a full disk each attempt would close the log.
+Sequence LogTrimmer::storable_through(Fiber& fiber, PartitionKey key) {
+    constexpr Sequence ALL(UINT64_MAX);
+    const auto waiting_link = [&]() -> const JournalLink* {
+        const JournalEntry* entry = journal_.table().find(key);
+        return entry != nullptr && entry->link != nullptr && entry->link->deferred_bytes() > 0
+                   ? entry->link
+                   : nullptr;
+    };
+    if (waiting_link() == nullptr) return ALL;
+    Result<DiskSpace> space = env_.disk.space(fiber);
+    const JournalLink* link = waiting_link();
+    if (!space.ok() || link == nullptr ||
+        take_segment_space(*space, key, link->deferred_bytes(), journal_.is_space_kept()))
+        return ALL;
+    return link->stored().last;
 }
 
 // Returns the bytes to copy, if that is worthwhile. A position that still moves would have the same records copied again and
@@ -238,15 +300,21 @@ Result<std::optional<std::uint64_t>> LogTrimmer::weigh_split(Fiber& fiber, const
 }
 
 // The copies must not take the space that the journal and the metadata need.
-Result<std::uint64_t> LogTrimmer::split(Fiber& fiber, const Job& job, std::uint64_t kept_bytes) {
+Result<std::uint64_t> LogTrimmer::split(Fiber& fiber, const Job& job) {
+    Progress& progress = *job.progress;
+    const std::uint64_t kept_bytes = progress.split_bytes;
     const DiskSpace space = MORTAR_TRY(env_.disk.space(fiber));
     if (space.free_bytes < 2 * (copying_bytes_ + kept_bytes)) {
-        if (copying_bytes_ > 0) return 0;  // the next round tries again
+        if (copying_bytes_ > 0) return 0;  // the next job tries again
         return make_error(ErrorCode::NO_SPACE, "no room to copy the rest of a segment");
     }
+    if (progress.pipeline.is_idle() &&
+        !progress.pipeline.request(progress.through, TrimAt::RECORD)) {
+        progress.paused_until = deadline_after(env_.clock, interval_);
+        return 0;
+    }
     copying_bytes_ += kept_bytes;
-    Result<std::uint64_t> freed =
-        trim_log(fiber, env_.clock, partitions_, job.key, job.progress->through, TrimAt::RECORD);
+    Result<std::uint64_t> freed = progress.pipeline.advance(fiber);
     MORTAR_ASSERT(copying_bytes_ >= kept_bytes);
     copying_bytes_ -= kept_bytes;
     return freed;

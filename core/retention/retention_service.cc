@@ -52,7 +52,10 @@ void RetentionService::run(Fiber& fiber) {
         if (!topic.retention.policy.keeps_everything()) agenda_.add(topic_id);
     }
     std::string logged;
-    while (env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, interval_)).ok()) {
+    MonoTime next = deadline_after(env_.clock, interval_);
+    while (env_.scheduler.sleep_until(fiber, next).ok()) {
+        // From the start of the round, because under load its commits can take as long as the interval.
+        next = deadline_after(env_.clock, interval_);
         if (is_stopped_) return;
         store_.compact_if_due();
         backups_.end_idle(fiber);

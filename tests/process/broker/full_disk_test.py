@@ -83,8 +83,8 @@ class FullDisk(BrokerTest):
 
             wait_until(take_the_rest, "the release of the reserve")
 
-    def await_log(self, text, count=1):
-        wait_until(lambda: self.broker.log.read_text().rpartition(" ready ")[2].count(text) >= count, f"{text} in the log")
+    def await_log(self, text):
+        wait_until(lambda: text in self.broker.log.read_text().rpartition(" ready ")[2], f"{text} in the log")
 
     def restart(self):
         self.broker.stop()
@@ -103,7 +103,7 @@ class FullDisk(BrokerTest):
         self.await_log("log_not_trimmed")
         self.expect_deleted()
 
-    def test_the_directories_of_refused_segments_leave_room(self):
+    def test_the_directories_of_many_partitions_leave_room(self):
         image = self.broker.root / "image"
         subprocess.run(["mkfs.ext4", "-q", "-b", "4096", "-m", "0", image, "400m"], check=True, stdout=subprocess.DEVNULL)
         self.mount("-o", "loop", image)
@@ -111,8 +111,7 @@ class FullDisk(BrokerTest):
         wait_until((self.broker.data / "journal/reserve").exists, "the reserve file")
         self.publish([pub(partition, 7, 1) for partition in range(1024)])
         self.fill()
-        for count in range(100, 900, 100):
-            self.await_log("partition_log_closed", count)
+        self.await_log("journal_not_cleaned")
         self.assertGreater(shutil.disk_usage(self.broker.data).free, MIB)
         self.expect_deleted()
 
@@ -120,7 +119,7 @@ class FullDisk(BrokerTest):
         self.mount("-t", "tmpfs", "-o", "size=400m,nr_inodes=300", "tmpfs")
         self.start(256)
         self.publish([pub(partition, 7, 1) for partition in range(256)])
-        self.await_log("partition_log_closed")
+        self.await_log("out of inodes")
         self.restart()
         self.await_log("out of inodes")
         self.expect_deleted()

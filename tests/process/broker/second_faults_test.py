@@ -257,7 +257,7 @@ class FullJournal(SmallDiskTest):
         self.publish(256, 32)
         wait_until(lambda: is_level(self.cluster), "the follower has all records")
         self.fill("other")
-        wait_until(lambda: "partition_log_closed" in self.full.log(), "the write-back fails")
+        wait_until(lambda: "journal_not_cleaned" in self.full.log(), "the write-back finds no room")
 
     def test_an_election_that_needs_the_follower_leaves_room_for_a_deletion(self):
         self.publish(64, 250)

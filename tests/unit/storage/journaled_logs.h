@@ -69,6 +69,7 @@ class JournaledLogs : public ::testing::Test {
         run([this](Fiber& fiber) {
             journal = std::make_unique<Journal>(*env, journal_options);
             journal->set_features(features);
+            journal->set_space_kept(reserve_bytes > 0);
             const auto note = [this](Fiber&, JournalLoss found, const std::string&) {
                 loss = found;
                 return Result<void>();

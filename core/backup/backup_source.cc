@@ -136,7 +136,13 @@ Result<Partition*> BackupSource::find_log(PartitionKey key) const {
         return make_error(ErrorCode::DIVERGENT_COMMITTED,
                           "log " + log_name(key) + " is corrupt, so a backup would be incomplete");
     }
-    if (log == nullptr || log->is_quarantined() || log->is_closed()) {
+    if (log != nullptr && log->is_closed()) {
+        const bool is_full = log->log().failure()->code == ErrorCode::NO_SPACE;
+        return make_error(ErrorCode::QUORUM_LOST,
+                          "log " + log_name(key) + " is closed because the leader's disk " +
+                              (is_full ? "is full: retry" : "has failed: retry"));
+    }
+    if (log == nullptr || log->is_quarantined()) {
         return make_error(ErrorCode::QUORUM_LOST,
                           "log " + log_name(key) + " is being opened or repaired: retry");
     }

@@ -7,6 +7,7 @@ namespace mortar::backup {
 namespace {
 
 constexpr int MANIFEST_ATTEMPTS_MAX = 20;
+constexpr Duration DELAY_REPORTED_AFTER = seconds(5);
 
 }  // namespace
 
@@ -21,8 +22,16 @@ Copier::Copier(const client::ClientEnv& env, client::Link& link, Duration patien
 Result<ByteVector> Copier::ask(Fiber& fiber, const wire::BackupRequest& request,
                                Duration patience) {
     const auto encode = [&request] { return client::encoded(request); };
-    return client::request_until(fiber, env_, link_, wire::Op::BACKUP, encode,
-                                 deadline_after(env_.clock, patience), false);
+    const auto ask_until = [&](MonoTime deadline) {
+        return client::request_until(fiber, env_, link_, wire::Op::BACKUP, encode, deadline, false);
+    };
+    const MonoTime deadline = deadline_after(env_.clock, patience);
+    if (on_delay_ && patience >= DELAY_REPORTED_AFTER * 2) {
+        Result<ByteVector> result = ask_until(deadline_after(env_.clock, DELAY_REPORTED_AFTER));
+        if (!result.is(ErrorCode::TIMED_OUT) || env_.clock.now() >= deadline) return result;
+        on_delay_(result.error());
+    }
+    return ask_until(deadline);
 }
 
 Result<void> Copier::copy_more(Fiber& fiber) {

@@ -3,6 +3,8 @@
 // Suspends: all.
 #pragma once
 
+#include <functional>
+
 #include "core/backup/archive.h"
 #include "core/client/link.h"
 #include "core/wire/admin_ops.h"
@@ -15,6 +17,10 @@ class Copier {
     Copier(const client::ClientEnv& env, client::Link& link, Duration patience,
            ArchiveWriter& archive);
 
+    // Called with the cause when a request has failed for some seconds, and is still being repeated.
+    void set_on_delay(std::function<void(const Error&)> on_delay) {
+        on_delay_ = std::move(on_delay);
+    }
     // Adds one section. The backup is done when the archive's contents are complete.
     Result<void> copy_more(Fiber& fiber);
     // Lets retention go on at once, whether or not the backup is done. Otherwise the broker waits for a minute.
@@ -31,6 +37,7 @@ class Copier {
     ArchiveWriter& archive_;
     Rng rng_;
     std::optional<std::uint64_t> backup_id_;
+    std::function<void(const Error&)> on_delay_;
     int attempt_count_ = 0;
 };
 

@@ -140,6 +140,13 @@ int take_backup(Fiber& fiber, Session& session, const Backup& arguments) {
             [&output](Fiber&, ByteSpan bytes) { return output.write(bytes); });
         backup::Copier copier(session.env, link, arguments.timeout, archive);
         ArchiveProgress progress(session.env.clock);
+        copier.set_on_delay([&](const Error& cause) {
+            constexpr std::string_view GAVE_UP = "gave up; ";
+            progress.end();
+            complain(fmt::format(
+                "the backup is waiting, for at most {} s: {}", arguments.timeout.to_ms() / 1000,
+                cause.detail.substr(cause.detail.starts_with(GAVE_UP) ? GAVE_UP.size() : 0)));
+        });
         Result<void> copied;
         while (copied.ok() && !archive.contents().is_complete()) {
             copied = copier.copy_more(own);

@@ -140,7 +140,8 @@ Result<void> fill_before_the_write_back(Site& site) {
     BrokerNode& full = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
     SimDisk& disk = full.node().disk();
     const std::uint64_t used_bytes = disk.faults().capacity_bytes = disk.used_bytes();
-    cluster.wait(JournalOptions().clean_interval + seconds(5));
+    MORTAR_TRY(cluster.expect(!fails_during_write_back(cluster, full),
+                              "a write-back without room closes no log"));
     if (cluster.rng().one_in(2)) {
         MORTAR_TRY(client.purge("spread"));
     } else {

@@ -85,6 +85,7 @@ const std::vector<CheckerInfo>& checker_list() {
          "no Fetch or ListOffsets makes a consumer skip a record or start over"},
         {73, "kafka-offsets", "a commit that was acknowledged or returned is never rolled back"},
         {74, "kafka-generations", "a generation has one assignment, and a stale one cannot commit"},
+        {76, "saturation", "under any load, disk use and background writes keep their bounds"},
         {HANDLER_PROTOCOL_CHECKER, "handler-protocol",
          "with --handler: the command responds to each message, correctly and in time"},
         {USER_CHECK_CHECKER, "user-check", "with --check: the command exits with status 0"},

@@ -168,6 +168,11 @@ std::vector<Row> load_rows() {
         {LOAD, "kafka_join_delay_ms", "ms",
          "with kafka, how long its empty group waits for further members", 0, 60'000,
          one_of({0, 3000})},
+        {LOAD, "saturation", "",
+         "clients saturate a new cluster with: 1 narrow links, 2 slow disks, 3 distant nodes, 4 a "
+         "wide topic, 5 many producers, 6 many groups",
+         0, 6, one_of({1, 2, 3, 4, 5, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+                       0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
         {LOAD, "hostile", "", "clients that break the rules", 0, 16, one_of({0, 0, 0, 1})},
         {LOAD, "intruder", "", "1 = a client poses as a peer, and publishes into the ledger", 0, 1,
          always(0), one_of({0, 0, 1})},
@@ -318,6 +323,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 6) pins.try_emplace("kafka", 0);
     if (version->second <= 6) pins.try_emplace("growth", 0);
     if (version->second <= 6) pins.try_emplace("long_ids", 0);
+    if (version->second <= 7) pins.try_emplace("saturation", 0);
 }
 
 // Null unless the pins select a version in which the parameter had fewer values.

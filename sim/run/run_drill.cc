@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "sim/acceptance/acceptance.h"
+#include "sim/acceptance/saturation.h"
 #include "sim/drill/drills.h"
 #include "sim/regression/regression.h"
 
@@ -72,8 +73,9 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     };
     const auto drill = static_cast<Drill>(wanted("drill"));
     const std::uint64_t test = wanted("acceptance");
+    const std::uint64_t saturation = wanted("saturation");
     const std::uint64_t script = state.params["regression"];
-    if (drill == Drill::NONE && test == 0 && script == 0) return false;
+    if (drill == Drill::NONE && test == 0 && script == 0 && saturation == 0) return false;
 
     Outages outages(state, faults, on_down);
     DrillCluster::Control control;
@@ -93,18 +95,20 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     state.report.checks[checker_of(drill)] += cluster.check_count();
     if (!done.ok() && !state.violations.any())
         state.violations.report(checker_of(drill), "a drill goes as promised", done.error().detail);
-    const auto run_scripted = [&](const char* kind, std::uint64_t number, const auto& run) {
+    const auto run_scripted = [&](const char* kind, std::uint64_t number, const auto& run,
+                                  int checker = ACCEPTANCE_CHECKER) {
         if (number == 0 || state.violations.any()) return;
         const Result<std::uint64_t> checks =
             run(number, {cluster, state.params, state.stacks, nullptr});
-        state.report.checks[ACCEPTANCE_CHECKER] += checks.ok() ? *checks : 1;
+        state.report.checks[checker] += checks.ok() ? *checks : 1;
         if (!checks.ok())
             state.violations.report(
-                ACCEPTANCE_CHECKER, "a feature works as documented",
+                checker, "a feature works as documented",
                 fmt::format("{} {}: {}", kind, number, checks.error().to_string()));
     };
     run_scripted("test", test, run_acceptance_test);
     run_scripted("regression script", script, run_regression_script);
+    run_scripted("saturation", saturation, run_saturation, SATURATION_CHECKER);
     return !state.violations.any();
 }
 

@@ -96,6 +96,7 @@ RunOptions cluster_scenario(std::uint64_t format) {
     options.pins["partitions"] = 2;
     // It would run on a second cluster, which no crash reaches.
     options.pins["acceptance"] = 0;
+    options.pins["saturation"] = 0;
     options.pins["drill"] = static_cast<std::uint64_t>(Drill::LOST_NODE);
     const auto at_ms = [](std::int64_t ms) { return MonoTime{} + milliseconds(ms); };
     options.script = {

@@ -44,6 +44,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"groups", {0, 1}},
         {"members", {1, 2}},
         {"acceptance", {0}},
+        {"saturation", {0}},
         {"drill", {0}},
         {"growth", {0}},
         {"long_ids", {0}},

@@ -3,8 +3,8 @@
 // Suspends: serve. Only a Produce returns before its response is complete.
 #pragma once
 
+#include "core/kafka/failed_batches.h"
 #include "core/kafka/node.h"
-#include "core/kafka/producer_trail.h"
 #include "core/kafka/requests.h"
 #include "core/kafka/response_queue.h"
 #include "core/session/access.h"
@@ -36,7 +36,7 @@ struct Call {
     Node& node;
     Access& access;
     OutboxBudget& memory;
-    ProducerTrail& trail;
+    const std::shared_ptr<FailedBatches>& failed_batches;
     std::int16_t version;
     std::string_view client_id;
     std::string_view host;

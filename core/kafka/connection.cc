@@ -9,14 +9,6 @@
 namespace mortar::kafka {
 namespace {
 
-// As in Kafka. Clients close an idle connection earlier, or expect this.
-constexpr Duration IDLE_TIMEOUT = seconds(600);
-// Both protocols put a 32-bit length before each frame. Where the native op is, every API key has its zero high byte.
-constexpr wire::Op FIRST_REQUEST_BYTE{0};
-// About what serving an array element takes, and for how many each connection has memory of its own.
-constexpr std::size_t ELEMENT_MEMORY_BYTES = 192;
-constexpr std::size_t OWN_ELEMENT_COUNT = 1024;
-constexpr Duration REQUEST_MEMORY_WAIT_MAX = seconds(30);
 // Responses that wait for a commit grow with their elements, however small the requests were.
 constexpr std::size_t UNANSWERED_ELEMENT_COUNT_MAX = 4096;
 
@@ -39,6 +31,7 @@ Connection::Connection(Node& node, const SessionContext& context, SessionShared&
       login_deadline_(deadline_after(node.env.clock, wire::CONNECT_TIMEOUT)),
       outbox_(&shared.outbox_budget),
       responses_(outbox_),
+      failed_batches_(std::make_shared<FailedBatches>(node.env.clock)),
       reading_(node.env.scheduler) {}
 
 void Connection::run(Fiber& fiber) {
@@ -83,24 +76,40 @@ void Connection::run_reader(Fiber& fiber) {
 Result<void> Connection::read_requests(Fiber& fiber) {
     const Clock& clock = node_.env.clock;
     RequestReader reader(*conn_, clock, context_.frame_budget, context_.frame_reserve,
-                         shared_.skip_turns, FIRST_REQUEST_BYTE);
+                         shared_.skip_turns, RequestReader::Shortage::WAIT);
     while (!is_stopped_ && !fiber.is_cancelled()) {
         MORTAR_TRY(wait_for_room(fiber));
         const bool is_known = login_.is_authenticated();
-        const Result<wire::FrameView> frame = reader.read(
-            fiber, is_known ? wire::ReadLimits{wire::MAX_FRAME_LEN, clock.recent() + IDLE_TIMEOUT}
-                            : wire::ReadLimits{wire::PRE_CONNECT_FRAME_LEN_MAX, login_deadline_});
+        const Result<wire::FrameView> frame = read_frame(fiber, reader);
         if (frame.is(ErrorCode::TIMED_OUT) && is_known && !reader.frames().in_mid_frame()) break;
-        if (frame.is(ErrorCode::BAD_LENGTH))
+        const bool is_large = frame.is(ErrorCode::BAD_LENGTH) && is_known;
+        const Result<void> handled = frame.ok() ? handle(fiber, frame->bytes())
+                                     : is_large ? handle_large(fiber, reader)
+                                                : frame.error();
+        if (handled.is(ErrorCode::BAD_LENGTH))
             return make_error(
                 ErrorCode::BAD_LENGTH,
-                frame.error().detail + "; or the client speaks TLS or another protocol");
-        if (!frame.ok()) return frame.error();
-        MORTAR_TRY(handle(fiber, {frame->payload.data() - 1, frame->payload.size() + 1}));
+                handled.error().detail + "; or the client speaks TLS or another protocol");
+        MORTAR_TRY(handled);
         reader.release();
         node_.env.scheduler.yield_if_due(fiber);
     }
     return {};
+}
+
+Result<wire::FrameView> Connection::read_frame(Fiber& fiber, RequestReader& reader) {
+    if (!login_.is_authenticated())
+        return reader.read(fiber, {wire::PRE_CONNECT_FRAME_LEN_MAX, login_deadline_});
+    const Clock& clock = node_.env.clock;
+    wire::ReadLimits limits{wire::MAX_FRAME_LEN, clock.recent() + IDLE_TIMEOUT,
+                            SLOW_LINK_RENEW_BYTES};
+    Result<wire::FrameView> frame = reader.read(fiber, limits);
+    if (!frame.is(ErrorCode::TIMED_OUT) || !reader.frames().in_mid_frame() ||
+        clock.now() < limits.deadline)
+        return frame;
+    // The request may have begun at the end of the idle time.
+    limits.deadline = limits.deadline + IDLE_TIMEOUT;
+    return reader.read(fiber, limits);
 }
 
 Result<void> Connection::wait_for_room(Fiber& fiber) {
@@ -126,13 +135,21 @@ Result<void> Connection::handle(Fiber& fiber, ByteSpan frame) {
     if (!std::holds_alternative<ProduceRequest>(request.body)) {
         while (responses_.waiting_count() > 0)
             MORTAR_TRY(responses_.advanced().wait(fiber));
-    } else if (ProducePace& pace = node_.gate.pace(); pace.held_until() > MonoTime{}) {
-        (void)pace.released().wait(fiber, pace.held_until());
     }
+    return respond(fiber, request,
+                   std::max(frame.size(), request.element_count * (UNANSWERED_BYTES_MAX /
+                                                                   UNANSWERED_ELEMENT_COUNT_MAX)));
+}
+
+Result<void> Connection::handle_large(Fiber& fiber, RequestReader& reader) {
+    ProduceStream stream(reader, node_.env.clock, node_.request_memory);
+    const Request request = MORTAR_TRY(stream.read_head(fiber));
+    return respond(fiber, request, UNANSWERED_BYTES_MAX);
+}
+
+Result<void> Connection::respond(Fiber& fiber, const Request& request, std::size_t request_bytes) {
     if (is_stopped_) return {};
-    const std::shared_ptr<Response> response = responses_.open(
-        std::max(frame.size(),
-                 request.element_count * (UNANSWERED_BYTES_MAX / UNANSWERED_ELEMENT_COUNT_MAX)));
+    const std::shared_ptr<Response> response = responses_.open(request_bytes);
     Writer(response->tail()).i32(request.correlation_id);
     Result<void> served = dispatch(fiber, request, response);
     if (served.ok()) served = admit_response(response->written_bytes());
@@ -152,12 +169,7 @@ Result<Request> Connection::admit_request(Fiber& fiber, ByteSpan frame,
         memory.emplace(node_.request_memory, request->element_count * ELEMENT_MEMORY_BYTES);
         if (memory->is_granted()) return request;
     }
-    const Result<void> granted =
-        memory->wait(fiber, deadline_after(node_.env.clock, REQUEST_MEMORY_WAIT_MAX));
-    if (granted.is(ErrorCode::TIMED_OUT))
-        return make_error(ErrorCode::BACKPRESSURE,
-                          "no memory for a request with so many elements: raise memory_max_bytes");
-    MORTAR_TRY(granted);
+    MORTAR_TRY(wait_for_element_memory(fiber, node_.env.clock, *memory));
     return decode_request(frame);
 }
 
@@ -185,9 +197,16 @@ Result<void> Connection::dispatch(Fiber& fiber, const Request& request,
         return login_.on_authenticate(fiber, out, request.version, sasl->message);
     Access& access = *MORTAR_TRY(login_.access(request.client_id));
     const std::string_view host = std::string_view(peer_).substr(0, peer_.rfind(':'));
-    Call call{
-        fiber, node_,    access, shared_.outbox_budget, trail_, request.version, request.client_id,
-        host,  response, out};
+    Call call{fiber,
+              node_,
+              access,
+              shared_.outbox_budget,
+              failed_batches_,
+              request.version,
+              request.client_id,
+              host,
+              response,
+              out};
     std::visit(
         [&call]<class Body>(const Body& body) {
             if constexpr (NeedsLogin<Body>) serve(call, body);

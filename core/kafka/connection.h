@@ -4,8 +4,9 @@
 // Suspends: run, until the connection is closed.
 #pragma once
 
+#include "core/kafka/failed_batches.h"
 #include "core/kafka/login.h"
-#include "core/kafka/producer_trail.h"
+#include "core/kafka/produce_stream.h"
 #include "core/kafka/refusal_log.h"
 #include "core/kafka/response_queue.h"
 #include "core/session/dispatch.h"
@@ -26,8 +27,11 @@ class Connection {
   private:
     void run_reader(Fiber& fiber);
     Result<void> read_requests(Fiber& fiber);
+    Result<wire::FrameView> read_frame(Fiber& fiber, RequestReader& reader);
     Result<void> wait_for_room(Fiber& fiber);
     Result<void> handle(Fiber& fiber, ByteSpan frame);
+    Result<void> handle_large(Fiber& fiber, RequestReader& reader);
+    Result<void> respond(Fiber& fiber, const Request& request, std::size_t request_bytes);
     Result<Request> admit_request(Fiber& fiber, ByteSpan frame,
                                   std::optional<Quota::Claim>& memory);
     Result<void> admit_response(std::size_t bytes);
@@ -46,8 +50,8 @@ class Connection {
     MonoTime login_deadline_;
     Outbox outbox_;
     ResponseQueue responses_;
-    std::optional<Quota::Claim> response_memory_;  // until that response is sent
-    ProducerTrail trail_;
+    std::optional<Quota::Claim> response_memory_;    // until that response is sent
+    std::shared_ptr<FailedBatches> failed_batches_;  // shared with the commits that it waits for
     Group reading_;
     bool is_stopped_ = false;
 };

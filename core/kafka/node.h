@@ -42,8 +42,6 @@ struct Node : NodeParts {
     std::shared_ptr<Quota> request_memory;
     // For large responses that the outboxes' budget does not cover.
     std::shared_ptr<Quota> response_memory;
-    // Of a batch that waits for memory. Others wait for as much before they are parsed.
-    std::size_t blocked_batch_bytes = 0;
     // After a long decompression, so that the event loop serves peers between one and the next.
     MonoTime parsing_paused_until;
 };

@@ -148,6 +148,12 @@ Status parse_batch(ByteSpan bytes, ParsedBatch& batch) {
     return parse_messages(records, count, first_timestamp, batch.messages);
 }
 
+BatchHead peek_batch(ByteSpan bytes) {
+    if (bytes.size() < BATCH_HEAD_BYTES) return {};
+    Reader in(bytes.first(BATCH_HEAD_BYTES).last(8 + 2 + 4 + 4));
+    return {in.i64(), in.i16(), in.i32(), static_cast<std::uint32_t>(in.i32())};
+}
+
 bool BatchWriter::add(const Message& message, std::size_t size_max) {
     if (count_ == 0) first_timestamp_ = message.timestamp_unix_ms;
     const std::uint64_t time_delta =

@@ -42,6 +42,15 @@ struct ParsedBatch {
 // The bytes must be exactly one batch. CORRUPT_MESSAGE, INVALID_RECORD, MESSAGE_TOO_LARGE.
 Status parse_batch(ByteSpan bytes, ParsedBatch& batch);
 
+struct BatchHead {
+    std::int64_t producer_id = -1;
+    std::int16_t producer_epoch = -1;
+    std::int32_t first_sequence = -1;
+    std::uint32_t count = 0;
+};
+// Validates nothing. Bytes that are too short have no producer.
+BatchHead peek_batch(ByteSpan bytes);
+
 // Appends one uncompressed batch of messages with consecutive offsets, or nothing if none is added.
 class BatchWriter {
   public:

@@ -83,8 +83,7 @@ RequestBody read_init_producer_id(Reader& in, Version) {
 }
 
 RequestBody read_produce(Reader& in, Version) {
-    ProduceRequest request{in.nullable_string(), in.i16(), {}};
-    (void)in.i32();  // timeout
+    ProduceRequest request{in.nullable_string(), in.i16(), in.i32(), {}};
     request.topics = read_topics(in, [&in] {
         return ProduceRequest::Partition{in.i32(), in.nullable_bytes()};
     });

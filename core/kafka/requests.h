@@ -39,6 +39,7 @@ struct InitProducerIdRequest {
     NullableString transactional_id;
 };
 
+class ProduceStream;
 struct ProduceRequest {
     struct Partition {
         std::int32_t index = 0;
@@ -46,7 +47,9 @@ struct ProduceRequest {
     };
     NullableString transactional_id;
     std::int16_t acks = 0;
+    std::int32_t timeout_ms = 0;
     std::vector<TopicOf<Partition>> topics;
+    ProduceStream* stream = nullptr;  // if set, the topics are still to be read from it
 };
 struct FetchRequest {
     struct Partition {

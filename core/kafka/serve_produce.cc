@@ -1,32 +1,54 @@
 // Produce and InitProducerId. The response is written as the batches are appended, and each commit fills in its offset.
 #include "core/fiber/deadline.h"
 #include "core/kafka/call.h"
+#include "core/kafka/produce_stream.h"
 #include "core/kafka/stored_message.h"
 
 namespace mortar::kafka {
 namespace {
 
-// A refused batch would be overtaken by later ones, so a request first waits this long for the disk to free memory.
-constexpr Duration MEMORY_WAIT_MAX = seconds(10);
-constexpr Duration MEMORY_POLL_INTERVAL = milliseconds(2);
+constexpr Duration PRODUCE_TIMEOUT_MAX = seconds(600);
+constexpr Duration PARSING_PAUSE = milliseconds(2);
 constexpr std::size_t LONG_DECOMPRESSION_BYTES = 4u << 20;
 constexpr std::int16_t FIRST_PRODUCE_WITH_ZSTD = 7;
 
+// Without acknowledgements nobody waits, and a refused batch would be lost.
+Duration timeout_of(const ProduceRequest& request) {
+    if (request.acks == 0) return PRODUCE_TIMEOUT_MAX;
+    return std::clamp(milliseconds(request.timeout_ms), QUORUM_TIMEOUT, PRODUCE_TIMEOUT_MAX);
+}
+
+Code produce_code(const Error& error) {
+    if (error.code == ErrorCode::TIMED_OUT) return Code::REQUEST_TIMED_OUT;
+    // For a batch, it means that the partition's log failed.
+    if (error.code == ErrorCode::READ_ONLY_DEGRADED) return Code::KAFKA_STORAGE_ERROR;
+    return partition_code(error);
+}
+
+bool is_retried(Code code) {
+    return code == Code::UNKNOWN_TOPIC_OR_PARTITION || code == Code::NOT_LEADER_OR_FOLLOWER ||
+           code == Code::REQUEST_TIMED_OUT || code == Code::NOT_ENOUGH_REPLICAS ||
+           code == Code::KAFKA_STORAGE_ERROR || code == Code::CORRUPT_MESSAGE;
+}
+
+// A batch's place in the response.
 struct PendingBatch {
     std::shared_ptr<Response> response;
     std::size_t code_at = 0;  // its offset follows
-    std::uint32_t count = 0;
-    std::shared_ptr<ProducerTrail::Place> place = nullptr;
-    ProducerTrail::Place reached = {};
+    FailedBatches::Batch batch;
+    std::shared_ptr<FailedBatches> failed;  // null unless the batch is idempotent
+
+    void set_code(Code code) const {
+        store_be(&response->tail()[code_at], static_cast<std::uint16_t>(code));
+        if (failed != nullptr)
+            is_retried(code) ? failed->on_failed(batch) : failed->on_decided(batch);
+    }
 
     void complete(const Result<PublishReceipt>& receipt) const {
-        std::byte* code = &response->tail()[code_at];
-        if (receipt.ok()) {
-            store_be(code + sizeof(Code), std::uint64_t{receipt->sequence.value - count});
-            if (place != nullptr) *place = reached;
-        } else {
-            store_be(code, static_cast<std::uint16_t>(partition_code(receipt.error())));
-        }
+        set_code(receipt.ok() ? Code::NONE : produce_code(receipt.error()));
+        if (receipt.ok())
+            store_be(&response->tail()[code_at + sizeof(Code)],
+                     std::uint64_t{receipt->sequence.value - batch.count});
         response->release();
     }
 };
@@ -34,44 +56,86 @@ struct PendingBatch {
 class Produce {
   public:
     Produce(Call& call, const ProduceRequest& request)
-        : call_(call),
-          request_(request),
-          env_(call.node.env),
-          term_(call.node.terms.enter()),
-          memory_deadline_(env_.clock.recent() + MEMORY_WAIT_MAX) {}
+        : call_(call), request_(request), env_(call.node.env), timeout_(timeout_of(request)) {}
 
     void run() {
         if (request_.acks == 0) call_.response->suppress();
-        call_.out.count(request_.topics.size());
-        for (const auto& [name, partitions] : request_.topics) {
-            const FoundTopic topic = call_.find_topic(term_, name, Right::PUBLISH);
-            call_.out.string(name);
-            call_.out.count(partitions.size());
-            for (const ProduceRequest::Partition& partition : partitions) {
-                serve_partition(topic, partition);
-                env_.scheduler.yield_if_due(call_.fiber);
-            }
+        if (request_.stream == nullptr) {
+            serve_decoded();
+        } else if (const Result<void> read = serve_stream(*request_.stream); !read.ok()) {
+            call_.close_reason = read.error().to_string();
         }
         call_.out.throttle_time();
     }
 
   private:
-    void serve_partition(const FoundTopic& topic, const ProduceRequest::Partition& partition) {
+    void serve_decoded() {
+        const Result<std::shared_ptr<Term>> term = enter_term();
+        call_.out.count(request_.topics.size());
+        for (const auto& [name, partitions] : request_.topics) {
+            const FoundTopic topic = call_.find_topic(term, name, Right::PUBLISH);
+            begin_topic(name, partitions.size());
+            for (const ProduceRequest::Partition& partition : partitions) {
+                serve_partition(topic, {partition.index, partition.records.value_or(ByteSpan())});
+                env_.scheduler.yield_if_due(call_.fiber);
+            }
+        }
+    }
+
+    // It holds no term while it reads, or a slow client could delay the next one.
+    Result<void> serve_stream(ProduceStream& stream) {
+        Fiber& fiber = call_.fiber;
+        const std::size_t topic_count = MORTAR_TRY(stream.read_count(fiber));
+        call_.out.count(topic_count);
+        for (std::size_t i = 0; i < topic_count; ++i) {
+            const std::string name = MORTAR_TRY(stream.read_topic_name(fiber));
+            const std::size_t partition_count = MORTAR_TRY(stream.read_count(fiber));
+            begin_topic(name, partition_count);
+            for (std::size_t left = partition_count; left > 0; --left) {
+                const ProduceStream::Batch batch = MORTAR_TRY(stream.read_batch(fiber));
+                received_at_ = env_.clock.recent();
+                const Result<std::shared_ptr<Term>> term = enter_term();
+                serve_partition(call_.find_topic(term, name, Right::PUBLISH), batch);
+                env_.scheduler.yield_if_due(fiber);
+            }
+        }
+        return stream.finish(fiber);
+    }
+
+    Result<std::shared_ptr<Term>> enter_term() {
+        if (ProducePace& pace = call_.node.gate.pace(); pace.held_until() > MonoTime{})
+            (void)pace.released().wait(call_.fiber,
+                                       std::min(pace.held_until(), began_at_ + timeout_ / 2));
+        if (call_.fiber.is_cancelled()) return make_error(ErrorCode::CANCELLED);
+        Result<std::shared_ptr<Term>> term = call_.node.terms.enter();
+        publisher_ = term.ok() ? &(*term)->serving.publisher : nullptr;
+        return term;
+    }
+
+    void begin_topic(std::string_view name, std::size_t partition_count) {
+        topic_hash_ = std::hash<std::string_view>()(name);
+        call_.out.string(name);
+        call_.out.count(partition_count);
+    }
+
+    void serve_partition(const FoundTopic& topic, const ProduceStream::Batch& batch) {
         Writer& out = call_.out;
-        out.i32(partition.index);
+        out.i32(batch.partition);
         const std::size_t code_at = out.size();
         out.code(Code::NONE);
         out.i64(-1);  // offset
         out.i64(-1);  // append time; records keep the producer's
-        const PartitionKey key = topic.key(partition.index);
+        const PartitionKey key = topic.key(batch.partition);
+        std::unique_ptr<PendingBatch> pending = make_pending(batch, code_at);
         Status status = check_request();
-        if (status.ok()) status.code = topic.code_of(partition.index);
-        if (status.ok())
-            status = append(topic, key, partition.records.value_or(ByteSpan()), code_at);
+        if (status.ok()) status.code = topic.code_of(batch.partition);
+        if (status.ok() && batch.is_too_large)
+            status = refuse({Code::MESSAGE_TOO_LARGE, "a batch has at most 16 MiB"});
+        if (status.ok()) status = append(key, batch.records, pending);
         if (std::exchange(has_taken_long_, false))
-            call_.node.parsing_paused_until = deadline_after(env_.clock, MEMORY_POLL_INTERVAL);
-        std::byte* code = &call_.response->tail()[code_at];
-        if (!status.ok()) store_be(code, static_cast<std::uint16_t>(status.code));
+            call_.node.parsing_paused_until = deadline_after(env_.clock, PARSING_PAUSE);
+        if (pending != nullptr) pending->set_code(status.code);
+        const std::byte* code = &call_.response->tail()[code_at];
         // That is how a producer without acknowledgements learns of a new leader.
         if (const auto refused = load_be<std::uint16_t>(code); refused != 0 && request_.acks == 0)
             call_.close_reason =
@@ -80,6 +144,24 @@ class Produce {
         if (call_.version < 8) return;
         out.count(0);  // errors of single records
         out.message(status);
+    }
+
+    std::unique_ptr<PendingBatch> make_pending(const ProduceStream::Batch& batch,
+                                               std::size_t code_at) const {
+        const BatchHead head = peek_batch(batch.records);
+        const BatchOrigin origin{ProducerId(static_cast<std::uint64_t>(head.producer_id)),
+                                 static_cast<std::uint16_t>(head.producer_epoch),
+                                 static_cast<std::uint32_t>(head.first_sequence)};
+        return std::make_unique<PendingBatch>(
+            PendingBatch{call_.response,
+                         code_at,
+                         {topic_hash_, batch.partition, origin, head.count},
+                         head.producer_id >= 0 ? call_.failed_batches : nullptr});
+    }
+
+    Status refuse(Status invalid) {
+        call_.refusal = invalid.message;
+        return invalid;
     }
 
     Status check_request() const {
@@ -99,13 +181,10 @@ class Produce {
     }
 
     // A batch is parsed again after a wait, so that waiting connections hold no decompressed data.
-    Status append(const FoundTopic& topic, PartitionKey key, ByteSpan records,
-                  std::size_t code_at) {
-        for (std::size_t needed_bytes = 0;;) {
-            // Hundreds of batches that are decompressed in vain would keep the event loop from committing any.
-            if (needed_bytes > 0) call_.node.blocked_batch_bytes = needed_bytes;
-            const Result<void> ready = wait_for_memory(needed_bytes);
-            if (needed_bytes > 0) call_.node.blocked_batch_bytes = 0;
+    // It takes `pending` unless it returns an error.
+    Status append(PartitionKey key, ByteSpan records, std::unique_ptr<PendingBatch>& pending) {
+        for (AppendQueue::Request turn{records.size()};;) {
+            const Result<void> ready = wait_for_turn(key, *pending, turn);
             if (!ready.ok()) return {partition_code(ready.error()), ready.error().detail};
             ParsedBatch parsed;
             StoredBatch stored;
@@ -117,55 +196,86 @@ class Produce {
             if (status.ok() && !call_.node.catalog().features().kafka)
                 status = {Code::UNSUPPORTED_FOR_MESSAGE_FORMAT,
                           "Kafka producers need storage format 3: run mortarmq cluster upgrade"};
-            if (!status.ok()) {
-                call_.refusal = status.message;
-                return status;
-            }
-            needed_bytes = stored.request().stored_bytes();
-            if (!publisher().admission().has_memory_for(needed_bytes)) continue;
-            publish(topic, stored.request(), code_at);
+            if (!status.ok()) return refuse(status);
+            turn = {stored.request().stored_bytes(), true};
+            if (needs_room(key, *pending) && !publisher_->admission().has_memory_for(turn.bytes))
+                continue;
+            BatchRequest batch = stored.request();
+            batch.timeout = received_at_ + timeout_ - env_.clock.recent();
+            if (pending->failed != nullptr &&
+                may_overtake(batch, pending->failed->position_of(pending->batch)))
+                return {Code::NOT_ENOUGH_REPLICAS,
+                        "an earlier batch may be missing: retry in order"};
+            // No earlier batch will follow, so a partition that does not know the producer can start here.
+            batch.origin.resumes = true;
+            has_published_ = true;
+            publish(batch, std::exchange(pending, nullptr));
             return {};
         }
     }
 
-    Result<void> wait_for_memory(std::size_t bytes) {
-        while (true) {
-            MORTAR_TRY(call_.node.gate.check(wire::Op::PUB));
-            const std::size_t wanted = std::max(bytes, call_.node.blocked_batch_bytes);
-            if (publisher().admission().has_memory_for(wanted) &&
-                env_.clock.recent() >= call_.node.parsing_paused_until)
-                return {};
-            if (env_.clock.now() >= memory_deadline_)
-                return make_error(ErrorCode::BACKPRESSURE, "too much waits for the disk: retry");
-            MORTAR_TRY(env_.scheduler.sleep_until(
-                call_.fiber, deadline_after(env_.clock, MEMORY_POLL_INTERVAL)));
+    Result<void> wait_for_turn(PartitionKey key, const PendingBatch& pending,
+                               AppendQueue::Request turn) {
+        // A partial response comes early, because franz-go closes a connection on which it cannot write for as long as the timeout.
+        // Without idempotence, that would reorder batches.
+        const bool responds_early = has_published_ && pending.failed != nullptr;
+        const MonoTime deadline = began_at_ + (responds_early ? timeout_ / 2 : timeout_);
+        for (;; turn.had_turn = true) {
+            if (needs_room(key, pending))
+                MORTAR_TRY(publisher_->wait_for_turn(call_.fiber, key, turn, deadline));
+            const MonoTime paused_until = call_.node.parsing_paused_until;
+            if (env_.clock.recent() >= paused_until) return call_.node.gate.check(wire::Op::PUB);
+            MORTAR_TRY(env_.scheduler.sleep_until(call_.fiber, paused_until));
         }
     }
 
-    void publish(const FoundTopic& topic, BatchRequest batch, std::size_t code_at) {
-        const auto count = static_cast<std::uint32_t>(batch.messages.size());
-        auto pending = std::make_unique<PendingBatch>(PendingBatch{call_.response, code_at, count});
-        if (batch.origin.producer_id != ProducerId(0)) {
-            pending->place = call_.trail.place_in(topic.native_name, batch.key.partition);
-            pending->reached = {topic.created_by, batch.origin};
-            pending->reached.next.first_number = (batch.origin.first_number + count) & INT32_MAX;
-            batch.origin.resumes = pending->place->is_resumed_by(batch.origin, topic.created_by);
-        }
+    // A duplicate or a batch behind a gap is not appended.
+    bool needs_room(PartitionKey key, const PendingBatch& pending) const {
+        if (pending.failed == nullptr) return true;
+        const Partition* partition = call_.node.partitions.find(key);
+        if (partition == nullptr) return true;
+        BatchOrigin origin = pending.batch.origin;
+        origin.resumes =
+            pending.failed->position_of(pending.batch) != FailedBatches::Position::BEHIND;
+        return partition->windows().batches().check(origin, pending.batch.count).kind ==
+               BatchVerdict::Kind::NEXT;
+    }
+
+    // Whether the log lacks an earlier batch that the producer may still send.
+    bool may_overtake(const BatchRequest& batch, FailedBatches::Position position) const {
+        const Partition* partition = call_.node.partitions.find(batch.key);
+        if (partition == nullptr || batch.origin.first_number == 0) return false;
+        const BatchWindows& windows = partition->windows().batches();
+        const auto is_out_of_order = [&] {
+            return windows.check(batch.origin, static_cast<std::uint32_t>(batch.messages.size()))
+                       .kind == BatchVerdict::Kind::OUT_OF_ORDER;
+        };
+        const bool is_behind = position == FailedBatches::Position::BEHIND;
+        if (windows.knows(batch.origin.producer_id)) return is_behind && is_out_of_order();
+        // Its earlier batches may have gone with a deleted topic, or be in flight to a former leader. A retry tells which,
+        // because producers retry their oldest batch first.
+        return is_behind || (position != FailedBatches::Position::FIRST &&
+                             !call_.node.replica.is_single() && is_out_of_order());
+    }
+
+    void publish(const BatchRequest& batch, std::unique_ptr<PendingBatch> pending) {
         call_.response->hold();
-        publisher().publish(
+        publisher_->publish(
             batch,
             PublishCompletion([owned = std::move(pending)](const Result<PublishReceipt>& receipt) {
                 owned->complete(receipt);
             }));
     }
 
-    Publisher& publisher() const { return (*term_)->serving.publisher; }
-
     Call& call_;
     const ProduceRequest& request_;
     Env& env_;
-    Result<std::shared_ptr<Term>> term_;
-    MonoTime memory_deadline_;
+    Duration timeout_;
+    MonoTime began_at_ = env_.clock.recent();
+    MonoTime received_at_ = began_at_;  // of the current batch
+    Publisher* publisher_ = nullptr;    // valid while the result of enter_term is held
+    std::uint64_t topic_hash_ = 0;
+    bool has_published_ = false;
     bool has_taken_long_ = false;  // to decompress the current batch
 };
 

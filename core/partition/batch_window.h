@@ -22,8 +22,7 @@ struct BatchOrigin {
     ProducerId producer_id;  // 0: the batch is not deduplicated
     std::uint16_t generation = 0;
     std::uint32_t first_number = 0;  // below 2^31
-    bool resumes =
-        false;  // all its earlier batches were acknowledged in a topic that this one replaced
+    bool resumes = false;            // the producer will send no earlier batch
     bool operator==(const BatchOrigin&) const = default;
 };
 
@@ -43,6 +42,7 @@ class BatchWindows {
         HEAD_BYTES + BATCH_PRODUCER_COUNT_MAX * (PRODUCER_BYTES + BATCH_WINDOW_COUNT * BATCH_BYTES);
 
     BatchVerdict check(const BatchOrigin& origin, std::uint32_t count) const;
+    bool knows(ProducerId producer_id) const { return by_id_.contains(producer_id); }
     void on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence,
                    const BatchMark& mark);
     void on_other_record() { unfinished_from_.reset(); }

@@ -1,6 +1,6 @@
 // BacklogPace keeps groups that drain a backlog from taking the node away from its publishers.
 // While many PUBs wait for their commit, backlogs are delivered at twice the rate of publishing, and at least at a fixed rate.
-// So one group still gains on any publisher. With few or no PUBs waiting, nothing is held back.
+// So one group still gains on any publisher. With few PUBs waiting, or none for half of the time, nothing is held back.
 // Units: a message's cost is its size plus a constant, since small messages cost by their number.
 #pragma once
 
@@ -21,8 +21,11 @@ class BacklogPace {
     // Over which publishing is measured. It is also the longest pause.
     static constexpr Duration WINDOW = milliseconds(100);
 
-    // waiting_count: PUBs that wait for their commit.
-    void on_published(MonoTime now, std::uint64_t bytes, std::size_t waiting_count);
+    // waiting_count: requests that wait for their commit. A batch is one request of `count` messages.
+    void on_published(MonoTime now, std::uint64_t bytes, std::size_t waiting_count,
+                      std::uint64_t count = 1);
+    // No request waits any more.
+    void on_idle(MonoTime now);
     // Returns when the sender may go on.
     MonoTime on_delivered(MonoTime now, std::uint64_t bytes, std::uint64_t count);
 
@@ -30,6 +33,7 @@ class BacklogPace {
     struct Window {
         std::uint64_t cost = 0;
         bool is_busy = false;
+        Duration idle_time;
     };
     void advance(MonoTime now);
 
@@ -37,6 +41,7 @@ class BacklogPace {
     Window current_;
     Window previous_;
     MonoTime paid_at_;
+    MonoTime idle_since_ = NEVER;
 };
 
 }  // namespace mortar

@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "core/fiber/deadline.h"
-
 namespace mortar {
 namespace {
 
@@ -30,7 +28,8 @@ Publisher::Publisher(Env& env, const MetadataLog& metadata, PartitionTable& part
     : env_(env),
       partitions_(partitions),
       term_(std::move(term)),
-      admission_(env, metadata, partitions, term_.has_peers) {
+      admission_(env, metadata, partitions, term_.has_peers),
+      turns_(env.clock, std::bind_front(&Publisher::find_room, this)) {
     partitions_.set_observer(this);
 }
 
@@ -51,7 +50,7 @@ void Publisher::publish(const PublishRequest& request, PublishCompletion&& compl
     const WindowVerdict verdict =
         partition.windows().check(request.producer_id, request.producer_seq);
     if (verdict.kind == WindowVerdict::Kind::DUPLICATE)
-        return publish_duplicate(partition, verdict.sequence, std::move(completion));
+        return publish_duplicate(partition, verdict.sequence, NEVER, std::move(completion));
     const Result<Appended> appended = append(partition, request, verdict);
     if (!appended.ok()) return completion.complete(appended.error());
     const MonoTime now = env_.clock.recent();
@@ -59,7 +58,7 @@ void Publisher::publish(const PublishRequest& request, PublishCompletion&& compl
 
     // Stage 3 is the log writer's; stage 4 begins in on_committed.
     wait_for_commit(partition,
-                    {std::move(completion), appended->sequence, now + QUORUM_TIMEOUT, false});
+                    {std::move(completion), appended->sequence, now, NEVER, appended->bytes});
 }
 
 Result<Publisher::Appended> Publisher::append(Partition& partition, const PublishRequest& request,
@@ -90,7 +89,7 @@ Result<Publisher::Appended> Publisher::append(Partition& partition, const Publis
     if (!sequence.ok())
         return make_error(ErrorCode::QUORUM_LOST, "the partition's log failed: retry");
     if (term_.pace != nullptr) term_.pace->on_appended(bytes);
-    return Appended{*sequence, bytes};
+    return Appended{*sequence, static_cast<std::uint32_t>(bytes)};
 }
 
 void Publisher::end_term() {
@@ -98,9 +97,11 @@ void Publisher::end_term() {
     waiters_.fail_all(make_error(ErrorCode::PRODUCER_EPOCH_STALE,
                                  "this node leads no more: the outcome is unknown, find the "
                                  "leader and send the same PUB again"));
+    has_ended_ = true;
+    turns_.on_room();
 }
 
-void Publisher::publish_duplicate(const Partition& partition, Sequence sequence,
+void Publisher::publish_duplicate(const Partition& partition, Sequence sequence, MonoTime deadline,
                                   PublishCompletion&& completion) {
     if (sequence <= partition.commit_seq()) {
         PublishReceipt receipt = receipt_of(partition, sequence);
@@ -111,19 +112,26 @@ void Publisher::publish_duplicate(const Partition& partition, Sequence sequence,
     if (partition.is_closed())
         return completion.complete(outcome_unknown("the partition's log failed"));
     MORTAR_SOMETIMES(true, "publish: retry before the original is committed");
-    wait_for_commit(partition, {std::move(completion), sequence,
-                                deadline_after(env_.clock, QUORUM_TIMEOUT), true});
+    wait_for_commit(partition, {std::move(completion), sequence, env_.clock.now(), deadline});
 }
 
 void Publisher::wait_for_commit(const Partition& partition, CommitWaiters::Waiter&& waiter) {
     if (!waiters_.has_partitions()) first_waits_.notify_all();
+    if (!has_pending() && !is_stalled_) progress_at_ = waiter.since;
     waiters_.add(partition.key(), std::move(waiter));
 }
 
 void Publisher::on_committed(Partition& partition) {
-    const MonoTime deadline =
-        waiters_.complete(partition.key(), receipt_of(partition, partition.commit_seq()));
-    if (deadline != NEVER) commit_times_.add(env_.clock.now() + QUORUM_TIMEOUT - deadline);
+    const MonoTime now = env_.clock.now();
+    const MonoTime since =
+        waiters_.complete(partition.key(), receipt_of(partition, partition.commit_seq()), now);
+    is_stalled_ = false;
+    lease_missing_since_ = NEVER;
+    if (since == NEVER) return;
+    progress_at_ = now;
+    commit_times_.add(now - since);
+    if (!has_pending()) backlog_pace_.on_idle(now);
+    turns_.on_room();
 }
 
 PublishReceipt Publisher::receipt_of(const Partition& partition, Sequence sequence) const {
@@ -135,31 +143,46 @@ PublishReceipt Publisher::receipt_of(const Partition& partition, Sequence sequen
 void Publisher::on_log_failed(Partition& partition) {
     MORTAR_ASSERT(partition.is_closed());
     waiters_.fail(partition.key(), outcome_unknown("the partition's log failed"));
+    turns_.on_room();
 }
 
 void Publisher::on_removed(Partition& partition) {
     MORTAR_ASSERT(partitions_.find(partition.key()) == nullptr);
     waiters_.fail(partition.key(), make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted"));
+    turns_.on_room();
 }
 
 void Publisher::fail_overdue(Fiber& fiber) {
-    const Error overdue = outcome_unknown("it was not confirmed in time");
+    constexpr Duration LATE_CHECK_INTERVAL = milliseconds(50);
+    MonoTime checked_at;
     while (true) {
         waiters_.forget_idle();
-        // What comes meanwhile has a later deadline than all that waits now.
-        const Result<void> woken = has_pending()
-                                       ? env_.scheduler.sleep_until(fiber, waiters_.next_deadline())
-                                       : first_waits_.wait(fiber);
+        // What comes meanwhile is due later than the oldest that waits now.
+        MonoTime due = has_pending() ? waiters_.oldest_since() + QUORUM_TIMEOUT : NEVER;
+        if (due <= checked_at) due = checked_at + LATE_CHECK_INTERVAL;
+        const Result<void> woken =
+            has_pending() ? env_.scheduler.sleep_until(fiber, due) : first_waits_.wait(fiber);
         if (!woken.ok()) return;
-        const MonoTime now = env_.clock.now();
-        for (const PartitionKey key : waiters_.overdue_partitions(now)) {
+        checked_at = env_.clock.now();
+        for (const PartitionKey key : waiters_.fail_overdue(checked_at)) {
             MORTAR_SOMETIMES(true, "publish: not confirmed in time");
-            waiters_.fail_overdue(key, now, overdue);
+            is_stalled_ = true;
             const Partition* partition = partitions_.find(key);
             MORTAR_ASSERT(partition != nullptr);
             if (term_.on_overdue) term_.on_overdue(*partition);
         }
+        watch_lease(checked_at);
+        turns_.on_room();
     }
+}
+
+// A leader that is cut off stays in its term, and must not keep producers from its successor for their whole timeout.
+void Publisher::watch_lease(MonoTime now) {
+    // A few late heartbeats must not cause duplicates.
+    constexpr Duration LEASE_GRACE = seconds(1);
+    const Result<void> lease = has_pending() ? term_.check_lease() : Result<void>();
+    lease_missing_since_ = lease.ok() ? NEVER : std::min(lease_missing_since_, now);
+    if (lease_missing_since_ <= now - LEASE_GRACE) waiters_.fail_early(lease.error());
 }
 
 }  // namespace mortar

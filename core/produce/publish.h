@@ -1,13 +1,13 @@
 // publish: appends a client's message and reports its commit, whatever the protocol: stages 2 to 4 of its path.
 // Shape:    admit, ask the producer window, append, wait for commit_seq without a fiber: a commit
-//           completes all that it covers, in order. One fiber fails what took longer than
-//           quorum_timeout, another samples disk space. One object a term of this node as leader.
+//           completes all that it covers, in order. One fiber fails what is overdue,
+//           another samples disk space. One object a term of this node as leader.
 // Owns:     admission, and the requests that wait.
 // Errors:   through the completion: what Admission and the term say; SEQ_GAP, SEQ_EXPIRED; READ_ONLY_DEGRADED
 //           when the flush took too long or the log failed meanwhile (the record may still be
 //           committed: the idempotent retry gets its sequence); PRODUCER_EPOCH_STALE when the term
 //           ended meanwhile (the same).
-// Suspends: nothing but the two fibers.
+// Suspends: wait_for_turn, and the two fibers.
 // Durable:  a message that has its receipt.
 // Source:   contract P, R2; design 4 (degradation).
 #pragma once
@@ -20,13 +20,12 @@
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
 #include "core/produce/admission.h"
+#include "core/produce/append_queue.h"
 #include "core/produce/backlog_pace.h"
 #include "core/produce/commit_waiters.h"
 #include "core/produce/pace.h"
 
 namespace mortar {
-
-inline constexpr Duration QUORUM_TIMEOUT = milliseconds(2000);
 
 class Publisher : public PartitionObserver {
   public:
@@ -37,15 +36,26 @@ class Publisher : public PartitionObserver {
         ProducePace* pace = nullptr;  // outlives the term; none where nobody can be held back
         // What is appended here can be expected to commit; absent: always.
         std::function<Result<void>(const Partition&)> check_append;
+        std::function<Result<void>()> check_lease = [] { return Result<void>(); };
     };
     Publisher(Env& env, const MetadataLog& metadata, PartitionTable& partitions, Term term);
     ~Publisher() override;
 
     // Fibers that end when cancelled.
     void start(Group& group);
+
+    // Backpressure: a connection takes a turn before each request that it publishes. These two are for a message. The wait also
+    // ends when nothing commits, so that publish reports the cause. BACKPRESSURE, CANCELLED.
+    bool try_take_turn(std::size_t bytes) { return turns_.try_pass({bytes}); }
+    Result<void> wait_for_turn(Fiber& fiber, std::size_t bytes);
+    // A batch also waits for the end of a stall. BACKPRESSURE at the deadline, CANCELLED.
+    Result<void> wait_for_turn(Fiber& fiber, PartitionKey key, AppendQueue::Request request,
+                               MonoTime deadline);
+
     // A refusal, or the duplicate of a committed message, completes within the call.
     void publish(const PublishRequest& request, PublishCompletion&& completion);
     // The same for a batch. SEQ_GAP: it is out of order. SEQ_EXPIRED: the producer has a later generation.
+    // TIMED_OUT and LEASE_EXPIRED leave the outcome unknown.
     void publish(const BatchRequest& batch, PublishCompletion&& completion);
     // This node leads no more: what waits for its commit may get it from the next leader.
     void end_term();
@@ -62,17 +72,20 @@ class Publisher : public PartitionObserver {
   private:
     struct Appended {
         Sequence sequence;
-        std::size_t bytes = 0;
+        std::uint32_t bytes = 0;
     };
     Result<Appended> append(Partition& partition, const PublishRequest& request,
                             const WindowVerdict& verdict);
     Result<Appended> append(Partition& partition, const BatchRequest& batch,
                             const BatchVerdict& verdict);
-    void publish_duplicate(const Partition& partition, Sequence sequence,
+    void publish_duplicate(const Partition& partition, Sequence sequence, MonoTime deadline,
                            PublishCompletion&& completion);
     void wait_for_commit(const Partition& partition, CommitWaiters::Waiter&& waiter);
     PublishReceipt receipt_of(const Partition& partition, Sequence sequence) const;
     void fail_overdue(Fiber& fiber);
+    void watch_lease(MonoTime now);
+    AppendQueue::Room find_room(std::uint64_t bytes_ahead, std::uint64_t bytes) const;
+    bool is_held_by_stall(PartitionKey key) const;
 
     Env& env_;
     PartitionTable& partitions_;
@@ -80,6 +93,11 @@ class Publisher : public PartitionObserver {
     Admission admission_;
     BacklogPace backlog_pace_;
     CommitWaiters waiters_;
+    AppendQueue turns_;
+    MonoTime progress_at_;  // the last commit, or the first append after a pause
+    MonoTime lease_missing_since_ = NEVER;
+    bool is_stalled_ = false;  // a partition has stalled, and none has committed since
+    bool has_ended_ = false;
     StageHistogram commit_times_;
     Event first_waits_;  // waiters_ had no partition
 };

@@ -24,14 +24,15 @@ void Publisher::publish(const BatchRequest& batch, PublishCompletion&& completio
     Partition& partition = **routed;
     const BatchVerdict verdict = partition.windows().batches().check(
         batch.origin, static_cast<std::uint32_t>(batch.messages.size()));
+    const MonoTime now = env_.clock.recent();
+    const MonoTime deadline = now + batch.timeout;
     if (verdict.kind == BatchVerdict::Kind::DUPLICATE)
-        return publish_duplicate(partition, verdict.last, std::move(completion));
+        return publish_duplicate(partition, verdict.last, deadline, std::move(completion));
     const Result<Appended> appended = append(partition, batch, verdict);
     if (!appended.ok()) return completion.complete(appended.error());
-    const MonoTime now = env_.clock.recent();
-    backlog_pace_.on_published(now, appended->bytes, waiters_.count() + batch.messages.size());
+    backlog_pace_.on_published(now, appended->bytes, waiters_.count(), batch.messages.size());
     wait_for_commit(partition,
-                    {std::move(completion), appended->sequence, now + QUORUM_TIMEOUT, false});
+                    {std::move(completion), appended->sequence, now, deadline, appended->bytes});
 }
 
 // Nothing suspends here, so no other record comes between those of the batch, and the log cannot fail between them.
@@ -70,7 +71,7 @@ Result<Publisher::Appended> Publisher::append(Partition& partition, const BatchR
         MORTAR_ASSERT(sequence.ok() || index == 0);
         if (!sequence.ok())
             return make_error(ErrorCode::QUORUM_LOST, "the partition's log failed: retry");
-        appended = {*sequence, appended.bytes + record_bytes(record)};
+        appended = {*sequence, appended.bytes + static_cast<std::uint32_t>(record_bytes(record))};
     }
     if (term_.pace != nullptr) term_.pace->on_appended(appended.bytes);
     return appended;

@@ -5,6 +5,7 @@
 
 #include "core/base/completion.h"
 #include "core/base/ids.h"
+#include "core/env/clock.h"
 #include "core/partition/batch_window.h"
 #include "core/partition/extensions.h"
 
@@ -35,6 +36,7 @@ struct BatchRequest {
     PartitionKey key;
     BatchOrigin origin;
     std::span<const BatchMessage> messages;  // at least one, each within the limits of a record
+    Duration timeout = {};  // from its append to its commit; QUORUM_TIMEOUT if that is more
 
     // At most so much is appended.
     std::size_t stored_bytes() const;

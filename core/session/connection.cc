@@ -14,11 +14,6 @@ namespace mortar {
 
 using wire::Op;
 
-namespace {
-constexpr Duration DISK_WAIT_MAX = seconds(1);
-constexpr Duration DISK_POLL_INTERVAL = milliseconds(2);
-}  // namespace
-
 Connection::Connection(SessionContext& context, SessionShared& shared, std::unique_ptr<Conn> conn)
     : context_(context),
       shared_(shared),
@@ -87,13 +82,17 @@ void Connection::read_requests(Fiber& fiber) {
             context_.env.scheduler.yield(fiber);
         }
         if (fiber.is_cancelled()) return;  // a full buffer gives frames without a wait
-        const Result<wire::FrameView> frame = reader.read(fiber, read_limits(reader.frames()));
-        if (frame.ok()) wait_for_disk(fiber, *frame);
+        Result<wire::FrameView> frame = reader.read(fiber, read_limits(reader.frames()));
+        if (frame.ok() && connected_ && Op{frame->op} == Op::PUB) {
+            const Result<void> turn = wait_for_turn(fiber, *frame);
+            if (turn.is(ErrorCode::BACKPRESSURE)) frame = turn.error();
+        }
         // A request that was started earlier may have been answered meanwhile by an ERR that closes.
         if (replies_->is_closing()) return begin_close();
         if (frame.is(ErrorCode::BACKPRESSURE)) {
             dispatch_.end_waiting_pulls();
             replies_->open(Op::PUB, 0).error(frame.error());
+            reader.release();
             continue;
         }
         if (!frame.ok()) return on_read_failed(reader.frames(), frame.error());
@@ -125,28 +124,21 @@ Result<void> Connection::wait_for_room(Fiber& fiber) {
     }
 }
 
-// Refusing a large PUB would make its client send all of it again.
-void Connection::wait_for_disk(Fiber& fiber, const wire::FrameView& frame) {
-    if (Op{frame.op} != Op::PUB || frame.payload.size() <= wire::FrameReader::CAPACITY_BYTES_STEADY)
-        return;
-    const auto lacks_memory = [&] {
-        const std::shared_ptr<Serving> serving = context_.gate.serving();
-        return serving != nullptr && !serving->publisher.admission().has_memory_for(
-                                         record_bytes(0, frame.payload.size()));
-    };
-    Env& env = context_.env;
-    const MonoTime deadline = deadline_after(env.clock, DISK_WAIT_MAX);
-    while (lacks_memory() && env.clock.now() < deadline) {
-        if (!env.scheduler.sleep_until(fiber, deadline_after(env.clock, DISK_POLL_INTERVAL)).ok())
-            return;
-    }
+// Meanwhile the connection is not read, so TCP slows its client down.
+Result<void> Connection::wait_for_turn(Fiber& fiber, const wire::FrameView& frame) {
+    const std::shared_ptr<Serving> serving = context_.gate.serving();
+    const std::size_t bytes = record_bytes(0, frame.payload.size());
+    if (serving == nullptr || serving->publisher.try_take_turn(bytes)) return {};
+    dispatch_.end_waiting_pulls();
+    return serving->publisher.wait_for_turn(fiber, bytes);
 }
 
 wire::ReadLimits Connection::read_limits(const wire::FrameReader& frames) const {
     if (!connected_) return {wire::PRE_CONNECT_FRAME_LEN_MAX, connect_deadline_};
     // Most frames are buffered already, and need no look at the clock.
     if (frames.has_complete_frame()) return {wire::MAX_FRAME_LEN, NEVER};
-    return {wire::MAX_FRAME_LEN, deadline_after(context_.env.clock, wire::KEEPALIVE_LIMIT)};
+    return {wire::MAX_FRAME_LEN, deadline_after(context_.env.clock, wire::KEEPALIVE_LIMIT),
+            SLOW_LINK_RENEW_BYTES};
 }
 
 void Connection::handle_frame(Fiber& fiber, const wire::FrameView& frame) {

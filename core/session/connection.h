@@ -44,7 +44,7 @@ class Connection {
   private:
     void read_requests(Fiber& fiber);
     Result<void> wait_for_room(Fiber& fiber);
-    void wait_for_disk(Fiber& fiber, const wire::FrameView& frame);
+    Result<void> wait_for_turn(Fiber& fiber, const wire::FrameView& frame);
     wire::ReadLimits read_limits(const wire::FrameReader& frames) const;
     void handle_frame(Fiber& fiber, const wire::FrameView& frame);
     void handle_connect(Fiber& fiber, const wire::FrameView& frame);

@@ -20,6 +20,9 @@ inline constexpr std::size_t PRE_CONNECT_OUTBOX_BYTES_MAX = 64 * 1024;  // a str
 // So many frames in a row, then everybody else goes first.
 inline constexpr int FRAMES_A_TURN = 128;
 
+// An authenticated client must send so much of an unfinished frame within each HALF_FRAME_TIMEOUT.
+inline constexpr std::size_t SLOW_LINK_RENEW_BYTES = 1024;
+
 inline constexpr Duration AUTH_FAILURE_DELAY = milliseconds(100);
 
 inline constexpr std::size_t WRITE_BYTES_MAX = 256 * 1024;  // one gather write

@@ -16,8 +16,16 @@ Result<wire::FrameView> RequestReader::read(Fiber& fiber, wire::ReadLimits limit
     if (!frame.is(ErrorCode::LIMIT_REACHED)) return frame;
     const wire::FrameReader::Head head = frames_.unfinished_head();
     // A smaller frame fits the buffer that every connection may have.
-    if (head.frame_bytes > wire::FrameReader::CAPACITY_BYTES_STEADY) {
-        if (wire::Op{head.op} != large_op_) return frame;
+    const bool is_large = head.frame_bytes > wire::FrameReader::CAPACITY_BYTES_STEADY;
+    if (is_large && shortage_ == Shortage::WAIT) {
+        const Result<void> reserved =
+            reserved_.emplace(reserve_, head.frame_bytes).wait(fiber, limits.deadline);
+        if (reserved.is(ErrorCode::TIMED_OUT))
+            return make_error(ErrorCode::BACKPRESSURE,
+                              "no memory for a request in time: raise memory_max_bytes");
+        MORTAR_TRY(reserved);
+    } else if (is_large) {
+        if (wire::Op{head.op} != wire::Op::PUB) return frame;
         const MonoTime began = clock_.now();
         const Result<void> reserved = reserve(fiber, head.frame_bytes);
         limits.deadline = limits.deadline + (clock_.now() - began);

@@ -23,15 +23,20 @@ inline constexpr Duration FRAME_WAIT_MAX = seconds(8);
 
 class RequestReader {
   public:
-    // large_op: the first byte of the frames that count as a PUB here.
+    // What a large frame does that finds no memory.
+    enum class Shortage : std::uint8_t {
+        SKIP_PUB,
+        WAIT,  // until the deadline of the read, for a protocol that cannot refuse an unread request
+    };
+
     RequestReader(Conn& conn, const Clock& clock, wire::FrameBudget& budget,
                   std::shared_ptr<Quota> reserve, std::shared_ptr<Quota> skip_turns = nullptr,
-                  wire::Op large_op = wire::Op::PUB)
+                  Shortage shortage = Shortage::SKIP_PUB)
         : clock_(clock),
           budget_(budget),
           reserve_(std::move(reserve)),
           skip_turns_(std::move(skip_turns)),
-          large_op_(large_op),
+          shortage_(shortage),
           frames_(conn, clock, budget) {}
     ~RequestReader() { budget_.release(charged_bytes_); }
     RequestReader(const RequestReader&) = delete;
@@ -40,6 +45,7 @@ class RequestReader {
     Result<wire::FrameView> read(Fiber& fiber, wire::ReadLimits limits);
     void release();
     const wire::FrameReader& frames() const { return frames_; }
+    wire::FrameReader& frames() { return frames_; }
 
   private:
     Result<void> reserve(Fiber& fiber, std::size_t bytes);
@@ -50,7 +56,7 @@ class RequestReader {
     std::size_t charged_bytes_ = 0;
     std::shared_ptr<Quota> reserve_;
     std::shared_ptr<Quota> skip_turns_;
-    wire::Op large_op_;
+    Shortage shortage_;
     std::optional<Quota::Claim> reserved_;
     wire::FrameReader frames_;
 };

@@ -37,7 +37,7 @@ Result<FrameView> FrameReader::read(Fiber& fiber, const ReadLimits& limits) {
     while (true) {
         MORTAR_TRY(check_length(limits.frame_len_max));
         if (has_complete_frame()) return take_frame();
-        Result<void> filled = fill(fiber, limits.deadline);
+        Result<void> filled = fill(fiber, limits);
         if (filled.is(ErrorCode::LIMIT_REACHED)) MORTAR_TRY(check_length(limits.frame_len_max));
         MORTAR_TRY(std::move(filled));
     }
@@ -45,6 +45,26 @@ Result<FrameView> FrameReader::read(Fiber& fiber, const ReadLimits& limits) {
 
 void FrameReader::release_frame() {
     if (capacity_bytes_ > CAPACITY_BYTES_STEADY && unread_bytes() == 0) move_to(wanted_bytes_);
+}
+
+Result<ByteSpan> FrameReader::peek(Fiber& fiber, std::size_t bytes, const ReadLimits& limits) {
+    MORTAR_ASSERT(bytes <= CAPACITY_BYTES_STEADY);
+    if (unread_bytes() < bytes) {
+        capacity_bytes_ == CAPACITY_BYTES_STEADY ? move_to_front() : move_to(CAPACITY_BYTES_STEADY);
+        renew_half_frame();
+    }
+    while (unread_bytes() < bytes)
+        MORTAR_TRY(receive(fiber, limits));
+    return ByteSpan(buffer_.get() + next_, bytes);
+}
+
+void FrameReader::consume(std::size_t bytes) {
+    next_ += bytes;
+    MORTAR_ASSERT(next_ <= end_);
+    half_frame_deadline_ = NEVER;
+    late_reads_ = 0;
+    is_exempt_ = false;
+    release_charge();
 }
 
 FrameReader::Head FrameReader::unfinished_head() const {
@@ -65,12 +85,9 @@ Result<void> FrameReader::skip_frame(Fiber& fiber, MonoTime deadline) {
     while (unread_bytes() < left_bytes) {
         left_bytes -= unread_bytes();
         next_ = end_;
-        MORTAR_TRY(fill(fiber, deadline));
+        MORTAR_TRY(fill(fiber, {MAX_FRAME_LEN, deadline}));
     }
-    next_ += left_bytes;
-    half_frame_deadline_ = NEVER;
-    late_reads_ = 0;
-    is_exempt_ = false;
+    consume(left_bytes);
     return {};
 }
 
@@ -96,22 +113,23 @@ Result<void> FrameReader::check_length(std::uint32_t frame_len_max) const {
 FrameView FrameReader::take_frame() {
     const std::byte* frame = buffer_.get() + next_;
     const std::uint32_t length = announced_len();
-    next_ += LENGTH_BYTES + length;
-    half_frame_deadline_ = NEVER;
-    late_reads_ = 0;
-    is_exempt_ = false;
-    release_charge();
+    consume(LENGTH_BYTES + length);
     return {std::to_integer<std::uint8_t>(frame[LENGTH_BYTES]),
             ByteSpan(frame + FRAME_HEAD_BYTES, length - 1)};
 }
 
+Result<void> FrameReader::fill(Fiber& fiber, const ReadLimits& limits) {
+    make_room();
+    MORTAR_TRY(receive(fiber, limits));
+    return charge_unfinished();
+}
+
 // One socket read.
-Result<void> FrameReader::fill(Fiber& fiber, MonoTime deadline) {
+Result<void> FrameReader::receive(Fiber& fiber, const ReadLimits& limits) {
     if (unread_bytes() > 0 && half_frame_deadline_ == NEVER) renew_half_frame();
-    const MonoTime until = std::min(deadline, half_frame_deadline_);
+    const MonoTime until = std::min(limits.deadline, half_frame_deadline_);
     if (late_reads_ > LATE_READS_MAX) return timed_out(until == half_frame_deadline_);
 
-    make_room();
     std::size_t room_bytes = std::min(capacity_bytes_ - end_, READ_BYTES_MAX);
     // What exceeds the budget stays in memory while the frame waits, so it must be little.
     if (unread_bytes() >= CAPACITY_BYTES_STEADY && !is_exempt_)
@@ -130,9 +148,9 @@ Result<void> FrameReader::fill(Fiber& fiber, MonoTime deadline) {
     learn_from_read(*received, room.size());
     if (half_frame_deadline_ != NEVER) {
         renew_bytes_ += *received;
-        if (renew_bytes_ >= HALF_FRAME_RENEW_BYTES) renew_half_frame();
+        if (renew_bytes_ >= limits.renew_bytes) renew_half_frame();
     }
-    return charge_unfinished();
+    return {};
 }
 
 void FrameReader::renew_half_frame() {

@@ -44,11 +44,15 @@ class FrameBudget {
 struct FrameView {
     std::uint8_t op = NO_OP;  // a number: it may be unknown
     ByteSpan payload;
+
+    // All that follows the length, for a protocol without ops.
+    ByteSpan bytes() const { return {payload.data() - 1, payload.size() + 1}; }
 };
 
 struct ReadLimits {
     std::uint32_t frame_len_max = MAX_FRAME_LEN;
-    MonoTime deadline = NEVER;  // for the whole frame: keepalive, or CONNECT
+    MonoTime deadline = NEVER;                         // for the whole frame: keepalive, or CONNECT
+    std::size_t renew_bytes = HALF_FRAME_RENEW_BYTES;  // so many restart HALF_FRAME_TIMEOUT
 };
 
 class FrameReader {
@@ -62,6 +66,11 @@ class FrameReader {
     Result<FrameView> read(Fiber& fiber, const ReadLimits& limits);
     // Ends that borrow now, and frees a buffer that has grown for a large frame.
     void release_frame();
+
+    // For decoding a frame piece by piece after BAD_LENGTH: the next bytes, at most CAPACITY_BYTES_STEADY. They stay valid until
+    // the next call other than consume.
+    Result<ByteSpan> peek(Fiber& fiber, std::size_t bytes, const ReadLimits& limits);
+    void consume(std::size_t bytes);
 
     // These three follow LIMIT_REACHED, and concern the unfinished frame.
     struct Head {
@@ -96,7 +105,8 @@ class FrameReader {
     std::uint32_t announced_len() const;  // of the frame at next_, whose length must be there
     Result<void> check_length(std::uint32_t frame_len_max) const;
     FrameView take_frame();
-    Result<void> fill(Fiber& fiber, MonoTime deadline);
+    Result<void> fill(Fiber& fiber, const ReadLimits& limits);
+    Result<void> receive(Fiber& fiber, const ReadLimits& limits);
     void renew_half_frame();
     void make_room();
     void move_to_front();

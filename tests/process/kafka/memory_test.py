@@ -86,6 +86,12 @@ class Memory(KafkaCase):
         self.start_with_topic(3)
         self.flood_with_batch(200, batch([{"value": bytes(5 * MIB)}]))
 
+    def test_requests_of_100_mib(self):
+        self.start_with_topic()
+        records = batch([{"value": bytes(MIB)}])
+        for client in self.flood("Produce", 8, timeout=60_000, topics=in_topic([{"records": records}] * 99)):
+            self.assertEqual(errors_of(client.receive()), {"NONE"})
+
     def test_highly_compressed_batches(self):
         self.start_with_topic(3)
         self.flood_with_batch(100, batch([{"value": bytes(150)}] * 100_000, codec="gzip"))

@@ -156,6 +156,20 @@ class Topics(ConfluentCase):
             self.assertEqual(self.cluster.cli("consume", "t"), value + "\n")
             self.cluster.cli("topics", "delete", "t", "--yes")
 
+    def test_an_idempotent_producer_goes_on_in_a_new_topic_on_a_new_connection(self):
+        for node_count in (1, 3):
+            cluster = self.start(node_count, name=f"cluster{node_count}", kafka_auto_create_topics=False)
+            producer = kafka.Producer(self.config({"enable_idempotence": True, "batch_num_messages": 1}))
+            for values in ("abc", "defghijk"):
+                cluster.create_topic("t")
+                for value in values:
+                    producer.produce("t", value)
+                self.assertEqual(producer.flush(PATIENCE_S), 0)
+                self.assertEqual(cluster.cli("consume", "t").split(), list(values))
+                cluster.cli("topics", "delete", "t", "--yes")
+                cluster.kill()
+                cluster.start()
+
     def test_a_producer_goes_on_when_its_topic_is_created_again_with_fewer_partitions(self):
         self.start(kafka_auto_create_topics=False)
         producer = kafka.Producer(self.config({}))

@@ -67,12 +67,35 @@ class Client {
         send(ApiKey::PRODUCE, 3, [&](Writer& out) {
             out.nullable_string(std::nullopt);
             out.i16(1);
-            out.i32(1000);
+            out.i32(30'000);
             write_topic(out);
             out.count(1);
             out.i32(partition);
             out.bytes(testing::batch_of(
                 {{1, std::nullopt, as_byte_span(std::string(value_bytes, 'v'))}}));
+        });
+    }
+    // One request with a batch for each size, and null for 0. Nothing if the connection closed.
+    std::vector<Code> produce_all(const std::vector<std::size_t>& sizes,
+                                  std::size_t missing_count = 0) {
+        send(ApiKey::PRODUCE, 3, [&](Writer& out) {
+            out.nullable_string(std::nullopt);
+            out.i16(1);
+            out.i32(30'000);
+            write_topic(out);
+            out.count(sizes.size() + missing_count);
+            for (const std::size_t size : sizes) {
+                out.i32(0);
+                const std::string value(size, 'v');
+                size == 0 ? out.i32(-1)
+                          : out.bytes(testing::batch_of({{1, std::nullopt, as_byte_span(value)}}));
+            }
+            out.i8(0);  // trailing bytes are ignored
+        });
+        Reader in = receive();
+        (void)std::tuple{in.i32(), in.string()};
+        return in.array([&in] {
+            return std::get<Code>(std::tuple{in.i32(), Code{in.i16()}, in.i64(), in.i64()});
         });
     }
     std::pair<Code, std::int64_t> produced() {
@@ -271,6 +294,32 @@ TEST_F(KafkaListener, responds_in_order_and_then_closes_on_a_malformed_request) 
         EXPECT_TRUE(client.receive().failed());
     });
     EXPECT_EQ(count_lines("API key 1 version 4 is malformed"), 1U);
+}
+
+TEST_F(KafkaListener, serves_a_request_above_16_mib_batch_by_batch) {
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber);
+        const Code of_null = client.produce_all({0}).at(0);
+        EXPECT_EQ(
+            client.produce_all({10, 17U << 20, 0, 300'000, 10}),
+            (std::vector{Code::NONE, Code::MESSAGE_TOO_LARGE, of_null, Code::NONE, Code::NONE}));
+        client.send_produce(1);
+        EXPECT_EQ(client.produced(), std::pair(Code::NONE, 3L));
+        EXPECT_TRUE(client.produce_all({17U << 20}, 1).empty());
+    });
+    EXPECT_EQ(count_lines("a Produce request is malformed"), 1U);
+}
+
+TEST_F(KafkaListener, a_leader_that_is_cut_off_does_not_keep_a_producer_until_its_timeout) {
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber);
+        pause(fiber, seconds(1));
+        cut_off(0);
+        const MonoTime began_at = world.now();
+        client.send_produce(1);
+        EXPECT_EQ(client.produced().first, Code::NOT_LEADER_OR_FOLLOWER);
+        EXPECT_EQ((world.now() - began_at).to_ms() / 1000, 3);
+    });
 }
 
 TEST_F(KafkaListener, serves_nothing_without_the_token) {

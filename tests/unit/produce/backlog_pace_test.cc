@@ -40,6 +40,22 @@ TEST(BacklogPace, holds_nothing_back_while_few_pubs_wait) {
     EXPECT_EQ(delivered_beside(0, 0), 6'400'000u);
 }
 
+TEST(BacklogPace, holds_nothing_back_beside_short_bursts) {
+    BacklogPace pace;
+    for (MonoTime now; now < MonoTime{} + seconds(1); now = now + milliseconds(40)) {
+        pace.on_published(now, 100, 200);
+        EXPECT_EQ(pace.on_delivered(now, 1u << 20, 10'000), now);
+        pace.on_idle(now + milliseconds(5));
+    }
+}
+
+TEST(BacklogPace, credits_each_message_of_a_batch) {
+    BacklogPace pace;
+    pace.on_published(MonoTime{}, 1u << 20, BacklogPace::BUSY_PUB_COUNT, 10'000);
+    const MonoTime now = MonoTime{} + BacklogPace::WINDOW;
+    EXPECT_EQ(pace.on_delivered(now, 1u << 20, 10'000), now + BacklogPace::WINDOW / 2);
+}
+
 TEST(BacklogPace, pauses_one_window_at_most_and_ends_with_the_publishing) {
     BacklogPace pace;
     pace.on_published(MonoTime{}, 1, BacklogPace::BUSY_PUB_COUNT);

@@ -17,17 +17,18 @@ MonoTime at(std::int64_t second) {
 
 // A protocol that has nothing in common with the native one.
 struct Requests {
-    void add(PartitionKey key, std::uint64_t sequence, MonoTime deadline,
-             bool is_duplicate = false) {
+    void add(PartitionKey key, std::uint64_t sequence, MonoTime since, bool is_duplicate = false,
+             MonoTime deadline = NEVER) {
         PublishCompletion completion([this, sequence](const Result<PublishReceipt>& outcome) {
             if (!outcome.ok()) return outcomes.push_back(std::to_string(sequence) + " failed");
             outcomes.push_back(std::to_string(outcome->sequence.value) +
                                (outcome->is_duplicate ? " again" : ""));
         });
-        waiters.add(key, {std::move(completion), Sequence(sequence), deadline, is_duplicate});
+        waiters.add(key, {std::move(completion), Sequence(sequence), since, deadline,
+                          is_duplicate ? 0U : 1U << 20});
     }
-    void commit(PartitionKey key, std::uint64_t through) {
-        waiters.complete(key, {{}, Sequence(through), LeaderEpoch(1)});
+    void commit(PartitionKey key, std::uint64_t through, MonoTime now = at(3)) {
+        waiters.complete(key, {{}, Sequence(through), LeaderEpoch(1)}, now);
     }
 
     Outcomes outcomes;
@@ -50,11 +51,36 @@ TEST(CommitWaiters, gives_a_retry_the_deadline_of_the_request_that_it_overtakes)
     requests.add(FIRST, 2, at(2));
     requests.add(FIRST, 1, at(3), true);
     requests.add(SECOND, 7, at(4));
-    EXPECT_EQ(requests.waiters.next_deadline(), at(2));
-    EXPECT_EQ(requests.waiters.overdue_partitions(at(2)), std::vector{FIRST});
-    requests.waiters.fail_overdue(FIRST, at(2), make_error(ErrorCode::TIMED_OUT));
+    EXPECT_EQ(requests.waiters.oldest_since(), at(2));
+    EXPECT_EQ(requests.waiters.fail_overdue(at(4)), std::vector{FIRST});
     EXPECT_EQ(requests.outcomes, (Outcomes{"1 failed", "2 failed"}));
-    EXPECT_EQ(requests.waiters.next_deadline(), at(4));
+    EXPECT_EQ(requests.waiters.oldest_since(), at(4));
+}
+
+TEST(CommitWaiters, keeps_a_request_until_its_own_deadline_and_frees_the_window_of_a_stall) {
+    Requests requests;
+    requests.add(FIRST, 1, at(0), false, at(30));
+    requests.add(FIRST, 2, at(0));
+    EXPECT_FALSE(requests.waiters.has_room_after(0));
+    EXPECT_EQ(requests.waiters.fail_overdue(at(2)), std::vector{FIRST});
+    EXPECT_TRUE(requests.waiters.has_room_after(0));
+    requests.waiters.fail_overdue(at(29));
+    EXPECT_EQ(requests.outcomes, (Outcomes{"2 failed"}));
+    requests.waiters.fail_overdue(at(30));
+    EXPECT_EQ(requests.outcomes, (Outcomes{"2 failed", "1 failed"}));
+}
+
+TEST(CommitWaiters, fails_nothing_in_a_queue_that_moves_except_a_partition_that_never_does) {
+    Requests requests;
+    requests.add(SECOND, 1, at(0));
+    for (std::uint64_t sequence = 1; sequence <= 20; ++sequence)
+        requests.add(FIRST, sequence, at(0));
+    for (std::int64_t second = 1; second < 20; ++second) {
+        requests.commit(FIRST, static_cast<std::uint64_t>(second), at(second));
+        EXPECT_EQ(requests.waiters.fail_overdue(at(second)).size(), second == 10 ? 1U : 0U);
+    }
+    EXPECT_EQ(requests.waiters.count(), 1U);
+    EXPECT_EQ(requests.waiters.fail_overdue(at(21)), std::vector{FIRST});
 }
 
 TEST(CommitWaiters, reuses_an_idle_queue_for_another_partition) {

@@ -39,9 +39,6 @@ ACCEPTED = {
         *error("INVALID_TIMESTAMP", OK, "produce_contents", "timestamp in the year 3000"),
         *response(ABSENT, OK, "produce_contents", "timestamp in the year 3000, read"),
         *error(OK, "INVALID_CONFIG", "topic_creation", "message.timestamp.type=LogAppendTime*")],
-    "Unknown producers": [
-        *error(OK, "OUT_OF_ORDER_SEQUENCE_NUMBER", "produce_idempotent", "unknown producer, sequence 5*", "wrap, *"),
-        *field("offset", 7, 1, "produce_idempotent", "wrap, end")],
     "Fetched batches": [
         *field("compression", 4, 0, "fetch_batches", "*"),
         *field("producer", "an id", -1, "fetch_batches", "*"),

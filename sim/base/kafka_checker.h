@@ -14,6 +14,16 @@ struct KafkaTicks {
     std::uint64_t answered = 0;
 };
 
+// One partition of a Produce response that has an error.
+struct KafkaBatchError {
+    ConnId conn = 0;
+    PartitionKey log;
+    std::int16_t error = 0;
+    MonoTime sent_at;
+    MonoTime answered_at;
+    Duration timeout;  // of the request
+};
+
 // One partition of a Fetch response that has no error.
 struct KafkaFetched {
     PartitionKey log;
@@ -49,6 +59,7 @@ class KafkaChecker : public Checker {
     virtual void on_batch_sent(const kafka_wire::Batch&) {}
     virtual void on_batch_ok(KafkaTicks, PartitionKey, const kafka_wire::Batch&,
                              std::int64_t /*base_offset*/) {}
+    virtual void on_batch_error(const kafka_wire::Batch&, const KafkaBatchError&) {}
     virtual void on_fetched(KafkaTicks, const KafkaFetched&) {}
     virtual void on_out_of_range(KafkaTicks, PartitionKey, std::int64_t /*offset*/) {}
     virtual void on_offset_listed(KafkaTicks, PartitionKey, std::int64_t /*time*/,

@@ -14,15 +14,27 @@ struct Api {
 };
 
 // Error codes.
+inline constexpr std::int16_t UNKNOWN_SERVER_ERROR = -1;
 inline constexpr std::int16_t NO_ERROR = 0;
 inline constexpr std::int16_t OFFSET_OUT_OF_RANGE = 1;
+inline constexpr std::int16_t UNKNOWN_TOPIC_OR_PARTITION = 3;
+inline constexpr std::int16_t NOT_LEADER_OR_FOLLOWER = 6;
+inline constexpr std::int16_t REQUEST_TIMED_OUT = 7;
+inline constexpr std::int16_t NOT_ENOUGH_REPLICAS = 19;
 inline constexpr std::int16_t ILLEGAL_GENERATION = 22;
 inline constexpr std::int16_t UNKNOWN_MEMBER_ID = 25;
 inline constexpr std::int16_t REBALANCE_IN_PROGRESS = 27;
 inline constexpr std::int16_t TOPIC_ALREADY_EXISTS = 36;
 inline constexpr std::int16_t OUT_OF_ORDER_SEQUENCE_NUMBER = 45;
+inline constexpr std::int16_t KAFKA_STORAGE_ERROR = 56;
 inline constexpr std::int16_t MEMBER_ID_REQUIRED = 79;
 inline constexpr std::int16_t FENCED_INSTANCE_ID = 82;
+
+inline bool is_produce_retried(std::int16_t error) {
+    return error == UNKNOWN_TOPIC_OR_PARTITION || error == NOT_LEADER_OR_FOLLOWER ||
+           error == REQUEST_TIMED_OUT || error == NOT_ENOUGH_REPLICAS ||
+           error == KAFKA_STORAGE_ERROR;
+}
 
 // The special times of ListOffsets.
 inline constexpr std::int64_t LATEST_TIME = -1;

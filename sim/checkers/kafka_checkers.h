@@ -11,7 +11,8 @@ inline constexpr int KAFKA_FETCHES_CHECKER = 72;
 inline constexpr int KAFKA_OFFSETS_CHECKER = 73;
 inline constexpr int KAFKA_GENERATIONS_CHECKER = 74;
 
-std::unique_ptr<KafkaChecker> make_kafka_record_checker(Violations& violations);
+std::unique_ptr<KafkaChecker> make_kafka_record_checker(const WorldView& world,
+                                                        Violations& violations);
 std::unique_ptr<KafkaChecker> make_kafka_batch_checker(const WorldView& world,
                                                        Violations& violations);
 std::unique_ptr<KafkaChecker> make_kafka_fetch_checker(const WorldView& world,

@@ -1,4 +1,5 @@
 // 70: an acknowledged Kafka record is never lost, doubled, reordered or altered, and an offset always has the same record.
+// A retry may store a second copy only after a lost connection, a lost leader or the request's own timeout.
 #include <unordered_map>
 #include <unordered_set>
 
@@ -10,8 +11,8 @@ namespace {
 
 class KafkaRecordsKept final : public KafkaChecker {
   public:
-    explicit KafkaRecordsKept(Violations& violations)
-        : KafkaChecker(KAFKA_RECORDS_CHECKER, violations) {}
+    KafkaRecordsKept(const WorldView& world, Violations& violations)
+        : KafkaChecker(KAFKA_RECORDS_CHECKER, violations), world_(world) {}
 
     void on_batch_sent(const kafka_wire::Batch& batch) override {
         has_compressed_ = has_compressed_ || batch.compressed_count > 0;
@@ -24,6 +25,7 @@ class KafkaRecordsKept final : public KafkaChecker {
     void on_batch_ok(KafkaTicks, PartitionKey log, const kafka_wire::Batch& batch,
                      std::int64_t base_offset) override {
         if (batch.producer_id >= 0) {
+            awaiting_retry_.erase({log, batch.stored_id(), batch.stored_seq(batch.count())});
             const auto [first, is_new] = base_offsets_.try_emplace(
                 std::tuple(log, batch.stored_id(), batch.stored_seq(0)), base_offset);
             MORTAR_SOMETIMES(!is_new, "kafka checker: a batch is acknowledged twice");
@@ -39,6 +41,37 @@ class KafkaRecordsKept final : public KafkaChecker {
             told.producer = producer;
             if (i < batch.records.size()) note_content(log, offset, batch.records[i]);
         }
+    }
+
+    void on_batch_error(const kafka_wire::Batch& batch, const KafkaBatchError& failure) override {
+        if (!may_be_stored(failure)) {
+            for (const kafka_wire::Record& record : batch.records)
+                --send_counts_[record.digest()];
+        }
+        if (batch.producer_id < 0) return;
+        const auto previous =
+            awaiting_retry_.find({failure.log, batch.stored_id(), batch.stored_seq(0)});
+        judge(failure.error != kafka_wire::OUT_OF_ORDER_SEQUENCE_NUMBER ||
+                  previous == awaiting_retry_.end() || previous->second != failure.conn,
+              "a batch behind one that will be retried is not out of order", [&] {
+                  return Seen{"producer " + std::to_string(batch.producer_id) + " sequence " +
+                                  std::to_string(batch.base_sequence),
+                              {}};
+              });
+        const Place end{failure.log, batch.stored_id(), batch.stored_seq(batch.count())};
+        awaiting_retry_.erase(end);
+        if (kafka_wire::is_produce_retried(failure.error)) awaiting_retry_[end] = failure.conn;
+    }
+
+    void on_replica_views(const std::vector<ReplicaView>& views) override {
+        if (views.empty()) return;
+        const auto leader = std::ranges::find_if(views, &ReplicaView::is_leader);
+        const bool is_steady =
+            std::ranges::count_if(views, &ReplicaView::is_leader) == 1 &&
+            std::exchange(leader_epoch_, leader->leader_epoch) == leader->leader_epoch &&
+            leader->lease_until > leader->now;
+        leader_steady_since_ =
+            is_steady ? std::min(leader_steady_since_, views.front().now) : NEVER;
     }
 
     void on_fetched(KafkaTicks, const KafkaFetched& fetched) override {
@@ -63,8 +96,9 @@ class KafkaRecordsKept final : public KafkaChecker {
         for (const auto& [sequence, record] : log) {
             if (!record.is_from_kafka) continue;
             expect(has_compressed_ || ++copies[record.digest] <= send_counts_[record.digest],
-                   "a record is stored at most as often as it was sent", key,
-                   kafka_offset_of(record), "has one that was not sent, or not again");
+                   "a record is stored at most as often as it was sent and not refused", key,
+                   kafka_offset_of(record),
+                   "has a copy that no lost connection, lost leader or timeout explains");
             if (record.producer_id == 0) continue;
             expect(follows(record.producer_seq, last_seq[record.producer_id]),
                    "an idempotent producer's records are stored once, in order and without gaps",
@@ -83,6 +117,7 @@ class KafkaRecordsKept final : public KafkaChecker {
 
   private:
     using Producer = std::pair<std::uint64_t, std::uint64_t>;  // producer_id and producer_seq
+    using Place = std::tuple<PartitionKey, ProducerId, ProducerSeq>;
     struct Content {
         std::uint64_t digest = 0;
         std::uint64_t whole_digest = 0;
@@ -95,6 +130,18 @@ class KafkaRecordsKept final : public KafkaChecker {
     };
     static constexpr const char* KEPT = "no acknowledged or fetched record is lost or altered";
     static constexpr const char* ONE_RECORD = "an offset always has the same record";
+
+    // Any other error is a refusal.
+    bool may_be_stored(const KafkaBatchError& failure) const {
+        // The broker's clock may be fast.
+        if (failure.error == kafka_wire::REQUEST_TIMED_OUT)
+            return failure.answered_at - failure.sent_at >= failure.timeout * 9 / 10 ||
+                   !world_.clocks_keep_margin;
+        if (failure.error == kafka_wire::NOT_LEADER_OR_FOLLOWER)
+            return leader_steady_since_ >= failure.sent_at;
+        // The leader has lost the partition's log.
+        return failure.error == kafka_wire::KAFKA_STORAGE_ERROR;
+    }
 
     // It is the next one, or the first of a later producer epoch.
     static bool follows(std::uint64_t producer_seq, std::uint64_t previous) {
@@ -135,18 +182,23 @@ class KafkaRecordsKept final : public KafkaChecker {
         judge(holds, promise, [&] { return seen_at_offset(log, offset, otherwise); });
     }
 
-    std::unordered_map<std::uint64_t, std::uint64_t> send_counts_;  // by digest
+    const WorldView& world_;
+    LeaderEpoch leader_epoch_;
+    MonoTime leader_steady_since_ = NEVER;  // one node has led with a lease; never on a single node
+    std::map<Place, ConnId> awaiting_retry_;                        // by the end of the batch
+    std::unordered_map<std::uint64_t, std::uint64_t> send_counts_;  // by digest, without refusals
     std::unordered_set<std::uint64_t> sent_whole_;
     bool has_compressed_ = false;  // so some records that were sent are unknown
-    std::map<std::tuple<PartitionKey, ProducerId, ProducerSeq>, std::int64_t> base_offsets_;
+    std::map<Place, std::int64_t> base_offsets_;
     std::map<PartitionKey, std::map<std::int64_t, Told>> told_;
     std::set<TopicId> deleted_;
 };
 
 }  // namespace
 
-std::unique_ptr<KafkaChecker> make_kafka_record_checker(Violations& violations) {
-    return std::make_unique<KafkaRecordsKept>(violations);
+std::unique_ptr<KafkaChecker> make_kafka_record_checker(const WorldView& world,
+                                                        Violations& violations) {
+    return std::make_unique<KafkaRecordsKept>(world, violations);
 }
 
 }  // namespace mortar::sim

@@ -166,7 +166,7 @@ KafkaOffset offset_of(const kafka_wire::OffsetCommit& request, const std::string
 void KafkaTap::on_client_bytes(ConnId conn, ByteSpan bytes) {
     Connection& connection = connections_[conn];
     cut_kafka_frames(connection.from_client, bytes,
-                     [&](ByteSpan frame) { on_request(connection, frame); });
+                     [&](ByteSpan frame) { on_request(conn, connection, frame); });
 }
 
 void KafkaTap::on_broker_bytes(ConnId conn, ByteSpan bytes) {
@@ -175,12 +175,13 @@ void KafkaTap::on_broker_bytes(ConnId conn, ByteSpan bytes) {
                      [&](ByteSpan frame) { on_response(conn, connection, frame); });
 }
 
-void KafkaTap::on_request(Connection& connection, ByteSpan frame) {
+void KafkaTap::on_request(ConnId conn, Connection& connection, ByteSpan frame) {
     if (std::exchange(connection.awaits_bare_token, false)) return;
     ByteReader reader(frame);
     const auto api_key = static_cast<std::int16_t>(reader.u16());
     const int version = static_cast<std::int16_t>(reader.u16());
-    Pending& pending = connection.pending.emplace_back(Pending{reader.u32(), ++tick_, api_key});
+    Pending& pending =
+        connection.pending.emplace_back(Pending{reader.u32(), ++tick_, api_key, conn});
     if (const std::uint16_t client_id_bytes = reader.u16(); client_id_bytes != UINT16_MAX)
         (void)reader.bytes(client_id_bytes);
     const ByteSpan body = reader.rest();
@@ -326,7 +327,8 @@ std::vector<KafkaTap::SentBatch> KafkaTap::on_sent(Pending& pending,
             for (const kafka_wire::Batch& batch : *batches)
                 tell_kafka([&](KafkaChecker& checker) { checker.on_batch_sent(batch); });
             if (!batches->empty())
-                sent.push_back({topic.name, partition.index, std::move(batches->front())});
+                sent.push_back({topic.name, partition.index, std::move(batches->front()),
+                                pending.conn, now_(), milliseconds(request.timeout_ms)});
         }
     }
     return sent;
@@ -353,7 +355,16 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const std::vector<SentBatch>& sent,
                            const kafka_wire::Produce::Response& response) {
     for (const SentBatch& each : sent) {
         const auto* stored = only_entry(response.topics, each.topic, each.partition);
-        if (stored == nullptr || stored->error != kafka_wire::NO_ERROR) continue;
+        if (stored == nullptr) continue;
+        if (stored->error != kafka_wire::NO_ERROR) {
+            if (const auto log = log_of(each.topic, each.partition)) {
+                const KafkaBatchError error{each.conn,    *log,   stored->error,
+                                            each.sent_at, now_(), each.timeout};
+                tell_kafka(
+                    [&](KafkaChecker& checker) { checker.on_batch_error(each.batch, error); });
+            }
+            continue;
+        }
         if (stored->base_offset < 0) return false;
         acked_records_ += each.batch.count();
         if (const auto log = log_of(each.topic, each.partition))

@@ -13,8 +13,9 @@ class KafkaTap {
   public:
     // Nothing if no broker that is up knows the topic.
     using FindTopic = std::function<std::optional<TopicId>(const std::string& name)>;
-    KafkaTap(std::vector<std::unique_ptr<Checker>>& checkers, FindTopic find_topic)
-        : checkers_(checkers), find_topic_(std::move(find_topic)) {}
+    KafkaTap(std::vector<std::unique_ptr<Checker>>& checkers, FindTopic find_topic,
+             std::function<MonoTime()> now)
+        : checkers_(checkers), find_topic_(std::move(find_topic)), now_(std::move(now)) {}
 
     void on_client_bytes(ConnId conn, ByteSpan bytes);
     void on_broker_bytes(ConnId conn, ByteSpan bytes);
@@ -28,6 +29,7 @@ class KafkaTap {
         std::uint32_t correlation_id = 0;
         std::uint64_t tick = 0;
         std::int16_t api_key = 0;
+        ConnId conn = 0;
         bool may_stay_unanswered = false;
         OnResponse on_response = nullptr;
     };
@@ -41,9 +43,12 @@ class KafkaTap {
         std::string topic;
         std::int32_t partition = 0;
         kafka_wire::Batch batch;
+        ConnId conn = 0;
+        MonoTime sent_at;
+        Duration timeout;
     };
 
-    void on_request(Connection& connection, ByteSpan frame);
+    void on_request(ConnId conn, Connection& connection, ByteSpan frame);
     void on_response(ConnId conn, Connection& connection, ByteSpan frame);
     // If the body is such a request, tells of it and prepares for its response.
     template <class Request>
@@ -91,6 +96,7 @@ class KafkaTap {
 
     std::vector<std::unique_ptr<Checker>>& checkers_;
     FindTopic find_topic_;
+    std::function<MonoTime()> now_;
     std::map<ConnId, Connection> connections_;
     // What a name has stood for since a tick, once its deletion was sent.
     struct TopicName {

@@ -33,7 +33,8 @@ class TrafficWatch {
     FaultRunner& faults_;
     Tap tap_;
     KafkaTap kafka_tap_{state_.checkers,
-                        [this](const std::string& name) { return find_topic(name); }};
+                        [this](const std::string& name) { return find_topic(name); },
+                        [this] { return state_.world.now(); }};
     PeerTap peer_tap_{[this](const PeerFrameSent& frame) { on_peer_frame(frame); }};
     std::set<ConnId> open_connections_;
 };

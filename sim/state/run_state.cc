@@ -48,7 +48,7 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     removals = removal.get();
     checkers.push_back(std::move(removal));
     if (!has_kafka(params)) return;
-    checkers.push_back(make_kafka_record_checker(violations));
+    checkers.push_back(make_kafka_record_checker(view, violations));
     checkers.push_back(make_kafka_batch_checker(view, violations));
     checkers.push_back(make_kafka_fetch_checker(view, violations));
     checkers.push_back(make_kafka_offset_checker(view, violations));

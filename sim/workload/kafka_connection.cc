@@ -9,7 +9,6 @@ namespace mortar::sim {
 Result<void> KafkaConnection::open(Fiber& fiber, const std::string& address) {
     constexpr Duration CONNECT_TIMEOUT = seconds(1);
     close();
-    versions_.clear();
     received_bytes_ = 0;
     conn_ = MORTAR_TRY(node_.net().connect(fiber, address, node_.clock().now() + CONNECT_TIMEOUT));
     const auto handshake = MORTAR_TRY(call(fiber, kafka_wire::SaslHandshake{}));

@@ -1,4 +1,4 @@
-// kafka_connection: an authenticated connection of a simulated Kafka client. It draws its version of each API at first use.
+// kafka_connection: an authenticated connection of a simulated Kafka client. It draws its version of each API once.
 // Errors:   those of Conn; CONNECTION_CLOSED when the broker has closed; MALFORMED_PAYLOAD for a response that does not decode.
 //           After any but TIMED_OUT of receive it must be closed.
 // Suspends: all that take Fiber&.

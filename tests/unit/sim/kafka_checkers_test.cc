@@ -65,7 +65,7 @@ struct OffsetDeletion {
 class KafkaCheckers : public ::testing::Test {
   protected:
     KafkaCheckers() {
-        checkers.push_back(make_kafka_record_checker(violations));
+        checkers.push_back(make_kafka_record_checker(view, violations));
         checkers.push_back(make_kafka_batch_checker(view, violations));
         checkers.push_back(make_kafka_fetch_checker(view, violations));
         checkers.push_back(make_kafka_offset_checker(view, violations));
@@ -90,10 +90,15 @@ class KafkaCheckers : public ::testing::Test {
     }
 
     ConnId send(const Batch& batch) {
-        return ask(Produce{-1, 0, {{"t", {{0, encode_batch(batch)}}}}});
+        return ask(Produce{-1, 30'000, {{"t", {{0, encode_batch(batch)}}}}});
     }
     void produce(const Batch& batch, std::int64_t base_offset) {
         respond<Produce>(send(batch), {{{"t", {{0, NO_ERROR, base_offset}}}}});
+    }
+    void fail(const Batch& batch, std::int16_t error, Duration after = {}) {
+        const ConnId conn = send(batch);
+        now = now + after;
+        respond<Produce>(conn, {{{"t", {{0, error}}}}});
     }
     void fetch(std::int64_t offset, std::int64_t high_watermark, std::optional<Batch> batch = {},
                std::int64_t base_offset = 0, std::int16_t error = NO_ERROR) {
@@ -146,7 +151,8 @@ class KafkaCheckers : public ::testing::Test {
     Violations violations{[] { return MonoTime{}; }};
     WorldView view;
     std::vector<std::unique_ptr<Checker>> checkers;
-    KafkaTap tap{checkers, [](const std::string&) { return LOG.topic_id; }};
+    MonoTime now;
+    KafkaTap tap{checkers, [](const std::string&) { return LOG.topic_id; }, [this] { return now; }};
     ConnId last_conn = 0;
     std::map<std::uint64_t, SeenRecord> log;
     const Batch first = batch_of(0, {"a", "b"});
@@ -188,6 +194,31 @@ TEST_F(KafkaCheckers, report_a_doubled_batch) {
     store(first);
     store(first);
     EXPECT_PRED_FORMAT2(IsSubstring, "stored once, in order", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_copy_after_an_early_timeout) {
+    const Batch plain{.records = first.records};
+    fail(plain, REQUEST_TIMED_OUT, seconds(30));
+    store(plain);
+    EXPECT_EQ(broken(), "");
+    fail(plain, REQUEST_TIMED_OUT, seconds(2));
+    store(plain);
+    EXPECT_PRED_FORMAT2(IsSubstring, "and not refused", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_copy_after_a_leader_was_not_really_lost) {
+    checkers.front()->on_replica_views({{0, 1, now, true, LeaderEpoch(), NEVER}});
+    now = now + seconds(1);
+    fail(first, NOT_LEADER_OR_FOLLOWER);
+    store(first);
+    EXPECT_PRED_FORMAT2(IsSubstring, "and not refused", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_gap_behind_a_batch_that_will_be_retried) {
+    fail(first, NOT_ENOUGH_REPLICAS);
+    --last_conn;
+    fail(second, OUT_OF_ORDER_SEQUENCE_NUMBER);
+    EXPECT_PRED_FORMAT2(IsSubstring, "is not out of order", broken());
 }
 
 TEST_F(KafkaCheckers, report_a_batch_that_overtakes_another) {

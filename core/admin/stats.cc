@@ -43,6 +43,19 @@ std::string_view state_name(bool is_quarantined) {
     return is_quarantined ? "quarantined" : "active";
 }
 
+// Into an open object; nothing when there is none.
+void write_quarantined_partitions(JsonWriter& writer, const NodeStatus& node) {
+    if (node.quarantined_partitions.empty()) return;
+    writer.key("quarantined_partitions").begin_array();
+    for (const NodeStatus::QuarantinedPartition& each : node.quarantined_partitions) {
+        writer.begin_object().key("topic").string(each.topic);
+        writer.key("partition").number(each.partition.value);
+        writer.key("directory").string(each.directory);
+        writer.key("offline").boolean(each.is_offline).end_object();
+    }
+    writer.end_array();
+}
+
 // Into an open object; nothing when all groups are available.
 void write_unavailable_groups(JsonWriter& writer, const NodeStatus& node) {
     if (node.unavailable_groups.empty()) return;
@@ -84,6 +97,7 @@ HttpAnswer answer_health(const AdminState& state, const HttpTarget& target, Name
         if (node.is_consuming_stopped) writer.string("consuming");
         writer.end_array();
     }
+    if (names == Names::SHOWN) write_quarantined_partitions(writer, node);
     if (names == Names::SHOWN) write_unavailable_groups(writer, node);
     writer.end_object();
     const bool serves = node.health == HealthStatus::HEALTHY || node.health == HealthStatus::SOFT;
@@ -404,6 +418,7 @@ HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
         writer.end_object();
     }
     writer.end_array();
+    write_quarantined_partitions(writer, node);
     writer.key("unserved_partitions").number(node.unserved_partition_count);
     writer.key("closed_partitions").number(node.closed_partition_count);
     writer.key("disk_full").boolean(node.is_disk_full);

@@ -91,6 +91,13 @@ struct NodeStatus {
     std::optional<Storage> storage;  // nothing before the disk was first looked at
     bool is_ledger_read = true;      // of a leader: else no group can be served yet
     bool knows_groups = true;        // consumer state is the leader's alone
+    struct QuarantinedPartition {
+        std::string topic;  // empty for the delivery ledger
+        PartitionIndex partition;
+        std::string directory;
+        bool is_offline = false;
+    };
+    std::vector<QuarantinedPartition> quarantined_partitions;  // the first ones
     struct UnavailableGroup {
         std::string name;
         std::string reason;

@@ -18,6 +18,17 @@ bool has_log_without_quorum(const StatusSources& sources) {
     });
 }
 
+std::vector<NodeStatus::QuarantinedPartition> quarantined_partitions(const StatusSources& sources) {
+    constexpr std::size_t NAMED_COUNT_MAX = 100;
+    std::vector<NodeStatus::QuarantinedPartition> named;
+    for (const PartitionKey key : sources.partitions->quarantined(NAMED_COUNT_MAX)) {
+        const Topic* topic = sources.metadata->catalog().find_topic(key.topic_id);
+        named.push_back({topic == nullptr ? "" : topic->name, key.partition, partition_folder(key),
+                         sources.partitions->find(key)->is_offline()});
+    }
+    return named;
+}
+
 }  // namespace
 
 NodeStatus StatusReporter::node_status() const {
@@ -89,6 +100,7 @@ NodeStatus StatusReporter::node_status() const {
         status.unserved_partition_count = sources_.partitions->unserved_count();
         if (status.unserved_partition_count > 0)
             status.closed_partition_count = sources_.partitions->closed_count();
+        status.quarantined_partitions = quarantined_partitions(sources_);
     }
     if (sources_.trimmer != nullptr) {
         status.is_trim_overdue = sources_.trimmer->is_overdue();

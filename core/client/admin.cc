@@ -122,15 +122,16 @@ Result<wire::ManageResult> manage(Fiber& fiber, const ClientEnv& env, Link& link
     const bool is_of_cluster = request.action == wire::ManageAction::RAISE_FORMAT;
     wire::Declare declare{is_of_cluster ? "" : name, 0,
                           wire::DECLARE_FLAG_LOOKUP | wire::DECLARE_FLAG_MANAGE, request};
-    // A retry must not reach a successor of the same name.
-    if (!is_of_cluster)
+    // A retry must not reach a successor of the same name. An internal topic has none, and cannot be looked up.
+    if (!is_of_cluster && !(wire::is_about_loss(request.action) && name.starts_with('$')))
         declare.partition_count =
             MORTAR_TRY(lookup_topic(fiber, env, link, name, deadline)).topic_id.value;
     ByteVector frame;
     wire::encode(frame, declare);
     const Result<ByteVector> result = request_until(
         fiber, env, link, wire::Op::DECLARE, [&frame] { return frame; }, deadline,
-        request.action != wire::ManageAction::DESCRIBE);
+        request.action != wire::ManageAction::DESCRIBE &&
+            request.action != wire::ManageAction::ASSESS_LOSS);
     // An older broker has looked for a topic without a name.
     if (is_of_cluster && result.is(ErrorCode::INVALID_TOPIC)) return wire::decode_manage_result({});
     if (!result.ok()) return result.error();

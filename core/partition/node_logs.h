@@ -12,6 +12,7 @@
 #include "core/log/journal.h"
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
+#include "core/partition/salvage.h"
 #include "core/partition/topic_keeper.h"
 #include "core/replica/replicated_log.h"
 
@@ -20,7 +21,7 @@ namespace mortar {
 class NodeLogs final : public ReplicatedLogs {
   public:
     NodeLogs(MetadataLog& metadata, PartitionTable& partitions, TopicKeeper& keeper,
-             const Journal* journal = nullptr)
+             Journal* journal = nullptr)
         : metadata_(metadata), partitions_(partitions), keeper_(keeper), journal_(journal) {}
 
     ReplicatedLog* find(PartitionKey key) override {
@@ -55,6 +56,13 @@ class NodeLogs final : public ReplicatedLogs {
             on_orphan_known_(fiber, key);
         return {};
     }
+    Result<Sequence> find_last_lost(Fiber& fiber, Env& env, PartitionKey key) override {
+        return salvage::find_last_lost(fiber, {env, partitions_, journal_, key});
+    }
+    Result<void> discard_through(Fiber& fiber, Env& env, PartitionKey key,
+                                 LogEnd through) override {
+        return salvage::discard_through(fiber, {env, partitions_, journal_, key}, through);
+    }
     Result<MetadataSnapshot> metadata_snapshot(Fiber&) override { return metadata_.snapshot(); }
     Result<void> install_metadata_snapshot(Fiber& fiber, ByteSpan snapshot) override {
         return metadata_.install_snapshot(fiber, snapshot);
@@ -64,7 +72,7 @@ class NodeLogs final : public ReplicatedLogs {
     MetadataLog& metadata_;
     PartitionTable& partitions_;
     TopicKeeper& keeper_;
-    const Journal* journal_;
+    Journal* journal_;
     std::set<PartitionKey> orphans_;
     OnOrphanKnown on_orphan_known_;
 };

@@ -31,6 +31,14 @@ Error changed_meanwhile(PartitionKey key) {
     return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
 }
 
+Error offline_error(PartitionKey key) {
+    return make_error(ErrorCode::DIVERGENT_COMMITTED,
+                      "partition " + std::to_string(key.partition.value) + " (" +
+                          partition_folder(key) +
+                          ") is offline, because no node is known to have all its messages: put "
+                          "its files back, or run `mortarmq topics give-up` (runbook RB-1)");
+}
+
 Partition::Hurry::Hurry(Partition& partition) : partition_(partition) {
     ++partition_.hurry_count_;
     partition_.committed_.notify_all();
@@ -220,6 +228,12 @@ void Partition::raise_commit_floor(Sequence known) {
     if (faulty_from()) quarantine(Quarantine::CORRUPT);
     // V5: its next vote names these records, or says that it cannot know.
     MORTAR_ASSERT(flushed() >= known || is_uncertain() || is_closed());
+}
+
+void Partition::set_availability(Availability availability) {
+    if (std::exchange(availability_, availability) == availability) return;
+    parts_.listener.on_state_changed(*this);
+    committed_.notify_all();
 }
 
 void Partition::note_readable() {

@@ -132,7 +132,12 @@ class Partition final : public ReplicatedLog {
     // torn when it was opened says nothing any more.
     bool is_uncertain() const override { return quarantine_ == Quarantine::RECORDS_LOST; }
     // Served only when its log is neither faulty nor closed after an error.
-    bool is_quarantined() const { return is_uncertain() || log_->faulty_from().has_value(); }
+    bool is_quarantined() const {
+        return availability_ != Availability::ONLINE || is_uncertain() ||
+               log_->faulty_from().has_value();
+    }
+    Availability availability() const override { return availability_; }
+    void set_availability(Availability availability) override;
     // A write or sync failed, or the disk did not let it open; it is about to be opened again.
     bool is_closed() const override { return log_->failure().has_value(); }
     // False while the disk has not let it open since the node started, or since its repair: nobody knows then what it
@@ -214,6 +219,7 @@ class Partition final : public ReplicatedLog {
     PartitionKey key_;
     State state_;
     Quarantine quarantine_ = Quarantine::NONE;
+    Availability availability_ = Availability::ONLINE;
     std::shared_ptr<PartitionLog> log_;
     ProducerWindows windows_;
     Arrivals arrivals_;
@@ -236,5 +242,7 @@ class Partition final : public ReplicatedLog {
 std::string partition_folder(PartitionKey key);
 // LOG_CLOSED, for an operation whose partition or log was replaced while it was suspended.
 Error changed_meanwhile(PartitionKey key);
+// DIVERGENT_COMMITTED, for the clients of an offline partition.
+Error offline_error(PartitionKey key);
 
 }  // namespace mortar

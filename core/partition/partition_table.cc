@@ -328,11 +328,22 @@ Result<void> PartitionTable::close(Fiber& fiber) {
 }
 
 void PartitionTable::note_committed(PartitionKey key, Sequence known) {
-    if (Partition* partition = find(key)) partition->raise_commit_floor(known);
+    // An offline replica may hold other records than those that were committed.
+    if (Partition* partition = find(key); partition != nullptr && !partition->is_offline())
+        partition->raise_commit_floor(known);
 }
 
 std::size_t PartitionTable::unserved_count() const {
     return count_of(is_unserved);
+}
+
+std::vector<PartitionKey> PartitionTable::quarantined(std::size_t count_max) const {
+    std::vector<PartitionKey> keys;
+    for (const auto& [key, partition] : troubled_) {
+        if (keys.size() == count_max) break;
+        if (partition->is_quarantined()) keys.push_back(key);
+    }
+    return keys;
 }
 
 std::size_t PartitionTable::closed_count() const {

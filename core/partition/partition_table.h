@@ -110,6 +110,8 @@ class PartitionTable final : private Partition::Listener {
     std::size_t unserved_count() const;
     // Of them, those that are not damaged: only closed.
     std::size_t closed_count() const;
+    // The first of the others, ascending.
+    std::vector<PartitionKey> quarantined(std::size_t count_max) const;
     std::size_t opened_count() const { return opened_count_; }
 
   private:

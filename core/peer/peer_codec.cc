@@ -336,6 +336,27 @@ void fields(V& v, Of<V, Install>& m) {
     v.list("heard", m.heard, sizeof(std::uint64_t),
            [&v](Of<V, std::uint64_t>& incarnation) { v.value("heard", incarnation); });
     base_list(v, "base", m.base);
+    v.tail(m.offline, [&v](Of<V, std::vector<PartitionKey>>& logs) {
+        PartitionKey before;  // the metadata log, which is never offline
+        v.list("offline", logs, sizeof(std::uint32_t), [&](Of<V, PartitionKey>& log) {
+            part(v, "offline", log);
+            v.check("offline", before < log, "not ascending by log");
+            before = log;
+        });
+    });
+}
+template <class V>
+void fields(V& v, Of<V, Offline>& m) {
+    v.value("leader_epoch", m.leader_epoch);
+    v.list("replicas", m.replicas, BASE_BYTES + 3 * sizeof(std::uint64_t),
+           [&v](Of<V, OfflineReplica>& replica) {
+               part(v, "replicas.log", replica.log);
+               part(v, "replicas.end", replica.end);
+               v.value("replicas.mark", replica.mark);
+               v.value("replicas.lost_from", replica.lost_from);
+               v.value("replicas.lost_through", replica.lost_through);
+           });
+    check_order(v, "replicas", m.replicas);
 }
 template <class V>
 void fields(V& v, Of<V, Installed>& m) {
@@ -540,6 +561,8 @@ std::string_view op_name(Op op) {
             return "SETTINGS";
         case Op::KAFKA:
             return "KAFKA";
+        case Op::OFFLINE:
+            return "OFFLINE";
         case Op::TERMS:
             return "TERMS";
         case Op::APPEND:
@@ -607,6 +630,7 @@ MORTAR_PEER_MESSAGE(Stamps);
 MORTAR_PEER_MESSAGE(Settings);
 MORTAR_PEER_MESSAGE(Terms);
 MORTAR_PEER_MESSAGE(Kafka);
+MORTAR_PEER_MESSAGE(Offline);
 MORTAR_PEER_MESSAGE(Append);
 MORTAR_PEER_MESSAGE(Flushed);
 MORTAR_PEER_MESSAGE(LogGap);

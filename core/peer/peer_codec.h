@@ -69,6 +69,8 @@ inline constexpr Op OP_OF<Settings> = Op::SETTINGS;
 template <>
 inline constexpr Op OP_OF<Kafka> = Op::KAFKA;
 template <>
+inline constexpr Op OP_OF<Offline> = Op::OFFLINE;
+template <>
 inline constexpr Op OP_OF<Terms> = Op::TERMS;
 template <>
 inline constexpr Op OP_OF<Append> = Op::APPEND;

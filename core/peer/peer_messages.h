@@ -32,7 +32,7 @@ namespace mortar::peer {
 
 inline constexpr std::uint32_t PEER_FRAME_LEN_MAX = 20u << 20;
 inline constexpr std::uint16_t PEER_VERSION_MIN = 1;
-inline constexpr std::uint16_t PEER_VERSION_MAX = 5;
+inline constexpr std::uint16_t PEER_VERSION_MAX = 6;
 // A node that speaks this or a later version can store format 2.
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_2 = 3;
 // From this version on, STAMPS and SETTINGS are sent.
@@ -45,6 +45,8 @@ inline constexpr std::uint16_t PEER_VERSION_OF_TERMS = 5;
 inline constexpr std::uint16_t PEER_VERSION_OF_KAFKA = 5;
 // A node that speaks this or a later version can store format 3.
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_3 = 5;
+// From this version on, INSTALL may name offline logs, and OFFLINE is sent.
+inline constexpr std::uint16_t PEER_VERSION_OF_OFFLINE_LOGS = 6;
 
 // The version that every node must speak before a cluster is raised to a storage format.
 constexpr std::uint16_t version_of_format(std::uint16_t format) {
@@ -79,6 +81,7 @@ enum class Op : std::uint8_t {
     SETTINGS = 27,
     TERMS = 28,
     KAFKA = 29,
+    OFFLINE = 30,
     APPEND = 32,
     FLUSHED = 33,
     LOG_GAP = 34,
@@ -251,6 +254,8 @@ struct Install {
     Sequence metadata_commit_seq;
     std::vector<std::uint64_t> heard;  // incarnations that were connected when the election began
     std::vector<InstallBase> base;     // ascending by log; METADATA_LOG first
+    // v6, ascending: logs that have no base, and that nobody changes in this epoch.
+    std::optional<std::vector<PartitionKey>> offline = {};
 };
 struct Installed {
     LeaderEpoch leader_epoch;
@@ -264,6 +269,18 @@ struct Refused {
 };
 
 // --- lane BULK
+struct OfflineReplica {
+    PartitionKey log;
+    LogEnd end;
+    Sequence mark;          // as faulty_from in a vote (core/replica/offline_mark.h)
+    Sequence lost_from;     // the first record that it lacks
+    Sequence lost_through;  // the last one; 0 if it lacks none that it claims
+};
+// v6: from a follower to its leader, every second while logs are offline. It has no response.
+struct Offline {
+    LeaderEpoch leader_epoch;
+    std::vector<OfflineReplica> replicas;  // ascending by log
+};
 struct AppendSection {
     PartitionKey log;
     LogEnd previous;  // the record before the first one

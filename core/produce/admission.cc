@@ -93,6 +93,7 @@ Result<Partition*> Admission::find(const PublishRequest& pub, PartitionIndex ind
     }
     if (pub.topic_id == metadata_.catalog().kafka_offsets_topic() && !pub.is_internal)
         return make_error(ErrorCode::INVALID_TOPIC, "only the broker writes to an internal topic");
+    if (partition->is_offline()) return offline_error(partition->key());
     if (has_peers_ && partition->faulty_from())
         return make_error(ErrorCode::QUORUM_LOST,
                           "the partition is damaged here and is being repaired: retry");

@@ -47,7 +47,7 @@ void Caretaker::on_damaged(PartitionKey key) {
 bool Caretaker::holds_damage() const {
     return std::any_of(damaged_.begin(), damaged_.end(), [this](const auto& each) {
         const ReplicatedLog* log = logs_.find(each.first);
-        return log != nullptr && log->faulty_from().has_value();
+        return log != nullptr && log->faulty_from().has_value() && !log->is_offline();
     });
 }
 

@@ -59,7 +59,7 @@ class Caretaker {
     void on_damaged(PartitionKey key);
     // It ends in front of from, and is known to have held more.
     void on_lost(PartitionKey key, Sequence from);
-    // Of a log that is open here.
+    // Of a log that is open here, and not offline.
     bool holds_damage() const;
     // The last scrub of a log ended with an I/O error. It gets no mark, because such an error may pass, and hit all nodes at once.
     bool has_unreadable_log() const { return !unreadable_.empty(); }

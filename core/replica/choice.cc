@@ -7,6 +7,7 @@
 #include <tuple>
 
 #include "core/base/assert.h"
+#include "core/replica/offline_mark.h"
 
 namespace mortar {
 namespace {
@@ -57,8 +58,10 @@ bool is_whole_or_torn(const Copy& copy) {
 // Highest standing; of equals an intact one, then the candidate's own, then the lowest node id.
 const Copy* best_of(std::span<const Copy> copies, NodeId self, bool (*counts)(const Copy&)) {
     const auto rank = [self](const Copy& copy) {
-        return std::tuple(standing(copy), copy.report.state == CopyState::INTACT,
-                          copy.node_id == self);
+        // Files that went back in time may be longer than the leader's log, but have none of its records.
+        const bool is_current = copy.report.end.leader_epoch >= copy.installed_epoch;
+        return std::tuple(copy.installed_epoch, is_current, copy.report.end.last,
+                          copy.report.state == CopyState::INTACT, copy.node_id == self);
     };
     const Copy* best = nullptr;
     for (const Copy& copy : copies) {
@@ -110,6 +113,8 @@ LogObstacle obstacle(PartitionKey log, const Copy& in_the_way, const Copy* best)
                     "{}cannot open its copy: check its disk, unless it has logged orphan_logs; {}",
                     where, against)};
     }
+    if (is_offline_mark(in_the_way.report.faulty_from))
+        return {log, in_the_way.node_id, fmt::format("{}has it offline; {}", where, against)};
     if (is_faulty(in_the_way.report.state)) {
         return {log, in_the_way.node_id,
                 fmt::format("{}has had {}, but is damaged from record {} on{}; {}", where,
@@ -238,20 +243,6 @@ class Chooser {
         return copies;
     }
 
-    // A node knows its logs only as well as its metadata. A lost tail may have created one whose records are lost too.
-    static CopyReport unnamed_copy_of(const NodePromise& promise) {
-        const auto& copies = promise.given.copies;
-        const auto metadata = std::ranges::find(copies, METADATA_LOG, &CopyReport::log);
-        CopyReport unnamed;  // empty and intact
-        if (metadata == copies.end()) return unnamed;
-        if (is_uncertain(metadata->state)) unnamed.state = CopyState::UNCERTAIN;
-        if (is_faulty(metadata->state)) {
-            unnamed.state = CopyState::FAULTY_UNCERTAIN;
-            unnamed.faulty_from = Sequence(1);
-        }
-        return unnamed;
-    }
-
     void choose(PartitionKey log, std::span<const Copy> copies) {
         // A majority of intact copies holds what a majority flushed, whatever the others may have lost.
         const bool is_majority_intact = static_cast<std::size_t>(std::ranges::count_if(
@@ -301,6 +292,20 @@ class Chooser {
 };
 
 }  // namespace
+
+// A node knows its logs only as well as its metadata. A lost tail may have created one whose records are lost too.
+CopyReport unnamed_copy_of(const NodePromise& promise) {
+    const auto& copies = promise.given.copies;
+    const auto metadata = std::ranges::find(copies, METADATA_LOG, &CopyReport::log);
+    CopyReport unnamed;  // empty and intact
+    if (metadata == copies.end()) return unnamed;
+    if (is_uncertain(metadata->state)) unnamed.state = CopyState::UNCERTAIN;
+    if (is_faulty(metadata->state)) {
+        unnamed.state = CopyState::FAULTY_UNCERTAIN;
+        unnamed.faulty_from = Sequence(1);
+    }
+    return unnamed;
+}
 
 peer::ClusterId newest_cluster(std::span<const NodePromise> promises) {
     const NodePromise* newest = nullptr;

@@ -55,6 +55,8 @@ struct Choice {
     std::vector<LogChoice> logs;  // with UNCLEAN: those that could be taken
     // With UNCLEAN: which logs, and whose copies. Empty: the obstacle is not a log but a node (reason).
     std::vector<LogObstacle> obstacles;
+    // Logs that the election goes on without, ascending (offline_choice.h).
+    std::vector<LogObstacle> offline;
     peer::ClusterId cluster_id{};  // of the nodes that are not blank; zero when all are
     std::vector<NodeId> missing;   // configured, not heard
     std::vector<NodeId> blank;     // heard, hold nothing
@@ -65,6 +67,9 @@ struct Choice {
 // candidate; of equal copies it takes its own, which it need not fetch.
 Choice choose_copies(std::span<const NodePromise> promises, std::span<const NodeId> configured,
                      NodeId self);
+
+// What a vote says of a log that it does not name.
+peer::CopyReport unnamed_copy_of(const NodePromise& promise);
 
 // Among nodes that hold nothing and are not blank; zero when there is none. A cluster is founded only when all nodes promise it,
 // in an epoch above all that were installed before: whoever installed last is in the one founded last, and only that one can have

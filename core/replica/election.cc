@@ -11,6 +11,8 @@
 #include "core/fiber/deadline.h"
 #include "core/fiber/group.h"
 #include "core/replica/nearer_voter.h"
+#include "core/replica/offline_choice.h"
+#include "core/replica/offline_mark.h"
 #include "core/replica/unknown_deletion.h"
 
 namespace mortar {
@@ -31,6 +33,10 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
         const ReplicatedLog* log = logs.find(key);
         if (log == nullptr) continue;
         LogMark mark = store.mark_of(key);
+        if (is_offline_mark(mark.faulty_from)) {
+            reports.push_back(report_offline(*log, mark));
+            continue;
+        }
         if (const std::optional<Sequence> faulty_from = log->faulty_from()) {
             mark.faulty_from = mark.faulty_from == Sequence(0)
                                    ? *faulty_from
@@ -214,6 +220,7 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     asked_epoch_ = leader_epoch;
     promises_.clear();
     is_refused_ = false;
+    has_waited_ = false;
     successor_.reset();
     MORTAR_TRY(vote_for_self(fiber, leader_epoch, may_vote));
     // What followed an older leader stops, and must have stopped: a cut that it had begun would take away what is chosen now.
@@ -248,6 +255,7 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
                                       {"reason", "no node holds anything: a new cluster begins"}});
     }
     MORTAR_TRY(take_copies_or_give_way(fiber, choice, won));
+    MORTAR_TRY(take_offline(fiber, choice, won));
     const Result<void> durable = make_all_durable(fiber, env_, logs_);
     // Alone it serves the other logs meanwhile.
     if (options_.nodes.size() > 1 || !durable.is(ErrorCode::LOG_CLOSED)) MORTAR_TRY(durable);
@@ -258,7 +266,8 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     if (options_.on_joined) options_.on_joined(won.cluster_id);
     for (const PartitionKey key : logs_.keys()) {
         const ReplicatedLog* log = logs_.find(key);
-        if (log != nullptr && log->end().last > Sequence(0)) won.base[key] = log->end();
+        if (log != nullptr && !log->is_offline() && log->end().last > Sequence(0))
+            won.base[key] = log->end();
     }
     return won;
 }
@@ -287,6 +296,7 @@ Result<Choice> Election::collect(Fiber& fiber, LeaderEpoch leader_epoch) {
             if (waited.is(ErrorCode::CANCELLED)) return waited.error();
             continue;
         }
+        if (!std::exchange(has_waited_, true)) continue;
         MORTAR_SOMETIMES(choice.outcome == ChoiceOutcome::UNCLEAN, "election: unclean, rejected");
         return make_error(choice.outcome == ChoiceOutcome::UNCLEAN
                               ? ErrorCode::UNCLEAN_ELECTION_REJECTED
@@ -320,6 +330,7 @@ Choice Election::choose() const {
     if (options_.forks != nullptr && options_.forks->have_forked(promises_))
         return refuse("the histories of the voters have forked");
     Choice choice = choose_copies(promises, options_.nodes, options_.self);
+    resolve_obstacles(choice, promises, options_.nodes.size(), may_go_offline());
     if (choice.outcome == ChoiceOutcome::CHOSEN || !is_all_empty) return choice;
     // The first start was interrupted: some have written replica/state, nobody has a record. Nothing can be lost; the
     // cluster that they belong to is the one that goes on.
@@ -327,6 +338,40 @@ Choice Election::choose() const {
     choice.cluster_id = newest_cluster(promises);
     MORTAR_SOMETIMES(choice.cluster_id != peer::ClusterId{}, "election: first start again");
     return choice;
+}
+
+// A further vote may save the log. An older release would take it for empty, so a majority must do without such nodes.
+bool Election::may_go_offline() const {
+    bool has_follower = false;
+    for (const NodeId node : options_.other_nodes()) {
+        if (promises_.contains(node)) {
+            has_follower = has_follower || knows_offline_logs(*peers_, node);
+        } else if (!has_waited_ && peers_->channel(node, peer::Lane::CONTROL) != nullptr) {
+            return false;
+        }
+    }
+    return has_follower;
+}
+
+Result<void> Election::take_offline(Fiber& fiber, const Choice& choice, ElectionWon& won) {
+    for (const LogObstacle& obstacle : choice.offline) {
+        if (logs_.find(obstacle.log) == nullptr) continue;
+        won.offline.push_back(obstacle.log);
+        env_.log.error(
+            "partition_offline",
+            {{"log", log_name(obstacle.log)}, {"reason", obstacle.reason}, {"runbook", "RB-1"}});
+    }
+    MORTAR_TRY(mark_offline(fiber, store_, logs_, won.offline));
+    set_offline_logs(logs_, won.offline);
+    return {};
+}
+
+// This node's replica is the chosen one by now.
+Result<void> Election::bring_online(Fiber& fiber, PartitionKey key) {
+    if (is_offline_mark(store_.mark_of(key).faulty_from))
+        MORTAR_TRY(caretaker_.note_whole(fiber, key));
+    if (ReplicatedLog* log = logs_.find(key)) log->set_availability(Availability::ONLINE);
+    return {};
 }
 
 // Whatever was read before a suspension counts only while this holds.
@@ -450,6 +495,8 @@ Result<void> Election::take_copies(Fiber& fiber, const Choice& choice, ElectionW
             keys.insert(copy.log);
     }
     keys.erase(METADATA_LOG);
+    for (const LogObstacle& offline : choice.offline)
+        keys.erase(offline.log);
     std::vector<std::pair<PartitionKey, CopySource>> sources;
     for (const LogChoice& chosen : choice.logs) {
         if (chosen.log == METADATA_LOG || chosen.node_id == options_.self) continue;
@@ -462,6 +509,7 @@ Result<void> Election::take_copies(Fiber& fiber, const Choice& choice, ElectionW
         MORTAR_TRY(still(won.leader_epoch));
         if (logs_.find(key) == nullptr) continue;  // of a topic that was deleted
         MORTAR_TRY(take_copy(fiber, won.leader_epoch, key, choice));
+        MORTAR_TRY(bring_online(fiber, key));
         // Commits stop at the ends of batches, so nobody has acknowledged or read it. A single node does this as it opens a log.
         if (ReplicatedLog* log = logs_.find(key); log != nullptr && options_.nodes.size() > 1)
             MORTAR_TRY(log->drop_incomplete_batch(fiber));

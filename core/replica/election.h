@@ -8,7 +8,7 @@
 //           STALE_LEADER_EPOCH (a higher one is promised, or a leader was heard before this node had voted for itself),
 //           LOG_CLOSED (a log of this node failed meanwhile), those of CatchUp, PromiseStore and wait_for_catalog, CANCELLED.
 // Suspends: pre_vote, run.
-// Durable:  when run returns OK, this node's copy of every log is the chosen one, and says so. After
+// Durable:  when run returns OK, this node's copy of every log is the chosen one or is marked offline, and says so. After
 //           UNCLEAN_ELECTION_REJECTED a node with orphan logs may have taken the chosen metadata, without being installed.
 // Source:   design 4 (election, damage, blank nodes).
 #pragma once
@@ -87,7 +87,8 @@ struct ElectionWon {
     peer::ClusterId cluster_id{};
     Sequence metadata_commit_seq;
     std::vector<std::uint64_t> heard;     // incarnations that were connected when it began
-    std::map<PartitionKey, LogEnd> base;  // of all logs that are not empty
+    std::map<PartitionKey, LogEnd> base;  // of all logs that are not empty or offline
+    std::vector<PartitionKey> offline;    // ascending
 };
 
 class Election {
@@ -131,6 +132,9 @@ class Election {
     Result<Choice> collect(Fiber& fiber, LeaderEpoch leader_epoch);
     bool is_vote_being_saved() const;
     Choice choose() const;
+    bool may_go_offline() const;
+    Result<void> take_offline(Fiber& fiber, const Choice& choice, ElectionWon& won);
+    Result<void> bring_online(Fiber& fiber, PartitionKey key);
     Result<void> still(LeaderEpoch leader_epoch) const;
     void log_votes(LeaderEpoch leader_epoch, const Choice& choice) const;
     Result<bool> resolve_by_metadata(Fiber& fiber, LeaderEpoch leader_epoch, const Choice& choice);
@@ -154,6 +158,7 @@ class Election {
     std::map<NodeId, peer::PreVoteReply> votes_;
     std::map<NodeId, peer::PromiseGiven> promises_;
     bool is_refused_ = false;
+    bool has_waited_ = false;  // for all votes that can be expected
     bool is_gathering_ = false;
     MonoTime give_up_at_ = NEVER;  // fetching
     std::optional<NodeId> successor_;

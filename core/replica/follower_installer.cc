@@ -7,6 +7,7 @@
 #include "core/fiber/concurrently.h"
 #include "core/fiber/deadline.h"
 #include "core/replica/fiber_names.h"
+#include "core/replica/offline_mark.h"
 
 namespace mortar {
 namespace {
@@ -19,6 +20,10 @@ std::map<PartitionKey, LogEnd> base_of(const peer::Install& install) {
     for (const peer::InstallBase& each : install.base)
         base.insert_or_assign(base.end(), each.log, each.end);
     return base;
+}
+
+std::vector<PartitionKey> offline_in(const peer::Install& install) {
+    return install.offline.value_or(std::vector<PartitionKey>());
 }
 
 // A log that the base does not name was empty.
@@ -177,9 +182,12 @@ Result<void> FollowerInstaller::reconcile_logs(Fiber& fiber, NodeId leader,
                                                std::set<PartitionKey>& excluded) {
     const LeaderEpoch leader_epoch = install.leader_epoch;
     const std::map<PartitionKey, LogEnd> base = base_of(install);
+    const std::vector<PartitionKey> offline = offline_in(install);
+    MORTAR_TRY(mark_offline(fiber, store_, logs_, offline));
+    excluded.insert(offline.begin(), offline.end());
     std::vector<std::pair<PartitionKey, CopySource>> sources;
     for (const PartitionKey key : logs_.keys()) {
-        if (key != METADATA_LOG)
+        if (key != METADATA_LOG && !excluded.contains(key))
             sources.emplace_back(key, CopySource{leader, leader_epoch, end_in(base, key)});
     }
     MORTAR_TRY(catch_up_.reconcile_many(fiber, sources));
@@ -269,6 +277,7 @@ void FollowerInstaller::confirm(NodeId leader, const peer::Install& install) {
     if (channel == channels_.end()) return;
     const std::map<PartitionKey, LogEnd> base = base_of(install);
     repair_.set_base(base);
+    set_offline_logs(logs_, offline_in(install));
     std::vector<PartitionKey> keys = logs_.keys();
     for (const auto& [key, end] : base)
         keys.push_back(key);

@@ -59,7 +59,7 @@ void Leader::on_flushed(ReplicatedLog& log) {
 
 void Leader::on_opened(ReplicatedLog& log) {
     // One that is retired may still be opened again, or turn out to be damaged: nobody will ever confirm it.
-    if (logs_.find(log.key()) != &log) return;
+    if (logs_.find(log.key()) != &log || log.is_offline()) return;
     LogState& state = state_of(log.key());
     count_appended(log, state);
     for (std::size_t i = 0; i < followers_.size(); ++i) {
@@ -96,7 +96,7 @@ void Leader::count_appended(ReplicatedLog& log, LogState& state) {
 
 // The highest sequence that a majority has: of n + 1 nodes, the one at place (n + 1) / 2 from the top.
 void Leader::update_commit(ReplicatedLog& log) {
-    if (!in_office_) return;
+    if (!in_office_ || log.is_offline()) return;
     const LogState& state = state_of(log.key());
     // A damaged copy confirms nothing; alone there is no other one.
     const bool counts_itself = followers_.empty() || !log.faulty_from().has_value();
@@ -136,7 +136,7 @@ void Leader::on_installed(NodeId node, const peer::Installed& installed) {
     std::vector<PartitionKey> uncommitted;
     for (const PartitionKey key : logs_.keys()) {
         ReplicatedLog* log = logs_.find(key);
-        if (log == nullptr) continue;
+        if (log == nullptr || log->is_offline()) continue;
         LogState& state = state_of(key);
         count_appended(*log, state);
         Progress& progress = state.progress[index];
@@ -144,7 +144,7 @@ void Leader::on_installed(NodeId node, const peer::Installed& installed) {
         const Sequence base = base_of(key).last;
         const Sequence confirmed = progress.flushed;
         set_paused(*follower, progress,
-                   position != positions.end() && position->second == peer::TAKES_NOTHING);
+                   position != positions.end() && !may_count(node, key, position->second));
         if (progress.takes_nothing) {
             progress.sent = base;
             progress.flushed = Sequence(0);
@@ -165,14 +165,6 @@ void Leader::on_installed(NodeId node, const peer::Installed& installed) {
         }
         // Before it is confirmed a position is only what the follower holds; the base is what it has synced.
         progress.flushed = base;
-        if (progress.sent > log->end().last) {
-            // It holds what this leader never appended: the follower's own fault, seen again with its next answer.
-            raise_alarm(env_.log, Alarm::FOLLOWER_IS_AHEAD,
-                        {{"node", std::to_string(follower->node_id.value)},
-                         {"log", log_name(key)},
-                         {"position", std::to_string(progress.sent.value)}});
-            progress.sent = log->end().last;
-        }
         // Wraps around when it takes from 0 up to the base: so the sum is right both ways.
         follower->lag_records += sequence_distance(progress.flushed, confirmed);
         if (progress.sent < log->end().last) enqueue(index, key, progress);
@@ -183,6 +175,18 @@ void Leader::on_installed(NodeId node, const peer::Installed& installed) {
     for (const PartitionKey key : uncommitted) {
         if (ReplicatedLog* log = logs_.find(key)) update_commit(*log);
     }
+}
+
+// A follower whose log ends with a record that this leader never had holds other records than it would confirm.
+bool Leader::may_count(NodeId node, PartitionKey key, LogEnd end) const {
+    if (end == peer::TAKES_NOTHING) return false;
+    if (end.last < base_of(key).last) return true;
+    if (end.last <= appended_through(key) && end == sent_end(key, end.last)) return true;
+    raise_alarm(env_.log, Alarm::FOLLOWER_IS_AHEAD,
+                {{"node", std::to_string(node.value)},
+                 {"log", log_name(key)},
+                 {"position", std::to_string(end.last.value)}});
+    return false;
 }
 
 void Leader::on_flushed_by(NodeId node, const peer::Flushed& flushed) {
@@ -227,7 +231,7 @@ void Leader::on_log_gap(NodeId node, const peer::LogGap& gap) {
                      "leader: a follower refuses a log that is deleted");
     if (found == states_.end() || logs_.find(gap.log) == nullptr) return;
     Progress& progress = found->second.progress[index];
-    if (gap.end == peer::TAKES_NOTHING) return pause(*follower, found->second, progress);
+    if (!may_count(node, gap.log, gap.end)) return pause(*follower, found->second, progress);
     if (gap.end.last < base_of(gap.log).last) {
         // It lost what it had synced when it was installed: damage, which it repairs before it takes more.
         MORTAR_SOMETIMES(true, "leader: a follower fell behind its base");

@@ -152,6 +152,7 @@ class Leader {
     static void drop_unconfirmed(Follower& follower, Progress& progress);
     void pause(Follower& follower, const LogState& state, Progress& progress);
     void confirm(std::size_t index, LogState& state, Sequence flushed);
+    bool may_count(NodeId node, PartitionKey key, LogEnd end) const;
     LogEnd base_of(PartitionKey key) const;
     LogEnd sent_end(PartitionKey key, Sequence sent) const;
     void enqueue(std::size_t index, PartitionKey key, Progress& progress);

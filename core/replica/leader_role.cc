@@ -189,6 +189,11 @@ void LeaderRole::request_election() {
     signal_.notify();
 }
 
+// It happens as soon as that follower is in sync.
+void LeaderRole::request_hand_over(NodeId successor) {
+    requested_successor_ = successor;
+}
+
 // A corrupt record that no follower has received cannot be repaired. It is not committed, so an election removes it.
 void LeaderRole::on_repair_failed(PartitionKey key) {
     const ReplicatedLog* log = logs_.find(key);
@@ -280,6 +285,11 @@ std::optional<NodeId> LeaderRole::best_successor() const {
 // well for long enough.
 std::optional<NodeId> LeaderRole::preferred_successor() const {
     const MonoTime now = env_.clock.now();
+    if (const std::optional<NodeId> requested =
+            best_in_sync([this](const FollowerStatus& follower) {
+                return follower.node_id == requested_successor_;
+            }))
+        return requested;
     if (disks_.has_been_unwell_for(options_.self, BAD_DISK_WAIT, now)) {
         return best_in_sync([&](const FollowerStatus& follower) {
             return disks_.has_been_well_for(follower.node_id, BAD_DISK_WAIT, now);
@@ -353,6 +363,16 @@ void LeaderRole::send_install(NodeId node) {
     peer::PeerChannel* channel = peers_->channel(node, peer::Lane::BULK);
     if (channel == nullptr || !is_leading()) return;
     peer::Install install;
+    if (!won_.offline.empty()) {
+        // It would take an offline log for empty, and truncate its replica.
+        if (channel->version() < peer::PEER_VERSION_OF_OFFLINE_LOGS) {
+            env_.log.warn("follower_needs_upgrade",
+                          {{"node", std::to_string(node.value)},
+                           {"reason", "its release cannot follow while a partition is offline"}});
+            return;
+        }
+        install.offline = won_.offline;
+    }
     install.leader_epoch = won_.leader_epoch;
     install.cluster_id = won_.cluster_id;
     install.metadata_commit_seq =

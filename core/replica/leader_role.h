@@ -58,11 +58,13 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     bool holds_lease() const override;
     void step_down(std::string reason) override;
     void request_election();
+    void request_hand_over(NodeId successor);
     void on_repair_failed(PartitionKey key);
 
     LeaderEpoch leader_epoch() const { return won_.leader_epoch; }
     std::vector<FollowerStatus> followers() const { return replication_.followers(); }
     Sequence appended_through(PartitionKey key) const { return replication_.appended_through(key); }
+    const std::vector<PartitionKey>& offline_logs() const { return won_.offline; }
     HeartbeatSender& heartbeats() const { return *heartbeats_; }
 
     // Only while serving. ReplicaNode's functions of the same names describe them.
@@ -140,6 +142,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     LinkWatch links_;
     Phase phase_ = Phase::INSTALLING;
     Request request_ = Request::NONE;
+    std::optional<NodeId> requested_successor_;
 };
 
 }  // namespace mortar

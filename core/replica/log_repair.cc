@@ -6,6 +6,7 @@
 
 #include "core/fiber/concurrently.h"
 #include "core/replica/fiber_names.h"
+#include "core/replica/offline_mark.h"
 
 namespace mortar {
 namespace {
@@ -116,6 +117,9 @@ Result<void> LogRepair::adopt_leader_starts(Fiber& fiber, const peer::Append& ap
 // An election or an installation that fails may have repaired the log first.
 bool LogRepair::is_withheld(PartitionKey key) const {
     if (!is_excluded(key)) return false;
+    // A candidate may choose an offline replica, but it is no part of the epoch in which this node is installed.
+    if (is_offline_mark(store_.mark_of(key).faulty_from))
+        return store_.installed_epoch() == store_.promised_epoch();
     const bool is_marked = store_.mark_of(key).faulty_from > Sequence(0);
     MORTAR_SOMETIMES(!is_marked, "node: a log is served that a failed election repaired");
     return is_marked;

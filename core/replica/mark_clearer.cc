@@ -90,6 +90,9 @@ Result<void> MarkClearer::catch_up(Fiber& fiber, LeaderEpoch leader_epoch,
     std::vector<Target> targets;
     const auto ask = [&](Fiber& own, std::size_t i) -> Result<void> {
         MORTAR_TRY(check_epoch(leader_epoch));
+        // Its own mark keeps the doubt.
+        if (const ReplicatedLog* log = logs_.find(keys[i]); log != nullptr && log->is_offline())
+            return {};
         const Result<Sequence> end = hooks_.leader_end(own, leader_epoch, keys[i]);
         // It is deleted, or the leader has yet to open it and has sent nothing of it.
         if (end.is(ErrorCode::NOT_FOUND)) return {};

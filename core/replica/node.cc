@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/replica/offline_logs.h"
 #include "core/replica/timing.h"
 
 namespace mortar {
@@ -53,6 +54,8 @@ ReplicaNode::ReplicaNode(Env& env, ReplicaOptions options, PromiseStore& store,
       acceptor_(env.clock, options_, store, logs, catch_up_, election_, follower_, epochs_,
                 tracker_, elections_, signal_, *this, lineage_, [this] { return needs_repair(); }),
       reads_(options_.self, store, logs, repair_, *this),
+      offline_(std::make_unique<OfflineLogs>(env, options_, store, logs, peers, reconciling_,
+                                             [this] { return is_serving() ? leader() : nullptr; })),
       role_(FollowerRole{elections_.draw_jitter()}) {}
 
 ReplicaNode::~ReplicaNode() = default;
@@ -90,7 +93,7 @@ LeaderRole& ReplicaNode::become_leader(ElectionWon won) {
     MORTAR_ASSERT(store_.installed_epoch() == won.leader_epoch);
     std::unique_ptr<HeartbeatSender> sender = std::move(candidate->heartbeats);
     elections_.on_leader_found();
-    repair_.set_excluded({});
+    repair_.set_excluded({won.offline.begin(), won.offline.end()});
     return role_.emplace<LeaderRole>(env_, options_, logs_, peers_, office_, caretaker_, elections_,
                                      tracker_, signal_, std::move(won), std::move(sender));
 }
@@ -98,6 +101,7 @@ LeaderRole& ReplicaNode::become_leader(ElectionWon won) {
 // --- the main fiber
 
 Result<void> ReplicaNode::run(Fiber& fiber) {
+    offline_->start();
     follower_.start();
     caretaker_.start();
     if (!is_single()) marks_.start();
@@ -114,6 +118,7 @@ Result<void> ReplicaNode::run(Fiber& fiber) {
     marks_.close(fiber);
     caretaker_.close(fiber);
     installer_.close(fiber);
+    offline_->close(fiber);
     follower_.close(fiber);
     return result;
 }
@@ -445,6 +450,7 @@ void ReplicaNode::on_channel_down(peer::PeerChannel& channel) {
             installer_.on_channel_down(channel);
             follower_.on_channel_down(channel);
             reads_.on_channel_down(channel.peer());
+            offline_->on_channel_down(channel.peer());
             if (leader() != nullptr) leader()->on_fetch_channel_down(channel.peer());
         }
     }
@@ -494,6 +500,9 @@ Result<void> ReplicaNode::on_bulk_request(Fiber& fiber, peer::PeerChannel& chann
             MORTAR_TRY(acceptor_.on_append(channel, append));
             return repair_.adopt_leader_starts(fiber, append);
         }
+        case Op::OFFLINE:
+            offline_->on_report(channel.peer(), MORTAR_TRY(decode<Offline>(payload)));
+            return {};
         case Op::FETCH:
             return reads_.on_fetch(fiber, channel, MORTAR_TRY(decode<Fetch>(payload)));
         case Op::EPOCH_END:
@@ -592,6 +601,7 @@ void ReplicaNode::on_flushed(ReplicatedLog& log) {
 void ReplicaNode::on_state_changed(ReplicatedLog& log) {
     catch_up_.on_flushed();
     if (log.faulty_from()) caretaker_.on_damaged(log.key());
+    if (log.is_offline() && !signal_.is_stopping()) offline_->on_offline();
     // A leader whose disk fails cannot confirm for itself, and must read again what is on disk.
     MORTAR_SOMETIMES(log.is_closed() && is_serving(), "node: a log failed under the leader");
     MORTAR_SOMETIMES(log.is_closed() && is_serving() && log.key().topic_id == LEDGER_TOPIC,
@@ -626,10 +636,13 @@ void ReplicaNode::on_retired(PartitionKey key) {
 
 // The role may end while a repair is in progress, so the repair gets copies of its state.
 Result<void> ReplicaNode::repair(Fiber& fiber, PartitionKey key) {
+    if (const ReplicatedLog* log = logs_.find(key); log != nullptr && log->is_offline())
+        return make_error(ErrorCode::DAMAGED, log_name(key) + " is offline");
     if (leader() == nullptr) return repair_.repair_as_follower(fiber, key);
     Result<void> repaired =
         repair_.repair_as_leader(fiber, key, leader()->leader_epoch(), leader()->followers());
     if (!repaired.ok() && leader() != nullptr) leader()->on_repair_failed(key);
+    offline_->on_repair_ended(key, repaired);
     return repaired;
 }
 

@@ -34,6 +34,8 @@
 
 namespace mortar {
 
+class OfflineLogs;
+
 enum class Role : std::uint8_t { FOLLOWER, CANDIDATE, LEADER };
 constexpr std::string_view role_name(Role role) {
     return role == Role::LEADER ? "leader" : role == Role::CANDIDATE ? "candidate" : "follower";
@@ -93,6 +95,7 @@ class ReplicaNode final : public peer::PeerHandler,
     Result<void> check_peers_speak(std::uint16_t version) const;
     // While the disk has almost no space, a follower takes no more messages.
     void on_space_sampled(const SpaceSample& space);
+    OfflineLogs& offline_logs() { return *offline_; }
     Lineage& lineage() { return lineage_; }
     // A cluster of one: a PUB is acknowledged as LOCAL.
     bool is_single() const { return options_.is_single(); }
@@ -196,6 +199,7 @@ class ReplicaNode final : public peer::PeerHandler,
     MarkClearer marks_;
     Acceptor acceptor_;
     ReadServer reads_;
+    std::unique_ptr<OfflineLogs> offline_;
 
     std::variant<FollowerRole, PreCandidateRole, CandidateRole, LeaderRole> role_;
     bool has_served_ = false;  // since this process started

@@ -7,6 +7,7 @@
 #include "core/base/id_codec.h"
 #include "core/log/whole_file.h"
 #include "core/peer/cluster_id.h"
+#include "core/replica/offline_mark.h"
 
 namespace mortar {
 namespace {
@@ -87,7 +88,8 @@ void add_mark(std::vector<LogMark>& marks, const LogMark& mark) {
         return;
     }
     at->is_uncertain = at->is_uncertain || mark.is_uncertain;
-    if (at->faulty_from == Sequence(0)) {
+    if (is_offline_mark(at->faulty_from)) return;
+    if (at->faulty_from == Sequence(0) || is_offline_mark(mark.faulty_from)) {
         at->faulty_from = mark.faulty_from;
     } else if (mark.faulty_from > Sequence(0)) {
         at->faulty_from = std::min(at->faulty_from, mark.faulty_from);
@@ -285,6 +287,7 @@ Result<void> PromiseStore::mark(Fiber& fiber, const std::vector<LogMark>& marks)
         add_mark(next, each);
         add_mark(next, mark_of(each.log));
     }
+    fold_into_offline_marks(next);
     if (next.size() > LOG_MARK_COUNT_MAX) {
         return make_error(ErrorCode::LIMIT_REACHED, "replica/state: too many damaged logs");
     }

@@ -23,6 +23,7 @@
 #include "core/base/bytes.h"
 #include "core/base/ids.h"
 #include "core/base/result.h"
+#include "core/env/env.h"
 #include "core/env/fiber.h"
 #include "core/log/log_start.h"
 
@@ -54,6 +55,12 @@ struct MetadataSnapshot {
 using FetchRecords =
     std::function<Result<ByteVector>(Fiber& fiber, Sequence from, Sequence through)>;
 
+enum class Availability : std::uint8_t {
+    ONLINE,
+    OFFLINE,   // the election found no replica that is known to hold all committed records
+    VERIFIED,  // offline, and this process has read its replica, so faulty_from tells the truth
+};
+
 class ReplicatedLog {
   public:
     virtual ~ReplicatedLog() = default;
@@ -72,6 +79,10 @@ class ReplicatedLog {
     virtual bool is_uncertain() const { return false; }
     // A write or sync failed; it is about to be opened again, until then it takes nothing.
     virtual bool is_closed() const = 0;
+    // An offline log is neither served nor replicated. The metadata log is always online.
+    virtual Availability availability() const { return Availability::ONLINE; }
+    virtual void set_availability(Availability) {}
+    bool is_offline() const { return availability() != Availability::ONLINE; }
 
     // At least one record, about max_bytes; from <= end().last. Records that are not flushed may be unverified.
     virtual Result<RecordBytes> read_bytes(Fiber& fiber, Sequence from, Sequence through,
@@ -136,6 +147,15 @@ class ReplicatedLogs {
     // The caller has made the metadata equal to a chosen copy, so a log that it does not name has no committed record: no
     // orphans remain. The files of those that it has deleted are removed; a failure of that is only logged. READ_ONLY_DEGRADED if the disk keeps failing.
     virtual Result<void> wait_for_catalog(Fiber& fiber) = 0;
+    // Reads a partition that is not being written. Returns the last record that it claims but lacks, or 0.
+    virtual Result<Sequence> find_last_lost(Fiber&, Env&, PartitionKey) {
+        return make_error(ErrorCode::NOT_FOUND);
+    }
+    // Makes it start after that record, or after one beyond its end, and sets the earlier segments aside. The given epoch is
+    // used only if no record stays.
+    virtual Result<void> discard_through(Fiber&, Env&, PartitionKey, LogEnd) {
+        return make_error(ErrorCode::NOT_FOUND);
+    }
     // The newest metadata snapshot, encoded, and what it covers; and to go on from one of a peer.
     virtual Result<MetadataSnapshot> metadata_snapshot(Fiber& fiber) = 0;
     virtual Result<void> install_metadata_snapshot(Fiber& fiber, ByteSpan snapshot) = 0;

@@ -174,6 +174,16 @@ Result<PurgeResult> RetentionService::purge(Fiber& fiber, TopicId topic_id, bool
     return purged;
 }
 
+Result<RetentionHold> RetentionService::drop_lost(Fiber& fiber, PartitionKey key,
+                                                  Sequence through) {
+    Positions ends(key.partition.value + 1u);
+    ends.back() = through;
+    const Plan plan{key.topic_id, {std::move(ends), true, false}};
+    MORTAR_TRY(carry_out(fiber, std::span(&plan, 1)));
+    const Topic* topic = topic_of(plan);
+    return topic == nullptr ? RetentionHold{} : holds_.decide(*topic, plan.goal).hold;
+}
+
 Result<void> RetentionService::before_group_deleted(Fiber& fiber, const std::string& name) {
     // A group can be deleted although the ledger cannot be read. What it has settled then stays.
     return store_.is_ledger_unavailable() ? Result<void>() : before_group_moved(fiber, name);

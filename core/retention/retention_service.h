@@ -40,6 +40,9 @@ class RetentionService {
     Result<void> before_group_moved(Fiber& fiber, const std::string& name);
     Result<void> before_group_deleted(Fiber& fiber, const std::string& name);
 
+    // Removes a partition's messages through that one, settled or not, whatever its log holds. Returns what kept some of them.
+    Result<RetentionHold> drop_lost(Fiber& fiber, PartitionKey key, Sequence through);
+
     void on_policy_changed(TopicId topic_id) { agenda_.add(topic_id); }
     void on_reader(TopicId topic_id, std::span<const ReadPosition> positions);
     // What keeps messages that the topic's policy would remove, as of its last visit.

@@ -18,6 +18,8 @@ std::string_view destructive_action(const DeclareRequest& request) {
                 return "purge topic";
             case wire::ManageAction::ADD_PARTITIONS:
                 return "add partitions to topic";
+            case wire::ManageAction::GIVE_UP:
+                return "give up lost messages of topic";
             case wire::ManageAction::RAISE_FORMAT:
                 return "raise the storage format";
             default:
@@ -70,6 +72,8 @@ Result<void> Access::check(DeclareRequest& request) {
     if (permissions() == nullptr) return {};
     if (request.manage && request.manage->action == wire::ManageAction::RAISE_FORMAT)
         return check_administrator(destructive_action(request));
+    if (request.manage && wire::is_about_loss(request.manage->action))
+        return check_administrator("give up lost messages");
     const bool is_of_group = !request.manage && (request.flags & wire::DECLARE_FLAG_GROUP) != 0;
     return is_of_group ? check_group(request) : check_topic(request);
 }

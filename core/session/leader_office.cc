@@ -6,8 +6,25 @@
 #include "core/fiber/deadline.h"
 #include "core/replica/catch_up_pace.h"
 #include "core/retention/retention_service.h"
+#include "core/session/give_up.h"
 
 namespace mortar {
+namespace {
+
+// Files may return after an interrupted give-up, and end before what it removed. New messages there would never be delivered.
+void check_trimmed_ends(const Catalog& catalog, PartitionTable& partitions) {
+    for (const auto& [topic_id, topic] : catalog.topics()) {
+        PartitionKey key{topic_id, {}};
+        for (const Sequence trimmed : topic.retention.trimmed) {
+            const Partition* partition = partitions.find(key);
+            if (partition != nullptr && !partition->is_closed() && partition->end().last < trimmed)
+                partitions.note_committed(key, trimmed);
+            key.partition = key.partition.next();
+        }
+    }
+}
+
+}  // namespace
 
 LeaderOffice::LeaderOffice(Env& env, MetadataLog& metadata, PartitionTable& partitions,
                            TopicKeeper& keeper, Options options)
@@ -29,6 +46,7 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     const MutationId last = metadata_.catalog().last_mutation();
     MORTAR_TRY(replica_->is_single() ? keeper_.wait_done(fiber, last)
                                      : keeper_.wait_unless_failing(fiber, last));
+    check_trimmed_ends(metadata_.catalog(), partitions_);
     build_services(leader_epoch);
     build_handlers();
     keeper_.set_delivery(delivery_.get());
@@ -80,8 +98,10 @@ void LeaderOffice::build_handlers() {
     declare_ = std::make_unique<DeclareHandler>(metadata_, partitions_, keeper_,
                                                 options_.partition_default_count);
     if (options_.convert_directory) {
+        give_up_ = std::make_unique<GiveUpHandler>(env_.clock, metadata_, partitions_,
+                                                   delivery_->store(), *retention_, *replica_);
         manage_ =
-            std::make_unique<ManageHandler>(metadata_, *retention_, options_.format_max,
+            std::make_unique<ManageHandler>(metadata_, *retention_, *give_up_, options_.format_max,
                                             std::bind_front(&LeaderOffice::prepare_format, this));
         declare_->set_manager(manage_.get());
     }
@@ -138,6 +158,7 @@ void LeaderOffice::close_office(Fiber& fiber) {
     queries_.reset();
     declare_.reset();
     manage_.reset();
+    give_up_.reset();
     retention_.reset();
     backups_.reset();
     publisher_.reset();

@@ -1,6 +1,7 @@
 #include "core/session/manage.h"
 
 #include "core/retention/retention_service.h"
+#include "core/session/give_up.h"
 
 namespace mortar {
 
@@ -13,7 +14,8 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
         managed.format = metadata_.catalog().format();
         return result;
     }
-    MORTAR_TRY(check_topic_name(name, true));
+    if (name != KAFKA_OFFSETS_TOPIC || !wire::is_about_loss(request.action))
+        MORTAR_TRY(check_topic_name(name, true));
     const Topic* topic = metadata_.catalog().find_topic(name);
     if (topic == nullptr || (meant != TopicId(0) && meant != topic->topic_id))
         return make_error(ErrorCode::UNKNOWN_TOPIC);
@@ -31,6 +33,8 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
         managed.removed_count = purged.removed_count;
         managed.kept_count = purged.kept_count;
         managed.hold = purged.hold;
+    } else if (wire::is_about_loss(request.action)) {
+        managed = MORTAR_TRY(give_up_.handle(fiber, result.topic_id, request));
     }
     topic = metadata_.catalog().find_topic(result.topic_id);
     if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");

@@ -13,14 +13,16 @@
 
 namespace mortar {
 
+class GiveUpHandler;
 class RetentionService;
 
 class ManageHandler {
   public:
-    ManageHandler(MetadataLog& metadata, RetentionService& retention, std::uint16_t format_max,
-                  PrepareFormat prepare_format)
+    ManageHandler(MetadataLog& metadata, RetentionService& retention, GiveUpHandler& give_up,
+                  std::uint16_t format_max, PrepareFormat prepare_format)
         : metadata_(metadata),
           retention_(retention),
+          give_up_(give_up),
           format_max_(format_max),
           prepare_format_(std::move(prepare_format)) {}
 
@@ -35,6 +37,7 @@ class ManageHandler {
 
     MetadataLog& metadata_;
     RetentionService& retention_;
+    GiveUpHandler& give_up_;
     std::uint16_t format_max_;
     PrepareFormat prepare_format_;
 };

@@ -120,11 +120,15 @@ Result<Declare> decode_declare(ByteSpan payload, TopicIds ids) {
             (DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE) &&
         has_tail) {
         Manage& manage = declare.manage.emplace();
-        manage.action = in.one_of("action", ManageAction::ADD_PARTITIONS);
+        manage.action = in.one_of("action", ManageAction::GIVE_UP);
         manage.fields = in.u8("fields");
         manage.policy = read_policy(in);
         if (manage.action == ManageAction::ADD_PARTITIONS)
             manage.partition_total = in.u16("partition_total");
+        if (is_about_loss(manage.action)) {
+            manage.partition = in.id<PartitionIndex>("partition");
+            manage.lost_through = in.id<Sequence>("lost_through");
+        }
         // Released brokers ignore the fields of a PURGE, so a client may have sent any without bounds.
         const bool has_bounds = manage.fields == PURGE_BOUNDED && in.remaining() > 0;
         if (manage.action == ManageAction::PURGE && has_bounds) {
@@ -403,11 +407,13 @@ void encode(ByteVector& out, const Declare& declare) {
     const std::size_t bounds_bytes =
         bound_count == 0 ? 0 : sizeof(std::uint16_t) + bound_count * sizeof(std::uint64_t);
     const bool has_total = declare.manage && declare.manage->action == ManageAction::ADD_PARTITIONS;
+    const bool has_loss = declare.manage && is_about_loss(declare.manage->action);
     const TopicId meant(declare.partition_count);
     FrameWriter to(out, Op::DECLARE,
                    DECLARE_FIXED_BYTES + long_id_bytes(meant) + declare.topic.size() +
                        (declare.manage ? MANAGE_BYTES : 0) + bounds_bytes +
-                       (has_total ? sizeof(std::uint16_t) : 0));
+                       (has_total ? sizeof(std::uint16_t) : 0) +
+                       (has_loss ? sizeof(std::uint16_t) + sizeof(std::uint64_t) : 0));
     to.u16(length16(declare.topic.size(), NAME_LEN_MAX)).text(declare.topic);
     to.u16(short_topic_id(meant)).u16(declare.flags);
     if (is_long(meant)) to.u32(meant.value);
@@ -416,6 +422,7 @@ void encode(ByteVector& out, const Declare& declare) {
             .u8(bound_count > 0 ? PURGE_BOUNDED : declare.manage->fields);
         write_policy(to, declare.manage->policy);
         if (has_total) to.u16(declare.manage->partition_total);
+        if (has_loss) to.id(declare.manage->partition).id(declare.manage->lost_through);
         if (bound_count > 0) to.u16(length16(bound_count, UINT16_MAX));
         for (const Sequence sequence : declare.manage->through)
             to.id(sequence);

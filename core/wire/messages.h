@@ -186,8 +186,13 @@ enum class ManageAction : std::uint8_t {
     ALTER = 1,
     PURGE = 2,
     RAISE_FORMAT = 3,
-    ADD_PARTITIONS = 4
+    ADD_PARTITIONS = 4,
+    ASSESS_LOSS = 5,
+    GIVE_UP = 6
 };
+constexpr bool is_about_loss(ManageAction action) {
+    return action == ManageAction::ASSESS_LOSS || action == ManageAction::GIVE_UP;
+}
 // Which fields of the policy ALTER sets.
 inline constexpr std::uint8_t ALTER_MAX_AGE = 1 << 0;
 inline constexpr std::uint8_t ALTER_MAX_BYTES = 1 << 1;
@@ -202,11 +207,14 @@ struct Manage {
     // The last sequence that a PURGE may remove, for each partition, so that sending it again spares later messages.
     std::vector<Sequence> through = {};
     std::uint16_t partition_total = 0;  // for ADD_PARTITIONS
+    // For ASSESS_LOSS and GIVE_UP. The latter confirms the removed_count that the former returned.
+    PartitionIndex partition = {};
+    Sequence lost_through = {};
 };
 struct ManageResult {
     std::uint16_t format = 0;
     RetentionPolicy policy = {};
-    std::uint64_t removed_count = 0;  // by PURGE
+    std::uint64_t removed_count = 0;  // by PURGE; after a loss, all since sequence 1
     std::uint64_t kept_count = 0;
     RetentionHold hold = {};  // of the kept ones
 };

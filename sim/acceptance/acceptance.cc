@@ -13,7 +13,8 @@ constexpr std::array ACCEPTANCE_TESTS = {
     accept_backup_holds,      accept_restore,          accept_deposed_leader,
     accept_repaired_follower, accept_unreadable_files, accept_election_rules,
     accept_failed_operations, accept_second_faults,    accept_deduplication,
-    accept_full_disks,        accept_lasting_faults,   accept_overload};
+    accept_full_disks,        accept_lasting_faults,   accept_overload,
+    accept_lost_partition};
 
 Params quiet_params(const Params& of_run) {
     std::map<std::string, std::uint64_t> pins = {{"format", FORMAT_STARTS_AT_3},

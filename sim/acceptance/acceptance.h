@@ -34,6 +34,7 @@ Result<void> accept_deduplication(Site& site);
 Result<void> accept_full_disks(Site& site);
 Result<void> accept_lasting_faults(Site& site);
 Result<void> accept_overload(Site& site);
+Result<void> accept_lost_partition(Site& site);
 
 // Part of accept_election_rules.
 Result<void> expect_late_votes_to_be_safe(Site& site);

@@ -32,7 +32,8 @@ using AllPeerMessages =
                  peer::Ping, peer::Heartbeat, peer::HeartbeatOk, peer::Release, peer::PreVote,
                  peer::PreVoteReply, peer::Prepare, peer::PromiseGiven, peer::Install,
                  peer::Installed, peer::Refused, peer::Stamps, peer::Settings, peer::Terms,
-                 peer::Kafka, peer::Append, peer::Flushed, peer::LogGap, peer::Fetch, peer::Fetched,
-                 peer::EpochEnd, peer::EpochEndReply, peer::Snapshot, peer::SnapshotReply>;
+                 peer::Kafka, peer::Offline, peer::Append, peer::Flushed, peer::LogGap, peer::Fetch,
+                 peer::Fetched, peer::EpochEnd, peer::EpochEndReply, peer::Snapshot,
+                 peer::SnapshotReply>;
 
 }  // namespace mortar::testing

@@ -277,6 +277,7 @@ void each_message(Draw& draw, Visit visit) {
     visit(Settings{draw.bytes()});
     visit(Kafka{draw.bytes(), draw.bytes()});
     visit(Terms{install.cluster_id, {{LeaderEpoch(0), epoch, sequence.value, true}}});
+    visit(Offline{epoch, {{key, draw.end(), sequence, Sequence(1), Sequence(2)}}});
     visit(append);
     visit(flushed);
     visit(LogGap{epoch, key, draw.end()});
@@ -302,7 +303,7 @@ TEST(PeerCodec, what_was_encoded_decodes_to_the_same) {
             ASSERT_TRUE(again.ok()) << again.error().to_string();
             EXPECT_EQ(to_hex(*again), to_hex(frame));
         });
-        EXPECT_EQ(count, 29);
+        EXPECT_EQ(count, 30);
     }
 }
 
@@ -326,6 +327,18 @@ TEST(PeerCodec, a_message_cut_at_any_byte_or_with_one_more_is_refused) {
                             .is(ErrorCode::MALFORMED_PAYLOAD));
         });
     }
+}
+
+TEST(PeerCodec, an_install_of_version_6_ends_with_its_offline_logs) {
+    Install install{LeaderEpoch(1), {}, {}, {}, {}};
+    const std::size_t older_bytes = encode(install).size();
+    install.offline = std::vector{PartitionKey{TopicId(1), PartitionIndex(0)}};
+    ByteVector frame = encode(install);
+    ASSERT_EQ(frame.size(), older_bytes + 8);
+    const ByteSpan payload = ByteSpan(frame).subspan(PEER_HEAD_BYTES);
+    EXPECT_EQ(decode<Install>(payload).value().offline, install.offline);
+    frame[older_bytes + 5] = std::byte{0};  // the metadata log
+    EXPECT_TRUE(decode<Install>(payload).is(ErrorCode::MALFORMED_PAYLOAD));
 }
 
 TEST(PeerCodec, the_fields_of_version_5_follow_the_bytes_of_version_4) {

@@ -93,6 +93,24 @@ void add_topics_purge(cmdline::App& topics, Invocation& invocation) {
                  "removed, kept.\n");
 }
 
+void add_topics_give_up(cmdline::App& topics, Invocation& invocation) {
+    cmdline::App& command =
+        *topics.add_subcommand("give-up", "accept the loss of messages in a quarantined partition");
+    TopicsGiveUp& give_up = bind_command(command, invocation, Access::DESTRUCTIVE, topics_give_up);
+    command.add_option("TOPIC", give_up.name, "topic of the partition")->required();
+    command.add_option("--partition", give_up.partition, "quarantined partition")
+        ->range(0, 1023)
+        ->required();
+    command.add_flag("--dry-run", give_up.is_dry_run, "only show what would be kept");
+    add_yes(command, give_up.yes);
+    set_examples(command,
+                 "  mortarmq topics give-up orders --partition 2 --dry-run\n"
+                 "  mortarmq topics give-up orders --partition 2      asks for confirmation\n"
+                 "\nThe partition then begins after its last lost message. The leader moves "
+                 "earlier segments to\n"
+                 "topics/given-up. Columns: result (assessed or given_up), first, kept.\n");
+}
+
 void add_topics_delete(cmdline::App& topics, Invocation& invocation) {
     cmdline::App& command = *topics.add_subcommand(
         "delete", "delete a topic with its messages, dead letters and groups");
@@ -145,6 +163,7 @@ void add_topics(cmdline::App& app, Invocation& invocation) {
     add_topics_create(topics, invocation);
     add_topics_alter(topics, invocation);
     add_topics_purge(topics, invocation);
+    add_topics_give_up(topics, invocation);
     add_topics_delete(topics, invocation);
     add_topics_list(topics, invocation);
     add_topics_describe(topics, invocation);

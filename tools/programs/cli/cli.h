@@ -126,6 +126,14 @@ struct TopicsPurge {
 };
 int topics_purge(Fiber& fiber, Session& session, const TopicsPurge& arguments);
 
+struct TopicsGiveUp {
+    std::string name;
+    std::uint16_t partition = 0;
+    bool is_dry_run = false;
+    bool yes = false;
+};
+int topics_give_up(Fiber& fiber, Session& session, const TopicsGiveUp& arguments);
+
 struct TopicsDelete {
     std::string name;
     bool yes = false;

@@ -1,0 +1,99 @@
+#include "core/session/give_up.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/fiber/deadline.h"
+#include "core/produce/publish.h"
+#include "core/replica/offline_logs.h"
+
+namespace mortar {
+namespace {
+
+wire::ManageResult loss_result(Sequence through, Sequence last) {
+    return {.removed_count = through.value,
+            .kept_count = sequence_distance(through, std::max(through, last))};
+}
+
+}  // namespace
+
+Result<wire::ManageResult> GiveUpHandler::handle(Fiber& fiber, TopicId topic_id,
+                                                 const wire::Manage& request) {
+    MORTAR_TRY(metadata_.catalog().validate(RetentionSet{topic_id, {}}));
+    MORTAR_TRY(groups_.wait_loaded(fiber, deadline_after(clock_, QUORUM_TIMEOUT)));
+    const Mutex::Guard guard = MORTAR_TRY(executing_.lock(fiber));
+    Result<wire::ManageResult> result = execute(fiber, {topic_id, request.partition}, request);
+    if (result.ok() || result.is(ErrorCode::CANCELLED) || !is_local(result.error().code))
+        return result;
+    return make_error(
+        result.is(ErrorCode::LOG_CLOSED) ? ErrorCode::QUORUM_LOST : ErrorCode::DIVERGENT_COMMITTED,
+        "the leader cannot use its replica: " + result.error().to_string());
+}
+
+Result<wire::ManageResult> GiveUpHandler::execute(Fiber& fiber, PartitionKey key,
+                                                  const wire::Manage& request) {
+    MORTAR_TRY(replica_.check_lease());
+    const LeaderEpoch leader_epoch = replica_.status().leader_epoch;
+    const bool is_confirmed = request.action == wire::ManageAction::GIVE_UP;
+    const Sequence trimmed = MORTAR_TRY(trimmed_through(key));
+    const Partition* partition = partitions_.find(key);
+    if (partition == nullptr || partition->is_closed()) return changed_meanwhile(key);
+    if (!partition->is_quarantined()) {
+        if (is_confirmed && request.lost_through <= trimmed)
+            return loss_result(trimmed, partition->end().last);
+        return make_error(ErrorCode::OUT_OF_RANGE,
+                          "the partition is not quarantined, so there is nothing to give up");
+    }
+    if (!partition->is_offline() && !replica_.is_single())
+        return make_error(ErrorCode::QUORUM_LOST, "a peer may still repair the partition: retry");
+
+    OfflineLogs& offline = replica_.offline_logs();
+    const GiveUpPlan plan =
+        MORTAR_TRY(offline.plan(fiber, key, std::max(trimmed, delivered_through(key))));
+    const Sequence through = std::max(plan.through, trimmed);
+    if (!is_confirmed) return loss_result(through, plan.last);
+    if (through != std::max(request.lost_through, trimmed)) {
+        return make_error(ErrorCode::OUT_OF_RANGE,
+                          fmt::format("the loss now ends at sequence {}, not {}: assess it again",
+                                      through.value, request.lost_through.value));
+    }
+    MORTAR_TRY(offline.prepare(plan));
+    const RetentionHold hold = MORTAR_TRY(retention_.drop_lost(fiber, key, through));
+    if (MORTAR_TRY(trimmed_through(key)) < through) {
+        return make_error(ErrorCode::DIVERGENT_COMMITTED,
+                          fmt::format("a lost message is still held ({}): stop backups and the "
+                                      "topic's consumers, or seek their groups past sequence {}",
+                                      hold.reason(), through.value));
+    }
+    MORTAR_TRY(offline.give_up(fiber, key, plan, leader_epoch));
+    if (replica_.is_single()) return loss_result(through, plan.last);
+    return make_error(ErrorCode::MUTATION_FENCED, "an election brings the partition back: retry");
+}
+
+Result<Sequence> GiveUpHandler::trimmed_through(PartitionKey key) const {
+    const Topic* topic = metadata_.catalog().find_topic(key.topic_id);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+    if (key.partition.value >= topic->partition_count) {
+        return make_error(
+            ErrorCode::UNKNOWN_PARTITION,
+            fmt::format("the topic has {} partitions, numbered from 0", topic->partition_count));
+    }
+    return topic->retention.trimmed_through(key.partition.value);
+}
+
+// A group would skip new messages with these sequences.
+Sequence GiveUpHandler::delivered_through(PartitionKey key) const {
+    Sequence through;
+    for (const GroupId group_id : metadata_.catalog().groups_of(key.topic_id)) {
+        const ConsumerGroup& group = *metadata_.catalog().find_group(group_id);
+        through = std::max(through, group.start_after.at(key.partition.value));
+        if (const std::shared_ptr<GroupProgress> progress = groups_.find(group_id)) {
+            const Sequence next = progress->partition(key.partition).book().next_first();
+            through = std::max(through, Sequence(next.value - 1));
+        }
+    }
+    return through;
+}
+
+}  // namespace mortar

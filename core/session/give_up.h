@@ -1,0 +1,44 @@
+// GiveUpHandler serves ASSESS_LOSS and GIVE_UP: an operator accepts that a partition's messages are lost, so that it serves again.
+// The groups and the catalog pass the lost messages first, and the log last, so an interrupted request can be repeated.
+// Errors:   UNKNOWN_TOPIC, UNKNOWN_PARTITION, UPGRADE_REQUIRED; QUORUM_LOST until the partition serves; OUT_OF_RANGE if it is not
+//           damaged, or has lost more than was confirmed; DIVERGENT_COMMITTED if the operator must act first.
+// Suspends: handle.
+// Durable:  what it answered with OK.
+#pragma once
+
+#include "core/deliver/group_store.h"
+#include "core/fiber/mutex.h"
+#include "core/replica/node.h"
+#include "core/retention/retention_service.h"
+#include "core/wire/messages.h"
+
+namespace mortar {
+
+class GiveUpHandler {
+  public:
+    GiveUpHandler(const Clock& clock, MetadataLog& metadata, PartitionTable& partitions,
+                  GroupStore& groups, RetentionService& retention, ReplicaNode& replica)
+        : clock_(clock),
+          metadata_(metadata),
+          partitions_(partitions),
+          groups_(groups),
+          retention_(retention),
+          replica_(replica) {}
+
+    Result<wire::ManageResult> handle(Fiber& fiber, TopicId topic_id, const wire::Manage& request);
+
+  private:
+    Result<wire::ManageResult> execute(Fiber& fiber, PartitionKey key, const wire::Manage& request);
+    Result<Sequence> trimmed_through(PartitionKey key) const;
+    Sequence delivered_through(PartitionKey key) const;
+
+    const Clock& clock_;
+    MetadataLog& metadata_;
+    PartitionTable& partitions_;
+    GroupStore& groups_;
+    RetentionService& retention_;
+    ReplicaNode& replica_;
+    Mutex executing_;
+};
+
+}  // namespace mortar

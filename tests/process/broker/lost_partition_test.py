@@ -1,0 +1,189 @@
+#!/usr/bin/env python3
+"""Real brokers, all of which lose the same messages of one partition.
+
+usage: lost_partition_test.py BIN_DIRECTORY [TEST...]
+"""
+import json
+import socket
+import struct
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
+from local_cluster import wait_until
+from slow_cluster import SlowCluster
+
+LINES = [f"message {number} {'x' * 20_000}\n" for number in range(1, 181)]
+KAFKA_STORAGE_ERROR = 56
+
+
+def kafka_fetch_error(node):
+    """Of a Fetch, version 6, for the first message of the topic `lost`."""
+    request = struct.pack(">hhihiiiibih4siiqqi", 1, 6, 1, -1, -1, 0, 1, 1 << 20, 0, 1, 4, b"lost", 1, 0, 0, -1, 1 << 20)
+    host, port = node.kafka.split(":")
+    with socket.create_connection((host, int(port)), timeout=60) as connection, connection.makefile("rb") as stream:
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        layout = struct.Struct(">iiiih4siih")
+        return layout.unpack(stream.read(layout.size))[-1]
+
+
+class LossTest(unittest.TestCase):
+    node_count = 3
+
+    def setUp(self):
+        root = Path(self.enterContext(tempfile.TemporaryDirectory())) / "cluster"
+        self.cluster = self.enterContext(SlowCluster(sys.argv[1], root, self.node_count, segment_max_bytes=1 << 20)).start()
+        self.cli, self.nodes, self.others = self.cluster.cli, self.cluster.nodes, ""
+        for topic in ("lost", "other"):
+            self.cli("topics", "create", topic, "--partitions", 1)
+        self.cli("produce", "lost", given="".join(LINES))
+        self.cli("consume", "lost", "--group", "workers", "--count", 2)
+        wait_until(lambda: all(each["lag_records"] == 0 for each in self.cluster.leader().status()["followers"]), "level nodes")
+        self.stop(*self.nodes)
+
+    def stop(self, *nodes):
+        for node in nodes:
+            node.process.terminate()
+            node.process.wait()
+
+    def segments(self, node):
+        return sorted(node.data.glob("topics/1/0/*.seg"))
+
+    def move_away(self, choose):
+        self.paths = {node: choose(node) for node in self.nodes}
+        for node, path in self.paths.items():
+            path.rename(self.cluster.root / f"away{node.number}")
+
+    def start_without(self, choose):
+        self.move_away(choose)
+        for node in self.nodes:
+            node.start()
+
+    def start_with_a_corrupt_message(self):
+        for node in self.nodes:
+            for path in self.segments(node):
+                path.write_bytes(path.read_bytes().replace(b"message 60 ", b"message 6o "))
+            node.start()
+
+    def expect_only_it_stops(self):
+        seen = self.cli("consume", "lost", "--from", "earliest", code=4, says="DIVERGENT_COMMITTED")
+        self.assertTrue("".join(LINES).startswith(seen))
+        self.cli("produce", "lost", given="refused\n", code=4, says="DIVERGENT_COMMITTED")
+        self.cli("produce", "other", given="served\n")
+        self.others += "served\n"
+        self.assertEqual(self.cli("consume", "other", "--from", "earliest"), self.others)
+        wait_until(lambda: kafka_fetch_error(self.cluster.leader()) == KAFKA_STORAGE_ERROR, "Kafka's storage error")
+        self.assertEqual(json.loads(self.cluster.leader().request("/healthz")[2])["quarantined_partitions"],
+                         [{"topic": "lost", "partition": 0, "directory": "topics/1/0", "offline": self.node_count > 1}])
+
+    def expect_local_over_a_failover(self):
+        self.expect_only_it_stops()
+        wait_until(lambda: all(each["offline"] for node in self.nodes
+                               for each in node.status().get("quarantined_partitions", [{"offline": False}])), "all nodes know")
+        leader = self.cluster.leader()
+        leader.kill()
+        self.expect_only_it_stops()
+        self.cli("topics", "give-up", "lost", "--partition", 0, "--yes", code=4, says=f"node {leader.number} may hold")
+        leader.start()
+        wait_until(lambda: leader.status().get("leader_id"), "the node is back")
+
+    def wait_until_healthy(self):
+        wait_until(lambda: all(node.status().get("status") == "healthy" for node in self.nodes), "healthy nodes")
+
+    def expect_service_from(self, first):
+        self.wait_until_healthy()
+        self.cli("produce", "lost", given="new\n")
+        self.cluster.kill()
+        self.cluster.start()
+        self.assertTrue(self.cli("consume", "lost", "--from", "earliest") == "".join(LINES[first - 1:]) + "new\n")
+        self.assertEqual(self.cli("consume", "lost", "--partition", 0, "--from", len(LINES) + 1), "new\n")
+        rest = [*LINES[max(first - 1, 2):], "new\n"]
+        self.assertTrue(self.cli("consume", "lost", "--group", "workers", "--count", len(rest)) == "".join(rest))
+        self.cli("topics", "give-up", "lost", "--partition", 0, "--yes", code=4, says="nothing to give up")
+
+    def give_up(self, first_at_most):
+        command = ("topics", "give-up", "lost", "--partition", 0)
+        self.cli(*command, code=2, says="give --yes")
+        _, first, kept = self.cli(*command, "--dry-run").split()
+        self.assertLessEqual(int(first), first_at_most)
+        self.assertEqual(self.cli(*command, "--yes").split(), ["given_up", first, kept])
+        self.expect_service_from(int(first))
+
+    def return_files(self):
+        for node, path in self.paths.items():
+            self.stop(node)
+            # A node repairs itself as soon as a peer is complete.
+            if not path.exists():
+                (self.cluster.root / f"away{node.number}").rename(path)
+            node.start()
+            wait_until(lambda node=node: node.status().get("leader_id"), "the node is back")
+        self.expect_service_from(1)
+
+    def expect_set_aside(self):
+        path, = (path for node in self.nodes for path in node.data.glob(f"topics/given-up/1/0/{1:020}.seg"))
+        dump = subprocess.run([self.cluster.programs / "mortarmq-dump", "--values", path], capture_output=True, text=True, check=True)
+        self.assertTrue(LINES[0] in dump.stdout)
+
+
+class Cluster(LossTest):
+    def test_the_oldest_segment_is_removed_from_running_nodes_and_given_up(self):
+        self.cluster.start()
+        self.move_away(lambda node: self.segments(node)[0])
+        self.expect_local_over_a_failover()
+        self.give_up(min(int(self.segments(node)[0].stem) for node in self.nodes))
+
+    def test_a_middle_segment_returns(self):
+        self.start_without(lambda node: self.segments(node)[1])
+        self.expect_local_over_a_failover()
+        self.return_files()
+
+    def test_the_directory_returns(self):
+        self.start_without(lambda node: node.data / "topics/1/0")
+        self.expect_local_over_a_failover()
+        self.return_files()
+
+    def test_the_newest_segment_is_given_up(self):
+        self.start_without(lambda node: self.segments(node)[-1])
+        self.expect_local_over_a_failover()
+        self.give_up(len(LINES) + 1)
+        self.expect_set_aside()
+
+    def test_the_topic_of_a_corrupt_message_is_deleted(self):
+        self.start_with_a_corrupt_message()
+        self.expect_local_over_a_failover()
+        self.cli("topics", "delete", "lost", "--yes")
+        self.wait_until_healthy()
+
+
+class SingleNode(LossTest):
+    node_count = 1
+
+    def test_a_corrupt_message_is_given_up(self):
+        next_segment = int(self.segments(self.nodes[0])[2].stem)
+        self.start_with_a_corrupt_message()
+        self.expect_only_it_stops()
+        self.give_up(next_segment)
+        self.expect_set_aside()
+
+    def test_the_messages_next_to_a_small_corrupt_one_stay(self):
+        node, = self.cluster.start().nodes
+        self.cli("produce", "other", given="first\nsecond\nthird\nfourth\n")
+        self.stop(node)
+        for path in node.data.glob("topics/3/0/*.seg"):
+            path.write_bytes(path.read_bytes().replace(b"second", b"sec0nd"))
+        node.start()
+        self.cli("consume", "other", "--from", "earliest", code=4, says="DIVERGENT_COMMITTED")
+        self.cli("topics", "give-up", "other", "--partition", 0, "--yes")
+        self.assertEqual(self.cli("consume", "other", "--from", "earliest"), "third\nfourth\n")
+
+    def test_the_directory_is_given_up(self):
+        self.start_without(lambda node: node.data / "topics/1/0")
+        self.expect_only_it_stops()
+        self.give_up(len(LINES) + 1)
+
+
+if __name__ == "__main__":
+    unittest.main(argv=[sys.argv[0], *sys.argv[2:]])

@@ -1,0 +1,57 @@
+// `topics give-up`: shows what a quarantined partition has lost, and once that is confirmed, makes it serve the rest.
+#include <fmt/format.h>
+
+#include "core/client/admin.h"
+#include "tools/programs/cli/metadata.h"
+#include "tools/programs/cli/table.h"
+#include "tools/programs/cli/text.h"
+
+namespace mortar::cli {
+namespace {
+
+// The nodes read the partition, and hold up to three elections.
+constexpr Duration GIVE_UP_PATIENCE = seconds(300);
+
+std::string describe_loss(const TopicsGiveUp& arguments, const wire::ManageResult& loss) {
+    return fmt::format(
+        "partition {} of {} will begin at sequence {} and keep {} messages; all earlier ones, "
+        "readable or not, are never delivered again",
+        arguments.partition, arguments.name, loss.removed_count + 1, loss.kept_count);
+}
+
+}  // namespace
+
+int topics_give_up(Fiber& fiber, Session& session, const TopicsGiveUp& arguments) {
+    wire::ManageResult loss;
+    // Each has its own connection, which would not outlast the question.
+    const auto send = [&](wire::ManageAction action) {
+        return with_link(fiber, session, [&](client::Link& link) {
+            const Result<wire::ManageResult> result =
+                client::manage(fiber, session.env, link, arguments.name,
+                               {.action = action,
+                                .partition = PartitionIndex(arguments.partition),
+                                .lost_through = Sequence(loss.removed_count)},
+                               session.connect_deadline() + GIVE_UP_PATIENCE);
+            if (result.is(ErrorCode::MALFORMED_PAYLOAD))
+                return report(
+                    make_error(ErrorCode::UPGRADE_REQUIRED, "the broker runs an older release"));
+            if (!result.ok()) return report(result.error());
+            loss = *result;
+            return EXIT_DONE;
+        });
+    };
+    int exit_code = send(wire::ManageAction::ASSESS_LOSS);
+    if (exit_code == EXIT_DONE && !arguments.is_dry_run) {
+        exit_code = confirm_deletion(session, arguments.name, describe_loss(arguments, loss),
+                                     arguments.yes, "truncate");
+        if (exit_code == EXIT_DONE) exit_code = send(wire::ManageAction::GIVE_UP);
+    }
+    if (exit_code != EXIT_DONE) return exit_code;
+    print_table(session.options, {"result", "first", "kept"},
+                {{"result", arguments.is_dry_run ? "assessed" : "given_up"},
+                 {"first", loss.removed_count + 1},
+                 {"kept", loss.kept_count}});
+    return EXIT_DONE;
+}
+
+}  // namespace mortar::cli

@@ -1,6 +1,7 @@
 #include "core/backup/restore.h"
 
 #include "core/backup/log_restorer.h"
+#include "core/backup/topic_id_gap.h"
 #include "core/log/journal.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
@@ -100,7 +101,11 @@ class Restore {
         return close_log(fiber);
     }
 
-    Result<void> finish(Fiber& fiber, const BackupManifest& manifest) {
+    Result<void> finish(Fiber& fiber, BackupManifest manifest, TopicIds topic_ids) {
+        // The gap goes into the cluster id, so that nodes whose releases leave different gaps refuse each other.
+        if (topic_ids == TopicIds::LEAVE_GAP)
+            manifest.backup_id +=
+                skip_topic_ids(fiber, env_, manifest.catalog, config_.peers.size() <= 1);
         MORTAR_TRY(write_metadata(fiber, manifest.catalog));
         if (manifest.catalog.features().journal) {
             Journal journal(env_, {});
@@ -185,7 +190,8 @@ class Restore {
 }  // namespace
 
 Result<Contents> restore(Fiber& fiber, Env& env, const Config& config, const Source& source,
-                         const std::function<Result<void>(const Contents&)>& on_progress) {
+                         const std::function<Result<void>(const Contents&)>& on_progress,
+                         TopicIds topic_ids) {
     MORTAR_TRY(env.disk.make_folders(fiber, ""));
     const Result<std::unique_ptr<DiskLock>> lock = env.disk.lock(fiber, "LOCK");
     if (lock.is(ErrorCode::LOCKED))
@@ -201,7 +207,7 @@ Result<Contents> restore(Fiber& fiber, Env& env, const Config& config, const Sou
     };
     Result<Contents> contents = read_archive(fiber, source, visit);
     const Result<void> finished =
-        contents.ok() ? directory.finish(fiber, contents->manifest()) : contents.error();
+        contents.ok() ? directory.finish(fiber, contents->manifest(), topic_ids) : contents.error();
     if (finished.ok()) return contents;
     if (const Result<void> undone = directory.undo(fiber); !undone.ok())
         env.log.warn("restore_not_undone", {{"reason", undone.error().to_string()}});

@@ -13,8 +13,12 @@
 
 namespace mortar::backup {
 
+// See topic_id_gap.h. CONTINUE is safe only if no topic was created after the backup.
+enum class TopicIds : std::uint8_t { LEAVE_GAP, CONTINUE };
+
 // env's disk is the data directory. on_progress may be null; its error ends the restore.
 Result<Contents> restore(Fiber& fiber, Env& env, const Config& config, const Source& source,
-                         const std::function<Result<void>(const Contents&)>& on_progress = nullptr);
+                         const std::function<Result<void>(const Contents&)>& on_progress = nullptr,
+                         TopicIds topic_ids = TopicIds::LEAVE_GAP);
 
 }  // namespace mortar::backup

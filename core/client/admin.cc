@@ -45,9 +45,25 @@ Error gave_up(const Link& link, const std::string& last_reason) {
 
 }  // namespace
 
+ByteVector lookup_frame(std::string_view name) {
+    return declare_frame(name, 0, wire::DECLARE_FLAG_LOOKUP);
+}
+
+Result<void> check_same_topic(ByteSpan result, TopicId topic_id) {
+    if (MORTAR_TRY(wire::decode_declare_result(result)).topic_id == topic_id) return {};
+    return make_error(ErrorCode::UNKNOWN_TOPIC,
+                      "the topic was deleted or lost in a restore, and another has its name");
+}
+
+Result<void> confirm_topic(Fiber& fiber, Link& link, std::string_view name, TopicId topic_id,
+                           MonoTime deadline) {
+    return check_same_topic(
+        MORTAR_TRY(link.request(fiber, wire::Op::DECLARE, lookup_frame(name), deadline)), topic_id);
+}
+
 Result<ByteVector> request_until(Fiber& fiber, const ClientEnv& env, Link& link, wire::Op op,
                                  const std::function<ByteVector()>& encode, MonoTime deadline,
-                                 bool changes) {
+                                 bool changes, BoundTopic* topic) {
     std::string last_reason;
     bool may_have_taken_effect = false;
     const auto fail = [&](Error error) {
@@ -60,13 +76,25 @@ Result<ByteVector> request_until(Fiber& fiber, const ClientEnv& env, Link& link,
         }
         if (up.is(ErrorCode::CANCELLED)) return up.error();
         if (!up.ok()) return fail(up.error());
+        Result<void> confirmed;
+        if (topic != nullptr && (topic->link != &link || topic->session != link.session())) {
+            const std::uint64_t session = link.session();
+            confirmed = confirm_topic(fiber, link, topic->name, topic->topic_id, deadline);
+            if (confirmed.ok()) {
+                topic->link = &link;
+                topic->session = session;
+                continue;
+            }
+        }
         // The response to these can be 16 MiB long, and is awaited for as long as its bytes move.
         const bool may_be_large = op == wire::Op::READ || op == wire::Op::BACKUP;
         Result<ByteVector> answer =
-            link.request(fiber, op, encode(), may_be_large ? NEVER : deadline);
+            confirmed.ok() ? link.request(fiber, op, encode(), may_be_large ? NEVER : deadline)
+                           : confirmed.error();
         if (answer.ok() || answer.is(ErrorCode::CANCELLED)) return answer;
         const ErrorInfo& info = error_info(answer.error().code);
-        may_have_taken_effect = may_have_taken_effect || info.outcome == ErrorOutcome::UNKNOWN;
+        may_have_taken_effect =
+            may_have_taken_effect || (confirmed.ok() && info.outcome == ErrorOutcome::UNKNOWN);
         if (answer.is(ErrorCode::TIMED_OUT)) {
             if (!last_reason.empty()) return fail(gave_up(link, last_reason));
             return fail(make_error(ErrorCode::TIMED_OUT,

@@ -18,11 +18,28 @@ struct TopicInfo {
     bool existed = true;
 };
 
+// A topic that requests name by its id. After a restore another topic may have that id, so each connection must confirm it.
+struct BoundTopic {
+    std::string name;
+    TopicId topic_id;
+    // Where it was last confirmed.
+    const Link* link = nullptr;
+    std::uint64_t session = 0;
+};
+
+ByteVector lookup_frame(std::string_view name);
+// UNKNOWN_TOPIC if the result of that lookup names another id.
+Result<void> check_same_topic(ByteSpan result, TopicId topic_id);
+// One attempt at both.
+Result<void> confirm_topic(Fiber& fiber, Link& link, std::string_view name, TopicId topic_id,
+                           MonoTime deadline);
+
 // Sends what encode makes in each session until it is answered with OK or with an error that is not retryable.
 // changes: whether the request can change anything, which decides the outcome of an error (outcome.h).
+// topic: the one that the request names only by id, if any.
 Result<ByteVector> request_until(Fiber& fiber, const ClientEnv& env, Link& link, wire::Op op,
                                  const std::function<ByteVector()>& encode, MonoTime deadline,
-                                 bool changes = true);
+                                 bool changes = true, BoundTopic* topic = nullptr);
 
 // 1 to MAX_TOPIC_LEN bytes; the broker judges the rest.
 Result<void> check_name(std::string_view what, std::string_view name);

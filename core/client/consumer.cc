@@ -170,7 +170,11 @@ void Consumer::fail(Error why) {
 
 Result<void> Consumer::subscribe(Fiber& fiber) {
     MORTAR_TRY(check_name("group", options_.group));
-    if (!topic_) topic_ = MORTAR_TRY(lookup_topic(fiber, env_, link_, options_.topic, NEVER));
+    if (topic_) {
+        MORTAR_TRY(confirm_topic(fiber, link_, options_.topic, topic_->topic_id, NEVER));
+    } else {
+        topic_ = MORTAR_TRY(lookup_topic(fiber, env_, link_, options_.topic, NEVER));
+    }
     if (!link_.is_up()) return make_error(ErrorCode::CONNECTION_CLOSED, "not connected");
     wire::Sub sub;
     sub.group = options_.group;

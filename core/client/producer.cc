@@ -167,11 +167,13 @@ Producer::Topic* Producer::add_topic(std::string_view name, const TopicInfo& inf
     auto topic = std::make_unique<Topic>();
     topic->name = name;
     topic->info = info;
+    topic->session = link_.session();
     topic->partitions.resize(info.partition_count);
     // Elsewhere than partition 0 first: many short-lived producers must not all begin there.
     topic->next_partition = static_cast<std::uint16_t>(rng_.below(info.partition_count));
     const ProducerId producer_id = new_producer_id();
     for (std::uint16_t index = 0; index < info.partition_count; ++index) {
+        topic->partitions[index].topic = topic.get();
         topic->partitions[index].key = {info.topic_id, PartitionIndex(index)};
         topic->partitions[index].producer_id = producer_id;
     }
@@ -227,11 +229,46 @@ void Producer::enqueue(Partition& partition, Entry entry) {
 // Sends what may go: in order, while the window has room.
 void Producer::pump(Partition& partition) {
     if (!link_.is_up() || partition.draining || env_.clock.now() < partition.retry_at) return;
+    if (!partition.entries.empty() && partition.topic->session != link_.session())
+        return confirm(*partition.topic);
     while (partition.next_index < partition.entries.size()) {
         Entry& entry = partition.entries[partition.next_index];
         if (entry.number - partition.entries.front().number >= options_.partition_window) return;
         if (entry.state == State::QUEUED) send_entry(partition, entry);
         ++partition.next_index;
+    }
+}
+
+void Producer::confirm(Topic& topic) {
+    if (std::exchange(topic.is_confirming, true)) return;
+    link_.send(wire::Op::DECLARE, lookup_frame(topic.name),
+               [this, &topic](const Result<ByteSpan>& result) {
+                   topic.is_confirming = false;
+                   on_confirmed(topic, result.ok() ? check_same_topic(*result, topic.info.topic_id)
+                                                   : result.error());
+                   drop_forgotten();
+               });
+}
+
+// No message of the topic has been sent on this connection.
+void Producer::on_confirmed(Topic& topic, const Result<void>& confirmed) {
+    if (closed_ || !link_.is_up()) return;
+    if (confirmed.ok()) topic.session = link_.session();
+    if (confirmed.is(ErrorCode::UNKNOWN_TOPIC)) forget_topic(topic);
+    for (Partition& partition : topic.partitions) {
+        if (partition.entries.empty()) continue;
+        if (confirmed.ok()) {
+            pump(partition);
+            continue;
+        }
+        if (is_about_partition(confirmed.error().code) || confirmed.is(ErrorCode::NOT_AUTHORIZED)) {
+            partition.reset = Reset::ALL_REFUSED;
+            partition.reset_error = confirmed.error();
+        } else {
+            partition.refusal = confirmed.error();
+            partition.back_off = true;
+        }
+        recover(partition);
     }
 }
 
@@ -339,7 +376,7 @@ void Producer::on_failure(Partition& partition, Entry& entry, Error error) {
         }
         error = forgotten_error();
     }
-    if (error.code == ErrorCode::UNKNOWN_TOPIC) forget_topic(partition.key.topic_id);
+    if (error.code == ErrorCode::UNKNOWN_TOPIC) forget_topic(*partition.topic);
     if (is_about_partition(error.code)) {
         partition.reset = Reset::ALL_REFUSED;
         partition.reset_error = error;
@@ -544,18 +581,14 @@ void Producer::wake_tender_at(MonoTime when) {
 void Producer::on_topic_changed(std::string_view name, std::optional<TopicId> topic_id) {
     const auto known = topic_by_name_.find(name);
     if (known != topic_by_name_.end() && known->second->info.topic_id != topic_id)
-        forget_topic(known->second->info.topic_id);
+        forget_topic(*known->second);
 }
 
 // The next publish under this name looks the topic up again: it may have been created anew.
-void Producer::forget_topic(TopicId topic_id) {
-    std::erase_if(topic_by_name_,
-                  [&](const auto& item) { return item.second->info.topic_id == topic_id; });
-    for (const std::unique_ptr<Topic>& topic : topics_) {
-        if (topic->info.topic_id != topic_id || topic->is_forgotten) continue;
-        topic->is_forgotten = true;
-        ++forgotten_count_;
-    }
+void Producer::forget_topic(Topic& topic) {
+    if (std::exchange(topic.is_forgotten, true)) return;
+    topic_by_name_.erase(topic.name);
+    ++forgotten_count_;
 }
 
 void Producer::drop_forgotten() {
@@ -564,7 +597,7 @@ void Producer::drop_forgotten() {
         return partition.unanswered == 0 && partition.entries.empty();
     };
     forgotten_count_ -= std::erase_if(topics_, [&](const std::unique_ptr<Topic>& topic) {
-        return topic->is_forgotten &&
+        return topic->is_forgotten && !topic->is_confirming &&
                std::all_of(topic->partitions.begin(), topic->partitions.end(), is_idle);
     });
 }

@@ -140,7 +140,9 @@ class Producer : private LinkHandler {
         FORGOTTEN,  // nobody knows what is stored: what was ever sent fails, as its outcome is unknown
         ALL_REFUSED,  // the partition takes nothing: all that wait fail with reset_error
     };
+    struct Topic;
     struct Partition {
+        Topic* topic = nullptr;
         PartitionKey key;
         ProducerId producer_id;
         ProducerSeq next_seq{1};
@@ -162,6 +164,8 @@ class Producer : private LinkHandler {
         std::uint16_t next_partition = 0;
         std::vector<Partition> partitions;
         bool is_forgotten = false;  // goes once nothing of it waits for an answer
+        std::uint64_t session = 0;  // in which its id was last confirmed; see BoundTopic
+        bool is_confirming = false;
     };
 
     void on_up() override;
@@ -174,6 +178,8 @@ class Producer : private LinkHandler {
     Result<void> accept(Fiber& fiber, std::string_view topic, Entry entry);
     void enqueue(Partition& partition, Entry entry);
     void pump(Partition& partition);
+    void confirm(Topic& topic);
+    void on_confirmed(Topic& topic, const Result<void>& confirmed);
     void send_entry(Partition& partition, Entry& entry);
     void on_answer(Partition& partition, std::uint64_t number, Result<ByteSpan> answer);
     void on_failure(Partition& partition, Entry& entry, Error error);
@@ -190,7 +196,7 @@ class Producer : private LinkHandler {
     void expire(Partition& partition, MonoTime now);
     std::string why_late(const Partition* partition) const;
     void wake_tender_at(MonoTime when);
-    void forget_topic(TopicId topic_id);
+    void forget_topic(Topic& topic);
     void drop_forgotten();
     ProducerId new_producer_id();
 

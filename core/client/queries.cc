@@ -6,36 +6,45 @@
 namespace mortar::client {
 namespace {
 
+struct FoundTopic : BoundTopic {
+    std::uint16_t partition_count = 0;
+};
+
 template <class Request>
 Result<ByteVector> query(Fiber& fiber, const QueryContext& context, wire::Op op,
-                         const Request& request) {
+                         const Request& request, BoundTopic* topic = nullptr) {
     const auto encode = [&request] { return encoded(request); };
     return request_until(fiber, context.env, context.link, op, encode, context.deadline,
-                         op == wire::Op::SEEK);
+                         op == wire::Op::SEEK, topic);
 }
 
 Result<std::vector<wire::Location>> locate_once(Fiber& fiber, const QueryContext& context,
-                                                const wire::Locate& request) {
-    return wire::decode_locate_result(MORTAR_TRY(query(fiber, context, wire::Op::LOCATE, request)));
+                                                const wire::Locate& request, BoundTopic& topic) {
+    return wire::decode_locate_result(
+        MORTAR_TRY(query(fiber, context, wire::Op::LOCATE, request, &topic)));
 }
 
 Result<std::vector<wire::Location>> locate_in(Fiber& fiber, const QueryContext& context,
-                                              const TopicInfo& topic, const StartPoint& start) {
+                                              FoundTopic& topic, const StartPoint& start) {
     wire::Locate request{topic.topic_id, start.partition, start.origin, start.value};
     if (start.origin != wire::Origin::TIME || start.partition != ANY_PARTITION)
-        return locate_once(fiber, context, request);
+        return locate_once(fiber, context, request, topic);
     // A search by time reads the disk, and one request for all partitions might not finish in time.
     std::vector<wire::Location> locations;
     for (std::uint16_t index = 0; index < topic.partition_count; ++index) {
         request.partition = PartitionIndex(index);
-        for (const wire::Location& location : MORTAR_TRY(locate_once(fiber, context, request)))
+        for (const wire::Location& location :
+             MORTAR_TRY(locate_once(fiber, context, request, topic)))
             locations.push_back(location);
     }
     return locations;
 }
 
-Result<TopicInfo> find_topic(Fiber& fiber, const QueryContext& context, std::string_view name) {
-    return lookup_topic(fiber, context.env, context.link, name, context.deadline);
+Result<FoundTopic> find_topic(Fiber& fiber, const QueryContext& context, std::string_view name) {
+    const TopicInfo info =
+        MORTAR_TRY(lookup_topic(fiber, context.env, context.link, name, context.deadline));
+    return FoundTopic{{std::string(name), info.topic_id, &context.link, context.link.session()},
+                      info.partition_count};
 }
 
 std::vector<wire::Position> positions_of(const std::vector<wire::Location>& locations) {
@@ -93,33 +102,33 @@ Result<wire::GroupDescription> describe_group(Fiber& fiber, const QueryContext& 
 
 Result<std::vector<wire::Location>> locate(Fiber& fiber, const QueryContext& context,
                                            std::string_view topic, const StartPoint& start) {
-    const TopicInfo info = MORTAR_TRY(find_topic(fiber, context, topic));
+    FoundTopic info = MORTAR_TRY(find_topic(fiber, context, topic));
     return locate_in(fiber, context, info, start);
 }
 
 Result<Sought> seek_group(Fiber& fiber, const QueryContext& context, std::string_view group,
                           std::string_view topic, const StartPoint& start) {
     MORTAR_TRY(check_name("group", group));
-    const TopicInfo info = MORTAR_TRY(find_topic(fiber, context, topic));
+    FoundTopic info = MORTAR_TRY(find_topic(fiber, context, topic));
     Sought sought{{}, MORTAR_TRY(locate_in(fiber, context, info, start))};
     const wire::Seek request{std::string(group), info.topic_id, positions_of(sought.locations)};
-    const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::SEEK, request));
+    const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::SEEK, request, &info));
     sought.result = MORTAR_TRY(wire::decode_seek_result(result));
     return sought;
 }
 
-Reader::Reader(TopicId topic_id, std::vector<wire::Location> cursors)
-    : topic_id_(topic_id), cursors_(std::move(cursors)) {
+Reader::Reader(BoundTopic topic, std::vector<wire::Location> cursors)
+    : topic_(std::move(topic)), cursors_(std::move(cursors)) {
     drop_finished();
 }
 
 Result<Reader> Reader::open(Fiber& fiber, const QueryContext& context, std::string_view topic,
                             const StartPoint& start, bool follows) {
-    const TopicInfo info = MORTAR_TRY(find_topic(fiber, context, topic));
+    FoundTopic info = MORTAR_TRY(find_topic(fiber, context, topic));
     std::vector<wire::Location> cursors = MORTAR_TRY(locate_in(fiber, context, info, start));
     for (wire::Location& cursor : cursors)
         cursor.last_seq = follows ? Sequence(UINT64_MAX) : cursor.last_seq;
-    return Reader(info.topic_id, std::move(cursors));
+    return Reader(info, std::move(cursors));
 }
 
 Result<std::vector<Message>> Reader::read(Fiber& fiber, const QueryContext& context, Duration wait,
@@ -127,9 +136,9 @@ Result<std::vector<Message>> Reader::read(Fiber& fiber, const QueryContext& cont
     std::vector<Message> messages;
     if (is_at_end()) return messages;
     const auto wait_ms = std::clamp<std::int64_t>(wait.to_ms(), 0, wire::READ_WAIT_MS_MAX);
-    const wire::Read request{topic_id_, count_max, 0, static_cast<std::uint16_t>(wait_ms),
+    const wire::Read request{topic_.topic_id, count_max, 0, static_cast<std::uint16_t>(wait_ms),
                              positions_of(cursors_)};
-    const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::READ, request));
+    const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::READ, request, &topic_));
     std::vector<wire::Location> cursors = cursors_;
     auto cursor = cursors.begin();
     for (const wire::StoredMessage& stored : MORTAR_TRY(wire::decode_read_result(result))) {
@@ -140,7 +149,7 @@ Result<std::vector<Message>> Reader::read(Fiber& fiber, const QueryContext& cont
                               "READ result: a message is out of order");
         cursor->position.sequence = stored.sequence.next();
         if (stored.sequence <= cursor->last_seq)
-            messages.push_back(MORTAR_TRY(to_message(topic_id_, stored)));
+            messages.push_back(MORTAR_TRY(to_message(topic_.topic_id, stored)));
     }
     // So that a busy partition cannot starve those after it.
     std::rotate(cursors.begin(), std::next(cursor), cursors.end());

@@ -58,10 +58,10 @@ class Reader {
                                       std::uint16_t count_max = 0);
 
   private:
-    Reader(TopicId topic_id, std::vector<wire::Location> cursors);
+    Reader(BoundTopic topic, std::vector<wire::Location> cursors);
     void drop_finished();
 
-    TopicId topic_id_;
+    BoundTopic topic_;
     // In the order in which the next READ names them. last_seq is where each ends.
     std::vector<wire::Location> cursors_;
 };

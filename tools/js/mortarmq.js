@@ -141,91 +141,6 @@ class Assignment {
   }
 }
 
-// ---- addresses.js
-// The addresses of a cluster: those that the application gave, and those that nodes named as the leader's.
-
-const DEFAULT_TCP_PORT = 7188;
-const DEFAULT_WEBSOCKET_PORT = 7191;
-const LEARNED_COUNT_MAX = 8;
-
-function parseUrl(text) {
-  try {
-    return new URL(text);
-  } catch {
-    return null;
-  }
-}
-
-// "tcp://host:port" or "tls://host:port" for "host" or "host:port", and null for anything else.
-function tcpUrl(address, isTls) {
-  const url = parseUrl(`tcp://${address}`);
-  if (!url?.hostname || url.username || url.pathname.length > 1 || url.search || url.hash || /[^\w.:[\]-]/.test(url.hostname)) return null;
-  return `${isTls ? "tls" : "tcp"}://${url.hostname}:${url.port || DEFAULT_TCP_PORT}`;
-}
-
-// The URLs that an address may mean. One without a scheme can be either listener if the platform has both transports.
-function interpretAddress(address, { hasTcp, hasWebSocket, prefersWebSocket, requiresTls, ignoresTlsOptions }) {
-  const [, scheme = "", rest] = /^(?:([a-z][a-z\d+.-]*):\/\/)?(.*)$/is.exec(address) ?? [];
-  const kind = scheme.toLowerCase();
-  const isTcp = kind === "tcp" || kind === "tls";
-  if (requiresTls && (kind === "tcp" || kind === "ws")) throw invalidArgument(`${address} is plain text, but this client uses TLS: write tls:// or wss://`);
-  if (isTcp && !hasTcp) throw invalidArgument(`${address}: TCP is available only in Node; use the ws:// or wss:// address of listen_ws`);
-  if ((kind === "ws" || kind === "wss") && !hasWebSocket)
-    throw invalidArgument(`${address}: this Node has no WebSocket; use the tcp:// or tls:// address of listen_client, or pass the option WebSocket`);
-  if (kind === "wss" && ignoresTlsOptions)
-    throw invalidArgument(`${address}: the global WebSocket takes no TLS options; pass the package ws as the option WebSocket, or set NODE_EXTRA_CA_CERTS`);
-  const urls = [];
-  if (hasWebSocket && !ignoresTlsOptions && ["", "ws", "wss"].includes(kind) && parseUrl(`ws://${rest}`))
-    urls.push(`${kind || (requiresTls ? "wss" : "ws")}://${rest}`);
-  const tcp = hasTcp && (isTcp || (kind === "" && !prefersWebSocket)) && tcpUrl(rest, requiresTls);
-  if (tcp) urls.push(tcp);
-  if (urls.length > 0) return urls;
-  throw invalidArgument(`${JSON.stringify(address)} is not a broker address: write tcp://host:port, or the same with tls, ws or wss`);
-}
-
-function defaultUrls({ hasTcp, hasWebSocket, prefersWebSocket, requiresTls, ignoresTlsOptions }) {
-  return [
-    ...(hasWebSocket && !ignoresTlsOptions ? [`${requiresTls ? "wss" : "ws"}://127.0.0.1:${DEFAULT_WEBSOCKET_PORT}`] : []),
-    ...(hasTcp && !prefersWebSocket ? [`${requiresTls ? "tls" : "tcp"}://127.0.0.1:${DEFAULT_TCP_PORT}`] : []),
-  ];
-}
-
-const isTcpUrl = (url) => /^(tcp|tls):/.test(url);
-
-// Shared by all links of a client.
-class AddressBook {
-  #configured;
-  #learned = [];
-  #requiresTls;
-  leader = null;
-
-  constructor(addresses, transports) {
-    const list = [addresses === undefined ? [] : addresses].flat();
-    if (!list.every((each) => typeof each === "string")) throw invalidArgument("addresses must be a string or an array of strings");
-    const given = list.flatMap((each) => each.split(",")).map((each) => each.trim()).filter((each) => each !== "");
-    // One tls:// address covers all, or a node that is reached in plain text could redirect the client to that one.
-    const requiresTls = transports.requiresTls || given.some((each) => /^tls:\/\//i.test(each));
-    this.#requiresTls = requiresTls;
-    this.#configured = addresses === undefined ? [defaultUrls(transports)] : given.map((each) => interpretAddress(each, { ...transports, requiresTls }));
-    if (this.#configured.flat().length === 0) throw invalidArgument("addresses must name at least one broker");
-  }
-
-  // The last known leader comes first.
-  get urls() { return [...new Set([...(this.leader ? [this.leader] : []), ...this.#configured.flat(), ...this.#learned])]; }
-
-  isConfigured(url) { return this.#configured.some((meanings) => meanings.includes(url)); }
-
-  // A broker responded at `url`, which settles the meaning of an ambiguous address.
-  confirm(url) { this.#configured = this.#configured.map((meanings) => (meanings.includes(url) ? [url] : meanings)); }
-
-  // Returns the URL of a hinted address, or null if it is malformed.
-  learn(hint) {
-    const url = tcpUrl(hint, this.#requiresTls);
-    if (url) this.#learned = [url, ...this.#learned.filter((each) => each !== url)].slice(0, LEARNED_COUNT_MAX);
-    return url;
-  }
-}
-
 // ---- bytes.js
 // Frames as bytes: big-endian integers and UTF-8 text.
 
@@ -468,6 +383,120 @@ function readError(reader) {
 
 // The leader's TCP address, if the error names one.
 const leaderHint = (error) => (error.name === "STALE_LEADER_EPOCH" ? /^leader node=\d+ addr=(\S+)/.exec(error.message)?.[1] : undefined);
+
+// ---- bound_topic.js
+// A topic that requests name by its id. After a restore another topic may have that id, so each connection must confirm it.
+
+class BoundTopic {
+  #name;
+  #confirmedOn;
+  #lookup = null;
+
+  constructor(name, id, connection) {
+    this.#name = name;
+    this.id = id;
+    this.#confirmedOn = connection;
+  }
+
+  isConfirmedOn(connection) { return connection === this.#confirmedOn; }
+
+  // One attempt, which concurrent callers share.
+  confirm(connection) {
+    return (this.#lookup ??= new Promise((resolve) => connection.send(declareFrame(this.#name, Declare.LOOKUP), (error, result) => {
+      this.#lookup = null;
+      if (error) return resolve(error.outcome === "unknown" ? new MortarError(error.name, error.message, "not_executed", error.isRetryable) : error);
+      if (readTopic(result).id !== this.id)
+        return resolve(new MortarError("UNKNOWN_TOPIC", "the topic was deleted or lost in a restore, and another has its name", "refused"));
+      this.#confirmedOn = connection;
+      resolve(null);
+    })));
+  }
+}
+
+// ---- addresses.js
+// The addresses of a cluster: those that the application gave, and those that nodes named as the leader's.
+
+const DEFAULT_TCP_PORT = 7188;
+const DEFAULT_WEBSOCKET_PORT = 7191;
+const LEARNED_COUNT_MAX = 8;
+
+function parseUrl(text) {
+  try {
+    return new URL(text);
+  } catch {
+    return null;
+  }
+}
+
+// "tcp://host:port" or "tls://host:port" for "host" or "host:port", and null for anything else.
+function tcpUrl(address, isTls) {
+  const url = parseUrl(`tcp://${address}`);
+  if (!url?.hostname || url.username || url.pathname.length > 1 || url.search || url.hash || /[^\w.:[\]-]/.test(url.hostname)) return null;
+  return `${isTls ? "tls" : "tcp"}://${url.hostname}:${url.port || DEFAULT_TCP_PORT}`;
+}
+
+// The URLs that an address may mean. One without a scheme can be either listener if the platform has both transports.
+function interpretAddress(address, { hasTcp, hasWebSocket, prefersWebSocket, requiresTls, ignoresTlsOptions }) {
+  const [, scheme = "", rest] = /^(?:([a-z][a-z\d+.-]*):\/\/)?(.*)$/is.exec(address) ?? [];
+  const kind = scheme.toLowerCase();
+  const isTcp = kind === "tcp" || kind === "tls";
+  if (requiresTls && (kind === "tcp" || kind === "ws")) throw invalidArgument(`${address} is plain text, but this client uses TLS: write tls:// or wss://`);
+  if (isTcp && !hasTcp) throw invalidArgument(`${address}: TCP is available only in Node; use the ws:// or wss:// address of listen_ws`);
+  if ((kind === "ws" || kind === "wss") && !hasWebSocket)
+    throw invalidArgument(`${address}: this Node has no WebSocket; use the tcp:// or tls:// address of listen_client, or pass the option WebSocket`);
+  if (kind === "wss" && ignoresTlsOptions)
+    throw invalidArgument(`${address}: the global WebSocket takes no TLS options; pass the package ws as the option WebSocket, or set NODE_EXTRA_CA_CERTS`);
+  const urls = [];
+  if (hasWebSocket && !ignoresTlsOptions && ["", "ws", "wss"].includes(kind) && parseUrl(`ws://${rest}`))
+    urls.push(`${kind || (requiresTls ? "wss" : "ws")}://${rest}`);
+  const tcp = hasTcp && (isTcp || (kind === "" && !prefersWebSocket)) && tcpUrl(rest, requiresTls);
+  if (tcp) urls.push(tcp);
+  if (urls.length > 0) return urls;
+  throw invalidArgument(`${JSON.stringify(address)} is not a broker address: write tcp://host:port, or the same with tls, ws or wss`);
+}
+
+function defaultUrls({ hasTcp, hasWebSocket, prefersWebSocket, requiresTls, ignoresTlsOptions }) {
+  return [
+    ...(hasWebSocket && !ignoresTlsOptions ? [`${requiresTls ? "wss" : "ws"}://127.0.0.1:${DEFAULT_WEBSOCKET_PORT}`] : []),
+    ...(hasTcp && !prefersWebSocket ? [`${requiresTls ? "tls" : "tcp"}://127.0.0.1:${DEFAULT_TCP_PORT}`] : []),
+  ];
+}
+
+const isTcpUrl = (url) => /^(tcp|tls):/.test(url);
+
+// Shared by all links of a client.
+class AddressBook {
+  #configured;
+  #learned = [];
+  #requiresTls;
+  leader = null;
+
+  constructor(addresses, transports) {
+    const list = [addresses === undefined ? [] : addresses].flat();
+    if (!list.every((each) => typeof each === "string")) throw invalidArgument("addresses must be a string or an array of strings");
+    const given = list.flatMap((each) => each.split(",")).map((each) => each.trim()).filter((each) => each !== "");
+    // One tls:// address covers all, or a node that is reached in plain text could redirect the client to that one.
+    const requiresTls = transports.requiresTls || given.some((each) => /^tls:\/\//i.test(each));
+    this.#requiresTls = requiresTls;
+    this.#configured = addresses === undefined ? [defaultUrls(transports)] : given.map((each) => interpretAddress(each, { ...transports, requiresTls }));
+    if (this.#configured.flat().length === 0) throw invalidArgument("addresses must name at least one broker");
+  }
+
+  // The last known leader comes first.
+  get urls() { return [...new Set([...(this.leader ? [this.leader] : []), ...this.#configured.flat(), ...this.#learned])]; }
+
+  isConfigured(url) { return this.#configured.some((meanings) => meanings.includes(url)); }
+
+  // A broker responded at `url`, which settles the meaning of an ambiguous address.
+  confirm(url) { this.#configured = this.#configured.map((meanings) => (meanings.includes(url) ? [url] : meanings)); }
+
+  // Returns the URL of a hinted address, or null if it is malformed.
+  learn(hint) {
+    const url = tcpUrl(hint, this.#requiresTls);
+    if (url) this.#learned = [url, ...this.#learned.filter((each) => each !== url)].slice(0, LEARNED_COUNT_MAX);
+    return url;
+  }
+}
 
 // ---- time.js
 // Timers, backoff and waiting.
@@ -1289,7 +1318,7 @@ class Link {
 
   // Sends a request until its response is final or the deadline passes.
   async request(frame, read, deadline, traits = {}) {
-    const { needsVersion2, waitMs, effect } = traits;
+    const { needsVersion2, waitMs, effect, topic } = traits;
     let mayBeExecuted = false;
     let lastError = "";
     for (let failures = 1; ; ++failures) {
@@ -1297,9 +1326,13 @@ class Link {
         throw new MortarError(error.name, error.message, mayBeExecuted ? "unknown" : error.outcome);
       });
       if (!connection || (failures > 1 && now() >= deadline)) break;
+      const lookup = topic && !topic.isConfirmedOn(connection) ? topic.confirm(connection) : null;
+      if (lookup && !(await resolvesBy(lookup, deadline))) break;
+      const refusal = lookup && (await lookup);
       const response = new Promise((resolve) => {
         const onResponse = (error, result) => resolve(error ?? { value: read(result) });
-        if (needsVersion2 && connection.version === 1) connection.refuseInTurn("this call", onResponse);
+        if (refusal) resolve(refusal);
+        else if (needsVersion2 && connection.version === 1) connection.refuseInTurn("this call", onResponse);
         else connection.send(frame, onResponse, waitMs);
       });
       if (!(await resolvesBy(response, deadline))) {
@@ -1776,7 +1809,7 @@ class GroupMember {
   #link;
   #assignment;
   #warnOfVersion;
-  #topicId = null;
+  #boundTopic = null;
   #subscription = null;
   #unconfirmedAcks = new Set(); // if one of these messages comes again, it is acknowledged without the application
   #groupId = 0; // to which they were sent
@@ -1876,7 +1909,7 @@ class GroupMember {
 
   async #join(connection) {
     for (let failures = 1; !connection.isEnded && !this.#isDraining; ++failures) {
-      const error = (this.#topicId === null && (await this.#lookUpTopic(connection))) || (await this.#subscribe(connection));
+      const error = (await (this.#boundTopic?.confirm(connection) ?? this.#lookUpTopic(connection))) || (await this.#subscribe(connection));
       if (!error) return;
       if (!shouldRetry(error)) {
         // A full group gets room when a member leaves, as in a rolling deployment. Only a first SUB can be a plain mistake.
@@ -1889,14 +1922,14 @@ class GroupMember {
 
   #lookUpTopic(connection) {
     return new Promise((resolve) => connection.send(declareFrame(this.#topic, Declare.LOOKUP), (error, result) => {
-      if (!error) this.#topicId = readTopic(result).id;
+      if (!error) this.#boundTopic = new BoundTopic(this.#topic, readTopic(result).id, connection);
       resolve(error);
     }));
   }
 
   #subscribe(connection) {
     const { isLatest, credit } = this.#settings;
-    return new Promise((resolve) => connection.send(subFrame(this.#group, this.#topicId ?? 0, isLatest, credit, connection.version), (error, result) => {
+    return new Promise((resolve) => connection.send(subFrame(this.#group, this.#boundTopic?.id ?? 0, isLatest, credit, connection.version), (error, result) => {
       const terms = error ? null : readSubscription(result);
       if (terms && !this.#leavesForVersion2(connection, terms)) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
@@ -2234,7 +2267,7 @@ const isOwnRefusal = ({ kind }, { name }) =>
 
 class PartitionQueue {
   #owner;
-  #topicId;
+  #topic;
   #index;
   #producerId = null;
   #lastNumber = 0;
@@ -2248,9 +2281,9 @@ class PartitionQueue {
   #isPaused = false;
   lastError = null;
 
-  constructor(owner, topicId, index) {
+  constructor(owner, topic, index) {
     this.#owner = owner;
-    this.#topicId = topicId;
+    this.#topic = topic;
     this.#index = index;
   }
 
@@ -2267,8 +2300,12 @@ class PartitionQueue {
     this.#offer();
   }
 
-  // Sends one message, and returns its size.
+  // Sends one message and returns its size, or 0 if the topic must be confirmed first.
   sendNext(connection, onResponse) {
+    if (!this.#topic.isConfirmedOn(connection)) {
+      this.#confirmTopic(connection);
+      return 0;
+    }
     if (this.#sentCount === this.#numbered.length) this.#numberNext();
     const publication = this.#numbered[this.#sentCount++];
     const { frame } = publication.draft;
@@ -2295,6 +2332,17 @@ class PartitionQueue {
     this.#offer();
   }
 
+  async #confirmTopic(connection) {
+    this.#isPaused = true;
+    const error = await this.#topic.confirm(connection);
+    this.lastError = error ?? this.lastError;
+    // The broker limits how many connections look up at once, which many clients do after a failover.
+    if (error && (shouldRetry(error) || error.name === "QUOTA_EXCEEDED")) await connection.pause(backoffMs(++this.#failures, 20, 500));
+    else if (error) for (const publication of [...this.#numbered, ...this.#unnumbered]) this.#owner.fail(publication, error);
+    this.#isPaused = false;
+    this.dropExpired();
+  }
+
   #offer() {
     if (this.isSendable) this.#owner.onSendable(this);
   }
@@ -2304,7 +2352,7 @@ class PartitionQueue {
     this.#producerId ??= this.#owner.newProducerId();
     const publication = (this.#unnumbered.shift());
     publication.number = ++this.#lastNumber;
-    addressPub(publication.draft, this.#topicId, this.#index, this.#producerId, publication.number);
+    addressPub(publication.draft, this.#topic.id, this.#index, this.#producerId, publication.number);
     this.#numbered.push(publication);
   }
 
@@ -2421,7 +2469,8 @@ class TopicRouter {
       try {
         const { id, partitionCount } = await this.#link.request(declareFrame(this.#name, Declare.LOOKUP), readTopic, deadline);
         this.topicId = id;
-        this.#queues = Array.from({ length: Math.max(partitionCount, 1) }, (_, index) => new PartitionQueue(this.#owner, id, index));
+        const topic = new BoundTopic(this.#name, id, this.#link.connection);
+        this.#queues = Array.from({ length: Math.max(partitionCount, 1) }, (_, index) => new PartitionQueue(this.#owner, topic, index));
         for (const publication of this.#unrouted.splice(0)) this.add(publication);
       } catch (thrown) {
         const error = (thrown);
@@ -2741,12 +2790,13 @@ class Queries {
 
   async locate(name, { origin, values }) {
     const { id, partitionCount } = await this.#lookUp(encodeName("topic", name));
-    const located = { topicId: id, positions: new Map(), ends: new Map() };
+    const topic = new BoundTopic(encodeName("topic", name), id, this.#link.connection);
+    const located = { topic, positions: new Map(), ends: new Map() };
     const time = origin === Origin.time ? values.get(ANY_PARTITION) : undefined;
     // A search by time reads the disk, and one request for all partitions might not finish in time.
     for (const [partition, value] of time === undefined ? values : Array.from({ length: partitionCount }, (_, index) => [index, time])) {
       const { frame } = new FrameWriter(Op.LOCATE, 13 + idBytes(id)).id(id).u16(partition).u8(origin).u64(value);
-      for (const [index, sequence, last] of await this.#ask(frame, (result) => readRows(result, () => [result.u16(), result.u64(), result.u64()]))) {
+      for (const [index, sequence, last] of await this.#ask(frame, (result) => readRows(result, () => [result.u16(), result.u64(), result.u64()]), { topic })) {
         located.positions.set(index, sequence);
         located.ends.set(index, last);
       }
@@ -2756,14 +2806,14 @@ class Queries {
 
   async seek(topic, group, start) {
     const name = encodeName("group", group);
-    const { topicId, positions } = await this.locate(topic, start);
-    const writer = new FrameWriter(Op.SEEK, 6 + name.length + idBytes(topicId) + 10 * positions.size).u16(name.length).bytes(name).id(topicId);
-    await this.#ask(withPositions(writer, positions), () => null, { effect: "change" });
+    const { topic: bound, positions } = await this.locate(topic, start);
+    const writer = new FrameWriter(Op.SEEK, 6 + name.length + idBytes(bound.id) + 10 * positions.size).u16(name.length).bytes(name).id(bound.id);
+    await this.#ask(withPositions(writer, positions), () => null, { effect: "change", topic: bound });
     return Object.fromEntries(positions);
   }
 
-  read(topicId, positions) {
-    const writer = new FrameWriter(Op.READ, 12 + idBytes(topicId) + 10 * positions.size).id(topicId).u16(0).u32(0).u16(READ_WAIT_MS);
+  read(topic, positions) {
+    const writer = new FrameWriter(Op.READ, 12 + idBytes(topic.id) + 10 * positions.size).id(topic.id).u16(0).u32(0).u16(READ_WAIT_MS);
     return this.#ask(withPositions(writer, positions), (result) => {
       const expected = new Map(positions);
       return readRows(result, () => {
@@ -2776,7 +2826,7 @@ class Queries {
         const { key, value, headers, timestampMs } = readContent(result, true);
         return { partition, sequence, isReplayed, content: { key: key.slice(), value: value.slice(), headers: headers.slice(), timestampMs } };
       });
-    }, { waitMs: READ_WAIT_MS });
+    }, { waitMs: READ_WAIT_MS, topic });
   }
 
   async #list(subject) {
@@ -2814,7 +2864,7 @@ const EMPTY_READ_PAUSE_MS = 20; // in case the broker does not wait
 
 class Reader {
   #settings;
-  #topicId;
+  #topic;
   #ends;
   #onEnded;
   #returned;
@@ -2824,9 +2874,9 @@ class Reader {
   #fetching = null;
   #isClosed = false;
 
-  constructor(settings, { topicId, positions, ends }, follows, onEnded) {
+  constructor(settings, { topic, positions, ends }, follows, onEnded) {
     this.#settings = settings;
-    this.#topicId = topicId;
+    this.#topic = topic;
     this.#ends = follows ? null : ends;
     this.#onEnded = onEnded;
     this.#returned = positions;
@@ -2864,7 +2914,7 @@ class Reader {
   async #fetch() {
     const link = (this.#link ??= new Link(this.#settings, { hasDownloads: true, onUp() {}, onDown() {}, onFatal() {} }));
     const startedAt = now();
-    const frames = await new Queries(link, Infinity).read(this.#topicId, this.#unread).catch(async (error) => {
+    const frames = await new Queries(link, Infinity).read(this.#topic, this.#unread).catch(async (error) => {
       if (this.#isClosed) return [];
       await this.close();
       throw error;

@@ -1835,11 +1835,20 @@ from typing import Any, Callable, Generator, Literal, NamedTuple, TypeVar
 
 
 
+class BoundTopic:
+    """A topic that requests name by its id. After a restore another topic may have that id, so each connection must confirm it."""
+
+    def __init__(self, name: str, topic_id: int) -> None:
+        self.name, self.topic_id = name, topic_id
+        self.session = 0  # in which it was last confirmed
+
+
 class Request(NamedTuple):
     frame: bytes
     effect: Literal["none", "create", "delete", "change"] = "none"
     needs_version_2: bool = False
     changed_topic: str | None = None  # the name that stands for another topic id afterwards, or for none
+    topic: BoundTopic | None = None  # the one that it names only by id
 
 
 _Result = TypeVar("_Result")
@@ -1852,7 +1861,7 @@ class Call:
     def __init__(self, what: str, steps: Steps[Any], deadline: float | None, promise: Promise) -> None:
         self.what, self.steps, self.deadline, self.promise = what, steps, deadline, promise
         self.request = next(steps)
-        self.is_sent = self.is_in_doubt = False
+        self.is_sent = self.is_confirming = self.is_in_doubt = False
         self.failures, self.retry_at = 0, 0.0
         self.refusal: MortarError | None = None
 
@@ -1866,12 +1875,8 @@ class Admin:
         for call in list(self.calls):
             if call.deadline is not None and self._loop.is_due(call.deadline):
                 self._time_out(call, self._link.failure or call.refusal)
-            elif self._link.is_up and not call.is_sent and self._loop.is_due(call.retry_at):
-                call.is_sent = True
-                if call.request.needs_version_2 and self._link.version == 1:
-                    self._link.refuse_in_turn("this call", self._on_response, call)
-                else:
-                    self._link.send(call.request.frame, self._on_response, call)
+            elif self._link.is_up and not (call.is_sent or call.is_confirming) and self._loop.is_due(call.retry_at):
+                self._send(call)
 
     def on_down(self, error: MortarError) -> None:
         for call in [call for call in self.calls if call.deadline is None]:
@@ -1880,6 +1885,28 @@ class Admin:
     def fail_all(self, error: MortarError) -> None:
         for call in list(self.calls):
             self._fail(call, final_error(call.what, error, self._may_have_run(call)))
+
+    def _send(self, call: Call) -> None:
+        topic = call.request.topic
+        if call.request.needs_version_2 and self._link.version == 1:
+            self._link.refuse_in_turn("this call", self._on_response, call)
+        elif topic and topic.session != self._link.session:
+            call.is_confirming = True
+            self._link.send(encode_declare(topic.name, DECLARE_LOOKUP), self._on_confirmed, call)
+        else:
+            self._link.send(call.request.frame, self._on_response, call)
+        call.is_sent = not call.is_confirming
+
+    def _on_confirmed(self, call: Call, response: Response) -> None:
+        topic, call.is_confirming = call.request.topic, False
+        assert topic
+        if not isinstance(response, bytes):
+            outcome = "not_executed" if response.outcome == "unknown" else response.outcome
+            self._on_response(call, type(response)(response.code, response.text, outcome))
+        elif decode_topic(response).topic_id == topic.topic_id:
+            topic.session = self._link.session
+        else:
+            self._on_response(call, refusal("UNKNOWN_TOPIC", "the topic was deleted or lost in a restore, and another has its name"))
 
     def _on_response(self, call: Call, response: Response) -> None:
         if call not in self.calls:
@@ -2137,8 +2164,8 @@ class _Fields:
         return Retention(max_age_ms / 1000, *others)
 
 
-def _query(op: int, payload: bytes) -> Request:
-    return Request(encode_frame(op, payload + _NO_FLAGS), "change" if op == SEEK else "none", needs_version_2=True)
+def _query(op: int, payload: bytes, topic: BoundTopic | None = None) -> Request:
+    return Request(encode_frame(op, payload + _NO_FLAGS), "change" if op == SEEK else "none", needs_version_2=True, topic=topic)
 
 
 def _encode_positions(positions: dict[int, int]) -> bytes:
@@ -2216,11 +2243,12 @@ def describe_group_steps(name: str) -> Steps[GroupDescription]:
 def locate_steps(name: str, start: StartPoint) -> Steps[Located]:
     topic = yield from lookup_steps(name)
     values, located = start.values, Located(topic.topic_id, {}, {})
+    bound = BoundTopic(name, topic.topic_id)
     if start.origin == "time" and ANY_PARTITION in values:
         # A search by time reads the disk, and one request for all partitions might not finish in time.
         values = dict.fromkeys(range(topic.partition_count), values[ANY_PARTITION])
     for partition, value in values.items():
-        result = yield _query(LOCATE, encode_id(topic.topic_id) + struct.pack(">HBQ", partition, _ORIGINS[start.origin], value))
+        result = yield _query(LOCATE, encode_id(topic.topic_id) + struct.pack(">HBQ", partition, _ORIGINS[start.origin], value), bound)
         for index, sequence, last in _Fields(result).rows("HQQ"):
             located.positions[index], located.ends[index] = sequence, last
     return located
@@ -2228,12 +2256,12 @@ def locate_steps(name: str, start: StartPoint) -> Steps[Located]:
 
 def seek_steps(topic: str, group: str, start: StartPoint) -> Steps[dict[int, int]]:
     topic_id, positions, _ = yield from locate_steps(topic, start)
-    yield _query(SEEK, sized(group.encode()) + encode_id(topic_id) + _encode_positions(positions))
+    yield _query(SEEK, sized(group.encode()) + encode_id(topic_id) + _encode_positions(positions), BoundTopic(topic, topic_id))
     return positions
 
 
-def read_steps(topic_id: int, positions: dict[int, int]) -> Steps[list[StoredMessage]]:
-    result = yield _query(READ, encode_id(topic_id) + struct.pack(">HIH", 0, 0, _READ_WAIT_MS) + _encode_positions(positions))
+def read_steps(topic: BoundTopic, positions: dict[int, int]) -> Steps[list[StoredMessage]]:
+    result = yield _query(READ, encode_id(topic.topic_id) + struct.pack(">HIH", 0, 0, _READ_WAIT_MS) + _encode_positions(positions), topic)
     messages, offset, expected = [], 2, dict(positions)
     for _ in range(_Fields(result).count()):
         partition, sequence, flags = _STORED_HEAD.unpack_from(result, offset)
@@ -3424,7 +3452,7 @@ class EndOfTopic(Exception):
 
 class Reading:
     def __init__(self, loop: Loop, cluster: Cluster, topic: str, located: Located, follow: bool) -> None:
-        self._loop, self._what, self._topic_id = loop, f"read topic {topic!r}", located.topic_id
+        self._loop, self._what, self._topic = loop, f"read topic {topic!r}", BoundTopic(topic, located.topic_id)
         self._link = Link(loop, cluster, self)
         self._admin = Admin(loop, self._link)
         self._ends = {partition: math.inf if follow else end for partition, end in located.ends.items()}
@@ -3501,7 +3529,7 @@ class Reading:
 
     def _start_read(self) -> None:
         self._read_at, self._ping_at = self._loop.now + _EMPTY_READ_SECONDS, self._loop.now + _DOWNLOAD_PING_SECONDS
-        self._admin.calls.append(Call(self._what, read_steps(self._topic_id, dict(self._positions)), math.inf, self))
+        self._admin.calls.append(Call(self._what, read_steps(self._topic, dict(self._positions)), math.inf, self))
 
     def _end_waits(self) -> None:
         waiters, self._waiters = self._waiters, []

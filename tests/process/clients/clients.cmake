@@ -45,6 +45,9 @@ if(NOT MORTAR_ASAN)
   endforeach()
 endif()
 
+add_test(NAME process.restored_cluster COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/clients/restored_cluster_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.restored_cluster PROPERTIES TIMEOUT 600)
+
 set(long_ids ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/clients/long_ids_test.py ${CMAKE_BINARY_DIR}/bin)
 add_test(NAME process.long_ids COMMAND ${long_ids} Current)
 add_test(NAME process.long_ids_released COMMAND ${long_ids} Released)

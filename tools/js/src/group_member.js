@@ -1,5 +1,6 @@
 // A member of a group across connections: it subscribes again after every reconnect.
 import { Assignment } from "./assignment.js";
+import { BoundTopic } from "./bound_topic.js";
 import { shouldRetry } from "./connection.js";
 import { connectionClosed } from "./errors.js";
 import { Link } from "./link.js";
@@ -28,8 +29,8 @@ export class GroupMember {
   #link;
   #assignment;
   #warnOfVersion;
-  /** @type {number | null} */
-  #topicId = null;
+  /** @type {BoundTopic | null} */
+  #boundTopic = null;
   /** @type {Subscription | null} */
   #subscription = null;
   /** @type {Set<string>} */
@@ -142,7 +143,7 @@ export class GroupMember {
   /** @param {import("./connection.js").Connection} connection */
   async #join(connection) {
     for (let failures = 1; !connection.isEnded && !this.#isDraining; ++failures) {
-      const error = (this.#topicId === null && (await this.#lookUpTopic(connection))) || (await this.#subscribe(connection));
+      const error = (await (this.#boundTopic?.confirm(connection) ?? this.#lookUpTopic(connection))) || (await this.#subscribe(connection));
       if (!error) return;
       if (!shouldRetry(error)) {
         // A full group gets room when a member leaves, as in a rolling deployment. Only a first SUB can be a plain mistake.
@@ -156,7 +157,7 @@ export class GroupMember {
   /** @type {(connection: import("./connection.js").Connection) => Promise<import("./errors.js").MortarError | null>} */
   #lookUpTopic(connection) {
     return new Promise((resolve) => connection.send(declareFrame(this.#topic, Declare.LOOKUP), (error, result) => {
-      if (!error) this.#topicId = readTopic(result).id;
+      if (!error) this.#boundTopic = new BoundTopic(this.#topic, readTopic(result).id, connection);
       resolve(error);
     }));
   }
@@ -164,7 +165,7 @@ export class GroupMember {
   /** @type {(connection: import("./connection.js").Connection) => Promise<import("./errors.js").MortarError | null>} */
   #subscribe(connection) {
     const { isLatest, credit } = this.#settings;
-    return new Promise((resolve) => connection.send(subFrame(this.#group, this.#topicId ?? 0, isLatest, credit, connection.version), (error, result) => {
+    return new Promise((resolve) => connection.send(subFrame(this.#group, this.#boundTopic?.id ?? 0, isLatest, credit, connection.version), (error, result) => {
       const terms = error ? null : readSubscription(result);
       if (terms && !this.#leavesForVersion2(connection, terms)) {
         // Here and not after an await, because NOTICEs may follow the response immediately.

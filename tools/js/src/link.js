@@ -18,6 +18,7 @@ const FLAPPING_BACKOFF_MS_MAX = 1000;
  * @typedef {object} RequestTraits
  * @property {boolean} [needsVersion2]
  * @property {number} [waitMs] how long the broker may hold it on purpose
+ * @property {import("./bound_topic.js").BoundTopic} [topic] the one that it names only by id
  * @property {"none" | "change"} [effect] `change`: the refusal of a retry says nothing about an earlier attempt
  */
 
@@ -72,7 +73,7 @@ export class Link {
    * @returns {Promise<T>}
    */
   async request(frame, read, deadline, traits = {}) {
-    const { needsVersion2, waitMs, effect } = traits;
+    const { needsVersion2, waitMs, effect, topic } = traits;
     let mayBeExecuted = false;
     let lastError = "";
     for (let failures = 1; ; ++failures) {
@@ -80,11 +81,15 @@ export class Link {
         throw new MortarError(error.name, error.message, mayBeExecuted ? "unknown" : error.outcome);
       });
       if (!connection || (failures > 1 && now() >= deadline)) break;
+      const lookup = topic && !topic.isConfirmedOn(connection) ? topic.confirm(connection) : null;
+      if (lookup && !(await resolvesBy(lookup, deadline))) break;
+      const refusal = lookup && (await lookup);
       /** @type {Promise<{ value: T } | MortarError>} */
       const response = new Promise((resolve) => {
         /** @type {import("./connection.js").OnResponse} */
         const onResponse = (error, result) => resolve(error ?? { value: read(result) });
-        if (needsVersion2 && connection.version === 1) connection.refuseInTurn("this call", onResponse);
+        if (refusal) resolve(refusal);
+        else if (needsVersion2 && connection.version === 1) connection.refuseInTurn("this call", onResponse);
         else connection.send(frame, onResponse, waitMs);
       });
       if (!(await resolvesBy(response, deadline))) {

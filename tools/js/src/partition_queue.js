@@ -26,7 +26,7 @@ const isOwnRefusal = ({ kind }, { name }) =>
 
 export class PartitionQueue {
   #owner;
-  #topicId;
+  #topic;
   #index;
   /** @type {Uint8Array | null} */
   #producerId = null;
@@ -48,12 +48,12 @@ export class PartitionQueue {
 
   /**
    * @param {QueueOwner} owner
-   * @param {number} topicId
+   * @param {import("./bound_topic.js").BoundTopic} topic
    * @param {number} index
    */
-  constructor(owner, topicId, index) {
+  constructor(owner, topic, index) {
     this.#owner = owner;
-    this.#topicId = topicId;
+    this.#topic = topic;
     this.#index = index;
   }
 
@@ -72,11 +72,15 @@ export class PartitionQueue {
   }
 
   /**
-   * Sends one message, and returns its size.
+   * Sends one message and returns its size, or 0 if the topic must be confirmed first.
    * @param {import("./connection.js").Connection} connection
    * @param {(size: number) => void} onResponse
    */
   sendNext(connection, onResponse) {
+    if (!this.#topic.isConfirmedOn(connection)) {
+      this.#confirmTopic(connection);
+      return 0;
+    }
     if (this.#sentCount === this.#numbered.length) this.#numberNext();
     const publication = this.#numbered[this.#sentCount++];
     const { frame } = publication.draft;
@@ -104,6 +108,18 @@ export class PartitionQueue {
     this.#offer();
   }
 
+  /** @param {import("./connection.js").Connection} connection */
+  async #confirmTopic(connection) {
+    this.#isPaused = true;
+    const error = await this.#topic.confirm(connection);
+    this.lastError = error ?? this.lastError;
+    // The broker limits how many connections look up at once, which many clients do after a failover.
+    if (error && (shouldRetry(error) || error.name === "QUOTA_EXCEEDED")) await connection.pause(backoffMs(++this.#failures, 20, 500));
+    else if (error) for (const publication of [...this.#numbered, ...this.#unnumbered]) this.#owner.fail(publication, error);
+    this.#isPaused = false;
+    this.dropExpired();
+  }
+
   #offer() {
     if (this.isSendable) this.#owner.onSendable(this);
   }
@@ -113,7 +129,7 @@ export class PartitionQueue {
     this.#producerId ??= this.#owner.newProducerId();
     const publication = /** @type {Publication} */ (this.#unnumbered.shift());
     publication.number = ++this.#lastNumber;
-    addressPub(publication.draft, this.#topicId, this.#index, this.#producerId, publication.number);
+    addressPub(publication.draft, this.#topic.id, this.#index, this.#producerId, publication.number);
     this.#numbered.push(publication);
   }
 

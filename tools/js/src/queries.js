@@ -1,4 +1,5 @@
 // The calls that need wire version 2: listing, describing, retention, positions and reading. One instance serves one call.
+import { BoundTopic } from "./bound_topic.js";
 import { FrameWriter, decodeText, idBytes } from "./bytes.js";
 import { ANY_PARTITION, Declare, Op, declareFrame, declareRequest, encodeName, readContent, readTopic, skipToPolicy } from "./protocol.js";
 import { Origin } from "./start_point.js";
@@ -8,7 +9,7 @@ const Action = { ALTER: 1, PURGE: 2 };
 const READ_WAIT_MS = 1000;
 
 /** @typedef {import("./bytes.js").FieldReader} Fields */
-/** @typedef {{ topicId: number, positions: Map<number, number>, ends: Map<number, number> }} Located the next and the last sequence by partition */
+/** @typedef {{ topic: BoundTopic, positions: Map<number, number>, ends: Map<number, number> }} Located the next and the last sequence by partition */
 
 /** @param {Fields} result */
 const readName = (result) => decodeText(result.bytes(result.u16()));
@@ -89,12 +90,13 @@ export class Queries {
   /** @type {(name: string, start: import("./start_point.js").StartPoint) => Promise<Located>} */
   async locate(name, { origin, values }) {
     const { id, partitionCount } = await this.#lookUp(encodeName("topic", name));
-    const located = { topicId: id, positions: new Map(), ends: new Map() };
+    const topic = new BoundTopic(encodeName("topic", name), id, this.#link.connection);
+    const located = { topic, positions: new Map(), ends: new Map() };
     const time = origin === Origin.time ? values.get(ANY_PARTITION) : undefined;
     // A search by time reads the disk, and one request for all partitions might not finish in time.
     for (const [partition, value] of time === undefined ? values : Array.from({ length: partitionCount }, (_, index) => [index, time])) {
       const { frame } = new FrameWriter(Op.LOCATE, 13 + idBytes(id)).id(id).u16(partition).u8(origin).u64(value);
-      for (const [index, sequence, last] of await this.#ask(frame, (result) => readRows(result, () => [result.u16(), result.u64(), result.u64()]))) {
+      for (const [index, sequence, last] of await this.#ask(frame, (result) => readRows(result, () => [result.u16(), result.u64(), result.u64()]), { topic })) {
         located.positions.set(index, sequence);
         located.ends.set(index, last);
       }
@@ -105,18 +107,18 @@ export class Queries {
   /** @type {(topic: string, group: string, start: import("./start_point.js").StartPoint) => Promise<Record<number, number>>} */
   async seek(topic, group, start) {
     const name = encodeName("group", group);
-    const { topicId, positions } = await this.locate(topic, start);
-    const writer = new FrameWriter(Op.SEEK, 6 + name.length + idBytes(topicId) + 10 * positions.size).u16(name.length).bytes(name).id(topicId);
-    await this.#ask(withPositions(writer, positions), () => null, { effect: "change" });
+    const { topic: bound, positions } = await this.locate(topic, start);
+    const writer = new FrameWriter(Op.SEEK, 6 + name.length + idBytes(bound.id) + 10 * positions.size).u16(name.length).bytes(name).id(bound.id);
+    await this.#ask(withPositions(writer, positions), () => null, { effect: "change", topic: bound });
     return Object.fromEntries(positions);
   }
 
   /**
-   * @param {number} topicId
+   * @param {BoundTopic} topic
    * @param {Map<number, number>} positions
    */
-  read(topicId, positions) {
-    const writer = new FrameWriter(Op.READ, 12 + idBytes(topicId) + 10 * positions.size).id(topicId).u16(0).u32(0).u16(READ_WAIT_MS);
+  read(topic, positions) {
+    const writer = new FrameWriter(Op.READ, 12 + idBytes(topic.id) + 10 * positions.size).id(topic.id).u16(0).u32(0).u16(READ_WAIT_MS);
     return this.#ask(withPositions(writer, positions), (result) => {
       const expected = new Map(positions);
       return readRows(result, () => {
@@ -129,7 +131,7 @@ export class Queries {
         const { key, value, headers, timestampMs } = readContent(result, true);
         return { partition, sequence, isReplayed, content: { key: key.slice(), value: value.slice(), headers: headers.slice(), timestampMs } };
       });
-    }, { waitMs: READ_WAIT_MS });
+    }, { waitMs: READ_WAIT_MS, topic });
   }
 
   /** @param {number} subject */

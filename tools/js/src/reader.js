@@ -8,7 +8,7 @@ const EMPTY_READ_PAUSE_MS = 20; // in case the broker does not wait
 
 export class Reader {
   #settings;
-  #topicId;
+  #topic;
   #ends;
   #onEnded;
   #returned;
@@ -27,9 +27,9 @@ export class Reader {
    * @param {boolean} follows
    * @param {() => void} onEnded
    */
-  constructor(settings, { topicId, positions, ends }, follows, onEnded) {
+  constructor(settings, { topic, positions, ends }, follows, onEnded) {
     this.#settings = settings;
-    this.#topicId = topicId;
+    this.#topic = topic;
     this.#ends = follows ? null : ends;
     this.#onEnded = onEnded;
     this.#returned = positions;
@@ -68,7 +68,7 @@ export class Reader {
   async #fetch() {
     const link = (this.#link ??= new Link(this.#settings, { hasDownloads: true, onUp() {}, onDown() {}, onFatal() {} }));
     const startedAt = now();
-    const frames = await new Queries(link, Infinity).read(this.#topicId, this.#unread).catch(async (error) => {
+    const frames = await new Queries(link, Infinity).read(this.#topic, this.#unread).catch(async (error) => {
       if (this.#isClosed) return [];
       await this.close();
       throw error;

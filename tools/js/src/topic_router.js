@@ -1,4 +1,5 @@
 // Looks up one topic, and assigns its messages to partitions.
+import { BoundTopic } from "./bound_topic.js";
 import { PartitionQueue } from "./partition_queue.js";
 import { Declare, declareFrame, readTopic } from "./protocol.js";
 
@@ -58,7 +59,8 @@ export class TopicRouter {
       try {
         const { id, partitionCount } = await this.#link.request(declareFrame(this.#name, Declare.LOOKUP), readTopic, deadline);
         this.topicId = id;
-        this.#queues = Array.from({ length: Math.max(partitionCount, 1) }, (_, index) => new PartitionQueue(this.#owner, id, index));
+        const topic = new BoundTopic(this.#name, id, this.#link.connection);
+        this.#queues = Array.from({ length: Math.max(partitionCount, 1) }, (_, index) => new PartitionQueue(this.#owner, topic, index));
         for (const publication of this.#unrouted.splice(0)) this.add(publication);
       } catch (thrown) {
         const error = /** @type {import("./errors.js").MortarError} */ (thrown);

@@ -5,9 +5,18 @@ from __future__ import annotations
 import struct
 from typing import Any, Callable, Generator, Literal, NamedTuple, TypeVar
 
-from ._errors import CODES, SEND_AGAIN, MortarError, Refused, deadline_error, final_error
+from ._errors import CODES, SEND_AGAIN, MortarError, Refused, deadline_error, final_error, refusal
 from ._link import Link, Response
 from ._loop import Loop, Promise, retry_pause
+from ._wire import DECLARE_LOOKUP, decode_topic, encode_declare
+
+
+class BoundTopic:
+    """A topic that requests name by its id. After a restore another topic may have that id, so each connection must confirm it."""
+
+    def __init__(self, name: str, topic_id: int) -> None:
+        self.name, self.topic_id = name, topic_id
+        self.session = 0  # in which it was last confirmed
 
 
 class Request(NamedTuple):
@@ -15,6 +24,7 @@ class Request(NamedTuple):
     effect: Literal["none", "create", "delete", "change"] = "none"
     needs_version_2: bool = False
     changed_topic: str | None = None  # the name that stands for another topic id afterwards, or for none
+    topic: BoundTopic | None = None  # the one that it names only by id
 
 
 _Result = TypeVar("_Result")
@@ -27,7 +37,7 @@ class Call:
     def __init__(self, what: str, steps: Steps[Any], deadline: float | None, promise: Promise) -> None:
         self.what, self.steps, self.deadline, self.promise = what, steps, deadline, promise
         self.request = next(steps)
-        self.is_sent = self.is_in_doubt = False
+        self.is_sent = self.is_confirming = self.is_in_doubt = False
         self.failures, self.retry_at = 0, 0.0
         self.refusal: MortarError | None = None
 
@@ -41,12 +51,8 @@ class Admin:
         for call in list(self.calls):
             if call.deadline is not None and self._loop.is_due(call.deadline):
                 self._time_out(call, self._link.failure or call.refusal)
-            elif self._link.is_up and not call.is_sent and self._loop.is_due(call.retry_at):
-                call.is_sent = True
-                if call.request.needs_version_2 and self._link.version == 1:
-                    self._link.refuse_in_turn("this call", self._on_response, call)
-                else:
-                    self._link.send(call.request.frame, self._on_response, call)
+            elif self._link.is_up and not (call.is_sent or call.is_confirming) and self._loop.is_due(call.retry_at):
+                self._send(call)
 
     def on_down(self, error: MortarError) -> None:
         for call in [call for call in self.calls if call.deadline is None]:
@@ -55,6 +61,28 @@ class Admin:
     def fail_all(self, error: MortarError) -> None:
         for call in list(self.calls):
             self._fail(call, final_error(call.what, error, self._may_have_run(call)))
+
+    def _send(self, call: Call) -> None:
+        topic = call.request.topic
+        if call.request.needs_version_2 and self._link.version == 1:
+            self._link.refuse_in_turn("this call", self._on_response, call)
+        elif topic and topic.session != self._link.session:
+            call.is_confirming = True
+            self._link.send(encode_declare(topic.name, DECLARE_LOOKUP), self._on_confirmed, call)
+        else:
+            self._link.send(call.request.frame, self._on_response, call)
+        call.is_sent = not call.is_confirming
+
+    def _on_confirmed(self, call: Call, response: Response) -> None:
+        topic, call.is_confirming = call.request.topic, False
+        assert topic
+        if not isinstance(response, bytes):
+            outcome = "not_executed" if response.outcome == "unknown" else response.outcome
+            self._on_response(call, type(response)(response.code, response.text, outcome))
+        elif decode_topic(response).topic_id == topic.topic_id:
+            topic.session = self._link.session
+        else:
+            self._on_response(call, refusal("UNKNOWN_TOPIC", "the topic was deleted or lost in a restore, and another has its name"))
 
     def _on_response(self, call: Call, response: Response) -> None:
         if call not in self.calls:

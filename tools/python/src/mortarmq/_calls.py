@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from typing import Any, NamedTuple
 
-from ._admin import Request, Steps
+from ._admin import BoundTopic, Request, Steps
 from ._messages import StoredMessage
 from ._start import StartPoint
 from ._types import (
@@ -82,8 +82,8 @@ class _Fields:
         return Retention(max_age_ms / 1000, *others)
 
 
-def _query(op: int, payload: bytes) -> Request:
-    return Request(encode_frame(op, payload + _NO_FLAGS), "change" if op == SEEK else "none", needs_version_2=True)
+def _query(op: int, payload: bytes, topic: BoundTopic | None = None) -> Request:
+    return Request(encode_frame(op, payload + _NO_FLAGS), "change" if op == SEEK else "none", needs_version_2=True, topic=topic)
 
 
 def _encode_positions(positions: dict[int, int]) -> bytes:
@@ -161,11 +161,12 @@ def describe_group_steps(name: str) -> Steps[GroupDescription]:
 def locate_steps(name: str, start: StartPoint) -> Steps[Located]:
     topic = yield from lookup_steps(name)
     values, located = start.values, Located(topic.topic_id, {}, {})
+    bound = BoundTopic(name, topic.topic_id)
     if start.origin == "time" and ANY_PARTITION in values:
         # A search by time reads the disk, and one request for all partitions might not finish in time.
         values = dict.fromkeys(range(topic.partition_count), values[ANY_PARTITION])
     for partition, value in values.items():
-        result = yield _query(LOCATE, encode_id(topic.topic_id) + struct.pack(">HBQ", partition, _ORIGINS[start.origin], value))
+        result = yield _query(LOCATE, encode_id(topic.topic_id) + struct.pack(">HBQ", partition, _ORIGINS[start.origin], value), bound)
         for index, sequence, last in _Fields(result).rows("HQQ"):
             located.positions[index], located.ends[index] = sequence, last
     return located
@@ -173,12 +174,12 @@ def locate_steps(name: str, start: StartPoint) -> Steps[Located]:
 
 def seek_steps(topic: str, group: str, start: StartPoint) -> Steps[dict[int, int]]:
     topic_id, positions, _ = yield from locate_steps(topic, start)
-    yield _query(SEEK, sized(group.encode()) + encode_id(topic_id) + _encode_positions(positions))
+    yield _query(SEEK, sized(group.encode()) + encode_id(topic_id) + _encode_positions(positions), BoundTopic(topic, topic_id))
     return positions
 
 
-def read_steps(topic_id: int, positions: dict[int, int]) -> Steps[list[StoredMessage]]:
-    result = yield _query(READ, encode_id(topic_id) + struct.pack(">HIH", 0, 0, _READ_WAIT_MS) + _encode_positions(positions))
+def read_steps(topic: BoundTopic, positions: dict[int, int]) -> Steps[list[StoredMessage]]:
+    result = yield _query(READ, encode_id(topic.topic_id) + struct.pack(">HIH", 0, 0, _READ_WAIT_MS) + _encode_positions(positions), topic)
     messages, offset, expected = [], 2, dict(positions)
     for _ in range(_Fields(result).count()):
         partition, sequence, flags = _STORED_HEAD.unpack_from(result, offset)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections import deque
 
-from ._admin import Admin, Call
+from ._admin import Admin, BoundTopic, Call
 from ._calls import Located, read_steps
 from ._errors import MortarError, closed_error
 from ._link import Link
@@ -24,7 +24,7 @@ class EndOfTopic(Exception):
 
 class Reading:
     def __init__(self, loop: Loop, cluster: Cluster, topic: str, located: Located, follow: bool) -> None:
-        self._loop, self._what, self._topic_id = loop, f"read topic {topic!r}", located.topic_id
+        self._loop, self._what, self._topic = loop, f"read topic {topic!r}", BoundTopic(topic, located.topic_id)
         self._link = Link(loop, cluster, self)
         self._admin = Admin(loop, self._link)
         self._ends = {partition: math.inf if follow else end for partition, end in located.ends.items()}
@@ -101,7 +101,7 @@ class Reading:
 
     def _start_read(self) -> None:
         self._read_at, self._ping_at = self._loop.now + _EMPTY_READ_SECONDS, self._loop.now + _DOWNLOAD_PING_SECONDS
-        self._admin.calls.append(Call(self._what, read_steps(self._topic_id, dict(self._positions)), math.inf, self))
+        self._admin.calls.append(Call(self._what, read_steps(self._topic, dict(self._positions)), math.inf, self))
 
     def _end_waits(self) -> None:
         waiters, self._waiters = self._waiters, []

@@ -1,0 +1,86 @@
+#!/usr/bin/env python3
+"""Clients that keep running while their broker goes back to a time before their topic. usage: restored_cluster_test.py BIN [TEST...]"""
+
+import contextlib
+import shutil
+import signal
+import sys
+from pathlib import Path
+
+HERE = Path(__file__).resolve().parent
+sys.path[:0] = [str(HERE.parent / "kafka"), str(HERE.parent / "lib")]
+from declare_manage import ManageError
+from kafka_case import BIN, KafkaCase, main
+from wire_version2 import Connection
+
+PYTHON_CLIENT = f"""
+import sys
+sys.path.insert(0, {str(HERE.parents[2] / "tools/python")!r})
+import mortarmq
+client, role = mortarmq.Client(sys.argv[1]), sys.argv[2]
+if role == "produce":
+    for line in sys.stdin:
+        client.publish("t", line.strip())
+else:
+    for message in client.read("t", follow=True) if role == "read" else client.consume("t", "python"):
+        print(message.text, flush=True)
+"""
+
+
+class RestoredCluster(KafkaCase):
+    def create(self, name):
+        return int(self.cluster.cli("topics", "create", name, "--partitions", 1).split()[1])
+
+    def start_clients(self, role, *cli_arguments):
+        address = self.cluster.addresses
+        return [self.background(f"cli-{role}", BIN / "mortarmq", "--addr", address, "--connect-timeout", 90, *cli_arguments),
+                self.background(f"python-{role}", sys.executable, "-B", "-c", PYTHON_CLIENT, address, role),
+                self.background(f"javascript-{role}", "node", HERE / "restored_cluster.mjs", address, role)]
+
+    def test_a_restore_does_not_reuse_an_id_that_an_older_client_may_keep(self):
+        [node], archive = self.start().nodes, self.root / "backup.mmb"
+        self.cluster.cli("backup", archive)
+        lost_id = self.create("t")
+        node.kill()
+        shutil.rmtree(node.data)
+        self.cluster.cli("restore", archive, "--config", node.config)
+        self.cluster.start()
+        other_id = self.create("other")
+        with contextlib.closing(Connection(node.client)) as connection:
+            self.assertRaises(ManageError, connection.publish, lost_id, b"stray", [])
+            connection.publish(other_id, b"own", [])
+        self.assertEqual(self.cluster.cli("consume", "other"), "own\n")
+
+    def test_clients_notice_that_their_id_belongs_to_another_topic(self):
+        [node], copy = self.start().nodes, self.root / "copy"
+        node.kill()
+        shutil.copytree(node.data, copy)
+        self.cluster.start()
+        lost_id = self.create("t")
+        producers = self.start_clients("produce", "produce", "t")
+        readers = self.start_clients("read", "consume", "t", "--follow") + self.start_clients("group", "consume", "t", "--follow", "--group", "cli")
+        for producer in producers:
+            producer.process.stdin.write(b"before\n")
+        self.wait_until(lambda: all(len(reader.lines()) >= len(producers) for reader in readers), "the first messages")
+        for program in self.programs:
+            program.process.send_signal(signal.SIGSTOP)
+            program.is_expected_to_run = False
+        node.kill()
+        shutil.rmtree(node.data)
+        copy.rename(node.data)
+        self.cluster.start()
+        self.assertEqual(self.create("other"), lost_id)
+        self.cluster.cli("produce", "other", given="foreign\n" * 10)
+        for producer in producers:
+            producer.process.stdin.write(b"after\n")
+        for program in self.programs:
+            program.process.send_signal(signal.SIGCONT)
+        for program in self.programs:
+            self.assertNotEqual(program.finish(), 0, program.output.stem)
+            self.assertRegex(program.errors.read_text(), "UNKNOWN_TOPIC|does not exist")
+            self.assertNotIn("foreign", program.lines())
+        self.assertEqual(self.cluster.cli("consume", "other"), "foreign\n" * 10)
+
+
+if __name__ == "__main__":
+    main()

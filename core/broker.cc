@@ -128,7 +128,8 @@ struct BrokerParts {
     std::unique_ptr<ForkGuard> forks;        // the same
     std::unique_ptr<ReplicaNode> replica;
     std::unique_ptr<kafka::Brokers> kafka_brokers;
-    std::unique_ptr<kafka::Node> kafka_node;  // with listen_kafka
+    std::unique_ptr<kafka::Node> kafka_node;    // with listen_kafka
+    std::unique_ptr<kafka::Terms> kafka_terms;  // without it
     // Peers' messages pass the guard, the settings and kafka_brokers. These two are null on a single node.
     std::unique_ptr<PeerSettings> settings;
     std::unique_ptr<ImageGuard> guard;
@@ -384,17 +385,25 @@ void Broker::build_kafka() {
             config, bound_address(config.listen_kafka, parts.kafka_listener->port()));
     parts.kafka_brokers = std::make_unique<kafka::Brokers>(env_.log, config.node_id, address,
                                                            parts.links.get(), *parts.replica);
-    if (parts.kafka_listener == nullptr) return;
     NodeStorage& storage = parts.storage;
     // A new leader reads the offsets topic before it serves a group, so it is kept smaller than the ledger.
     const kafka::Coordinator::Options groups{
         config.group_members_max, parts.memory.kafka_group_bytes, options_.ledger_bytes_min / 16,
         seconds(std::int64_t{60} * config.kafka_offsets_retention_minutes),
         milliseconds(config.kafka_initial_rebalance_delay_ms)};
-    parts.kafka_node = std::make_unique<kafka::Node>(
-        kafka::NodeParts{env_, *parts.office, *parts.replica, *storage.metadata(),
-                         *storage.partitions(), *storage.keeper()},
-        config, *storage.promises(), *parts.kafka_brokers, groups);
+    const kafka::NodeParts node{env_,
+                                *parts.office,
+                                *parts.replica,
+                                *storage.metadata(),
+                                *storage.partitions(),
+                                *storage.keeper(),
+                                storage.journal()};
+    if (parts.kafka_listener == nullptr) {
+        parts.kafka_terms = std::make_unique<kafka::Terms>(node, groups, false);
+        return parts.office->set_term_listener(parts.kafka_terms.get());
+    }
+    parts.kafka_node = std::make_unique<kafka::Node>(node, config, *storage.promises(),
+                                                     *parts.kafka_brokers, groups);
     parts.office->set_term_listener(&parts.kafka_node->terms);
     env_.log.info("kafka", {{"bootstrap", address}});
 }

@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "core/kafka/group_rights.h"
 #include "core/kafka/topic_names.h"
 
 namespace mortar::kafka {
@@ -37,6 +38,13 @@ bool Call::has_group_right(Right right, std::string_view group) const {
            (!permissions->consume.empty() || !permissions->administer.empty());
 }
 
+bool Call::has_group_right(Right right, std::string_view group, Coordinator& coordinator) const {
+    const Permissions* permissions = access.permissions();
+    if (permissions == nullptr || (right == Right::SEE && permissions->monitor)) return true;
+    return has_group_right(right, group) &&
+           may_use_group(*permissions, group, coordinator.topics_of(group));
+}
+
 FoundTopic Call::find_topic(std::string_view name, Right right) const {
     std::optional<std::string> native = native_topic_name(name);
     if (!native) return {Code::UNKNOWN_TOPIC_OR_PARTITION};
@@ -61,10 +69,16 @@ Call::OpenedGroup Call::open_coordinator(OffsetLog::Use use) const {
     return {code, {*term, &coordinator}};
 }
 
-Call::OpenedGroup Call::open_group(std::string_view group, Right right, OffsetLog::Use use) const {
+Call::OpenedGroup Call::open_group(std::string_view group, Right right, OffsetLog::Use use,
+                                   std::string_view member_id) const {
     if (!access.require(has_group_right(right, group), "use group", group).ok())
         return {Code::GROUP_AUTHORIZATION_FAILED};
-    return open_coordinator(use);
+    OpenedGroup opened = open_coordinator(use);
+    if (opened.code != Code::NONE) return opened;
+    const bool is_allowed = has_group_right(right, group, *opened.coordinator);
+    if (access.require(is_allowed, "use all topics of group", group).ok()) return opened;
+    opened.coordinator->expel(group, member_id);
+    return {Code::GROUP_AUTHORIZATION_FAILED};
 }
 
 }  // namespace mortar::kafka

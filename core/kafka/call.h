@@ -49,8 +49,10 @@ struct Call {
     bool has_right(Right right, std::string_view native_name) const;
     // The same, but a denial is logged.
     bool require(Right right, std::string_view native_name) const;
-    // Right::SEE or Right::CONSUME.
+    // Right::SEE or Right::CONSUME, as far as the name tells.
     bool has_group_right(Right right, std::string_view group) const;
+    // The same, and for every topic of the group.
+    bool has_group_right(Right right, std::string_view group, Coordinator& coordinator) const;
 
     // UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED.
     FoundTopic find_topic(std::string_view name, Right right) const;
@@ -63,8 +65,10 @@ struct Call {
         std::shared_ptr<Coordinator> coordinator = nullptr;  // null unless code is NONE
     };
     OpenedGroup open_coordinator(OffsetLog::Use use) const;
+    // member_id: the caller, who stops being a member if the group has gained a topic that it may not use.
     OpenedGroup open_group(std::string_view group, Right right,
-                           OffsetLog::Use use = OffsetLog::Use::READ) const;
+                           OffsetLog::Use use = OffsetLog::Use::READ,
+                           std::string_view member_id = {}) const;
 
     void throttle_time_from(std::int16_t first_version) {
         if (version >= first_version) out.throttle_time();

@@ -25,6 +25,7 @@ void update_member(Member& member, const JoinGroupRequest& request,
                    const ConsumerGroup::Joiner& joiner, MonoTime now) {
     member.client_id = joiner.client_id;
     member.host = joiner.host;
+    member.permissions = joiner.permissions;
     member.session_timeout = milliseconds(request.session_timeout_ms);
     member.rebalance_timeout = milliseconds(std::max(request.rebalance_timeout_ms, 0));
     member.protocols = protocols_of(request);
@@ -352,6 +353,10 @@ Code ConsumerGroup::leave(const MemberName& name, MonoTime now) {
     remove_members([leaving = &found->second](const Member& each) { return &each == leaving; });
     start_rebalance(now);
     return Code::NONE;
+}
+
+void ConsumerGroup::expel_if(const std::function<bool(const Member&)>& is_unwanted, MonoTime now) {
+    if (remove_members(is_unwanted)) start_rebalance(now);
 }
 
 template <class Predicate>

@@ -6,6 +6,7 @@
 // It does no I/O. When take_unsaved says so, its owner stores the membership and then calls on_saved.
 #pragma once
 
+#include <functional>
 #include <utility>
 
 #include "core/kafka/membership.h"
@@ -24,6 +25,7 @@ class ConsumerGroup {
         std::string_view client_id = {};
         std::string_view host = {};
         bool takes_id_first = false;  // it expects MEMBER_ID_REQUIRED, and then joins again
+        std::shared_ptr<const Permissions> permissions = nullptr;
     };
 
     ConsumerGroup(Membership stored, std::size_t member_count_max, Duration initial_delay,
@@ -33,6 +35,7 @@ class ConsumerGroup {
     Ticket<SyncResult> sync(const SyncGroupRequest& request, MonoTime now);
     Code heartbeat(const MemberClaim& claim, MonoTime now);
     Code leave(const MemberName& name, MonoTime now);
+    void expel_if(const std::function<bool(const Member&)>& is_unwanted, MonoTime now);
     // May this client commit offsets? It counts as a heartbeat.
     Code check_commit(const MemberClaim& claim, MonoTime now);
 

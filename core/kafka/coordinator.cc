@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/fiber/deadline.h"
+#include "core/kafka/group_rights.h"
 #include "core/kafka/shown_name.h"
 
 namespace mortar::kafka {
@@ -20,6 +21,17 @@ Code code_of(const Result<void>& result) {
     return result.ok() ? Code::NONE : coordinator_code(result.error());
 }
 
+// The member that assigns partitions would leave out a topic that it cannot see, and nobody would read that.
+void expel_unauthorized(ConsumerGroup& group, const JoinGroupRequest& request, MonoTime now) {
+    if (group.membership().protocol_type != CONSUMER_PROTOCOL_TYPE) return;
+    const TopicNames topics = subscription_of(request);
+    group.expel_if(
+        [&topics](const Member& member) {
+            return member.permissions != nullptr && !may_consume_all(*member.permissions, topics);
+        },
+        now);
+}
+
 }  // namespace
 
 Coordinator::Coordinator(const OffsetLog::Parts& parts, Options options)
@@ -27,6 +39,9 @@ Coordinator::Coordinator(const OffsetLog::Parts& parts, Options options)
       metadata_(parts.metadata),
       options_(std::move(options)),
       log_(parts, options_.compaction_bytes_min),
+      topics_(metadata_, log_),
+      holds_({metadata_, parts.view, log_, topics_, std::bind_front(&Coordinator::is_loaded, this),
+              std::bind_front(&Coordinator::load, this)}),
       rng_(env_.rng.stream(fmt::format("kafka.members.{}", env_.clock.now().ns))) {}
 
 void Coordinator::start(Group& fibers) {
@@ -50,24 +65,30 @@ void Coordinator::fail_waiting() {
 
 Code Coordinator::open(Fiber& fiber, OffsetLog::Use use) {
     if (is_stopped_) return Code::NOT_COORDINATOR;
-    Result<void> opened = log_.open(fiber, use);
+    const Result<void> opened = log_.open(fiber, use);
     if (is_stopped_) return Code::NOT_COORDINATOR;
-    if (opened.ok()) opened = adopt_stored_groups();
+    if (opened.ok()) adopt_stored_groups();
     return code_of(opened.ok() ? options_.check_lease() : opened);
 }
 
+Result<void> Coordinator::load(Fiber& fiber) {
+    MORTAR_TRY(log_.open(fiber, OffsetLog::Use::READ));
+    if (!is_stopped_) adopt_stored_groups();
+    return {};
+}
+
 // Groups that are running go on as they are when the log is read again.
-Result<void> Coordinator::adopt_stored_groups() {
-    if (adopted_load_ == log_.load_count()) return {};
+void Coordinator::adopt_stored_groups() {
+    if (adopted_load_ == log_.load_count()) return;
     for (const auto& [name, stored] : log_.table().groups()) {
         if (groups_.contains(name)) continue;
         std::optional<Membership> membership = Membership::decode(stored.membership);
-        if (!membership)
-            return make_error(ErrorCode::DAMAGED, "a group in the offsets topic cannot be decoded");
-        after_change(add_group(name, std::move(*membership)));
+        if (!membership) env_.log.error("kafka_offsets_undecodable", {{"group", shown_name(name)}});
+        after_change(add_group(name, std::move(membership).value_or(Membership())));
     }
+    for (const auto& [name, entry] : groups_)
+        topics_.on_changed(name, entry.group.membership());
     adopted_load_ = log_.load_count();
-    return {};
 }
 
 const ConsumerGroup* Coordinator::find(std::string_view name) const {
@@ -101,6 +122,7 @@ JoinResult Coordinator::join(Fiber& fiber, const JoinGroupRequest& request,
         if (is_new) erase_group(group);
         return {Code::GROUP_MAX_SIZE_REACHED, member_id};
     }
+    expel_unauthorized(group->second.group, request, env_.clock.now());
     joiner.new_member_id = new_member_id(request.member.instance_id.value_or(joiner.client_id));
     const Ticket<JoinResult> ticket = group->second.group.join(request, joiner, env_.clock.now());
     const std::optional<Stored> stored = after_change(group);
@@ -136,6 +158,13 @@ Code Coordinator::heartbeat(const MemberClaim& claim) {
     return group->second.group.heartbeat(claim, env_.clock.now());
 }
 
+void Coordinator::expel(std::string_view name, std::string_view member_id) {
+    const auto group = groups_.find(name);
+    if (group != groups_.end() &&
+        group->second.group.leave({member_id, std::nullopt}, env_.clock.now()) == Code::NONE)
+        after_change(group);
+}
+
 std::vector<Code> Coordinator::leave(const LeaveGroupRequest& request) {
     std::vector<Code> codes(request.members.size(), Code::UNKNOWN_MEMBER_ID);
     const auto group = groups_.find(request.group);
@@ -155,7 +184,7 @@ std::string Coordinator::new_member_id(std::string_view prefix) {
 
 // --- offsets
 
-Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, const Offsets& offsets) {
+Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets) {
     const auto group = groups_.find(claim.group);
     if (group == groups_.end() && claim.generation >= 0) return Code::ILLEGAL_GENERATION;
     if (group != groups_.end()) {
@@ -164,6 +193,7 @@ Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, const Offsets& 
         group->second.used_at = env_.clock.now();
     }
     if (offsets.empty()) return Code::NONE;
+    holds_.mark_read_from_start(claim.group, offsets);
     const ByteVector record = offsets_record(claim.group, offsets);
     const Offsets* known = offsets_of(claim.group);
     const auto needs_memory = [known](const auto& each) {
@@ -174,7 +204,10 @@ Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, const Offsets& 
     if (record.size() > COMMIT_BYTES_MAX ||
         (std::ranges::any_of(offsets, needs_memory) && !has_memory(group == groups_.end())))
         return Code::INVALID_COMMIT_OFFSET_SIZE;
+    GroupHolds::Released before = holds_.released_by(claim.group, offsets);
     const Stored stored = log_.append(record);
+    holds_.hold_until(stored, claim.group, std::move(before));
+    if (!stored.outcome()) topics_.on_committed(claim.group, offsets);
     if (group == groups_.end() && !stored.outcome()) after_change(add_group(claim.group, {}));
     return code_of(wait_stored(fiber, stored));
 }
@@ -182,6 +215,8 @@ Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, const Offsets& 
 Code Coordinator::delete_offsets(Fiber& fiber, std::string_view name,
                                  std::span<const PartitionKey> keys) {
     if (keys.empty() || offsets_of(name) == nullptr) return wait_until_committed(fiber);
+    if (const auto group = groups_.find(name); group != groups_.end())
+        topics_.on_changed(group->first, group->second.group.membership());
     return code_of(wait_stored(fiber, log_.append(offsets_deleted_record(name, keys))));
 }
 
@@ -207,6 +242,7 @@ Coordinator::Groups::iterator Coordinator::add_group(std::string_view name, Memb
 void Coordinator::erase_group(Groups::iterator group) {
     agenda_.erase({group->second.due, group->first});
     member_bytes_ -= group->second.size_bytes;
+    topics_.on_erased(group->first);
     groups_.erase(group);
 }
 
@@ -216,6 +252,7 @@ std::optional<Stored> Coordinator::after_change(Groups::iterator group) {
     member_bytes_ -= entry.size_bytes;
     entry.size_bytes = LIVE_GROUP_MEMORY_BYTES + 2 * name.size() + entry.group.size_bytes();
     member_bytes_ += entry.size_bytes;
+    topics_.on_changed(name, entry.group.membership());
     schedule(group);
     if (!entry.group.take_unsaved()) return std::nullopt;
     return log_.append(membership_record(name, entry.group.membership().encode()));
@@ -303,8 +340,8 @@ void Coordinator::keep_log(Fiber& fiber) {
         if (is_stopped_) return;
         // The other members may be joining under another leader.
         if (!options_.check_lease().ok()) fail_waiting();
-        Result<void> done = log_.open(fiber, OffsetLog::Use::READ);
-        if (done.ok() && !is_stopped_) done = adopt_stored_groups();
+        log_.repair(fiber);
+        Result<void> done = load(fiber);
         if (done.ok() && !is_stopped_ && log_.needs_compaction()) done = log_.compact(fiber);
         const std::string reason = done.ok() || is_stopped_ ? "" : done.error().to_string();
         if (std::exchange(logged, reason) != reason && !reason.empty())

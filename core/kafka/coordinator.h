@@ -8,6 +8,7 @@
 #include <set>
 
 #include "core/kafka/consumer_group.h"
+#include "core/kafka/group_holds.h"
 #include "core/kafka/offset_log.h"
 
 namespace mortar::kafka {
@@ -47,19 +48,25 @@ class Coordinator {
     // May include offsets that are not committed yet: copy them, then call wait_until_committed.
     const Offsets* offsets_of(std::string_view name) const;
     Code wait_until_committed(Fiber& fiber);
+    TopicNames topics_of(std::string_view name) { return topics_.topics_of(name); }
+    GroupHolds& holds() { return holds_; }
 
     JoinResult join(Fiber& fiber, const JoinGroupRequest& request, ConsumerGroup::Joiner joiner);
     SyncResult sync(Fiber& fiber, const SyncGroupRequest& request);
     Code heartbeat(const MemberClaim& claim);
+    // Removes the member, if there is one.
+    void expel(std::string_view name, std::string_view member_id);
     // A code for each member.
     std::vector<Code> leave(const LeaveGroupRequest& request);
-    Code commit(Fiber& fiber, const MemberClaim& claim, const Offsets& offsets);
+    Code commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets);
     Code delete_offsets(Fiber& fiber, std::string_view name, std::span<const PartitionKey> keys);
     Code delete_group(Fiber& fiber, std::string_view name);
 
   private:
     void fail_waiting();
-    Result<void> adopt_stored_groups();
+    Result<void> load(Fiber& fiber);
+    bool is_loaded() const { return log_.is_open() && adopted_load_ == log_.load_count(); }
+    void adopt_stored_groups();
     Groups::iterator add_group(std::string_view name, Membership stored);
     void erase_group(Groups::iterator group);
     // After each change of a group. Returns the ticket of its membership, if that had to be stored.
@@ -79,6 +86,8 @@ class Coordinator {
     const MetadataLog& metadata_;
     Options options_;
     OffsetLog log_;
+    GroupTopics topics_;
+    GroupHolds holds_;
     Rng rng_;
     Groups groups_;
     std::uint64_t adopted_load_ = 0;

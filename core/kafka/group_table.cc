@@ -1,5 +1,6 @@
 #include "core/kafka/group_table.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace mortar::kafka {
@@ -30,6 +31,15 @@ PartitionKey take_key(ByteReader& reader) {
     return {reader.id<TopicId>(), reader.id<PartitionIndex>()};
 }
 
+void put_offset(ByteWriter& writer, PartitionKey key, const CommittedOffset& committed) {
+    writer.id(key.topic_id);
+    writer.id(key.partition);
+    writer.u64(static_cast<std::uint64_t>(committed.offset));
+    writer.u32(static_cast<std::uint32_t>(committed.leader_epoch));
+    put_text(writer, committed.metadata);
+    writer.id(committed.topic_created_by);
+}
+
 ByteVector start_record(GroupRecord type, std::string_view group) {
     ByteVector record;
     ByteWriter writer(record);
@@ -51,12 +61,10 @@ ByteVector offsets_record(std::string_view group, const Offsets& offsets) {
     ByteVector record = start_record(GroupRecord::OFFSETS, group);
     ByteWriter writer(record);
     for (const auto& [key, committed] : offsets) {
-        writer.id(key.topic_id);
-        writer.id(key.partition);
-        writer.u64(static_cast<std::uint64_t>(committed.offset));
-        writer.u32(static_cast<std::uint32_t>(committed.leader_epoch));
-        put_text(writer, committed.metadata);
-        writer.id(committed.topic_created_by);
+        // As an earlier commit, which the next entry replaces.
+        if (committed.lowest_offset >= 0 && committed.lowest_offset < committed.offset)
+            put_offset(writer, key, {committed.lowest_offset, -1, {}, committed.topic_created_by});
+        put_offset(writer, key, committed);
     }
     return record;
 }
@@ -99,11 +107,16 @@ bool GroupTable::apply(ByteSpan record) {
         case GroupRecord::OFFSETS:
             while (reader.remaining() > 0) {
                 const PartitionKey key = take_key(reader);
+                const auto known = group.offsets.find(key);
+                const std::int64_t lowest =
+                    known == group.offsets.end() ? -1 : known->second.lowest_offset;
                 erase_offset(group, key);
-                const CommittedOffset& committed =
+                CommittedOffset& committed =
                     group.offsets[key] = {static_cast<std::int64_t>(reader.u64()),
                                           static_cast<std::int32_t>(reader.u32()),
                                           std::string(take_text(reader)), reader.id<MutationId>()};
+                committed.lowest_offset =
+                    lowest < 0 ? committed.offset : std::min(lowest, committed.offset);
                 size_bytes_ += OFFSET_MEMORY_BYTES + committed.metadata.size();
             }
             return reader.finished();

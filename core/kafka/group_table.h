@@ -15,6 +15,7 @@ struct CommittedOffset {
     std::int32_t leader_epoch = -1;
     std::string metadata = {};
     MutationId topic_created_by = {};  // tells the topic from a later one with its id
+    std::int64_t lowest_offset = -1;   // from which the group has read; negative if unknown
     bool operator==(const CommittedOffset&) const = default;
 };
 using Offsets = std::map<PartitionKey, CommittedOffset>;

@@ -4,6 +4,7 @@
 #include <map>
 #include <string>
 
+#include "core/base/permissions.h"
 #include "core/env/clock.h"
 #include "core/kafka/requests.h"
 #include "core/kafka/ticket.h"
@@ -45,6 +46,7 @@ struct Member {
 
     // Not stored. A member with a waiting request does not expire.
     MonoTime heard_at;
+    std::shared_ptr<const Permissions> permissions;  // null: all, or it joined another leader
     std::optional<Ticket<JoinResult>> joining;
     std::optional<Ticket<SyncResult>> syncing;
 

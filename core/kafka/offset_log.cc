@@ -1,11 +1,13 @@
 #include "core/kafka/offset_log.h"
 
 #include "core/fiber/deadline.h"
+#include "core/kafka/offset_salvage.h"
 
 namespace mortar::kafka {
 namespace {
 
 constexpr Duration OPENING_WAIT_MAX = seconds(2);
+constexpr Duration SALVAGE_RETRY_INTERVAL = seconds(60);
 // Read, or restated, before others get their turn.
 constexpr std::uint64_t OFFSET_STEP_BYTES = 256u << 10;
 
@@ -51,9 +53,8 @@ Result<void> OffsetLog::load(Fiber& fiber) {
             for (const Record& record : batch.records) {
                 log_bytes += record_bytes(record);
                 if (table.apply(record.value)) continue;
-                return make_error(ErrorCode::DAMAGED,
-                                  "record " + std::to_string(record.sequence.value) +
-                                      " of the offsets topic cannot be decoded");
+                parts_.env.log.error("kafka_offsets_undecodable",
+                                     {{"sequence", std::to_string(record.sequence.value)}});
             }
             next = batch.records.back().sequence.next();
             parts_.env.scheduler.yield_if_due(fiber);
@@ -91,7 +92,31 @@ Stored OffsetLog::append(ByteSpan record) {
     return stored;
 }
 
+void OffsetLog::repair(Fiber& fiber) {
+    Partition* partition = parts_.partitions.find(key());
+    if (partition == nullptr || !partition->is_quarantined()) return;
+    may_lack_records_ = is_open_;
+    Env& env = parts_.env;
+    if (parts_.has_peers || partition->is_closed() || !partition->damaged_part() ||
+        env.clock.now() < next_salvage_at_)
+        return;
+    const Result<std::uint64_t> lost = salvage_offsets(fiber, env.disk, parts_.journal, *partition);
+    if (lost.ok()) {
+        env.log.error(
+            "kafka_offsets_salvaged",
+            {{"lost_records", std::to_string(*lost)},
+             {"effect", "a group whose last commit was among them is back at the one before"}});
+    } else if (!lost.is(ErrorCode::CANCELLED)) {
+        next_salvage_at_ = deadline_after(env.clock, SALVAGE_RETRY_INTERVAL);
+        env.log.error("kafka_offsets_corrupt", {{"reason", lost.error().to_string()},
+                                                {"advice",
+                                                 "bring back the files, or run: mortarmq topics "
+                                                 "give-up '$kafka.offsets' --partition 0"}});
+    }
+}
+
 bool OffsetLog::needs_compaction() const {
+    if (is_open_ && may_lack_records_) return true;
     return is_open_ && log_bytes_ > compaction_bytes_min_ + 2 * table_.size_bytes();
 }
 
@@ -106,6 +131,7 @@ Result<void> OffsetLog::compact(Fiber& fiber) {
     // A running backup may keep the records for now. The next compaction then removes them.
     MORTAR_TRY(parts_.retention.purge(fiber, topic_id(), true, std::span(&obsolete, 1)));
     if (load_count == load_count_) log_bytes_ -= obsolete_bytes;
+    may_lack_records_ = false;
     return {};
 }
 

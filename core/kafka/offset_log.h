@@ -2,8 +2,8 @@
 // Shape:     table() includes every record that was appended, committed or not. So a reader takes its values first, and then waits
 //            for barrier(). After a failed append nobody knows what the log holds, and it must be opened again.
 //            Compaction restates every group, and then trims what came before.
-// Errors:    those of MetadataLog::propose, Publisher and TopicReader; UPGRADE_REQUIRED; TIMED_OUT while another fiber opens it;
-//            DAMAGED for a record that cannot be decoded.
+// Errors:    those of MetadataLog::propose, Publisher and TopicReader; UPGRADE_REQUIRED; TIMED_OUT while another fiber opens it.
+//            A record that cannot be decoded is logged and skipped.
 // Suspends:  what takes Fiber&.
 // Durable:   a record whose ticket says OK.
 #pragma once
@@ -34,6 +34,9 @@ class OffsetLog {
         RetentionService& retention;
         const TopicView& view;
         TopicReader& reader;
+        PartitionTable& partitions;
+        Journal& journal;
+        bool has_peers;
     };
     enum class Use : std::uint8_t { READ, WRITE };
 
@@ -56,6 +59,8 @@ class OffsetLog {
     // OK once all that table() now holds is committed.
     Stored barrier() const { return last_append_; }
 
+    // Salvages a corrupt log if no peer can repair it. A loaded table still has what the log has lost, so a compaction follows.
+    void repair(Fiber& fiber);
     bool needs_compaction() const;
     Result<void> compact(Fiber& fiber);
 
@@ -71,7 +76,9 @@ class OffsetLog {
     Mutex opening_;
     bool is_open_ = false;
     bool is_stopped_ = false;
-    bool is_appending_ = false;  // an error that comes now is a refusal
+    bool is_appending_ = false;      // an error that comes now is a refusal
+    bool may_lack_records_ = false;  // which table_ has
+    MonoTime next_salvage_at_;
     std::uint64_t load_count_ = 0;
     GroupTable table_;
     std::uint64_t log_bytes_ = 0;  // about those of the records that are not trimmed

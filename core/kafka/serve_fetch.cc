@@ -142,6 +142,9 @@ class Fetch {
         }
         const std::size_t bytes_before = bytes_;
         const std::uint32_t count = add_batch(source, read->records);
+        if (count > 0)
+            term().coordinator.holds().on_fetched(source.key, source.next,
+                                                  source.next.plus(count - 1));
         source.next = source.next.plus(count);
         source.is_full = count < read->records.size();
         // A record's size is known only once it is read, and each partition's next one may be too large.

@@ -2,14 +2,32 @@
 #include <set>
 
 #include "core/kafka/call.h"
+#include "core/kafka/group_rights.h"
 
 namespace mortar::kafka {
 namespace {
 
 Call::OpenedGroup open_for_member(const Call& call, std::string_view group,
+                                  std::string_view member_id = {},
                                   OffsetLog::Use use = OffsetLog::Use::READ) {
     if (group.empty()) return {Code::INVALID_GROUP_ID};
-    return call.open_group(group, Right::CONSUME, use);
+    return call.open_group(group, Right::CONSUME, use, member_id);
+}
+
+// Administering a topic is not enough for a member, which takes partitions from the others.
+bool may_join(const Call& call, const JoinGroupRequest& request, Coordinator& coordinator) {
+    const Permissions* permissions = call.access.permissions();
+    if (permissions == nullptr) return true;
+    TopicNames topics = coordinator.topics_of(request.group);
+    const bool starts_group = topics.empty();
+    topics.merge(subscription_of(request));
+    const bool is_reserved = starts_group && !may_start_group(*permissions, request.group, topics,
+                                                              call.node.catalog().tokens());
+    return call.access.require(!is_reserved, "start reserved group", request.group).ok() &&
+           call.access
+               .require(may_consume_all(*permissions, topics), "consume all topics of group",
+                        request.group)
+               .ok();
 }
 
 std::vector<std::string_view> distinct(std::vector<std::string_view> names) {
@@ -61,10 +79,14 @@ Code delete_group(Call& call, std::string_view name) {
 }  // namespace
 
 void serve(Call& call, const JoinGroupRequest& request) {
-    const auto [code, coordinator] = open_for_member(call, request.group, OffsetLog::Use::WRITE);
+    auto [code, coordinator] =
+        open_for_member(call, request.group, request.member.member_id, OffsetLog::Use::WRITE);
+    if (code == Code::NONE && !may_join(call, request, *coordinator))
+        code = Code::GROUP_AUTHORIZATION_FAILED;
     const JoinResult result =
         code == Code::NONE ? coordinator->join(call.fiber, request,
-                                               {"", call.client_id, call.host, call.version >= 4})
+                                               {"", call.client_id, call.host, call.version >= 4,
+                                                call.access.principal().permissions})
                            : JoinResult{code, std::string(request.member.member_id)};
     Writer& out = call.out;
     call.throttle_time_from(2);
@@ -82,7 +104,8 @@ void serve(Call& call, const JoinGroupRequest& request) {
 }
 
 void serve(Call& call, const SyncGroupRequest& request) {
-    const auto [code, coordinator] = open_for_member(call, request.claim.group);
+    const auto [code, coordinator] =
+        open_for_member(call, request.claim.group, request.claim.member.member_id);
     SyncResult result =
         code == Code::NONE ? coordinator->sync(call.fiber, request) : SyncResult{code};
     // The Java client takes that code as fatal here, and in a heartbeat.
@@ -94,7 +117,8 @@ void serve(Call& call, const SyncGroupRequest& request) {
 }
 
 void serve(Call& call, const HeartbeatRequest& request) {
-    auto [code, coordinator] = open_for_member(call, request.claim.group);
+    auto [code, coordinator] =
+        open_for_member(call, request.claim.group, request.claim.member.member_id);
     if (code == Code::COORDINATOR_LOAD_IN_PROGRESS) code = Code::COORDINATOR_NOT_AVAILABLE;
     call.throttle_time_from(1);
     call.out.code(code == Code::NONE ? coordinator->heartbeat(request.claim) : code);
@@ -147,7 +171,8 @@ void serve(Call& call, const ListGroupsRequest& request) {
         for (const auto& group : coordinator->groups()) {
             if (!states.empty() && !states.contains(lower_case(group.second.group.state_name())))
                 continue;
-            if (call.has_group_right(Right::SEE, group.first)) groups.push_back(&group);
+            if (call.has_group_right(Right::SEE, group.first, *coordinator))
+                groups.push_back(&group);
         }
     } else if (code == Code::NOT_COORDINATOR) {
         // Clients ask every node and merge the lists.

@@ -2,6 +2,7 @@
 #include <set>
 
 #include "core/kafka/call.h"
+#include "core/kafka/group_rights.h"
 #include "core/kafka/topic_names.h"
 
 namespace mortar::kafka {
@@ -15,6 +16,16 @@ FoundTopic find_for_group(const Call& call, Code group_code, std::string_view na
     const bool administers =
         call.has_right(Right::ADMINISTER, native_topic_name(name).value_or(""));
     return call.find_topic(name, administers ? Right::ADMINISTER : Right::CONSUME);
+}
+
+// A commit without a member starts a group too.
+bool may_commit(const Call& call, std::string_view group, const TopicNames& topics,
+                Coordinator& coordinator) {
+    const Permissions* permissions = call.access.permissions();
+    if (permissions == nullptr || !coordinator.topics_of(group).empty()) return true;
+    const bool is_allowed =
+        may_start_group(*permissions, group, topics, call.node.catalog().tokens());
+    return call.access.require(is_allowed, "start reserved group", group).ok();
 }
 
 // codes: one for each partition. Those that are NONE become `stored`.
@@ -103,9 +114,10 @@ Code check_offset_deletion(const ConsumerGroup* group) {
 }  // namespace
 
 void serve(Call& call, const OffsetCommitRequest& request) {
-    const auto [code, coordinator] =
+    auto [code, coordinator] =
         call.open_group(request.claim.group, Right::CONSUME, OffsetLog::Use::WRITE);
     Offsets offsets;
+    TopicNames topics;
     std::vector<Code> codes;
     for (const auto& [name, partitions] : request.topics) {
         const FoundTopic topic = find_for_group(call, code, name);
@@ -114,13 +126,17 @@ void serve(Call& call, const OffsetCommitRequest& request) {
             if (refusal == Code::NONE && partition.metadata.size() > OFFSET_METADATA_BYTES_MAX)
                 refusal = Code::OFFSET_METADATA_TOO_LARGE;
             if (refusal != Code::NONE) continue;
+            topics.insert(topic.native_name);
             offsets[topic.key(partition.index)] = {partition.offset, partition.leader_epoch,
                                                    std::string(partition.metadata),
                                                    topic.created_by};
         }
     }
-    const Code stored =
-        code == Code::NONE ? coordinator->commit(call.fiber, request.claim, offsets) : code;
+    if (code == Code::NONE && !may_commit(call, request.claim.group, topics, *coordinator))
+        code = Code::GROUP_AUTHORIZATION_FAILED;
+    const Code stored = code == Code::NONE
+                            ? coordinator->commit(call.fiber, request.claim, std::move(offsets))
+                            : code;
     call.throttle_time_from(3);
     write_codes(call.out, request.topics, &OffsetCommitRequest::Partition::index, codes, stored);
 }

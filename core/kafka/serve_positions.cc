@@ -83,7 +83,8 @@ Result<Position> delete_before(Call& call, Term& term, PartitionKey key, std::in
     // It also covers partitions that are added meanwhile.
     std::vector<Sequence> through(PARTITION_COUNT_MAX);
     through[key.partition.value] = Sequence(static_cast<std::uint64_t>(offset));
-    MORTAR_TRY(term.retention.purge(call.fiber, key.topic_id, false, through));
+    MORTAR_TRY(
+        term.retention.purge(call.fiber, key.topic_id, false, through, PurgeKind::DELETE_RECORDS));
     const std::int64_t start = offset_of(MORTAR_TRY(term.view.range_of(key)).first);
     // A native group or a backup still needs some of them.
     return Position{start < offset ? Code::POLICY_VIOLATION : Code::NONE, start};

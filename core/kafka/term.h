@@ -17,6 +17,7 @@ struct NodeParts {
     MetadataLog& metadata;
     PartitionTable& partitions;
     TopicKeeper& keeper;
+    Journal& journal;
 };
 
 struct Term {
@@ -39,7 +40,7 @@ struct Term {
 
 class Terms final : public TermListener {
   public:
-    Terms(const NodeParts& node, Coordinator::Options options);
+    Terms(const NodeParts& node, Coordinator::Options options, bool has_listener = true);
 
     // Only while this node holds the lease.
     Result<std::shared_ptr<Term>> enter() const;
@@ -48,11 +49,12 @@ class Terms final : public TermListener {
 
     void on_term_started(Serving& serving, RetentionService& retention, Group& fibers) override;
     void on_term_ended() override;
-    void on_term_closed() override { term_.reset(); }
+    void on_term_closed() override;
 
   private:
     NodeParts node_;
     Coordinator::Options options_;
+    bool has_listener_;
     std::unique_ptr<Term> term_;
 };
 

@@ -8,6 +8,7 @@ namespace {
 
 using HoldKind = RetentionHold::Kind;
 constexpr Sequence ALL_RELEASED{UINT64_MAX};
+constexpr const char* UNKNOWN_KAFKA_GROUP = "unknown ($kafka.offsets is not loaded)";
 
 PartitionIndex held_partition(std::size_t index) {
     return PartitionIndex(static_cast<std::uint16_t>(index));
@@ -43,17 +44,34 @@ RetentionHolds::Groups RetentionHolds::groups_of(TopicId topic_id) const {
     return groups;
 }
 
+Result<void> RetentionHolds::wait_for_kafka_groups(Fiber& fiber, TopicId topic_id) {
+    const Topic* topic = metadata_.catalog().find_topic(topic_id);
+    KafkaGroups* groups = topic == nullptr ? nullptr : kafka_groups_for(*topic);
+    return groups == nullptr ? Result<void>() : groups->wait_loaded(fiber);
+}
+
+// Empty if no Kafka group has a say. Until the offsets are loaded, any message may be needed.
+std::vector<KafkaGroups::Progress> RetentionHolds::kafka_progress(const Topic& topic,
+                                                                  const RetentionGoal& goal) const {
+    KafkaGroups* groups = kafka_groups_for(topic);
+    if (groups == nullptr || !(goal.when_settled || goal.spares_kafka_groups)) return {};
+    if (auto known = groups->progress_in(topic)) return std::move(*known);
+    return {topic.partition_count, KafkaGroups::Progress{Sequence(0), UNKNOWN_KAFKA_GROUP}};
+}
+
 RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
                                                 const RetentionGoal& goal) const {
     MORTAR_ASSERT(goal.through.size() <= topic.partition_count);
     const Groups groups = groups_of(topic.topic_id);
     const Groups writers =
         topic.is_twin() ? groups_of(TopicId(topic.topic_id.value - 1)) : Groups();
+    const std::vector<KafkaGroups::Progress> kafka = kafka_progress(topic, goal);
+    const KafkaGroups::Progress no_kafka_group;
     Decision decision{Positions(topic.partition_count), {}};
     const auto blame = [&decision](const Bound& bound) {
         // A reader passes by itself, so anything else is more worth naming.
         if (decision.hold.kind != HoldKind::NONE && decision.hold.kind != HoldKind::READER) return;
-        decision.hold = {bound.kind, bound.group == nullptr ? "" : bound.group->name};
+        decision.hold = {bound.kind, std::string(bound.group)};
     };
     for (std::size_t i = 0; i < goal.through.size(); ++i) {
         const Sequence trimmed = topic.retention.trimmed_through(i);
@@ -62,7 +80,10 @@ RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
             const Sequence dropped = goal.expires_for(*group, topic) ? goal.through[i] : trimmed;
             by_groups.lower_to(released_by(*group, i, std::max(trimmed, dropped)));
         }
+        const KafkaGroups::Progress& of_kafka = kafka.empty() ? no_kafka_group : kafka[i];
+        const Bound by_kafka{of_kafka.released, HoldKind::UNSETTLED, of_kafka.slowest_group};
         Bound released = by_groups;
+        if (goal.spares_kafka_groups) released.lower_to(by_kafka);
         // A dead letter that may have been written is looked for before it is written again.
         for (const ConsumerGroup* group : writers)
             released.lower_to(letters_released_by(*group, i));
@@ -73,8 +94,12 @@ RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
         decision.through[i] = std::min(released.through, goal.through[i]);
         if (std::max(released.through, trimmed) < goal.through[i]) blame(released);
         const Sequence needed_after = released.through;
-        if (goal.when_settled && !groups.empty()) {
-            released.lower_to({settled_by_any(topic, groups, i), HoldKind::SKIPPED});
+        if (goal.when_settled && !(groups.empty() && kafka.empty())) {
+            released.lower_to(by_kafka);
+            // A group that lags is no hold to report, but offsets that cannot be read are.
+            if (by_kafka.group != UNKNOWN_KAFKA_GROUP) by_groups.lower_to(by_kafka);
+            released.lower_to(
+                {settled_by_any(topic, groups, i, of_kafka.settled), HoldKind::SKIPPED});
             // Readers are not to blame where nothing would go without them.
             if (released.through > trimmed)
                 released.lower_to(released_by_readers(topic.topic_id, i));
@@ -97,17 +122,19 @@ Positions RetentionHolds::settled_by_any(const Topic& topic) const {
 }
 
 // A group's ack floor begins at its start, and says nothing of the messages before that.
-Sequence RetentionHolds::settled_by_any(const Topic& topic, Groups groups,
-                                        std::size_t partition) const {
-    std::ranges::sort(groups, {}, [partition](const ConsumerGroup* group) {
-        return group->start_after[partition];
-    });
-    Sequence settled = topic.retention.settled_through(partition);
+Sequence RetentionHolds::settled_by_any(const Topic& topic, const Groups& groups,
+                                        std::size_t partition,
+                                        std::vector<SettledRange> ranges) const {
     for (const ConsumerGroup* group : groups) {
-        if (group->start_after[partition] > settled) break;
         if (const std::shared_ptr<GroupProgress> progress = store_.find(group->group_id))
-            settled =
-                std::max(settled, progress->partition(held_partition(partition)).committed_floor());
+            ranges.push_back({group->start_after[partition],
+                              progress->partition(held_partition(partition)).committed_floor()});
+    }
+    std::ranges::sort(ranges, {}, &SettledRange::start_after);
+    Sequence settled = topic.retention.settled_through(partition);
+    for (const SettledRange& range : ranges) {
+        if (range.start_after > settled) break;
+        settled = std::max(settled, range.through);
     }
     return settled;
 }
@@ -117,26 +144,26 @@ RetentionHolds::Bound RetentionHolds::released_by(const ConsumerGroup& group, st
                                                   Sequence parked_after) const {
     const std::shared_ptr<GroupProgress> progress = store_.find(group.group_id);
     MORTAR_ASSERT(partition < group.start_after.size());
-    if (progress == nullptr) return {group.start_after[partition], HoldKind::UNSETTLED, &group};
+    if (progress == nullptr) return {group.start_after[partition], HoldKind::UNSETTLED, group.name};
     const GroupPartition& state = progress->partition(held_partition(partition));
     const std::vector<Sequence> parked = state.book().parked_above(parked_after, 1);
     if (parked.empty() || parked.front() > state.committed_floor())
-        return {state.committed_floor(), HoldKind::UNSETTLED, &group};
+        return {state.committed_floor(), HoldKind::UNSETTLED, group.name};
     MORTAR_ASSERT(parked.front() > parked_after);
     MORTAR_SOMETIMES(true, "retention: a parked message holds its partition");
-    return {Sequence(parked.front().value - 1), HoldKind::PARKED, &group};
+    return {Sequence(parked.front().value - 1), HoldKind::PARKED, group.name};
 }
 
 RetentionHolds::Bound RetentionHolds::letters_released_by(const ConsumerGroup& group,
                                                           std::size_t partition) const {
     if (store_.unavailable_groups().contains(group.group_id))
-        return {Sequence(0), HoldKind::DEAD_LETTER, &group};
+        return {Sequence(0), HoldKind::DEAD_LETTER, group.name};
     const std::shared_ptr<GroupProgress> progress = store_.find(group.group_id);
     if (progress == nullptr) return {};
     const std::optional<Sequence> letter =
         progress->partition(held_partition(partition)).book().lowest_open_letter();
     MORTAR_SOMETIMES(letter.has_value(), "retention: an open dead letter holds its topic");
-    return letter ? Bound{Sequence(letter->value - 1), HoldKind::DEAD_LETTER, &group} : Bound{};
+    return letter ? Bound{Sequence(letter->value - 1), HoldKind::DEAD_LETTER, group.name} : Bound{};
 }
 
 RetentionHolds::Bound RetentionHolds::released_by_readers(TopicId topic_id,

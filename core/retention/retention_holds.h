@@ -2,7 +2,8 @@
 // A group releases what it has settled in a committed ledger event and has not parked, and what lies before its start. What a
 // running backup has yet to copy stays. Removal "when settled" needs more: some group must really have settled each message, and
 // no reader may be about to read it.
-// Suspends: nothing.
+// Kafka groups count for that and for a native purge, but not for the limits, which are also Kafka's retention settings.
+// Suspends: wait_for_kafka_groups.
 #pragma once
 
 #include <map>
@@ -12,6 +13,7 @@
 #include "core/backup/backup_source.h"
 #include "core/deliver/group_store.h"
 #include "core/read/topic_view.h"
+#include "core/retention/kafka_groups.h"
 
 namespace mortar {
 
@@ -22,6 +24,7 @@ struct RetentionGoal {
         through;  // what a limit or a purge names; it lacks the partitions that were added since
     bool drops_unsettled = false;
     bool when_settled = false;
+    bool spares_kafka_groups = false;  // they hold messages against `through`
 
     // The group of `dlq replay` has the name of its dead-letter topic. It only records what was replayed, so it holds nothing
     // against a limit or a purge.
@@ -48,6 +51,14 @@ class RetentionHolds {
 
     // The readers of the previous leader get the same time to return.
     void start() { readers_known_at_ = clock_.now() + reader_hold_; }
+    // Null: there are none.
+    void set_kafka_groups(KafkaGroups* groups) { kafka_groups_ = groups; }
+    // Fails as KafkaGroups::wait_loaded does.
+    Result<void> wait_for_kafka_groups(Fiber& fiber, TopicId topic_id);
+    std::vector<TopicId> take_changed_topics() {
+        return kafka_groups_ == nullptr ? std::vector<TopicId>()
+                                        : kafka_groups_->take_changed_topics();
+    }
     void on_reader(const Topic& topic, std::span<const ReadPosition> positions);
     void forget(TopicId topic_id) { readers_.erase(topic_id); }
 
@@ -60,7 +71,7 @@ class RetentionHolds {
     struct Bound {
         Sequence through{UINT64_MAX};
         RetentionHold::Kind kind = RetentionHold::Kind::NONE;
-        const ConsumerGroup* group = nullptr;
+        std::string_view group = {};
 
         void lower_to(const Bound& other) {
             if (other.through < through) *this = other;
@@ -75,16 +86,24 @@ class RetentionHolds {
 
     std::int64_t period() const { return clock_.now().ns / reader_hold_.ns; }
     Groups groups_of(TopicId topic_id) const;
+    // Null also for a topic that Kafka clients cannot see.
+    KafkaGroups* kafka_groups_for(const Topic& topic) const {
+        return topic.is_twin() || topic.is_internal() ? nullptr : kafka_groups_;
+    }
+    std::vector<KafkaGroups::Progress> kafka_progress(const Topic& topic,
+                                                      const RetentionGoal& goal) const;
     Bound released_by(const ConsumerGroup& group, std::size_t partition,
                       Sequence parked_after) const;
     Bound letters_released_by(const ConsumerGroup& group, std::size_t partition) const;
     Bound released_by_readers(TopicId topic_id, std::size_t partition) const;
-    Sequence settled_by_any(const Topic& topic, Groups groups, std::size_t partition) const;
+    Sequence settled_by_any(const Topic& topic, const Groups& groups, std::size_t partition,
+                            std::vector<SettledRange> ranges = {}) const;
 
     const Clock& clock_;
     const MetadataLog& metadata_;
     const GroupStore& store_;
     const BackupSource& backups_;
+    KafkaGroups* kafka_groups_ = nullptr;
     Duration reader_hold_;
     MonoTime readers_known_at_ = NEVER;
     std::map<TopicId, Readers> readers_;

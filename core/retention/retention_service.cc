@@ -71,6 +71,8 @@ void RetentionService::run(Fiber& fiber) {
 Result<void> RetentionService::run_round(Fiber& fiber) {
     for (const TopicId topic_id : partitions_.take_grown_topics())
         agenda_.add(topic_id);
+    for (const TopicId topic_id : holds_.take_changed_topics())
+        agenda_.add(topic_id);
     for (const TopicId topic_id : store_.take_changed_topics()) {
         agenda_.add(topic_id);
         // Its groups hold dead letters.
@@ -150,14 +152,16 @@ void RetentionService::on_reader(TopicId topic_id, std::span<const ReadPosition>
 }
 
 Result<PurgeResult> RetentionService::purge(Fiber& fiber, TopicId topic_id, bool drops_unsettled,
-                                            std::span<const Sequence> through) {
+                                            std::span<const Sequence> through, PurgeKind kind) {
     MORTAR_TRY(store_.wait_loaded(fiber, deadline_after(env_.clock, QUORUM_TIMEOUT)));
+    const bool spares_kafka_groups = kind == PurgeKind::NATIVE && !drops_unsettled;
+    if (spares_kafka_groups) MORTAR_TRY(holds_.wait_for_kafka_groups(fiber, topic_id));
     MORTAR_TRY(metadata_.catalog().validate(RetentionSet{topic_id, {}}));
     const Topic* topic = metadata_.catalog().find_topic(topic_id);
     Positions ends = limits_.committed_ends(*topic);
     for (std::size_t i = 0; i < std::min(ends.size(), through.size()); ++i)
         ends[i] = std::min(ends[i], through[i]);
-    const Plan plan{topic_id, {std::move(ends), drops_unsettled, false}};
+    const Plan plan{topic_id, {std::move(ends), drops_unsettled, false, spares_kafka_groups}};
     const std::uint64_t trimmed_before = trimmed_count(*topic);
     MORTAR_TRY(carry_out(fiber, std::span(&plan, 1)));
     topic = topic_of(plan);

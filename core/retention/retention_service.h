@@ -24,6 +24,9 @@ struct PurgeResult {
     RetentionHold hold = {};
 };
 
+// As in Kafka, DeleteRecords does not wait for Kafka groups.
+enum class PurgeKind : std::uint8_t { NATIVE, DELETE_RECORDS };
+
 class RetentionService {
   public:
     // interval: between two looks at the policies. 0: they are not enforced.
@@ -35,7 +38,8 @@ class RetentionService {
     void stop() { is_stopped_ = true; }
     // Removes all that is committed now and may go. through: empty, or a bound for each partition.
     Result<PurgeResult> purge(Fiber& fiber, TopicId topic_id, bool drops_unsettled,
-                              std::span<const Sequence> through);
+                              std::span<const Sequence> through,
+                              PurgeKind kind = PurgeKind::NATIVE);
     // Moving or deleting a group forgets what it has settled, so these record it first.
     Result<void> before_group_moved(Fiber& fiber, const std::string& name);
     Result<void> before_group_deleted(Fiber& fiber, const std::string& name);
@@ -43,6 +47,8 @@ class RetentionService {
     // Removes a partition's messages through that one, settled or not, whatever its log holds. Returns what kept some of them.
     Result<RetentionHold> drop_lost(Fiber& fiber, PartitionKey key, Sequence through);
 
+    // Before the first round or purge. Null once they are gone.
+    void set_kafka_groups(KafkaGroups* groups) { holds_.set_kafka_groups(groups); }
     void on_policy_changed(TopicId topic_id) { agenda_.add(topic_id); }
     void on_reader(TopicId topic_id, std::span<const ReadPosition> positions);
     // What keeps messages that the topic's policy would remove, as of its last visit.

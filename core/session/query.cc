@@ -44,6 +44,9 @@ void conceal_group(RetentionHold& hold, std::string_view topic, const Permission
     // A group that writes dead letters belongs to the source topic.
     if (hold.kind == RetentionHold::Kind::DEAD_LETTER) topic.remove_suffix(DLQ_SUFFIX.size());
     if (viewer != nullptr && !viewer->may_see_group(hold.group, topic)) hold.group.clear();
+    // A Kafka group may also use topics that the viewer may not read.
+    if (viewer != nullptr && !viewer->may_monitor() && hold.group.ends_with(KAFKA_GROUP_SUFFIX))
+        hold.group.clear();
 }
 
 QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,

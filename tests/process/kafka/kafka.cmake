@@ -29,7 +29,7 @@ set_tests_properties(process.kafka_setup process.kafka_status process.kafka_inst
 foreach(client java4 java3 kcat confluent_kafka confluent_kafka_idempotent kafka_python3 kafka_python2 kafkajs franz_go sarama)
   mortar_kafka_client_test(failover_${client} failover_test.py Failover.test_${client})
 endforeach()
-foreach(name records groups security tools)
+foreach(name records groups security tools group_retention corrupt_offsets)
   mortar_kafka_client_test(${name} ${name}_test.py)
 endforeach()
 if(NOT MORTAR_ASAN)

@@ -68,6 +68,30 @@ class Tokens(Case):
         self.assertEqual(self.first_error("billing-2", "secrets", **billing), ERROR.TOPIC_AUTHORIZATION_FAILED)
         self.assertEqual(self.try_produce("orders", RECORD, **billing), [ERROR.TOPIC_AUTHORIZATION_FAILED])
 
+    def test_a_token_cannot_take_the_group_name_of_another(self):
+        billing, other = self.token("billing", "--consume", "orders", "--group", "billing"), self.token("other", "--consume", "secrets")
+        for topic in ("orders", "secrets"):
+            self.cluster.cli("produce", topic, given="v\n")
+        self.assertEqual(self.first_error("billing", "secrets", **other), ERROR.GROUP_AUTHORIZATION_FAILED)
+        self.assertIsNone(self.first_error("billing", "orders", **billing))
+
+    def test_a_token_neither_joins_nor_sees_the_group_of_another_topic(self):
+        billing, other = self.token("billing", "--consume", "orders"), self.token("other", "--consume", "secrets")
+        self.cluster.cli("produce", "orders", given="v\n")
+        self.assertIsNone(self.first_error("billing", "orders", **billing))
+        for token, names in (billing, ["billing"]), (other, []), (self.token("monitor", "--monitor"), ["billing"]):
+            self.assertEqual([group.group_id for group in self.admin(**token).list_consumer_groups().result(PATIENCE_S).valid], names)
+        admin = self.admin(**other)
+        for refused in admin.describe_consumer_groups(["billing"]), admin.delete_consumer_groups(["billing"]):
+            self.assertEqual(self.error_of(refused["billing"].result, PATIENCE_S).code(), ERROR.GROUP_AUTHORIZATION_FAILED)
+        self.assertEqual(self.first_error("billing", "secrets", **other), ERROR.GROUP_AUTHORIZATION_FAILED)
+
+    def test_a_member_that_cannot_see_a_new_topic_does_not_starve_it(self):
+        for topic in ("orders", "secrets"):
+            self.cluster.cli("produce", topic, given="v\n")
+        self.assertIsNone(self.first_error("billing", "secrets", **self.token("other", "--consume", "secrets")))
+        self.assertIsNone(self.first_error("billing", "orders", **sasl(ROOT_TOKEN)))
+
     def test_only_an_administrator_creates_and_deletes_topics(self):
         shop = self.token("shop", "--publish", "*")
         publisher, operator = self.admin(**shop), self.admin(**self.token("operator", "--administer", "new*"))

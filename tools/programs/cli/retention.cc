@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "core/client/admin.h"
+#include "core/retention/kafka_groups.h"
 #include "tools/programs/cli/inventory.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
@@ -67,6 +68,9 @@ void explain_purge(Fiber& fiber, const Session& session, const TopicsPurge& argu
             "parked; --drop-unsettled removes those too\n");
     }
     name_holding_groups(fiber, session, arguments.name);
+    if (purged.hold.group.ends_with(KAFKA_GROUP_SUFFIX))
+        print_stderr("group {} has not committed them; see mortarmq groups list --kafka\n",
+                     as_column(purged.hold.group));
     const bool is_held_by_group =
         purged.hold.kind == Kind::UNSETTLED || purged.hold.kind == Kind::PARKED;
     if (is_held_by_group && purged.hold.group.empty())

@@ -60,7 +60,8 @@ void explain_missing_groups(Fiber& fiber, const Session& session, const std::str
     }
     const bool may_be_hidden = !brief.answered_by.is_admin && !session.token.empty();
     print_stderr(
-        "the topic has no groups{}; --when-settled removes nothing until a group has settled it\n",
+        "the topic has no groups{}; --when-settled removes nothing until a group has settled it "
+        "(Kafka groups count too; see mortarmq groups list --kafka)\n",
         may_be_hidden ? " that this token may see" : "");
 }
 

@@ -1,0 +1,39 @@
+#include "core/kafka/group_rights.h"
+
+#include <algorithm>
+
+namespace mortar::kafka {
+namespace {
+
+bool reserves_group(const Permissions& permissions, std::string_view group) {
+    return !permissions.groups.empty() && std::ranges::count(permissions.groups, "*") == 0 &&
+           permissions.covers_group(group);
+}
+
+}  // namespace
+
+bool may_consume_all(const Permissions& permissions, const TopicNames& topics) {
+    return std::ranges::all_of(
+        topics, [&](const std::string& topic) { return permissions.may_consume(topic); });
+}
+
+bool may_use_group(const Permissions& permissions, std::string_view group,
+                   const TopicNames& topics) {
+    return std::ranges::all_of(
+        topics, [&](const std::string& topic) { return permissions.may_use_group(group, topic); });
+}
+
+bool may_start_group(const Permissions& permissions, std::string_view group,
+                     const TopicNames& topics, const TokenTable& tokens) {
+    if (reserves_group(permissions, group)) return true;
+    bool is_reserved = false;
+    for (const auto& [token_id, token] : tokens.all()) {
+        const Permissions& owner = token.grant.permissions;
+        if (owner.consume.empty() || !reserves_group(owner, group)) continue;
+        if (!topics.empty() && may_consume_all(owner, topics)) return true;
+        is_reserved = true;
+    }
+    return !is_reserved;
+}
+
+}  // namespace mortar::kafka

@@ -1,0 +1,125 @@
+#include "core/kafka/group_topics.h"
+
+#include "core/kafka/topic_names.h"
+
+namespace mortar::kafka {
+namespace {
+
+// A client wrote these bytes, and nothing has checked them.
+void add_subscription(TopicNames& topics, ByteSpan subscription) {
+    Reader in(subscription);
+    (void)in.i16();  // version
+    for (const std::string_view name : in.strings()) {
+        if (std::optional<std::string> native = native_topic_name(name))
+            topics.insert(std::move(*native));
+    }
+}
+
+TopicNames subscriptions_of(const Membership& membership) {
+    TopicNames topics;
+    if (membership.protocol_type != CONSUMER_PROTOCOL_TYPE) return topics;
+    const ByteVector* previous = nullptr;  // most members subscribe alike
+    for (const auto& [member_id, member] : membership.members) {
+        for (const Member::Protocol& protocol : member.protocols) {
+            if (previous == nullptr || *previous != protocol.metadata)
+                add_subscription(topics, protocol.metadata);
+            previous = &protocol.metadata;
+        }
+    }
+    return topics;
+}
+
+}  // namespace
+
+TopicNames subscription_of(const JoinGroupRequest& request) {
+    TopicNames topics;
+    if (request.protocol_type != CONSUMER_PROTOCOL_TYPE) return topics;
+    for (const NamedBytes& protocol : request.protocols)
+        add_subscription(topics, protocol.bytes);
+    return topics;
+}
+
+void GroupTopics::on_changed(std::string_view group, const Membership& membership) {
+    groups_[group].membership = &membership;
+    outdated_.insert(group);
+}
+
+void GroupTopics::on_committed(std::string_view group, const Offsets& offsets) {
+    if (const auto found = groups_.find(group); found != groups_.end())
+        link_offsets(found->first, found->second, offsets);
+}
+
+void GroupTopics::on_erased(std::string_view group) {
+    unlink(group, groups_[group]);
+    groups_.erase(group);
+    outdated_.erase(group);
+}
+
+TopicNames GroupTopics::topics_of(std::string_view group) {
+    const auto found = groups_.find(group);
+    if (found == groups_.end()) return {};
+    refresh(found->first);
+    TopicNames topics;
+    bool lacks_topic = found->second.awaits_topic;
+    for (const TopicId topic_id : found->second.topics) {
+        const Topic* topic = metadata_.catalog().find_topic(topic_id);
+        if (topic != nullptr) topics.insert(topic->name);
+        lacks_topic = lacks_topic || topic == nullptr;
+    }
+    if (lacks_topic) topics.merge(subscriptions_of(*found->second.membership));
+    return topics;
+}
+
+std::vector<std::string_view> GroupTopics::groups_of(TopicId topic_id) {
+    refresh_all();
+    std::vector<std::string_view> groups;
+    for (auto at = by_topic_.lower_bound({topic_id, {}});
+         at != by_topic_.end() && at->first == topic_id; ++at)
+        groups.push_back(at->second);
+    return groups;
+}
+
+std::set<TopicId> GroupTopics::take_changed_topics() {
+    refresh_all();
+    return std::exchange(changed_, {});
+}
+
+void GroupTopics::refresh_all() {
+    while (!outdated_.empty())
+        refresh(*outdated_.begin());
+}
+
+void GroupTopics::refresh(std::string_view group) {
+    if (outdated_.erase(group) == 0) return;
+    Entry& entry = groups_.at(group);
+    unlink(group, entry);
+    if (const StoredGroup* stored = log_.table().find(group))
+        link_offsets(group, entry, stored->offsets);
+    entry.awaits_topic = false;
+    for (const std::string& name : subscriptions_of(*entry.membership)) {
+        const Topic* topic = metadata_.catalog().find_topic(name);
+        if (topic != nullptr) link(group, entry, topic->topic_id);
+        entry.awaits_topic = entry.awaits_topic || topic == nullptr;
+    }
+}
+
+void GroupTopics::link(std::string_view group, Entry& entry, TopicId topic_id) {
+    if (by_topic_.emplace(topic_id, group).second) entry.topics.push_back(topic_id);
+    changed_.insert(topic_id);
+}
+
+void GroupTopics::link_offsets(std::string_view group, Entry& entry, const Offsets& offsets) {
+    for (auto at = offsets.begin(); at != offsets.end();
+         at = offsets.upper_bound({at->first.topic_id, PartitionIndex(UINT16_MAX)})) {
+        if (topic_of(*at, metadata_.catalog()) != nullptr) link(group, entry, at->first.topic_id);
+    }
+}
+
+void GroupTopics::unlink(std::string_view group, Entry& entry) {
+    for (const TopicId topic_id : std::exchange(entry.topics, {})) {
+        by_topic_.erase({topic_id, group});
+        changed_.insert(topic_id);
+    }
+}
+
+}  // namespace mortar::kafka

@@ -14,7 +14,8 @@ constexpr std::array ACCEPTANCE_TESTS = {
     accept_repaired_follower, accept_unreadable_files, accept_election_rules,
     accept_failed_operations, accept_second_faults,    accept_deduplication,
     accept_full_disks,        accept_lasting_faults,   accept_overload,
-    accept_lost_partition};
+    accept_lost_partition,    accept_kafka_groups,     accept_corrupt_offsets,
+    accept_running_clients};
 
 Params quiet_params(const Params& of_run) {
     std::map<std::string, std::uint64_t> pins = {{"format", FORMAT_STARTS_AT_3},
@@ -32,6 +33,17 @@ Params quiet_params(const Params& of_run) {
     return {0, pins};
 }
 
+// What a test needs, whatever the run has drawn.
+Params params_for(Result<void> (*test)(Site&), const Params& of_run) {
+    std::map<std::string, std::uint64_t> pins(of_run.all().begin(), of_run.all().end());
+    if (test == accept_kafka_groups || test == accept_corrupt_offsets) {
+        pins["kafka"] = 1;
+        pins["kafka_join_delay_ms"] = 0;
+    }
+    if (test == accept_corrupt_offsets) pins["nodes"] = 1;
+    return {0, pins};
+}
+
 }  // namespace
 
 Result<std::uint64_t> run_on_quiet_site(const DrillScene& scene,
@@ -45,10 +57,12 @@ Result<std::uint64_t> run_on_quiet_site(const DrillScene& scene,
 
 Result<std::uint64_t> run_acceptance_test(std::uint64_t number, const DrillScene& scene) {
     MORTAR_SOMETIMES(true, "run: an acceptance test follows");
-    return run_on_quiet_site(scene, [number](Site& site) -> Result<void> {
-        MORTAR_TRY(site.restart_all());
-        return ACCEPTANCE_TESTS.at(number - 1)(site);
-    });
+    const Params params = params_for(ACCEPTANCE_TESTS.at(number - 1), scene.params);
+    return run_on_quiet_site({scene.cluster, params, scene.stacks, nullptr},
+                             [number](Site& site) -> Result<void> {
+                                 MORTAR_TRY(site.restart_all());
+                                 return ACCEPTANCE_TESTS.at(number - 1)(site);
+                             });
 }
 
 }  // namespace mortar::sim

@@ -35,6 +35,9 @@ Result<void> accept_full_disks(Site& site);
 Result<void> accept_lasting_faults(Site& site);
 Result<void> accept_overload(Site& site);
 Result<void> accept_lost_partition(Site& site);
+Result<void> accept_kafka_groups(Site& site);
+Result<void> accept_corrupt_offsets(Site& site);
+Result<void> accept_running_clients(Site& site);
 
 // Part of accept_election_rules.
 Result<void> expect_late_votes_to_be_safe(Site& site);

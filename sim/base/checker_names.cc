@@ -86,6 +86,7 @@ const std::vector<CheckerInfo>& checker_list() {
         {73, "kafka-offsets", "a commit that was acknowledged or returned is never rolled back"},
         {74, "kafka-generations", "a generation has one assignment, and a stale one cannot commit"},
         {76, "saturation", "under any load, disk use and background writes keep their bounds"},
+        {81, "kafka-holds", "a message stays until every Kafka group has committed it"},
         {HANDLER_PROTOCOL_CHECKER, "handler-protocol",
          "with --handler: the command responds to each message, correctly and in time"},
         {USER_CHECK_CHECKER, "user-check", "with --check: the command exits with status 0"},

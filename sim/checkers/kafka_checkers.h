@@ -10,6 +10,10 @@ inline constexpr int KAFKA_BATCHES_CHECKER = 71;
 inline constexpr int KAFKA_FETCHES_CHECKER = 72;
 inline constexpr int KAFKA_OFFSETS_CHECKER = 73;
 inline constexpr int KAFKA_GENERATIONS_CHECKER = 74;
+inline constexpr int KAFKA_HOLDS_CHECKER = 81;
+
+// Nobody deletes it.
+inline constexpr const char* KAFKA_WORKLOAD_GROUP = "kafka-group";
 
 std::unique_ptr<KafkaChecker> make_kafka_record_checker(const WorldView& world,
                                                         Violations& violations);
@@ -20,6 +24,8 @@ std::unique_ptr<KafkaChecker> make_kafka_fetch_checker(const WorldView& world,
 std::unique_ptr<KafkaChecker> make_kafka_offset_checker(const WorldView& world,
                                                         Violations& violations);
 std::unique_ptr<KafkaChecker> make_kafka_generation_checker(Violations& violations);
+std::unique_ptr<KafkaChecker> make_kafka_hold_checker(const WorldView& world,
+                                                      Violations& violations);
 
 // "partition 3/0 offset 17 <what>"
 inline Seen seen_at_offset(PartitionKey log, std::int64_t offset, const std::string& what) {

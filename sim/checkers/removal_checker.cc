@@ -34,6 +34,40 @@ void RemovalChecker::on_admin(const AdminRequest& admin) {
         not_by_size_.insert(request->name);
 }
 
+// Until its first commit, a group holds the whole partition.
+RemovalChecker::Commits& RemovalChecker::commits_of(const KafkaOffset& offset) {
+    Commits& commits = commits_[offset.topic][offset.group][offset.partition];
+    if (commits.empty()) commits[0] = {0, 0};
+    return commits;
+}
+
+void RemovalChecker::on_commit_sent(std::uint64_t tick, const KafkaOffset& offset) {
+    commits_of(offset)[tick] = {std::max<std::int64_t>(offset.offset, 0)};
+}
+
+void RemovalChecker::on_commit_answered(KafkaTicks ticks, const KafkaOffset& offset, std::int32_t,
+                                        std::int16_t error) {
+    Commits& commits = commits_of(offset);
+    commits[ticks.asked].answered_at = ticks.answered;
+    if (error != kafka_wire::NO_ERROR) return;
+    std::erase_if(commits,
+                  [ticks](const auto& each) { return each.second.answered_at < ticks.asked; });
+}
+
+std::uint64_t RemovalChecker::released_by_kafka(const std::string& topic,
+                                                PartitionIndex partition) const {
+    std::uint64_t lowest = UINT64_MAX;
+    const auto groups = commits_.find(topic);
+    if (groups == commits_.end()) return lowest;
+    for (const auto& [group, partitions] : groups->second) {
+        const auto commits = partitions.find(partition.value);
+        if (commits == partitions.end()) return 0;
+        for (const auto& [tick, commit] : commits->second)
+            lowest = std::min(lowest, static_cast<std::uint64_t>(commit.offset));
+    }
+    return lowest;
+}
+
 BrokerNode* RemovalChecker::leader() const {
     BrokerNode* newest = nullptr;
     LeaderEpoch newest_epoch;
@@ -148,7 +182,10 @@ std::optional<Seen> RemovalChecker::find_in_catalog(Broker& leading, const Topic
         const std::size_t index = partition.partition.value;
         const PartitionKey log{topic.topic_id, partition.partition};
         const std::uint64_t end = partition.commit_seq.value_or(Sequence()).value;
-        const Released may_go = released(topic, index, groups, expected);
+        Released may_go = released(topic, index, groups, expected);
+        const std::uint64_t by_kafka = released_by_kafka(topic.name, partition.partition);
+        may_go.settled = std::min(may_go.settled, by_kafka);
+        if (!expected.purge_drops) may_go.to_purge = std::min(may_go.to_purge, by_kafka);
         is_held = is_held || may_go.to_limit < end;
         const std::uint64_t due =
             std::max({policy.when_settled ? may_go.settled : 0,

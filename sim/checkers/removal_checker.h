@@ -3,11 +3,11 @@
 #pragma once
 
 #include "sim/base/broker_node.h"
-#include "sim/base/checker.h"
+#include "sim/base/kafka_checker.h"
 
 namespace mortar::sim {
 
-class RemovalChecker final : public Checker {
+class RemovalChecker final : public KafkaChecker {
   public:
     // What is known of a topic besides its policy. The lists are by partition, or empty.
     struct Expectation {
@@ -19,13 +19,17 @@ class RemovalChecker final : public Checker {
 
     RemovalChecker(const std::vector<std::unique_ptr<BrokerNode>>& brokers, const Params& params,
                    Violations& violations)
-        : Checker(50, violations),
+        : KafkaChecker(50, violations),
           brokers_(brokers),
           segment_max_bytes_(params["segment_max_bytes"]) {}
 
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override;
     void on_admin(const AdminRequest& admin) override;
     void on_idle() override;
+    void on_commit_sent(std::uint64_t tick, const KafkaOffset& offset) override;
+    void on_commit_answered(KafkaTicks ticks, const KafkaOffset& offset, std::int32_t,
+                            std::int16_t error) override;
+    void on_offset_fetched(KafkaTicks, const KafkaOffset& offset) override { commits_of(offset); }
 
     // What is yet to be removed; nothing if all is done. Without an expectation, in any topic.
     std::optional<Seen> find_left(const Expectation* expected = nullptr) const;
@@ -44,6 +48,15 @@ class RemovalChecker final : public Checker {
         std::uint64_t to_purge = UINT64_MAX;
     };
 
+    struct Commit {
+        std::int64_t offset = 0;
+        std::uint64_t answered_at = UINT64_MAX;
+    };
+    // Those of a Kafka group in one partition that may be in effect, by the tick of the request.
+    using Commits = std::map<std::uint64_t, Commit>;
+
+    Commits& commits_of(const KafkaOffset& offset);
+    std::uint64_t released_by_kafka(const std::string& topic, PartitionIndex partition) const;
     BrokerNode* leader() const;
     static Released released(const Topic& topic, std::size_t partition,
                              const std::vector<GroupView>& groups, const Expectation& expected);
@@ -57,6 +70,8 @@ class RemovalChecker final : public Checker {
     std::uint64_t segment_max_bytes_;
     std::map<PartitionKey, std::map<Sequence, std::size_t>> payload_bytes_;
     std::set<std::string> not_by_size_;  // topics that may lose messages for another reason
+    // By topic, group and partition.
+    std::map<std::string, std::map<std::string, std::map<std::int32_t, Commits>>> commits_;
     LeaderEpoch sampled_epoch_;
     std::map<TopicId, Sample> samples_;
 };

@@ -111,7 +111,16 @@ void RetentionChecker::on_batch_sent(const kafka_wire::Batch& batch) {
 }
 
 void RetentionChecker::on_msg_to_nobody(const GroupPartition& where, Sequence sequence) {
-    std::vector<bool>& was_sent = logs_[where.key].was_sent;
+    note_sent(where.key, sequence);
+}
+
+void RetentionChecker::on_fetched(KafkaTicks, const KafkaFetched& fetched) {
+    for (const kafka_wire::Record& record : fetched.records)
+        note_sent(fetched.log, Sequence(static_cast<std::uint64_t>(record.offset) + 1));
+}
+
+void RetentionChecker::note_sent(PartitionKey log, Sequence sequence) {
+    std::vector<bool>& was_sent = logs_[log].was_sent;
     if (was_sent.size() <= sequence.value) was_sent.resize(2 * sequence.value);
     was_sent[sequence.value] = true;
 }

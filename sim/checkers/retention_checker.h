@@ -26,6 +26,7 @@ class RetentionChecker final : public KafkaChecker {
     }
     void on_msg(const MsgSent& msg) override { on_msg_to_nobody(msg.where, msg.sequence); }
     void on_msg_to_nobody(const GroupPartition& where, Sequence sequence) override;
+    void on_fetched(KafkaTicks, const KafkaFetched& fetched) override;
     void on_trim_committed(const std::string& topic, PartitionKey log, Sequence through) override;
     void on_log_trimmed(std::size_t broker, PartitionKey log, Sequence through) override;
     void on_group_view(const GroupView& view) override;
@@ -60,6 +61,7 @@ class RetentionChecker final : public KafkaChecker {
     // No broker works on the request any more, but what it has proposed may still be committed.
     void end_request(const AdminRequest& admin, bool is_acknowledged = false);
     static bool use_open_purge(Asked& asked, PartitionKey log);
+    void note_sent(PartitionKey log, Sequence sequence);
     bool is_named_by_limit(const Asked& asked, const Log& log, Sequence sequence) const;
 
     const WorldView& world_;

@@ -28,7 +28,7 @@ Site::Site(const DrillScene& scene) : world_(scene.cluster.rng().next(), scene.s
         scene.cluster.world().wall_start_unix_ms() +
         static_cast<std::uint64_t>(scene.cluster.world().now().ns / 1'000'000));
     world_.set_log_sink(scene.cluster.world().log_sink());
-    const std::size_t count = scene.cluster.brokers().size();
+    const auto count = static_cast<std::size_t>(scene.params["nodes"]);
     for (std::size_t i = 0; i < count; ++i) {
         SimNode& node = world_.add_node(broker_name(i, count));
         node.disk().set_speed(disk_speed(scene.params, speeds));

@@ -6,7 +6,8 @@
 
 namespace mortar::sim {
 
-Result<void> KafkaConnection::open(Fiber& fiber, const std::string& address) {
+Result<void> KafkaConnection::open(Fiber& fiber, const std::string& address,
+                                   const std::string& token) {
     constexpr Duration CONNECT_TIMEOUT = seconds(1);
     close();
     received_bytes_ = 0;
@@ -14,7 +15,7 @@ Result<void> KafkaConnection::open(Fiber& fiber, const std::string& address) {
     const auto handshake = MORTAR_TRY(call(fiber, kafka_wire::SaslHandshake{}));
     if (handshake.error != kafka_wire::NO_ERROR)
         return make_error(ErrorCode::AUTH_FAILED, "SASL PLAIN is not offered");
-    const std::string credentials = '\0' + node_.name() + '\0' + CLIENT_TOKEN;
+    const std::string credentials = '\0' + node_.name() + '\0' + token;
     kafka_wire::SaslAuthenticate request;
     ByteWriter(request.credentials).bytes(as_byte_span(credentials));
     if (MORTAR_TRY(call(fiber, request)).error != kafka_wire::NO_ERROR)

@@ -9,6 +9,7 @@
 
 #include "core/env/rng.h"
 #include "io-sim/node.h"
+#include "sim/base/broker_node.h"
 #include "sim/base/kafka_messages.h"
 
 namespace mortar::sim {
@@ -21,7 +22,8 @@ class KafkaConnection {
     KafkaConnection(SimNode& node, Rng& rng) : node_(node), rng_(rng) {}
 
     // AUTH_FAILED if the broker refuses the token.
-    Result<void> open(Fiber& fiber, const std::string& address);
+    Result<void> open(Fiber& fiber, const std::string& address,
+                      const std::string& token = CLIENT_TOKEN);
     bool is_open() const { return conn_ != nullptr; }
     void close() { conn_.reset(); }
     // A static member needs the versions that have an instance id.

@@ -22,7 +22,7 @@ class KafkaConsumer final : public KafkaEpisode {
     }
 
   private:
-    static constexpr const char* GROUP = "kafka-group";
+    static constexpr const char* GROUP = KAFKA_WORKLOAD_GROUP;
     static constexpr Duration SESSION_TIMEOUT = seconds(6);
     static constexpr Duration REBALANCE_TIMEOUT = seconds(3);
     static constexpr Duration HEARTBEAT_INTERVAL = milliseconds(500);

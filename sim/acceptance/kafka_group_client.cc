@@ -1,0 +1,77 @@
+#include "sim/acceptance/kafka_group_client.h"
+
+#include <fmt/format.h>
+
+#include "sim/base/phases.h"
+
+namespace mortar::sim {
+
+KafkaGroupClient::KafkaGroupClient(DrillCluster& cluster, std::string token)
+    : cluster_(cluster),
+      node_(cluster.world().add_node(fmt::format("client{}", cluster.world().nodes().size()))),
+      token_(std::move(token)) {}
+
+template <class Request>
+Result<typename Request::Response> KafkaGroupClient::call(const Request& request) {
+    const std::size_t leader = MORTAR_TRY(cluster_.await_leader(HEALED_SERVICE_WITHIN))->index();
+    typename Request::Response response;
+    const auto exchange = [&](Fiber& fiber) -> Result<void> {
+        KafkaConnection connection(node_, cluster_.rng());
+        connection.use_newest_versions();
+        MORTAR_TRY(
+            connection.open(fiber, kafka_address(leader, cluster_.brokers().size()), token_));
+        response = MORTAR_TRY(connection.call(fiber, request, seconds(5)));
+        return {};
+    };
+    MORTAR_TRY(cluster_.call(node_, "a Kafka request gets a response", exchange));
+    return response;
+}
+
+Result<void> KafkaGroupClient::fetch(const std::string& topic, std::int64_t offset) {
+    kafka_wire::Fetch request{.bytes_max = 1 << 20};
+    kafka_wire::add_partition(request.topics, topic, {0, offset, request.bytes_max});
+    const auto response = MORTAR_TRY(call(request));
+    return cluster_.expect(!response.topics.at(0).partitions.at(0).batches.empty(),
+                           "a Fetch returns records");
+}
+
+Result<kafka_wire::OffsetCommit::Committed> KafkaGroupClient::try_commit(const std::string& group,
+                                                                         const std::string& topic,
+                                                                         std::int64_t offset) {
+    kafka_wire::OffsetCommit request{{group}};
+    kafka_wire::add_partition(request.topics, topic, {0, offset});
+    const auto response = MORTAR_TRY(call(request));
+    return response.topics.at(0).partitions.at(0);
+}
+
+Result<void> KafkaGroupClient::commit(const std::string& group, const std::string& topic,
+                                      std::int64_t offset) {
+    const std::int16_t error = MORTAR_TRY(try_commit(group, topic, offset)).error;
+    return cluster_.expect(
+        error == kafka_wire::NO_ERROR,
+        fmt::format("{} commits {}, but gets Kafka error {}", group, offset, error));
+}
+
+Result<kafka_wire::OffsetFetch::Committed> KafkaGroupClient::committed(const std::string& group,
+                                                                       const std::string& topic) {
+    kafka_wire::OffsetFetch request{group};
+    kafka_wire::add_partition(request.topics, topic, 0);
+    const auto response = MORTAR_TRY(call(request));
+    return response.topics.at(0).partitions.at(0);
+}
+
+Result<kafka_wire::JoinGroup::Response> KafkaGroupClient::join(const std::string& group,
+                                                               std::vector<std::string> topics) {
+    kafka_wire::JoinGroup request{
+        .member = {group},
+        .session_timeout_ms = 600'000,
+        .rebalance_timeout_ms = 600'000,
+        .protocols = {
+            {"range", kafka_wire::encode(kafka_wire::Subscription{std::move(topics)}, 0)}}};
+    kafka_wire::JoinGroup::Response response = MORTAR_TRY(call(request));
+    if (response.error != kafka_wire::MEMBER_ID_REQUIRED) return response;
+    request.member.member_id = response.member_id;
+    return call(request);
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,37 @@
+// KafkaGroupClient: a Kafka client of a DrillCluster with one token. Each call connects to the leader, and runs the world until
+// it has its response.
+// Errors: those of the connection. Kafka's error codes are results, so that a test can expect one.
+#pragma once
+
+#include "sim/drill/drill_cluster.h"
+#include "sim/workload/kafka_connection.h"
+
+namespace mortar::sim {
+
+class KafkaGroupClient {
+  public:
+    explicit KafkaGroupClient(DrillCluster& cluster, std::string token = CLIENT_TOKEN);
+
+    // These use partition 0.
+    Result<void> fetch(const std::string& topic, std::int64_t offset);
+    Result<kafka_wire::OffsetCommit::Committed> try_commit(const std::string& group,
+                                                           const std::string& topic,
+                                                           std::int64_t offset);
+    Result<void> commit(const std::string& group, const std::string& topic, std::int64_t offset);
+    Result<kafka_wire::OffsetFetch::Committed> committed(const std::string& group,
+                                                         const std::string& topic);
+
+    // As a new member.
+    Result<kafka_wire::JoinGroup::Response> join(const std::string& group,
+                                                 std::vector<std::string> topics);
+
+  private:
+    template <class Request>
+    Result<typename Request::Response> call(const Request& request);
+
+    DrillCluster& cluster_;
+    SimNode& node_;
+    std::string token_;
+};
+
+}  // namespace mortar::sim

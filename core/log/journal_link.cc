@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/log/cut_id.h"
 #include "core/log/journal.h"
 
 namespace mortar {
@@ -90,7 +91,7 @@ std::uint64_t JournalLink::begin_cut(const LogEnd& kept) {
     if (entry_ == nullptr && journal_ != nullptr && !is_enabled())
         journal_->table().at(log_).progress = {cut_id(), {}, kept};
     is_cutting_ = true;
-    return is_enabled() ? journal_->draw_cut_id() : cut_id();
+    return is_enabled() ? next_cut_id(cut_id(), journal_->draw_cut_id()) : cut_id();
 }
 
 void JournalLink::end_cut(std::uint64_t cut_id, const LogEnd& kept) {

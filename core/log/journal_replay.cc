@@ -2,18 +2,22 @@
 
 #include <algorithm>
 
+#include "core/log/cut_id.h"
 #include "core/log/record.h"
 
 namespace mortar {
 
 JournalReplay::JournalReplay(const JournalEntry& entry, const std::optional<Checkpoint>& checkpoint,
                              bool has_checkpoint_file, bool is_replicated) {
-    if (checkpoint) {
+    is_checkpoint_old_ = checkpoint && is_earlier_cut_id(checkpoint->cut_id, entry.progress.cut_id);
+    if (checkpoint && !is_checkpoint_old_) {
         cut_id_ = checkpoint->cut_id;
     } else if ((is_replicated && has_checkpoint_file) || entry.was_truncated()) {
         cut_id_.reset();
     }
-    const auto counts = [this](std::uint64_t cut_id) { return cut_id_.value_or(cut_id) == cut_id; };
+    const auto counts = [&](std::uint64_t cut_id) {
+        return cut_id_ ? *cut_id_ == cut_id : !is_earlier_cut_id(cut_id, entry.progress.cut_id);
+    };
     is_cut_id_new_ = !counts(entry.progress.cut_id);
     if (!is_cut_id_new_) {
         stored_ = entry.progress.stored;
@@ -25,6 +29,14 @@ JournalReplay::JournalReplay(const JournalEntry& entry, const std::optional<Chec
         if (section.last.last > claimed_.last) claimed_ = section.last;
         if (cut_id_) sections_.push_back(section);
     }
+}
+
+bool JournalReplay::contradicts(const LogEnd& end) const {
+    // Epochs never fall along a log.
+    const auto lacks = [&end](const LogEnd& synced) {
+        return end.last >= synced.last && end.leader_epoch < synced.leader_epoch;
+    };
+    return lacks(stored_) || lacks(claimed_) || (is_checkpoint_old_ && end != claimed_);
 }
 
 JournalReplay::Records JournalReplay::after(const LogEnd& end) const {

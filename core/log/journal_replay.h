@@ -1,6 +1,6 @@
 // JournalReplay decides, when a log is opened, which of the journal's records continue it and how far it must reach.
 // Records and progress count only if their cut_id is that of the log's checkpoint, so a truncated record never comes back. If the
-// checkpoint is lost, no record is replayed but all claims count, and the log is faulty unless its segments satisfy them.
+// checkpoint is lost or old, no record is replayed but all claims count, and the log is faulty unless its segments satisfy them.
 #pragma once
 
 #include <optional>
@@ -28,6 +28,8 @@ class JournalReplay {
     const LogEnd& stored() const { return stored_; }
     // The log was durable up to here.
     const LogEnd& claimed() const { return claimed_; }
+    // Segments that end there are an old copy, whose last records may have been replaced since.
+    bool contradicts(const LogEnd& end) const;
 
     struct Records {
         std::vector<ByteSpan> records;
@@ -39,6 +41,7 @@ class JournalReplay {
   private:
     std::optional<std::uint64_t> cut_id_ = 0;
     bool is_cut_id_new_ = false;
+    bool is_checkpoint_old_ = false;
     LogEnd stored_;
     LogEnd claimed_;
     std::vector<JournalSection> sections_;

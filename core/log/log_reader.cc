@@ -85,6 +85,7 @@ Result<LogStart> LogReader::read_start(Fiber& fiber) {
 }
 
 Result<Scrubbed> LogReader::scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes) {
+    if (from == status_.corrupt_from()) reopen_if_readable(fiber, from);
     if (from <= segments_.trimmed().last) MORTAR_TRY(read_start(fiber));
     from = std::max(from, segments_.trimmed().last.next());
     const SegmentList::Found found = segments_.find(from);
@@ -105,6 +106,31 @@ Result<Scrubbed> LogReader::scrub(Fiber& fiber, Sequence from, std::uint64_t max
     if (!batch.ok()) return on_read_failed(segment, batch.error());
     MORTAR_ASSERT(batch->first == from && batch->last <= last);
     return Scrubbed{batch->last, sequence_distance(from, batch->last.next()), batch->size_bytes};
+}
+
+// A read error has passed, or a file is back. Recovery decides what the log holds then.
+void LogReader::reopen_if_readable(Fiber& fiber, Sequence corrupt_from) {
+    if (!is_readable(fiber, corrupt_from)) {
+        was_read_again_ = true;
+        return;
+    }
+    // Recovery also rejects records that can be read, and would do so again.
+    if (status_.claimed_end() && !was_read_again_) return;
+    if (corrupt_from != status_.corrupt_from() || status_.is_closing() || status_.is_truncating())
+        return;
+    status_.fail(make_error(ErrorCode::LOG_CLOSED,
+                            "record " + std::to_string(corrupt_from.value) + " can be read again"));
+}
+
+bool LogReader::is_readable(Fiber& fiber, Sequence sequence) {
+    const std::shared_ptr<Segment> segment = segments_.find(sequence).segment;
+    if (segment == nullptr) return false;
+    segment->close_file();
+    if (!scrub_head(fiber, *segment).ok()) return false;
+    // The padding before the record counts too.
+    const Sequence from = std::max(segment->base_sequence(), Sequence(sequence.value - 1));
+    const Result<RecordBytes> read = segment->read_bytes(fiber, from, sequence, UINT64_MAX);
+    return read.ok() && read->last == sequence;
 }
 
 // Whatever the file says now, this program wrote and synced a head that it can read.

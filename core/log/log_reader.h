@@ -36,6 +36,8 @@ class LogReader {
                           const ReadCached& read_cached,
                           Result<Batch> (Segment::*stored)(Fiber&, Sequence, Sequence,
                                                            std::uint64_t));
+    bool is_readable(Fiber& fiber, Sequence sequence);
+    void reopen_if_readable(Fiber& fiber, Sequence corrupt_from);
     Result<void> scrub_head(Fiber& fiber, Segment& segment);
     // A read of the segment failed, and no truncation explains it. Returns the error for the caller.
     Error on_read_failed(const Segment& segment, const Error& error);
@@ -47,6 +49,7 @@ class LogReader {
     SegmentList& segments_;
     LogAppender& appender_;
     std::shared_ptr<Quota> disk_reads_;
+    bool was_read_again_ = false;  // the first corrupt record, in vain
 };
 
 }  // namespace mortar

@@ -5,6 +5,7 @@
 
 #include "core/log/checkpoint.h"
 #include "core/log/corruption_survey.h"
+#include "core/log/cut_id.h"
 #include "core/log/journal.h"
 #include "core/log/prefix_trimmer.h"
 #include "core/log/recovery.h"
@@ -25,6 +26,14 @@ LogPosition last_record_of(const RecoveredLog& recovered) {
                            ? nullptr
                            : recovered.segments.at(recovered.end_segment).get();
     return {last, recovered.last_leader_epoch, segment, recovered.end_offset};
+}
+
+std::uint64_t latest_cut_id(const JournalEntry& entry) {
+    std::uint64_t latest = entry.progress.cut_id;
+    for (const JournalSection& section : entry.backlog) {
+        if (is_earlier_cut_id(latest, section.cut_id)) latest = section.cut_id;
+    }
+    return latest;
 }
 
 // Owns the parts of an open log and connects them. Each part refers only to those that are declared before it.
@@ -262,8 +271,13 @@ Result<std::unique_ptr<PartitionLog>> PartitionLog::open(Fiber& fiber, Env& env,
     MORTAR_TRY(memory.wait(fiber));
     RecoveredLog recovered = MORTAR_TRY(recover_log(fiber, env, folder, options.before_repair,
                                                     options.known_synced, journaled, name));
+    // The right files may return, so the manifest goes on describing them until a repair has written a checkpoint.
+    std::optional<LogProgress> kept;
     if (!recovered.cut_id) {
-        recovered.cut_id = options.journal->draw_cut_id();
+        const JournalEntry& entry = options.journal->table().at(options.key);
+        recovered.cut_id = next_cut_id(latest_cut_id(entry), options.journal->draw_cut_id());
+        if (recovered.faulty_from) kept = entry.progress;
+        if (kept && !recovered.is_old_copy) kept->durable = recovered.claimed_end;
         if (!recovered.faulty_from) {
             MORTAR_TRY(make_folders_durably(fiber, env.disk, folder));
             MORTAR_TRY(
@@ -273,9 +287,11 @@ Result<std::unique_ptr<PartitionLog>> PartitionLog::open(Fiber& fiber, Env& env,
     }
     if (recovered.faulty_from)
         report_corrupt_log(env.log, name, *recovered.faulty_from, recovered.damage);
-    return std::unique_ptr<PartitionLog>(
+    std::unique_ptr<PartitionLog> log =
         std::make_unique<LogOnDisk>(env, std::move(folder), "log." + std::move(name), options,
-                                    std::move(tail_budget), recovered));
+                                    std::move(tail_budget), recovered);
+    if (kept) options.journal->table().at(options.key).progress = *kept;
+    return log;
 }
 
 }  // namespace mortar

@@ -63,6 +63,7 @@ class Recovery {
         MORTAR_TRY(find_start(fiber, checkpoint));
         while (!log_.faulty_from && !finished_)
             MORTAR_TRY(walk_segment(fiber));
+        if (!log_.faulty_from) MORTAR_TRY(check_for_old_copy(fiber));
         if (!log_.faulty_from) take_journaled();
         if (!log_.faulty_from && are_points_lost()) check_for_removed_records();
         if (log_.faulty_from) MORTAR_TRY(find_claim(fiber));
@@ -159,6 +160,23 @@ class Recovery {
         if (listed_.empty()) return false;
         const Sequence last_base = listed_.back().base_sequence;
         return log_.checkpointed_next <= last_base && stored < last_base;
+    }
+
+    // J2: it is not enough that the segments reach as far as the manifest says.
+    Result<void> check_for_old_copy(Fiber& fiber) {
+        const LogEnd end{Sequence(next_.value - 1), log_.last_leader_epoch};
+        if (end == log_.trimmed || !replay_.contradicts(end)) return {};
+        found_damage(next_, folder_ + " is an old copy: it ends at record " +
+                                std::to_string(end.last.value) + " of epoch " +
+                                std::to_string(end.leader_epoch.value) +
+                                ", but this node had synced record " +
+                                std::to_string(replay_.claimed().last.value) + " of epoch " +
+                                std::to_string(replay_.claimed().leader_epoch.value));
+        // A faulty log claims at least its first bad record.
+        claim(next_.next());
+        log_.is_old_copy = true;
+        log_.cut_id.reset();
+        return report_uncertain_end(fiber);
     }
 
     // The segments are intact up to next_.

@@ -60,6 +60,8 @@ struct RecoveredLog {
     std::vector<Sequence> truncation_points;  // of the checkpoint, as far as they are in the log
     LogEnd known_stored;                      // as the journal knows it
     JournalReplay::Records journaled;         // to be appended again
+    // It is faulty after its last record, and only a peer can tell which of its records are still part of the log.
+    bool is_old_copy = false;
 };
 
 // What a node with an enabled journal knows of the log.

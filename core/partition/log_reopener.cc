@@ -4,6 +4,7 @@
 #include <string>
 
 #include "core/fiber/deadline.h"
+#include "core/log/cut_id.h"
 #include "core/log/journal.h"
 #include "core/log/segment_rewrite.h"
 #include "core/log/whole_file.h"
@@ -154,7 +155,8 @@ Result<void> LogReopener::put_in_place(Fiber& fiber, Partition& partition,
     if (!closed.ok()) return closed;  // it failed, and is opened again for that
     if (rewritten.ends_earlier()) partition.forget_synced_after(rewritten.end());
     if (rewritten.ends_earlier() && opener_.is_journaled())
-        rewritten.set_cut_id(opener_.options().journal->draw_cut_id());
+        rewritten.set_cut_id(next_cut_id(partition.shared_log()->cut_id(),
+                                         opener_.options().journal->draw_cut_id()));
     Result<void> placed = rewritten.put_in_place(fiber);
     // Recovery cannot tell that a segment was replaced under its old name, and would trust a rename that is not durable.
     if (!placed.ok() && !env_.disk.sync_folder(fiber, partition_folder(partition.key())).ok()) {

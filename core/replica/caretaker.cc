@@ -111,7 +111,14 @@ Result<void> Caretaker::tend(Fiber& fiber, PartitionKey key) {
         return {};
     }
     MORTAR_TRY(mark_damage(fiber, key));
-    return repair_(fiber, key);
+    Result<void> repaired = repair_(fiber, key);
+    if (repaired.ok() || repaired.is(ErrorCode::CANCELLED)) return repaired;
+    // No peer may have it. A scrub of the bad record has the log reopened if that can be read again.
+    ReplicatedLog* unrepaired = logs_.find(key);
+    if (unrepaired == nullptr || unrepaired->is_closed()) return repaired;
+    if (const std::optional<Sequence> from = unrepaired->faulty_from())
+        (void)unrepaired->scrub(fiber, *from, SCRUB_READ_BYTES);
+    return repaired;
 }
 
 // Found below a checkpoint it would not be seen by the next start.

@@ -3,6 +3,7 @@
 #include <functional>
 
 #include "core/replica/catch_up.h"
+#include "core/replica/divergence.h"
 #include "core/replica/read_ahead.h"
 
 namespace mortar {
@@ -90,6 +91,12 @@ Result<ByteVector> CatchUp::fetch_or_read(ReadAhead* reader, Fiber& fiber, Seque
 Result<Sequence> CatchUp::last_common_of_damaged(Fiber& fiber, PartitionKey key,
                                                  const DamagedPart& part,
                                                  const CopySource& source) {
+    // An old copy of the files can differ from the source even if what the log claims does not.
+    if (const std::optional<LogEnd> held = MORTAR_TRY(last_before_lost_end(fiber, logs_, key))) {
+        const Result<LogEnd> common = last_common(fiber, key, *held, source);
+        if (!common.ok() && !common.is(ErrorCode::CHECKSUM_MISMATCH)) return common.error();
+        if (common.ok() && common->last < held->last) return common->last;
+    }
     ReplicatedLog* log = MORTAR_TRY(find(key));
     const LogEnd claim = log->end();
     if (claim == source.end) return claim.last;

@@ -5,6 +5,7 @@
 #include "core/env/raise_alarm.h"
 
 #include "core/fiber/concurrently.h"
+#include "core/replica/divergence.h"
 #include "core/replica/fiber_names.h"
 #include "core/replica/offline_mark.h"
 
@@ -16,6 +17,33 @@ bool is_transient(ErrorCode code) {
     return code == ErrorCode::CANCELLED || code == ErrorCode::STALE_LEADER_EPOCH ||
            code == ErrorCode::CONNECTION_CLOSED || code == ErrorCode::TIMED_OUT ||
            code == ErrorCode::LOG_CLOSED || code == ErrorCode::UPGRADE_REQUIRED;
+}
+
+// Whether reading a log can disprove its mark. That is not so if the last installation excluded it, because it need not be a
+// prefix of that leader's log then. A restart excludes every marked log, but a record of that epoch rules this out.
+// So does a mark that is also uncertain: an installation removes that flag, and whoever sets it again marks all logs as uncertain.
+bool may_verify_mark(const PromiseStore& store, const ReplicatedLog* log, bool is_excluded) {
+    if (log == nullptr || log->is_closed() || log->faulty_from() || log->is_uncertain())
+        return false;
+    const LogMark mark = store.mark_of(log->key());
+    if (mark.faulty_from == Sequence(0) || mark.faulty_from > log->end().last) return false;
+    return !is_excluded || log->end().leader_epoch == store.installed_epoch() ||
+           (mark.is_uncertain && !store.mark_of(ALL_LOGS_UNCERTAIN).is_uncertain);
+}
+
+// Whether a log that has lost its end holds or claims a record that the leader does not have.
+Result<bool> differs_from_leader(Fiber& fiber, PeerRequests& requests, ReplicatedLogs& logs,
+                                 PartitionKey key, NodeId leader, LeaderEpoch leader_epoch) {
+    const std::optional<LogEnd> held = MORTAR_TRY(last_before_lost_end(fiber, logs, key));
+    if (!held) return false;
+    const Result<LogEnd> theirs =
+        requests.epoch_end(fiber, leader, leader_epoch, key, held->leader_epoch);
+    if (theirs.is(ErrorCode::TRIMMED)) return true;
+    if (!theirs.ok()) return theirs.error();
+    if (theirs->leader_epoch != held->leader_epoch || theirs->last < held->last) return true;
+    const LogEnd end =
+        MORTAR_TRY(requests.epoch_end(fiber, leader, leader_epoch, key, leader_epoch));
+    return end.last == held->last;
 }
 
 }  // namespace
@@ -37,9 +65,36 @@ LogRepair::LogRepair(Log& log, PromiseStore& store, ReplicatedLogs& logs, PeerRe
 }
 
 Result<void> LogRepair::repair_as_follower(Fiber& fiber, PartitionKey key) {
-    if (!follower_.follows(store_.promised_epoch()))
+    const auto no_leader = [] {
         return make_error(ErrorCode::STALE_LEADER_EPOCH, "the repair waits for a leader");
+    };
+    if (!follower_.follows(store_.promised_epoch())) {
+        // The files may be back, and the mark all that prevents an election. An uncertain log stays so.
+        if (!may_verify_mark(store_, logs_.find(key), is_excluded(key))) return no_leader();
+        MORTAR_TRY(caretaker_.look_again(fiber, key));
+        if (reconciling_.is_locked()) return no_leader();
+        const auto guard = MORTAR_TRY(reconciling_.lock(fiber));
+        if (!may_verify_mark(store_, logs_.find(key), is_excluded(key))) return no_leader();
+        MORTAR_TRY(caretaker_.note_whole(fiber, key));
+        excluded_.erase(key);
+        // The leader may have connected meanwhile.
+        const ReplicatedLog* log = logs_.find(key);
+        if (log != nullptr && follower_.follows(store_.promised_epoch())) check_base(*log);
+        if (!is_excluded(key)) follower_.take_again(key);
+        return {};
+    }
     if (is_excluded(key)) return reconcile_excluded(fiber, key);
+    const LeaderEpoch leader_epoch = store_.promised_epoch();
+    const bool differs = MORTAR_TRY(
+        differs_from_leader(fiber, *requests_, logs_, key, store_.promised_to(), leader_epoch));
+    if (!follower_.follows(leader_epoch) || logs_.find(key) == nullptr) return no_leader();
+    if (differs) {
+        excluded_.insert(key);
+        follower_.leave_aside(key);
+        // V5: the truncation takes away what the log claims.
+        MORTAR_TRY(store_.mark(fiber, {LogMark{key, true, {}}}));
+        return reconcile_excluded(fiber, key);
+    }
     // The log matched the leader's at installation, and has received only that leader's records since.
     MORTAR_TRY(repair_from(fiber, key, store_.promised_to(), store_.promised_epoch()));
     return caretaker_.note_whole(fiber, key);
@@ -161,16 +216,19 @@ Result<void> LogRepair::mark_for_exclusion(Fiber& fiber, PartitionKey key, const
     return {};
 }
 
-// No APPEND starts before the base, so the missing records have to be fetched.
+// No APPEND starts before the base, so the missing records have to be fetched, and others truncated.
 void LogRepair::check_base(const ReplicatedLog& log) {
     const PartitionKey key = log.key();
     const auto found = base_.find(key);
-    if (key == METADATA_LOG || found == base_.end() || log.is_closed()) return;
-    if (log.faulty_from() || is_excluded(key) || log.end().last >= found->second.last) return;
+    if (key == METADATA_LOG || log.is_closed() || log.faulty_from() || is_excluded(key)) return;
+    const LogEnd base = found == base_.end() ? LogEnd{} : found->second;
+    const bool is_old_copy =
+        log.end() != log.trimmed() && diverges_from_base(log.end(), base, store_.installed_epoch());
+    if (log.end().last >= base.last && !is_old_copy) return;
     raise_alarm(log_, Alarm::LOG_LOST_RECORDS,
                 {{"log", log_name(key)},
                  {"end", std::to_string(log.end().last.value)},
-                 {"base", std::to_string(found->second.last.value)}});
+                 {"base", std::to_string(base.last.value)}});
     MORTAR_SOMETIMES(true, "node: a log lost what it had installed");
     excluded_.insert(key);
     follower_.leave_aside(key);

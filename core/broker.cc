@@ -10,6 +10,7 @@
 #include "core/fiber/group.h"
 #include "core/kafka/server.h"
 #include "core/node/addresses.h"
+#include "core/node/bad_block_disk.h"
 #include "core/node/data_folder.h"
 #include "core/node/format_check.h"
 #include "core/node/format_converter.h"
@@ -81,7 +82,8 @@ struct BrokerParts {
     BrokerParts(Env& env, const BrokerOptions& options)
         : memory(divide_memory(options.config.memory_max_bytes)),
           timing_disk(env.disk, env.clock),
-          disk(timing_disk, options.reserve_bytes),
+          bad_block_disk(env, timing_disk, std::bind_front(&BrokerParts::may_give_up_block, this)),
+          disk(bad_block_disk, options.reserve_bytes),
           storage_env{env.clock, env.scheduler, env.net, disk, env.rng, env.log},
           storage(storage_env, storage_options(options, memory, catalog_listeners())),
           frame_budget(memory.unfinished_frame_bytes),
@@ -100,6 +102,13 @@ struct BrokerParts {
                 [this] { end_revoked_connections(); }};
     }
 
+    // A repair needs a leader. Without one, the other nodes may have the same read error, and it may pass.
+    bool may_give_up_block(const std::string& path) const {
+        if (storage.is_loss_accepted()) return true;
+        return path.starts_with("topics/") && links != nullptr && playing.size() > 0 &&
+               replica->status().leader.has_value();
+    }
+
     void end_revoked_connections() const {
         if (server != nullptr) server->end_revoked_connections();
         if (kafka_server != nullptr) kafka_server->end_revoked_connections();
@@ -116,6 +125,7 @@ struct BrokerParts {
     std::unique_ptr<DataFolder> folder;
     SecretKey peer_key{};
     TimingDisk timing_disk;
+    BadBlockDisk bad_block_disk;
     ReservingDisk disk;
     Env storage_env;  // with that disk
     NodeStorage storage;
@@ -275,7 +285,8 @@ void Broker::build_maintenance() {
     monitor.has_peers = is_cluster();
     monitor.reserve_bytes = options_.reserve_bytes;
     monitor.has_journal = [&storage] { return storage.journal().is_enabled(); };
-    monitor.has_failed_log = [&storage] {
+    monitor.has_failed_log = [&storage, &disk = parts_->bad_block_disk] {
+        if (disk.has_failed_read()) return true;
         return storage.partitions()->closed_count() > 0 || storage.metadata()->is_closed() ||
                storage.journal().is_broken() || storage.keeper()->keeps_failing();
     };
@@ -296,6 +307,8 @@ void Broker::start_maintenance() {
     parts.maintaining.spawn("broker.trim", [&parts](Fiber& fiber) { parts.trimmer->run(fiber); });
     parts.maintaining.spawn("broker.arrivals",
                             [&parts](Fiber& fiber) { parts.arrivals->run(fiber); });
+    parts.maintaining.spawn("broker.progress",
+                            [&parts](Fiber& fiber) { parts.storage.record_progress(fiber); });
     parts.maintaining.spawn("broker.disk", [&parts](Fiber& fiber) { parts.monitor->run(fiber); });
 }
 

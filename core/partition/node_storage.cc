@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/env/raise_alarm.h"
+#include "core/fiber/deadline.h"
 #include "core/log/journal_replay.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
@@ -64,17 +65,25 @@ Result<void> set_aside_corrupt_state(Fiber& fiber, Env& env) {
 }  // namespace
 
 NodeStorage::NodeStorage(Env& env, StorageOptions options)
-    : env_(env), options_(std::move(options)), journal_(env, options_.journal) {
+    : env_(env),
+      options_(std::move(options)),
+      journal_(env, options_.journal),
+      progress_(env.disk) {
     options_.log.journal = &journal_;
     options_.log.is_replicated = is_cluster();
 }
 
 Result<void> NodeStorage::open_metadata(Fiber& fiber) {
     MORTAR_ASSERT(promises_ == nullptr);
+    is_loss_accepted_ = env_.disk.open(fiber, ACCEPT_DATA_LOSS_FILE_NAME, OpenMode::READ).ok();
     if (is_cluster()) MORTAR_TRY(set_aside_corrupt_state(fiber, env_));
     promises_ =
         MORTAR_TRY(PromiseStore::open(fiber, env_.disk, options_.node_id, options_.member_count));
-    const auto mark_torn = [this](Fiber& own) { return mark_metadata(own, Sequence(0)); };
+    MORTAR_TRY(check_before_recovery(fiber));
+    const auto mark_torn = [this](Fiber& own) {
+        is_metadata_torn_ = true;
+        return mark_metadata(own, Sequence(0));
+    };
     metadata_ = MORTAR_TRY(MetadataLog::open(fiber, env_, METADATA_DIRECTORY,
                                              options_.metadata_snapshot_records, mark_torn,
                                              journal_.features()));
@@ -84,6 +93,7 @@ Result<void> NodeStorage::open_metadata(Fiber& fiber) {
         MORTAR_TRY(mark_metadata(fiber, Sequence(1)));
     }
     MORTAR_TRY(check_epoch_is_known());
+    if (check_ != nullptr) MORTAR_TRY(check_against_metadata(fiber));
     partitions_ = std::make_unique<PartitionTable>(
         env_, options_.log,
         PartitionHooks{std::bind_front(&NodeStorage::mark_torn_tail, this),
@@ -125,6 +135,8 @@ Result<void> NodeStorage::forget_removed_logs(Fiber& fiber) {
 // Nothing says whose records the lost rounds held. Peers have them; a single node must not serve what is left as if it were all.
 Result<void> NodeStorage::on_journal_loss(Fiber& fiber, JournalLoss loss,
                                           const std::string& damage) {
+    has_journal_loss_ = true;
+    if (loss == JournalLoss::MANIFEST) is_progress_void_ = true;
     if (loss == JournalLoss::TORN_TAIL) {
         raise_alarm(env_.log, Alarm::JOURNAL_TAIL_TORN, {{"found", damage}});
     } else {
@@ -136,6 +148,7 @@ Result<void> NodeStorage::on_journal_loss(Fiber& fiber, JournalLoss loss,
         return promises_->mark(fiber, {LogMark{all, true, {}}});
     }
     if (is_cluster() || loss == JournalLoss::TORN_TAIL) return {};
+    if (is_loss_accepted_) return {};
     Result<void> accepted = env_.disk.remove(fiber, ACCEPT_LOSS_FILE_NAME);
     if (!accepted.is(ErrorCode::NOT_FOUND)) return accepted;
     return make_error(
@@ -157,7 +170,121 @@ Result<void> NodeStorage::open_partitions(Fiber& fiber, ReplicatedLogObserver& r
         Result<void> synced = env_.disk.sync_folder(fiber, partition_folder(mark.log));
         if (!synced.ok() && !synced.is(ErrorCode::NOT_FOUND)) return synced;
     }
+    MORTAR_TRY(end_checks(fiber));
     return has_vote_in_cluster() ? find_orphans(fiber) : Result<void>();
+}
+
+Result<void> NodeStorage::check_before_recovery(Fiber& fiber) {
+    if (!journal_.features().journal) return {};
+    if (has_vote_in_cluster()) MORTAR_TRY(set_aside_old_state(fiber));
+    is_progress_void_ = promises_->is_blank();
+    if (promises_->is_blank()) return {};
+    check_ = std::make_unique<DirectoryCheck>(fiber, env_.disk, progress_.load(fiber));
+    if (const auto found = check_->find_missing(fiber, METADATA_DIRECTORY))
+        MORTAR_TRY(refuse_unless_accepted(*found));
+    // On a single node, on_journal_loss refuses that.
+    if (const auto found = check_->find_missing(fiber, JOURNAL_DIRECTORY); found && is_cluster())
+        MORTAR_TRY(refuse_unless_accepted(*found));
+    const auto found = check_->find_old_journal();
+    if (!found) return {};
+    MORTAR_TRY(refuse_unless_accepted(*found));
+    return on_journal_loss(fiber, JournalLoss::ROUNDS, *found);
+}
+
+Result<void> NodeStorage::check_against_metadata(Fiber& fiber) {
+    const bool is_marked = promises_->mark_of(METADATA_LOG) != LogMark{METADATA_LOG, false, {}};
+    if (const auto found = check_->find_old_metadata(*metadata_)) {
+        is_progress_void_ = true;
+        if (is_marked || is_metadata_torn_ || metadata_->is_quarantined()) return {};
+        // Without end marks, corruption can look the same, and peers repair that.
+        if (journal_.features().block_layout || !is_cluster())
+            MORTAR_TRY(refuse_unless_accepted(*found));
+        return mark_metadata(fiber, Sequence(0));
+    }
+    if (check_->lacks_metadata_tail(*metadata_, promises_->promised_epoch()))
+        MORTAR_TRY(mark_metadata(fiber, Sequence(0)));
+    if (metadata_->is_quarantined() || promises_->mark_of(METADATA_LOG).faulty_from > Sequence(0))
+        return {};
+    const std::optional<PartitionKey> log = check_->log_without_volume(fiber, *metadata_);
+    if (!log) return {};
+    MORTAR_TRY(refuse_unless_accepted("topics/ is missing or empty, but " + partition_folder(*log) +
+                                      " had records"));
+    // The next start needs no permission.
+    return make_folders_durably(fiber, env_.disk, partition_folder(*log));
+}
+
+// replica/progress names only some logs, so any other may be short too.
+Result<void> NodeStorage::check_log_ends(Fiber& fiber) {
+    for (const PartitionKey key : check_->shortened_logs(*partitions_, journal_.table())) {
+        is_progress_void_ = true;
+        if (has_journal_loss_ || promises_->mark_of(key).is_uncertain) continue;
+        const std::string found =
+            "journal/ or " + partition_folder(key) + " is an old copy: synced records are missing";
+        if (!is_cluster()) return refuse_unless_accepted(found);
+        env_.log.error("synced_records_missing", {{"found", found}});
+        return promises_->mark(fiber, {LogMark{ALL_LOGS_UNCERTAIN, true, {}}});
+    }
+    return {};
+}
+
+Result<void> NodeStorage::refuse_unless_accepted(const std::string& found) {
+    if (is_loss_accepted_) {
+        env_.log.warn("data_loss_accepted", {{"found", found}});
+        is_progress_void_ = true;
+        return {};
+    }
+    return make_error(ErrorCode::DAMAGED,
+                      found + ". Mount its volume or put it back. If it is lost, create the file " +
+                          ACCEPT_DATA_LOSS_FILE_NAME +
+                          " in the data directory to start without it");
+}
+
+Result<void> NodeStorage::end_checks(Fiber& fiber) {
+    if (check_ != nullptr) {
+        MORTAR_TRY(check_log_ends(fiber));
+        MORTAR_TRY(raise_old_epoch(fiber));
+    }
+    check_.reset();
+    if (is_progress_void_) MORTAR_TRY(progress_.remove(fiber));
+    if (std::exchange(is_loss_accepted_, false)) {
+        MORTAR_TRY(env_.disk.remove(fiber, ACCEPT_DATA_LOSS_FILE_NAME));
+        MORTAR_TRY(env_.disk.sync_folder(fiber, ""));
+    }
+    is_recovered_ = true;
+    return {};
+}
+
+// The node has forgotten votes, so it rejoins as a blank one.
+Result<void> NodeStorage::set_aside_old_state(Fiber& fiber) {
+    const LeaderEpoch seen = progress_.load_installed_epoch(fiber);
+    if (seen <= promises_->installed_epoch() || is_loss_accepted_) return {};
+    env_.log.error("replica_state_outdated",
+                   {{"installed_epoch", std::to_string(promises_->installed_epoch().value)},
+                    {"seen_epoch", std::to_string(seen.value)}});
+    return promises_->become_blank(fiber);
+}
+
+// With an old copy of replica/state, an election would reuse an epoch that the logs already have.
+Result<void> NodeStorage::raise_old_epoch(Fiber& fiber) {
+    LeaderEpoch highest = metadata_->end().leader_epoch;
+    for (const auto& [key, entry] : journal_.table().entries())
+        highest = std::max(highest, entry.progress.durable.leader_epoch);
+    if (highest <= promises_->promised_epoch()) return {};
+    env_.log.warn("replica_state_outdated",
+                  {{"promised_epoch", std::to_string(promises_->promised_epoch().value)},
+                   {"record_epoch", std::to_string(highest.value)}});
+    return promises_->promise(fiber, highest, options_.node_id);
+}
+
+void NodeStorage::record_progress(Fiber& fiber) {
+    while (env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, PROGRESS_INTERVAL)).ok())
+        save_progress(fiber);
+}
+
+// After a failure the old file is still true.
+void NodeStorage::save_progress(Fiber& fiber) {
+    if (is_recovered_ && journal_.is_enabled() && !promises_->is_blank())
+        (void)progress_.save(fiber, *metadata_, journal_, promises_->installed_epoch());
 }
 
 Result<void> NodeStorage::close(Fiber& fiber) {
@@ -165,6 +292,7 @@ Result<void> NodeStorage::close(Fiber& fiber) {
     if (Result<void> journal = journal_.close(fiber); partitions.ok())
         partitions = std::move(journal);
     Result<void> metadata = metadata_ != nullptr ? metadata_->close(fiber) : Result<void>();
+    save_progress(fiber);
     return partitions.ok() ? std::move(metadata) : std::move(partitions);
 }
 
@@ -192,6 +320,10 @@ Result<void> NodeStorage::check_epoch_is_known() const {
 // A torn tail looks the same as a confirmed record that became corrupt.
 Result<void> NodeStorage::mark_torn_tail(Fiber& fiber, PartitionKey key) {
     if (promises_->is_blank()) return {};
+    // An installation may have excluded this log, and has then left such a mark. See may_verify_mark.
+    if (const LogMark mark = promises_->mark_of(key);
+        mark.faulty_from > Sequence(0) && !mark.is_uncertain)
+        MORTAR_TRY(promises_->mark(fiber, {LogMark{ALL_LOGS_UNCERTAIN, true, {}}}));
     return promises_->mark(fiber, {LogMark{key, true, {}}});
 }
 

@@ -3,7 +3,7 @@
 // every record that it has confirmed or says that it cannot know (V5 in docs/replication.md).
 // Owns:     those parts. The caller runs TopicKeeper::run, and ends it before close.
 // Errors:   open_metadata: DAMAGED, INVALID_CONFIG, UNSUPPORTED_FORMAT and those of Disk.
-//           open_partitions: those of TopicKeeper::open_all and of Disk. close: the first one.
+//           open_partitions: DAMAGED, those of TopicKeeper::open_all and of Disk. close: the first one.
 // Suspends: what takes Fiber&.
 // Durable:  a log's mark, before its torn tail is discarded; in a cluster, the commit of a deletion,
 //           before the files are removed.
@@ -14,6 +14,7 @@
 #include "core/env/env.h"
 #include "core/log/journal.h"
 #include "core/meta/metadata_log.h"
+#include "core/partition/directory_check.h"
 #include "core/partition/node_logs.h"
 #include "core/partition/partition_table.h"
 #include "core/partition/topic_keeper.h"
@@ -23,6 +24,8 @@ namespace mortar {
 
 // In the data directory of a single node, it permits one start with a corrupt journal.
 inline constexpr const char* ACCEPT_LOSS_FILE_NAME = "accept-journal-loss";
+// In any data directory, it permits one start with parts that are missing, old or unreadable.
+inline constexpr const char* ACCEPT_DATA_LOSS_FILE_NAME = "accept-data-loss";
 
 struct StorageOptions {
     NodeId node_id;
@@ -45,6 +48,10 @@ class NodeStorage {
     Result<void> open_journal(Fiber& fiber);
     // Opens every log that the metadata creates, and looks for orphan logs.
     Result<void> open_partitions(Fiber& fiber, ReplicatedLogObserver& replication);
+    // Keeps replica/progress current, until it is cancelled.
+    void record_progress(Fiber& fiber);
+    // Only during a start.
+    bool is_loss_accepted() const { return is_loss_accepted_; }
     // Closes whatever was opened, even after an error.
     Result<void> close(Fiber& fiber);
 
@@ -62,6 +69,14 @@ class NodeStorage {
     bool has_vote_in_cluster() const;
     Result<void> mark_metadata(Fiber& fiber, Sequence faulty_from);
     Result<void> check_epoch_is_known() const;
+    Result<void> set_aside_old_state(Fiber& fiber);
+    Result<void> raise_old_epoch(Fiber& fiber);
+    Result<void> check_before_recovery(Fiber& fiber);
+    Result<void> check_against_metadata(Fiber& fiber);
+    Result<void> check_log_ends(Fiber& fiber);
+    Result<void> refuse_unless_accepted(const std::string& found);
+    Result<void> end_checks(Fiber& fiber);
+    void save_progress(Fiber& fiber);
     Result<void> forget_removed_logs(Fiber& fiber);
     Result<void> mark_torn_tail(Fiber& fiber, PartitionKey key);
     Result<void> on_journal_loss(Fiber& fiber, JournalLoss loss, const std::string& damage);
@@ -71,6 +86,14 @@ class NodeStorage {
     Env& env_;
     StorageOptions options_;
     Journal journal_;
+    ProgressFile progress_;
+    // During a start, unless the node is blank or has no journal.
+    std::unique_ptr<DirectoryCheck> check_;
+    bool is_loss_accepted_ = false;
+    bool is_metadata_torn_ = false;
+    bool has_journal_loss_ = false;
+    bool is_progress_void_ = false;  // the node goes on with less than replica/progress says
+    bool is_recovered_ = false;
     std::unique_ptr<PromiseStore> promises_;
     std::unique_ptr<MetadataLog> metadata_;
     std::unique_ptr<PartitionTable> partitions_;

@@ -51,9 +51,21 @@ std::string newest_journal_file(const SimDisk& disk) {
     return log_files(disk, "journal", ".jnl").back();
 }
 
+// A node takes an empty metadata/ for a missing volume, until its operator says otherwise.
+Result<void> remove_file(Site& site, BrokerNode& broker, const std::string& path) {
+    MORTAR_TRY(site.remove(broker, path));
+    SimDisk& disk = broker.node().disk();
+    if (!disk.durable_names("metadata").empty()) return {};
+    DiskState image = disk.image();
+    if (!image.find("accept-data-loss")) image.create(ROOT_INODE, "accept-data-loss", false);
+    image.commit_folder(ROOT_INODE, image.next_change());
+    disk.restore(std::move(image));
+    return {};
+}
+
 Result<void> damage_file(Site& site, BrokerNode& broker, const std::string& path,
                          FileDamage damage) {
-    if (damage == FileDamage::REMOVED) return site.remove(broker, path);
+    if (damage == FileDamage::REMOVED) return remove_file(site, broker, path);
     SimDisk& disk = broker.node().disk();
     const ByteVector bytes = disk.durable_read(path).value();
     const std::size_t used = as_string_view(bytes).find_last_not_of('\0') + 1;

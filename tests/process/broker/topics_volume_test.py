@@ -48,6 +48,8 @@ class TopicsVolume(unittest.TestCase):
     def test_an_empty_mount_point_is_not_served_as_an_empty_topic(self):
         self.volume.rename(self.broker.root / "unmounted")
         self.volume.mkdir()
+        self.expect_refusal(4, "topics/ is missing or empty")
+        (self.broker.data / "accept-data-loss").touch()
         self.broker.start()
         self.assertIn("partition_quarantined partition=1/", self.broker.log.read_text())
 

@@ -11,6 +11,7 @@
 #include "core/meta/metadata_dump.h"
 #include "core/meta/metadata_format.h"
 #include "core/partition/producer_window.h"
+#include "core/partition/progress_file.h"
 #include "core/replica/promise.h"
 #include "tools/programs/dump/input.h"
 #include "tools/programs/dump/journal_dump.h"
@@ -170,6 +171,15 @@ Dumped dump_promise(ByteSpan bytes, const std::string& path) {
     return {};
 }
 
+// They are not synced, so a power loss may leave anything. That is no damage.
+Dumped dump_progress(ByteSpan bytes, const std::string& path) {
+    const bool is_valid = decode_checked_file(PROGRESS_FILE, bytes, path).ok() ||
+                          decode_checked_file(INSTALLED_FILE, bytes, path).ok();
+    if (!is_valid) return report_unreadable(path + " is not valid, and the broker ignores it");
+    std::cout << "progress hint\n";
+    return {};
+}
+
 struct Dumper {
     std::string_view magic;  // at the front of the file; empty: by suffix
     std::string_view suffix;
@@ -186,6 +196,8 @@ constexpr Dumper DUMPERS[] = {
     {JOURNAL_FILE.magic, ".jnl", dump_journal_file},
     {MANIFEST_FILE.magic, MANIFEST_NAME, dump_manifest},
     {START_FILE.magic, START_FILE_NAME, dump_start},
+    {PROGRESS_FILE.magic, "replica/progress", dump_progress},
+    {INSTALLED_FILE.magic, "journal/installed", dump_progress},
     {"", "reserve", dump_filler},
     {"", "probe", dump_filler},
     {"", "running", dump_run_marker},

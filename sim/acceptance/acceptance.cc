@@ -15,7 +15,7 @@ constexpr std::array ACCEPTANCE_TESTS = {
     accept_failed_operations, accept_second_faults,    accept_deduplication,
     accept_full_disks,        accept_lasting_faults,   accept_overload,
     accept_lost_partition,    accept_kafka_groups,     accept_corrupt_offsets,
-    accept_running_clients};
+    accept_running_clients,   accept_directory_parts,  accept_bad_blocks};
 
 Params quiet_params(const Params& of_run) {
     std::map<std::string, std::uint64_t> pins = {{"format", FORMAT_STARTS_AT_3},

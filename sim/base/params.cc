@@ -288,9 +288,10 @@ std::vector<Row> broker_rows() {
          "permissions, 6 revocation, 7 backup holds, 8 restore, 9 deposed leader, 10 repaired "
          "follower, 11 unreadable files, 12 election rules, 13 failed operations, 14 second "
          "faults, 15 deduplication, 16 full disks, 17 lasting faults, 18 overload, 19 lost "
-         "partition, 20 Kafka groups, 21 corrupt offsets, 22 running clients",
-         0, 22, one_of({0, 0, 0, 0, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2, 3,
-                        4, 5, 6, 7, 8,  9,  10, 11, 12, 19, 19, 20, 21, 22})},
+         "partition, 20 Kafka groups, 21 corrupt offsets, 22 running clients, 23 directory parts, "
+         "24 bad blocks",
+         0, 24, one_of({0, 0, 0, 0, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2,  3,  4,
+                        5, 6, 7, 8, 9,  10, 11, 12, 19, 19, 20, 21, 22, 23, 23, 24})},
         {OPERATOR, "regression", "",
          "a script that leads a new cluster to a fixed bug; files in seeds/ select it", 0, 29,
          one_of({0})},

@@ -10,6 +10,7 @@
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
 #include "core/partition/leftovers.h"
+#include "core/replica/offline_mark.h"
 
 namespace mortar {
 namespace {
@@ -322,7 +323,7 @@ Result<void> NodeStorage::mark_torn_tail(Fiber& fiber, PartitionKey key) {
     if (promises_->is_blank()) return {};
     // An installation may have excluded this log, and has then left such a mark. See may_verify_mark.
     if (const LogMark mark = promises_->mark_of(key);
-        mark.faulty_from > Sequence(0) && !mark.is_uncertain)
+        mark.faulty_from > Sequence(0) && !mark.is_uncertain && !is_offline_mark(mark.faulty_from))
         MORTAR_TRY(promises_->mark(fiber, {LogMark{ALL_LOGS_UNCERTAIN, true, {}}}));
     return promises_->mark(fiber, {LogMark{key, true, {}}});
 }

@@ -19,6 +19,10 @@ bool is_transient(ErrorCode code) {
            code == ErrorCode::LOG_CLOSED || code == ErrorCode::UPGRADE_REQUIRED;
 }
 
+Error waits_for_leader() {
+    return make_error(ErrorCode::STALE_LEADER_EPOCH, "the repair waits for a leader");
+}
+
 // Whether reading a log can disprove its mark. That is not so if the last installation excluded it, because it need not be a
 // prefix of that leader's log then. A restart excludes every marked log, but a record of that epoch rules this out.
 // So does a mark that is also uncertain: an installation removes that flag, and whoever sets it again marks all logs as uncertain.
@@ -65,29 +69,12 @@ LogRepair::LogRepair(Log& log, PromiseStore& store, ReplicatedLogs& logs, PeerRe
 }
 
 Result<void> LogRepair::repair_as_follower(Fiber& fiber, PartitionKey key) {
-    const auto no_leader = [] {
-        return make_error(ErrorCode::STALE_LEADER_EPOCH, "the repair waits for a leader");
-    };
-    if (!follower_.follows(store_.promised_epoch())) {
-        // The files may be back, and the mark all that prevents an election. An uncertain log stays so.
-        if (!may_verify_mark(store_, logs_.find(key), is_excluded(key))) return no_leader();
-        MORTAR_TRY(caretaker_.look_again(fiber, key));
-        if (reconciling_.is_locked()) return no_leader();
-        const auto guard = MORTAR_TRY(reconciling_.lock(fiber));
-        if (!may_verify_mark(store_, logs_.find(key), is_excluded(key))) return no_leader();
-        MORTAR_TRY(caretaker_.note_whole(fiber, key));
-        excluded_.erase(key);
-        // The leader may have connected meanwhile.
-        const ReplicatedLog* log = logs_.find(key);
-        if (log != nullptr && follower_.follows(store_.promised_epoch())) check_base(*log);
-        if (!is_excluded(key)) follower_.take_again(key);
-        return {};
-    }
+    if (!follower_.follows(store_.promised_epoch())) return verify_mark(fiber, key);
     if (is_excluded(key)) return reconcile_excluded(fiber, key);
     const LeaderEpoch leader_epoch = store_.promised_epoch();
     const bool differs = MORTAR_TRY(
         differs_from_leader(fiber, *requests_, logs_, key, store_.promised_to(), leader_epoch));
-    if (!follower_.follows(leader_epoch) || logs_.find(key) == nullptr) return no_leader();
+    if (!follower_.follows(leader_epoch) || logs_.find(key) == nullptr) return waits_for_leader();
     if (differs) {
         excluded_.insert(key);
         follower_.leave_aside(key);
@@ -98,6 +85,22 @@ Result<void> LogRepair::repair_as_follower(Fiber& fiber, PartitionKey key) {
     // The log matched the leader's at installation, and has received only that leader's records since.
     MORTAR_TRY(repair_from(fiber, key, store_.promised_to(), store_.promised_epoch()));
     return caretaker_.note_whole(fiber, key);
+}
+
+// The files may be back, and the mark all that prevents an election. An uncertain log stays so.
+Result<void> LogRepair::verify_mark(Fiber& fiber, PartitionKey key) {
+    if (!may_verify_mark(store_, logs_.find(key), is_excluded(key))) return waits_for_leader();
+    MORTAR_TRY(caretaker_.look_again(fiber, key));
+    if (reconciling_.is_locked()) return waits_for_leader();
+    const auto guard = MORTAR_TRY(reconciling_.lock(fiber));
+    if (!may_verify_mark(store_, logs_.find(key), is_excluded(key))) return waits_for_leader();
+    MORTAR_TRY(caretaker_.note_whole(fiber, key));
+    excluded_.erase(key);
+    // The leader may have connected meanwhile.
+    const ReplicatedLog* log = logs_.find(key);
+    if (log != nullptr && follower_.follows(store_.promised_epoch())) check_base(*log);
+    if (!is_excluded(key)) follower_.take_again(key);
+    return {};
 }
 
 // A follower that is installed in this epoch holds a prefix of the leader's log.

@@ -52,6 +52,7 @@ class LogRepair {
 
   private:
     Result<void> repair_from(Fiber& fiber, PartitionKey key, NodeId node, LeaderEpoch leader_epoch);
+    Result<void> verify_mark(Fiber& fiber, PartitionKey key);
     Result<void> reconcile_excluded(Fiber& fiber, PartitionKey key);
 
     Log& log_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <deque>
 
+#include "core/client/admin.h"
 #include "sim/workload/kafka_episode.h"
 #include "sim/workload/kafka_sender.h"
 

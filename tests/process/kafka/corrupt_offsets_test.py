@@ -71,6 +71,13 @@ class CorruptOffsets(ConfluentCase):
         self.cluster.start()
         self.assertEqual(self.offsets("billing", "audit"), [4, 2])
 
+    def test_lost_offsets_can_be_given_up(self):
+        self.segment.unlink()
+        self.start_until("kafka_offsets_corrupt")
+        self.cluster.cli("topics", "give-up", "$kafka.offsets", "--partition", 0, "--yes")
+        self.assertEqual(self.offsets("billing"), [kafka.OFFSET_INVALID])
+        self.assert_all_works()
+
 
 if __name__ == "__main__":
     main()

@@ -133,6 +133,7 @@ void Partition::take_log(OpenedLog opened) {
     MORTAR_ASSERT(has_log_ended() && opened.log != log_);
     state_ = State::OPEN;
     quarantine_ = Quarantine::NONE;
+    if (is_offline()) availability_ = Availability::OFFLINE;  // its files may be others now
     log_ = std::move(opened.log);
     windows_ = std::move(opened.windows);
     uncommitted_batches_.on_truncated(log_->last_sequence());

@@ -132,6 +132,9 @@ class Cluster(LossTest):
     def test_the_oldest_segment_is_removed_from_running_nodes_and_given_up(self):
         self.cluster.start()
         self.move_away(lambda node: self.segments(node)[0])
+        # A node that has the file open would still read it.
+        for path in self.cluster.root.glob("away*"):
+            path.write_bytes(b"")
         self.expect_local_over_a_failover()
         self.give_up(min(int(self.segments(node)[0].stem) for node in self.nodes))
 

@@ -47,9 +47,11 @@ class Salvager {
         const Sequence committed = MORTAR_TRY(partition())->commit_seq();
         if (committed > log_->end().last) return committed;
         if (!log_->faulty_from()) return Sequence(0);
-        // This also writes what is only in memory to its segment.
-        const Result<std::vector<EpochRun>> flushed = log_->runs_behind_damage(fiber);
-        if (!flushed.ok() && !flushed.is(ErrorCode::IO_ERROR)) return flushed.error();
+        if (log_->last_sequence() >= *log_->faulty_from()) {
+            // A log that was opened intact may have records only in memory. This writes them to their segment.
+            const Result<std::vector<EpochRun>> flushed = log_->runs_behind_damage(fiber);
+            if (!flushed.ok() && !flushed.is(ErrorCode::IO_ERROR)) return flushed.error();
+        }
         MORTAR_TRY(find_oldest_run(fiber));
         MORTAR_TRY(partition());
         if (!oldest_) return log_->end().last;

@@ -182,8 +182,8 @@ void OfflineLogs::on_repair_ended(PartitionKey key, const Result<void>& result) 
 }
 
 Result<GiveUpPlan> OfflineLogs::plan(Fiber& fiber, PartitionKey key, Sequence committed) {
-    // Files may have returned or gone since.
-    MORTAR_TRY(survey(fiber, key));
+    // Reading a large replica takes longer than a client waits, so its retry must find the result.
+    if (options_.is_single() && !own_replica(key)) MORTAR_TRY(survey(fiber, key));
     const LeaderRole* leader = serving_();
     if (leader == nullptr) return retry_because("the leader is changing");
     for (const NodeId node : options_.other_nodes()) {
@@ -221,15 +221,19 @@ Result<void> OfflineLogs::give_up(Fiber& fiber, PartitionKey key, const GiveUpPl
     const Mutex::Guard guard = MORTAR_TRY(reconciling_.lock(fiber));
     if (serving_() == nullptr || store_.installed_epoch() != leader_epoch)
         return retry_because("the leader is changing");
-    if (plan.through > Sequence(0))
-        MORTAR_TRY(logs_.discard_through(fiber, env_, key, {plan.through, leader_epoch}));
+    const Result<void> discarded =
+        plan.through > Sequence(0)
+            ? logs_.discard_through(fiber, env_, key, {plan.through, leader_epoch})
+            : Result<void>();
+    // It fails if files have returned or gone since the survey.
+    surveys_.erase(key);
+    MORTAR_TRY(discarded);
     ReplicatedLog* log = logs_.find(key);
     if (log == nullptr || log->faulty_from() || log->end().last != plan.last)
         return retry_because("the replica has changed");
     MORTAR_TRY(log->make_durable(fiber));
     // Without its mark it counts as installed in this epoch, and all other replicas are from earlier ones.
     MORTAR_TRY(store_.forget(fiber, key));
-    surveys_.erase(key);
     env_.log.warn("records_given_up",
                   {{"log", log_name(key)}, {"through", std::to_string(plan.through.value)}});
     if (serving_() != nullptr && !options_.is_single()) serving_()->request_election();

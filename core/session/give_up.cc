@@ -22,6 +22,9 @@ Result<wire::ManageResult> GiveUpHandler::handle(Fiber& fiber, TopicId topic_id,
                                                  const wire::Manage& request) {
     MORTAR_TRY(metadata_.catalog().validate(RetentionSet{topic_id, {}}));
     MORTAR_TRY(groups_.wait_loaded(fiber, deadline_after(clock_, QUORUM_TIMEOUT)));
+    if (executing_.is_locked())
+        return make_error(ErrorCode::QUORUM_LOST,
+                          "an earlier request is still reading a partition: retry");
     const Mutex::Guard guard = MORTAR_TRY(executing_.lock(fiber));
     Result<wire::ManageResult> result = execute(fiber, {topic_id, request.partition}, request);
     if (result.ok() || result.is(ErrorCode::CANCELLED) || !is_local(result.error().code))

@@ -602,6 +602,8 @@ StatusReporter Broker::reporter() const {
 
 NodeStatus Broker::node_status() const {
     NodeStatus status = reporter().node_status();
+    if (status.health == HealthStatus::HEALTHY && parts_->bad_block_disk.has_failed_read())
+        status.health = HealthStatus::SOFT;
     status.unclean_end = unclean_end_;
     status.longest_turn = env_.scheduler.longest_turn();
     if (options_.tls_expires_unix_s) status.tls_expires_unix_s = options_.tls_expires_unix_s();

@@ -10,8 +10,8 @@
 namespace mortar {
 namespace {
 
-// Longer than the DiskMonitor's interval.
-constexpr Duration FAILED_READ_MEMORY = seconds(2);
+// Longer than the DiskMonitor's interval, and than the pause before a scrub tries again.
+constexpr Duration FAILED_READ_MEMORY = milliseconds(3500);
 constexpr Duration FAILED_READ_LOG_INTERVAL = seconds(10);
 constexpr std::size_t PROBED_FILE_COUNT_MAX = 8;
 

@@ -139,6 +139,17 @@ class OneNode(PartsCase):
         self.node.kill()
         self.expect_service()
 
+    def test_a_bad_block_shows_in_health_and_nothing_is_given_up(self):
+        self.stop(self.node)
+        link = self.cluster.root / "bad"
+        with mock.patch.dict(os.environ, LD_PRELOAD=BAD_BLOCK_LIBRARY, MORTAR_BAD_BLOCK=str(link)):
+            self.cluster.start()
+        os.link(min(self.node.data.glob("topics/1/0/*.seg")), link)
+        self.background("consume", "t", "--group", "g", "--count", 5)
+        wait_until(lambda: self.node.status().get("status") == "soft", "degraded health")
+        link.unlink()
+        self.expect_service()
+
     def test_an_old_replica_state_reuses_no_epoch(self):
         self.put_back_old_copy("replica")
         self.expect_service()

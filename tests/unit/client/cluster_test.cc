@@ -97,7 +97,6 @@ class FakeCluster {
     };
     // Requests that a node that does not lead was sent.
     std::uint64_t misled_count = 0;
-    std::uint64_t misled_pub_count = 0;
 
   private:
     // Between the client and the FakeBroker, so that a node can hang or die with its connections.
@@ -169,7 +168,6 @@ class FakeCluster {
             return {Fault::Kind::ERROR_BEFORE, ErrorCode::QUORUM_LOST, "read-only"};
         if (leader_ == node) return leader_script(op, number);
         ++misled_count;
-        if (op == wire::Op::PUB) ++misled_pub_count;
         return {Fault::Kind::ERROR_BEFORE, ErrorCode::STALE_LEADER_EPOCH, told_[node]};
     }
 
@@ -310,12 +308,14 @@ TEST(ClientCluster, a_hand_over_costs_a_producer_little_and_doubles_nothing) {
 TEST(ClientCluster, a_single_request_asks_a_broker_whether_it_leads) {
     ClientWorld world;
     world.broker.add_topic("orders", 1);
+    world.broker.add_topic("audit", 1);
     FakeCluster cluster(world);
     cluster.elect(0);
     ASSERT_TRUE(world.run([&](Fiber& fiber) {
         Producer producer(world.env(), cluster.link_options());
         producer.start();
         ASSERT_TRUE(producer.publish(fiber, "orders", "", "0").ok());
+        ASSERT_TRUE(producer.publish(fiber, "audit", "", "0").ok());
         cluster.kill(0);
         world.sleep(fiber, milliseconds(3));
         cluster.elect(2);
@@ -323,10 +323,12 @@ TEST(ClientCluster, a_single_request_asks_a_broker_whether_it_leads) {
             ASSERT_TRUE(
                 producer.publish_async(fiber, "orders", "", std::to_string(i), nullptr).ok());
         }
+        // Each topic has a lookup to send.
+        ASSERT_TRUE(producer.publish_async(fiber, "audit", "", "1", nullptr).ok());
         ASSERT_TRUE(producer.flush(fiber).ok());
         producer.close(fiber);
     }));
-    EXPECT_EQ(cluster.misled_pub_count, 1u);
+    EXPECT_EQ(cluster.misled_count, 1u);
     expect_once_in_order(world.broker, 501);
 }
 

@@ -39,8 +39,8 @@ void Publisher::publish(const BatchRequest& batch, PublishCompletion&& completio
 Result<Publisher::Appended> Publisher::append(Partition& partition, const BatchRequest& batch,
                                               const BatchVerdict& verdict) {
     MORTAR_TRY(admission_.check_room(partition, batch.stored_bytes()));
-    if (term_.check_append) MORTAR_TRY(term_.check_append(partition));
     MORTAR_TRY(check_order(verdict));
+    if (term_.check_append) MORTAR_TRY(term_.check_append(partition));
 
     Record record;
     record.producer_id = batch.origin.producer_id;

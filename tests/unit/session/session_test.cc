@@ -578,18 +578,24 @@ TEST_F(SessionTest, R1_stops_reading_at_32_mib_unanswered) {
         RawClient c(fiber, clients);
         c.connect(fiber);
         const std::string value(8u << 20, 'v');
+        // A prompt commit opens the commit window beyond the connection's limit.
+        c.must_send(fiber, pub_frame(5, 1, value));
+        for (int i = 0; i < 100 && appended() == 0; ++i)
+            sleep(fiber, milliseconds(10));
+        log().flush();
+        c.read(fiber);
         clients.scheduler().spawn("test.flood", [&c, &value](Fiber& sender) {
-            for (std::uint64_t seq = 1; seq <= 6; ++seq) {
+            for (std::uint64_t seq = 2; seq <= 7; ++seq) {
                 if (!c.send(sender, pub_frame(5, seq, value)).ok()) return;
             }
         });
         sleep(fiber, milliseconds(1500));
-        EXPECT_EQ(appended(), 4u);
+        EXPECT_EQ(appended(), 1 + 4u);
         log().flush();
         for (int i = 0; i < 4; ++i)
             c.read(fiber);
         sleep(fiber, milliseconds(1500));
-        EXPECT_EQ(appended(), 6u);
+        EXPECT_EQ(appended(), 1 + 6u);
     });
 }
 

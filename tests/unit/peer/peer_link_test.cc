@@ -387,7 +387,7 @@ TEST(PeerLinks, speak_the_lower_version_and_name_both) {
     EXPECT_EQ(world[0].channel(1, Lane::BULK).version(), 1);
     EXPECT_EQ(world[1].channel(0, Lane::BULK).version(), 1);
     EXPECT_EQ(world[1].up.at("0/bulk<")->version(), 1);
-    EXPECT_EQ(world[0].channel(2, Lane::BULK).version(), 5);
+    EXPECT_EQ(world[0].channel(2, Lane::BULK).version(), 6);
     EXPECT_EQ(world[0].log_count("peer_version_differs peer=1 own_version=6 peer_version=1 "
                                  "spoken_version=1"),
               1u)

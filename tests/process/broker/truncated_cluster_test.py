@@ -58,7 +58,7 @@ class TruncatedCluster(ClusterCase):
         self.cluster.start()
         self.expect_all_replicas_whole()
 
-    def test_a_follower_that_returns_to_the_same_leader_quarantines_it_until_the_next_election(self):
+    def test_a_follower_that_returns_to_the_same_leader_is_repaired_without_an_election(self):
         (follower,) = (node for node in self.cluster.nodes if self.truncated.is_relative_to(node.data))
         for node in self.cluster.nodes:
             if node is not follower:
@@ -67,12 +67,11 @@ class TruncatedCluster(ClusterCase):
         follower.start()
         wait_until(lambda: follower.status().get("status") == "healthy", "the third node")
         follower.kill()
+        leader_epoch = leader.status()["leader_epoch"]
         self.lose_segment_and_checkpoint()
         follower.start()
-        wait_until(lambda: "IN_SYNC_REPLICAS_NOT_ENOUGH" in follower.log.read_text(), "the comparison with the leader")
-        wait_until(lambda: follower.status().get("status") == "soft", "the health of a node that needs repair")
-        leader.kill()
-        leader.start()
+        wait_until(lambda: "log_repaired" in follower.log.read_text(), "the repair")
+        self.assertEqual(leader.status()["leader_epoch"], leader_epoch)
         self.expect_all_replicas_whole()
 
 

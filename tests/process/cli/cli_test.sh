@@ -103,7 +103,7 @@ refused "takes no value" --api-version=99999999999999999999
 refused "unknown command 'topix'" topix
 grep -q "topics, groups, produce, consume" "$work/err" || fail "an unknown command does not list the known ones"
 refused "unknown command 'lsit'" topics lsit
-grep -q "create, alter, purge, delete, list" "$work/err" || fail "an unknown topics command does not list the known ones"
+grep -q "create, alter, purge, give-up, delete, list" "$work/err" || fail "an unknown topics command does not list the known ones"
 refused "--groop" consume full --groop g
 refused "unknown command 'nonsense'" nonsense --help
 refused -1 consume full --group g --count -1

@@ -80,7 +80,7 @@ expect() {
     done
 }
 expect "mortarmq gr" "groups "
-expect "mortarmq topics " "alter create delete describe list purge "
+expect "mortarmq topics " "alter create delete describe give-up list purge "
 expect "mortarmq --json groups " "delete describe list seek "
 expect "mortarmq cluster " "init renew upgrade "
 expect "mortarmq groups describe " "billing "

@@ -10,6 +10,31 @@
 #include "core/log/whole_file.h"
 
 namespace mortar {
+namespace {
+
+// A log's directory and those above it are synced before its first file is written.
+bool has_durable_directory(const Partition& partition) {
+    return !partition.is_closed() && !partition.is_quarantined() &&
+           partition.shared_log()->known_synced().end.last > Sequence(0);
+}
+
+// Syncs only the directories that no partition of the topic proves to be durable.
+Result<void> create_log_directory(Fiber& fiber, Disk& disk, const Partition& partition,
+                                  const LogReopener::Find& find) {
+    if (has_durable_directory(partition)) return {};
+    const std::string path = partition_folder(partition.key());
+    if (partition.is_quarantined())
+        return make_folders_durably(fiber, disk, path);  // they may be lost
+    for (PartitionKey key{partition.key().topic_id, {}}; const Partition* other = find(key);
+         key.partition = key.partition.next()) {
+        if (!has_durable_directory(*other)) continue;
+        MORTAR_TRY(disk.make_folders(fiber, path));
+        return disk.sync_folder(fiber, path.substr(0, path.rfind('/')));
+    }
+    return make_folders_durably(fiber, disk, path);
+}
+
+}  // namespace
 
 class LogReopener::Turn {
   public:
@@ -197,8 +222,13 @@ Result<void> LogReopener::move_start(Fiber& fiber, Partition& partition, const L
     partition.end_log();
     if (partition.is_closed()) return written;  // it is opened again for that
     const std::string folder = partition_folder(partition.key());
-    if (written.ok()) written = make_folders_durably(fiber, env_.disk, folder);
+    if (written.ok()) written = create_log_directory(fiber, env_.disk, partition, find_);
     if (written.ok()) written = write_log_start(fiber, env_.disk, folder, start);
+    if (written.ok() && !partition.is_quarantined()) {
+        // This tells recovery that the start is durable, and saves it another sync.
+        LogProgress& progress = opener_.options().journal->table().at(partition.key()).progress;
+        progress.stored = progress.durable = start.trimmed;
+    }
     MORTAR_TRY(open_again(fiber, partition));
     return written;
 }

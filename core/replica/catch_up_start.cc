@@ -20,8 +20,12 @@ Result<void> CatchUp::reconcile_many(Fiber& fiber,
     if (logs.size() < 2) return {};
     const auto reconcile_one = [&](Fiber& own, std::size_t i) -> Result<void> {
         MORTAR_TRY(still(logs[i].second.leader_epoch));
-        return is_left_out(logs[i]) ? Result<void>()
-                                    : reconcile(own, logs[i].first, logs[i].second);
+        if (is_left_out(logs[i])) return {};
+        Result<void> reconciled = reconcile(own, logs[i].first, logs[i].second);
+        // The caller goes on after a deleted or divergent log, and would then take all the others one by one.
+        if (reconciled.is(ErrorCode::NOT_FOUND) || reconciled.is(ErrorCode::DIVERGENT_COMMITTED))
+            return {};
+        return reconciled;
     };
     const Result<void> done = run_concurrently(fiber, env_.scheduler, RECONCILING_FIBER,
                                                logs.size(), CATCH_UP_FIBERS, reconcile_one);

@@ -73,6 +73,26 @@ class Trial final : public testing::ClusterApp {
         return time;
     }
 
+    // The follower has missed an election, and learns of a later deletion only when it asks for that log.
+    std::int64_t return_after_an_election(bool is_first_topic_deleted) {
+        std::int64_t time = 0;
+        run(1, [&] {
+            client::create_topic(*fiber, env, link(), "wide", 256, NEVER).value();
+            outside([this] { kill(FOLLOWER); });
+            publish({"missed"});
+            publish_many(256, 100, "wide");
+            outside([this] {
+                kill(LEADER);
+                restart(LEADER);
+            });
+            publish({"in the next term"});
+            if (is_first_topic_deleted)
+                client::delete_topic(*fiber, env, link(), "t", NEVER).value();
+            time = bring_back(FOLLOWER);
+        });
+        return time;
+    }
+
     std::int64_t return_behind_a_long_log(bool does_leader_die) {
         std::int64_t time = 0;
         run(1, [&] {
@@ -150,13 +170,13 @@ class Trial final : public testing::ClusterApp {
         return (world.now() - began_at).to_ms();
     }
     // To one partition after the other.
-    void publish_many(int count, std::size_t bytes) {
+    void publish_many(int count, std::size_t bytes, std::string_view topic = "t") {
         const auto on_done = [](const Result<client::Published>& result) {
             EXPECT_TRUE(result.ok());
         };
         for (int i = 0; i < count; ++i)
             EXPECT_TRUE(
-                producer.publish_async(*fiber, "t", "", std::string(bytes, 'v'), on_done).ok());
+                producer.publish_async(*fiber, topic, "", std::string(bytes, 'v'), on_done).ok());
         EXPECT_TRUE(producer.flush(*fiber).ok());
     }
     std::int64_t bring_back(std::size_t node) {
@@ -213,6 +233,11 @@ TEST(RecoveryTime, does_not_take_trimmed_partitions_in_turn) {
         };
         expect_at_most_twice(measure(true), measure(false));
     }
+}
+
+TEST(RecoveryTime, does_not_take_the_partitions_after_a_deleted_one_in_turn) {
+    expect_at_most_twice(Trial(SLOW_SYNC, milliseconds(20)).return_after_an_election(true),
+                         Trial(SLOW_SYNC, milliseconds(20)).return_after_an_election(false));
 }
 
 TEST(RecoveryTime, takes_no_round_trip_or_sync_for_each_group) {

@@ -173,7 +173,8 @@ SCENARIOS = {
     "retention_failover": (Setting(256, 5, 20), Setting(128, 40, 20)),
     "groups": (Setting(300, round_trip_ms=40), Setting(120, round_trip_ms=150)),
     "fetch": (Setting(400, round_trip_ms=50), Setting(160, round_trip_ms=200)),
-    "slow_follower": (Setting(4000, sync_ms=1000), Setting(2000, sync_ms=1000)),
+    # Syncs of exactly 1 s can stay in phase with the leader's sampling, which then always finds the follower in sync.
+    "slow_follower": (Setting(4000, sync_ms=1300), Setting(2000, sync_ms=1300)),
 }
 
 

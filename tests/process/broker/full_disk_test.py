@@ -98,6 +98,10 @@ class FullDisk(BrokerTest):
         self.mount("-t", "tmpfs", "-o", "size=400m", "tmpfs")
         self.start(1)
         self.publish([pub(0, producer, producer_seq) for producer_seq in range(1, 2049) for producer in range(1, 129)])
+        # A clean shutdown empties the journal, whose cleaning could otherwise make room for the start file.
+        self.broker.process.terminate()
+        self.assertEqual(self.broker.process.wait(), 0)
+        self.restart()
         self.fill()
         self.broker.cli("topics", "purge", "t", "--yes")
         self.await_log("log_not_trimmed")

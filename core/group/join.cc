@@ -8,6 +8,12 @@
 #include "core/group/coordinator.h"
 
 namespace mortar {
+namespace {
+
+// How much longer a commit may take behind those of other groups, before the metadata log's window shrinks.
+constexpr Duration PIPELINE_DELAY_MAX = milliseconds(500);
+
+}  // namespace
 
 struct GroupCoordinator::JoinBatch {
     std::size_t count = 0;
@@ -68,7 +74,8 @@ Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, const LiveGroup& gro
     const auto make = [&](const Catalog& catalog) -> Result<MutationBody> {
         MORTAR_TRY(free_places(group));
         // A member that nobody awaits costs a second mutation, and its SUB queues again.
-        if (env_.clock.now() > proposed_by) {
+        const Duration queueing = metadata_.is_all_applied() ? Duration() : PIPELINE_DELAY_MAX;
+        if (env_.clock.now() + queueing > proposed_by) {
             MORTAR_SOMETIMES(true, "SUB is refused after a long wait for the metadata log");
             return make_error(ErrorCode::METADATA_READ_ONLY, "the metadata log is busy: retry");
         }

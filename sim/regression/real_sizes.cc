@@ -141,9 +141,9 @@ Result<void> fail_over_with_many_cursors(Site& site) {
     return cluster.expect(*longest <= TURN_COST_MAX, "a new leader loads groups in short turns");
 }
 
-// The metadata log needs several times as long for the joins as a SUB may take.
+// The metadata log needs several times as long for the joins as a SUB may take. Its syncs are too slow for a deep pipeline.
 Result<void> join_many_groups_at_once(Site& site) {
-    constexpr std::size_t GROUP_COUNT = 100;
+    constexpr std::size_t GROUP_COUNT = 24;
     DrillCluster& cluster = site.cluster();
     const StartedCluster started = MORTAR_TRY(start_for_script(site, with_default_sizes));
     std::vector<std::unique_ptr<client::Consumer>> consumers;
@@ -151,7 +151,7 @@ Result<void> join_many_groups_at_once(Site& site) {
     MORTAR_TRY(create_groups(client, SCRIPT_TOPIC, GROUP_COUNT));
     for (const auto& broker : cluster.brokers()) {
         broker->node().disk().faults().slow_files = {
-            .prefix = "metadata", .delay = milliseconds(60), .is_of_syncs_only = true};
+            .prefix = "metadata", .delay = milliseconds(220), .is_of_syncs_only = true};
     }
     for (std::size_t i = 0; i < GROUP_COUNT; ++i) {
         client::ConsumerOptions options;

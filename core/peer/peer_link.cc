@@ -379,7 +379,8 @@ Result<void> PeerLinks::read_frames(Fiber& fiber, Channel& channel) {
 }
 
 void PeerLinks::write_frames(Fiber& fiber, Channel& channel) {
-    if (channel.lane() == Lane::CONTROL) fiber.set_urgent();
+    // Also for records: a PING that waits behind other work makes the peer close the connection.
+    fiber.set_urgent();
     MonoTime last_sent = env_.clock.now();
     std::vector<ByteSpan> parts;
     while (!channel.is_closed()) {

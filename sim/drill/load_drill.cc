@@ -10,6 +10,7 @@ namespace {
 constexpr std::size_t BUSY_FIBERS = 64;
 constexpr std::uint64_t BYTES_PER_TURN = 16u << 20;
 constexpr Duration BUSY_FOR = seconds(15);
+constexpr Duration CONNECTIONS_CHECKED_EVERY = milliseconds(250);
 // A leader hands over for a disk error of the last five seconds.
 constexpr Duration DISK_ERRORS_FORGOTTEN_AFTER = seconds(7);
 constexpr Duration PREFERRED_LEADS_WITHIN = seconds(60);
@@ -48,7 +49,12 @@ Result<void> drill_busy_nodes(const DrillScene& scene) {
         if (are_all_busy || broker.get() == &preferred)
             keep_busy(broker->node(), cluster.world().now() + BUSY_FOR);
     }
-    cluster.wait(BUSY_FOR);
+    for (Duration waited; waited < BUSY_FOR; waited = waited + CONNECTIONS_CHECKED_EVERY) {
+        cluster.wait(CONNECTIONS_CHECKED_EVERY);
+        if (preferred.broker() == nullptr) continue;
+        for (const FollowerStatus& follower : preferred.broker()->replica_status().followers)
+            MORTAR_TRY(cluster.expect(follower.is_installed, "load alone disconnects no follower"));
+    }
     MORTAR_TRY(cluster.await_healthy());
     return cluster.expect(leader_epoch() == before, "load alone causes no election");
 }

@@ -17,6 +17,7 @@ from held_cluster import PATIENCE_SECONDS, Client, temporary_cluster, wait_until
 TOPIC, GROUP = "orders", "billing"
 MESSAGES_PER_STEP = 200
 EXIT_DATA_REFUSED = 4
+NEWEST_FORMATS = [3, 3, 3]
 # The codes with which a node says that it does not lead, or not yet.
 NOT_SERVING = {0x0012, 0x6001, 0x6002, 0x6003, 0x6005, 0x6006}
 
@@ -116,6 +117,8 @@ def expect_raise_refused(cluster, old_node, old_formats):
         return False
 
     wait_until(is_led_by_new_node, "an upgraded node leads")
+    if old_formats == NEWEST_FORMATS:
+        return
     refusal = ask_leader(cluster, RAISE_FORMAT)
     assert isinstance(refusal, ManageError) and refusal.code == UPGRADE_REQUIRED, refusal
     assert f"node {old_node.id} runs an older release" in refusal.text, refusal
@@ -155,7 +158,7 @@ def upgrade(cluster, traffic, old, new):
     traffic.flow()
     old_formats = formats(cluster)
     is_first_release = old_formats == [1, 1, 1]
-    assert is_first_release or old_formats == [2, 2, 2], old_formats
+    assert is_first_release or old_formats in ([2, 2, 2], [3, 3, 3]), old_formats
     assert (ask_leader(cluster, DESCRIBE, TOPIC) is None) == is_first_release, "only the first release lacks MANAGE"
     for node in (first, second):
         restart(cluster, node, new)
@@ -175,9 +178,10 @@ def upgrade(cluster, traffic, old, new):
     traffic.flow()
 
     assert ask_leader(cluster, RAISE_FORMAT).format == 3
-    wait_until(lambda: formats(cluster) == [3, 3, 3], "all directories are converted")
+    wait_until(lambda: formats(cluster) == NEWEST_FORMATS, "all directories are converted")
     assert ask_leader(cluster, ALTER, TOPIC, max_bytes=1 << 30).max_bytes == 1 << 30
     traffic.flow()
+    return old_formats
 
 
 def main(old, new):
@@ -190,14 +194,17 @@ def main(old, new):
             client.create_topic(TOPIC, 4)
         traffic = Traffic(cluster.addresses())
         try:
-            upgrade(cluster, traffic, old, new)
+            old_formats = upgrade(cluster, traffic, old, new)
             traffic.finish()
         finally:
             traffic.abort()
 
         cluster.kill(*cluster.nodes)
         for node in cluster.nodes:
-            expect_directory_refused(node, old)
+            if old_formats == NEWEST_FORMATS:
+                node.broker = old  # The whole cluster can still roll back.
+            else:
+                expect_directory_refused(node, old)
         cluster.start_new()
         expect_stored_once(cluster, traffic.published)
         print(f"{len(traffic.published)} messages were acknowledged, consumed and stored once")

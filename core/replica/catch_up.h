@@ -71,7 +71,8 @@ class CatchUp {
     // The log's end is source.end then, or what it holds behind that is of source.leader_epoch; everything is flushed.
     Result<void> reconcile(Fiber& fiber, PartitionKey key, const CopySource& source);
     // Reconciles the intact ones of these logs concurrently, so that their round trips and syncs overlap. It stops at the first
-    // error and reports only CANCELLED: the caller still goes through all logs, and finds most of them done.
+    // error other than a deleted or divergent log, and reports only CANCELLED: the caller still goes through all logs, and finds
+    // most of them done.
     Result<void> reconcile_many(Fiber& fiber,
                                 std::vector<std::pair<PartitionKey, CopySource>> logs);
     // In the source's own term: the log holds a beginning of the source's, or nothing. It holds all up to source.end.last

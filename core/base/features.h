@@ -6,7 +6,7 @@
 
 namespace mortar {
 
-inline constexpr std::uint16_t STORAGE_FORMAT_MAX = 3;
+inline constexpr std::uint16_t STORAGE_FORMAT_MAX = 4;
 
 struct Features {
     constexpr explicit Features(std::uint16_t storage_format = 1) : format(storage_format) {}
@@ -38,6 +38,11 @@ struct Features {
     bool added_partitions = format >= 3;
     // Topic ids go on beyond 16 bits (core/meta/topic_ids.h).
     bool long_topic_ids = format >= 3;
+
+    // A topic keeps the settings that it was given, by name.
+    bool topic_settings = format >= 4;
+    // A group records since when it has had no member.
+    bool group_ages = format >= 4;
 };
 
 }  // namespace mortar

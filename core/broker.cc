@@ -220,12 +220,13 @@ Result<void> Broker::listen() {
     if (is_cluster()) parts_->peer_listener = MORTAR_TRY(listen_on(nets.peer, config.listen_peer));
     if (!config.listen_ws.empty()) {
         parts_->ws_listener = std::make_unique<web::WebSocketListener>(
-            web::WebSocketContext{env_.clock, env_.log, config.ws_origins},
+            web::WebSocketContext{env_.clock, env_.log, config.ws_origins, options_.client_script},
             MORTAR_TRY(listen_on(nets.websocket, config.listen_ws)));
     }
     if (!config.listen_kafka.empty())
         parts_->kafka_listener = MORTAR_TRY(listen_on(nets.kafka, config.listen_kafka));
     ConsoleSources console;
+    console.scripts = options_.console_scripts;
     if (config.admin_console) {
         parts_->console = std::make_unique<web::ConsoleListener>(
             web::WebSocketContext{env_.clock, env_.log, config.ws_origins});

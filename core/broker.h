@@ -21,6 +21,7 @@
 #include "core/deliver/delivery.h"
 #include "core/env/env.h"
 #include "core/fiber/event.h"
+#include "core/http/static_file.h"
 #include "core/log/journal.h"
 #include "core/log/partition_log.h"
 #include "core/meta/catalog.h"
@@ -69,6 +70,9 @@ struct BrokerOptions {
     std::uint16_t format_max = STORAGE_FORMAT_MAX;
     std::function<std::uint64_t()> disk_error_count = nullptr;
     std::uint64_t tail_cache_bytes = LogOptions{}.tail_cache_bytes;  // of one log
+    // For browsers: on the admin port, and on listen_ws. They must outlive the broker.
+    StaticFiles console_scripts = {};
+    std::string_view client_script = {};
 };
 
 struct BrokerParts;

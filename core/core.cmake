@@ -23,7 +23,7 @@ mortar_compile_alone(core/http/http_request.cc core/base/assert.cc core/base/has
 mortar_compile_alone(core/mqtt/client.cc core/mqtt/packet.cc)
 
 # What a browser gets on listen_ws.
-foreach(page DEMO_HTML:core/web/demo.html DEMO_CSS:core/web/demo.css DEMO_JS:core/web/demo.js CLIENT_JS:tools/js/mortarmq.js)
+foreach(page DEMO_HTML:core/web/demo.html DEMO_CSS:core/web/demo.css DEMO_JS:core/web/demo.js)
   string(REPLACE ":" ";" page ${page})
   list(GET page 0 name)
   list(GET page 1 file)

@@ -10,14 +10,16 @@
 
 #include "core/admin/admin_gate.h"
 #include "core/admin/stats.h"
+#include "core/http/static_file.h"
 #include "core/session/client_status.h"
 
 namespace mortar {
 
-// Both are null if the console is off.
+// The functions are null if the console is off.
 struct ConsoleSources {
     std::function<HttpAnswer(const HttpRequest&)> upgrade = {};
     std::function<std::vector<ClientStatus>(const ClientFilter&)> clients = {};
+    StaticFiles scripts = {};
 };
 
 // Nothing if the request is for another route.

@@ -34,10 +34,13 @@ HttpAnswer dashboard_page(const std::vector<NodeStatus::Admin>& admins, bool has
     return answer;
 }
 
-std::optional<HttpAnswer> dashboard_asset(const HttpRequest& request) {
+std::optional<HttpAnswer> dashboard_asset(const HttpRequest& request, StaticFiles console_scripts) {
     if (request.method != "GET" && request.method != "HEAD") return std::nullopt;
-    const auto asset = std::ranges::find(DASHBOARD_ASSETS, request.target, &DashboardAsset::path);
-    if (asset == DASHBOARD_ASSETS.end()) return std::nullopt;
+    auto asset = std::ranges::find(DASHBOARD_ASSETS, request.target, &StaticFile::path);
+    if (asset == DASHBOARD_ASSETS.end()) {
+        asset = std::ranges::find(console_scripts, request.target, &StaticFile::path);
+        if (asset == console_scripts.end()) return std::nullopt;
+    }
     HttpAnswer answer;
     answer.body = asset->body;
     answer.content_type = asset->path.ends_with(".css") ? "text/css; charset=utf-8"

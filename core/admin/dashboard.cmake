@@ -28,8 +28,7 @@ hash_of_element("${MORTAR_PAGE}" script MORTAR_SCRIPT_SHA256)
 hash_of_element("${MORTAR_PAGE}" style MORTAR_STYLE_SHA256)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/dashboard.html)
 
-# The page's modules import those of the JavaScript client, so both keep their paths.
-file(GLOB assets CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_LIST_DIR}/page/* ${CMAKE_SOURCE_DIR}/tools/js/src/*.js)
+file(GLOB assets CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_LIST_DIR}/page/*)
 foreach(asset ${assets})
   file(READ ${CMAKE_SOURCE_DIR}/${asset} text)
   string(APPEND MORTAR_ASSETS "    {\"/assets/${asset}\", R\"page(${text})page\"},\n")

@@ -9,12 +9,13 @@
 #include <vector>
 
 #include "core/admin/stats.h"
+#include "core/http/static_file.h"
 
 namespace mortar {
 
 HttpAnswer dashboard_page(const std::vector<NodeStatus::Admin>& admins, bool has_tls = false);
 // A script or style sheet of the page, if the request is for one.
-std::optional<HttpAnswer> dashboard_asset(const HttpRequest& request);
+std::optional<HttpAnswer> dashboard_asset(const HttpRequest& request, StaticFiles console_scripts);
 // origin: as a browser sends it, http://HOST:PORT, or with has_tls also https://HOST:PORT.
 bool is_dashboard(std::string_view origin, const std::vector<NodeStatus::Admin>& admins,
                   bool has_tls = false);

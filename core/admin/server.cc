@@ -13,7 +13,8 @@ Result<HttpAnswer> answer_if_admitted(Fiber& fiber, const AdminState& state, con
                                       const ConsoleSources& console, const kafka::Node* kafka_node,
                                       const HttpRequest& request) {
     if (std::optional<HttpAnswer> refusal = gate.check_host(request)) return std::move(*refusal);
-    if (std::optional<HttpAnswer> asset = dashboard_asset(request)) return std::move(*asset);
+    if (std::optional<HttpAnswer> asset = dashboard_asset(request, console.scripts))
+        return std::move(*asset);
     if (std::optional<HttpAnswer> answer = answer_console(state, gate, console, request))
         return std::move(*answer);
     // A browser asks before it sends a token to another node.

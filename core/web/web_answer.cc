@@ -60,10 +60,13 @@ WebAnswer answer_with(int status, std::string_view content_type, std::string_vie
     return answer;
 }
 
-WebAnswer answer_page(const HttpRequest& request) {
+WebAnswer answer_page(const HttpRequest& request, std::string_view client_script) {
     const std::string_view path =
         std::string_view(request.target).substr(0, request.target.find('?'));
-    for (const Page& page : all_pages()) {
+    std::vector<Page> pages(all_pages().begin(), all_pages().end());
+    if (!client_script.empty())
+        pages.push_back({"/mortarmq.js", "text/javascript; charset=utf-8", client_script});
+    for (const Page& page : pages) {
         if (page.path != path) continue;
         WebAnswer answer = answer_with(OK, page.content_type, page.body, PAGE_FIELDS);
         if (request.method == "HEAD") answer.body = {};
@@ -138,12 +141,13 @@ WebAnswer answer_handshake(const HttpRequest& request, bool is_from_allowed_orig
     return answer;
 }
 
-WebAnswer answer_web(const HttpRequest& request, const std::vector<std::string>& origins) {
+WebAnswer answer_web(const HttpRequest& request, const std::vector<std::string>& origins,
+                     std::string_view client_script) {
     if (request.method != "GET" && request.method != "HEAD") return refuse_web(METHOD_NOT_ALLOWED);
     const bool wants_websocket = has_word(find_field(request, "upgrade"), "websocket");
     if (wants_websocket && request.method == "GET")
         return answer_handshake(request, is_origin_allowed(find_field(request, "origin"), origins));
-    return answer_page(request);
+    return answer_page(request, client_script);
 }
 
 WebAnswer refuse_web(int status) {

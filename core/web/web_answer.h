@@ -25,7 +25,9 @@ inline constexpr int REQUEST_TIMEOUT = 408;
 inline constexpr int HEAD_TOO_LARGE = 431;
 inline constexpr int UNAVAILABLE = 503;
 
-WebAnswer answer_web(const HttpRequest& request, const std::vector<std::string>& origins);
+// client_script is served as /mortarmq.js, unless it is empty.
+WebAnswer answer_web(const HttpRequest& request, const std::vector<std::string>& origins,
+                     std::string_view client_script = {});
 // For a GET that asks for an upgrade.
 WebAnswer answer_handshake(const HttpRequest& request, bool is_from_allowed_origin);
 WebAnswer refuse_web(int status);

@@ -103,7 +103,7 @@ Result<WebAnswer> WebSocketConn::read_request(Fiber& fiber, MonoTime deadline) {
     }
     if (head == HttpHead::TOO_LARGE) return refuse_web(HEAD_TOO_LARGE);
     if (head == HttpHead::MALFORMED) return refuse_web(BAD_REQUEST);
-    WebAnswer answer = answer_web(request, context_.origins);
+    WebAnswer answer = answer_web(request, context_.origins, context_.client_script);
     if (answer.status == BAD_ORIGIN) {
         context_.log.warn("websocket_origin_refused",
                           {{"peer", conn_->peer_address()}, {"origin", request.fields["origin"]}});

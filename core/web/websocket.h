@@ -26,6 +26,7 @@ struct WebSocketContext {
     const Clock& clock;
     Log& log;
     const std::vector<std::string>& origins;
+    std::string_view client_script = {};
 };
 
 // For a connection whose request another server has read. The handshake's response is yet to be written.

@@ -20,11 +20,12 @@ mortar_program(config_doc tools/programs/docgen/config_doc.cc)
 mortar_program(mortarmq-hash-token tools/programs/hash_token/main.cc)
 target_link_libraries(mortarmq-hash-token PRIVATE mortar_tools_common PkgConfig::SODIUM)
 
+include(tools/console/console.cmake)
 file(GLOB MORTARMQD_SOURCES CONFIGURE_DEPENDS tools/programs/mortarmqd/*.cc)
 mortar_program(mortarmqd ${MORTARMQD_SOURCES})
 mortar_compile_in_batches(mortarmqd 14)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
-target_link_libraries(mortarmqd PRIVATE mortar_tools_common mortar_io_real mortar_command_line PkgConfig::SYSTEMD)
+target_link_libraries(mortarmqd PRIVATE mortar_console mortar_tools_common mortar_io_real mortar_command_line PkgConfig::SYSTEMD)
 
 mortar_program(sim tools/programs/sim/main.cc tools/programs/sim/arguments.cc)
 mortar_compile_in_batches(sim 2)

@@ -58,7 +58,7 @@ export const visible = (name) => name.replace(/(?! )[\p{Z}\p{Cf}\p{Default_Ignor
 /** @param {string} topic */
 export const isDeadLetterTopic = (topic) => topic.endsWith(".dlq");
 
-/** @param {import("../../../tools/js/mortarmq.js").Retention} policy */
+/** @param {{ maxAgeMs: number, maxBytes: number, whenSettled: boolean, dropsUnsettled: boolean }} policy */
 export function policyText({ maxAgeMs, maxBytes, whenSettled, dropsUnsettled }) {
   const parts = [maxAgeMs && age(maxAgeMs), maxBytes && size(maxBytes), whenSettled && "until settled", dropsUnsettled && "drops unsettled"];
   return parts.filter(Boolean).join(", ") || "keeps all";

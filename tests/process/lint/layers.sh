@@ -105,6 +105,8 @@ report "partition, produce, read and retention know no requests or responses" < 
 # 2. core meets the world in core/env only.
 report "core includes nothing of the other folders" < <(printf '%s\n' "$core_code" |
     grep -E '#[[:space:]]*include[[:space:]]*["<](io-real|io-sim|nemesis|sim|tools|tests)/')
+report "the pages and build files of core use nothing in tools" < <(
+    grep -rnE --include='*.js' --include='*.html' --include='*.css' --include='*.cmake' --include='*.in' '\btools/' core)
 report "core includes no header of OS, clock, thread, lock, random, streams, files, or spdlog" < <(
     printf '%s\n' "$core_code" | grep -E '#[[:space:]]*include[[:space:]]*[<"](sys/|linux/|arpa/|net/|netinet/|netdb|unistd|fcntl|poll|dirent|dlfcn|signal|csignal|pthread|semaphore|sched|spawn|ifaddrs|syslog|termios|time\.h|ctime|chrono|thread|mutex|shared_mutex|condition_variable|future|latch|barrier|stop_token|atomic|random|iostream|istream|ostream|sstream|fstream|iomanip|syncstream|filesystem|stdio\.h|locale|clocale|regex|spdlog|CLI|boost/asio|fmt/(os|ostream|chrono)\.h)')
 report "only base/assert.cc prints" < <(printf '%s\n' "$core_code" | grep -v '^core/base/assert\.cc:' |

@@ -46,9 +46,10 @@ TEST(WsOrigins, matter_to_browsers_only_unless_there_are_none) {
 TEST(WebAnswer, gives_pages_that_may_load_nothing_from_elsewhere) {
     HttpRequest request;
     request.method = "GET";
+    const std::string client_script(2000, ';');
     for (const char* target : {"/", "/?x=1", "/demo.css", "/demo.js", "/mortarmq.js"}) {
         request.target = target;
-        const WebAnswer answer = answer_web(request, {});
+        const WebAnswer answer = answer_web(request, {}, client_script);
         EXPECT_EQ(answer.status, 200) << target;
         EXPECT_GT(answer.body.size(), 1000u) << target;
         EXPECT_NE(answer.head.find("Content-Security-Policy: default-src 'none';"),
@@ -59,7 +60,7 @@ TEST(WebAnswer, gives_pages_that_may_load_nothing_from_elsewhere) {
             std::string::npos);
     }
     request.method = "HEAD";
-    EXPECT_TRUE(answer_web(request, {}).body.empty());
+    EXPECT_TRUE(answer_web(request, {}, client_script).body.empty());
     request.target = "/nothing";
     EXPECT_EQ(answer_web(request, {}).status, 404);
 }

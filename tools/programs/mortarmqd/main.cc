@@ -17,6 +17,7 @@
 #include "io-real/disk_error.h"
 #include "io-real/real_env.h"
 #include "io-real/tls/pem_file.h"
+#include "tools/console/scripts.h"
 #include "tools/programs/cli/text.h"
 #include "tools/programs/common/command_line.h"
 #include "tools/programs/common/program.h"
@@ -177,6 +178,8 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
         options.read_secret_file = mortar::secret_reader_on(file_thread);
         options.run_marker = &running_file;
         options.disk_error_count = mortar::device_error_count;
+        options.console_scripts = mortar::CONSOLE_SCRIPTS;
+        options.client_script = mortar::CLIENT_SCRIPT;
         tls.install(options);
         options.on_ready = [&] {
             // To whom started us, when it asked for that; else nothing happens.

@@ -2,11 +2,11 @@
 import { replayDialog } from "./actions.js";
 import { Origin, nullOn } from "./cluster.js";
 import { failure } from "./dialog.js";
-import { button, field, hashOf, input, make, notice, row, select, table } from "./dom.js";
+import { button, field, hashOf, input, make, notice, row, select, table } from "../../core/admin/page/dom.js";
 import { causeOf, groupOf, messagePanel, unwrap } from "./message.js";
 import { Pager } from "./pager.js";
 import { startFields } from "./start.js";
-import { isDeadLetterTopic, many, moment, size } from "./text.js";
+import { isDeadLetterTopic, many, moment, size } from "../../core/admin/page/text.js";
 import { excerpt } from "./value.js";
 
 const EXCERPT_BYTES = 160;
@@ -72,11 +72,11 @@ function replayControl(source, message) {
   return control;
 }
 
-/** @type {(source: Source) => import("./dom.js").Column<Listed>[]} */
+/** @type {(source: Source) => import("../../core/admin/page/dom.js").Column<Listed>[]} */
 function columnsOf(source) {
   /** @param {Listed} message */
   const contentOf = (message) => unwrap(source.topic.name, message);
-  /** @type {import("./dom.js").Column<Listed>[]} */
+  /** @type {import("../../core/admin/page/dom.js").Column<Listed>[]} */
   const common = [
     ["Position", "name", (message) => opener(source, message)],
     ["Published", "word moment", (message) => moment(message.timestampMs ?? 0)],

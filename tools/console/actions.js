@@ -2,11 +2,11 @@
 import { alter, changedFields, messageCount, purge, seek } from "./changes.js";
 import { Origin } from "./cluster.js";
 import { actionDialog, reasonOf } from "./dialog.js";
-import { facts, field, input, make, notice, select, table } from "./dom.js";
+import { facts, field, input, make, notice, select, table } from "../../core/admin/page/dom.js";
 import { unwrap } from "./message.js";
 import { replay } from "./replay.js";
 import { startFields } from "./start.js";
-import { AGE_UNITS, SIZE_UNITS, exactUnit, holdText, many, number, policyText, size, visible } from "./text.js";
+import { AGE_UNITS, SIZE_UNITS, exactUnit, holdText, many, number, policyText, size, visible } from "../../core/admin/page/text.js";
 import { excerpt } from "./value.js";
 
 const SEGMENT_BYTES_MIN = 64 * 1024;

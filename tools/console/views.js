@@ -2,13 +2,13 @@
 import { purgeDialog, retentionDialog, seekDialog } from "./actions.js";
 import { browser } from "./browser.js";
 import { messageCount } from "./changes.js";
-import { button, facts, link, linkTo, make, notice, searchable, table } from "./dom.js";
-import { holdText, isDeadLetterTopic, number, policyText, size, time, visible } from "./text.js";
+import { button, facts, link, linkTo, make, notice, searchable, table } from "../../core/admin/page/dom.js";
+import { holdText, isDeadLetterTopic, number, policyText, size, time, visible } from "../../core/admin/page/text.js";
 
 const LINKS_SHOWN_MAX = 8;
 const NEEDS_MONITOR = "Hosts and names of clients need a token with the monitor permission.";
 
-/** @typedef {import("./dom.js").Content} Content */
+/** @typedef {import("../../core/admin/page/dom.js").Content} Content */
 /** @typedef {import("./cluster.js").ClientConnection} ClientConnection */
 /** @typedef {(cluster: import("./cluster.js").Cluster, route: URLSearchParams, refresh: () => void) => Promise<Content[]>} View */
 
@@ -24,7 +24,7 @@ function groupLinks(names) {
 /** @type {(a: { name: string }, b: { name: string }) => number} */
 const byName = (a, b) => (a.name < b.name ? -1 : Number(a.name > b.name));
 
-/** @type {import("./dom.js").Column<ClientConnection>[]} */
+/** @type {import("../../core/admin/page/dom.js").Column<ClientConnection>[]} */
 const CLIENT_COLUMNS = [
   ["Client", "name", ({ name }) => (name ? visible(name) : make("span", "soft", "unnamed"))],
   ["Host", "word host", ({ peer }) => peer],

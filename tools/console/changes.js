@@ -1,9 +1,9 @@
 // The requests that purge, alter and seek. Each names what the user confirmed, so sending it again after a failover does nothing more.
-import { FrameWriter, idBytes } from "../../../tools/js/src/bytes.js";
-import { MortarError } from "../../../tools/js/src/errors.js";
-import { Declare, Op, declareRequest, encodeName, skipToPolicy } from "../../../tools/js/src/protocol.js";
-import { readRetention } from "../../../tools/js/src/queries.js";
-import { now } from "../../../tools/js/src/time.js";
+import { FrameWriter, idBytes } from "../js/src/bytes.js";
+import { MortarError } from "../js/src/errors.js";
+import { Declare, Op, declareRequest, encodeName, skipToPolicy } from "../js/src/protocol.js";
+import { readRetention } from "../js/src/queries.js";
+import { now } from "../js/src/time.js";
 import { QUERY_FLAG, readHold, withPositions } from "./cluster.js";
 
 export const CHANGE_MS = 60000;
@@ -14,7 +14,7 @@ const POLICY_FIELDS = /** @type {const} */ (["maxAgeMs", "maxBytes", "whenSettle
 
 /** @typedef {import("./cluster.js").Cluster} Cluster */
 /** @typedef {import("./cluster.js").Topic} Topic */
-/** @typedef {import("../../../tools/js/mortarmq.js").Retention} Retention */
+/** @typedef {import("../js/mortarmq.js").Retention} Retention */
 
 /** @type {<T>(cluster: Cluster, writer: FrameWriter, read: (result: import("./cluster.js").Fields) => T) => Promise<T>} */
 const change = ({ link }, writer, read) => link.request(writer.frame, read, now() + CHANGE_MS, { needsVersion2: true, effect: "change" });

@@ -1,10 +1,10 @@
 // The console's connection to the leader. It is a client like any other, which enters through the admin ports.
-import { FrameWriter, decodeText, idBytes } from "../../../tools/js/src/bytes.js";
-import { MortarError } from "../../../tools/js/src/errors.js";
-import { Link } from "../../../tools/js/src/link.js";
-import { Op, encodeName, readContent } from "../../../tools/js/src/protocol.js";
-import { Queries, readRetention, readRows } from "../../../tools/js/src/queries.js";
-import { now } from "../../../tools/js/src/time.js";
+import { FrameWriter, decodeText, idBytes } from "../js/src/bytes.js";
+import { MortarError } from "../js/src/errors.js";
+import { Link } from "../js/src/link.js";
+import { Op, encodeName, readContent } from "../js/src/protocol.js";
+import { Queries, readRetention, readRows } from "../js/src/queries.js";
+import { now } from "../js/src/time.js";
 
 const QUERY_MS = 20000;
 const SOCKET_PATH = "/console/socket";
@@ -13,7 +13,7 @@ const MSG_FLAG_REPLAYED = 2;
 export const QUERY_FLAG = 1;
 export const Origin = { EARLIEST: 0, LATEST: 1, SEQUENCE: 2, TIME: 3 };
 
-/** @typedef {import("../../../tools/js/src/bytes.js").FieldReader} Fields */
+/** @typedef {import("../js/src/bytes.js").FieldReader} Fields */
 /** @typedef {{ partition: number, sequence: number }} Position */
 /** @typedef {Awaited<ReturnType<Cluster["describeTopic"]>>} Topic */
 /** @typedef {Awaited<ReturnType<Queries["describeGroup"]>>} Group */
@@ -50,7 +50,7 @@ export class Cluster {
   settings;
 
   /**
-   * @param {import("../../../tools/js/src/options.js").ClientSettings} settings
+   * @param {import("../js/src/options.js").ClientSettings} settings
    * @param {string} token
    */
   constructor(settings, token) {

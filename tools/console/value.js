@@ -1,6 +1,6 @@
 // Shows bytes as JSON, text or a hex dump. Control characters, and those that hide or reorder text, are spelled out.
-import { make } from "./dom.js";
-import { codePoint } from "./text.js";
+import { make } from "../../core/admin/page/dom.js";
+import { codePoint } from "../../core/admin/page/text.js";
 
 const HIDDEN = /((?![\n\t])[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\u2060\ufeff])/u;
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|[{[]\s*[}\]]|[{}[\],:]|[^\s{}[\],:"]+/g;

@@ -1,10 +1,10 @@
 // One message in full: its value, key and headers, and for a dead letter why it died.
-import { decodeDeadLetter } from "../../../tools/js/src/dead_letter.js";
-import { MessageHeaders } from "../../../tools/js/src/headers.js";
-import { FRAME_BYTES_MAX } from "../../../tools/js/src/protocol.js";
-import { button, link, linkTo, make, table } from "./dom.js";
+import { decodeDeadLetter } from "../js/src/dead_letter.js";
+import { MessageHeaders } from "../js/src/headers.js";
+import { FRAME_BYTES_MAX } from "../js/src/protocol.js";
+import { button, link, linkTo, make, table } from "../../core/admin/page/dom.js";
 import { failure } from "./dialog.js";
-import { isDeadLetterTopic, many, moment, number, size } from "./text.js";
+import { isDeadLetterTopic, many, moment, number, size } from "../../core/admin/page/text.js";
 import { excerpt, hexDump, indentedJson, isJson, plainText, textOf } from "./value.js";
 
 const SHOWN_BYTES_MAX = 64 * 1024;
@@ -12,7 +12,7 @@ const HEADERS_SHOWN_MAX = 100;
 const FIELD_BYTES_MAX = 1024;
 
 /** @typedef {import("./cluster.js").Peeked} Peeked */
-/** @typedef {import("../../../tools/js/mortarmq.js").DeadLetter["deaths"][number]} Death */
+/** @typedef {import("../js/mortarmq.js").DeadLetter["deaths"][number]} Death */
 /** @typedef {{ cluster: import("./cluster.js").Cluster, topic: import("./cluster.js").Topic, groupNames: Map<number, string> }} Source */
 
 // The value as it was published, without the envelope of a dead letter.

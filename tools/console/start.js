@@ -1,6 +1,6 @@
 // The fields that choose a position in a topic: one of its ends, a sequence or a time.
-import { field, input, select } from "./dom.js";
-import { moment } from "./text.js";
+import { field, input, select } from "../../core/admin/page/dom.js";
+import { moment } from "../../core/admin/page/text.js";
 
 const HOUR_MS = 3600e3;
 

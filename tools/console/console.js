@@ -1,10 +1,10 @@
 // The console: signs in, and shows the view that the address names. The token stays in this tab, and no cookie is set.
-import { MortarError } from "../../../tools/js/src/errors.js";
-import { clientSettings } from "../../../tools/js/src/options.js";
-import { loadPlatform } from "../../../tools/js/src/platform.js";
+import { MortarError } from "../js/src/errors.js";
+import { clientSettings } from "../js/src/options.js";
+import { loadPlatform } from "../js/src/platform.js";
 import { Cluster, socketUrl } from "./cluster.js";
 import { failure, reasonOf } from "./dialog.js";
-import { button, field, input, make, notice } from "./dom.js";
+import { button, field, input, make, notice } from "../../core/admin/page/dom.js";
 import { clientsView, groupView, topicView, topicsView } from "./views.js";
 
 // The overview has a key of its own, because it sends its token with every request, which only a port that requires one accepts.

@@ -1,9 +1,9 @@
 // The steps of every action: its options, a summary to confirm, and its outcome.
-import { MortarError, messageOf } from "../../../tools/js/src/errors.js";
-import { button, make, notice } from "./dom.js";
-import { capital, visible } from "./text.js";
+import { MortarError, messageOf } from "../js/src/errors.js";
+import { button, make, notice } from "../../core/admin/page/dom.js";
+import { capital, visible } from "../../core/admin/page/text.js";
 
-/** @typedef {import("./dom.js").Content} Content */
+/** @typedef {import("../../core/admin/page/dom.js").Content} Content */
 /** @typedef {{ summary: Content[], verb: string, run: () => Promise<HTMLElement> }} Plan `run` returns a notice of the outcome */
 
 /** @param {unknown} error */

@@ -1,15 +1,15 @@
 // Replays one dead letter as `mortarmq dlq replay` does: takes it as a member of the group NAME.dlq, publishes it, then settles it.
 // The PUB's producer id follows from the letter, so the broker drops a repetition, even one from another page.
-import { FrameWriter, encodeText, idBytes } from "../../../tools/js/src/bytes.js";
-import { shouldRetry } from "../../../tools/js/src/connection.js";
-import { decodeDeadLetter } from "../../../tools/js/src/dead_letter.js";
-import { MortarError, connectionClosed } from "../../../tools/js/src/errors.js";
-import { Link } from "../../../tools/js/src/link.js";
+import { FrameWriter, encodeText, idBytes } from "../js/src/bytes.js";
+import { shouldRetry } from "../js/src/connection.js";
+import { decodeDeadLetter } from "../js/src/dead_letter.js";
+import { MortarError, connectionClosed } from "../js/src/errors.js";
+import { Link } from "../js/src/link.js";
 import {
   ANY_PARTITION, MemberState, NoticeResult, Op, ackFrame, addressPub, controlAckFrame, draftPub, encodeName, heartbeatFrame, pullFrame, readReceipt,
   readSubscription,
-} from "../../../tools/js/src/protocol.js";
-import { now, repeat, resolvesBy } from "../../../tools/js/src/time.js";
+} from "../js/src/protocol.js";
+import { now, repeat, resolvesBy } from "../js/src/time.js";
 import { CHANGE_MS } from "./changes.js";
 import { nullOn } from "./cluster.js";
 
@@ -24,8 +24,8 @@ const LEAVE_MS = 3000;
 const STALE_MEMBER = ["STALE_GENERATION", "NOT_OWNER", "STALE_OWNER", "UNKNOWN_MEMBER", "UNKNOWN_DELIVERY"];
 
 /** @typedef {import("./cluster.js").Position} Position */
-/** @typedef {import("../../../tools/js/src/connection.js").Connection} Connection */
-/** @typedef {import("../../../tools/js/src/protocol.js").MessageFrame} MessageFrame */
+/** @typedef {import("../js/src/connection.js").Connection} Connection */
+/** @typedef {import("../js/src/protocol.js").MessageFrame} MessageFrame */
 
 /** @type {<T>(connection: Connection, frame: Uint8Array, read?: (result: import("./cluster.js").Fields) => T, waitMs?: number) => Promise<T | undefined>} */
 const call = (connection, frame, read, waitMs = 0) =>
@@ -50,7 +50,7 @@ class Replay {
   #groupId = 0;
   #hasJoined = false;
   #stopHeartbeats = () => {};
-  /** @type {import("../../../tools/js/src/protocol.js").Member | null} */
+  /** @type {import("../js/src/protocol.js").Member | null} */
   #member = null;
   /** @type {MessageFrame | null} */
   #letter = null;
@@ -155,7 +155,7 @@ class Replay {
     });
   }
 
-  /** @param {import("../../../tools/js/src/protocol.js").Notice} notice */
+  /** @param {import("../js/src/protocol.js").Notice} notice */
   #onNotice(notice) {
     const member = this.#member;
     if (member) {

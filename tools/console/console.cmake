@@ -1,0 +1,11 @@
+# The console's modules import those of the JavaScript client, so both keep their paths.
+file(GLOB modules CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} tools/console/*.js tools/js/src/*.js)
+foreach(module ${modules})
+  file(READ ${module} text)
+  string(APPEND MORTAR_MODULES "    {\"/assets/${module}\", R\"page(${text})page\"},\n")
+endforeach()
+file(READ tools/js/mortarmq.js MORTAR_CLIENT_JS)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${modules} tools/js/mortarmq.js)
+configure_file(tools/console/scripts.cc.in tools/console/scripts.cc @ONLY)
+add_library(mortar_console OBJECT ${CMAKE_CURRENT_BINARY_DIR}/tools/console/scripts.cc)
+target_link_libraries(mortar_console PRIVATE mortar_flags)

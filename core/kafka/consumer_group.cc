@@ -42,6 +42,20 @@ void fail_requests(Member& member, const std::string& member_id, Code code) {
     respond(member.syncing, {code});
 }
 
+bool may_follow(ConsumerGroup::State from, ConsumerGroup::State to) {
+    using enum ConsumerGroup::State;
+    switch (to) {
+        case PREPARING:
+            return from != PREPARING;
+        case EMPTY:
+        case COMPLETING:
+            return from == PREPARING;
+        case STABLE:
+            return from == COMPLETING;
+    }
+    MORTAR_UNREACHABLE();
+}
+
 MonoTime expiry_of(const Member& member) {
     return member.joining || member.syncing ? NEVER : member.heard_at + member.session_timeout;
 }
@@ -56,6 +70,27 @@ ConsumerGroup::ConsumerGroup(Membership stored, std::size_t member_count_max,
       initial_delay_(initial_delay) {
     for (auto& [member_id, member] : membership_.members)
         member.heard_at = now;
+}
+
+void ConsumerGroup::enter(State next, MonoTime now) {
+    MORTAR_ASSERT(may_follow(state_, next));
+    if (next == State::COMPLETING)
+        MORTAR_ASSERT(membership_.members.contains(membership_.leader_id));
+    if (next == State::STABLE) MORTAR_ASSERT(has_assignment_);
+    state_ = next;
+    phase_deadline_ = is_rebalancing() ? rebalance_deadline(now) : NEVER;
+}
+
+void ConsumerGroup::assert_invariants() const {
+    // Without members, it may still wait for one that was given its id.
+    if (state_ != State::PREPARING)
+        MORTAR_ASSERT((state_ == State::EMPTY) == membership_.members.empty());
+    MORTAR_ASSERT(is_rebalancing() == (phase_deadline_ != NEVER));
+    if (delayed_until_) MORTAR_ASSERT(state_ == State::PREPARING);
+    for (const auto& [member_id, member] : membership_.members) {
+        if (member.joining) MORTAR_ASSERT(state_ == State::PREPARING);
+        if (member.syncing) MORTAR_ASSERT(state_ == State::COMPLETING);
+    }
 }
 
 // --- joining
@@ -202,8 +237,7 @@ MonoTime ConsumerGroup::rebalance_deadline(MonoTime now) const {
 
 void ConsumerGroup::start_rebalance(MonoTime now) {
     if (state_ != State::PREPARING) {
-        state_ = State::PREPARING;
-        phase_deadline_ = rebalance_deadline(now);
+        enter(State::PREPARING, now);
         for (auto& [member_id, member] : membership_.members) {
             if (member.syncing) member.heard_at = now;
             respond(member.syncing, {Code::REBALANCE_IN_PROGRESS});
@@ -241,15 +275,13 @@ void ConsumerGroup::start_generation(MonoTime now) {
     membership_.generation = membership_.generation == INT32_MAX ? 1 : membership_.generation + 1;
     has_assignment_ = false;
     if (membership_.members.empty()) {
-        state_ = State::EMPTY;
-        phase_deadline_ = NEVER;
+        enter(State::EMPTY, now);
         membership_.protocol.clear();
         membership_.leader_id.clear();
         is_unsaved_ = true;
         return;
     }
-    state_ = State::COMPLETING;
-    phase_deadline_ = rebalance_deadline(now);
+    enter(State::COMPLETING, now);
     membership_.protocol = choose_protocol();
     for (auto& [member_id, member] : membership_.members) {
         if (!member.joining) continue;
@@ -292,8 +324,7 @@ void ConsumerGroup::on_saved(std::int32_t generation, Code code, MonoTime now) {
         respond(member.syncing, {code, code == Code::NONE ? member.assignment : ByteVector()});
     }
     if (code != Code::NONE) return start_rebalance(now);
-    state_ = State::STABLE;
-    phase_deadline_ = NEVER;
+    enter(State::STABLE, now);
 }
 
 // --- members

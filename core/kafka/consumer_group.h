@@ -48,6 +48,11 @@ class ConsumerGroup {
     void on_saved(std::int32_t generation, Code code, MonoTime now);
 
     State state() const { return state_; }
+    bool is_rebalancing() const {
+        return state_ == State::PREPARING || state_ == State::COMPLETING;
+    }
+    // They hold between any two calls.
+    void assert_invariants() const;
     // As Kafka names it.
     std::string_view state_name() const;
     const Membership& membership() const { return membership_; }
@@ -75,6 +80,8 @@ class ConsumerGroup {
     JoinResult join_result(const std::string& member_id) const;
     std::string choose_protocol() const;
 
+    // The only place that changes the state.
+    void enter(State next, MonoTime now);
     void start_rebalance(MonoTime now);
     void try_to_complete_join(MonoTime now);
     void start_generation(MonoTime now);

@@ -240,6 +240,7 @@ Coordinator::Groups::iterator Coordinator::add_group(std::string_view name, Memb
 }
 
 void Coordinator::erase_group(Groups::iterator group) {
+    MORTAR_ASSERT(group->second.group.membership().members.empty());
     agenda_.erase({group->second.due, group->first});
     member_bytes_ -= group->second.size_bytes;
     topics_.on_erased(group->first);
@@ -248,6 +249,7 @@ void Coordinator::erase_group(Groups::iterator group) {
 
 std::optional<Stored> Coordinator::after_change(Groups::iterator group) {
     auto& [name, entry] = *group;
+    entry.group.assert_invariants();
     entry.used_at = env_.clock.now();
     member_bytes_ -= entry.size_bytes;
     entry.size_bytes = LIVE_GROUP_MEMORY_BYTES + 2 * name.size() + entry.group.size_bytes();

@@ -25,14 +25,6 @@ std::optional<std::uint64_t> read_limit(Reader& in) {
     return static_cast<std::uint64_t>(in.i64());
 }
 
-wire::Manage to_manage(const RetentionChange& change) {
-    wire::Manage manage{wire::ManageAction::ALTER};
-    if (change.max_age_ms) manage.fields |= wire::ALTER_MAX_AGE;
-    if (change.max_bytes) manage.fields |= wire::ALTER_MAX_BYTES;
-    manage.policy = {change.max_age_ms.value_or(0), change.max_bytes.value_or(0)};
-    return manage;
-}
-
 }  // namespace
 
 Controller::Controller(const NodeParts& node, NodeId self, const Terms& terms, Brokers& brokers)
@@ -84,10 +76,11 @@ Result<Controller::Outcome> Controller::run(Fiber& fiber, const Order& order) {
 
 Result<Controller::Outcome> Controller::run_here(Fiber& fiber, const Order& order) {
     const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
-    if (order.kind != Kind::CATCH_UP) {
-        DeclareRequest request{order.topic};
-        if (order.kind == Kind::SET_RETENTION) request.manage = to_manage(order.change);
-        MORTAR_TRY(term->serving.declare.handle(fiber, request));
+    if (order.kind == Kind::CREATE) MORTAR_TRY(term->serving.topics.create(fiber, {order.topic}));
+    if (order.kind == Kind::SET_RETENTION) {
+        const Topic* topic = node_.metadata.catalog().find_topic(order.topic);
+        if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC);
+        MORTAR_TRY(term->serving.topics.alter(fiber, {topic->topic_id, order.change}));
     }
     Outcome outcome{node_.metadata.catalog().last_mutation(), {self_}};
     for (const FollowerStatus& follower : node_.replica.status().followers) {

@@ -1,7 +1,7 @@
 // Controller carries out on the leader what Kafka clients may ask of any node: reading current metadata, creating a topic by using
 // it, and changing its retention. A follower calls the leader, and then waits until its own catalog is as recent as the leader's was.
 // The caller checks permissions.
-// Errors:   those of Gate::check and DeclareHandler; QUORUM_LOST if the leader does not respond, which leaves the outcome unknown.
+// Errors:   those of Gate::check and TopicAdmin; QUORUM_LOST if the leader does not respond, which leaves the outcome unknown.
 // Suspends: what takes Fiber&.
 #pragma once
 
@@ -9,13 +9,6 @@
 #include "core/kafka/term.h"
 
 namespace mortar::kafka {
-
-struct RetentionChange {
-    std::optional<std::uint64_t> max_age_ms;  // 0: no limit
-    std::optional<std::uint64_t> max_bytes;   // of all partitions; 0: no limit
-
-    bool is_empty() const { return !max_age_ms && !max_bytes; }
-};
 
 class Controller {
   public:

@@ -65,8 +65,8 @@ Result<Status> create_topic(Call& call, const NewTopic& topic, bool validate_onl
     if (status.ok())
         status = parse_settings(topic.configs, partition_count, call.node.config, retention);
     if (!status.ok() || validate_only) return status;
-    if (MORTAR_TRY(term->serving.declare.handle(call.fiber, {found.native_name, partition_count}))
-            .created != wire::DeclareOutcome::CREATED)
+    if (!MORTAR_TRY(term->serving.topics.create(call.fiber, {found.native_name, partition_count}))
+             .is_new)
         return exists;
     if (retention.is_empty()) return status;
     term.reset();  // what follows may wait for the next one
@@ -104,10 +104,9 @@ Result<Status> grow_topic(Call& call, const GrownTopic& topic, bool validate_onl
     const PartitionsAdded growth{found.topic_id, static_cast<std::uint16_t>(topic.total), true};
     MORTAR_TRY(call.node.catalog().validate(growth));
     if (validate_only) return Status();
-    const Result<void> added = term->serving.declare.add_partitions(
-        call.fiber, growth.topic_id, growth.partition_count, growth.scales_size_limit);
-    call.access.audit("add partitions to topic", found.native_name,
-                      added.ok() ? nullptr : &added.error());
+    const Result<void> added = term->serving.topics.grow(
+        call.fiber, {growth.topic_id, growth.partition_count, growth.scales_size_limit});
+    call.access.audit(TopicAction::GROW, found.native_name, added.ok() ? nullptr : &added.error());
     // Another request has added more meanwhile.
     if (added.is(ErrorCode::TOPIC_EXISTS_MISMATCH))
         return Status{Code::INVALID_PARTITIONS, added.error().detail};
@@ -119,10 +118,10 @@ Result<Status> delete_topic(Call& call, std::string_view name) {
     const std::shared_ptr<Term> term = MORTAR_TRY(call.node.terms.enter());
     const FoundTopic found = call.find_topic(name, Right::ADMINISTER);
     if (found.code != Code::NONE) return Status{found.code};
-    const DeclareRequest request{found.native_name, found.topic_id.value,
-                                 wire::DECLARE_FLAG_DELETE};
-    const Result<wire::DeclareResult> deleted = term->serving.declare.handle(call.fiber, request);
-    call.access.audit(request, deleted.ok() ? nullptr : &deleted.error());
+    const Result<TopicReceipt> deleted =
+        term->serving.topics.remove(call.fiber, {found.native_name, found.topic_id});
+    call.access.audit(TopicAction::DELETE, found.native_name,
+                      deleted.ok() ? nullptr : &deleted.error());
     if (!deleted.ok()) return deleted.error();
     return Status();
 }

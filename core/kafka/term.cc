@@ -16,7 +16,7 @@ Term::Term(const NodeParts& node, Serving& services, RetentionService& retention
 Terms::Terms(const NodeParts& node, Coordinator::Options options, bool has_listener)
     : node_(node), options_(std::move(options)), has_listener_(has_listener) {
     if (!has_listener) options_.offsets_retention = {};  // no client can keep its group in use
-    options_.check_lease = [&gate = node.gate] { return gate.check(wire::Op::READ); };
+    options_.check_lease = [&gate = node.gate] { return gate.check_read(); };
 }
 
 Result<std::shared_ptr<Term>> Terms::enter() const {

@@ -5,29 +5,28 @@
 namespace mortar {
 namespace {
 
-// A client that retries in a loop must not fill the log.
-constexpr Duration DENIAL_LOG_INTERVAL = seconds(1);
-
-// Empty for a request that changes nothing, or only creates.
-std::string_view destructive_action(const DeclareRequest& request) {
+// Nothing unless the request changes an existing topic through TopicAdmin.
+std::optional<TopicAction> topic_action(const DeclareRequest& request) {
     if (request.manage) {
-        switch (request.manage->action) {
-            case wire::ManageAction::ALTER:
-                return "alter topic";
-            case wire::ManageAction::PURGE:
-                return "purge topic";
-            case wire::ManageAction::ADD_PARTITIONS:
-                return "add partitions to topic";
-            case wire::ManageAction::GIVE_UP:
-                return "give up lost messages of topic";
-            case wire::ManageAction::RAISE_FORMAT:
-                return "raise the storage format";
-            default:
-                return {};
-        }
+        if (request.manage->action == wire::ManageAction::ALTER) return TopicAction::ALTER;
+        if (request.manage->action == wire::ManageAction::PURGE) return TopicAction::PURGE;
+        if (request.manage->action == wire::ManageAction::ADD_PARTITIONS) return TopicAction::GROW;
+    } else if ((request.flags & wire::DECLARE_FLAG_DELETE) != 0 &&
+               (request.flags & wire::DECLARE_FLAG_GROUP) == 0) {
+        return TopicAction::DELETE;
     }
-    if ((request.flags & wire::DECLARE_FLAG_DELETE) == 0) return {};
-    return (request.flags & wire::DECLARE_FLAG_GROUP) != 0 ? "delete group" : "delete topic";
+    return std::nullopt;
+}
+
+// For the other requests. Empty for one that changes nothing, or only creates.
+std::string_view destructive_action(const DeclareRequest& request) {
+    if (!request.manage)
+        return (request.flags & wire::DECLARE_FLAG_DELETE) != 0 ? "delete group" : "";
+    if (request.manage->action == wire::ManageAction::GIVE_UP)
+        return "give up lost messages of topic";
+    if (request.manage->action == wire::ManageAction::RAISE_FORMAT)
+        return "raise the storage format";
+    return {};
 }
 
 // No token opens an internal topic. A request by name fails anyway, because the name is not valid.
@@ -81,15 +80,15 @@ Result<void> Access::check(DeclareRequest& request) {
 Result<void> Access::check_topic(DeclareRequest& request) {
     const std::string& name = request.name;
     if (permissions()->may_administer(name)) return {};
-    if (const std::string_view action = destructive_action(request); !action.empty())
-        return require(false, action, name);
+    if (const std::optional<TopicAction> action = topic_action(request))
+        return require(*action, name);
     // Applications declare their topics at every start, which only looks up those that exist.
     request.may_create = false;
     if (catalog().find_topic(name) != nullptr)
         return require(permissions()->may_see(name), "use topic", name);
     if (request.manage || (request.flags & wire::DECLARE_FLAG_LOOKUP) != 0)
         return make_error(ErrorCode::UNKNOWN_TOPIC);
-    return require(false, "create topic", name);
+    return require(TopicAction::CREATE, name);
 }
 
 Result<void> Access::check_group(DeclareRequest& request) {
@@ -135,52 +134,12 @@ Result<void> Access::check_describe(const wire::Describe& request) {
     return require(permissions()->may_see_group(group->name, topic), "use group", group->name);
 }
 
-Result<void> Access::check_administrator(std::string_view action) {
-    const Result<void> allowed =
-        require(permissions() == nullptr || permissions()->is_administrator(), action);
-    if (allowed.ok()) return {};
-    return make_error(ErrorCode::NOT_AUTHORIZED,
-                      allowed.error().detail + ": it must administer all topics and groups");
-}
-
-Result<void> Access::require(bool is_allowed, std::string_view action, std::string_view name) {
-    if (is_allowed) return {};
-    // A name that no topic or group can have is not echoed.
-    const std::string shown(check_group_name(name).ok() ? name : std::string_view());
-    return deny(action, shown, shown);
-}
-
 Result<void> Access::require(bool is_allowed, std::string_view action, const Topic& topic) {
     if (is_allowed) return {};
     return deny(action, topic.name,
                 permissions()->may_see(topic.name)
                     ? topic.name
                     : "the topic with id " + std::to_string(topic.topic_id.value));
-}
-
-Error Access::deny(std::string_view action, const std::string& logged, const std::string& shown) {
-    MORTAR_SOMETIMES(true, "access: a request is denied");
-    const MonoTime now = env_.clock.now();
-    if (now < quiet_until_) {
-        ++unlogged_count_;
-    } else {
-        quiet_until_ = now + DENIAL_LOG_INTERVAL;
-        env_.log.warn("request_denied",
-                      {{"token", principal_.name},
-                       {"peer", peer_},
-                       {"action", std::string(action)},
-                       {"name", logged},
-                       {"not_logged", std::to_string(std::exchange(unlogged_count_, 0))}});
-    }
-    return make_error(ErrorCode::NOT_AUTHORIZED, "token " + principal_.name + " may not " +
-                                                     std::string(action) +
-                                                     (shown.empty() ? "" : " ") + shown);
-}
-
-void Access::audit(std::string_view action, std::string_view name, const Error* refusal) const {
-    const bool is_unknown =
-        refusal != nullptr && error_info(refusal->code).outcome == ErrorOutcome::UNKNOWN;
-    if (refusal == nullptr || is_unknown) log_audit(action, name, is_unknown ? "unknown" : "done");
 }
 
 void Access::audit_replay(TopicId topic_id) {
@@ -191,16 +150,9 @@ void Access::audit_replay(TopicId topic_id) {
     log_audit("replay dead letters", topic->name, "started");
 }
 
-void Access::log_audit(std::string_view action, std::string_view name, const char* outcome) const {
-    env_.log.info("audit", {{"token", principal_.name},
-                            {"peer", peer_},
-                            {"action", std::string(action)},
-                            {"name", std::string(name.substr(0, GROUP_NAME_BYTES_MAX))},
-                            {"outcome", outcome},
-                            {"client", client_name_}});
-}
-
 void Access::audit(const DeclareRequest& request, const Error* refusal) const {
+    if (const std::optional<TopicAction> change = topic_action(request))
+        return audit(*change, request.name, refusal);
     const std::string_view action = destructive_action(request);
     if (!action.empty()) audit(action, request.name, refusal);
 }

@@ -20,6 +20,7 @@ namespace mortar {
 struct Serving {
     Delivery& delivery;
     Publisher& publisher;
+    TopicAdmin& topics;
     DeclareHandler& declare;
     QueryHandler* queries = nullptr;
     MetadataLog* metadata = nullptr;
@@ -48,6 +49,10 @@ class Gate {
     virtual void await_leader(Fiber& fiber, MonoTime deadline) const = 0;
     // OK only while serving() is there.
     virtual Result<void> check(wire::Op op) const = 0;
+    // The same, for other protocols.
+    Result<void> check_read() const { return check(wire::Op::READ); }
+    Result<void> check_publish() const { return check(wire::Op::PUB); }
+    Result<void> check_change() const { return check(wire::Op::DECLARE); }
     // Who publishes is held back by it.
     virtual ProducePace& pace() const = 0;
 };

@@ -95,21 +95,22 @@ void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
 }
 
 void LeaderOffice::build_handlers() {
-    declare_ = std::make_unique<DeclareHandler>(metadata_, partitions_, keeper_,
-                                                options_.partition_default_count);
+    topics_ = std::make_unique<TopicAdmin>(metadata_, partitions_, keeper_, retention_.get(),
+                                           options_.partition_default_count);
+    declare_ = std::make_unique<DeclareHandler>(metadata_, *topics_);
     if (options_.convert_directory) {
         give_up_ = std::make_unique<GiveUpHandler>(env_.clock, metadata_, partitions_,
                                                    delivery_->store(), *retention_, *replica_);
-        manage_ =
-            std::make_unique<ManageHandler>(metadata_, *retention_, *give_up_, options_.format_max,
-                                            std::bind_front(&LeaderOffice::prepare_format, this));
+        manage_ = std::make_unique<ManageHandler>(
+            metadata_, *topics_, *retention_, *give_up_, options_.format_max,
+            std::bind_front(&LeaderOffice::prepare_format, this));
         declare_->set_manager(manage_.get());
     }
     queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *delivery_, *retention_,
                                               !replica_->is_single(),
                                               [this] { return check(wire::Op::READ); });
-    serving_ = std::make_unique<Serving>(
-        Serving{*delivery_, *publisher_, *declare_, queries_.get(), &metadata_, backups_.get()});
+    serving_ = std::make_unique<Serving>(Serving{*delivery_, *publisher_, *topics_, *declare_,
+                                                 queries_.get(), &metadata_, backups_.get()});
 }
 
 Result<void> LeaderOffice::prepare_format(Fiber& fiber, std::uint16_t format) {
@@ -159,6 +160,7 @@ void LeaderOffice::close_office(Fiber& fiber) {
     declare_.reset();
     manage_.reset();
     give_up_.reset();
+    topics_.reset();
     retention_.reset();
     backups_.reset();
     publisher_.reset();

@@ -70,6 +70,7 @@ class LeaderOffice final : public Office, public Gate {
     std::unique_ptr<Publisher> publisher_;
     std::unique_ptr<BackupSource> backups_;
     std::unique_ptr<RetentionService> retention_;
+    std::unique_ptr<TopicAdmin> topics_;
     std::unique_ptr<GiveUpHandler> give_up_;
     std::unique_ptr<ManageHandler> manage_;
     std::unique_ptr<DeclareHandler> declare_;

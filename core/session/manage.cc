@@ -1,9 +1,23 @@
 #include "core/session/manage.h"
 
 #include "core/retention/retention_service.h"
+#include "core/service/topic_admin.h"
 #include "core/session/give_up.h"
 
 namespace mortar {
+namespace {
+
+RetentionChange retention_change(const wire::Manage& request) {
+    const auto sets = [&request](std::uint8_t field) { return (request.fields & field) != 0; };
+    RetentionChange change;
+    if (sets(wire::ALTER_MAX_AGE)) change.max_age_ms = request.policy.max_age_ms;
+    if (sets(wire::ALTER_MAX_BYTES)) change.max_bytes = request.policy.max_bytes;
+    if (sets(wire::ALTER_WHEN_SETTLED)) change.when_settled = request.policy.when_settled;
+    if (sets(wire::ALTER_DROPS_UNSETTLED)) change.drops_unsettled = request.policy.drops_unsettled;
+    return change;
+}
+
+}  // namespace
 
 Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::string& name,
                                                   TopicId meant, const wire::Manage& request) {
@@ -20,16 +34,17 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
     if (topic == nullptr || (meant != TopicId(0) && meant != topic->topic_id))
         return make_error(ErrorCode::UNKNOWN_TOPIC);
     result.topic_id = topic->topic_id;
-    result.partition_count = topic->partition_count;
     if (request.action == wire::ManageAction::ALTER) {
-        MORTAR_TRY(alter(fiber, result.topic_id, request));
-        retention_.on_policy_changed(result.topic_id);
+        MORTAR_TRY(topics_.alter(fiber, {result.topic_id, retention_change(request)}));
+    } else if (request.action == wire::ManageAction::ADD_PARTITIONS) {
+        MORTAR_TRY(topics_.grow(fiber, {result.topic_id, request.partition_total}));
     } else if (request.action == wire::ManageAction::PURGE) {
         if (!request.through.empty() && request.through.size() != topic->partition_count)
             return make_error(ErrorCode::UNKNOWN_PARTITION,
                               "a bounded purge needs one sequence for each partition");
-        const PurgeResult purged = MORTAR_TRY(retention_.purge(
-            fiber, result.topic_id, request.policy.drops_unsettled, request.through));
+        const PurgeResult purged =
+            MORTAR_TRY(topics_.purge(fiber, result.topic_id, request.policy.drops_unsettled,
+                                     request.through, PurgeKind::NATIVE));
         managed.removed_count = purged.removed_count;
         managed.kept_count = purged.kept_count;
         managed.hold = purged.hold;
@@ -39,29 +54,13 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
     topic = metadata_.catalog().find_topic(result.topic_id);
     if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
     managed.format = metadata_.catalog().format();
+    result.partition_count = topic->partition_count;
     managed.policy = topic->retention.policy;
     return result;
 }
 
 Result<void> ManageHandler::before_group_deleted(Fiber& fiber, const std::string& name) {
     return retention_.before_group_deleted(fiber, name);
-}
-
-Result<void> ManageHandler::alter(Fiber& fiber, TopicId topic_id, const wire::Manage& request) {
-    const auto make = [&](const Catalog& catalog) -> Result<MutationBody> {
-        const Topic* topic = catalog.find_topic(topic_id);
-        if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
-        const auto sets = [&request](std::uint8_t field) { return (request.fields & field) != 0; };
-        RetentionPolicy policy = topic->retention.policy;
-        if (sets(wire::ALTER_MAX_AGE)) policy.max_age_ms = request.policy.max_age_ms;
-        if (sets(wire::ALTER_MAX_BYTES)) policy.max_bytes = request.policy.max_bytes;
-        if (sets(wire::ALTER_WHEN_SETTLED)) policy.when_settled = request.policy.when_settled;
-        if (sets(wire::ALTER_DROPS_UNSETTLED))
-            policy.drops_unsettled = request.policy.drops_unsettled;
-        return MutationBody(RetentionSet{topic_id, policy});
-    };
-    MORTAR_TRY(metadata_.propose(fiber, make));
-    return {};
 }
 
 }  // namespace mortar

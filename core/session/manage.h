@@ -1,4 +1,4 @@
-// ManageHandler serves DECLARE with DECLARE_FLAG_MANAGE: a topic's retention, purges, and the cluster's storage format.
+// ManageHandler serves DECLARE with DECLARE_FLAG_MANAGE: a topic's retention and partition count, purges, and the cluster's storage format.
 // Errors:   UNKNOWN_TOPIC, INVALID_TOPIC, UPGRADE_REQUIRED, those of RetentionService::purge and of MetadataLog::propose.
 // Suspends: handle.
 // Durable:  what it answered with OK.
@@ -15,12 +15,14 @@ namespace mortar {
 
 class GiveUpHandler;
 class RetentionService;
+class TopicAdmin;
 
 class ManageHandler {
   public:
-    ManageHandler(MetadataLog& metadata, RetentionService& retention, GiveUpHandler& give_up,
-                  std::uint16_t format_max, PrepareFormat prepare_format)
+    ManageHandler(MetadataLog& metadata, TopicAdmin& topics, RetentionService& retention,
+                  GiveUpHandler& give_up, std::uint16_t format_max, PrepareFormat prepare_format)
         : metadata_(metadata),
+          topics_(topics),
           retention_(retention),
           give_up_(give_up),
           format_max_(format_max),
@@ -33,9 +35,8 @@ class ManageHandler {
     Result<void> before_group_deleted(Fiber& fiber, const std::string& name);
 
   private:
-    Result<void> alter(Fiber& fiber, TopicId topic_id, const wire::Manage& request);
-
     MetadataLog& metadata_;
+    TopicAdmin& topics_;
     RetentionService& retention_;
     GiveUpHandler& give_up_;
     std::uint16_t format_max_;

@@ -252,7 +252,8 @@ class SessionTest : public ::testing::Test {
     Publisher publisher{env, metadata, table, {LeaderEpoch(9), false, {}, &pace, {}}};
     FakeDelivery delivery;
     TopicKeeper keeper{env, metadata, table};
-    DeclareHandler declare{metadata, table, keeper, 4};
+    TopicAdmin topic_admin{metadata, table, keeper, nullptr, 4};
+    DeclareHandler declare{metadata, topic_admin};
     // This node leads, until a test takes `served` away.
     struct OpenGate : Gate {
         OpenGate(Serving parts, ProducePace& producers)
@@ -273,7 +274,7 @@ class SessionTest : public ::testing::Test {
         mutable Event election_ended;
         mutable int wait_count = 0;
     };
-    OpenGate gate{Serving{delivery, publisher, declare}, pace};
+    OpenGate gate{Serving{delivery, publisher, topic_admin, declare}, pace};
     ClientAuth auth;
     wire::FrameBudget frame_budget;
     std::size_t connection_count_max = 3;

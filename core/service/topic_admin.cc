@@ -1,0 +1,133 @@
+#include "core/service/topic_admin.h"
+
+#include "core/retention/retention_service.h"
+
+namespace mortar {
+namespace {
+
+TopicReceipt receipt_for(const Topic& topic, bool is_new = false) {
+    return {topic.topic_id, topic.partition_count, topic.created_by, is_new};
+}
+
+RetentionPolicy changed_policy(const RetentionPolicy& policy, const RetentionChange& change) {
+    return {change.max_age_ms.value_or(policy.max_age_ms),
+            change.max_bytes.value_or(policy.max_bytes),
+            change.when_settled.value_or(policy.when_settled),
+            change.drops_unsettled.value_or(policy.drops_unsettled)};
+}
+
+}  // namespace
+
+Result<void> check_creation(const TopicCreation& creation) {
+    // In the catalog's order, so that a name that fits in no record gets that error.
+    MORTAR_TRY(check_packable(TopicCreated{creation.name}));
+    MORTAR_TRY(check_topic_name(creation.name, false));
+    if (creation.partition_count <= PARTITION_COUNT_MAX) return {};
+    return make_error(ErrorCode::QUOTA_EXCEEDED,
+                      "a topic has at most " + std::to_string(PARTITION_COUNT_MAX) + " partitions");
+}
+
+Result<TopicReceipt> TopicAdmin::create(Fiber& fiber, const TopicCreation& creation,
+                                        const CheckId& check_id) {
+    MORTAR_TRY(check_creation(creation));
+    const auto wanted = static_cast<std::uint16_t>(creation.partition_count);
+    if (const Topic* topic = catalog().find_topic(creation.name))
+        return existing(fiber, topic->topic_id, wanted);
+    MORTAR_TRY(check_new_name(creation.name));
+    const std::uint16_t count = wanted == 0 ? partition_default_count_ : wanted;
+    TopicId topic_id;
+    const auto make = [&](const Catalog& current) -> Result<MutationBody> {
+        const Topic* topic = current.find_topic(creation.name);
+        topic_id = topic == nullptr ? current.next_topic_id() : topic->topic_id;
+        if (topic != nullptr) return make_error(ErrorCode::ALREADY_EXISTS);
+        if (check_id) MORTAR_TRY(check_id(topic_id));
+        return MutationBody(TopicCreated{creation.name, count});
+    };
+    const Result<MutationId> committed = metadata_.propose(fiber, make);
+    if (committed.is(ErrorCode::ALREADY_EXISTS)) return existing(fiber, topic_id, wanted);
+    if (!committed.ok()) return committed.error();
+    MORTAR_TRY(keeper_.wait_unless_failing(fiber, *committed));
+    const Topic* topic = catalog().find_topic(creation.name);
+    if (topic == nullptr)
+        return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted again");
+    return receipt_for(*topic, true);
+}
+
+Result<TopicReceipt> TopicAdmin::look_up(Fiber& fiber, std::string_view name) {
+    MORTAR_TRY(check_topic_name(name, true));
+    const Topic* topic = catalog().find_topic(name);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC);
+    return existing(fiber, topic->topic_id, 0);
+}
+
+Result<TopicReceipt> TopicAdmin::existing(Fiber& fiber, TopicId topic_id,
+                                          std::uint32_t wanted_count) {
+    // Another client's creation may still be opening files.
+    if (partitions_.partition_count(topic_id) == 0)
+        MORTAR_TRY(keeper_.wait_unless_failing(fiber, catalog().last_mutation()));
+    const Topic* topic = catalog().find_topic(topic_id);
+    if (topic == nullptr)
+        return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted meanwhile");
+    // An application that declares its topic at every start must still start after partitions were added.
+    if (wanted_count != 0 &&
+        (wanted_count < topic->initial_count() || wanted_count > topic->partition_count)) {
+        return make_error(
+            ErrorCode::TOPIC_EXISTS_MISMATCH,
+            "the topic exists with " + std::to_string(topic->partition_count) +
+                " partitions, and that cannot change: ask for as many or take another name");
+    }
+    return receipt_for(*topic);
+}
+
+Result<void> TopicAdmin::alter(Fiber& fiber, const TopicAlteration& alteration) {
+    const auto make = [&alteration](const Catalog& current) -> Result<MutationBody> {
+        const Topic* topic = current.find_topic(alteration.topic_id);
+        if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+        return MutationBody(RetentionSet{
+            topic->topic_id, changed_policy(topic->retention.policy, alteration.retention)});
+    };
+    MORTAR_TRY(metadata_.propose(fiber, make));
+    retention().on_policy_changed(alteration.topic_id);
+    return {};
+}
+
+Result<void> TopicAdmin::grow(Fiber& fiber, const TopicGrowth& growth) {
+    const Result<MutationId> added = metadata_.propose(
+        fiber, PartitionsAdded{growth.topic_id, growth.partition_count, growth.scales_size_limit});
+    if (!added.ok() && !added.is(ErrorCode::ALREADY_EXISTS)) return added.error();
+    if (const Topic* topic = catalog().find_topic(growth.topic_id))
+        MORTAR_ASSERT(topic->partition_count >= growth.partition_count);
+    return keeper_.wait_unless_failing(fiber, catalog().last_mutation());
+}
+
+Result<PurgeResult> TopicAdmin::purge(Fiber& fiber, TopicId topic_id, bool drops_unsettled,
+                                      std::span<const Sequence> through, PurgeKind kind) {
+    return retention().purge(fiber, topic_id, drops_unsettled, through, kind);
+}
+
+Result<TopicReceipt> TopicAdmin::remove(Fiber& fiber, const TopicDeletion& deletion,
+                                        const CheckId& check_id) {
+    MORTAR_TRY(check_topic_name(deletion.name, false));
+    TopicReceipt receipt;
+    const auto make = [&](const Catalog& current) -> Result<MutationBody> {
+        const Topic* topic = current.find_topic(deletion.name);
+        if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC);
+        if (deletion.topic_id != TopicId(0) && deletion.topic_id != topic->topic_id) {
+            return make_error(ErrorCode::UNKNOWN_TOPIC,
+                              "the topic of that id is gone; the name has a successor");
+        }
+        if (check_id) MORTAR_TRY(check_id(topic->topic_id));
+        receipt = receipt_for(*topic);
+        return MutationBody(TopicDeleted{topic->topic_id});
+    };
+    MORTAR_TRY(metadata_.propose(fiber, make));
+    MORTAR_ASSERT(catalog().find_topic(receipt.topic_id) == nullptr);
+    return receipt;
+}
+
+RetentionService& TopicAdmin::retention() const {
+    MORTAR_ASSERT(retention_ != nullptr);
+    return *retention_;
+}
+
+}  // namespace mortar

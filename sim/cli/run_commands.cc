@@ -83,7 +83,6 @@ bool describe_seed(const SeedFile& file, const RunReport& report) {
     }
     for (const std::string& name : file.mutants)
         say("    the mutant that restores the bug: {}\n", name);
-    if (!file.unproven.empty()) say("    not known to reach its bug: {}\n", file.unproven);
     return reaches_all;
 }
 

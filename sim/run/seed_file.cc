@@ -141,10 +141,8 @@ Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, 
         file.mutants.push_back(words[1]);
         return {};
     }
-    if (key == "unproven" && words.size() > 1) {
-        file.unproven = rest;
-        return {};
-    }
+    // Files of earlier releases have this remark.
+    if (key == "unproven" && words.size() > 1) return {};
     if (key == "drawn-from" && words.size() == 2) {
         if (!file.drawn_from.empty())
             return make_error(ErrorCode::INVALID_ARGUMENT, "a second drawn-from");
@@ -158,11 +156,10 @@ Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, 
         options.script.push_back(fault);
         return {};
     }
-    return make_error(
-        ErrorCode::INVALID_ARGUMENT,
-        "a line is 'version N', 'seed N', 'nemesis NAMES', 'pin NAME NUMBER', "
-        "'reaches RARE EVENT', 'mutant NAME', 'unproven WHY', 'drawn-from NAMES', or '" +
-            std::string(FAULT_LINE) + "'");
+    return make_error(ErrorCode::INVALID_ARGUMENT,
+                      "a line is 'version N', 'seed N', 'nemesis NAMES', 'pin NAME NUMBER', "
+                      "'reaches RARE EVENT', 'mutant NAME', 'drawn-from NAMES', or '" +
+                          std::string(FAULT_LINE) + "'");
 }
 
 }  // namespace
@@ -234,7 +231,6 @@ std::string format_seed_file(const SeedFile& file) {
         out << "reaches " << name << '\n';
     for (const std::string& name : file.mutants)
         out << "mutant " << name << '\n';
-    if (!file.unproven.empty()) out << "unproven " << file.unproven << '\n';
     const auto version = file.options.pins.find(SCENARIO_VERSION_PARAMETER);
     out << "version " << (version == file.options.pins.end() ? SCENARIO_VERSION : version->second)
         << '\n';

@@ -30,7 +30,6 @@ struct SeedFile {
     RunOptions options;
     std::vector<std::string> rare_events = {};  // that the run must reach
     std::vector<std::string> mutants = {};      // of tests/mutants, each of which must fail the run
-    std::string unproven = {};                  // why it has neither
     std::string drawn_from = {};                // the nemeses that planned the listed faults
     // Its `version` line names an earlier scenario. It runs with its pins and faults, but need not take its old path, and the rare
     // events that it names may be gone.

@@ -14,12 +14,9 @@ fail() {
 for file in "$@"; do
     grep -q '^# .' "$file" || fail "no comment describes the bug"
     grep -qx 'nemesis none' "$file" || fail "its faults are not listed; run sim freeze on it"
-    grep -qE '^(reaches|mutant|unproven) .' "$file" || fail "it names no rare event and no mutant"
+    grep -qE '^(reaches|mutant) .' "$file" || fail "it names no rare event and no mutant"
     while read -r mutant; do
         [ -f "tests/mutants/$mutant.mutant" ] || fail "there is no mutant $mutant"
     done < <(sed -n 's/^mutant //p' "$file")
-    while read -r name; do
-        grep -rqw "$name" tests/unit || fail "there is no unit test $name"
-    done < <(sed -n 's/^unproven .* unit test [A-Za-z0-9]*\.//p' "$file")
 done
 exit "$status"

@@ -12,7 +12,7 @@ from catchers import Trial
 from mutant_file import ROOT, Broken, Mutant
 
 EXACT_VERSION_MIN = 7  # as in sim/run/seed_file.cc
-CLAIMS = ("reaches", "mutant", "unproven")
+CLAIMS = ("reaches", "mutant")
 SEEDS_AT_A_TIME = 20
 CANDIDATES_MAX = 3  # from each source of earlier runs, which may be of other code
 FAILED = (1, 4, 5, 134, 136, 139)  # exit codes

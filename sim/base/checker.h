@@ -309,7 +309,7 @@ struct WorldView {
     std::vector<Image> durable;  // by broker: what a power loss now would certainly leave
     // Copies whose bits flipped at rest, by broker: nobody may have read and repaired them yet.
     std::set<std::pair<std::size_t, PartitionKey>> rotten = {};
-    // No clock runs so wrong that leases do not allow for it.
+    // So far, no clock has drifted further than leases allow for.
     bool clocks_keep_margin = true;
     // The storage format in force records when a leader's wall clock steps back.
     std::function<bool()> knows_clock_steps = [] { return false; };
@@ -328,6 +328,11 @@ struct WorldView {
     Corruptions corruptions = {};
     // Of a topic whose deletion was sent: false while no broker has applied it.
     std::function<bool(TopicId)> may_be_deleted = [](TopicId) { return true; };
+    // The broker's current process has met an injected I/O error or a full disk.
+    std::function<bool(std::size_t broker)> has_disk_error = [](std::size_t) { return false; };
+    std::function<bool(std::size_t broker)> is_stopping = [](std::size_t) { return false; };
+    // Brokers that have crashed since their last clean shutdown.
+    std::set<std::size_t> crashed = {};
 
     // The disk that a broker had before it became blank; null unless it still is.
     const ReplacedDisk* disk_before_blank(std::size_t broker) const {

@@ -31,11 +31,13 @@ class NoFalseAlarm : public Checker {
         removed_.emplace(broker, log);
     }
     void on_alarm(std::size_t broker, Alarm alarm, std::string_view detail) override {
-        if (is_torn_tail(alarm)) return;
         const auto seen = [&] {
             return Seen{fmt::format("broker{} says {} {}", broker + 1, alarm_name(alarm), detail)};
         };
-        if (is_divergence(alarm)) {
+        if (is_torn_tail(alarm)) {
+            judge(may_be_torn(broker, alarm, detail),
+                  "a log has a torn tail only after a crash or a disk fault", seen);
+        } else if (is_divergence(alarm)) {
             judge(false, "no broker finds that the copies of a log have diverged", seen);
         } else if (alarm == Alarm::LEDGER_NOT_MOVED) {
             judge(false, "a broker can decode every cursor that it encodes", seen);
@@ -46,6 +48,15 @@ class NoFalseAlarm : public Checker {
     }
 
   private:
+    // Recovery may leave a torn tail in place, and report it at each start.
+    bool may_be_torn(std::size_t broker, Alarm alarm, std::string_view detail) {
+        const auto tail = std::tuple(broker, alarm, log_named_in(detail));
+        if (world_.crashed.contains(broker) || world_.has_disk_error(broker) ||
+            has_cause(broker, alarm, detail))
+            torn_.insert(tail);
+        return torn_.contains(tail);
+    }
+
     bool has_cause(std::size_t broker, Alarm alarm, std::string_view detail) const {
         const Corruptions& corrupt = world_.corruptions;
         for (const std::string_view directory : {"journal", "metadata"}) {
@@ -61,6 +72,7 @@ class NoFalseAlarm : public Checker {
 
     const WorldView& world_;
     std::set<std::pair<std::size_t, PartitionKey>> removed_;
+    std::set<std::tuple<std::size_t, Alarm, std::optional<PartitionKey>>> torn_;
 };
 
 }  // namespace

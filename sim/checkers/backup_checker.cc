@@ -88,7 +88,8 @@ void BackupChecker::judge_messages(const Catalog& catalog, const Restored& resto
         const auto found = restored.digests.find({message.log, message.sequence});
         const bool is_kept =
             topic == nullptr
-                ? doomed_.contains(message.log.topic_id)
+                ? doomed_.contains(message.log.topic_id) &&
+                      world_.may_be_deleted(message.log.topic_id)
                 : message.sequence <=
                           topic->retention.trimmed_through(message.log.partition.value) ||
                       (found != restored.digests.end() && found->second == message.digest);

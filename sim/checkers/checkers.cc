@@ -120,7 +120,8 @@ class AckedDurable : public Checker {
 // 2: no acknowledged record is lost or altered; a refused one never appears.  15: nor does one that nobody sent.
 class AckedKept : public Checker {
   public:
-    explicit AckedKept(Violations& violations) : Checker(2, violations) {}
+    AckedKept(const WorldView& world, Violations& violations)
+        : Checker(2, violations), world_(world) {}
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
         accepted_.insert(request.digest);
         if (request.asked.partition == ANY_PARTITION) return;
@@ -172,7 +173,9 @@ class AckedKept : public Checker {
     void on_end(const std::map<PartitionKey, Sequence>& logs,
                 const std::vector<std::string>&) override {
         for (const auto& [key, records] : acked_) {
-            if (records.empty() || deleted_.contains(key.topic_id)) continue;
+            if (records.empty() ||
+                (deleted_.contains(key.topic_id) && world_.may_be_deleted(key.topic_id)))
+                continue;
             judge(logs.contains(key), PROMISE, [&, &key = key, &records = records] {
                 return Seen{"partition " + name_of(key) + " is gone, with " +
                                 std::to_string(records.size()) + " acknowledged records",
@@ -183,6 +186,7 @@ class AckedKept : public Checker {
 
   private:
     static constexpr const char* PROMISE = "no acknowledged record is lost or altered";
+    const WorldView& world_;
     std::map<PartitionKey, std::map<std::uint64_t, std::uint64_t>> acked_;
     std::set<TopicId> deleted_;
     std::unordered_set<std::uint64_t> accepted_;  // an OK, or an outcome that nobody knows
@@ -301,9 +305,17 @@ class NeverBack : public Checker {
                          "checker: a deposed leader answers a SUB late");
         newest = std::max<std::uint64_t>(newest, result.membership_epoch.value);
         // The successor of a group counts from the start, and the result does not say which of the two it is from.
-        if (!replaced_groups_.contains(group))
-            forward(membership_[{broker, group}], result.membership_epoch, "membership_epoch",
-                    group);
+        // So the epochs must fit into one rising series for each group that may have had the name.
+        std::multiset<MembershipEpoch>& series_ends = membership_[{broker, group}];
+        const auto higher = series_ends.upper_bound(result.membership_epoch);
+        if (higher != series_ends.begin()) series_ends.erase(std::prev(higher));
+        series_ends.insert(result.membership_epoch);
+        judge(series_ends.size() <= 1 + replaced_groups_.count(group),
+              "membership_epoch starts again only once for each seek or deletion", [&] {
+                  return Seen{
+                      group + " is back at " + std::to_string(result.membership_epoch.value),
+                      about(group)};
+              });
         judge(members_.insert(result.member_id.value).second, "member_id is never reused", [&] {
             return Seen{group + " member " + std::to_string(result.member_id.value), about(group)};
         });
@@ -385,8 +397,9 @@ class NeverBack : public Checker {
     std::map<std::size_t, std::uint64_t> office_;
     std::map<std::pair<PartitionKey, LeaderEpoch>, std::uint64_t> commit_;
     std::map<std::pair<ConnId, PartitionKey>, std::uint64_t> answered_commit_;
-    std::map<std::pair<std::size_t, std::string>, std::uint64_t> membership_;  // by who tells it
-    std::map<std::string, std::uint64_t> newest_membership_;                   // by group
+    std::map<std::pair<std::size_t, std::string>, std::multiset<MembershipEpoch>>
+        membership_;                                          // by who tells it
+    std::map<std::string, std::uint64_t> newest_membership_;  // by group
     std::map<std::pair<ConnId, GroupPartition>, std::uint64_t> ownership_;
     std::map<GroupPartition, std::uint64_t> floor_;
     std::multiset<std::string> replaced_groups_;  // once for each request that was not refused
@@ -481,7 +494,7 @@ std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world,
     std::vector<std::unique_ptr<Checker>> checkers;
     const auto logs = std::make_shared<DurableLogs>(world.durable);
     checkers.push_back(std::make_unique<AckedDurable>(world, logs, violations));
-    checkers.push_back(std::make_unique<AckedKept>(violations));
+    checkers.push_back(std::make_unique<AckedKept>(world, violations));
     checkers.push_back(std::make_unique<NoDuplicates>(violations));
     checkers.push_back(std::make_unique<NeverBack>(world, violations));
     checkers.push_back(std::make_unique<StrictFrames>(violations));

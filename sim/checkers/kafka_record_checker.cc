@@ -1,5 +1,5 @@
 // 70: an acknowledged Kafka record is never lost, doubled, reordered or altered, and an offset always has the same record.
-// A retry may store a second copy only after a lost connection, a lost leader or the request's own timeout.
+// A retry may store a second copy only after a lost connection, a lost leader, a disk fault or the request's own timeout.
 #include <unordered_map>
 #include <unordered_set>
 
@@ -85,7 +85,7 @@ class KafkaRecordsKept final : public KafkaChecker {
 
     void on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
                      const std::vector<SeenRecord>&) override {
-        if (deleted_.contains(key.topic_id)) return;
+        if (is_deleted(key.topic_id)) return;
         for (const auto& [offset, told] : told_[key]) {
             const auto stored = log.find(static_cast<std::uint64_t>(offset) + 1);
             expect(stored != log.end(), KEPT, key, offset, "is gone");
@@ -110,7 +110,7 @@ class KafkaRecordsKept final : public KafkaChecker {
     void on_end(const std::map<PartitionKey, Sequence>& logs,
                 const std::vector<std::string>&) override {
         for (const auto& [log, told] : told_) {
-            if (told.empty() || deleted_.contains(log.topic_id)) continue;
+            if (told.empty() || is_deleted(log.topic_id)) continue;
             expect(logs.contains(log), KEPT, log, told.begin()->first, "is gone with its topic");
         }
     }
@@ -137,10 +137,18 @@ class KafkaRecordsKept final : public KafkaChecker {
         if (failure.error == kafka_wire::REQUEST_TIMED_OUT)
             return failure.answered_at - failure.sent_at >= failure.timeout * 9 / 10 ||
                    !world_.clocks_keep_margin;
-        if (failure.error == kafka_wire::NOT_LEADER_OR_FOLLOWER)
-            return leader_steady_since_ >= failure.sent_at;
-        // The leader has lost the partition's log.
-        return failure.error == kafka_wire::KAFKA_STORAGE_ERROR;
+        const auto broker = world_.broker_of.find(failure.conn);
+        const bool may_have_lost_log = broker != world_.broker_of.end() &&
+                                       (world_.has_disk_error(broker->second) ||
+                                        world_.corruptions.affects(broker->second, failure.log));
+        if (failure.error == kafka_wire::KAFKA_STORAGE_ERROR) return may_have_lost_log;
+        if (failure.error != kafka_wire::NOT_LEADER_OR_FOLLOWER) return false;
+        if (world_.durable.size() == 1) return may_have_lost_log || world_.is_stopping(0);
+        return leader_steady_since_ >= failure.sent_at;
+    }
+
+    bool is_deleted(TopicId topic_id) const {
+        return deleted_.contains(topic_id) && world_.may_be_deleted(topic_id);
     }
 
     // It is the next one, or the first of a later producer epoch.

@@ -293,7 +293,9 @@ class Run {
         for (const SimNode* node : clients_->nodes())
             clients.push_back(node->name());
         FaultPlan plan = plan_run(state_.options, state_.params, std::move(clients));
-        state_.view.clocks_keep_margin = plan.clocks_keep_margin;
+        if (plan.clocks_wild_from != NEVER)
+            state_.world.at(std::max(plan.clocks_wild_from, state_.world.now()),
+                            [this] { state_.view.clocks_keep_margin = false; });
         supervisor_.expect_failing_disks(plan.disks_fail);
         if (state_.is_cluster()) {
             state_.world.at(state_.faults_end, [this] {
@@ -373,6 +375,7 @@ class Run {
         BrokerNode* broker = state_.broker_of(node);
         if (broker == nullptr) return clients_->on_node_down(node);
         leaders_.on_down(*broker);
+        state_.view.crashed.insert(broker->index());
         state_.trims.look();
         ++state_.report.broker_restarts;
         state_.rare_watch.on_down(broker->index(), broker->is_ready());

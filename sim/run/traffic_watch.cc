@@ -15,6 +15,7 @@ void TrafficWatch::on_send(const SendInfo& send, ByteSpan bytes) {
     if (is_of_kafka_port(send)) {
         if (!is_of_broker) return kafka_tap_.on_client_bytes(send.conn_id, bytes);
         if (state_.is_cluster()) leaders_.view_replicas();
+        state_.view.broker_of.emplace(send.conn_id, state_.broker_of(*send.node)->index());
         return kafka_tap_.on_broker_bytes(send.conn_id, bytes);
     }
     if (is_of_broker) {

@@ -54,7 +54,6 @@ void plan_second_victim(const RunOptions& options, std::vector<const Nemesis*> f
 
 // What faults of this family entitle a broker to.
 void allow_for(std::string_view family, FaultPlan& plan) {
-    if (family == "wild-clock") plan.clocks_keep_margin = false;
     if (std::ranges::count(DISK_FAILURES, family) != 0) plan.disks_fail = true;
 }
 
@@ -97,6 +96,10 @@ FaultPlan plan_run(const RunOptions& options, const Params& params,
         allow_for(family->name(), plan);
     for (const Fault& fault : options.script)
         allow_for(fault.family, plan);
+    for (const Fault& fault : plan.schedule) {
+        if (fault.family == "wild-clock")
+            plan.clocks_wild_from = std::min(plan.clocks_wild_from, fault.at);
+    }
     return plan;
 }
 

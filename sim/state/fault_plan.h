@@ -12,9 +12,9 @@
 namespace mortar::sim {
 
 struct FaultPlan {
-    std::vector<Fault> schedule;     // those of the nemeses by time, then those of the script
-    bool clocks_keep_margin = true;  // no clock drifts further than leases allow for
-    bool disks_fail = false;         // a broker may give up, and is then started again
+    std::vector<Fault> schedule;        // those of the nemeses by time, then those of the script
+    MonoTime clocks_wild_from = NEVER;  // a clock may drift further than leases allow for
+    bool disks_fail = false;            // a broker may give up, and is then started again
 };
 
 // How long faults are injected.

@@ -36,6 +36,11 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     }
     view.trimmed_through = [this](PartitionKey log) { return trims.committed(log); };
     view.may_be_deleted = [this](TopicId topic_id) { return trims.is_deleted(topic_id); };
+    view.has_disk_error = [this](std::size_t broker) {
+        const InjectedErrors& injected = brokers[broker]->node().disk().injected_errors();
+        return injected.lacked_space || !injected.failed_paths.empty();
+    };
+    view.is_stopping = [this](std::size_t broker) { return brokers[broker]->stopping; };
     view.knows_clock_steps = [this] {
         return std::ranges::any_of(brokers, [](const auto& broker) {
             return broker->is_ready() && broker->broker()->catalog().features().clock_steps;

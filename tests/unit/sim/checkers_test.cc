@@ -812,6 +812,19 @@ TEST_F(MembershipEpochs, may_start_again_only_after_a_deletion_that_was_not_refu
     EXPECT_TRUE(fired(8));
 }
 
+TEST_F(MembershipEpochs, start_again_once_for_one_deletion) {
+    checker(8).on_group_delete_sent("g");
+    wire::SubResult joined;
+    for (const MembershipEpoch each :
+         {MembershipEpoch(5), MembershipEpoch(3), MembershipEpoch(1)}) {
+        ASSERT_FALSE(violations_.any());
+        joined.member_id = joined.member_id.next();
+        joined.membership_epoch = each;
+        checker(8).on_sub_ok(1, "g", KEY.topic_id, joined);
+    }
+    EXPECT_TRUE(fired(8));
+}
+
 using NoFalseAlarm = CheckerFixture;
 
 TEST_F(NoFalseAlarm, fires_for_damage_on_a_disk_that_has_not_rotted) {
@@ -830,6 +843,16 @@ TEST_F(NoFalseAlarm, fires_for_each_file_but_the_corrupt_one) {
     checker(24).on_alarm(0, Alarm::JOURNAL_DAMAGED, "found=journal/1.jnl");
     checker(24).on_alarm(0, Alarm::METADATA_QUARANTINED, "runbook=RB-2");
     EXPECT_EQ(violations_.all().size(), 3u);
+}
+
+TEST_F(NoFalseAlarm, fires_for_a_new_torn_tail_after_a_clean_shutdown) {
+    view_.crashed = {0};
+    checker(24).on_alarm(0, Alarm::LOG_TAIL_CUT, "log=1/0");
+    view_.crashed = {1};
+    checker(24).on_alarm(0, Alarm::LOG_TAIL_CUT, "log=1/0");
+    ASSERT_TRUE(clean(24));
+    checker(24).on_alarm(0, Alarm::LOG_TAIL_CUT, "log=1/1");
+    EXPECT_TRUE(fired(24));
 }
 
 TEST_F(NoFalseAlarm, fires_for_copies_that_diverge) {

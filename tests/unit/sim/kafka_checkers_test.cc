@@ -214,6 +214,25 @@ TEST_F(KafkaCheckers, report_a_copy_after_a_leader_was_not_really_lost) {
     EXPECT_PRED_FORMAT2(IsSubstring, "and not refused", broken());
 }
 
+TEST_F(KafkaCheckers, report_a_copy_after_a_storage_error_of_a_sound_disk) {
+    view.broker_of = {{1, 0}, {2, 1}};
+    view.has_disk_error = [](std::size_t broker) { return broker == 0; };
+    fail(first, KAFKA_STORAGE_ERROR);
+    store(first);
+    EXPECT_EQ(broken(), "");
+    fail(second, KAFKA_STORAGE_ERROR);
+    store(second);
+    EXPECT_PRED_FORMAT2(IsSubstring, "and not refused", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_lost_record_of_a_topic_whose_deletion_was_only_sent) {
+    view.may_be_deleted = [](TopicId) { return false; };
+    produce(first, 0);
+    checkers.front()->on_topic_delete_sent(LOG.topic_id);
+    store(first, 1);
+    EXPECT_PRED_FORMAT2(IsSubstring, "is lost or altered", broken());
+}
+
 TEST_F(KafkaCheckers, report_a_gap_behind_a_batch_that_will_be_retried) {
     fail(first, NOT_ENOUGH_REPLICAS);
     --last_conn;

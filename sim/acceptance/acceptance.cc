@@ -3,6 +3,7 @@
 #include <array>
 
 #include "core/base/assert.h"
+#include "sim/base/script_names.h"
 
 namespace mortar::sim {
 namespace {
@@ -16,6 +17,8 @@ constexpr std::array ACCEPTANCE_TESTS = {
     accept_full_disks,        accept_lasting_faults,   accept_overload,
     accept_lost_partition,    accept_kafka_groups,     accept_corrupt_offsets,
     accept_running_clients,   accept_directory_parts,  accept_bad_blocks};
+
+static_assert(ACCEPTANCE_TESTS.size() == ACCEPTANCE_NAMES.size());
 
 Params quiet_params(const Params& of_run) {
     std::map<std::string, std::uint64_t> pins = {{"format", FORMAT_STARTS_AT_3},

@@ -6,10 +6,12 @@
 #include <algorithm>
 #include <optional>
 #include <set>
+#include <span>
 
 #include "core/base/assert.h"
 #include "core/env/rng.h"
 #include "io-sim/world.h"
+#include "sim/base/script_names.h"
 
 namespace mortar::sim {
 namespace {
@@ -168,11 +170,9 @@ std::vector<Row> load_rows() {
         {LOAD, "kafka_join_delay_ms", "ms",
          "with kafka, how long its empty group waits for further members", 0, 60'000,
          one_of({0, 3000})},
-        {LOAD, "saturation", "",
-         "clients saturate a new cluster with: 1 narrow links, 2 slow disks, 3 distant nodes, 4 a "
-         "wide topic, 5 many producers, 6 many groups",
-         0, 6, one_of({1, 2, 3, 4, 5, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0,
-                       0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
+        {LOAD, "saturation", "", "clients saturate a new cluster", 0, SATURATION_NAMES.size(),
+         one_of({1, 2, 3, 4, 5, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0,
+                 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
         {LOAD, "hostile", "", "clients that break the rules", 0, 16, one_of({0, 0, 0, 1})},
         {LOAD, "intruder", "", "1 = a client poses as a peer, and publishes into the ledger", 0, 1,
          always(0), one_of({0, 0, 1})},
@@ -278,23 +278,15 @@ std::vector<Row> broker_rows() {
         {OPERATOR, "retention_rounds", "",
          "1 = retention meets groups that lag, park, retry, start late, are moved or deleted", 0, 1,
          one_of({0, 0, 0, 1})},
-        {OPERATOR, "drill", "",
-         "after the faults: 1 lost node, 2 full follower, 3 stalled follower, 4 missing log, 5 "
-         "lagging preferred node, 6 bad leader disk, 7 restore, 8 busy nodes, 9 deposed leader, 10 "
-         "rebuild, 11 lost tail, 12 unsynced follower, 13 deposed mutation, 14 retention holds",
-         0, 14, one_of({1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7, 7, 8, 9, 10, 11, 12, 13, 14})},
-        {OPERATOR, "acceptance", "",
-         "a test on a new cluster: 1 age limit, 2 size limit, 3 group holds, 4 reader holds, 5 "
-         "permissions, 6 revocation, 7 backup holds, 8 restore, 9 deposed leader, 10 repaired "
-         "follower, 11 unreadable files, 12 election rules, 13 failed operations, 14 second "
-         "faults, 15 deduplication, 16 full disks, 17 lasting faults, 18 overload, 19 lost "
-         "partition, 20 Kafka groups, 21 corrupt offsets, 22 running clients, 23 directory parts, "
-         "24 bad blocks",
-         0, 24, one_of({0, 0, 0, 0, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2,  3,  4,
-                        5, 6, 7, 8, 9,  10, 11, 12, 19, 19, 20, 21, 22, 23, 23, 24})},
+        {OPERATOR, "drill", "", "a lasting fault or a procedure after the random faults", 0,
+         DRILL_NAMES.size(),
+         one_of({1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7, 7, 8, 9, 10, 11, 12, 13, 14})},
+        {OPERATOR, "acceptance", "", "a test on a new cluster", 0, ACCEPTANCE_NAMES.size(),
+         one_of({0, 0, 0, 0, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2,  3,  4,
+                 5, 6, 7, 8, 9,  10, 11, 12, 19, 19, 20, 21, 22, 23, 23, 24})},
         {OPERATOR, "regression", "",
-         "a script that leads a new cluster to a fixed bug; files in seeds/ select it", 0, 29,
-         one_of({0})},
+         "a script that leads a new cluster to a fixed bug; files in seeds/ select it", 0,
+         REGRESSION_NAMES.size(), one_of({0})},
         {OPERATOR, "graceful_restarts", "", "orderly restarts of a broker", 0, 100,
          one_of({0, 0, 1, 3})},
         {OPERATOR, "low_disk_ms", "ms",
@@ -314,6 +306,22 @@ const std::vector<Row>& rows() {
         return all;
     }();
     return ROWS;
+}
+
+std::span<const char* const> script_names(std::string_view parameter) {
+    if (parameter == "drill") return DRILL_NAMES;
+    if (parameter == "acceptance") return ACCEPTANCE_NAMES;
+    if (parameter == "saturation") return SATURATION_NAMES;
+    if (parameter == "regression") return REGRESSION_NAMES;
+    return {};
+}
+
+std::string list_scripts(std::string_view parameter) {
+    std::string text;
+    std::size_t number = 0;
+    for (const char* name : script_names(parameter))
+        text += fmt::format("{} {} {}", text.empty() ? ":" : ",", ++number, name);
+    return text;
 }
 
 // Seed files and commands of earlier versions do not pin what was then the only choice.
@@ -367,6 +375,23 @@ std::uint64_t Params::operator[](const std::string& name) const {
     return found->second;
 }
 
+Result<std::uint64_t> Params::script_number(const std::string& name, std::string_view script) {
+    const auto names = script_names(name);
+    for (std::uint64_t i = 0; i < names.size(); ++i) {
+        if (names[i] == script) return i + 1;
+    }
+    return make_error(ErrorCode::INVALID_ARGUMENT,
+                      names.empty() ? fmt::format("the value in {}={} is no number", name, script)
+                                    : fmt::format("no {} is called '{}'; there are{}", name, script,
+                                                  list_scripts(name)));
+}
+
+std::string_view Params::script_name(const std::string& name, std::uint64_t number) {
+    const auto names = script_names(name);
+    MORTAR_ASSERT(number >= 1 && number <= names.size());
+    return names[number - 1];
+}
+
 Result<void> Params::check_pin(const std::string& name, std::uint64_t value) {
     for (const Row& row : rows()) {
         if (row.name != name) continue;
@@ -387,7 +412,8 @@ std::vector<Params::HelpPart> Params::help() {
     for (const char* title : PART_TITLES)
         parts.push_back({title, {}});
     for (const Row& row : rows()) {
-        std::string text = fmt::format("{}; {}", row.meaning, row.draw.describe());
+        std::string text =
+            fmt::format("{}{}; {}", row.meaning, list_scripts(row.name), row.draw.describe());
         if (!row.wide.values.empty()) text += ", in a wide run " + row.wide.describe();
         parts[static_cast<std::size_t>(row.part)].rows.emplace_back(
             row.name, fmt::format("{} (may be {}..{})", text, row.low, row.high));

@@ -32,6 +32,9 @@ class Params {
     const std::map<std::string, std::uint64_t>& all() const { return values_; }
     // INVALID_ARGUMENT: no such parameter, or a value that the scenario was not made for.
     static Result<void> check_pin(const std::string& name, std::uint64_t value);
+    // For a parameter that selects a script. INVALID_ARGUMENT lists the names.
+    static Result<std::uint64_t> script_number(const std::string& name, std::string_view script);
+    static std::string_view script_name(const std::string& name, std::uint64_t number);
     // By part: the title first, then each parameter with its meaning, what it may be and how it is drawn.
     struct HelpPart {
         std::string title;

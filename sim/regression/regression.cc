@@ -3,6 +3,7 @@
 #include <array>
 
 #include "sim/acceptance/acceptance.h"
+#include "sim/base/script_names.h"
 
 namespace mortar::sim {
 namespace {
@@ -39,6 +40,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     vote_with_an_excluded_replica,
     truncate_an_addition_of_partitions,
 };
+static_assert(REGRESSION_SCRIPTS.size() == REGRESSION_NAMES.size());
 
 }  // namespace
 

@@ -104,10 +104,11 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
         if (!checks.ok())
             state.violations.report(
                 checker, "a feature works as documented",
-                fmt::format("{} {}: {}", kind, number, checks.error().to_string()));
+                fmt::format("{}={}: {}", kind, Params::script_name(kind, number),
+                            checks.error().to_string()));
     };
-    run_scripted("test", test, run_acceptance_test);
-    run_scripted("regression script", script, run_regression_script);
+    run_scripted("acceptance", test, run_acceptance_test);
+    run_scripted("regression", script, run_regression_script);
     run_scripted("saturation", saturation, run_saturation, SATURATION_CHECKER);
     return !state.violations.any();
 }

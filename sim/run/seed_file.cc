@@ -123,8 +123,8 @@ Result<void> read_line(const std::string& line, SeedFile& file, bool& has_seed, 
         return {};
     }
     if (key == "pin" && words.size() == 3) {
-        const auto value = parse_number(words[2]);
-        if (!value) return make_error(ErrorCode::INVALID_ARGUMENT, "the value is no number");
+        auto value = parse_number(words[2]);
+        if (!value) value = MORTAR_TRY(Params::script_number(words[1], words[2]));
         if (options.pins.contains(words[1]))
             return make_error(ErrorCode::INVALID_ARGUMENT, "a second pin of it");
         MORTAR_TRY(Params::check_pin(words[1], *value));

@@ -11,6 +11,14 @@ namespace {
 using Values = std::map<std::string, std::uint64_t>;
 
 // Frozen seeds and the seeds in old reports stand for these.
+TEST(Params, select_a_script_by_its_name) {
+    EXPECT_EQ(Params::script_number("acceptance", "overload").value(), 18u);
+    EXPECT_EQ(Params::script_name("drill", 7), "restore");
+    EXPECT_PRED_FORMAT2(::testing::IsSubstring, "7 restore",
+                        Params::script_number("drill", "overload").error().detail);
+    EXPECT_FALSE(Params::script_number("topics", "restore").ok());
+}
+
 TEST(Params, are_what_a_seed_has_always_drawn) {
     const Values frozen = {
         {"burst", 16},

@@ -142,15 +142,15 @@ void add_serve_options(cmdline::App& to, ServeOptions& options) {
 Result<void> parse_pins(const std::vector<std::string>& texts, RunOptions& options) {
     for (const std::string& text : texts) {
         const std::size_t equals = text.find('=');
-        const auto value = equals == std::string::npos
-                               ? std::nullopt
-                               : parse_number(std::string_view(text).substr(equals + 1));
-        if (!value) {
+        if (equals == std::string::npos) {
             return make_error(ErrorCode::INVALID_ARGUMENT,
                               "'" + text + "' is not name=number with a name from sim list");
         }
-        MORTAR_TRY(Params::check_pin(text.substr(0, equals), *value));
-        options.pins[text.substr(0, equals)] = *value;
+        const std::string name = text.substr(0, equals);
+        auto value = parse_number(text.substr(equals + 1));
+        if (!value) value = MORTAR_TRY(Params::script_number(name, text.substr(equals + 1)));
+        MORTAR_TRY(Params::check_pin(name, *value));
+        options.pins[name] = *value;
     }
     return {};
 }

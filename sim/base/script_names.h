@@ -1,0 +1,65 @@
+// The names of scripted simulations. A parameter that selects a script takes its name or its number, which counts from 1.
+// Seed files hold the numbers, so a new name goes at the end.
+#pragma once
+
+#include <array>
+
+namespace mortar::sim {
+
+inline constexpr std::array DRILL_NAMES = {"lost-node",
+                                           "full-follower",
+                                           "stalled-follower",
+                                           "missing-log",
+                                           "lagging-preferred-node",
+                                           "bad-leader-disk",
+                                           "restore",
+                                           "busy-nodes",
+                                           "deposed-leader",
+                                           "rebuild",
+                                           "lost-tail",
+                                           "unsynced-follower",
+                                           "deposed-mutation",
+                                           "retention-holds"};
+
+inline constexpr std::array ACCEPTANCE_NAMES = {
+    "age-limit",         "size-limit",        "group-holds",      "reader-holds",
+    "permissions",       "revocation",        "backup-holds",     "restore",
+    "deposed-leader",    "repaired-follower", "unreadable-files", "election-rules",
+    "failed-operations", "second-faults",     "deduplication",    "full-disks",
+    "lasting-faults",    "overload",          "lost-partition",   "kafka-groups",
+    "corrupt-offsets",   "running-clients",   "directory-parts",  "bad-blocks"};
+
+inline constexpr std::array SATURATION_NAMES = {"narrow-links", "slow-disks",     "distant-nodes",
+                                                "wide-topic",   "many-producers", "many-groups"};
+
+inline constexpr std::array REGRESSION_NAMES = {"fail-to-save-a-mark",
+                                                "fail-a-log-while-it-reopens",
+                                                "fail-metadata-with-a-corrupt-end",
+                                                "fail-a-partly-trimmed-log",
+                                                "fail-to-open-a-consumed-log",
+                                                "restart-with-a-corrupt-start-file",
+                                                "restart-before-a-checkpoint-is-durable",
+                                                "restart-before-a-repair-is-durable",
+                                                "restart-after-a-deletion-on-a-full-disk",
+                                                "lose-the-founder-with-the-only-record",
+                                                "reuse-the-id-of-an-uncommitted-topic",
+                                                "watch-an-uncommitted-expiry",
+                                                "raise-the-format-while-a-backup-starts",
+                                                "close-a-producer-before-its-retry",
+                                                "corrupt-the-creation-of-a-log",
+                                                "restart-before-a-quarantine-is-durable",
+                                                "lose-power-after-a-file-became-a-commit-marker",
+                                                "restart-with-corrupt-metadata-after-a-deletion",
+                                                "fail-to-install-a-newer-snapshot",
+                                                "fetch-large-messages-of-many-logs",
+                                                "fetch-a-large-start-file-between-trims",
+                                                "fail-over-with-many-cursors",
+                                                "join-many-groups-at-once",
+                                                "give-way-on-a-slow-link",
+                                                "fail-over-after-many-deletions",
+                                                "truncate-a-partly-trimmed-log",
+                                                "restart-after-many-deletions",
+                                                "vote-with-an-excluded-replica",
+                                                "truncate-an-addition-of-partitions"};
+
+}  // namespace mortar::sim

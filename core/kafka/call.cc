@@ -7,6 +7,15 @@
 
 namespace mortar::kafka {
 
+// librdkafka accepts a lower partition count only with a new id, and franz-go stops at one. So the id depends on committed
+// metadata alone, and not on the cluster id, which a blank node lacks.
+Uuid uuid_of(TopicId topic_id, MutationId created_by) {
+    Uuid id{std::byte{1}};  // Kafka reserves the lowest ids
+    store_be(&id[4], std::uint32_t{topic_id.value});
+    store_be(&id[8], std::uint64_t{created_by.value});
+    return id;
+}
+
 bool Call::has_right(Right right, std::string_view native_name) const {
     const Permissions* permissions = access.permissions();
     if (permissions == nullptr) return true;
@@ -53,6 +62,17 @@ FoundTopic Call::find_topic(std::string_view name, Right right) const {
     if (topic == nullptr) return {Code::UNKNOWN_TOPIC_OR_PARTITION, std::move(*native)};
     return {Code::NONE, std::move(*native), topic->topic_id, topic->partition_count,
             topic->created_by};
+}
+
+FoundTopic Call::find_topic(const Uuid& id, Right right) const {
+    const Topic* topic = node.catalog().find_topic(TopicId(load_be<std::uint32_t>(&id[4])));
+    if (topic == nullptr || uuid_of(topic->topic_id, topic->created_by) != id)
+        return {Code::UNKNOWN_TOPIC_ID};
+    // An id reaches only the topics that a name does.
+    FoundTopic found = find_topic(kafka_topic_name(topic->name).value_or(""), right);
+    if (found.code == Code::TOPIC_AUTHORIZATION_FAILED) return {found.code};
+    if (found.uuid() != id) return {Code::UNKNOWN_TOPIC_ID};
+    return found;
 }
 
 FoundTopic Call::find_topic(const Result<std::shared_ptr<Term>>& term, std::string_view name,

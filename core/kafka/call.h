@@ -1,6 +1,5 @@
-// A Call is one request of an authenticated client, and `serve` writes its response.
-// Errors:   are Kafka codes in the response, except where the protocol has none and close_reason is set.
-// Suspends: serve. Only a Produce returns before its response is complete.
+// A Call is one request of an authenticated client, with the look-ups and checks that the handlers share.
+// Suspends: open_coordinator, open_group.
 #pragma once
 
 #include "core/kafka/failed_batches.h"
@@ -13,6 +12,9 @@ namespace mortar::kafka {
 
 enum class Right : std::uint8_t { SEE, PUBLISH, CONSUME, ADMINISTER };
 
+// The id by which Kafka clients know a topic.
+Uuid uuid_of(TopicId topic_id, MutationId created_by);
+
 // A topic as it was when a request looked it up.
 struct FoundTopic {
     Code code = Code::NONE;
@@ -21,6 +23,8 @@ struct FoundTopic {
     std::uint16_t partition_count = 0;
     MutationId created_by = {};
 
+    // Zero unless it was found.
+    Uuid uuid() const { return code == Code::NONE ? uuid_of(topic_id, created_by) : Uuid(); }
     Code code_of(std::int32_t index) const {
         if (code != Code::NONE) return code;
         return index >= 0 && index < partition_count ? Code::NONE
@@ -41,7 +45,6 @@ struct Call {
     std::string_view client_id;
     std::string_view host;
     std::shared_ptr<Response> response;
-    Writer out;
     std::string close_reason = {};
     // Why a batch was invalid, for the log: older responses have no room for it.
     std::string refusal = {};
@@ -56,6 +59,8 @@ struct Call {
 
     // UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED.
     FoundTopic find_topic(std::string_view name, Right right) const;
+    // UNKNOWN_TOPIC_ID, TOPIC_AUTHORIZATION_FAILED.
+    FoundTopic find_topic(const Uuid& id, Right right) const;
     // For what only the leader serves. Another node's catalog may be behind, so it never says that a topic is unknown.
     FoundTopic find_topic(const Result<std::shared_ptr<Term>>& term, std::string_view name,
                           Right right) const;
@@ -69,49 +74,11 @@ struct Call {
     OpenedGroup open_group(std::string_view group, Right right,
                            OffsetLog::Use use = OffsetLog::Use::READ,
                            std::string_view member_id = {}) const;
-
-    void throttle_time_from(std::int16_t first_version) {
-        if (version >= first_version) out.throttle_time();
-    }
 };
-
-// What a response says if it leaves out the authorized operations.
-inline constexpr std::int32_t OPERATIONS_OMITTED = INT32_MIN;
 
 // The offset of a record is its sequence minus one.
 inline std::int64_t offset_of(Sequence sequence) {
     return static_cast<std::int64_t>(sequence.value) - 1;
 }
-
-// serve_cluster.cc
-void serve(Call& call, const MetadataRequest& request);
-void serve(Call& call, const FindCoordinatorRequest& request);
-// serve_produce.cc
-void serve(Call& call, const InitProducerIdRequest& request);
-void serve(Call& call, const ProduceRequest& request);
-// serve_fetch.cc
-void serve(Call& call, const FetchRequest& request);
-// serve_positions.cc
-void serve(Call& call, const ListOffsetsRequest& request);
-void serve(Call& call, const DeleteRecordsRequest& request);
-// serve_groups.cc
-void serve(Call& call, const JoinGroupRequest& request);
-void serve(Call& call, const SyncGroupRequest& request);
-void serve(Call& call, const HeartbeatRequest& request);
-void serve(Call& call, const LeaveGroupRequest& request);
-void serve(Call& call, const DescribeGroupsRequest& request);
-void serve(Call& call, const ListGroupsRequest& request);
-void serve(Call& call, const DeleteGroupsRequest& request);
-// serve_offsets.cc
-void serve(Call& call, const OffsetCommitRequest& request);
-void serve(Call& call, const OffsetFetchRequest& request);
-void serve(Call& call, const OffsetDeleteRequest& request);
-// serve_topics.cc
-void serve(Call& call, const CreateTopicsRequest& request);
-void serve(Call& call, const CreatePartitionsRequest& request);
-void serve(Call& call, const DeleteTopicsRequest& request);
-// serve_configs.cc
-void serve(Call& call, const DescribeConfigsRequest& request);
-void serve(Call& call, const AlterConfigsRequest& request);
 
 }  // namespace mortar::kafka

@@ -2,6 +2,7 @@
 // What it returns borrows from its bytes.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <optional>
 #include <string_view>
@@ -40,31 +41,38 @@ class Reader {
     std::string_view string() { return required(nullable_string()); }
     NullableBytes nullable_bytes() { return sized(length()); }
     ByteSpan bytes() { return required(nullable_bytes()); }
-    void skip_uuid() { (void)bytes_.bytes(sizeof(Uuid)); }
+    Uuid uuid() {
+        Uuid id{};
+        std::ranges::copy(bytes_.bytes(id.size()), id.begin());
+        return id;
+    }
+    std::uint64_t varint() { return read_varint(bytes_); }
+
+    std::size_t tag_count() {
+        return is_flexible_ ? add_elements(std::min<std::uint64_t>(varint(), INT32_MAX)) : 0;
+    }
+    void skip_tag() {
+        (void)varint();
+        (void)bytes_.bytes(varint());
+    }
     void skip_tags() {
-        if (!is_flexible_) return;
-        const std::uint64_t count = read_varint(bytes_);
-        add_elements(std::min<std::uint64_t>(count, INT32_MAX));
-        for (std::uint64_t i = 0; i < count && !failed(); ++i) {
-            (void)read_varint(bytes_);  // tag
-            (void)bytes_.bytes(read_varint(bytes_));
-        }
+        for (std::size_t left = tag_count(); left > 0; --left)
+            skip_tag();
     }
 
-    template <class ReadOne>
-    auto nullable_array(const ReadOne& read_one) {
-        std::optional<std::vector<decltype(read_one())>> items;
-        const std::int32_t count = length();
-        if (count < 0) return items;
-        items.emplace();
-        add_elements(static_cast<std::size_t>(count));
-        for (std::int32_t i = 0; i < count && !failed(); ++i)
-            items->push_back(read_one());
-        return items;
+    // Of an array. It is at most the number of bytes that remain.
+    std::optional<std::size_t> nullable_count() {
+        const std::int32_t stored = length();
+        if (stored < 0) return std::nullopt;
+        return add_elements(static_cast<std::size_t>(stored));
     }
+    std::size_t count() { return required(nullable_count()); }
     template <class ReadOne>
     auto array(const ReadOne& read_one) {
-        return required(nullable_array(read_one));
+        std::vector<decltype(read_one())> items;
+        for (std::size_t left = count(); left > 0 && !failed(); --left)
+            items.push_back(read_one());
+        return items;
     }
     std::vector<std::string_view> strings() {
         return array([this] { return string(); });
@@ -73,15 +81,17 @@ class Reader {
         return array([this] { return i32(); });
     }
 
+    std::size_t remaining() const { return bytes_.remaining(); }
+    void fail() { (void)bytes_.bytes(SIZE_MAX); }
     bool failed() const { return bytes_.failed(); }
     std::size_t element_count() const { return element_count_; }
     bool has_too_many_elements() const { return element_count_ > REQUEST_ELEMENT_COUNT_MAX; }
 
   private:
-    void fail() { (void)bytes_.bytes(SIZE_MAX); }
-    void add_elements(std::size_t count) {
-        element_count_ += count;
-        if (has_too_many_elements()) fail();
+    std::size_t add_elements(std::size_t added) {
+        element_count_ += added;
+        if (has_too_many_elements() || added > remaining()) fail();
+        return failed() ? 0 : added;
     }
     std::int32_t length() { return is_flexible_ ? compact_length(INT32_MAX) : i32(); }
     std::int32_t compact_length(std::uint64_t length_max) {
@@ -120,6 +130,7 @@ class Writer {
     void count(std::size_t value) {
         is_flexible() ? varint(value + 1) : bytes_.u32(static_cast<std::uint32_t>(value));
     }
+    void null_count() { is_flexible() ? varint(0) : i32(-1); }
     void string(std::string_view text) {
         text = text.substr(0, INT16_MAX);
         is_flexible() ? count(text.size()) : i16(static_cast<std::int16_t>(text.size()));
@@ -130,26 +141,21 @@ class Writer {
         count(view.size());
         bytes_.bytes(view);
     }
-    void message(const Status& status) {
-        status.message.empty() ? null_string() : string(status.message);
-    }
     void uuid(const Uuid& id) { bytes_.bytes(id); }
     // Ends a structure.
     void no_tags() {
         if (is_flexible()) varint(0);
     }
-    // Requests are never throttled.
-    void throttle_time() { i32(0); }
+    void varint(std::uint64_t value) {
+        std::array<std::byte, VARINT_BYTES_MAX> stored{};
+        bytes_.bytes(ByteSpan(stored.data(), store_varint(stored.data(), value)));
+    }
     std::size_t size() const { return bytes_.size(); }
     Encoding encoding() const { return encoding_; }
 
   private:
     bool is_flexible() const { return encoding_ == Encoding::FLEXIBLE; }
     void null_string() { is_flexible() ? varint(0) : i16(-1); }
-    void varint(std::uint64_t value) {
-        std::array<std::byte, VARINT_BYTES_MAX> stored{};
-        bytes_.bytes(ByteSpan(stored.data(), store_varint(stored.data(), value)));
-    }
 
     ByteWriter bytes_;
     Encoding encoding_;

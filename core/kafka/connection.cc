@@ -1,7 +1,7 @@
 #include "core/kafka/connection.h"
 
 #include "core/fiber/deadline.h"
-#include "core/kafka/call.h"
+#include "core/kafka/handlers.h"
 #include "core/session/connection.h"
 #include "core/session/limits.h"
 #include "core/session/request_reader.h"
@@ -11,11 +11,6 @@ namespace {
 
 // Responses that wait for a commit grow with their elements, however small the requests were.
 constexpr std::size_t UNANSWERED_ELEMENT_COUNT_MAX = 4096;
-
-template <class Body>
-concept NeedsLogin = requires(Call& call, const Body& body) {
-    serve(call, body);
-};
 
 }  // namespace
 
@@ -63,6 +58,7 @@ void Connection::end_if_revoked() {
 
 void Connection::run_reader(Fiber& fiber) {
     const Result<void> ended = read_requests(fiber);
+    request_memory_.reset();
     if (!ended.ok() && !is_stopped_ && !ended.is(ErrorCode::CANCELLED) &&
         !ended.is(ErrorCode::CONNECTION_CLOSED))
         log_.warn("kafka_connection_closed", peer_, ended.error().detail);
@@ -117,6 +113,7 @@ Result<void> Connection::wait_for_room(Fiber& fiber) {
            responses_.request_bytes() >= UNANSWERED_BYTES_MAX ||
            (response_memory_ && responses_.waiting_count() > 0))
         MORTAR_TRY(responses_.advanced().wait(fiber));
+    request_memory_.reset();
     while (!outbox_.has_room(OutboxBudget::SHARE_BYTES))
         MORTAR_TRY(
             outbox_.drained().wait(fiber, login_.is_authenticated() ? NEVER : login_deadline_));
@@ -124,18 +121,20 @@ Result<void> Connection::wait_for_room(Fiber& fiber) {
     return {};
 }
 
+Result<void> Connection::wait_for_responses(Fiber& fiber) {
+    while (responses_.waiting_count() > 0)
+        MORTAR_TRY(responses_.advanced().wait(fiber));
+    return {};
+}
+
 Result<void> Connection::handle(Fiber& fiber, ByteSpan frame) {
     if (login_.expects_bare_message()) {
         MORTAR_TRY(login_.on_message(fiber, frame));
-        responses_.open(0)->release();
+        outbox_.push(ByteVector(wire::LENGTH_BYTES));  // an empty frame
         return {};
     }
-    std::optional<Quota::Claim> memory;
-    const Request request = MORTAR_TRY(admit_request(fiber, frame, memory));
-    if (!std::holds_alternative<ProduceRequest>(request.body)) {
-        while (responses_.waiting_count() > 0)
-            MORTAR_TRY(responses_.advanced().wait(fiber));
-    }
+    const Request request = MORTAR_TRY(admit_request(fiber, frame));
+    if (request.api->key != ApiKey::PRODUCE) MORTAR_TRY(wait_for_responses(fiber));
     return respond(fiber, request,
                    std::max(frame.size(), request.element_count * (UNANSWERED_BYTES_MAX /
                                                                    UNANSWERED_ELEMENT_COUNT_MAX)));
@@ -144,32 +143,33 @@ Result<void> Connection::handle(Fiber& fiber, ByteSpan frame) {
 Result<void> Connection::handle_large(Fiber& fiber, RequestReader& reader) {
     ProduceStream stream(reader, node_.env.clock, node_.request_memory);
     const Request request = MORTAR_TRY(stream.read_head(fiber));
-    return respond(fiber, request, UNANSWERED_BYTES_MAX);
+    MORTAR_TRY(respond(fiber, request, UNANSWERED_BYTES_MAX));
+    reader.release();
+    return wait_for_responses(fiber);  // the stream holds the memory for this one
 }
 
 Result<void> Connection::respond(Fiber& fiber, const Request& request, std::size_t request_bytes) {
     if (is_stopped_) return {};
-    const std::shared_ptr<Response> response = responses_.open(request_bytes);
-    Writer(response->tail()).i32(request.correlation_id);
-    Result<void> served = dispatch(fiber, request, response);
-    if (served.ok()) served = admit_response(response->written_bytes());
+    const std::shared_ptr<Response> response = responses_.open(request, request_bytes);
+    Result<void> served = serve(fiber, request, response);
+    if (served.ok()) served = admit_response(response->size_bytes());
     if (!served.ok() && !served.is(ErrorCode::AUTH_FAILED)) response->suppress();
     response->release();
     return served;
 }
 
 // A request is decoded again after a wait, so that waiting connections hold only their frames.
-Result<Request> Connection::admit_request(Fiber& fiber, ByteSpan frame,
-                                          std::optional<Quota::Claim>& memory) {
+Result<Request> Connection::admit_request(Fiber& fiber, ByteSpan frame) {
     {
         Result<Request> request = decode_request(frame);
         if (!request.ok() || request->element_count <= OWN_ELEMENT_COUNT ||
             !login_.is_authenticated())
             return request;
-        memory.emplace(node_.request_memory, request->element_count * ELEMENT_MEMORY_BYTES);
-        if (memory->is_granted()) return request;
+        request_memory_.emplace(node_.request_memory,
+                                request->element_count * ELEMENT_MEMORY_BYTES);
+        if (request_memory_->is_granted()) return request;
     }
-    MORTAR_TRY(wait_for_element_memory(fiber, node_.env.clock, *memory));
+    MORTAR_TRY(wait_for_element_memory(fiber, node_.env.clock, *request_memory_));
     return decode_request(frame);
 }
 
@@ -183,18 +183,9 @@ Result<void> Connection::admit_response(std::size_t bytes) {
         "no memory for a response of " + std::to_string(bytes) + " bytes while others are unread");
 }
 
-Result<void> Connection::dispatch(Fiber& fiber, const Request& request,
-                                  const std::shared_ptr<Response>& response) {
-    Writer out(response->tail(), request.encoding);
-    out.no_tags();  // of the header
-    if (std::holds_alternative<ApiVersionsRequest>(request.body)) {
-        write_api_versions(response->tail(), request.version);
-        return {};
-    }
-    if (const auto* handshake = std::get_if<SaslHandshakeRequest>(&request.body))
-        return login_.on_handshake(out, request.version, handshake->mechanism);
-    if (const auto* sasl = std::get_if<SaslAuthenticateRequest>(&request.body))
-        return login_.on_authenticate(fiber, out, request.version, sasl->message);
+Result<void> Connection::serve(Fiber& fiber, const Request& request,
+                               const std::shared_ptr<Response>& response) {
+    if (Login::serves(request.api->key)) return login_.serve(fiber, request, *response);
     Access& access = *MORTAR_TRY(login_.access(request.client_id));
     const std::string_view host = std::string_view(peer_).substr(0, peer_.rfind(':'));
     Call call{fiber,
@@ -205,14 +196,8 @@ Result<void> Connection::dispatch(Fiber& fiber, const Request& request,
               request.version,
               request.client_id,
               host,
-              response,
-              out};
-    std::visit(
-        [&call]<class Body>(const Body& body) {
-            if constexpr (NeedsLogin<Body>) serve(call, body);
-        },
-        request.body);
-    out.no_tags();
+              response};
+    dispatch(call, request);
     if (!call.refusal.empty()) log_.warn("kafka_batch_refused", peer_, call.refusal);
     if (call.close_reason.empty()) return {};
     return make_error(ErrorCode::INVALID_ARGUMENT, call.close_reason);

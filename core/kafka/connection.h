@@ -29,14 +29,14 @@ class Connection {
     Result<void> read_requests(Fiber& fiber);
     Result<wire::FrameView> read_frame(Fiber& fiber, RequestReader& reader);
     Result<void> wait_for_room(Fiber& fiber);
+    Result<void> wait_for_responses(Fiber& fiber);
     Result<void> handle(Fiber& fiber, ByteSpan frame);
     Result<void> handle_large(Fiber& fiber, RequestReader& reader);
     Result<void> respond(Fiber& fiber, const Request& request, std::size_t request_bytes);
-    Result<Request> admit_request(Fiber& fiber, ByteSpan frame,
-                                  std::optional<Quota::Claim>& memory);
+    Result<Request> admit_request(Fiber& fiber, ByteSpan frame);
     Result<void> admit_response(std::size_t bytes);
-    Result<void> dispatch(Fiber& fiber, const Request& request,
-                          const std::shared_ptr<Response>& response);
+    Result<void> serve(Fiber& fiber, const Request& request,
+                       const std::shared_ptr<Response>& response);
     Result<void> write_responses(Fiber& fiber);
     Result<void> write_parts(Fiber& fiber, std::vector<Outbox::Part> parts);
 
@@ -50,6 +50,7 @@ class Connection {
     MonoTime login_deadline_;
     Outbox outbox_;
     ResponseQueue responses_;
+    std::optional<Quota::Claim> request_memory_;     // for the elements of the latest request
     std::optional<Quota::Claim> response_memory_;    // until that response is sent
     std::shared_ptr<FailedBatches> failed_batches_;  // shared with the commits that it waits for
     Group reading_;

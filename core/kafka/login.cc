@@ -7,27 +7,22 @@ namespace mortar::kafka {
 namespace {
 
 constexpr std::string_view SASL_MECHANISM = "PLAIN";
-constexpr std::int16_t FLEXIBLE_API_VERSIONS = 3;
 constexpr std::size_t LOGGED_CLIENT_ID_BYTES_MAX = 128;
 
-}  // namespace
-
-void write_api_versions(ByteVector& into, std::int16_t version) {
-    // A client that is too new gets the list in version 0, and asks again.
-    const bool is_known = version >= 0 && version <= FLEXIBLE_API_VERSIONS;
-    Writer out(into, version == FLEXIBLE_API_VERSIONS ? Encoding::FLEXIBLE : Encoding::FIXED);
-    out.code(is_known ? Code::NONE : Code::UNSUPPORTED_VERSION);
-    out.count(all_apis().size());
+ApiVersionsResponse list_apis(const Request& request) {
+    ApiVersionsResponse response;
+    // A client that is too new gets the list too, and asks again.
+    if (!request.api->serves(request.version)) response.code = Code::UNSUPPORTED_VERSION;
     for (const Api& api : all_apis()) {
-        out.i16(static_cast<std::int16_t>(api.key));
         // librdkafka compresses only if Produce version 0 is listed.
-        out.i16(api.key == ApiKey::PRODUCE ? std::int16_t{0} : api.version_min);
-        out.i16(api.version_max);
-        out.no_tags();
+        response.apis.push_back({static_cast<std::int16_t>(api.key),
+                                 api.key == ApiKey::PRODUCE ? std::int16_t{0} : api.version_min,
+                                 api.version_max});
     }
-    if (is_known && version >= 1) out.throttle_time();
-    out.no_tags();
+    return response;
 }
+
+}  // namespace
 
 Result<Access*> Login::access(std::string_view client_id) {
     if (access_) return &*access_;
@@ -39,37 +34,51 @@ Result<Access*> Login::access(std::string_view client_id) {
                             std::string(client_id.substr(0, LOGGED_CLIENT_ID_BYTES_MAX)));
 }
 
-Result<void> Login::on_handshake(Writer& out, std::int16_t version, std::string_view mechanism) {
-    if (step_ != Step::HANDSHAKE) {
-        out.code(Code::ILLEGAL_SASL_STATE);
-        out.count(0);
-        return {};
+bool Login::serves(ApiKey key) {
+    return key == ApiKey::API_VERSIONS || key == ApiKey::SASL_HANDSHAKE ||
+           key == ApiKey::SASL_AUTHENTICATE;
+}
+
+Result<void> Login::serve(Fiber& fiber, const Request& request, Response& response) {
+    MORTAR_ASSERT(serves(request.api->key));
+    if (request.api->key == ApiKey::API_VERSIONS) {
+        ApiVersionsResponse answer = list_apis(request);
+        response.set(&answer);
+    } else if (request.api->key == ApiKey::SASL_HANDSHAKE) {
+        SaslHandshakeResponse answer =
+            on_handshake(request.version, request.as<SaslHandshakeRequest>());
+        response.set(&answer);
+        if (answer.code == Code::UNSUPPORTED_SASL_MECHANISM)
+            return make_error(ErrorCode::AUTH_FAILED, "the only SASL mechanism is PLAIN");
+    } else {
+        SaslAuthenticateResponse answer =
+            MORTAR_TRY(on_authenticate(fiber, request.as<SaslAuthenticateRequest>()));
+        response.set(&answer);
+        if (answer.status.code == Code::SASL_AUTHENTICATION_FAILED)
+            return make_error(ErrorCode::AUTH_FAILED, answer.status.message);
     }
-    out.code(mechanism == SASL_MECHANISM ? Code::NONE : Code::UNSUPPORTED_SASL_MECHANISM);
-    out.count(1);
-    out.string(SASL_MECHANISM);
-    if (mechanism != SASL_MECHANISM)
-        return make_error(ErrorCode::AUTH_FAILED, "the only SASL mechanism is PLAIN");
-    principal_.reset();
-    step_ = version == 0 ? Step::BARE_MESSAGE : Step::MESSAGE;
     return {};
 }
 
-Result<void> Login::on_authenticate(Fiber& fiber, Writer& out, std::int16_t version,
-                                    ByteSpan message) {
-    Status status{Code::ILLEGAL_SASL_STATE, "SaslAuthenticate must follow SaslHandshake"};
-    Result<void> accepted;
-    if (step_ == Step::MESSAGE) {
-        accepted = on_message(fiber, message);
-        if (!accepted.ok() && !accepted.is(ErrorCode::AUTH_FAILED)) return accepted;
-        status = accepted.ok() ? Status()
-                               : Status{Code::SASL_AUTHENTICATION_FAILED, accepted.error().detail};
-    }
-    out.code(status.code);
-    out.message(status);
-    out.bytes({});
-    if (version >= 1) out.i64(0);  // the session does not expire
-    return accepted;
+SaslHandshakeResponse Login::on_handshake(std::int16_t version,
+                                          const SaslHandshakeRequest& request) {
+    if (step_ != Step::HANDSHAKE) return {Code::ILLEGAL_SASL_STATE};
+    const std::vector<std::string> mechanisms{std::string(SASL_MECHANISM)};
+    if (request.mechanism != SASL_MECHANISM) return {Code::UNSUPPORTED_SASL_MECHANISM, mechanisms};
+    principal_.reset();
+    step_ = version == 0 ? Step::BARE_MESSAGE : Step::MESSAGE;
+    return {Code::NONE, mechanisms};
+}
+
+Result<SaslAuthenticateResponse> Login::on_authenticate(Fiber& fiber,
+                                                        const SaslAuthenticateRequest& request) {
+    if (step_ != Step::MESSAGE)
+        return SaslAuthenticateResponse{
+            {Code::ILLEGAL_SASL_STATE, "SaslAuthenticate must follow SaslHandshake"}};
+    const Result<void> accepted = on_message(fiber, request.message);
+    if (accepted.ok()) return SaslAuthenticateResponse();
+    if (!accepted.is(ErrorCode::AUTH_FAILED)) return accepted.error();
+    return SaslAuthenticateResponse{{Code::SASL_AUTHENTICATION_FAILED, accepted.error().detail}};
 }
 
 Result<void> Login::on_message(Fiber& fiber, ByteSpan message) {

@@ -1,14 +1,14 @@
 // Login serves what a connection may ask before it is authenticated: ApiVersions, and SASL/PLAIN with a token as the password.
-// Errors:   any error closes the connection. What was written before it is sent first.
+// Errors:   any error closes the connection. With AUTH_FAILED, the response is sent first.
 // Suspends: what takes Fiber&.
 #pragma once
 
+#include "core/kafka/messages/login.h"
 #include "core/kafka/node.h"
+#include "core/kafka/response_queue.h"
 #include "core/session/access.h"
 
 namespace mortar::kafka {
-
-void write_api_versions(ByteVector& into, std::int16_t version);
 
 class Login {
   public:
@@ -21,8 +21,8 @@ class Login {
     // For any other request. It ends the login. NOT_AUTHENTICATED.
     Result<Access*> access(std::string_view client_id);
 
-    Result<void> on_handshake(Writer& out, std::int16_t version, std::string_view mechanism);
-    Result<void> on_authenticate(Fiber& fiber, Writer& out, std::int16_t version, ByteSpan message);
+    static bool serves(ApiKey key);
+    Result<void> serve(Fiber& fiber, const Request& request, Response& response);
     // After a handshake of version 0, the message comes in a frame without a header.
     bool expects_bare_message() const { return step_ == Step::BARE_MESSAGE; }
     // AUTH_FAILED only if the token is known to be wrong, because clients then give up.
@@ -30,6 +30,10 @@ class Login {
 
   private:
     enum class Step : std::uint8_t { HANDSHAKE, MESSAGE, BARE_MESSAGE, DONE };
+
+    SaslHandshakeResponse on_handshake(std::int16_t version, const SaslHandshakeRequest& request);
+    Result<SaslAuthenticateResponse> on_authenticate(Fiber& fiber,
+                                                     const SaslAuthenticateRequest& request);
 
     Node& node_;
     const ClientAuth& auth_;

@@ -6,7 +6,7 @@
 
 #include "core/base/permissions.h"
 #include "core/env/clock.h"
-#include "core/kafka/requests.h"
+#include "core/kafka/messages/groups.h"
 #include "core/kafka/ticket.h"
 
 namespace mortar::kafka {

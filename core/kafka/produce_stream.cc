@@ -1,6 +1,7 @@
 #include "core/kafka/produce_stream.h"
 
 #include "core/fiber/deadline.h"
+#include "core/kafka/messages/records.h"
 #include "core/session/limits.h"
 
 namespace mortar::kafka {
@@ -42,8 +43,9 @@ Result<Request> ProduceStream::read_head(Fiber& fiber) {
     MORTAR_TRY(copy_to_head(fiber, 2 + 4));  // acks, timeout
     Writer(head_).count(0);
     Request request = MORTAR_TRY(decode_request(head_));
-    MORTAR_ASSERT(request.encoding == Encoding::FIXED);  // as in all versions that are served
-    std::get<ProduceRequest>(request.body).stream = this;
+    MORTAR_ASSERT(request.api->encoding(request.version) ==
+                  Encoding::FIXED);  // as in all versions that are served
+    request.as<ProduceRequest>().stream = this;
     return request;
 }
 

@@ -1,4 +1,4 @@
-// The numbers of the Kafka protocol: API keys, the versions that are served, and error codes.
+// The error codes of the Kafka protocol.
 #pragma once
 
 #include <cstdint>
@@ -7,35 +7,6 @@
 #include "core/base/result.h"
 
 namespace mortar::kafka {
-
-enum class ApiKey : std::int16_t {
-    PRODUCE = 0,
-    FETCH = 1,
-    LIST_OFFSETS = 2,
-    METADATA = 3,
-    OFFSET_COMMIT = 8,
-    OFFSET_FETCH = 9,
-    FIND_COORDINATOR = 10,
-    JOIN_GROUP = 11,
-    HEARTBEAT = 12,
-    LEAVE_GROUP = 13,
-    SYNC_GROUP = 14,
-    DESCRIBE_GROUPS = 15,
-    LIST_GROUPS = 16,
-    SASL_HANDSHAKE = 17,
-    API_VERSIONS = 18,
-    CREATE_TOPICS = 19,
-    DELETE_TOPICS = 20,
-    DELETE_RECORDS = 21,
-    INIT_PRODUCER_ID = 22,
-    DESCRIBE_CONFIGS = 32,
-    ALTER_CONFIGS = 33,
-    SASL_AUTHENTICATE = 36,
-    CREATE_PARTITIONS = 37,
-    DELETE_GROUPS = 42,
-    INCREMENTAL_ALTER_CONFIGS = 44,
-    OFFSET_DELETE = 47,
-};
 
 enum class Code : std::int16_t {
     UNKNOWN_SERVER_ERROR = -1,
@@ -83,12 +54,17 @@ enum class Code : std::int16_t {
     NON_EMPTY_GROUP = 68,
     GROUP_ID_NOT_FOUND = 69,
     FETCH_SESSION_ID_NOT_FOUND = 70,
+    INVALID_FETCH_SESSION_EPOCH = 71,
+    FENCED_LEADER_EPOCH = 74,
+    UNKNOWN_LEADER_EPOCH = 75,
     UNSUPPORTED_COMPRESSION_TYPE = 76,
     MEMBER_ID_REQUIRED = 79,
     GROUP_MAX_SIZE_REACHED = 81,
     FENCED_INSTANCE_ID = 82,
     GROUP_SUBSCRIBED_TO_TOPIC = 86,
     INVALID_RECORD = 87,
+    UNKNOWN_TOPIC_ID = 100,
+    FETCH_SESSION_TOPIC_ID_ERROR = 106,
 };
 
 // An error code with the cause, for responses that carry a message and for the log.

@@ -4,12 +4,6 @@
 
 namespace mortar::kafka {
 
-void Response::attach(ByteVector bytes) {
-    earlier_tail_bytes_ += tail_.size();
-    if (!tail_.empty()) parts_.push_back(std::exchange(tail_, {}));
-    parts_.push_back(std::move(bytes));
-}
-
 void Response::release() {
     MORTAR_ASSERT(hold_count_ > 0);
     if (--hold_count_ == 0 && queue_ != nullptr) queue_->advance();
@@ -20,13 +14,11 @@ ResponseQueue::~ResponseQueue() {
         response->queue_ = nullptr;
 }
 
-std::shared_ptr<Response> ResponseQueue::open(std::size_t request_bytes) {
-    constexpr std::size_t USUAL_RESPONSE_BYTES = 128;
+std::shared_ptr<Response> ResponseQueue::open(const RequestHead& head, std::size_t request_bytes) {
     Response& response = *waiting_.emplace_back(std::make_shared<Response>());
     response.queue_ = this;
     response.request_bytes_ = request_bytes;
-    response.tail_.reserve(USUAL_RESPONSE_BYTES);
-    response.tail_.resize(wire::LENGTH_BYTES);
+    response.head_ = head;
     request_bytes_ += request_bytes;
     return waiting_.back();
 }
@@ -41,14 +33,10 @@ void ResponseQueue::advance() {
 }
 
 void ResponseQueue::send(Response& response) {
-    std::size_t bytes = response.tail_.size();
-    for (const ByteVector& part : response.parts_)
-        bytes += part.size();
-    ByteVector& first = response.parts_.empty() ? response.tail_ : response.parts_.front();
-    store_be(first.data(), static_cast<std::uint32_t>(bytes - wire::LENGTH_BYTES));
-    for (ByteVector& part : response.parts_)
+    if (response.body_ != nullptr) response.set(response.body_.get());
+    for (ByteVector& part : response.frame_.parts)
         outbox_.push(std::move(part));
-    outbox_.push(std::move(response.tail_));
+    outbox_.push(std::move(response.frame_.tail));
 }
 
 }  // namespace mortar::kafka

@@ -6,7 +6,7 @@
 #include <deque>
 #include <memory>
 
-#include "core/kafka/codec.h"
+#include "core/kafka/requests.h"
 #include "core/wire/outbox.h"
 
 namespace mortar::kafka {
@@ -15,12 +15,14 @@ class ResponseQueue;
 
 class Response {
   public:
-    // Where its next bytes are written.
-    ByteVector& tail() { return tail_; }
-    // Adds bytes without copying them, and leaves tail() empty.
-    void attach(ByteVector bytes);
-    // Its size without what was attached.
-    std::size_t written_bytes() const { return earlier_tail_bytes_ + tail_.size(); }
+    // body: of the response type of the request's API. It is encoded at once.
+    void set(void* body) { frame_ = encode_response(head_, body); }
+    // The same, but it may change until the last hold is released.
+    void set_later(std::shared_ptr<void> body) { body_ = std::move(body); }
+    // Adds to the estimated size of such a body.
+    void expect(std::size_t bytes) { expected_bytes_ += bytes; }
+    // Without record batches.
+    std::size_t size_bytes() const { return expected_bytes_ + frame_.size() - frame_.batch_bytes; }
     // It is sent once every hold is released. It starts with one.
     void hold() { ++hold_count_; }
     void release();
@@ -30,9 +32,10 @@ class Response {
   private:
     friend class ResponseQueue;
     ResponseQueue* queue_ = nullptr;
-    std::vector<ByteVector> parts_;  // before tail_
-    ByteVector tail_;
-    std::size_t earlier_tail_bytes_ = 0;
+    RequestHead head_;
+    std::shared_ptr<void> body_;
+    FrameParts frame_;
+    std::size_t expected_bytes_ = 0;
     std::size_t hold_count_ = 1;
     std::size_t request_bytes_ = 0;
     bool is_suppressed_ = false;
@@ -45,8 +48,7 @@ class ResponseQueue {
     ResponseQueue(const ResponseQueue&) = delete;
     ResponseQueue& operator=(const ResponseQueue&) = delete;
 
-    // The length of its frame is filled in when it is sent.
-    std::shared_ptr<Response> open(std::size_t request_bytes);
+    std::shared_ptr<Response> open(const RequestHead& head, std::size_t request_bytes);
     std::size_t waiting_count() const { return waiting_.size(); }
     std::size_t request_bytes() const { return request_bytes_; }
     Event& advanced() { return advanced_; }

@@ -1,12 +1,9 @@
 // DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Clients send them to any node.
-#include "core/kafka/call.h"
+#include "core/kafka/handlers.h"
 #include "core/kafka/settings.h"
 
 namespace mortar::kafka {
 namespace {
-
-constexpr std::int8_t SOURCE_TOPIC = 1;
-constexpr std::int8_t SOURCE_DEFAULT = 5;
 
 Status catch_up(Call& call) {
     const Result<std::vector<NodeId>> done = call.node.controller.catch_up(call.fiber);
@@ -36,15 +33,17 @@ Status describe_settings(const Call& call, const DescribeConfigsRequest::Resourc
     return {};
 }
 
-void write_setting(Call& call, const Setting& setting) {
-    Writer& out = call.out;
-    out.string(setting.name);
-    out.string(setting.value);
-    out.boolean(setting.is_read_only);
-    if (call.version == 0) out.boolean(setting.is_default);
-    if (call.version >= 1) out.i8(setting.is_default ? SOURCE_DEFAULT : SOURCE_TOPIC);
-    out.boolean(false);                   // sensitive
-    if (call.version >= 1) out.count(0);  // synonyms
+DescribeConfigsResponse::Resource describe_resource(
+    const Call& call, const Status& current, const DescribeConfigsRequest::Resource& resource) {
+    std::vector<Setting> settings;
+    const Status status = current.ok() ? describe_settings(call, resource, settings) : current;
+    DescribeConfigsResponse::Resource described{
+        {status, resource.type, std::string(resource.name)}};
+    for (const Setting& setting : settings)
+        described.configs.push_back(
+            {std::string(setting.name), setting.value, setting.is_read_only,
+             setting.is_default ? ConfigSource::DEFAULT : ConfigSource::TOPIC});
+    return described;
 }
 
 Status alter_settings(Call& call, const AlterConfigsRequest& request,
@@ -68,34 +67,20 @@ Status alter_settings(Call& call, const AlterConfigsRequest& request,
     return altered.ok() ? Status() : controller_status(altered.error());
 }
 
-void write_resource(Writer& out, const Status& status, ResourceType type, std::string_view name) {
-    out.code(status.code);
-    out.message(status);
-    out.i8(static_cast<std::int8_t>(type));
-    out.string(name);
-}
-
 }  // namespace
 
-void serve(Call& call, const DescribeConfigsRequest& request) {
+DescribeConfigsResponse serve(Call& call, const DescribeConfigsRequest& request) {
     const Status current = catch_up(call);
-    call.out.throttle_time();
-    call.out.count(request.resources.size());
-    for (const DescribeConfigsRequest::Resource& resource : request.resources) {
-        std::vector<Setting> settings;
-        write_resource(call.out,
-                       current.ok() ? describe_settings(call, resource, settings) : current,
-                       resource.type, resource.name);
-        call.out.count(settings.size());
-        for (const Setting& setting : settings)
-            write_setting(call, setting);
-    }
+    const auto describe = [&call, &request, current](std::size_t index) {
+        return describe_resource(call, current, request.resources[index]);
+    };
+    return {{request.resources.size(), describe}};
 }
 
-void serve(Call& call, const AlterConfigsRequest& request) {
+AlterConfigsResponse serve(Call& call, const AlterConfigsRequest& request) {
     const Status current = catch_up(call);
-    call.out.throttle_time();
-    call.out.count(request.resources.size());
+    AlterConfigsResponse response;
+    response.resources.reserve(request.resources.size());
     std::map<std::pair<ResourceType, std::string_view>, std::size_t> counts;
     for (const AlterConfigsRequest::Resource& resource : request.resources)
         ++counts[{resource.type, resource.name}];
@@ -104,8 +89,9 @@ void serve(Call& call, const AlterConfigsRequest& request) {
         if (counts[{resource.type, resource.name}] > 1)
             status = {Code::INVALID_REQUEST, "the resource is named twice"};
         if (status.ok()) status = alter_settings(call, request, resource);
-        write_resource(call.out, status, resource.type, resource.name);
+        response.resources.push_back({status, resource.type, std::string(resource.name)});
     }
+    return response;
 }
 
 }  // namespace mortar::kafka

@@ -1,6 +1,6 @@
 // Fetch. It gathers committed records until it has the client's minimum, and sleeps on the partitions' commits in between.
 #include "core/fiber/deadline.h"
-#include "core/kafka/call.h"
+#include "core/kafka/handlers.h"
 #include "core/kafka/stored_message.h"
 
 namespace mortar::kafka {
@@ -30,7 +30,7 @@ class Fetch {
     Fetch(const Fetch&) = delete;
     Fetch& operator=(const Fetch&) = delete;
 
-    void run() {
+    FetchResponse run() {
         resolve();
         const MonoTime deadline = deadline_after(
             env_.clock, std::min(milliseconds(request_.wait_ms_max), FETCH_WAIT_MAX));
@@ -40,7 +40,7 @@ class Fetch {
         }
         if (resume_at_ > env_.clock.recent())
             (void)env_.scheduler.sleep_until(call_.fiber, resume_at_);
-        write();
+        return respond();
     }
 
   private:
@@ -65,7 +65,7 @@ class Fetch {
 
     void resolve() {
         std::vector<ReadPosition> positions;
-        for (const auto& [name, partitions] : request_.topics) {
+        for (const auto& [name, partitions, id] : request_.topics) {
             const FoundTopic topic = call_.find_topic(term_, name, Right::CONSUME);
             positions.clear();
             for (const FetchRequest::Partition& partition : partitions) {
@@ -208,34 +208,27 @@ class Fetch {
         return !Event::wait_any(call_.fiber, events, deadline).is(ErrorCode::CANCELLED);
     }
 
-    void write() {
+    FetchResponse respond() {
+        FetchResponse response;
         auto source = sources_.begin();
-        call_.out.count(request_.topics.size());
-        for (const auto& [name, partitions] : request_.topics) {
-            call_.out.string(name);
-            call_.out.count(partitions.size());
+        for (const auto& [name, partitions, id] : request_.topics) {
+            response.topics.push_back({std::string(name)});
             for (const FetchRequest::Partition& partition : partitions)
-                write_partition(partition.index, *source++);
+                response.topics.back().partitions.push_back(result_of(partition.index, *source++));
         }
+        return response;
     }
 
-    void write_partition(std::int32_t index, Source& source) {
-        if (source.code == Code::NONE && !source.knows_end)
-            source.code = Code::NOT_LEADER_OR_FOLLOWER;
-        const bool is_ok = source.code == Code::NONE;
-        const std::int64_t end = is_ok ? offset_of(source.range.last.next()) : -1;
-        Writer& out = call_.out;
-        out.i32(index);
-        out.code(source.code);
-        out.i64(end);  // high watermark
-        out.i64(end);  // last stable offset
-        if (call_.version >= 5) out.i64(is_ok ? offset_of(source.range.first) : -1);
-        out.count(0);                          // aborted transactions
-        if (call_.version >= 11) out.i32(-1);  // preferred replica
-        out.count(is_ok ? source.bytes : 0);
-        if (!is_ok) return;
-        for (ByteVector& batch : source.batches)
-            call_.response->attach(std::move(batch));
+    static FetchResponse::Partition result_of(std::int32_t index, Source& source) {
+        if (source.code != Code::NONE) return {index, source.code};
+        if (!source.knows_end) return {index, Code::NOT_LEADER_OR_FOLLOWER};
+        const std::int64_t end = offset_of(source.range.last.next());
+        return {index,
+                Code::NONE,
+                end,
+                end,
+                offset_of(source.range.first),
+                {std::move(source.batches)}};
     }
 
     Call& call_;
@@ -253,14 +246,10 @@ class Fetch {
 
 }  // namespace
 
-void serve(Call& call, const FetchRequest& request) {
-    call.out.throttle_time();
-    if (call.version >= 7) {
-        call.out.code(request.continues_session ? Code::FETCH_SESSION_ID_NOT_FOUND : Code::NONE);
-        call.out.i32(0);  // no session is created, so every request names all its partitions
-    }
-    if (request.continues_session) return call.out.count(0);
-    Fetch(call, request).run();
+FetchResponse serve(Call& call, const FetchRequest& request) {
+    // No session is created, so every request names all its partitions.
+    if (request.session_epoch > 0) return {Code::FETCH_SESSION_ID_NOT_FOUND};
+    return Fetch(call, request).run();
 }
 
 }  // namespace mortar::kafka

@@ -1,8 +1,8 @@
 // The requests of a group's members, and those that list, describe and delete groups.
 #include <set>
 
-#include "core/kafka/call.h"
 #include "core/kafka/group_rights.h"
+#include "core/kafka/handlers.h"
 
 namespace mortar::kafka {
 namespace {
@@ -43,22 +43,24 @@ std::string lower_case(std::string_view text) {
     return lower;
 }
 
-void describe_members(Call& call, const ConsumerGroup& group) {
-    const Membership& membership = group.membership();
-    const bool is_stable = group.state() == ConsumerGroup::State::STABLE;
-    Writer& out = call.out;
-    out.string(group.state_name());
-    out.string(membership.protocol_type);
-    out.string(is_stable ? membership.protocol : "");
-    out.count(membership.members.size());
+DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string_view name) {
+    const auto [code, coordinator] = call.open_group(name, Right::SEE);
+    DescribeGroupsResponse::Group described{std::string(name), {code}};
+    if (code != Code::NONE) return described;
+    const ConsumerGroup* group = coordinator->find(name);
+    described.state = group == nullptr ? "Dead" : group->state_name();
+    if (group == nullptr) return described;
+    const Membership& membership = group->membership();
+    const bool is_stable = group->state() == ConsumerGroup::State::STABLE;
+    described.protocol_type = membership.protocol_type;
+    if (is_stable) described.protocol = membership.protocol;
     for (const auto& [member_id, member] : membership.members) {
-        out.string(member_id);
-        if (call.version >= 4) out.nullable_string(member.instance_id);
-        out.string(member.client_id);
-        out.string("/" + member.host);
-        out.bytes(is_stable ? member.metadata_for(membership.protocol) : ByteSpan());
-        out.bytes(member.assignment);
+        const ByteSpan metadata = is_stable ? member.metadata_for(membership.protocol) : ByteSpan();
+        described.members.push_back(
+            {member_id, member.instance_id, member.client_id, "/" + member.host,
+             ByteVector(metadata.begin(), metadata.end()), member.assignment});
     }
+    return described;
 }
 
 Code delete_group(Call& call, std::string_view name) {
@@ -78,32 +80,25 @@ Code delete_group(Call& call, std::string_view name) {
 
 }  // namespace
 
-void serve(Call& call, const JoinGroupRequest& request) {
+JoinGroupResponse serve(Call& call, const JoinGroupRequest& request) {
     auto [code, coordinator] =
         open_for_member(call, request.group, request.member.member_id, OffsetLog::Use::WRITE);
     if (code == Code::NONE && !may_join(call, request, *coordinator))
         code = Code::GROUP_AUTHORIZATION_FAILED;
-    const JoinResult result =
-        code == Code::NONE ? coordinator->join(call.fiber, request,
-                                               {"", call.client_id, call.host, call.version >= 4,
-                                                call.access.principal().permissions})
-                           : JoinResult{code, std::string(request.member.member_id)};
-    Writer& out = call.out;
-    call.throttle_time_from(2);
-    out.code(result.code);
-    out.i32(result.generation);
-    out.string(result.protocol);
-    out.string(result.leader_id);
-    out.string(result.member_id);
-    out.count(result.members.size());
-    for (const JoinResult::Member& member : result.members) {
-        out.string(member.member_id);
-        if (call.version >= 5) out.nullable_string(member.instance_id);
-        out.bytes(member.metadata);
-    }
+    JoinResult result = code == Code::NONE
+                            ? coordinator->join(call.fiber, request,
+                                                {"", call.client_id, call.host, call.version >= 4,
+                                                 call.access.principal().permissions})
+                            : JoinResult{code, std::string(request.member.member_id)};
+    JoinGroupResponse response{result.code, result.member_id, result.generation, result.protocol,
+                               result.leader_id};
+    for (JoinResult::Member& member : result.members)
+        response.members.push_back(
+            {member.member_id, member.instance_id, std::move(member.metadata)});
+    return response;
 }
 
-void serve(Call& call, const SyncGroupRequest& request) {
+SyncGroupResponse serve(Call& call, const SyncGroupRequest& request) {
     const auto [code, coordinator] =
         open_for_member(call, request.claim.group, request.claim.member.member_id);
     SyncResult result =
@@ -111,59 +106,43 @@ void serve(Call& call, const SyncGroupRequest& request) {
     // The Java client takes that code as fatal here, and in a heartbeat.
     if (result.code == Code::COORDINATOR_LOAD_IN_PROGRESS)
         result.code = Code::COORDINATOR_NOT_AVAILABLE;
-    call.throttle_time_from(1);
-    call.out.code(result.code);
-    call.out.bytes(result.assignment);
+    return {result.code, std::move(result.assignment)};
 }
 
-void serve(Call& call, const HeartbeatRequest& request) {
+HeartbeatResponse serve(Call& call, const HeartbeatRequest& request) {
     auto [code, coordinator] =
         open_for_member(call, request.claim.group, request.claim.member.member_id);
     if (code == Code::COORDINATOR_LOAD_IN_PROGRESS) code = Code::COORDINATOR_NOT_AVAILABLE;
-    call.throttle_time_from(1);
-    call.out.code(code == Code::NONE ? coordinator->heartbeat(request.claim) : code);
+    return {code == Code::NONE ? coordinator->heartbeat(request.claim) : code};
 }
 
-void serve(Call& call, const LeaveGroupRequest& request) {
+LeaveGroupResponse serve(Call& call, const LeaveGroupRequest& request) {
     const auto [code, coordinator] = open_for_member(call, request.group);
     const std::vector<Code> codes =
         code == Code::NONE ? coordinator->leave(request) : std::vector<Code>();
-    call.throttle_time_from(1);
-    if (call.version < 3) return call.out.code(codes.empty() ? code : codes.front());
-    call.out.code(code);
-    call.out.count(codes.size());
+    LeaveGroupResponse response{code};
+    response.members.reserve(codes.size());
     for (std::size_t i = 0; i < codes.size(); ++i) {
-        call.out.string(request.members[i].member_id);
-        call.out.nullable_string(request.members[i].instance_id);
-        call.out.code(codes[i]);
+        const MemberName& member = request.members[i];
+        response.members.push_back({std::string(member.member_id),
+                                    std::optional<std::string>(member.instance_id), codes[i]});
     }
+    return response;
 }
 
-void serve(Call& call, const DescribeGroupsRequest& request) {
+DescribeGroupsResponse serve(Call& call, const DescribeGroupsRequest& request) {
     // Repeating the name of a large group must not multiply the response.
     const std::vector<std::string_view> names = distinct(request.groups);
-    Writer& out = call.out;
-    call.throttle_time_from(1);
-    out.count(names.size());
-    for (const std::string_view name : names) {
-        const auto [code, coordinator] = call.open_group(name, Right::SEE);
-        out.code(code);
-        out.string(name);
-        if (const ConsumerGroup* group = code == Code::NONE ? coordinator->find(name) : nullptr) {
-            describe_members(call, *group);
-        } else {
-            out.string(code == Code::NONE ? "Dead" : "");
-            out.string("");
-            out.string("");
-            out.count(0);
-        }
-        if (call.version >= 3) out.i32(OPERATIONS_OMITTED);
-    }
+    DescribeGroupsResponse response;
+    response.groups.reserve(names.size());
+    for (const std::string_view name : names)
+        response.groups.push_back(describe_named_group(call, name));
+    return response;
 }
 
-void serve(Call& call, const ListGroupsRequest& request) {
+ListGroupsResponse serve(Call& call, const ListGroupsRequest& request) {
     auto [code, coordinator] = call.open_coordinator(OffsetLog::Use::READ);
-    std::vector<const Coordinator::Groups::value_type*> groups;
+    std::vector<ListGroupsResponse::Group> groups;
     if (code == Code::NONE) {
         std::set<std::string> states;
         for (const std::string_view state : request.states)
@@ -172,7 +151,8 @@ void serve(Call& call, const ListGroupsRequest& request) {
             if (!states.empty() && !states.contains(lower_case(group.second.group.state_name())))
                 continue;
             if (call.has_group_right(Right::SEE, group.first, *coordinator))
-                groups.push_back(&group);
+                groups.push_back({group.first, group.second.group.membership().protocol_type,
+                                  std::string(group.second.group.state_name())});
         }
     } else if (code == Code::NOT_COORDINATOR) {
         // Clients ask every node and merge the lists.
@@ -180,25 +160,16 @@ void serve(Call& call, const ListGroupsRequest& request) {
         code = call.node.leader().value_or(self) != self ? Code::NONE
                                                          : Code::COORDINATOR_NOT_AVAILABLE;
     }
-    call.throttle_time_from(1);
-    call.out.code(code);
-    call.out.count(groups.size());
-    for (const auto* group : groups) {
-        call.out.string(group->first);
-        call.out.string(group->second.group.membership().protocol_type);
-        if (call.version >= 4) call.out.string(group->second.group.state_name());
-        call.out.no_tags();
-    }
+    return {code, std::move(groups)};
 }
 
-void serve(Call& call, const DeleteGroupsRequest& request) {
+DeleteGroupsResponse serve(Call& call, const DeleteGroupsRequest& request) {
     const std::vector<std::string_view> names = distinct(request.groups);
-    call.out.throttle_time();
-    call.out.count(names.size());
-    for (const std::string_view name : names) {
-        call.out.string(name);
-        call.out.code(delete_group(call, name));
-    }
+    DeleteGroupsResponse response;
+    response.groups.reserve(names.size());
+    for (const std::string_view name : names)
+        response.groups.push_back({std::string(name), {delete_group(call, name)}});
+    return response;
 }
 
 }  // namespace mortar::kafka

@@ -1,8 +1,8 @@
 // The requests that commit, fetch and delete a group's offsets.
 #include <set>
 
-#include "core/kafka/call.h"
 #include "core/kafka/group_rights.h"
+#include "core/kafka/handlers.h"
 #include "core/kafka/topic_names.h"
 
 namespace mortar::kafka {
@@ -30,19 +30,21 @@ bool may_commit(const Call& call, std::string_view group, const TopicNames& topi
 
 // codes: one for each partition. Those that are NONE become `stored`.
 template <class Partition, class IndexOf>
-void write_codes(Writer& out, const std::vector<TopicOf<Partition>>& topics,
-                 const IndexOf& index_of, const std::vector<Code>& codes, Code stored) {
+std::vector<TopicResult<PartitionCode>> codes_by_topic(
+    const std::vector<TopicOf<Partition>>& topics, const IndexOf& index_of,
+    const std::vector<Code>& codes, Code stored) {
     auto code = codes.begin();
-    out.count(topics.size());
-    for (const auto& [name, partitions] : topics) {
-        out.string(name);
-        out.count(partitions.size());
+    std::vector<TopicResult<PartitionCode>> results;
+    results.reserve(topics.size());
+    for (const auto& [name, partitions, id] : topics) {
+        results.push_back({std::string(name), {}, id});
         for (const Partition& partition : partitions) {
-            out.i32(std::invoke(index_of, partition));
-            out.code(*code == Code::NONE ? stored : *code);
+            results.back().partitions.push_back(
+                {std::invoke(index_of, partition), *code == Code::NONE ? stored : *code});
             ++code;
         }
     }
+    return results;
 }
 
 struct TopicOffsets {
@@ -65,7 +67,7 @@ OffsetsByName all_offsets(const Call& call, const Offsets& offsets) {
 OffsetsByName named_offsets(const Call& call, const Offsets& offsets,
                             const std::vector<TopicOf<std::int32_t>>& topics) {
     OffsetsByName found;
-    for (const auto& [name, partitions] : topics) {
+    for (const auto& [name, partitions, id] : topics) {
         const FoundTopic topic = call.find_topic(name, Right::SEE);
         TopicOffsets& of_topic = found[std::string(name)];
         if (topic.code == Code::TOPIC_AUTHORIZATION_FAILED) of_topic.code = topic.code;
@@ -88,6 +90,34 @@ std::size_t memory_of(const OffsetsByName& found) {
             bytes += COPIED_OFFSET_BYTES + committed.metadata.size();
     }
     return bytes;
+}
+
+OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequest::Group& group) {
+    auto [code, coordinator] = call.open_group(group.name, Right::SEE);
+    const Offsets none;
+    const Offsets* stored = code == Code::NONE ? coordinator->offsets_of(group.name) : nullptr;
+    const Offsets& offsets = stored == nullptr ? none : *stored;
+    OffsetsByName found =
+        group.topics ? named_offsets(call, offsets, *group.topics) : all_offsets(call, offsets);
+    // Any number of requests may hold their copies while a commit is under way.
+    const std::size_t bytes = memory_of(found);
+    const Quota::Claim memory(
+        bytes > 2 * OutboxBudget::SHARE_BYTES ? call.node.response_memory : nullptr, bytes);
+    if (code == Code::NONE && !memory.is_granted()) code = Code::COORDINATOR_LOAD_IN_PROGRESS;
+    if (code == Code::NONE) code = coordinator->wait_until_committed(call.fiber);
+    // Older Java clients take that code as fatal here.
+    if (code == Code::COORDINATOR_NOT_AVAILABLE) code = Code::COORDINATOR_LOAD_IN_PROGRESS;
+    OffsetFetchResponse::Group result{std::string(group.name), code};
+    for (auto& [name, topic] : found) {
+        result.topics.push_back({name});
+        for (auto& [index, committed] : topic.partitions) {
+            if (code != Code::NONE) committed = {};
+            result.topics.back().partitions.push_back(
+                {index, code == Code::NONE ? topic.code : code, committed.offset,
+                 committed.leader_epoch, std::move(committed.metadata)});
+        }
+    }
+    return result;
 }
 
 // Nothing if a subscription cannot be read.
@@ -113,13 +143,13 @@ Code check_offset_deletion(const ConsumerGroup* group) {
 
 }  // namespace
 
-void serve(Call& call, const OffsetCommitRequest& request) {
+OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
     auto [code, coordinator] =
         call.open_group(request.claim.group, Right::CONSUME, OffsetLog::Use::WRITE);
     Offsets offsets;
     TopicNames topics;
     std::vector<Code> codes;
-    for (const auto& [name, partitions] : request.topics) {
+    for (const auto& [name, partitions, id] : request.topics) {
         const FoundTopic topic = find_for_group(call, code, name);
         for (const OffsetCommitRequest::Partition& partition : partitions) {
             Code& refusal = codes.emplace_back(topic.code_of(partition.index));
@@ -137,46 +167,17 @@ void serve(Call& call, const OffsetCommitRequest& request) {
     const Code stored = code == Code::NONE
                             ? coordinator->commit(call.fiber, request.claim, std::move(offsets))
                             : code;
-    call.throttle_time_from(3);
-    write_codes(call.out, request.topics, &OffsetCommitRequest::Partition::index, codes, stored);
+    return {codes_by_topic(request.topics, &OffsetCommitRequest::Partition::index, codes, stored)};
 }
 
-void serve(Call& call, const OffsetFetchRequest& request) {
-    auto [code, coordinator] = call.open_group(request.group, Right::SEE);
-    const Offsets none;
-    const Offsets* stored = code == Code::NONE ? coordinator->offsets_of(request.group) : nullptr;
-    const Offsets& offsets = stored == nullptr ? none : *stored;
-    OffsetsByName found =
-        request.topics ? named_offsets(call, offsets, *request.topics) : all_offsets(call, offsets);
-    // Any number of requests may hold their copies while a commit is under way.
-    const std::size_t bytes = memory_of(found);
-    const Quota::Claim memory(
-        bytes > 2 * OutboxBudget::SHARE_BYTES ? call.node.response_memory : nullptr, bytes);
-    if (code == Code::NONE && !memory.is_granted()) code = Code::COORDINATOR_LOAD_IN_PROGRESS;
-    if (code == Code::NONE) code = coordinator->wait_until_committed(call.fiber);
-    // Older Java clients take that code as fatal here.
-    if (code == Code::COORDINATOR_NOT_AVAILABLE) code = Code::COORDINATOR_LOAD_IN_PROGRESS;
-    Writer& out = call.out;
-    call.throttle_time_from(3);
-    out.count(found.size());
-    for (auto& [name, topic] : found) {
-        out.string(name);
-        out.count(topic.partitions.size());
-        for (auto& [index, committed] : topic.partitions) {
-            if (code != Code::NONE) committed = {};
-            out.i32(index);
-            out.i64(committed.offset);
-            if (call.version >= 5) out.i32(committed.leader_epoch);
-            out.string(committed.metadata);
-            out.code(code == Code::NONE ? topic.code : code);
-            out.no_tags();
-        }
-        out.no_tags();
-    }
-    if (call.version >= 2) out.code(code);
+OffsetFetchResponse serve(Call& call, const OffsetFetchRequest& request) {
+    OffsetFetchResponse response;
+    for (const OffsetFetchRequest::Group& group : request.groups)
+        response.groups.push_back(fetch_offsets(call, group));
+    return response;
 }
 
-void serve(Call& call, const OffsetDeleteRequest& request) {
+OffsetDeleteResponse serve(Call& call, const OffsetDeleteRequest& request) {
     auto [code, coordinator] = call.open_group(request.group, Right::CONSUME);
     if (request.group.empty()) code = Code::INVALID_GROUP_ID;
     if (code == Code::NONE) code = check_offset_deletion(coordinator->find(request.group));
@@ -184,7 +185,7 @@ void serve(Call& call, const OffsetDeleteRequest& request) {
     if (code == Code::NONE) {
         const auto subscribed = subscribed_topics(coordinator->find(request.group)->membership());
         std::vector<PartitionKey> keys;
-        for (const auto& [name, partitions] : request.topics) {
+        for (const auto& [name, partitions, id] : request.topics) {
             const FoundTopic topic = find_for_group(call, code, name);
             for (const std::int32_t index : partitions) {
                 Code& refusal = codes.emplace_back(topic.code_of(index));
@@ -197,10 +198,8 @@ void serve(Call& call, const OffsetDeleteRequest& request) {
         if (code == Code::NONE && !keys.empty())
             call.access.audit("delete Kafka offsets", request.group, nullptr);
     }
-    call.out.code(code);
-    call.out.throttle_time();
-    if (code != Code::NONE) return call.out.count(0);
-    write_codes(call.out, request.topics, std::identity(), codes, code);
+    if (code != Code::NONE) return {code};
+    return {code, codes_by_topic(request.topics, std::identity(), codes, code)};
 }
 
 }  // namespace mortar::kafka

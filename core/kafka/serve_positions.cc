@@ -1,5 +1,5 @@
 // ListOffsets and DeleteRecords: where a partition begins and ends, and moving its beginning.
-#include "core/kafka/call.h"
+#include "core/kafka/handlers.h"
 #include "core/kafka/stored_message.h"
 
 namespace mortar::kafka {
@@ -7,12 +7,6 @@ namespace {
 
 constexpr std::int64_t POSITION_LATEST = -1;
 constexpr std::int64_t POSITION_EARLIEST = -2;
-
-struct Position {
-    Code code = Code::NONE;
-    std::int64_t offset = -1;
-    std::int64_t timestamp_unix_ms = -1;
-};
 
 // Afterwards each partition without an error includes all that was acknowledged before the request.
 std::vector<Position> wait_for_ends(Call& call, const Result<std::shared_ptr<Term>>& term,
@@ -90,44 +84,39 @@ Result<Position> delete_before(Call& call, Term& term, PartitionKey key, std::in
     return Position{start < offset ? Code::POLICY_VIOLATION : Code::NONE, start};
 }
 
-template <class Resolve, class Write>
-void serve_positions(Call& call, const std::vector<TopicOf<PartitionAt>>& topics, Right right,
-                     const Resolve& resolve, const Write& write) {
+template <class Resolve>
+std::vector<TopicResult<Position>> serve_positions(Call& call,
+                                                   const std::vector<TopicOf<PartitionAt>>& topics,
+                                                   Right right, const Resolve& resolve) {
     const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
-    call.out.count(topics.size());
-    for (const auto& [name, partitions] : topics) {
+    std::vector<TopicResult<Position>> results;
+    results.reserve(topics.size());
+    for (const auto& [name, partitions, id] : topics) {
         const FoundTopic topic = call.find_topic(term, name, right);
         std::vector<Position> positions = wait_for_ends(call, term, topic, partitions);
-        call.out.string(name);
-        call.out.count(partitions.size());
         for (std::size_t i = 0; i < partitions.size(); ++i) {
             if (positions[i].code == Code::NONE) {
                 const Result<Position> found = resolve(**term, topic, partitions[i]);
                 positions[i] = found.ok() ? *found : Position{partition_code(found.error())};
             }
-            call.out.i32(partitions[i].index);
-            write(positions[i]);
+            positions[i].index = partitions[i].index;
             call.node.env.scheduler.yield_if_due(call.fiber);
         }
+        results.push_back({std::string(name), std::move(positions)});
     }
+    return results;
 }
 
 }  // namespace
 
-void serve(Call& call, const ListOffsetsRequest& request) {
+ListOffsetsResponse serve(Call& call, const ListOffsetsRequest& request) {
     const auto resolve = [&call](Term& term, const FoundTopic& topic, const PartitionAt& at) {
         return find_position(call, term, topic.key(at.index), at.position);
     };
-    call.throttle_time_from(2);
-    serve_positions(call, request.topics, Right::SEE, resolve, [&call](const Position& position) {
-        call.out.code(position.code);
-        call.out.i64(position.timestamp_unix_ms);
-        call.out.i64(position.offset);
-        if (call.version >= 4) call.out.i32(-1);  // leader epoch
-    });
+    return {serve_positions(call, request.topics, Right::SEE, resolve)};
 }
 
-void serve(Call& call, const DeleteRecordsRequest& request) {
+DeleteRecordsResponse serve(Call& call, const DeleteRecordsRequest& request) {
     const auto resolve = [&call](Term& term, const FoundTopic& topic, const PartitionAt& at) {
         Result<Position> start = delete_before(call, term, topic.key(at.index), at.position);
         if (!start.ok() || start->offset >= 0)
@@ -135,12 +124,7 @@ void serve(Call& call, const DeleteRecordsRequest& request) {
                               start.ok() ? nullptr : &start.error());
         return start;
     };
-    call.out.throttle_time();
-    serve_positions(call, request.topics, Right::ADMINISTER, resolve,
-                    [&call](const Position& position) {
-                        call.out.i64(position.offset);
-                        call.out.code(position.code);
-                    });
+    return {serve_positions(call, request.topics, Right::ADMINISTER, resolve)};
 }
 
 }  // namespace mortar::kafka

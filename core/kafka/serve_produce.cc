@@ -1,6 +1,6 @@
-// Produce and InitProducerId. The response is written as the batches are appended, and each commit fills in its offset.
+// Produce and InitProducerId. The response grows as the batches are appended, and each commit fills in its offset.
 #include "core/fiber/deadline.h"
-#include "core/kafka/call.h"
+#include "core/kafka/handlers.h"
 #include "core/kafka/produce_stream.h"
 #include "core/kafka/stored_message.h"
 
@@ -11,6 +11,8 @@ constexpr Duration PRODUCE_TIMEOUT_MAX = seconds(600);
 constexpr Duration PARSING_PAUSE = milliseconds(2);
 constexpr std::size_t LONG_DECOMPRESSION_BYTES = 4u << 20;
 constexpr std::int16_t FIRST_PRODUCE_WITH_ZSTD = 7;
+// About what a topic or a partition takes in the response, without its text.
+constexpr std::size_t PRODUCE_RESULT_BYTES = 36;
 
 // Without acknowledgements nobody waits, and a refused batch would be lost.
 Duration timeout_of(const ProduceRequest& request) {
@@ -34,21 +36,25 @@ bool is_retried(Code code) {
 // A batch's place in the response.
 struct PendingBatch {
     std::shared_ptr<Response> response;
-    std::size_t code_at = 0;  // its offset follows
+    std::shared_ptr<ProduceResponse> body;
+    std::size_t topic_index = 0;
+    std::size_t result_index = 0;
     FailedBatches::Batch batch;
     std::shared_ptr<FailedBatches> failed;  // null unless the batch is idempotent
 
+    ProduceResponse::Partition& result() const {
+        return body->topics[topic_index].partitions[result_index];
+    }
+
     void set_code(Code code) const {
-        store_be(&response->tail()[code_at], static_cast<std::uint16_t>(code));
+        result().status.code = code;
         if (failed != nullptr)
             is_retried(code) ? failed->on_failed(batch) : failed->on_decided(batch);
     }
 
     void complete(const Result<PublishReceipt>& receipt) const {
         set_code(receipt.ok() ? Code::NONE : produce_code(receipt.error()));
-        if (receipt.ok())
-            store_be(&response->tail()[code_at + sizeof(Code)],
-                     std::uint64_t{receipt->sequence.value - batch.count});
+        if (receipt.ok()) result().offset = offset_of(receipt->sequence.next()) - batch.count;
         response->release();
     }
 };
@@ -58,23 +64,24 @@ class Produce {
     Produce(Call& call, const ProduceRequest& request)
         : call_(call), request_(request), env_(call.node.env), timeout_(timeout_of(request)) {}
 
-    void run() {
+    std::shared_ptr<ProduceResponse> run() {
         if (request_.acks == 0) call_.response->suppress();
         if (request_.stream == nullptr) {
             serve_decoded();
         } else if (const Result<void> read = serve_stream(*request_.stream); !read.ok()) {
             call_.close_reason = read.error().to_string();
         }
-        call_.out.throttle_time();
+        return body_;
     }
 
   private:
     void serve_decoded() {
         const Result<std::shared_ptr<Term>> term = enter_term();
-        call_.out.count(request_.topics.size());
-        for (const auto& [name, partitions] : request_.topics) {
+        body_->topics.reserve(request_.topics.size());
+        for (const auto& [name, partitions, id] : request_.topics) {
             const FoundTopic topic = call_.find_topic(term, name, Right::PUBLISH);
-            begin_topic(name, partitions.size());
+            begin_topic(name);
+            body_->topics.back().partitions.reserve(partitions.size());
             for (const ProduceRequest::Partition& partition : partitions) {
                 serve_partition(topic, {partition.index, partition.records.value_or(ByteSpan())});
                 env_.scheduler.yield_if_due(call_.fiber);
@@ -86,11 +93,10 @@ class Produce {
     Result<void> serve_stream(ProduceStream& stream) {
         Fiber& fiber = call_.fiber;
         const std::size_t topic_count = MORTAR_TRY(stream.read_count(fiber));
-        call_.out.count(topic_count);
         for (std::size_t i = 0; i < topic_count; ++i) {
             const std::string name = MORTAR_TRY(stream.read_topic_name(fiber));
             const std::size_t partition_count = MORTAR_TRY(stream.read_count(fiber));
-            begin_topic(name, partition_count);
+            begin_topic(name);
             for (std::size_t left = partition_count; left > 0; --left) {
                 const ProduceStream::Batch batch = MORTAR_TRY(stream.read_batch(fiber));
                 received_at_ = env_.clock.recent();
@@ -112,21 +118,17 @@ class Produce {
         return term;
     }
 
-    void begin_topic(std::string_view name, std::size_t partition_count) {
+    void begin_topic(std::string_view name) {
         topic_hash_ = std::hash<std::string_view>()(name);
-        call_.out.string(name);
-        call_.out.count(partition_count);
+        body_->topics.push_back({std::string(name)});
+        call_.response->expect(PRODUCE_RESULT_BYTES + name.size());
     }
 
     void serve_partition(const FoundTopic& topic, const ProduceStream::Batch& batch) {
-        Writer& out = call_.out;
-        out.i32(batch.partition);
-        const std::size_t code_at = out.size();
-        out.code(Code::NONE);
-        out.i64(-1);  // offset
-        out.i64(-1);  // append time; records keep the producer's
+        ProduceResponse::Partition& result = body_->topics.back().partitions.emplace_back();
+        result.index = batch.partition;
         const PartitionKey key = topic.key(batch.partition);
-        std::unique_ptr<PendingBatch> pending = make_pending(batch, code_at);
+        std::unique_ptr<PendingBatch> pending = make_pending(batch);
         Status status = check_request();
         if (status.ok()) status.code = topic.code_of(batch.partition);
         if (status.ok() && batch.is_too_large)
@@ -135,26 +137,26 @@ class Produce {
         if (std::exchange(has_taken_long_, false))
             call_.node.parsing_paused_until = deadline_after(env_.clock, PARSING_PAUSE);
         if (pending != nullptr) pending->set_code(status.code);
-        const std::byte* code = &call_.response->tail()[code_at];
         // That is how a producer without acknowledgements learns of a new leader.
-        if (const auto refused = load_be<std::uint16_t>(code); refused != 0 && request_.acks == 0)
-            call_.close_reason =
-                "a batch with acks=0 was refused with error " + std::to_string(refused);
-        if (call_.version >= 5) out.i64(status.ok() ? log_start(key) : -1);
-        if (call_.version < 8) return;
-        out.count(0);  // errors of single records
-        out.message(status);
+        if (!result.status.ok() && request_.acks == 0)
+            call_.close_reason = "a batch with acks=0 was refused with error " +
+                                 std::to_string(static_cast<int>(result.status.code));
+        if (status.ok()) result.log_start = log_start(key);
+        call_.response->expect(PRODUCE_RESULT_BYTES + status.message.size());
+        result.status.message = std::move(status.message);
     }
 
-    std::unique_ptr<PendingBatch> make_pending(const ProduceStream::Batch& batch,
-                                               std::size_t code_at) const {
+    // For the latest result.
+    std::unique_ptr<PendingBatch> make_pending(const ProduceStream::Batch& batch) const {
         const BatchHead head = peek_batch(batch.records);
         const BatchOrigin origin{ProducerId(static_cast<std::uint64_t>(head.producer_id)),
                                  static_cast<std::uint16_t>(head.producer_epoch),
                                  static_cast<std::uint32_t>(head.first_sequence)};
         return std::make_unique<PendingBatch>(
             PendingBatch{call_.response,
-                         code_at,
+                         body_,
+                         body_->topics.size() - 1,
+                         body_->topics.back().partitions.size() - 1,
                          {topic_hash_, batch.partition, origin, head.count},
                          head.producer_id >= 0 ? call_.failed_batches : nullptr});
     }
@@ -271,6 +273,7 @@ class Produce {
     const ProduceRequest& request_;
     Env& env_;
     Duration timeout_;
+    std::shared_ptr<ProduceResponse> body_ = std::make_shared<ProduceResponse>();
     MonoTime began_at_ = env_.clock.recent();
     MonoTime received_at_ = began_at_;  // of the current batch
     Publisher* publisher_ = nullptr;    // valid while the result of enter_term is held
@@ -281,16 +284,13 @@ class Produce {
 
 }  // namespace
 
-void serve(Call& call, const ProduceRequest& request) {
-    Produce(call, request).run();
+std::shared_ptr<ProduceResponse> serve(Call& call, const ProduceRequest& request) {
+    return Produce(call, request).run();
 }
 
-void serve(Call& call, const InitProducerIdRequest& request) {
-    const bool is_refused = request.transactional_id.has_value();
-    call.out.throttle_time();
-    call.out.code(is_refused ? Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED : Code::NONE);
-    call.out.i64(is_refused ? -1 : call.node.producer_ids.next(call.node.env.clock.wall_unix_ms()));
-    call.out.i16(is_refused ? -1 : 0);
+InitProducerIdResponse serve(Call& call, const InitProducerIdRequest& request) {
+    if (request.transactional_id) return {Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED};
+    return {Code::NONE, call.node.producer_ids.next(call.node.env.clock.wall_unix_ms()), 0};
 }
 
 }  // namespace mortar::kafka

@@ -1,5 +1,5 @@
 // CreateTopics, CreatePartitions and DeleteTopics. Clients send them to the controller, which is the leader.
-#include "core/kafka/call.h"
+#include "core/kafka/handlers.h"
 #include "core/kafka/settings.h"
 
 namespace mortar::kafka {
@@ -126,14 +126,14 @@ Result<Status> delete_topic(Call& call, std::string_view name) {
     return Status();
 }
 
-// Writes the name and outcome of each topic. One that is named twice is refused, and reported once.
-template <class Item, class NameOf, class Change>
-void change_topics(Call& call, const std::vector<Item>& items, const NameOf& name_of,
-                   bool has_message, const Change& change) {
+// Returns the name and outcome of each topic. One that is named twice is refused, and reported once.
+template <class Answer, class Item, class NameOf, class Change>
+Answer change_topics(const std::vector<Item>& items, const NameOf& name_of, const Change& change) {
     std::map<std::string_view, std::size_t> counts;
     for (const Item& item : items)
         ++counts[std::invoke(name_of, item)];
-    call.out.count(counts.size());
+    Answer response;
+    response.topics.reserve(counts.size());
     for (const Item& item : items) {
         const std::string_view name = std::invoke(name_of, item);
         const std::size_t count = std::exchange(counts[name], 0);
@@ -141,32 +141,29 @@ void change_topics(Call& call, const std::vector<Item>& items, const NameOf& nam
         const Result<Status> outcome =
             count == 1 ? change(item) : Status{Code::INVALID_REQUEST, "the topic is named twice"};
         const Status status = outcome.ok() ? *outcome : controller_status(outcome.error());
-        call.out.string(name);
-        call.out.code(status.code);
-        if (has_message) call.out.message(status);
+        response.topics.push_back({std::string(name), status});
     }
+    return response;
 }
 
 }  // namespace
 
-void serve(Call& call, const CreateTopicsRequest& request) {
-    call.throttle_time_from(2);
-    change_topics(
-        call, request.topics, &NewTopic::name, call.version >= 1,
+CreateTopicsResponse serve(Call& call, const CreateTopicsRequest& request) {
+    return change_topics<CreateTopicsResponse>(
+        request.topics, &NewTopic::name,
         [&](const NewTopic& topic) { return create_topic(call, topic, request.validate_only); });
 }
 
-void serve(Call& call, const CreatePartitionsRequest& request) {
-    call.out.throttle_time();
-    change_topics(call, request.topics, &GrownTopic::name, true, [&](const GrownTopic& topic) {
-        return grow_topic(call, topic, request.validate_only);
-    });
+CreatePartitionsResponse serve(Call& call, const CreatePartitionsRequest& request) {
+    return change_topics<CreatePartitionsResponse>(
+        request.topics, &GrownTopic::name,
+        [&](const GrownTopic& topic) { return grow_topic(call, topic, request.validate_only); });
 }
 
-void serve(Call& call, const DeleteTopicsRequest& request) {
-    call.throttle_time_from(1);
-    change_topics(call, request.topics, std::identity(), false,
-                  [&call](std::string_view name) { return delete_topic(call, name); });
+DeleteTopicsResponse serve(Call& call, const DeleteTopicsRequest& request) {
+    return change_topics<DeleteTopicsResponse>(
+        request.names, std::identity(),
+        [&call](std::string_view name) { return delete_topic(call, name); });
 }
 
 }  // namespace mortar::kafka

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "core/kafka/controller.h"
+#include "core/kafka/messages/configs.h"
 
 namespace mortar::kafka {
 

@@ -1,0 +1,45 @@
+// The handler of each API that needs an authenticated client.
+// Errors:   are Kafka codes in the response, except where the protocol has none and Call::close_reason is set.
+// Suspends: all. Only Produce returns before its response is complete: it holds Call::response until then.
+#pragma once
+
+#include "core/kafka/call.h"
+#include "core/kafka/messages/all.h"
+
+namespace mortar::kafka {
+
+// Calls the request's handler, and gives its result to call.response.
+void dispatch(Call& call, const Request& request);
+
+// serve_cluster.cc
+MetadataResponse serve(Call& call, const MetadataRequest& request);
+FindCoordinatorResponse serve(Call& call, const FindCoordinatorRequest& request);
+// serve_produce.cc
+InitProducerIdResponse serve(Call& call, const InitProducerIdRequest& request);
+std::shared_ptr<ProduceResponse> serve(Call& call, const ProduceRequest& request);
+// serve_fetch.cc
+FetchResponse serve(Call& call, const FetchRequest& request);
+// serve_positions.cc
+ListOffsetsResponse serve(Call& call, const ListOffsetsRequest& request);
+DeleteRecordsResponse serve(Call& call, const DeleteRecordsRequest& request);
+// serve_groups.cc
+JoinGroupResponse serve(Call& call, const JoinGroupRequest& request);
+SyncGroupResponse serve(Call& call, const SyncGroupRequest& request);
+HeartbeatResponse serve(Call& call, const HeartbeatRequest& request);
+LeaveGroupResponse serve(Call& call, const LeaveGroupRequest& request);
+DescribeGroupsResponse serve(Call& call, const DescribeGroupsRequest& request);
+ListGroupsResponse serve(Call& call, const ListGroupsRequest& request);
+DeleteGroupsResponse serve(Call& call, const DeleteGroupsRequest& request);
+// serve_offsets.cc
+OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request);
+OffsetFetchResponse serve(Call& call, const OffsetFetchRequest& request);
+OffsetDeleteResponse serve(Call& call, const OffsetDeleteRequest& request);
+// serve_topics.cc
+CreateTopicsResponse serve(Call& call, const CreateTopicsRequest& request);
+CreatePartitionsResponse serve(Call& call, const CreatePartitionsRequest& request);
+DeleteTopicsResponse serve(Call& call, const DeleteTopicsRequest& request);
+// serve_configs.cc
+DescribeConfigsResponse serve(Call& call, const DescribeConfigsRequest& request);
+AlterConfigsResponse serve(Call& call, const AlterConfigsRequest& request);
+
+}  // namespace mortar::kafka

@@ -1,0 +1,197 @@
+#include "core/kafka/message_codec.h"
+
+#include <utility>
+
+#include "core/kafka/fields.h"
+
+namespace mortar::kafka {
+namespace {
+
+// Declarations set the depth, and input cannot.
+constexpr std::size_t STRUCTURE_DEPTH_MAX = 8;
+
+class MessageDecoder final : public Fields {
+  public:
+    MessageDecoder(std::int16_t version, Reader& in) : Fields(version), in_(in) {}
+
+    const char* last_field() const { return last_field_; }
+
+  private:
+    struct Tags {
+        bool is_counted = false;
+        std::size_t unread_count = 0;
+        std::size_t bytes_after = 0;  // the current one
+    };
+
+    Reader& field() {
+        if (!in_.failed()) last_field_ = name();
+        return in_;
+    }
+
+    bool on_boolean(bool) override { return field().boolean(); }
+    std::int64_t on_integer(std::int64_t, std::size_t bytes) override {
+        Reader& in = field();
+        if (bytes == 1) return in.i8();
+        if (bytes == 2) return in.i16();
+        return bytes == 4 ? in.i32() : in.i64();
+    }
+    Uuid on_uuid(const Uuid&) override { return field().uuid(); }
+    NullableString on_string(NullableString, bool is_nullable) override {
+        return is_nullable ? field().nullable_string() : field().string();
+    }
+    NullableBytes on_bytes(NullableBytes, bool is_nullable) override {
+        return is_nullable ? field().nullable_bytes() : field().bytes();
+    }
+    Count begin_array(Count, bool is_nullable) override {
+        return is_nullable ? field().nullable_count() : field().count();
+    }
+
+    void begin_structure() override {
+        ++depth_;
+        MORTAR_ASSERT(depth_ < STRUCTURE_DEPTH_MAX);
+        tags_[depth_] = {};
+    }
+    void end_structure() override {
+        for (Tags& tags = counted_tags(); tags.unread_count > 0; --tags.unread_count)
+            in_.skip_tag();
+        --depth_;
+    }
+    bool begin_tag(std::uint32_t tag, bool) override {
+        Tags& tags = counted_tags();
+        for (; tags.unread_count > 0 && next_tag() < tag; --tags.unread_count)
+            in_.skip_tag();
+        if (tags.unread_count == 0 || next_tag() != tag) return false;
+        --tags.unread_count;
+        (void)in_.varint();
+        const std::uint64_t bytes = in_.varint();
+        if (bytes > in_.remaining()) in_.fail();
+        if (in_.failed()) return false;
+        tags.bytes_after = in_.remaining() - bytes;
+        return true;
+    }
+    void end_tag() override {
+        if (in_.remaining() != tags_[depth_].bytes_after) in_.fail();
+    }
+    Tags& counted_tags() {
+        Tags& tags = tags_[depth_];
+        if (!std::exchange(tags.is_counted, true)) tags.unread_count = in_.tag_count();
+        return tags;
+    }
+    std::uint64_t next_tag() const { return Reader(in_).varint(); }
+
+    Reader& in_;
+    const char* last_field_ = "the header";
+    std::array<Tags, STRUCTURE_DEPTH_MAX> tags_;
+    std::size_t depth_ = 0;
+};
+
+class MessageEncoder final : public Fields {
+  public:
+    MessageEncoder(std::int16_t version, Encoding encoding, FrameParts& into)
+        : Fields(version), into_(into), out_(into.tail, encoding) {}
+
+  private:
+    // The number of tags and the size of each come first, so they are inserted once they are known.
+    struct Tags {
+        std::size_t count = 0;
+        std::size_t first_at = 0;
+        std::size_t value_at = 0;
+    };
+
+    bool on_boolean(bool value) override {
+        out_.boolean(value);
+        return value;
+    }
+    std::int64_t on_integer(std::int64_t value, std::size_t bytes) override {
+        std::array<std::byte, sizeof(value)> stored{};
+        store_be(stored.data(), static_cast<std::uint64_t>(value));
+        ByteWriter(into_.tail).bytes(ByteSpan(stored).last(bytes));
+        return value;
+    }
+    Uuid on_uuid(const Uuid& value) override {
+        out_.uuid(value);
+        return value;
+    }
+    NullableString on_string(NullableString value, bool is_nullable) override {
+        is_nullable ? out_.nullable_string(value) : out_.string(value.value_or(""));
+        return value;
+    }
+    NullableBytes on_bytes(NullableBytes value, bool is_nullable) override {
+        is_nullable && !value ? out_.null_count() : out_.bytes(value.value_or(ByteSpan()));
+        return value;
+    }
+    Count begin_array(Count count, bool is_nullable) override {
+        is_nullable && !count ? out_.null_count() : out_.count(count.value_or(0));
+        return count;
+    }
+    void on_batches(Batches& batches) override {
+        std::size_t bytes = 0;
+        for (const ByteVector& part : batches.parts)
+            bytes += part.size();
+        out_.count(bytes);
+        if (bytes == 0) return;
+        into_.batch_bytes += bytes;
+        into_.parts.push_back(into_.tail);  // a copy, so that the tail keeps its capacity
+        into_.tail.clear();
+        for (ByteVector& part : std::exchange(batches.parts, {}))
+            into_.parts.push_back(std::move(part));
+    }
+
+    void begin_structure() override {
+        ++depth_;
+        MORTAR_ASSERT(depth_ < STRUCTURE_DEPTH_MAX);
+        tags_[depth_] = {};
+    }
+    void end_structure() override {
+        const Tags& tags = tags_[depth_--];
+        tags.count == 0 ? out_.no_tags() : insert_varint(tags.first_at, tags.count);
+    }
+    bool begin_tag(std::uint32_t tag, bool is_present) override {
+        MORTAR_ASSERT(out_.encoding() == Encoding::FLEXIBLE);
+        if (!is_present) return false;
+        Tags& tags = tags_[depth_];
+        if (tags.count++ == 0) tags.first_at = out_.size();
+        out_.varint(tag);
+        tags.value_at = out_.size();
+        return true;
+    }
+    void end_tag() override {
+        const std::size_t at = tags_[depth_].value_at;
+        insert_varint(at, out_.size() - at);
+    }
+    void insert_varint(std::size_t at, std::size_t value) {
+        MORTAR_ASSERT(at <= out_.size());
+        into_.tail.insert(into_.tail.begin() + static_cast<std::ptrdiff_t>(at), varint_bytes(value),
+                          std::byte{0});
+        store_varint(&into_.tail[at], value);
+    }
+
+    FrameParts& into_;
+    Writer out_;
+    std::array<Tags, STRUCTURE_DEPTH_MAX> tags_;
+    std::size_t depth_ = 0;
+};
+
+}  // namespace
+
+std::size_t FrameParts::size() const {
+    std::size_t bytes = tail.size();
+    for (const ByteVector& part : parts)
+        bytes += part.size();
+    return bytes;
+}
+
+std::string_view decode_message(const MessageType& type, void* message, std::int16_t version,
+                                Reader& in) {
+    MessageDecoder decoder(version, in);
+    type.visit(message, decoder);
+    return in.failed() ? decoder.last_field() : "";
+}
+
+void encode_message(const MessageType& type, void* message, std::int16_t version, Encoding encoding,
+                    FrameParts& into) {
+    MessageEncoder encoder(version, encoding, into);
+    type.visit(message, encoder);
+}
+
+}  // namespace mortar::kafka

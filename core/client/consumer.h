@@ -90,6 +90,8 @@ struct Message {
     std::string value;
     std::uint64_t timestamp_unix_ms = 0;  // when it was first stored; 0 from a 0.1.0 broker
     std::vector<wire::Header> headers = {};
+    // Encoded KafkaFields, if a Kafka producer wrote it. Only a Reader that asks for them gets them.
+    ByteVector kafka_fields = {};
 };
 
 struct ConsumerStats {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/base/hash.h"
+#include "core/base/kafka_fields.h"
 #include "core/client/outcome.h"
 #include "core/fiber/deadline.h"
 #include "core/wire/codec.h"
@@ -39,11 +40,20 @@ Result<void> check_letter(std::string_view letter) {
                                   letter.size(), wire::MAX_VALUE_LEN));
 }
 
+Result<void> check_kafka_fields(const Outgoing& message) {
+    if (message.kafka_fields.empty()) return {};
+    const std::optional<KafkaFields> fields = KafkaFields::decode(message.kafka_fields);
+    const char* conflict = fields ? fields->find_conflict(message.key.size(), message.value.size())
+                                  : "a length is wrong";
+    if (conflict == nullptr) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT, std::string("not a Kafka record: ") + conflict);
+}
+
 }  // namespace
 
 std::size_t Outgoing::bytes() const {
     constexpr std::size_t HEADER_LENGTH_BYTES = 3;
-    std::size_t total = key.size() + value.size();
+    std::size_t total = key.size() + value.size() + kafka_fields.size();
     for (const wire::Header& header : headers)
         total += HEADER_LENGTH_BYTES + header.name.size() + header.value.size();
     return total;
@@ -106,6 +116,8 @@ Result<void> Producer::send_async(Fiber& fiber, std::string_view topic, Outgoing
         entry.timestamp_unix_ms = message.timestamp_unix_ms;
     }
     entry.headers = MORTAR_TRY(wire::encode_headers(message.headers, message.value.size()));
+    MORTAR_TRY(check_kafka_fields(message));
+    entry.kafka_fields = std::move(message.kafka_fields);
     entry.key = std::move(message.key);
     entry.value = std::make_shared<const std::string>(std::move(message.value));
     entry.callback = std::move(callback);
@@ -306,9 +318,12 @@ void Producer::send_entry(Partition& partition, Entry& entry) {
                                                    "the broker runs a release without headers")
                                       : result.error());
             });
-    } else if (!is_version_1 && (!entry.headers.empty() || entry.timestamp_unix_ms != 0)) {
+    } else if (!is_version_1 && (!entry.headers.empty() || entry.timestamp_unix_ms != 0 ||
+                                 !entry.kafka_fields.empty())) {
         pub.flags |= wire::PUB_FLAG_PROPERTIES;
         pub.properties = {entry.timestamp_unix_ms, entry.headers};
+        if (!entry.kafka_fields.empty()) pub.flags |= wire::PUB_FLAG_KAFKA;
+        pub.kafka_fields = entry.kafka_fields;
         link_.send(wire::Op::PUB, encoded(pub), std::move(answer));
     } else {
         ByteVector head;
@@ -427,6 +442,7 @@ void Producer::settle(Entry& entry, Result<Published> result) {
     entry.value = std::make_shared<const std::string>();
     entry.key.clear();
     entry.headers = ByteVector();
+    entry.kafka_fields = ByteVector();
     resolve_entry(entry, std::move(result));
     space_.notify_all();
 }

@@ -50,6 +50,8 @@ struct Outgoing {
     std::uint64_t timestamp_unix_ms = 0;  // only of a replay
     // For a caller that queues messages, if earlier than delivery_timeout from now.
     MonoTime deadline = NEVER;
+    // From a Message, to copy it exactly. Brokers of releases before storage format 4 ignore it.
+    ByteVector kafka_fields = {};
 
     // What it takes of buffered_bytes_max.
     std::size_t bytes() const;
@@ -126,12 +128,15 @@ class Producer : private LinkHandler {
         std::string key;
         std::shared_ptr<const std::string> value;
         ByteVector headers;
+        ByteVector kafka_fields;
         std::uint64_t timestamp_unix_ms = 0;
         Callback callback;  // may be null
         bool resolved =
             false;  // the caller knows; when it timed out, the message may still be under way
         MonoTime deadline;
-        std::size_t bytes() const { return key.size() + value->size() + headers.size(); }
+        std::size_t bytes() const {
+            return key.size() + value->size() + headers.size() + kafka_fields.size();
+        }
     };
     // What the answers under way decide before the partition goes on.
     enum class Reset : std::uint8_t {

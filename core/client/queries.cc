@@ -67,6 +67,7 @@ Result<Message> to_message(TopicId topic_id, const wire::StoredMessage& stored) 
     message.value = as_string_view(stored.value);
     message.timestamp_unix_ms = stored.properties.timestamp_unix_ms;
     message.headers = MORTAR_TRY(wire::decode_headers(stored.properties.headers));
+    message.kafka_fields.assign(stored.kafka_fields.begin(), stored.kafka_fields.end());
     return message;
 }
 
@@ -136,8 +137,13 @@ Result<std::vector<Message>> Reader::read(Fiber& fiber, const QueryContext& cont
     std::vector<Message> messages;
     if (is_at_end()) return messages;
     const auto wait_ms = std::clamp<std::int64_t>(wait.to_ms(), 0, wire::READ_WAIT_MS_MAX);
-    const wire::Read request{topic_.topic_id, count_max, 0, static_cast<std::uint16_t>(wait_ms),
-                             positions_of(cursors_)};
+    const wire::Read request{topic_.topic_id,
+                             count_max,
+                             0,
+                             static_cast<std::uint16_t>(wait_ms),
+                             positions_of(cursors_),
+                             std::nullopt,
+                             wants_kafka_fields_};
     const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::READ, request, &topic_));
     std::vector<wire::Location> cursors = cursors_;
     auto cursor = cursors.begin();

@@ -51,6 +51,7 @@ class Reader {
     static Result<Reader> open(Fiber& fiber, const QueryContext& context, std::string_view topic,
                                const StartPoint& start, bool follows);
 
+    void ask_for_kafka_fields() { wants_kafka_fields_ = true; }
     bool is_at_end() const { return cursors_.empty(); }
     // Empty at the end, or if nothing came within `wait` or a second. OUT_OF_RANGE if retention has overtaken it.
     // count_max: 0 for the broker's limit. The fields of a Message that are about its delivery stay unset.
@@ -64,6 +65,7 @@ class Reader {
     BoundTopic topic_;
     // In the order in which the next READ names them. last_seq is where each ends.
     std::vector<wire::Location> cursors_;
+    bool wants_kafka_fields_ = false;
 };
 
 }  // namespace mortar::client

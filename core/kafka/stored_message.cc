@@ -22,7 +22,17 @@ Status check_message_size(const Message& message) {
     return {};
 }
 
-// False if the result does not say exactly the same.
+void to_kafka_headers(ByteSpan native, ByteVector& encoded) {
+    std::vector<Header> headers;
+    for (ByteReader reader(native); reader.remaining() > 0;) {
+        const std::string_view name = as_string_view(reader.bytes(reader.u8()));
+        headers.push_back({name, reader.bytes(reader.u16())});
+    }
+    encode_headers(encoded, headers);
+}
+
+}  // namespace
+
 bool to_native_headers(ByteSpan encoded, ByteVector& native) {
     bool is_exact = true;
     ByteWriter writer(native);
@@ -42,16 +52,13 @@ bool to_native_headers(ByteSpan encoded, ByteVector& native) {
     return is_exact;
 }
 
-void to_kafka_headers(ByteSpan native, ByteVector& encoded) {
-    std::vector<Header> headers;
-    for (ByteReader reader(native); reader.remaining() > 0;) {
-        const std::string_view name = as_string_view(reader.bytes(reader.u8()));
-        headers.push_back({name, reader.bytes(reader.u16())});
-    }
-    encode_headers(encoded, headers);
+ByteVector shortened_key(ByteSpan long_key) {
+    const Sha256Digest digest = sha256(long_key);
+    ByteVector shortened;
+    ByteWriter(shortened).bytes(long_key.first(RECORD_KEY_BYTES_MAX - digest.size()));
+    ByteWriter(shortened).bytes(digest);
+    return shortened;
 }
-
-}  // namespace
 
 Status StoredBatch::build(PartitionKey key, const ParsedBatch& parsed) {
     messages_.reserve(parsed.messages.size());
@@ -89,11 +96,7 @@ void StoredBatch::add_extensions(const Message& message, BatchMessage& stored) {
     }
     if (stored.key.size() > RECORD_KEY_BYTES_MAX) {
         append_extension(extensions, Extension::LONG_KEY, stored.key);
-        const Sha256Digest digest = sha256(stored.key);
-        ByteVector& shortened = buffers_.emplace_back();
-        ByteWriter(shortened).bytes(stored.key.first(RECORD_KEY_BYTES_MAX - digest.size()));
-        ByteWriter(shortened).bytes(digest);
-        stored.key = shortened;
+        stored.key = buffers_.emplace_back(shortened_key(stored.key));
     }
     stored.extensions = extensions;
 }
@@ -104,16 +107,15 @@ Message message_of(Record record, ByteVector& buffer) {
                     record.value};
     if (!record.key.empty()) message.key = record.key;
     if (record.extensions.empty()) return message;
-    if (const std::optional<BatchMark> mark = batch_mark_of(record)) {
-        message.timestamp_unix_ms = mark->event_unix_ms;
-        if (mark->has_empty_key) message.key = ByteSpan();
-        if (mark->has_null_value) message.value.reset();
+    if (const std::optional<KafkaFields> fields = kafka_fields_of(record)) {
+        message.timestamp_unix_ms = fields->timestamp_unix_ms;
+        if (fields->has_empty_key) message.key = ByteSpan();
+        if (fields->has_null_value) message.value.reset();
+        if (!fields->long_key.empty()) message.key = fields->long_key;
+        message.headers = fields->headers;
+        if (!message.headers.empty()) return message;
     }
-    if (record.key.size() == RECORD_KEY_BYTES_MAX)
-        message.key = find_extension(record, Extension::LONG_KEY).value_or(record.key);
-    if (const NullableBytes exact = find_extension(record, Extension::KAFKA_HEADERS)) {
-        message.headers = *exact;
-    } else if (const NullableBytes native = find_extension(record, Extension::HEADERS)) {
+    if (const NullableBytes native = find_extension(record, Extension::HEADERS)) {
         buffer.clear();
         to_kafka_headers(*native, buffer);
         message.headers = buffer;

@@ -10,13 +10,15 @@
 
 namespace mortar::kafka {
 
-inline constexpr std::size_t KEY_BYTES_MAX = 65'535;
-inline constexpr std::size_t HEADERS_BYTES_MAX = 64u
-                                                 << 10;  // of one message, as Kafka encodes them
-// Of key, value and headers together. The record and its dead letter still fit in a native frame.
-inline constexpr std::size_t MESSAGE_BYTES_MAX = (16u << 20) - (256u << 10);
+inline constexpr std::size_t KEY_BYTES_MAX = KafkaFields::KEY_BYTES_MAX;
+inline constexpr std::size_t HEADERS_BYTES_MAX = KafkaFields::HEADERS_BYTES_MAX;
+inline constexpr std::size_t MESSAGE_BYTES_MAX = KafkaFields::RECORD_BYTES_MAX;
 // Of a batch in the log. The smallest budget for unsynced records has room for it.
 inline constexpr std::size_t STORED_BATCH_BYTES_MAX = 32u << 20;
+
+// False if the result does not say exactly the same.
+bool to_native_headers(ByteSpan encoded, ByteVector& native);
+ByteVector shortened_key(ByteSpan long_key);
 
 class StoredBatch {
   public:

@@ -45,6 +45,20 @@ std::optional<BatchMark> batch_mark_of(const Record& record) {
                      static_cast<std::int64_t>(event),  latest};
 }
 
+std::optional<KafkaFields> kafka_fields_of(const Record& record) {
+    if (record.extensions.empty()) return std::nullopt;
+    const std::optional<BatchMark> mark = batch_mark_of(record);
+    if (!mark) {
+        const std::optional<ByteSpan> copied = find_extension(record, Extension::KAFKA_COPY);
+        return copied ? KafkaFields::decode(*copied) : std::nullopt;
+    }
+    KafkaFields fields{mark->event_unix_ms, mark->has_null_value, mark->has_empty_key};
+    if (record.key.size() == RECORD_KEY_BYTES_MAX)
+        fields.long_key = find_extension(record, Extension::LONG_KEY).value_or(ByteSpan());
+    fields.headers = find_extension(record, Extension::KAFKA_HEADERS).value_or(ByteSpan());
+    return fields;
+}
+
 void append_latest_event_time(ByteVector& extensions, std::uint64_t unix_ms) {
     std::array<std::byte, sizeof unix_ms> bytes{};
     store_be(bytes.data(), unix_ms);

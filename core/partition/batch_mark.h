@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "core/base/kafka_fields.h"
 #include "core/log/record.h"
 
 namespace mortar {
@@ -26,6 +27,8 @@ inline constexpr std::size_t BATCH_MARK_BYTES_MAX = 5 + 1 + 5 + 10 + 10;
 // stored_unix_ms: the timestamp of the record that gets these extensions.
 void append_batch_mark(ByteVector& extensions, const BatchMark& mark, std::uint64_t stored_unix_ms);
 std::optional<BatchMark> batch_mark_of(const Record& record);
+// Of a record that a Kafka producer wrote, or of a copy of one. Borrows from the record.
+std::optional<KafkaFields> kafka_fields_of(const Record& record);
 
 // The event time of a record outside a batch is its own timestamp. It carries the latest one only if that is higher.
 void append_latest_event_time(ByteVector& extensions, std::uint64_t unix_ms);

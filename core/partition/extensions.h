@@ -16,6 +16,7 @@ enum class Extension : std::uint8_t {
     LATEST_EVENT_TIME = 5,
     KAFKA_HEADERS = 6,
     LONG_KEY = 7,
+    KAFKA_COPY = 8,
 };
 
 void append_extension(ByteVector& extensions, Extension type, ByteSpan bytes);

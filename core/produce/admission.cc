@@ -108,6 +108,24 @@ Result<ByteVector> Admission::extensions_for(const wire::Properties& properties)
                       "headers need storage format 2: run mortarmq cluster upgrade");
 }
 
+Result<void> Admission::add_kafka_fields(const Partition& partition, LeaderEpoch leader_epoch,
+                                         const PublishRequest& request,
+                                         ByteVector& extensions) const {
+    const std::optional<KafkaFields> fields = KafkaFields::decode(request.kafka_fields);
+    if (!fields) return make_error(ErrorCode::MALFORMED_PAYLOAD, "PUB kafka: a length is wrong");
+    if (const char* conflict = fields->find_conflict(request.key.size(), request.value.size()))
+        return make_error(ErrorCode::MALFORMED_PAYLOAD, std::string("PUB kafka: ") + conflict);
+    if (!metadata_.catalog().features().kafka_copies)
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "exact copies of Kafka records need storage format 4");
+    append_extension(extensions, Extension::KAFKA_COPY, request.kafka_fields);
+    const auto event =
+        static_cast<std::uint64_t>(std::max<std::int64_t>(fields->timestamp_unix_ms, 0));
+    append_latest_event_time(extensions,
+                             std::max(event, partition.latest_event_time_in(leader_epoch)));
+    return {};
+}
+
 void Admission::mark_clock_step(const Partition& partition, Record& record,
                                 ByteVector& storage) const {
     const std::uint64_t latest = partition.latest_time_in(record.leader_epoch);

@@ -35,6 +35,8 @@ class Admission {
     Result<Partition*> route(const BatchRequest& batch);
     // Storage format 1 has no room for them: it drops the timestamp, and refuses headers with UPGRADE_REQUIRED.
     Result<ByteVector> extensions_for(const wire::Properties& properties) const;
+    Result<void> add_kafka_fields(const Partition& partition, LeaderEpoch leader_epoch,
+                                  const PublishRequest& request, ByteVector& extensions) const;
     // Extends a record whose timestamp shows that the clock has stepped back, or is below an earlier event time. The record then borrows from storage.
     void mark_clock_step(const Partition& partition, Record& record, ByteVector& storage) const;
     Result<void> check_room(const Partition& partition, std::size_t record_bytes) const;

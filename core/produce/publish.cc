@@ -64,9 +64,11 @@ void Publisher::publish(const PublishRequest& request, PublishCompletion&& compl
 Result<Publisher::Appended> Publisher::append(Partition& partition, const PublishRequest& request,
                                               const WindowVerdict& verdict) {
     MORTAR_ASSERT(!partition.is_quarantined());
-    const ByteVector extensions = request.properties
-                                      ? MORTAR_TRY(admission_.extensions_for(*request.properties))
-                                      : ByteVector();
+    ByteVector extensions = request.properties
+                                ? MORTAR_TRY(admission_.extensions_for(*request.properties))
+                                : ByteVector();
+    if (!request.kafka_fields.empty())
+        MORTAR_TRY(admission_.add_kafka_fields(partition, term_.leader_epoch, request, extensions));
     const std::size_t bytes =
         record_bytes(request.key.size(), request.value.size()) + extensions.size();
     MORTAR_TRY(admission_.check_room(partition, bytes));

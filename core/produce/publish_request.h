@@ -21,7 +21,8 @@ struct PublishRequest {
     ByteSpan key;
     ByteSpan value;
     std::optional<wire::Properties> properties = {};
-    bool is_internal = false;  // the broker itself writes it, to an internal topic
+    bool is_internal = false;    // the broker itself writes it, to an internal topic
+    ByteSpan kafka_fields = {};  // encoded, if it is the copy of a Kafka record
 };
 
 struct BatchMessage {

@@ -21,7 +21,8 @@ ReadMessage to_read_message(PartitionIndex partition, Record record) {
             record.kind == RecordKind::REPLAY,
             record.key,
             record.value,
-            properties_of(record)};
+            properties_of(record),
+            kafka_fields_of(record)};
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <functional>
 #include <vector>
 
+#include "core/base/kafka_fields.h"
 #include "core/partition/extensions.h"
 #include "core/read/topic_view.h"
 
@@ -43,6 +44,7 @@ struct ReadMessage {
     ByteSpan key;
     ByteSpan value;
     wire::Properties properties = {};
+    std::optional<KafkaFields> kafka = {};
 };
 
 // A protocol's result of one read. It is empty at first, and void if the read fails.

@@ -22,7 +22,8 @@ void handle_pub(Publisher& publisher, const wire::Pub& pub, Reply reply) {
                                  .is_replay = (pub.flags & wire::PUB_FLAG_REPLAY) != 0,
                                  .key = pub.key,
                                  .value = pub.value,
-                                 .properties = pub.properties};
+                                 .properties = pub.properties,
+                                 .kafka_fields = pub.kafka_fields};
     auto respond = [owned = std::move(reply)](const Result<PublishReceipt>& outcome) mutable {
         if (!outcome.ok()) return owned.error(outcome.error());
         MORTAR_ASSERT(outcome->sequence <= outcome->commit_seq);  // V3

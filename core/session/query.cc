@@ -64,7 +64,7 @@ Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoT
     if (const auto* read = std::get_if<wire::Read>(&query)) {
         const ReadRequest request = to_read_request(*read, arrived_at);
         if (!read->peek_bytes) retention_.on_reader(request.topic_id, request.positions);
-        ReadResultSink result(read->peek_bytes);
+        ReadResultSink result(*read);
         const Result<void> done = reader_.read(fiber, request, result);
         if (!done.ok()) return refuse_query(reply, done.error());
         reply.ok(result.bytes());

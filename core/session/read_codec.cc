@@ -21,15 +21,19 @@ LocateRequest::Origin to_origin(wire::Origin origin) {
     MORTAR_UNREACHABLE();  // the decoder refuses other values
 }
 
-wire::StoredMessage to_stored_message(const ReadMessage& message) {
+wire::StoredMessage to_stored_message(const ReadMessage& message, ByteSpan kafka_fields) {
+    const auto flags =
+        static_cast<std::uint16_t>((message.is_replayed ? wire::MSG_FLAG_REPLAYED : 0) |
+                                   (kafka_fields.empty() ? 0 : wire::STORED_FLAG_KAFKA));
     return {message.position.partition,
             message.position.sequence,
             message.producer_id,
             message.producer_seq,
-            message.is_replayed ? wire::MSG_FLAG_REPLAYED : std::uint16_t{0},
+            flags,
             message.key,
             message.value,
-            message.properties};
+            message.properties,
+            kafka_fields};
 }
 
 }  // namespace
@@ -60,11 +64,16 @@ ReadRequest to_read_request(const wire::Read& read, MonoTime arrived_at) {
 }
 
 std::size_t ReadResultSink::size_with(const ReadMessage& message) const {
-    return writer_.whole_bytes() + wire::ReadResultWriter::size_of(to_stored_message(message));
+    return writer_.whole_bytes() + wire::ReadResultWriter::size_of(
+                                       to_stored_message(message, wanted_kafka_fields(message)));
 }
 
 void ReadResultSink::add(const ReadMessage& message) {
-    writer_.add(to_stored_message(message), peek_bytes_);
+    writer_.add(to_stored_message(message, wanted_kafka_fields(message)), peek_bytes_);
+}
+
+ByteVector ReadResultSink::wanted_kafka_fields(const ReadMessage& message) const {
+    return wants_kafka_fields_ && message.kafka ? message.kafka->encode() : ByteVector();
 }
 
 }  // namespace mortar

@@ -16,14 +16,18 @@ ReadRequest to_read_request(const wire::Read& read, MonoTime arrived_at);
 
 class ReadResultSink final : public MessageSink {
   public:
-    explicit ReadResultSink(std::optional<std::uint32_t> peek_bytes) : peek_bytes_(peek_bytes) {}
+    explicit ReadResultSink(const wire::Read& read)
+        : peek_bytes_(read.peek_bytes), wants_kafka_fields_(read.wants_kafka_fields) {}
     std::size_t count() const override { return writer_.count(); }
     std::size_t size_with(const ReadMessage& message) const override;
     void add(const ReadMessage& message) override;
     ByteSpan bytes() const { return writer_.bytes(); }
 
   private:
+    ByteVector wanted_kafka_fields(const ReadMessage& message) const;
+
     std::optional<std::uint32_t> peek_bytes_;
+    bool wants_kafka_fields_;
     wire::ReadResultWriter writer_;
 };
 

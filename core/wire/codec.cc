@@ -25,8 +25,10 @@ void write_policy(FrameWriter& to, const RetentionPolicy& policy) {
 }
 
 FrameWriter write_fields(ByteVector& out, const Pub& pub, FrameWriter::Body body) {
+    const std::size_t kafka_bytes =
+        pub.kafka_fields.empty() ? 0 : sizeof(std::uint32_t) + pub.kafka_fields.size();
     FrameWriter to(out, Op::PUB, PUB_FIXED_BYTES + long_id_bytes(pub.topic_id) + pub.key.size(),
-                   body_bytes(pub), body);
+                   body_bytes(pub) + kafka_bytes, body);
     to.id(pub.topic_id).id(pub.partition).id(pub.producer_id).id(pub.producer_seq).u16(pub.flags);
     to.u16(length16(pub.key.size(), MAX_KEY_LEN)).bytes(pub.key);
     to.u32(length32(pub.value.size(), MAX_VALUE_LEN));
@@ -158,7 +160,10 @@ Result<Pub> decode_pub_of(std::uint8_t version, ByteSpan payload, TopicIds ids) 
     if (version == WIRE_VERSION || (pub.flags & PUB_FLAG_PROPERTIES) == 0)
         return in.finish_flagged(pub, pub.flags, PUB_FLAGS_DEFINED);
     pub.properties = read_properties(in);
-    return in.finish_flagged(pub, pub.flags, PUB_FLAGS_DEFINED | PUB_FLAG_PROPERTIES);
+    if ((pub.flags & PUB_FLAG_KAFKA) != 0)
+        pub.kafka_fields = in.bytes("kafka", in.u32("kafka_len"));
+    return in.finish_flagged(pub, pub.flags,
+                             PUB_FLAGS_DEFINED | PUB_FLAG_PROPERTIES | PUB_FLAG_KAFKA);
 }
 
 Result<Sub> decode_sub(ByteSpan payload, TopicIds ids) {
@@ -433,6 +438,9 @@ void encode(ByteVector& out, const Declare& declare) {
 void encode(ByteVector& out, const Pub& pub) {
     write_fields(out, pub, FrameWriter::Body::FOLLOWS_HERE).finish_with_body(pub.value);
     if (pub.properties) encode(out, *pub.properties);
+    if (pub.kafka_fields.empty()) return;
+    ByteWriter(out).u32(length32(pub.kafka_fields.size(), MAX_FRAME_LEN));
+    ByteWriter(out).bytes(pub.kafka_fields);
 }
 
 void encode(ByteVector& out, const Sub& sub) {

@@ -130,6 +130,7 @@ inline constexpr std::uint16_t MSG_FLAG_REPLAYED = 1 << 1;
 inline constexpr std::uint16_t MSG_FLAGS_DEFINED = MSG_FLAG_LAST | MSG_FLAG_REPLAYED;
 // Only in version 2. The PUB and the MSG end with Properties, and the SUB asks for such MSGs.
 inline constexpr std::uint16_t PUB_FLAG_PROPERTIES = 1 << 1;
+inline constexpr std::uint16_t PUB_FLAG_KAFKA = 1 << 2;  // only with PUB_FLAG_PROPERTIES
 inline constexpr std::uint16_t SUB_FLAG_PROPERTIES = 1 << 1;
 inline constexpr std::uint16_t MSG_FLAG_PROPERTIES = 1 << 2;
 inline constexpr std::uint8_t RESULT_FLAG_DEDUPLICATED = 1 << 0;
@@ -243,6 +244,7 @@ struct Pub {
     ByteSpan key;
     ByteSpan value;
     std::optional<Properties> properties = {};  // with PUB_FLAG_PROPERTIES
+    ByteSpan kafka_fields = {};                 // with PUB_FLAG_KAFKA: encoded KafkaFields
 };
 
 struct Sub {

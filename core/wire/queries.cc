@@ -75,8 +75,9 @@ void put_request(ByteVector& out, Op op, const Write& write) {
     FrameWriter(out, op, 0, payload.size()).finish_with_body(payload);
 }
 
-// The one flag that a query may have. What it adds follows the flags.
+// The flag that every query may have. What it adds follows the flags.
 constexpr std::uint16_t QUERY_FLAG = 1 << 0;
+constexpr std::uint16_t READ_FLAG_KAFKA = 1 << 2;
 
 void put_flag(ByteWriter& to, bool is_set) {
     to.u16(is_set ? QUERY_FLAG : 0);
@@ -255,22 +256,26 @@ void encode(ByteVector& out, const Read& read) {
         to.u32(read.max_bytes);
         to.u16(read.wait_ms);
         put_list(to, read.positions, [&](const Position& each) { put_position(to, each); });
-        put_flag(to, read.peek_bytes.has_value());
+        to.u16((read.peek_bytes ? QUERY_FLAG : 0) |
+               (read.wants_kafka_fields ? READ_FLAG_KAFKA : 0));
         if (read.peek_bytes) to.u32(*read.peek_bytes);
     });
 }
 
 Result<Read> decode_read(ByteSpan payload, TopicIds ids) {
     FieldReader in("READ", payload);
-    return finish_request(in,
-                          Read{in.topic_id(ids), in.u16("max_msgs"), in.u32("max_bytes"),
-                               in.u16("wait_ms"), take_positions(in)},
-                          [&](Read& read) { read.peek_bytes = in.u32("peek_bytes"); });
+    Read read{in.topic_id(ids), in.u16("max_msgs"), in.u32("max_bytes"), in.u16("wait_ms"),
+              take_positions(in)};
+    const std::uint16_t flags = in.u16("flags");
+    if ((flags & QUERY_FLAG) != 0) read.peek_bytes = in.u32("peek_bytes");
+    read.wants_kafka_fields = (flags & READ_FLAG_KAFKA) != 0;
+    return in.finish_flagged(read, flags, QUERY_FLAG | READ_FLAG_KAFKA);
 }
 
 std::size_t ReadResultWriter::size_of(const StoredMessage& message) {
     return STORED_MESSAGE_FIXED_BYTES + message.key.size() + message.value.size() +
-           message.properties.headers.size();
+           message.properties.headers.size() +
+           (message.kafka_fields.empty() ? 0 : sizeof(std::uint32_t) + message.kafka_fields.size());
 }
 
 void ReadResultWriter::add(const StoredMessage& message, std::optional<std::uint32_t> peek_bytes) {
@@ -287,6 +292,10 @@ void ReadResultWriter::add(const StoredMessage& message, std::optional<std::uint
     to.u32(sent_bytes);
     to.bytes(message.value.first(sent_bytes));
     encode(bytes_, message.properties);
+    if ((message.flags & STORED_FLAG_KAFKA) != 0) {
+        to.u32(length32(message.kafka_fields.size(), MAX_FRAME_LEN));
+        to.bytes(message.kafka_fields);
+    }
     if (peek_bytes) to.u32(value_bytes);
     whole_bytes_ += size_of(message);
 }
@@ -294,14 +303,17 @@ void ReadResultWriter::add(const StoredMessage& message, std::optional<std::uint
 Result<std::vector<StoredMessage>> decode_read_result(ByteSpan result) {
     FieldReader in("READ result", result);
     return in.finish_with_tail(take_list(in, "messages_len", UINT16_MAX, [&] {
-        return StoredMessage{in.id<PartitionIndex>("partition"),
-                             in.id<Sequence>("sequence"),
-                             in.id<ProducerId>("producer_id"),
-                             in.id<ProducerSeq>("producer_seq"),
-                             in.u16("flags"),
-                             in.bytes("key", in.u16("key_len")),
-                             in.bytes("value", in.u32("value_len")),
-                             read_properties(in)};
+        StoredMessage message{in.id<PartitionIndex>("partition"),
+                              in.id<Sequence>("sequence"),
+                              in.id<ProducerId>("producer_id"),
+                              in.id<ProducerSeq>("producer_seq"),
+                              in.u16("flags"),
+                              in.bytes("key", in.u16("key_len")),
+                              in.bytes("value", in.u32("value_len")),
+                              read_properties(in)};
+        if ((message.flags & STORED_FLAG_KAFKA) != 0)
+            message.kafka_fields = in.bytes("kafka", in.u32("kafka_len"));
+        return message;
     }));
 }
 

@@ -98,16 +98,19 @@ struct Read {
     std::vector<Position> positions;
     // A peek holds nothing against retention, and returns at most this much of each value.
     std::optional<std::uint32_t> peek_bytes = {};
+    bool wants_kafka_fields = false;
 };
+inline constexpr std::uint16_t STORED_FLAG_KAFKA = 1 << 8;
 struct StoredMessage {
     PartitionIndex partition;
     Sequence sequence;
     ProducerId producer_id;
     ProducerSeq producer_seq;
-    std::uint16_t flags = 0;  // MSG_FLAG_REPLAYED
+    std::uint16_t flags = 0;  // MSG_FLAG_REPLAYED, STORED_FLAG_KAFKA
     ByteSpan key;
     ByteSpan value;
     Properties properties = {};
+    ByteSpan kafka_fields = {};  // with STORED_FLAG_KAFKA: encoded KafkaFields
 };
 inline constexpr std::size_t STORED_MESSAGE_FIXED_BYTES = 34 + PROPERTIES_FIXED_BYTES;
 static_assert(sizeof(std::uint16_t) + STORED_MESSAGE_FIXED_BYTES + MAX_KEY_LEN + MAX_MSG_VALUE_LEN +

@@ -7,7 +7,7 @@ import { causeOf, groupOf, messagePanel, unwrap } from "./message.js";
 import { Pager } from "./pager.js";
 import { startFields } from "./start.js";
 import { isDeadLetterTopic, many, moment, size } from "../../core/admin/page/text.js";
-import { excerpt } from "./value.js";
+import { excerpt, nullMark } from "./value.js";
 
 const EXCERPT_BYTES = 160;
 const ROW_COUNT_MAX = 1000;
@@ -24,6 +24,7 @@ async function rangesOf({ cluster, topic }, route) {
   /** @type {(starts: number[]) => import("./pager.js").Range[]} */
   const startingAt = (starts) => ranges.map((range, index) => ({ ...range, first: Math.max(range.first, starts[index] ?? 0) }));
   if (from === "sequence") return startingAt(ranges.map(() => at));
+  if (from === "offset") return startingAt(ranges.map(() => at + 1));
   if (from === "time") return startingAt((await cluster.locate(topic.id, ranges.map(({ partition }) => partition), Origin.TIME, at)).map(({ sequence }) => sequence));
   if (from !== "waiting") return ranges;
   const group = await cluster.queries.describeGroup(topic.name).catch(nullOn("UNKNOWN_GROUP", "NOT_AUTHORIZED"));
@@ -52,7 +53,7 @@ function startForm({ topic }, route, refresh) {
 /** @type {(source: Source, message: Listed) => HTMLElement} */
 function opener(source, message) {
   const detail = make("tr", "detail");
-  const toggle = button(`${message.partition}:${message.sequence}`, async () => {
+  const toggle = button(message.kafka ? `${message.partition}, offset ${message.sequence - 1}` : `${message.partition}:${message.sequence}`, async () => {
     const line = /** @type {HTMLTableRowElement} */ (toggle.closest("tr"));
     toggle.ariaExpanded = String(!detail.isConnected);
     if (detail.isConnected) return detail.remove();
@@ -60,7 +61,7 @@ function opener(source, message) {
     detail.replaceChildren(cell);
     line.after(detail);
     cell.replaceChildren(await messagePanel(source, message).catch((error) => failure("The message cannot be shown", error)));
-  });
+  }, message.kafka ? "offset" : "");
   toggle.ariaExpanded = "false";
   return toggle;
 }
@@ -80,8 +81,8 @@ function columnsOf(source) {
   const common = [
     ["Position", "name", (message) => opener(source, message)],
     ["Published", "word moment", (message) => moment(message.timestampMs ?? 0)],
-    ["Key", "word key", (message) => excerpt(message.key, EXCERPT_BYTES)],
-    ["Value", "word excerpt", (message) => excerpt(contentOf(message).value, EXCERPT_BYTES, contentOf(message).wholeBytes)],
+    ["Key", "word key", ({ key, kafka }) => (kafka?.key === null ? nullMark() : excerpt(key, EXCERPT_BYTES))],
+    ["Value", "word excerpt", (message) => (message.kafka?.isTombstone ? nullMark() : excerpt(contentOf(message).value, EXCERPT_BYTES, contentOf(message).wholeBytes))],
   ];
   if (!isDeadLetterTopic(source.topic.name)) return [...common, ["Size", "number", (message) => size(message.valueBytes)]];
   return [...common,

@@ -5,11 +5,14 @@ import { Link } from "../js/src/link.js";
 import { Op, encodeName, readContent } from "../js/src/protocol.js";
 import { Queries, readRetention, readRows } from "../js/src/queries.js";
 import { now } from "../js/src/time.js";
+import { readKafkaFields } from "./kafka_record.js";
 
 const QUERY_MS = 20000;
 const SOCKET_PATH = "/console/socket";
 const HOLD_REASONS = ["", "unsettled", "parked", "dead_letter", "backup", "reader", "skipped"];
 const MSG_FLAG_REPLAYED = 2;
+const MSG_FLAG_KAFKA = 256;
+const READ_FLAG_KAFKA = 4;
 export const QUERY_FLAG = 1;
 export const Origin = { EARLIEST: 0, LATEST: 1, SEQUENCE: 2, TIME: 3 };
 
@@ -91,11 +94,13 @@ export class Cluster {
    */
   peek(topicId, from, count, valueBytesMax) {
     const writer = withPositions(new FrameWriter(Op.READ, 26 + idBytes(topicId)).id(topicId).u16(count).u32(0).u16(0), [from])
-      .u16(QUERY_FLAG).u32(valueBytesMax);
-    return this.#ask(writer, (result) => readRows(result, () => ({
-      partition: result.u16(), sequence: result.u64(), isReplayed: (result.skip(16).u16() & MSG_FLAG_REPLAYED) !== 0,
-      ...readContent(result, true), valueBytes: result.u32(),
-    })));
+      .u16(QUERY_FLAG | READ_FLAG_KAFKA).u32(valueBytesMax);
+    return this.#ask(writer, (result) => readRows(result, () => {
+      const [partition, sequence, flags] = [result.u16(), result.u64(), result.skip(16).u16()];
+      const content = readContent(result, true);
+      const kafka = flags & MSG_FLAG_KAFKA ? readKafkaFields(result, content.key) : null;
+      return { partition, sequence, isReplayed: (flags & MSG_FLAG_REPLAYED) !== 0, ...content, kafka, valueBytes: result.u32() };
+    }));
   }
 
   // Asks the group of `dlq replay`, which has the name of its topic. Until it exists, nothing is settled.

@@ -5,7 +5,7 @@ import { FRAME_BYTES_MAX } from "../js/src/protocol.js";
 import { button, link, linkTo, make, table } from "../../core/admin/page/dom.js";
 import { failure } from "./dialog.js";
 import { isDeadLetterTopic, many, moment, number, size } from "../../core/admin/page/text.js";
-import { excerpt, hexDump, indentedJson, isJson, plainText, textOf } from "./value.js";
+import { excerpt, hexDump, indentedJson, isJson, nullMark, plainText, textOf } from "./value.js";
 
 const SHOWN_BYTES_MAX = 64 * 1024;
 const HEADERS_SHOWN_MAX = 100;
@@ -50,6 +50,7 @@ async function download(source, message) {
 
 /** @type {(source: Source, message: Peeked) => Promise<HTMLElement>} */
 async function valuePanel(source, message) {
+  if (message.kafka?.isTombstone) return make("div", "value", make("h3", "", "Value"), make("p", "", nullMark(), " This record is a tombstone."));
   const { value, wholeBytes } = await readValue(source, message, SHOWN_BYTES_MAX);
   const isPartial = value.length < wholeBytes;
   const text = textOf(value, isPartial);
@@ -73,10 +74,15 @@ async function valuePanel(source, message) {
 
 /** @param {Peeked} message */
 function propertiesPanel(message) {
-  const headers = [...new MessageHeaders(message.headers)];
-  const pairs = headers.slice(0, HEADERS_SHOWN_MAX).flatMap(([name, value]) => [make("dt", "", plainText(name)), make("dd", "", excerpt(value, FIELD_BYTES_MAX))]);
+  const { kafka } = message;
+  const key = kafka ? kafka.key : message.key.length ? message.key : null;
+  /** @type {import("./kafka_record.js").Header[]} */
+  const headers = kafka?.headers ?? [...new MessageHeaders(message.headers)];
+  const pairs = headers.slice(0, HEADERS_SHOWN_MAX).flatMap(([name, value]) => [make("dt", "", plainText(name)), make("dd", "", value ? excerpt(value, FIELD_BYTES_MAX) : nullMark())]);
   return make("div", "properties",
-    make("h3", "", "Key"), make("p", "", message.key.length ? excerpt(message.key, FIELD_BYTES_MAX) : "None"),
+    ...(kafka ? [make("h3", "", "Producer's timestamp"), make("p", "", kafka.timestampMs < 0 ? "None" : `${moment(kafka.timestampMs)} (${kafka.timestampMs})`),
+      make("h3", "", "Native sequence"), make("p", "", `${message.sequence}`)] : []),
+    make("h3", "", "Key"), make("p", "", !key ? "None" : key.length ? excerpt(key, FIELD_BYTES_MAX) : "Empty"),
     make("h3", "", "Headers"), headers.length ? make("dl", "headers", ...pairs) : make("p", "", "None"),
     make("p", "", headers.length > HEADERS_SHOWN_MAX ? `And ${number(headers.length - HEADERS_SHOWN_MAX)} more.` : ""),
     make("p", "", message.isReplayed ? "This message is the replay of a dead letter." : ""));

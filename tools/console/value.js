@@ -38,6 +38,8 @@ export function plainText(text) {
   return fragment;
 }
 
+export const nullMark = () => make("code", "", make("mark", "", "null"));
+
 // The start of the bytes, on one line.
 /** @type {(bytes: Uint8Array, bytesMax: number, wholeBytes?: number) => HTMLElement} */
 export function excerpt(bytes, bytesMax, wholeBytes = bytes.length) {

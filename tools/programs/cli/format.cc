@@ -10,7 +10,7 @@
 namespace mortar::cli {
 
 namespace {
-constexpr std::string_view FIELDS = "tpsakvhTU";
+constexpr std::string_view FIELDS = "tpsoakvhTU";
 
 // On one line, and reversibly.
 std::string headers_text(const std::vector<wire::Header>& headers) {
@@ -97,6 +97,9 @@ void Format::append(std::string& out, const std::string& topic,
                 break;
             case 's':
                 out.append(std::to_string(message.sequence.value));
+                break;
+            case 'o':
+                out.append(std::to_string(message.sequence.value - 1));
                 break;
             case 'a':
                 out.append(message.attempt == 0 ? "-" : std::to_string(message.attempt));

@@ -9,6 +9,7 @@
 #include "core/base/json.h"
 #include "core/base/json_syntax.h"
 #include "core/base/text_input.h"
+#include "tools/programs/cli/kafka_record.h"
 #include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
@@ -17,28 +18,11 @@ using nlohmann::ordered_json;
 
 // The second row is printed by `consume` and `dlq show`, and does not affect publishing.
 constexpr auto MESSAGE_MEMBERS = std::to_array<std::string_view>(
-    {"key", "key_hex", "value", "value_hex", "headers",  //
+    {"key", "key_hex", "value", "value_hex", "headers", "kafka",  //
      "topic", "partition", "sequence", "attempt", "timestamp_unix_ms", "deaths"});
 
 Error bad_message(std::string why) {
     return make_error(ErrorCode::INVALID_ARGUMENT, std::move(why));
-}
-
-// Empty if the member is absent or null.
-Result<std::string> bytes_member(const ordered_json& object, const std::string& name) {
-    const std::string hex_name = name + "_hex";
-    const bool is_hex = object.contains(hex_name) && !object.at(hex_name).is_null();
-    const std::string& used = is_hex ? hex_name : name;
-    const auto member = object.find(used);
-    if (member == object.end() || member->is_null()) return std::string();
-    if (!member->is_string())
-        return bad_message(fmt::format("\"{}\" is not a string; put it in double quotes", used));
-    const auto& text = member->get_ref<const std::string&>();
-    if (!is_hex) return text;
-    std::string bytes(text.size() / 2, '\0');
-    if (!from_hex(text, std::as_writable_bytes(std::span(bytes))))
-        return bad_message(fmt::format("\"{}\" is not pairs of hex digits", used));
-    return bytes;
 }
 
 Result<std::vector<wire::Header>> headers_member(const ordered_json& message) {
@@ -118,6 +102,22 @@ Error not_an_object(std::string_view line) {
 
 }  // namespace
 
+Result<std::string> bytes_member(const ordered_json& object, const std::string& name) {
+    const std::string hex_name = name + "_hex";
+    const bool is_hex = object.contains(hex_name) && !object.at(hex_name).is_null();
+    const std::string& used = is_hex ? hex_name : name;
+    const auto member = object.find(used);
+    if (member == object.end() || member->is_null()) return std::string();
+    if (!member->is_string())
+        return bad_message(fmt::format("\"{}\" is not a string; put it in double quotes", used));
+    const auto& text = member->get_ref<const std::string&>();
+    if (!is_hex) return text;
+    std::string bytes(text.size() / 2, '\0');
+    if (!from_hex(text, std::as_writable_bytes(std::span(bytes))))
+        return bad_message(fmt::format("\"{}\" is not pairs of hex digits", used));
+    return bytes;
+}
+
 std::string message_as_json(const std::string& topic, const client::Message& message) {
     ordered_json line = {{"topic", topic},
                          {"partition", message.partition.value},
@@ -130,6 +130,8 @@ std::string message_as_json(const std::string& topic, const client::Message& mes
     put_bytes(line, "value", message.value);
     line["timestamp_unix_ms"] = timestamp_json(message.timestamp_unix_ms);
     line["headers"] = headers_json(message.headers);
+    if (const std::optional<KafkaFields> fields = KafkaFields::decode(message.kafka_fields))
+        line["kafka"] = kafka_json(message.sequence, *fields);
     return json_line(line);
 }
 
@@ -179,6 +181,8 @@ Result<client::Outgoing> message_from_json(std::string_view line) {
     if (is_json_value && (!json.contains("value_hex") || json.at("value_hex").is_null()))
         message.value = compact_json(value);
     message.headers = MORTAR_TRY(headers_member(json));
+    if (json.contains("kafka") && !json.at("kafka").is_null())
+        message.kafka_fields = MORTAR_TRY(kafka_fields_from_json(json.at("kafka")));
     return message;
 }
 

@@ -6,6 +6,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/text_input.h"
+#include "tools/programs/cli/kafka_record.h"
 #include "tools/programs/cli/message_json.h"
 #include "tools/programs/cli/text.h"
 
@@ -97,6 +98,7 @@ Result<std::optional<client::Outgoing>> MessageMaker::make(std::string line, std
     }
     if (!arguments_->key.empty()) message->key = arguments_->key;
     message->headers.insert(message->headers.end(), headers_.begin(), headers_.end());
+    apply_edits_to_kafka_fields(*message);
     return message;
 }
 

@@ -31,6 +31,13 @@ Result<client::StartPoint> resolve_position(const PositionOptions& options,
     };
     if (is_any({"earliest", "beginning", "start", "oldest"})) return at(wire::Origin::EARLIEST, 0);
     if (is_any({"latest", "end"})) return at(wire::Origin::LATEST, 0);
+    if (constexpr std::string_view OFFSET = "offset:"; text.starts_with(OFFSET)) {
+        const Result<std::uint64_t> offset = parse_whole_number(text.substr(OFFSET.size()));
+        if (!offset.ok() || *offset > INT64_MAX)
+            return make_error(ErrorCode::INVALID_ARGUMENT,
+                              "a Kafka offset is a whole number, as in offset:0");
+        return at(wire::Origin::SEQUENCE, *offset + 1);
+    }
     if (const Result<std::uint64_t> sequence = parse_whole_number(text); sequence.ok())
         return at(wire::Origin::SEQUENCE, *sequence);
     const Result<std::uint64_t> time = parse_time_unix_ms(text, now_unix_ms);

@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "core/fiber/deadline.h"
+#include "core/kafka/topic_names.h"
 #include "tools/programs/cli/format.h"
 #include "tools/programs/cli/message_json.h"
 #include "tools/programs/cli/metadata.h"
@@ -40,9 +41,11 @@ class Reading {
 
   private:
     int print_all(Fiber& fiber, client::Link& link) {
+        mention_kafka_topic(fiber, link);
         Result<client::Reader> reader =
             client::Reader::open(fiber, session_.query(link), arguments_.topic, start_, follows_);
         if (!reader.ok()) return report_position(reader.error(), arguments_.topic, start_);
+        reader->ask_for_kafka_fields();
         const Clock& clock = session_.env.clock;
         MonoTime give_up = idle_deadline();
         while (!reader->is_at_end() && remaining_count() > 0 && clock.now() < give_up) {
@@ -61,6 +64,15 @@ class Reading {
             give_up = idle_deadline();
         }
         return EXIT_DONE;
+    }
+
+    void mention_kafka_topic(Fiber& fiber, client::Link& link) const {
+        const std::optional<std::string> native = kafka::native_topic_name(arguments_.topic);
+        if (!native || native == arguments_.topic) return;
+        if (client::lookup_topic(fiber, session_.env, link, *native, session_.connect_deadline())
+                .ok())
+            complain(fmt::format("the topic that Kafka clients call {} is {} here",
+                                 arguments_.topic, *native));
     }
 
     std::string text_of(std::vector<client::Message>& messages) const {

@@ -8,6 +8,7 @@
 #include "core/deliver/delivery.h"
 #include "core/fiber/deadline.h"
 #include "core/fiber/group.h"
+#include "core/kafka/group_provider.h"
 #include "core/kafka/server.h"
 #include "core/node/addresses.h"
 #include "core/node/bad_block_disk.h"
@@ -235,10 +236,12 @@ Result<void> Broker::listen() {
             return ready_ ? parts_->server->clients(filter) : std::vector<ClientStatus>();
         };
     }
-    const auto kafka_source = [this] { return ready_ ? parts_->kafka_node.get() : nullptr; };
+    const auto group_source = [this] {
+        return ready_ && parts_->kafka_node != nullptr ? &parts_->office->groups() : nullptr;
+    };
     parts_->admin =
         MORTAR_TRY(start_admin_server(admin_env_, *this, config.listen_admin,
-                                      AdminGate(config, parts_->auth), console, kafka_source));
+                                      AdminGate(config, parts_->auth), console, group_source));
     client_address_ = bound_address(config.listen_client, parts_->client_listener->port());
     admin_address_ = bound_address(config.listen_admin, parts_->admin->port());
     const ListenAddress admin = MORTAR_TRY(parse_address(config.listen_admin));
@@ -412,13 +415,18 @@ void Broker::build_kafka() {
                                 *storage.partitions(),
                                 *storage.keeper(),
                                 storage.journal()};
+    const auto attach = [&](kafka::Terms& terms) {
+        parts.office->set_term_listener(&terms);
+        parts.office->groups().set_provider(
+            GroupKind::KAFKA, std::make_unique<kafka::KafkaGroupProvider>(node, terms));
+    };
     if (parts.kafka_listener == nullptr) {
         parts.kafka_terms = std::make_unique<kafka::Terms>(node, groups, false);
-        return parts.office->set_term_listener(parts.kafka_terms.get());
+        return attach(*parts.kafka_terms);
     }
     parts.kafka_node = std::make_unique<kafka::Node>(node, config, *storage.promises(),
                                                      *parts.kafka_brokers, groups);
-    parts.office->set_term_listener(&parts.kafka_node->terms);
+    attach(parts.kafka_node->terms);
     env_.log.info("kafka", {{"bootstrap", address}});
 }
 

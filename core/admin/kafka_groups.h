@@ -6,15 +6,15 @@
 
 #include "core/admin/admin_gate.h"
 #include "core/admin/stats.h"
-#include "core/kafka/group_status.h"
+#include "core/service/group_directory.h"
 
 namespace mortar {
 
 inline constexpr std::string_view KAFKA_GROUPS_PATH = "/kafka/groups";
 
-// For a request that the gate has admitted. kafka_node is null without a Kafka listener.
+// For a request that the gate has admitted. groups is null without a Kafka listener.
 Result<HttpAnswer> answer_kafka_groups(Fiber& fiber, const AdminState& state, const AdminGate& gate,
-                                       const kafka::Node* kafka_node, const HttpRequest& request,
+                                       const GroupDirectory* groups, const HttpRequest& request,
                                        const HttpTarget& target);
 
 }  // namespace mortar

@@ -193,11 +193,11 @@ void add_latencies(Samples& samples, const Histogram& latencies) {
     }
 }
 
-void add_kafka_group(Samples& samples, const kafka::GroupReport& group) {
+void add_kafka_group(Samples& samples, const GroupReport& group) {
     const std::string of_group = label("group", group.name);
     samples.add(Metric::KAFKA_MEMBERS, of_group, group.member_count);
     samples.add(Metric::KAFKA_REBALANCING, of_group, std::uint64_t{group.is_rebalancing ? 1u : 0u});
-    for (const kafka::TopicReport& topic : group.topics) {
+    for (const TopicReport& topic : group.topics) {
         const std::string labels = label("topic", topic.name) + "," + of_group;
         if (const auto lag = topic.lag.largest()) samples.add(Metric::KAFKA_LAG, labels, *lag);
         if (const auto lag = topic.lag.sum()) samples.add(Metric::KAFKA_TOTAL_LAG, labels, *lag);
@@ -207,10 +207,10 @@ void add_kafka_group(Samples& samples, const kafka::GroupReport& group) {
 }
 
 // It stops as soon as this node does not lead.
-Result<void> add_kafka_groups(Fiber& fiber, Samples& samples, const kafka::Node& node) {
+Result<void> add_kafka_groups(Fiber& fiber, Samples& samples, const GroupDirectory& groups) {
     const std::size_t bytes_max = samples.size_bytes() + KAFKA_SAMPLE_BYTES_MAX;
     std::uint64_t omitted_count = 0;
-    const auto add = [&](const kafka::GroupReport& group) {
+    const auto add = [&](const GroupReport& group) {
         if (samples.size_bytes() < bytes_max) {
             add_kafka_group(samples, group);
         } else {
@@ -218,7 +218,7 @@ Result<void> add_kafka_groups(Fiber& fiber, Samples& samples, const kafka::Node&
         }
         return true;
     };
-    const Result<void> reported = kafka::report_groups(fiber, node, std::nullopt, add);
+    const Result<void> reported = groups.list(fiber, GroupKind::KAFKA, nullptr, std::nullopt, add);
     if (reported.ok()) samples.add(Metric::KAFKA_OMITTED, "", omitted_count);
     return reported.is(ErrorCode::CANCELLED) ? reported : Result<void>();
 }
@@ -320,7 +320,7 @@ class LeaderPage {
 }  // namespace
 
 Result<std::string> make_metrics(Fiber& fiber, Env& env, const AdminState& state,
-                                 const kafka::Node* kafka_node) {
+                                 const GroupDirectory* groups) {
     Samples samples;
     for (std::size_t tries = 0; tries < TRIES_MAX; ++tries) {
         const std::optional<CountsBase> base = state.counts_base();
@@ -336,7 +336,7 @@ Result<std::string> make_metrics(Fiber& fiber, Env& env, const AdminState& state
         for (const Metric sum : {Metric::DELIVERED, Metric::DROPPED, Metric::DLQ})
             samples.clear(sum);
     }
-    if (kafka_node != nullptr) MORTAR_TRY(add_kafka_groups(fiber, samples, *kafka_node));
+    if (groups != nullptr) MORTAR_TRY(add_kafka_groups(fiber, samples, *groups));
     add_node(samples, state.node_status());
     std::string text;
     text.reserve(samples.size_bytes() + SLICE_BYTES);  // with room for HELP and TYPE

@@ -15,7 +15,7 @@
 
 #include "core/admin/stats.h"
 #include "core/env/env.h"
-#include "core/kafka/group_status.h"
+#include "core/service/group_directory.h"
 
 namespace mortar {
 
@@ -67,6 +67,6 @@ inline constexpr std::size_t METRIC_COUNT = 36;
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 
 Result<std::string> make_metrics(Fiber& fiber, Env& env, const AdminState& state,
-                                 const kafka::Node* kafka_node = nullptr);
+                                 const GroupDirectory* groups = nullptr);
 
 }  // namespace mortar

@@ -10,7 +10,7 @@ namespace {
 
 // Probes need no token, and the dashboard asks for one.
 Result<HttpAnswer> answer_if_admitted(Fiber& fiber, const AdminState& state, const AdminGate& gate,
-                                      const ConsoleSources& console, const kafka::Node* kafka_node,
+                                      const ConsoleSources& console, const GroupDirectory* groups,
                                       const HttpRequest& request) {
     if (std::optional<HttpAnswer> refusal = gate.check_host(request)) return std::move(*refusal);
     if (std::optional<HttpAnswer> asset = dashboard_asset(request, console.scripts))
@@ -22,7 +22,7 @@ Result<HttpAnswer> answer_if_admitted(Fiber& fiber, const AdminState& state, con
     std::optional<HttpAnswer> refusal = gate.check_token(request);
     const std::optional<HttpTarget> target = parse_http_target(request.target);
     if (!refusal && target && target->path == KAFKA_GROUPS_PATH)
-        return answer_kafka_groups(fiber, state, gate, kafka_node, request, *target);
+        return answer_kafka_groups(fiber, state, gate, groups, request, *target);
     if (!refusal) return answer_admin(state, request.method, request.target);
     if (!target || (target->path != "/healthz" && target->path != "/")) return std::move(*refusal);
     return answer_admin(state, request.method, request.target, Names::HIDDEN);
@@ -34,17 +34,17 @@ Result<std::unique_ptr<HttpServer>> start_admin_server(Env& env, const AdminStat
                                                        const std::string& address,
                                                        const AdminGate& gate,
                                                        const ConsoleSources& console,
-                                                       const kafka::NodeSource& kafka_source) {
+                                                       const GroupSource& group_source) {
     // Many pages at once would hold up the node's other work with a slice each.
     const auto one_page = std::make_shared<Mutex>();
-    const auto answer = [&env, &state, gate, console, kafka_source, one_page](
+    const auto answer = [&env, &state, gate, console, group_source, one_page](
                             Fiber& fiber, const HttpRequest& request) -> Result<HttpAnswer> {
-        const kafka::Node* kafka_node = kafka_source ? kafka_source() : nullptr;
+        const GroupDirectory* groups = group_source ? group_source() : nullptr;
         HttpAnswer made =
-            MORTAR_TRY(answer_if_admitted(fiber, state, gate, console, kafka_node, request));
+            MORTAR_TRY(answer_if_admitted(fiber, state, gate, console, groups, request));
         if (made.content_type == METRICS_CONTENT_TYPE) {
             const Mutex::Guard guard = MORTAR_TRY(one_page->lock(fiber));
-            made.body = MORTAR_TRY(make_metrics(fiber, env, state, kafka_node));
+            made.body = MORTAR_TRY(make_metrics(fiber, env, state, groups));
         }
         if (request.origin.empty()) return made;
         const NodeStatus node = state.node_status();

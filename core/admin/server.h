@@ -8,14 +8,17 @@
 #include "core/admin/stats.h"
 #include "core/env/env.h"
 #include "core/http/http_server.h"
-#include "core/kafka/group_status.h"
+#include "core/service/group_directory.h"
 
 namespace mortar {
+
+// Returns null while the node recovers, and if it has no Kafka listener.
+using GroupSource = std::function<const GroupDirectory*()>;
 
 Result<std::unique_ptr<HttpServer>> start_admin_server(Env& env, const AdminState& state,
                                                        const std::string& address,
                                                        const AdminGate& gate = {},
                                                        const ConsoleSources& console = {},
-                                                       const kafka::NodeSource& kafka_source = {});
+                                                       const GroupSource& group_source = {});
 
 }  // namespace mortar

@@ -12,6 +12,7 @@
 #include "core/deliver/delivery.h"
 #include "core/produce/pace.h"
 #include "core/produce/publish.h"
+#include "core/service/group_directory.h"
 #include "core/session/declare.h"
 #include "core/session/query.h"
 
@@ -25,6 +26,7 @@ struct Serving {
     QueryHandler* queries = nullptr;
     MetadataLog* metadata = nullptr;
     BackupSource* backups = nullptr;
+    GroupDirectory* groups = nullptr;
 };
 
 // A further protocol's state for one term. No call suspends.

@@ -6,6 +6,7 @@
 #include "core/fiber/deadline.h"
 #include "core/replica/catch_up_pace.h"
 #include "core/retention/retention_service.h"
+#include "core/service/native_groups.h"
 #include "core/session/give_up.h"
 
 namespace mortar {
@@ -109,8 +110,12 @@ void LeaderOffice::build_handlers() {
     queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *delivery_, *retention_,
                                               !replica_->is_single(),
                                               [this] { return check(wire::Op::READ); });
-    serving_ = std::make_unique<Serving>(Serving{*delivery_, *publisher_, *topics_, *declare_,
-                                                 queries_.get(), &metadata_, backups_.get()});
+    groups_.set_provider(
+        GroupKind::NATIVE,
+        std::make_unique<NativeGroups>(env_.scheduler, metadata_, *delivery_, *retention_));
+    serving_ =
+        std::make_unique<Serving>(Serving{*delivery_, *publisher_, *topics_, *declare_,
+                                          queries_.get(), &metadata_, backups_.get(), &groups_});
 }
 
 Result<void> LeaderOffice::prepare_format(Fiber& fiber, std::uint16_t format) {
@@ -156,6 +161,7 @@ void LeaderOffice::close_office(Fiber& fiber) {
     keeper_.release_delivery(fiber);
     delivery_->close(fiber);
     serving_.reset();
+    groups_.set_provider(GroupKind::NATIVE, nullptr);
     queries_.reset();
     declare_.reset();
     manage_.reset();

@@ -36,6 +36,7 @@ class LeaderOffice final : public Office, public Gate {
     // Who knows whether this node leads; before the first term.
     void set_replica(ReplicaNode* replica) { replica_ = replica; }
     void set_term_listener(TermListener* listener) { term_listener_ = listener; }
+    GroupDirectory& groups() { return groups_; }
 
     Result<void> take_office(Fiber& fiber, LeaderEpoch leader_epoch) override;
     void leave_office() override;
@@ -63,6 +64,7 @@ class LeaderOffice final : public Office, public Gate {
     PartitionTable& partitions_;
     TopicKeeper& keeper_;
     Options options_;
+    GroupDirectory groups_{metadata_};
     ReplicaNode* replica_ = nullptr;
     TermListener* term_listener_ = nullptr;
     std::unique_ptr<ProducePace> pace_;

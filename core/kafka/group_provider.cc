@@ -1,10 +1,9 @@
-#include "core/kafka/group_status.h"
+#include "core/kafka/group_provider.h"
 
 #include <algorithm>
 
 #include "core/fiber/deadline.h"
 #include "core/kafka/codec.h"
-#include "core/kafka/node.h"
 #include "core/kafka/shown_name.h"
 #include "core/kafka/topic_names.h"
 
@@ -61,13 +60,14 @@ void measure_lag(PartitionReport& report, const Term& term, PartitionKey key) {
     report.lag = end - std::clamp(report.offset.value_or(0), range->first.value - 1, end);
 }
 
-GroupReport summarize_group(const Catalog& catalog, const Term& term, const NamedGroup& named) {
+GroupReport summarize_group(const Catalog& catalog, Term& term, const NamedGroup& named) {
     const ConsumerGroup& group = named.second.group;
     const Membership& membership = group.membership();
     GroupReport report;
     report.name = shown_name(named.first);
-    report.is_rebalancing = group.state() == ConsumerGroup::State::PREPARING ||
-                            group.state() == ConsumerGroup::State::COMPLETING;
+    report.raw_name = named.first;
+    report.used_topics = term.coordinator.topics_of(named.first);
+    report.is_rebalancing = group.is_rebalancing();
     report.generation = static_cast<std::uint32_t>(membership.generation);
     report.protocol_type = shown_name(membership.protocol_type);
     report.protocol = shown_name(membership.protocol);
@@ -90,8 +90,8 @@ GroupReport summarize_group(const Catalog& catalog, const Term& term, const Name
 // Goes through the groups of one term, and pauses so that requests are served meanwhile.
 class GroupWalk {
   public:
-    explicit GroupWalk(const Node& node)
-        : node_(node), leader_epoch_(node.replica.status().leader_epoch) {}
+    GroupWalk(const NodeParts& node, const Terms& terms)
+        : node_(node), terms_(terms), leader_epoch_(node.replica.status().leader_epoch) {}
 
     // Null after the last. Valid until the next suspension.
     Result<const NamedGroup*> next(Fiber& fiber) {
@@ -127,7 +127,7 @@ class GroupWalk {
     }
 
     GroupReport summarize(const NamedGroup& group) {
-        GroupReport report = summarize_group(node_.catalog(), *term_, group);
+        GroupReport report = summarize_group(node_.metadata.catalog(), *term_, group);
         work_ += report.partition_count * PARTITION_REPORT_WORK;
         return report;
     }
@@ -136,62 +136,103 @@ class GroupWalk {
     static constexpr const NamedGroup* NO_GROUP = nullptr;
 
     Result<const Coordinator::Groups*> current_groups() {
-        term_ = MORTAR_TRY(node_.terms.enter()).get();
+        term_ = MORTAR_TRY(terms_.enter()).get();
         if (term_->leader_epoch != leader_epoch_)
             return make_error(ErrorCode::QUORUM_LOST, "a new term has begun");
         return &term_->coordinator.groups();
     }
 
-    const Node& node_;
+    const NodeParts& node_;
+    const Terms& terms_;
     LeaderEpoch leader_epoch_;
-    const Term* term_ = nullptr;  // until the next suspension
+    Term* term_ = nullptr;  // until the next suspension
     std::optional<std::string> last_name_;
     std::size_t work_ = 0;
 };
 
+Result<void> open_groups(Fiber& fiber, Coordinator& coordinator) {
+    if (coordinator.open(fiber, OffsetLog::Use::READ) == Code::NONE) return {};
+    return make_error(ErrorCode::QUORUM_LOST,
+                      "the Kafka groups cannot be read yet; if this persists, look for "
+                      "kafka_offsets_delayed in this node's log");
+}
+
+Error no_kafka_group() {
+    return make_error(ErrorCode::UNKNOWN_GROUP, "no Kafka group of that name");
+}
+
+Result<void> outcome_of_change(Code code) {
+    switch (code) {
+        case Code::NONE:
+            return {};
+        case Code::GROUP_ID_NOT_FOUND:
+            return no_kafka_group();
+        case Code::NON_EMPTY_GROUP:
+        case Code::UNKNOWN_MEMBER_ID:
+            return make_error(ErrorCode::GROUP_EXISTS_MISMATCH,
+                              "the group has members: stop them first");
+        case Code::INVALID_COMMIT_OFFSET_SIZE:
+            return make_error(ErrorCode::QUOTA_EXCEEDED, "the memory for Kafka groups is full");
+        default:
+            return make_error(ErrorCode::READ_ONLY_DEGRADED, "the change was not confirmed");
+    }
+}
+
 }  // namespace
 
-void LagTotals::add(const PartitionReport& partition) {
-    has_partition_ = true;
-    has_unavailable_ = has_unavailable_ || !partition.lag;
-    largest_ = std::max(largest_, partition.lag.value_or(0));
-    sum_ += partition.lag.value_or(0);
-    offset_sum_ += std::min(partition.offset.value_or(0), partition.end_offset.value_or(0));
+Result<void> KafkaGroupProvider::load(Fiber& fiber) {
+    const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
+    Result<void> opened = open_groups(fiber, term->coordinator);
+    MORTAR_TRY(terms_.enter());
+    return opened;
 }
 
-std::optional<std::uint64_t> LagTotals::if_known(std::uint64_t value) const {
-    return has_partition_ && !has_unavailable_ ? std::optional(value) : std::nullopt;
-}
-
-Result<bool> load_groups(Fiber& fiber, const Node& node) {
-    const std::shared_ptr<Term> term = MORTAR_TRY(node.terms.enter());
-    const Code opened = term->coordinator.open(fiber, OffsetLog::Use::READ);
-    MORTAR_TRY(node.terms.enter());
-    return opened == Code::NONE;
-}
-
-Result<std::optional<GroupReport>> report_group(Fiber& fiber, const Node& node,
-                                                std::string_view name) {
-    GroupWalk walk(node);
+Result<GroupReport> KafkaGroupProvider::describe(Fiber& fiber, const std::string& name) {
+    GroupWalk walk(node_, terms_);
     const NamedGroup* group = MORTAR_TRY(walk.seek(fiber, name));
-    if (group == nullptr) return std::optional<GroupReport>();
+    if (group == nullptr) return no_kafka_group();
     GroupReport report = walk.summarize(*group);
     for (const auto& [member_id, member] : group->second.group.membership().members) {
         report.members.push_back(
             {shown_name(member_id), std::nullopt, shown_name(member.client_id), member.host});
         if (member.instance_id) report.members.back().instance_id = shown_name(*member.instance_id);
     }
-    return std::optional(std::move(report));
+    return report;
 }
 
-Result<void> report_groups(Fiber& fiber, const Node& node, const std::optional<std::string>& after,
-                           const std::function<bool(const GroupReport&)>& visit) {
-    GroupWalk walk(node);
+Result<void> KafkaGroupProvider::list(Fiber& fiber, const std::optional<std::string>& after,
+                                      const GroupVisitor& visit) {
+    GroupWalk walk(node_, terms_);
     if (after) MORTAR_TRY(walk.seek(fiber, *after));
     while (true) {
         const NamedGroup* group = MORTAR_TRY(walk.next(fiber));
         if (group == nullptr || !visit(walk.summarize(*group))) return {};
     }
+}
+
+Result<void> KafkaGroupProvider::seek(Fiber& fiber, const GroupReport& group,
+                                      const GroupTarget& target) {
+    const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
+    MORTAR_TRY(term->view.wait_for_ends(fiber, target.topic_id, partitions_of(target.positions)));
+    MORTAR_TRY(open_groups(fiber, term->coordinator));
+    if (term->coordinator.find(group.raw_name) == nullptr) return no_kafka_group();
+    const MutationId created_by = MORTAR_TRY(term->view.find(target.topic_id))->created_by;
+    Offsets offsets;
+    for (const ReadPosition& position : target.positions) {
+        MORTAR_TRY(term->view.range_at(target.topic_id, position));
+        offsets[{target.topic_id, position.partition}] = {
+            static_cast<std::int64_t>(position.sequence.value - 1), -1, {}, created_by};
+    }
+    MemberClaim administrator;
+    administrator.group = group.raw_name;
+    administrator.generation = -1;
+    return outcome_of_change(term->coordinator.commit(fiber, administrator, std::move(offsets)));
+}
+
+Result<void> KafkaGroupProvider::remove(Fiber& fiber, const GroupReport& group) {
+    const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
+    MORTAR_TRY(open_groups(fiber, term->coordinator));
+    return outcome_of_change(term->coordinator.delete_group(fiber, group.raw_name));
 }
 
 }  // namespace mortar::kafka

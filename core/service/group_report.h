@@ -1,23 +1,16 @@
-// Reports on Kafka groups for the admin port. Topics have their native names, and all other names are as shown_name gives them.
-// An offset may be reported a moment before its commit is acknowledged.
-// Errors:   those of Terms::enter; QUORUM_LOST if a new term began meanwhile; CANCELLED.
-// Suspends: all, but never within one group.
+// What the directory says about a group of any kind, and its form in JSON (docs/metrics.md).
+// An offset counts from 0, so it is the sequence of the message before it. Topics have their native names.
 #pragma once
 
-#include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "core/base/ids.h"
-#include "core/base/result.h"
-#include "core/env/fiber.h"
+#include "core/base/json.h"
 
-namespace mortar::kafka {
-
-struct Node;
-// Returns null while the node recovers, and if it has no Kafka listener.
-using NodeSource = std::function<const Node*()>;
+namespace mortar {
 
 struct PartitionReport {
     PartitionIndex partition;
@@ -59,7 +52,9 @@ struct MemberReport {
 };
 
 struct GroupReport {
-    std::string name;
+    std::string name;                   // printable, and accepted by the directory
+    std::string raw_name;               // as its clients send it
+    std::set<std::string> used_topics;  // also those that members only subscribe to
     bool is_rebalancing = false;
     std::uint32_t generation = 0;
     std::string protocol_type;
@@ -68,17 +63,26 @@ struct GroupReport {
     std::size_t partition_count = 0;
     LagTotals lag;
     std::vector<TopicReport> topics;
-    std::vector<MemberReport> members;  // only from report_group
+    std::vector<MemberReport> members;  // only in the description of one group
 };
 
-// Until a new leader has read the stored groups, it reports none. False if it cannot read them now.
-Result<bool> load_groups(Fiber& fiber, const Node& node);
+// Members are left out unless shows_members.
+std::string group_details_json(const GroupReport& group, bool shows_members);
 
-Result<std::optional<GroupReport>> report_group(Fiber& fiber, const Node& node,
-                                                std::string_view name);
-// In the order of their names, until `visit` returns false. If `after` is a cut name whose group is gone, it starts with the first
-// that begins the same.
-Result<void> report_groups(Fiber& fiber, const Node& node, const std::optional<std::string>& after,
-                           const std::function<bool(const GroupReport&)>& visit);
+// One page of a list of groups.
+class GroupPage {
+  public:
+    explicit GroupPage(std::size_t count_max);
+    // False if the page was full.
+    bool add(const GroupReport& group);
+    std::string finish();
 
-}  // namespace mortar::kafka
+  private:
+    std::size_t room_count_;
+    std::string json_;
+    JsonWriter writer_{json_};
+    std::string last_name_;
+    bool has_more_ = false;
+};
+
+}  // namespace mortar

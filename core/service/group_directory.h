@@ -1,0 +1,66 @@
+// GroupDirectory lists, describes, moves and deletes the groups of every kind. It checks rights and writes the audit log; the
+// coordinator of each kind registers a GroupProvider for the rest.
+// Errors:   UNKNOWN_GROUP; GROUP_EXISTS_MISMATCH while a group has members; NOT_AUTHORIZED; those of TopicView;
+//           QUORUM_LOST and the errors of a node that does not lead.
+// Suspends: what takes Fiber&.
+// Durable:  a seek or removal that returned OK.
+#pragma once
+
+#include <functional>
+#include <map>
+
+#include "core/base/group_kind.h"
+#include "core/read/topic_view.h"
+#include "core/service/caller.h"
+#include "core/service/group_report.h"
+
+namespace mortar {
+
+// Returns whether to go on. It must not suspend.
+using GroupVisitor = std::function<bool(const GroupReport&)>;
+
+// Other partitions stay where they are.
+struct GroupTarget {
+    TopicId topic_id;
+    std::vector<ReadPosition> positions;
+};
+
+class GroupProvider {
+  public:
+    virtual ~GroupProvider() = default;
+    // Until a new leader has loaded its groups, it may report none.
+    virtual Result<void> load(Fiber& fiber) = 0;
+    // In the order of their names.
+    virtual Result<void> list(Fiber& fiber, const std::optional<std::string>& after,
+                              const GroupVisitor& visit) = 0;
+    virtual Result<GroupReport> describe(Fiber& fiber, const std::string& name) = 0;
+    virtual Result<void> seek(Fiber& fiber, const GroupReport& group,
+                              const GroupTarget& target) = 0;
+    virtual Result<void> remove(Fiber& fiber, const GroupReport& group) = 0;
+};
+
+class GroupDirectory {
+  public:
+    explicit GroupDirectory(const MetadataLog& metadata) : metadata_(metadata) {}
+
+    // No call for that kind may be under way. Null removes it.
+    void set_provider(GroupKind kind, std::unique_ptr<GroupProvider> provider);
+
+    Result<void> load(Fiber& fiber, GroupKind kind) const;
+    // Leaves out the groups that the viewer may not see. A null viewer or caller sees all.
+    Result<void> list(Fiber& fiber, GroupKind kind, const Permissions* viewer,
+                      const std::optional<std::string>& after, const GroupVisitor& visit) const;
+    Result<GroupReport> describe(Fiber& fiber, GroupKind kind, Caller* caller,
+                                 const std::string& name) const;
+    Result<void> seek(Fiber& fiber, GroupKind kind, Caller& caller, const std::string& name,
+                      const GroupTarget& target);
+    Result<void> remove(Fiber& fiber, GroupKind kind, Caller& caller, const std::string& name);
+
+  private:
+    Result<GroupProvider*> provider_of(GroupKind kind) const;
+
+    const MetadataLog& metadata_;
+    std::map<GroupKind, std::unique_ptr<GroupProvider>> providers_;
+};
+
+}  // namespace mortar

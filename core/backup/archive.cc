@@ -7,6 +7,7 @@
 #include "core/log/checked_file.h"
 #include "core/log/log_start.h"
 #include "core/log/record.h"
+#include "core/meta/kafka_group_record.h"
 #include "core/partition/producer_window.h"
 #include "core/replica/replicated_log.h"
 #include "core/wire/messages.h"
@@ -129,10 +130,21 @@ Result<void> Contents::add_records(ByteSpan payload) {
         last_ = record->sequence;
         last_epoch_ = record->leader_epoch;
         if (holds_messages(manifest_.catalog, log)) ++messages_added_;
+        if (log.key.topic_id != TopicId(0) &&
+            log.key.topic_id == manifest_.catalog.kafka_offsets_topic())
+            add_group_record(record->value);
         payload = payload.subspan(record_bytes(*record));
     } while (!payload.empty());
     if (last_ == log.last) enter_log(log_index_ + 1);
     return {};
+}
+
+void Contents::add_group_record(ByteSpan value) {
+    ByteReader reader(value);
+    const std::optional<GroupRecordHead> head = read_group_record_head(reader);
+    if (!head) return;
+    const auto group = kafka_groups_.emplace(head->group).first;
+    if (head->type == GroupRecord::GROUP_DELETED) kafka_groups_.erase(group);
 }
 
 void Contents::delete_current_topic() {

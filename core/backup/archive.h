@@ -2,12 +2,13 @@
 // The manifest decides which sections follow in which order, so a missing, repeated or misplaced record is noticed.
 // Errors:   DAMAGED and CHECKSUM_MISMATCH name the cause; UNSUPPORTED_FORMAT; those of the source or sink.
 // Suspends: what takes Fiber&, in the source, the sink or the visitor.
-// Memory:   the catalog and one section.
+// Memory:   the catalog, the names of Kafka groups and one section.
 #pragma once
 
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 
 #include "core/env/fiber.h"
 #include "core/meta/backup_manifest.h"
@@ -41,6 +42,10 @@ class Contents {
     // Its catalog is what a restore gives: without running backups, and without the topics that were deleted.
     const BackupManifest& manifest() const { return manifest_; }
     const std::vector<std::string>& deleted_topics() const { return deleted_topics_; }
+    // Of every kind.
+    std::size_t group_count() const {
+        return manifest_.catalog.groups().size() + kafka_groups_.size();
+    }
     // Messages and dead letters.
     std::uint64_t message_count() const { return message_count_; }
     std::uint64_t messages_added() const { return messages_added_; }
@@ -49,6 +54,7 @@ class Contents {
     Result<void> add_manifest(ByteSpan payload);
     Result<void> add_start(ByteSpan payload);
     Result<void> add_records(ByteSpan payload);
+    void add_group_record(ByteSpan value);
     void delete_current_topic();
     void enter_log(std::size_t index);
     void change_catalog(MutationBody mutation);
@@ -61,6 +67,7 @@ class Contents {
     Sequence last_;
     LeaderEpoch last_epoch_;
     std::vector<std::string> deleted_topics_;
+    std::set<std::string> kafka_groups_;
     std::uint64_t message_count_ = 0;
     std::uint64_t messages_added_ = 0;
 };

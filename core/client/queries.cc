@@ -118,6 +118,20 @@ Result<Sought> seek_group(Fiber& fiber, const QueryContext& context, std::string
     return sought;
 }
 
+Result<ByteVector> ask_directory(Fiber& fiber, const QueryContext& context,
+                                 const wire::GroupRequest& request, BoundTopic* topic) {
+    if (request.name.size() > UINT16_MAX)
+        return make_error(ErrorCode::INVALID_ARGUMENT, "the group's name is too long");
+    const bool changes =
+        request.action == wire::GroupAction::SEEK || request.action == wire::GroupAction::DELETE;
+    Result<ByteVector> result = request_until(
+        fiber, context.env, context.link, wire::Op::GROUP, [&request] { return encoded(request); },
+        context.deadline, changes, topic);
+    if (!result.is(ErrorCode::UNKNOWN_OP)) return result;
+    return make_error(ErrorCode::UPGRADE_REQUIRED,
+                      "the leader runs an older release; use Kafka's tools for its groups");
+}
+
 Reader::Reader(BoundTopic topic, std::vector<wire::Location> cursors)
     : topic_(std::move(topic)), cursors_(std::move(cursors)) {
     drop_finished();

@@ -43,6 +43,10 @@ struct Sought {
 Result<Sought> seek_group(Fiber& fiber, const QueryContext& context, std::string_view group,
                           std::string_view topic, const StartPoint& start);
 
+// topic: that of a seek.
+Result<ByteVector> ask_directory(Fiber& fiber, const QueryContext& context,
+                                 const wire::GroupRequest& request, BoundTopic* topic = nullptr);
+
 // Reads each partition in order, once, across failovers. Limits and purges do not wait for it (docs/retention.md).
 // A waiting read delays the responses behind it, so give it a link of its own.
 class Reader {

@@ -3,16 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/meta/kafka_group_record.h"
+
 namespace mortar::kafka {
 namespace {
 
-constexpr std::uint8_t GROUP_RECORD_VERSION = 1;
-enum class GroupRecord : std::uint8_t {
-    OFFSETS = 1,
-    OFFSETS_DELETED = 2,
-    MEMBERSHIP = 3,
-    GROUP_DELETED = 4,
-};
 constexpr std::size_t GROUP_MEMORY_BYTES = 512;
 constexpr std::size_t OFFSET_MEMORY_BYTES = 96;
 // With the longest metadata, a record of so many is about 1 MiB.
@@ -96,10 +91,9 @@ const StoredGroup* GroupTable::find(std::string_view group) const {
 
 bool GroupTable::apply(ByteSpan record) {
     ByteReader reader(record);
-    const std::uint8_t version = reader.u8();
-    const GroupRecord type{reader.u8()};
-    const std::string_view name = take_text(reader);
-    if (reader.failed() || version != GROUP_RECORD_VERSION) return false;
+    const std::optional<GroupRecordHead> head = read_group_record_head(reader);
+    if (!head) return false;
+    const auto [type, name] = *head;
     const auto [at, is_new] = groups_.try_emplace(std::string(name));
     if (is_new) size_bytes_ += GROUP_MEMORY_BYTES + name.size();
     StoredGroup& group = at->second;

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/session/group_handler.h"
 #include "core/session/limits.h"
 #include "core/session/pub_handler.h"
 #include "core/session/token_handler.h"
@@ -181,6 +182,11 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
                         [this](const wire::BackupRequest& request, Reply r) {
                             start_backup(request, std::move(r));
                         });
+        case Op::GROUP:
+            return with(wire::decode_group_request(frame.payload, topic_ids_), allowed, reply,
+                        [this](const wire::GroupRequest& request, Reply r) {
+                            start_group(request, std::move(r));
+                        });
         case Op::ERR:
         case Op::OK:
         case Op::MSG:
@@ -303,6 +309,15 @@ void Dispatch::start_token(wire::TokenRequest request, Reply reply) {
               if (!list.ok()) return respond(r, Result<ByteVector>(list.error()));
               list->admits_anonymous = context_.auth.token_digests.empty();
               r.ok(wire::encode_result(*list));
+          });
+}
+
+void Dispatch::start_group(wire::GroupRequest request, Reply reply) {
+    start(std::move(reply),
+          [this, request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) {
+              if (serving.groups == nullptr)
+                  return r.error(make_error(ErrorCode::UPGRADE_REQUIRED));
+              respond(r, serve_group_request(fiber, *serving.groups, *access_, request));
           });
 }
 

@@ -82,6 +82,7 @@ class Dispatch {
     void start_sub(const wire::Sub& sub, Reply reply);
     void start_query(QueryRequest query, Reply reply);
     void start_token(wire::TokenRequest request, Reply reply);
+    void start_group(wire::GroupRequest request, Reply reply);
     void start_backup(const wire::BackupRequest& request, Reply reply);
     void start_leave(const wire::Heartbeat& heartbeat, Reply reply);
     // In its turn, in the fiber of suspending requests.

@@ -347,4 +347,23 @@ Result<SeekResult> decode_seek_result(ByteSpan result) {
     return in.finish_with_tail(SeekResult{in.id<GroupId>("group_id"), take_bool(in, "is_created")});
 }
 
+void encode(ByteVector& out, const GroupRequest& request) {
+    put_request(out, Op::GROUP, [&](ByteWriter& to) {
+        to.u8(static_cast<std::uint8_t>(request.action));
+        to.u8(static_cast<std::uint8_t>(request.kind));
+        put_text(to, request.name);
+        to.id(request.topic_id);
+        put_list(to, request.positions, [&](const Position& each) { put_position(to, each); });
+        to.u16(0);
+    });
+}
+
+Result<GroupRequest> decode_group_request(ByteSpan payload, TopicIds ids) {
+    FieldReader in("GROUP", payload);
+    const GroupRequest request{
+        in.one_of("action", GroupAction::DELETE), in.one_of("kind", GroupKind::KAFKA),
+        std::string(in.text("name", in.u16("name_len"))), in.topic_id(ids), take_positions(in)};
+    return in.finish_flagged(request, in.u16("flags"), 0);
+}
+
 }  // namespace mortar::wire

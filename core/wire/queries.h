@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "core/base/group_kind.h"
 #include "core/base/result.h"
 #include "core/wire/messages.h"
 
@@ -145,6 +146,24 @@ struct SeekResult {
     GroupId group_id;
     bool is_created = false;
 };
+
+// A request to the directory of groups. LIST and DESCRIBE return JSON, and the others nothing.
+enum class GroupAction : std::uint8_t {
+    LIST = 0,
+    LIST_AFTER = 1,
+    DESCRIBE = 2,
+    SEEK = 3,
+    DELETE = 4
+};
+struct GroupRequest {
+    GroupAction action = GroupAction::LIST;
+    GroupKind kind = GroupKind::NATIVE;
+    std::string name = {};
+    TopicId topic_id = {};
+    std::vector<Position> positions = {};
+};
+void encode(ByteVector& out, const GroupRequest& request);
+Result<GroupRequest> decode_group_request(ByteSpan payload, TopicIds ids = TopicIds::SHORT);
 
 void encode(ByteVector& out, const List& list);
 void encode(ByteVector& out, const Describe& describe);

@@ -75,6 +75,8 @@ local client = {
             "{token_action} {name}", rename = { action = "token_action" } },
         [0x16] = { "BACKUP", "action u8, backup_id u64, topic_id u16, partition u16, from u64, through u64, flags u16",
             "{backup_action} log {topic_id}/{partition} from {from}", rename = { action = "backup_action" }, has_log_key = true },
+        [0x17] = { "GROUP", "action u8, kind u8, name_len u16, name, topic_id u16, positions_len u16, *positions, flags u16",
+            "{group_action} {group_kind} {name}", rename = { action = "group_action", kind = "group_kind" } },
     },
     items = {
         entries = { "entry", "id u16, name_len u16, name, count u16, topic_len u16, topic", "{id} {name}" },
@@ -113,6 +115,8 @@ local client = {
     values = {
         action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT" },
         token_action = { [0] = "LIST", "CREATE", "REVOKE" },
+        group_action = { [0] = "LIST", "LIST_AFTER", "DESCRIBE", "SEEK", "DELETE" },
+        group_kind = { [0] = "NATIVE", "KAFKA" },
         backup_action = { [0] = "MANIFEST", "LOG_START", "RECORDS", "END" },
         start_policy = { [0] = "EARLIEST", "LATEST" },
         reason = { [0] = "RETRY", "REJECT", "REQUEUE" },

@@ -21,7 +21,7 @@ HEADER = re.search(r"`headers` is a series of `(.*?)`", PAGE)[1]
 ITEMS = dict(re.findall(r"^\| (\w+) \| (.*) \|$", PAGE.split("| Item | Fields |")[1].split("\n\n")[0], re.MULTILINE))
 ITEMS["message"] = ITEMS["message"].replace("and the properties", PROPERTIES)
 ITEMS["token"] = re.search(r"A token in the result is `(.*?)`", PAGE)[1]
-RESULTS["BACKUP"] = ""
+RESULTS["BACKUP"] = RESULTS["GROUP"] = ""
 untested = {name for _, name, _, _ in QUERIES}
 
 
@@ -96,6 +96,8 @@ with socket.create_connection((host, int(port)), timeout=60) as connection, conn
     group = ask("DESCRIBE of a group", subject=1, name=b"sought")
     expect(group, group_id=group_id, topic=b"version2", member_count=0)
     expect(group["cursors"][1], next_seq=2, last_seq=3, lag=2, in_flight=0, owner=0)
+    ask("GROUP", action=3, name=b"sought", topic_id=topic_id, positions=[location | {"sequence": 3}])
+    expect(ask("DESCRIBE of a group", subject=1, name=b"sought")["cursors"][1], next_seq=3)
     permissions = b"\0" + b"\0\1\0\2v*" + b"\0\0" * 3
     digest = int.from_bytes(hashlib.sha256(b"mqn_example").digest(), "big")
     none = bytes(9)

@@ -91,8 +91,8 @@ class Status(KafkaCase):
         cli("groups", "delete", "billing", "--yes")
         self.assertRegex(self.on_terminal("groups", "describe", "billing"), "billing 5 stable 1 .* orders 0 1 5 4 1 .* 1 <b>")
         cli("groups", "describe", "billing", code=4, says="--kafka shows it")
-        self.assertEqual(cli("groups", "delete", "billing", "--yes", code=4, says="kafka-consumer-groups.sh --delete"), "not_found\n")
-        cli("groups", "seek", "billing", "--to", "latest", "--yes", code=4, says="kafka-consumer-groups.sh --reset-offsets")
+        self.assertEqual(cli("groups", "delete", "billing", "--yes", code=4, says="--kafka selects it"), "not_found\n")
+        cli("groups", "seek", "billing", "--to", "latest", "--yes", code=4, says="--kafka selects it")
 
     def test_lag_counts_only_stored_records(self):
         self.start_with_orders()

@@ -51,16 +51,21 @@ void add_groups_seek(cmdline::App& groups, Invocation& invocation) {
     GroupsSeek& seek = bind_command(command, invocation, Access::DESTRUCTIVE, groups_seek);
     command.add_option("GROUP", seek.name, "group to move; it must have no members")->required();
     add_position(command, "--to", seek.position, "the next message to deliver");
-    command.add_option("--topic", seek.topic, "the group's topic; needed only for a new group")
+    command
+        .add_option("--topic", seek.topic,
+                    "the group's topic; needed for a new group, or one that has several")
         ->type_name("TOPIC");
     command.add_flag("--dry-run", seek.is_dry_run, "print the new positions and change nothing");
+    command.add_flag("--kafka", seek.is_kafka,
+                     "move the Kafka group of that name; numbers are then offsets");
     add_yes(command, seek.yes);
     set_examples(command,
                  "  mortarmq groups seek billing --to yesterday --dry-run\n"
                  "  mortarmq groups seek billing --to 1200 --partition 3\n"
                  "  mortarmq groups seek audit --topic orders --to latest --yes\n"
                  "\nColumns: partition, old_next, next, lag. The group's counters and its list of "
-                 "parked messages start\nagain. Moving a group needs storage format 2.\n");
+                 "parked messages start\nagain. Moving a group needs storage format 2. With "
+                 "--kafka: partition, old_offset, offset, lag.\n");
 }
 
 void add_groups_delete(cmdline::App& groups, Invocation& invocation) {
@@ -68,6 +73,7 @@ void add_groups_delete(cmdline::App& groups, Invocation& invocation) {
     GroupsDelete& remove = bind_command(command, invocation, Access::DESTRUCTIVE, groups_delete);
     command.add_option("GROUP", remove.name, "group to delete; it must have no members")
         ->required();
+    command.add_flag("--kafka", remove.is_kafka, "delete the Kafka group of that name");
     add_yes(command, remove.yes);
     set_examples(command,
                  "  mortarmq groups delete billing           asks for confirmation\n"

@@ -66,7 +66,7 @@ void print_summary(const GlobalOptions& options, const char* result, const Conte
     const nlohmann::ordered_json row = {{"result", result},
                                         {"as_of", utc_text(contents.manifest().taken_unix_ms)},
                                         {"topics", topic_count},
-                                        {"groups", catalog.groups().size()},
+                                        {"groups", contents.group_count()},
                                         {"tokens", catalog.tokens().all().size()},
                                         {"messages", contents.message_count()},
                                         {"bytes", size_bytes}};

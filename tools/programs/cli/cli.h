@@ -171,12 +171,14 @@ struct GroupsSeek {
     PositionOptions position;
     bool is_dry_run = false;
     bool yes = false;
+    bool is_kafka = false;
 };
 int groups_seek(Fiber& fiber, Session& session, const GroupsSeek& arguments);
 
 struct GroupsDelete {
     std::string name;
     bool yes = false;
+    bool is_kafka = false;
 };
 int groups_delete(Fiber& fiber, Session& session, const GroupsDelete& arguments);
 

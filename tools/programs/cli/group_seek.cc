@@ -53,9 +53,7 @@ int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek
     const bool is_missing =
         found.is(ErrorCode::UNKNOWN_GROUP) || found.is(ErrorCode::INVALID_TOPIC);
     // --topic creates a native group, which is normal unless a Kafka group has the name.
-    if (is_missing && (arguments.topic.empty() ||
-                       has_kafka_group(fiber, session, arguments.name).value_or(false)))
-        suggest_kafka_tool(fiber, session, arguments.name, "--reset-offsets");
+    if (is_missing) suggest_kafka_option(fiber, session, arguments.name);
     if (!found.ok() && !found.is(ErrorCode::UNKNOWN_GROUP)) return report(found.error());
     const wire::GroupDescription before =
         found.ok() ? *found : wire::GroupDescription{GroupId(), arguments.topic, 0, {}};
@@ -103,7 +101,7 @@ int groups_seek(Fiber& fiber, Session& session, const GroupsSeek& arguments) {
     if (!arguments.position.where && !arguments.position.last_count)
         return refuse("give --to POSITION or --last N");
     const Result<client::StartPoint> start =
-        resolve_position(arguments.position, session.env.clock.wall_unix_ms());
+        resolve_position(arguments.position, session.env.clock.wall_unix_ms(), arguments.is_kafka);
     if (!start.ok()) return refuse("--to: " + start.error().detail);
     if (!arguments.is_dry_run) {
         const int confirmed = confirm_deletion(
@@ -115,7 +113,8 @@ int groups_seek(Fiber& fiber, Session& session, const GroupsSeek& arguments) {
         if (confirmed != EXIT_DONE) return confirmed;
     }
     return with_link(fiber, session, [&](client::Link& link) {
-        return seek_on(fiber, session, link, arguments, *start);
+        return (arguments.is_kafka ? kafka_groups_seek : seek_on)(fiber, session, link, arguments,
+                                                                  *start);
     });
 }
 

@@ -162,6 +162,7 @@ int groups_delete(Fiber& fiber, Session& session, const GroupsDelete& arguments)
         arguments.yes);
     if (confirmed != EXIT_DONE) return confirmed;
     return with_link(fiber, session, [&](client::Link& link) {
+        if (arguments.is_kafka) return kafka_groups_delete(fiber, session, link, arguments.name);
         const Result<void> deleted = client::delete_group(fiber, session.env, link, arguments.name,
                                                           session.connect_deadline());
         if (deleted.is(ErrorCode::GROUP_EXISTS_MISMATCH)) {
@@ -173,7 +174,7 @@ int groups_delete(Fiber& fiber, Session& session, const GroupsDelete& arguments)
         }
         const bool is_missing = deleted.is(ErrorCode::UNKNOWN_TOPIC);
         if (is_missing || deleted.is(ErrorCode::INVALID_TOPIC))
-            suggest_kafka_tool(fiber, session, arguments.name, "--delete");
+            suggest_kafka_option(fiber, session, arguments.name);
         if (!deleted.ok() && !is_missing) return report(deleted.error());
         const ordered_json row = {{"result", is_missing ? "not_found" : "deleted"}};
         print_table(session.options, {"result"}, row);

@@ -217,6 +217,30 @@ AdminPage fetch_group_names(Fiber& fiber, Session& session) {
         query);
 }
 
+AdminPage fetch_kafka_groups(Fiber& fiber, Session& session, const std::string& admin_query,
+                             const wire::GroupRequest& request) {
+    const auto query = [&](client::Link& link) -> Result<ordered_json> {
+        const ByteVector result =
+            MORTAR_TRY(client::ask_directory(fiber, session.query(link), request));
+        ordered_json page = ordered_json::parse(as_string_view(result), nullptr, false);
+        if (!page.contains("groups"))
+            return make_error(ErrorCode::MALFORMED_PAYLOAD, "GROUP result: it lists no groups");
+        return page;
+    };
+    const auto from_admin = [&] {
+        return ask_admin_at(fiber, session, "/kafka/groups?" + admin_query, "groups");
+    };
+    const bool is_assumed = session.options.admins.source == Source::ASSUMED;
+    if (is_assumed && session.is_quiet)
+        return as_page(session, ask_client_port(fiber, session, query));
+    if (!is_assumed) return fetch(fiber, session, false, from_admin, query);
+    // An open admin port shows them without a token.
+    Result<ordered_json> answer = ask_client_port(fiber, session, query);
+    const bool needs_admin =
+        answer.is(ErrorCode::UPGRADE_REQUIRED) || answer.is(ErrorCode::AUTH_FAILED);
+    return needs_admin ? from_admin() : as_page(session, std::move(answer));
+}
+
 AdminPage fetch_topic(Fiber& fiber, Session& session, const std::string& name) {
     const auto query = [&](client::Link& link) -> Result<ordered_json> {
         return topic_json(name,

@@ -25,4 +25,8 @@ AdminPage fetch_group(Fiber& fiber, Session& session, const std::string& name,
 
 nlohmann::ordered_json retention_json(const RetentionPolicy& policy);
 
+// One page of /kafka/groups, or the same from the client port. A quiet session does not try an assumed admin address.
+AdminPage fetch_kafka_groups(Fiber& fiber, Session& session, const std::string& admin_query,
+                             const wire::GroupRequest& request);
+
 }  // namespace mortar::cli

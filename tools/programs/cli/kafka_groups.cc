@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <set>
 
-#include "tools/programs/cli/admin_stats.h"
+#include "tools/programs/cli/inventory.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
 
@@ -15,19 +15,28 @@ using nlohmann::ordered_json;
 
 constexpr Duration SIDE_QUERY_TIMEOUT = seconds(1);
 
-AdminPage ask_for_kafka_groups(Fiber& fiber, Session& session, const std::string& query) {
-    AdminPage page = ask_admin_at(fiber, session, "/kafka/groups?" + query, "groups");
+AdminPage ask_for_kafka_groups(Fiber& fiber, Session& session, wire::GroupAction action,
+                               const std::string& name, bool requires_members = false) {
+    std::string query =
+        action == wire::GroupAction::DESCRIBE ? "group=" + percent_encoded(name) : "limit=1000";
+    if (action == wire::GroupAction::LIST_AFTER) query += "&after=" + percent_encoded(name);
+    if (requires_members) query += "&members=required";
+    AdminPage page = fetch_kafka_groups(fiber, session, query, {action, GroupKind::KAFKA, name});
     const auto* json = std::get_if<ordered_json>(&page);
-    if (json == nullptr || !json->contains("listen_kafka")) return page;
-    return AdminRefusal{EXIT_REFUSED, HTTP_NOT_FOUND,
-                        "the leader has no Kafka listener: listen_kafka is off"};
+    if (json == nullptr) return page;
+    if (json->contains("listen_kafka"))
+        return AdminRefusal{EXIT_REFUSED, HTTP_NOT_FOUND,
+                            "the leader has no Kafka listener: listen_kafka is off"};
+    if (requires_members && !json->at("groups").at(0).contains("member_list"))
+        return AdminRefusal{EXIT_REFUSED, HTTP_FORBIDDEN, "the token lacks the monitor permission"};
+    return page;
 }
 
 AdminPage ask_briefly(const Session& session, const std::function<AdminPage(Session&)>& ask) {
-    if (session.options.admins.source == Source::ASSUMED) return AdminRefusal();
     GlobalOptions options = session.options;
     options.connect_timeout = std::min(options.connect_timeout, SIDE_QUERY_TIMEOUT);
     Session brief{options, session.env, session.loop, session.token, session.answered_by};
+    brief.is_quiet = true;
     return ask(brief);
 }
 
@@ -42,15 +51,18 @@ void add_kafka_rows(ordered_json& rows, const ordered_json& group, const std::st
                         {"lag", field_or_null(topic, "lag")},
                         {"state", group.at("state")},
                         {"total_lag", field_or_null(topic, "total_lag")},
-                        {"members", group.at("members")}});
+                        {"members", group.at("members")},
+                        {"offset_sum", field_or_null(topic, "offset_sum")}});
     }
 }
 
 AdminPage fetch_kafka_rows(Fiber& fiber, Session& session, const std::string& only_topic) {
     ordered_json rows = ordered_json::array();
     std::set<std::string> seen;  // a page may repeat groups after one was deleted
-    for (std::string after;;) {
-        AdminPage answer = ask_for_kafka_groups(fiber, session, "limit=1000" + after);
+    for (std::optional<std::string> after;;) {
+        AdminPage answer = ask_for_kafka_groups(
+            fiber, session, after ? wire::GroupAction::LIST_AFTER : wire::GroupAction::LIST,
+            after.value_or(""));
         const auto* page = std::get_if<ordered_json>(&answer);
         if (page == nullptr) return answer;
         for (const ordered_json& group : page->at("groups")) {
@@ -58,7 +70,7 @@ AdminPage fetch_kafka_rows(Fiber& fiber, Session& session, const std::string& on
                 add_kafka_rows(rows, group, only_topic);
         }
         if (!page->contains("next_after")) return rows;
-        after = "&after=" + percent_encoded(as_column(page->at("next_after")));
+        after = page->at("next_after").get<std::string>();
     }
 }
 
@@ -94,12 +106,11 @@ int kafka_groups_list(Fiber& fiber, Session& session, const GroupsList& argument
 
 int kafka_groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& arguments) {
     const GlobalOptions& options = session.options;
-    const std::string query = "group=" + percent_encoded(arguments.name);
-    AdminPage page = ask_for_kafka_groups(
-        fiber, session, arguments.by_partition ? query : query + "&members=required");
+    AdminPage page = ask_for_kafka_groups(fiber, session, wire::GroupAction::DESCRIBE,
+                                          arguments.name, !arguments.by_partition);
     if (is_denied(page) && is_for_person(options) && !arguments.by_partition) {
         complain("members are not shown: " + std::get<AdminRefusal>(page).text);
-        page = ask_for_kafka_groups(fiber, session, query);
+        page = ask_for_kafka_groups(fiber, session, wire::GroupAction::DESCRIBE, arguments.name);
     }
     if (const auto* refusal = std::get_if<AdminRefusal>(&page)) return report(*refusal);
     const ordered_json& group = std::get<ordered_json>(page).at("groups").at(0);
@@ -118,31 +129,32 @@ int kafka_groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& 
     return EXIT_DONE;
 }
 
+ordered_json kafka_rows_if_known(Fiber& fiber, const Session& session, const std::string& topic) {
+    AdminPage page =
+        ask_briefly(session, [&](Session& brief) { return fetch_kafka_rows(fiber, brief, topic); });
+    auto* rows = std::get_if<ordered_json>(&page);
+    return rows == nullptr ? ordered_json::array() : std::move(*rows);
+}
+
 void append_kafka_groups(Fiber& fiber, const Session& session, const GroupsList& arguments) {
-    const AdminPage page = ask_briefly(
-        session, [&](Session& brief) { return fetch_kafka_rows(fiber, brief, arguments.topic); });
-    const auto* rows = std::get_if<ordered_json>(&page);
-    if (rows == nullptr || rows->empty()) return;
+    const ordered_json rows = kafka_rows_if_known(fiber, session, arguments.topic);
+    if (rows.empty()) return;
     fmt::print("\nKafka groups:\n");
-    print_kafka_rows(session.options, *rows, arguments.wide);
+    print_kafka_rows(session.options, rows, arguments.wide);
 }
 
 std::optional<bool> has_kafka_group(Fiber& fiber, const Session& session, const std::string& name) {
     const AdminPage page = ask_briefly(session, [&](Session& brief) {
-        return ask_for_kafka_groups(fiber, brief, "group=" + percent_encoded(name));
+        return ask_for_kafka_groups(fiber, brief, wire::GroupAction::DESCRIBE, name);
     });
     const auto* refusal = std::get_if<AdminRefusal>(&page);
     if (refusal != nullptr && refusal->http_status != HTTP_NOT_FOUND) return std::nullopt;
     return refusal == nullptr;
 }
 
-void suggest_kafka_tool(Fiber& fiber, const Session& session, const std::string& name,
-                        const char* option) {
-    if (!has_kafka_group(fiber, session, name).value_or(true)) return;
-    complain(fmt::format(
-        "this command is for native groups; for a Kafka group, use `kafka-consumer-groups.sh {}` "
-        "or another Kafka admin client",
-        option));
+void suggest_kafka_option(Fiber& fiber, const Session& session, const std::string& name) {
+    if (has_kafka_group(fiber, session, name).value_or(false))
+        complain("a Kafka group has this name: --kafka selects it");
 }
 
 }  // namespace mortar::cli

@@ -15,7 +15,7 @@
 namespace mortar::cli {
 
 Result<client::StartPoint> resolve_position(const PositionOptions& options,
-                                            std::uint64_t now_unix_ms) {
+                                            std::uint64_t now_unix_ms, bool number_is_offset) {
     const PartitionIndex partition =
         options.partition ? PartitionIndex(static_cast<std::uint16_t>(*options.partition))
                           : ANY_PARTITION;
@@ -39,7 +39,7 @@ Result<client::StartPoint> resolve_position(const PositionOptions& options,
         return at(wire::Origin::SEQUENCE, *offset + 1);
     }
     if (const Result<std::uint64_t> sequence = parse_whole_number(text); sequence.ok())
-        return at(wire::Origin::SEQUENCE, *sequence);
+        return at(wire::Origin::SEQUENCE, *sequence + (number_is_offset ? 1 : 0));
     const Result<std::uint64_t> time = parse_time_unix_ms(text, now_unix_ms);
     if (!time.ok()) {
         return make_error(ErrorCode::INVALID_ARGUMENT,

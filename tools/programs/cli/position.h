@@ -18,7 +18,8 @@ struct PositionOptions {
 
 // Prints on stderr how a time was understood.
 Result<client::StartPoint> resolve_position(const PositionOptions& options,
-                                            std::uint64_t now_unix_ms);
+                                            std::uint64_t now_unix_ms,
+                                            bool number_is_offset = false);
 
 // Like report, with advice for the errors that a position can cause.
 int report_position(const Error& error, const std::string& topic, const client::StartPoint& start);

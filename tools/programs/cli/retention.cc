@@ -6,6 +6,7 @@
 #include "core/client/admin.h"
 #include "core/retention/kafka_groups.h"
 #include "tools/programs/cli/inventory.h"
+#include "tools/programs/cli/kafka_groups.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
@@ -28,6 +29,11 @@ void name_holding_groups(Fiber& fiber, const Session& session, const std::string
     options.connect_timeout = seconds(1);
     Session brief{options, session.env, session.loop, session.token};
     brief.is_quiet = true;
+    for (const ordered_json& row : kafka_rows_if_known(fiber, session, topic)) {
+        if (row.at("total_lag") != 0)
+            print_stderr("group {}{}: {} uncommitted\n", as_column(row.at("group")),
+                         KAFKA_GROUP_SUFFIX, as_column(row.at("total_lag")));
+    }
     const AdminPage page = fetch_groups(fiber, brief);
     const auto* groups = std::get_if<ordered_json>(&page);
     if (groups == nullptr) return;

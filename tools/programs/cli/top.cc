@@ -15,7 +15,9 @@
 
 #include "core/fiber/deadline.h"
 #include "core/meta/catalog.h"
+#include "core/retention/kafka_groups.h"
 #include "tools/programs/cli/inventory.h"
+#include "tools/programs/cli/kafka_groups.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
 
@@ -51,35 +53,51 @@ std::string heading_of(Fiber& fiber, Session& session) {
                        as_column(node.at("leader_epoch")));
 }
 
+// One for each topic of a group, in the form of a native group.
+void add_kafka_readers(Fiber& fiber, const Session& session, ordered_json& groups) {
+    for (ordered_json& row : kafka_rows_if_known(fiber, session, "")) {
+        if (row.at("topic").is_null()) continue;
+        groups.push_back({{"group", row.at("group").get<std::string>().append(KAFKA_GROUP_SUFFIX)},
+                          {"group_id", ordered_json::array({row.at("group"), row.at("topic")})},
+                          {"topic", row.at("topic")},
+                          {"acknowledged", row.at("offset_sum")},
+                          {"lag", row.at("lag")},
+                          {"not_yet_settled", row.at("total_lag")},
+                          {"state", row.at("state")},
+                          {"stalled", nullptr}});
+    }
+}
+
 std::variant<Look, AdminRefusal> look(Fiber& fiber, Session& session, const Top& arguments) {
     AdminPage topics = fetch_topics(fiber, session, arguments.all);
     if (auto* refusal = std::get_if<AdminRefusal>(&topics)) return std::move(*refusal);
     AdminPage groups = fetch_groups(fiber, session);
     if (auto* refusal = std::get_if<AdminRefusal>(&groups)) return std::move(*refusal);
+    add_kafka_readers(fiber, session, std::get<ordered_json>(groups));
     return Look{session.env.clock.now(), heading_of(fiber, session),
                 std::get<ordered_json>(std::move(topics)),
                 std::get<ordered_json>(std::move(groups))};
 }
 
-using Counts = std::map<std::uint64_t, std::uint64_t>;  // by id
+using Counts = std::map<std::string, std::uint64_t>;  // by id
 
 Counts counts_of(const ordered_json& items, const char* id, const char* count) {
     Counts counts;
     for (const ordered_json& item : items) {
         if (!item.at(count).is_null())
-            counts[item.at(id).get<std::uint64_t>()] = item.at(count).get<std::uint64_t>();
+            counts[item.at(id).dump()] = item.at(count).get<std::uint64_t>();
     }
     return counts;
 }
 
 // What two looks tell; null where one of them lacks it.
-ordered_json rate(const Counts& before, std::uint64_t id, const ordered_json& count,
+ordered_json rate(const Counts& before, const ordered_json& id, const ordered_json& count,
                   Duration between) {
     constexpr double MS_PER_S = 1000;
     constexpr double STEPS_PER_ONE = 10;  // one digit behind the point
     if (count.is_null()) return nullptr;
     const auto now = count.get<std::uint64_t>();
-    const auto earlier = before.find(id);
+    const auto earlier = before.find(id.dump());
     if (earlier == before.end() || earlier->second > now || between.to_ms() <= 0) return nullptr;
     const double per_s = static_cast<double>(now - earlier->second) * MS_PER_S /
                          static_cast<double>(between.to_ms());

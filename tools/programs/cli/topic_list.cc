@@ -6,6 +6,7 @@
 
 #include "core/meta/catalog.h"
 #include "tools/programs/cli/inventory.h"
+#include "tools/programs/cli/kafka_groups.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
 
@@ -58,10 +59,10 @@ void explain_missing_groups(Fiber& fiber, const Session& session, const std::str
     for (const ordered_json& group : *groups) {
         if (group.at("topic") == topic) return;
     }
+    if (!kafka_rows_if_known(fiber, session, topic).empty()) return;
     const bool may_be_hidden = !brief.answered_by.is_admin && !session.token.empty();
     print_stderr(
-        "the topic has no groups{}; --when-settled removes nothing until a group has settled it "
-        "(Kafka groups count too; see mortarmq groups list --kafka)\n",
+        "the topic has no groups{}; --when-settled removes nothing until a group has settled it\n",
         may_be_hidden ? " that this token may see" : "");
 }
 

@@ -188,6 +188,11 @@ void write_topic(JsonWriter& writer, const TopicStatus& topic) {
     }
     if (!topic.hold_reason.empty()) writer.key("hold_reason").string(topic.hold_reason);
     writer.end_object();
+    if (topic.settings.empty()) return;
+    writer.key("settings").begin_object();
+    for (const auto& [name, value] : topic.settings)
+        writer.key(name).string(value);
+    writer.end_object();
 }
 
 void write_group(JsonWriter& writer, const GroupStatus& group) {

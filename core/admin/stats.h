@@ -17,6 +17,7 @@
 #include "core/base/ids.h"
 #include "core/base/result.h"
 #include "core/base/retention_policy.h"
+#include "core/base/topic_settings.h"
 #include "core/deliver/conservation.h"
 #include "core/env/scheduler.h"
 #include "core/env/stage_histogram.h"
@@ -155,6 +156,7 @@ struct TopicStatus {
     // A group that keeps messages beyond the topic's limits; only the leader knows.
     std::optional<std::string> held_by = {};
     std::string_view hold_reason = {};  // RetentionHold::reason
+    TopicSettings settings = {};        // only when one topic was asked for
 };
 
 enum class GroupState : std::uint8_t { EMPTY, REBALANCING, STABLE };

@@ -289,6 +289,7 @@ std::optional<TopicStatus> StatusReporter::topic(const std::string& name) const 
     if (topic == nullptr) return std::nullopt;
     TopicStatus status = topic_summary(sources_, *topic);
     status.partitions = partition_states(sources_, *topic);
+    status.settings = topic->settings;
     if (!knows_groups(sources_)) return status;
     const SlowestFloors floors = slowest_floors(sources_, *topic);
     for (PartitionStatus& partition : status.partitions) {

@@ -20,6 +20,7 @@ struct KafkaFields {
     bool has_empty_key = false;  // otherwise a message without key bytes has no key
     ByteSpan long_key = {};      // empty unless the native key is shortened
     ByteSpan headers = {};       // as Kafka encodes them; empty if the native headers say the same
+    bool has_append_time = false;  // not encoded: a copy keeps the time as its producer's
 
     std::size_t encoded_bytes() const { return FIXED_BYTES + long_key.size() + headers.size(); }
     ByteVector encode() const;

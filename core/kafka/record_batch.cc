@@ -14,6 +14,7 @@ constexpr std::size_t BATCH_CHECKSUM_AT = 17;
 constexpr std::size_t BATCH_CHECKED_FROM = 21;
 constexpr std::uint8_t BATCH_MAGIC = 2;
 constexpr std::uint16_t ATTRIBUTE_COMPRESSION = 0x07;
+constexpr std::uint16_t ATTRIBUTE_APPEND_TIME = 0x08;
 constexpr std::uint16_t ATTRIBUTE_TRANSACTIONAL = 0x10;
 constexpr std::uint16_t ATTRIBUTE_CONTROL = 0x20;
 
@@ -71,7 +72,8 @@ bool parse_message(ByteSpan bytes, std::uint64_t first_timestamp, Message& messa
 }
 
 Status parse_messages(ByteSpan bytes, std::size_t count, std::uint64_t first_timestamp,
-                      std::vector<Message>& messages) {
+                      ParsedBatch& batch) {
+    std::vector<Message>& messages = batch.messages;
     constexpr std::size_t MESSAGE_BYTES_MIN = 7;
     ByteReader reader(bytes);
     messages.reserve(std::min(count, bytes.size() / MESSAGE_BYTES_MIN));
@@ -79,6 +81,7 @@ Status parse_messages(ByteSpan bytes, std::size_t count, std::uint64_t first_tim
         const NullableBytes record = read_sized(reader);
         if (!record || !parse_message(*record, first_timestamp, messages.emplace_back()))
             return invalid_batch("a record of the batch is malformed or missing");
+        batch.largest_record_bytes = std::max(batch.largest_record_bytes, record->size());
     }
     return reader.finished() ? Status() : invalid_batch("bytes follow the batch's last record");
 }
@@ -145,7 +148,7 @@ Status parse_batch(ByteSpan bytes, ParsedBatch& batch) {
         records = batch.decompressed;
     }
     batch.messages.clear();
-    return parse_messages(records, count, first_timestamp, batch.messages);
+    return parse_messages(records, count, first_timestamp, batch);
 }
 
 BatchHead peek_batch(ByteSpan bytes) {
@@ -155,7 +158,12 @@ BatchHead peek_batch(ByteSpan bytes) {
 }
 
 bool BatchWriter::add(const Message& message, std::size_t size_max) {
-    if (count_ == 0) first_timestamp_ = message.timestamp_unix_ms;
+    if (!fits_batch(message)) finish();
+    if (count_ == 0) {
+        first_timestamp_ = message.timestamp_unix_ms;
+        highest_timestamp_ = -1;
+        has_append_time_ = message.has_append_time;
+    }
     const std::uint64_t time_delta =
         to_zigzag(static_cast<std::int64_t>(static_cast<std::uint64_t>(message.timestamp_unix_ms) -
                                             static_cast<std::uint64_t>(first_timestamp_)));
@@ -178,6 +186,11 @@ bool BatchWriter::add(const Message& message, std::size_t size_max) {
     return true;
 }
 
+bool BatchWriter::fits_batch(const Message& message) const {
+    return message.has_append_time == has_append_time_ &&
+           (!has_append_time_ || message.timestamp_unix_ms == first_timestamp_);
+}
+
 void BatchWriter::finish() {
     if (count_ == 0) return;
     const MutableByteSpan batch = MutableByteSpan(into_).subspan(start_);
@@ -191,7 +204,7 @@ void BatchWriter::finish() {
     put(std::uint32_t{UINT32_MAX});  // no leader epoch
     put(BATCH_MAGIC);
     put(std::uint32_t{0});  // checksum
-    put(std::uint16_t{0});  // attributes
+    put(has_append_time_ ? ATTRIBUTE_APPEND_TIME : std::uint16_t{0});
     put(count_ - 1);
     put(static_cast<std::uint64_t>(first_timestamp_));
     put(static_cast<std::uint64_t>(highest_timestamp_));
@@ -200,6 +213,10 @@ void BatchWriter::finish() {
     put(std::uint32_t{UINT32_MAX});
     put(count_);
     store_be(&batch[BATCH_CHECKSUM_AT], crc32c(batch.subspan(BATCH_CHECKED_FROM)));
+    start_ = into_.size();
+    first_offset_ += count_;
+    finished_count_ += count_;
+    count_ = 0;
 }
 
 }  // namespace mortar::kafka

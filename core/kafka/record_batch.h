@@ -19,7 +19,8 @@ struct Message {
     std::int64_t timestamp_unix_ms = -1;
     NullableBytes key = {};
     NullableBytes value = {};
-    ByteSpan headers = {};  // encoded, with their count; empty if there are none
+    ByteSpan headers = {};         // encoded, with their count; empty if there are none
+    bool has_append_time = false;  // the timestamp is the leader's
 };
 
 struct Header {
@@ -37,6 +38,7 @@ struct ParsedBatch {
     std::int32_t first_sequence = -1;
     std::vector<Message> messages;  // borrow from the input or from `decompressed`
     ByteVector decompressed;
+    std::size_t largest_record_bytes = 0;
 };
 
 // The bytes must be exactly one batch. CORRUPT_MESSAGE, INVALID_RECORD, MESSAGE_TOO_LARGE.
@@ -51,7 +53,8 @@ struct BatchHead {
 // Validates nothing. Bytes that are too short have no producer.
 BatchHead peek_batch(ByteSpan bytes);
 
-// Appends one uncompressed batch of messages with consecutive offsets, or nothing if none is added.
+// Appends messages with consecutive offsets as one uncompressed batch, or nothing if none is added. A batch has a single append
+// time, so a message with another one starts a further batch.
 class BatchWriter {
   public:
     BatchWriter(ByteVector& into, std::int64_t first_offset)
@@ -60,10 +63,15 @@ class BatchWriter {
     // False, and no change, if the buffer would grow beyond size_max.
     bool add(const Message& message, std::size_t size_max);
     void finish();
-    std::uint32_t count() const { return count_; }
+    std::uint32_t count() const { return finished_count_ + count_; }
 
   private:
+    bool fits_batch(const Message& message) const;
+
     ByteVector& into_;
+    std::uint32_t finished_count_ = 0;
+    // Of the current batch:
+    bool has_append_time_ = false;
     std::size_t start_;
     std::int64_t first_offset_;
     std::uint32_t count_ = 0;

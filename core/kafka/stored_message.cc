@@ -70,6 +70,7 @@ Status StoredBatch::build(PartitionKey key, const ParsedBatch& parsed) {
         stored.mark.has_null_value = !message.value;
         stored.mark.has_empty_key = message.key && message.key->empty();
         stored.mark.event_unix_ms = message.timestamp_unix_ms;
+        stored.mark.has_append_time = message.has_append_time;
         if (!message.headers.empty() || stored.key.size() > RECORD_KEY_BYTES_MAX)
             add_extensions(message, stored);
     }
@@ -109,6 +110,7 @@ Message message_of(Record record, ByteVector& buffer) {
     if (record.extensions.empty()) return message;
     if (const std::optional<KafkaFields> fields = kafka_fields_of(record)) {
         message.timestamp_unix_ms = fields->timestamp_unix_ms;
+        message.has_append_time = fields->has_append_time;
         if (fields->has_empty_key) message.key = ByteSpan();
         if (fields->has_null_value) message.value.reset();
         if (!fields->long_key.empty()) message.key = fields->long_key;

@@ -16,6 +16,8 @@ constexpr std::size_t PARTITION_STATE_BYTES = 32;
 constexpr std::uint8_t LONG_MEMBER_COUNT = 255;
 // In a topic's partition count: the number of added partitions follows as a u16.
 constexpr std::uint16_t HAS_ADDED_PARTITIONS = 0x8000;
+// In the same count: the topic ends with its settings.
+constexpr std::uint16_t HAS_SETTINGS = 0x4000;
 
 Error damaged(std::string detail) {
     return make_error(ErrorCode::DAMAGED, std::move(detail));
@@ -129,6 +131,9 @@ Result<void> Catalog::validate(const MutationBody& body) const {
 Result<void> Catalog::check(const TopicCreated& body) const {
     if (body.name != KAFKA_OFFSETS_TOPIC || !features().kafka)
         MORTAR_TRY(check_topic_name(body.name, false));
+    if (!body.settings.empty()) MORTAR_TRY(check_settings(body.settings));
+    if (body.settings.empty() && body.policy != RetentionPolicy{})
+        return make_error(ErrorCode::INVALID_ARGUMENT, "a new topic's policy needs settings");
     if (body.partition_count == 0) {
         return make_error(ErrorCode::INVALID_ARGUMENT, "a topic has at least one partition");
     }
@@ -262,6 +267,7 @@ void Catalog::apply(const Mutation& mutation) {
 void Catalog::take(const Mutation& mutation, const TopicCreated& body) {
     insert_pair(Topic{source_of_pair(next_pair_), body.name, body.partition_count,
                       mutation.mutation_id, mutation.leader_epoch});
+    take(mutation, TopicConfigured{source_of_pair(next_pair_), body.policy, body.settings});
     ++next_pair_;
 }
 
@@ -341,6 +347,7 @@ void Catalog::insert_pair(Topic source) {
     Topic twin = source;
     twin.topic_id = source.topic_id.next();
     twin.name.append(DLQ_SUFFIX);
+    twin.settings.clear();
     MORTAR_ASSERT(!source.is_twin());
     MORTAR_ASSERT(twin.is_twin());
     for (Topic* topic : {&source, &twin}) {
@@ -429,7 +436,7 @@ bool Catalog::was_given_out(GroupId group_id) const {
 // u64 last_mutation, u64 last_leader_epoch, u16 pairs ever made, u32 next group id, u64 first and u64 last generation of the
 //   ledger; more than SHORT_PAIR_COUNT pairs, and long topic ids, are LONG_ID_MARK and a u32;
 // u32 count of source topics, ascending: u16 id, name, u16 partition_count, u64 created_by, u64 created_epoch
-//   (see HAS_ADDED_PARTITIONS);
+//   (see HAS_ADDED_PARTITIONS and HAS_SETTINGS);
 // u32 count of groups, ascending: u16 id, name, u16 topic_id, u32 membership_epoch, u32 assignment_epoch,
 //   u64 created_by, u16 partition count x (u64 start_after, u64 owner, u64 ownership_epoch, u64 target),
 //   u8 member count (or 255 and u16), ascending, x (u64 member_id, u32 joined_at). A name is u16 length and bytes.
@@ -453,14 +460,14 @@ void Catalog::encode(ByteVector& into) const {
         if (topic.is_twin()) continue;  // follows from its source
         writer.id(topic_id);
         put_name(writer, topic.name);
-        if (topic.added_count == 0) {
-            writer.u16(topic.partition_count);
-        } else {
-            writer.u16(topic.partition_count | HAS_ADDED_PARTITIONS);
-            writer.u16(topic.added_count);
-        }
+        const bool has_settings = !topic.settings.empty();
+        writer.u16(static_cast<std::uint16_t>(topic.partition_count |
+                                              (topic.added_count > 0 ? HAS_ADDED_PARTITIONS : 0) |
+                                              (has_settings ? HAS_SETTINGS : 0)));
+        if (topic.added_count > 0) writer.u16(topic.added_count);
         writer.id(topic.created_by);
         writer.id(topic.created_epoch);
+        if (has_settings) encode_settings(writer, topic.settings);
     }
     writer.u32(static_cast<std::uint32_t>(groups_.size()));
     for (const auto& [group_id, group] : groups_) {
@@ -536,18 +543,21 @@ Result<void> Catalog::decode_topic(ByteReader& reader) {
     topic.name = take_name(reader);
     const std::uint16_t stored_count = reader.u16();
     const bool has_added = stored_count >= HAS_ADDED_PARTITIONS;
-    topic.partition_count = stored_count % HAS_ADDED_PARTITIONS;
+    const bool has_settings = (stored_count & HAS_SETTINGS) != 0;
+    topic.partition_count = stored_count % HAS_SETTINGS;
     if (has_added) topic.added_count = reader.u16();
     topic.created_by = reader.id<MutationId>();
     topic.created_epoch = reader.id<LeaderEpoch>();
+    if (has_settings) topic.settings = decode_settings(reader);
     if (reader.failed()) return damaged("the state ends within a topic");
     const bool ascending = topics_.empty() || topics_.rbegin()->first < topic.topic_id;
     const bool sound =
         ascending && !topic.is_twin() && was_given_out(topic.topic_id) &&
         (topic.name == KAFKA_OFFSETS_TOPIC || check_topic_name(topic.name, false).ok()) &&
-        has_added == (topic.added_count > 0) && topic.partition_count > topic.added_count &&
-        topic.partition_count <= PARTITION_COUNT_MAX && topic.created_by <= last_mutation_ &&
-        topic.created_epoch <= last_leader_epoch_ && !topic_by_name_.contains(topic.name);
+        has_settings != topic.settings.empty() && has_added == (topic.added_count > 0) &&
+        topic.partition_count > topic.added_count && topic.partition_count <= PARTITION_COUNT_MAX &&
+        topic.created_by <= last_mutation_ && topic.created_epoch <= last_leader_epoch_ &&
+        !topic_by_name_.contains(topic.name);
     if (!sound)
         return damaged("the state holds an impossible topic " +
                        std::to_string(topic.topic_id.value));

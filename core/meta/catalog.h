@@ -24,6 +24,7 @@
 #include "core/base/features.h"
 #include "core/base/ids.h"
 #include "core/base/result.h"
+#include "core/base/topic_settings.h"
 #include "core/meta/group_id_pool.h"
 #include "core/meta/token_table.h"
 #include "core/meta/topic_ids.h"
@@ -59,6 +60,7 @@ struct Topic {
     LeaderEpoch created_epoch;  // `topics list` shows it
     TopicRetention retention = {};
     std::uint16_t added_count = 0;  // the last partitions, which were added after the creation
+    TopicSettings settings = {};    // a dead-letter topic has none
     std::uint16_t initial_count() const {
         return static_cast<std::uint16_t>(partition_count - added_count);
     }
@@ -108,6 +110,9 @@ struct LedgerGenerations {
 struct TopicCreated {
     std::string name;
     std::uint16_t partition_count = 0;
+    // These need storage format 4. Without settings, the policy is the default.
+    RetentionPolicy policy = {};
+    TopicSettings settings = {};
     bool operator==(const TopicCreated&) const = default;
 };
 struct TopicDeleted {  // the source's id; its twin and the groups of both go too
@@ -189,11 +194,19 @@ struct PartitionsAdded {
     bool scales_size_limit = false;
     bool operator==(const PartitionsAdded&) const = default;
 };
+// Replaces all of a topic's settings, and the policy that follows from them. It needs storage format 4.
+struct TopicConfigured {
+    TopicId topic_id;
+    RetentionPolicy policy;
+    TopicSettings settings;
+    bool operator==(const TopicConfigured&) const = default;
+};
 using MutationBody =
     std::variant<TopicCreated, TopicDeleted, GroupCreated, GroupDeleted, MemberJoined, MembersLeft,
                  PartitionsReleased, TargetsChanged, LedgerStarted, LedgerEnded, FormatRaised,
                  RetentionSet, TopicAged, TopicTrimmed, GroupMoved, MembersJoined, TokenCreated,
-                 TokenRevoked, BackupStarted, BackupEnded, RetentionAdvanced, PartitionsAdded>;
+                 TokenRevoked, BackupStarted, BackupEnded, RetentionAdvanced, PartitionsAdded,
+                 TopicConfigured>;
 
 // A member's id is that of its mutation, with its index in that mutation above these bits. Ids stay below 2^53, which JSON
 // readers represent exactly.
@@ -288,6 +301,8 @@ class Catalog {
     Result<void> check(const BackupStarted& body) const;
     Result<void> check(const BackupEnded& body) const;
     Result<void> check(const PartitionsAdded& body) const;
+    Result<void> check(const TopicConfigured& body) const;
+    Result<void> check_settings(const TopicSettings& settings) const;
     Result<void> check_member_count(std::size_t count) const;
     Result<void> check_retention(TopicId topic_id, const std::vector<Sequence>& list) const;
     void take(const Mutation& mutation, const TopicCreated& body);
@@ -309,6 +324,7 @@ class Catalog {
     void take(const Mutation& mutation, const MembersJoined& body);
     void take(const Mutation& mutation, const TokenCreated& body);
     void take(const Mutation& mutation, const PartitionsAdded& body);
+    void take(const Mutation& mutation, const TopicConfigured& body);
     void take(const Mutation&, const TokenRevoked& body) { tokens_.apply(body); }
     void take(const Mutation&, const BackupStarted& body) {
         running_backups_.insert(body.backup_id);

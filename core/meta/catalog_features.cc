@@ -1,5 +1,5 @@
 // The part of Catalog that depends on Features: the storage format itself, retention, moving groups, large groups, named
-// tokens, running backups, added partitions, and the reuse of group ids.
+// tokens, running backups, added partitions, topic settings, and the reuse of group ids.
 #include <string>
 
 #include "core/meta/catalog.h"
@@ -131,6 +131,24 @@ Result<void> Catalog::check(const PartitionsAdded& body) const {
                                                             " partitions, and none can be removed");
 }
 
+Result<void> Catalog::check(const TopicConfigured& body) const {
+    MORTAR_TRY(check_settings(body.settings));
+    const Topic* topic = find_topic(body.topic_id);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "no topic has that id");
+    if (!topic->is_twin() && !topic->is_internal()) return {};
+    return make_error(ErrorCode::INVALID_TOPIC, "a .dlq or internal topic has no settings");
+}
+
+// Names and values are not checked here, so that a later release can add some.
+Result<void> Catalog::check_settings(const TopicSettings& settings) const {
+    if (!features().topic_settings) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "topic settings need storage format 4: run mortarmq cluster upgrade");
+    }
+    if (settings_bytes(settings) <= TOPIC_SETTINGS_BYTES_MAX) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT, "the topic's settings are too large");
+}
+
 void Topic::grow(std::uint16_t total) {
     MORTAR_ASSERT(total > partition_count);
     added_count = static_cast<std::uint16_t>(total - initial_count());
@@ -187,7 +205,17 @@ void Catalog::take(const Mutation&, const FormatRaised& body) {
 }
 
 void Catalog::take(const Mutation&, const RetentionSet& body) {
-    topics_.at(body.topic_id).retention.apply(body);
+    Topic& topic = topics_.at(body.topic_id);
+    // A setting must not outlive the limit that it stood for.
+    const RetentionPolicy& before = topic.retention.policy;
+    if (body.policy.max_age_ms != before.max_age_ms) topic.settings.erase(SETTING_RETENTION_MS);
+    if (body.policy.max_bytes != before.max_bytes) topic.settings.erase(SETTING_RETENTION_BYTES);
+    topic.retention.apply(body);
+}
+
+void Catalog::take(const Mutation& mutation, const TopicConfigured& body) {
+    take(mutation, RetentionSet{body.topic_id, body.policy});
+    topics_.at(body.topic_id).settings = body.settings;
 }
 
 void Catalog::take(const Mutation&, const TopicAged& body) {

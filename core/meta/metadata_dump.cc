@@ -31,6 +31,13 @@ std::string list_of(const Permissions::Patterns& patterns) {
     return text + "]";
 }
 
+std::string settings_text(const TopicSettings& settings) {
+    std::string text;
+    for (const auto& [name, value] : settings)
+        text.append(" ").append(quoted(name)).append("=").append(quoted(value));
+    return text;
+}
+
 struct Describe {
     std::string operator()(const TokenCreated& body) const {
         const Permissions& may = body.permissions;
@@ -49,7 +56,11 @@ struct Describe {
     }
     std::string operator()(const TopicCreated& body) const {
         return "name=" + quoted(body.name) +
-               " partition_count=" + std::to_string(body.partition_count);
+               " partition_count=" + std::to_string(body.partition_count) +
+               settings_text(body.settings);
+    }
+    std::string operator()(const TopicConfigured& body) const {
+        return (*this)(RetentionSet{body.topic_id, body.policy}) + settings_text(body.settings);
     }
     std::string operator()(const PartitionsAdded& body) const {
         return "topic_id=" + std::to_string(body.topic_id.value) +
@@ -190,8 +201,8 @@ bool dump_metadata_snapshot(ByteSpan file, const std::string& path, const DumpLi
     for (const auto& [topic_id, topic] : catalog->topics()) {
         line("topic_id=" + std::to_string(topic_id.value) + " name=" + quoted(topic.name) +
              " partition_count=" + std::to_string(topic.partition_count) +
-             " created_by=" + std::to_string(topic.created_by.value) +
-             " created_epoch=" + std::to_string(topic.created_epoch.value));
+             " created_by=" + std::to_string(topic.created_by.value) + " created_epoch=" +
+             std::to_string(topic.created_epoch.value) + settings_text(topic.settings));
     }
     for (const auto& [group_id, group] : catalog->groups()) {
         std::vector<MemberId> members;

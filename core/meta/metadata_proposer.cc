@@ -35,6 +35,7 @@ bool makes_room(const MutationBody& body) {
            std::holds_alternative<LedgerEnded>(body) ||
            std::holds_alternative<FormatRaised>(body) ||
            std::holds_alternative<RetentionSet>(body) || std::holds_alternative<TopicAged>(body) ||
+           std::holds_alternative<TopicConfigured>(body) ||
            std::holds_alternative<TopicTrimmed>(body) ||
            std::holds_alternative<RetentionAdvanced>(body) ||
            std::holds_alternative<TokenRevoked>(body) ||

@@ -28,6 +28,9 @@ std::vector<Id> take_ids(ByteReader& reader) {
 void put(ByteWriter& writer, const TopicCreated& body) {
     put_name(writer, body.name);
     writer.u16(body.partition_count);
+    if (body.settings.empty()) return;
+    encode_policy(writer, body.policy);
+    encode_settings(writer, body.settings);
 }
 void put(ByteWriter& writer, const TopicDeleted& body) {
     writer.id(body.topic_id);
@@ -118,10 +121,18 @@ void put(ByteWriter& writer, const PartitionsAdded& body) {
     writer.u16(body.partition_count);
     writer.u8(body.scales_size_limit ? 1 : 0);
 }
+void put(ByteWriter& writer, const TopicConfigured& body) {
+    put(writer, RetentionSet{body.topic_id, body.policy});
+    encode_settings(writer, body.settings);
+}
 
 void take_body(ByteReader& reader, TopicCreated& body) {
     body.name = take_name(reader);
     body.partition_count = reader.u16();
+    if (reader.remaining() == 0) return;
+    body.policy = decode_policy(reader);
+    body.settings = decode_settings(reader);
+    if (body.settings.empty()) (void)reader.bytes(reader.remaining() + 1);  // marks it failed
 }
 void take_body(ByteReader& reader, TopicDeleted& body) {
     body.topic_id = reader.id<TopicId>();
@@ -211,6 +222,11 @@ void take_body(ByteReader& reader, PartitionsAdded& body) {
     body.partition_count = reader.u16();
     body.scales_size_limit = reader.u8() != 0;
 }
+void take_body(ByteReader& reader, TopicConfigured& body) {
+    body.topic_id = reader.id<TopicId>();
+    body.policy = decode_policy(reader);
+    body.settings = decode_settings(reader);
+}
 
 template <class Body>
 Result<MutationBody> decode_as(ByteSpan payload) {
@@ -224,7 +240,10 @@ Result<MutationBody> decode_as(ByteSpan payload) {
 
 // Upper bound of the variable part, before anything is copied or squeezed into a length field.
 struct PayloadSize {
-    std::size_t operator()(const TopicCreated& body) const { return 4 + body.name.size(); }
+    std::size_t operator()(const TopicCreated& body) const {
+        return 4 + body.name.size() +
+               (body.settings.empty() ? 0 : RETENTION_POLICY_BYTES + settings_bytes(body.settings));
+    }
     std::size_t operator()(const TopicDeleted&) const { return 2; }
     std::size_t operator()(const GroupCreated& body) const {
         return 6 + body.name.size() + 8 * body.start_after.size();
@@ -265,6 +284,9 @@ struct PayloadSize {
     std::size_t operator()(const BackupStarted&) const { return 8; }
     std::size_t operator()(const BackupEnded&) const { return 8; }
     std::size_t operator()(const PartitionsAdded&) const { return 5; }
+    std::size_t operator()(const TopicConfigured& body) const {
+        return 2 + RETENTION_POLICY_BYTES + settings_bytes(body.settings);
+    }
 };
 
 }  // namespace
@@ -320,6 +342,8 @@ Result<MutationBody> decode_mutation(std::uint16_t type, ByteSpan payload) {
             return decode_as<RetentionAdvanced>(payload);
         case 22:
             return decode_as<PartitionsAdded>(payload);
+        case 23:
+            return decode_as<TopicConfigured>(payload);
         default:
             return make_error(ErrorCode::DAMAGED,
                               "unknown type of mutation: " + std::to_string(type));
@@ -332,12 +356,12 @@ std::uint16_t mutation_type(const MutationBody& body) {
 
 std::string_view mutation_name(const MutationBody& body) {
     static constexpr std::string_view NAMES[] = {
-        "topic_created",      "topic_deleted",   "group_created",       "group_deleted",
-        "member_joined",      "members_left",    "partitions_released", "targets_changed",
-        "ledger_started",     "ledger_ended",    "format_raised",       "retention_set",
-        "topic_aged",         "topic_trimmed",   "group_moved",         "members_joined",
-        "token_created",      "token_revoked",   "backup_started",      "backup_ended",
-        "retention_advanced", "partitions_added"};
+        "topic_created",      "topic_deleted",    "group_created",       "group_deleted",
+        "member_joined",      "members_left",     "partitions_released", "targets_changed",
+        "ledger_started",     "ledger_ended",     "format_raised",       "retention_set",
+        "topic_aged",         "topic_trimmed",    "group_moved",         "members_joined",
+        "token_created",      "token_revoked",    "backup_started",      "backup_ended",
+        "retention_advanced", "partitions_added", "topic_configured"};
     static_assert(std::size(NAMES) == std::variant_size_v<MutationBody>);
     return NAMES[body.index()];
 }

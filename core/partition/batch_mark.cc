@@ -11,6 +11,7 @@ namespace {
 constexpr std::uint8_t MARK_IS_LAST = 1;
 constexpr std::uint8_t MARK_NULL_VALUE = 2;
 constexpr std::uint8_t MARK_EMPTY_KEY = 4;
+constexpr std::uint8_t MARK_APPEND_TIME = 8;
 
 }  // namespace
 
@@ -20,9 +21,9 @@ void append_batch_mark(ByteVector& extensions, const BatchMark& mark,
     const auto event = static_cast<std::uint64_t>(mark.event_unix_ms);
     std::array<std::byte, 1 + 3 * VARINT_BYTES_MAX> bytes{};
     std::byte* at = bytes.data();
-    *at++ = static_cast<std::byte>((mark.is_last ? MARK_IS_LAST : 0) |
-                                   (mark.has_null_value ? MARK_NULL_VALUE : 0) |
-                                   (mark.has_empty_key ? MARK_EMPTY_KEY : 0));
+    *at++ = static_cast<std::byte>(
+        (mark.is_last ? MARK_IS_LAST : 0) | (mark.has_null_value ? MARK_NULL_VALUE : 0) |
+        (mark.has_empty_key ? MARK_EMPTY_KEY : 0) | (mark.has_append_time ? MARK_APPEND_TIME : 0));
     at = store_varint(at, mark.index);
     at = store_varint(at, to_zigzag(static_cast<std::int64_t>(event - stored_unix_ms)));
     at = store_varint(at, mark.latest_event_unix_ms - event);
@@ -42,7 +43,8 @@ std::optional<BatchMark> batch_mark_of(const Record& record) {
     if (reader.failed() || index >= UINT32_MAX) return std::nullopt;
     return BatchMark{static_cast<std::uint32_t>(index), (flags & MARK_IS_LAST) != 0,
                      (flags & MARK_NULL_VALUE) != 0,    (flags & MARK_EMPTY_KEY) != 0,
-                     static_cast<std::int64_t>(event),  latest};
+                     static_cast<std::int64_t>(event),  latest,
+                     (flags & MARK_APPEND_TIME) != 0};
 }
 
 std::optional<KafkaFields> kafka_fields_of(const Record& record) {
@@ -53,6 +55,7 @@ std::optional<KafkaFields> kafka_fields_of(const Record& record) {
         return copied ? KafkaFields::decode(*copied) : std::nullopt;
     }
     KafkaFields fields{mark->event_unix_ms, mark->has_null_value, mark->has_empty_key};
+    fields.has_append_time = mark->has_append_time;
     if (record.key.size() == RECORD_KEY_BYTES_MAX)
         fields.long_key = find_extension(record, Extension::LONG_KEY).value_or(ByteSpan());
     fields.headers = find_extension(record, Extension::KAFKA_HEADERS).value_or(ByteSpan());

@@ -19,6 +19,7 @@ struct BatchMark {
     std::int64_t event_unix_ms = 0;
     // The highest event time so far in this log and leader epoch. It makes a binary search by event time possible.
     std::uint64_t latest_event_unix_ms = 0;
+    bool has_append_time = false;  // the event time is the leader's; needs storage format 4
     bool operator==(const BatchMark&) const = default;
 };
 

@@ -92,6 +92,11 @@ void LogTrimmer::on_applied(const Mutation& mutation) {
             agenda_.add(step.topic_id);
     } else if (const auto* set = std::get_if<RetentionSet>(&mutation.body)) {
         agenda_.add(set->topic_id);
+    } else if (const auto* configured = std::get_if<TopicConfigured>(&mutation.body)) {
+        agenda_.add(configured->topic_id);
+    } else if (const auto* created = std::get_if<TopicCreated>(&mutation.body)) {
+        const Topic* topic = metadata_.catalog().find_topic(created->name);
+        if (topic != nullptr && !created->policy.keeps_everything()) agenda_.add(topic->topic_id);
     } else if (const auto* added = std::get_if<PartitionsAdded>(&mutation.body)) {
         agenda_.add(added->topic_id);
         agenda_.add(added->topic_id.next());

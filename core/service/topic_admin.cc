@@ -1,19 +1,13 @@
 #include "core/service/topic_admin.h"
 
 #include "core/retention/retention_service.h"
+#include "core/service/setting_changes.h"
 
 namespace mortar {
 namespace {
 
 TopicReceipt receipt_for(const Topic& topic, bool is_new = false) {
     return {topic.topic_id, topic.partition_count, topic.created_by, is_new};
-}
-
-RetentionPolicy changed_policy(const RetentionPolicy& policy, const RetentionChange& change) {
-    return {change.max_age_ms.value_or(policy.max_age_ms),
-            change.max_bytes.value_or(policy.max_bytes),
-            change.when_settled.value_or(policy.when_settled),
-            change.drops_unsettled.value_or(policy.drops_unsettled)};
 }
 
 }  // namespace
@@ -35,22 +29,39 @@ Result<TopicReceipt> TopicAdmin::create(Fiber& fiber, const TopicCreation& creat
         return existing(fiber, topic->topic_id, wanted);
     MORTAR_TRY(check_new_name(creation.name));
     const std::uint16_t count = wanted == 0 ? partition_default_count_ : wanted;
+    const ChangedSettings initial = MORTAR_TRY(change_settings({}, creation.settings, count));
     TopicId topic_id;
+    bool is_one_step = false;
     const auto make = [&](const Catalog& current) -> Result<MutationBody> {
         const Topic* topic = current.find_topic(creation.name);
         topic_id = topic == nullptr ? current.next_topic_id() : topic->topic_id;
         if (topic != nullptr) return make_error(ErrorCode::ALREADY_EXISTS);
         if (check_id) MORTAR_TRY(check_id(topic_id));
-        return MutationBody(TopicCreated{creation.name, count});
+        is_one_step = current.features().topic_settings;
+        if (!is_one_step) return MutationBody(TopicCreated{creation.name, count});
+        return MutationBody(TopicCreated{creation.name, count,
+                                         changed_policy({}, initial.retention), initial.settings});
     };
     const Result<MutationId> committed = metadata_.propose(fiber, make);
     if (committed.is(ErrorCode::ALREADY_EXISTS)) return existing(fiber, topic_id, wanted);
     if (!committed.ok()) return committed.error();
+    if (!initial.retention.is_empty()) {
+        retention().on_policy_changed(topic_id);
+        if (!is_one_step) MORTAR_TRY(set_first_retention(fiber, {topic_id, initial.retention}));
+    }
     MORTAR_TRY(keeper_.wait_unless_failing(fiber, *committed));
     const Topic* topic = catalog().find_topic(creation.name);
     if (topic == nullptr)
         return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted again");
     return receipt_for(*topic, true);
+}
+
+Result<void> TopicAdmin::set_first_retention(Fiber& fiber, const TopicAlteration& alteration) {
+    Result<void> set = alter(fiber, alteration);
+    if (set.ok() || set.is(ErrorCode::CANCELLED)) return set;
+    return make_error(
+        ErrorCode::INTERNAL,
+        "the topic was created, but its retention may not be set: " + set.error().to_string());
 }
 
 Result<TopicReceipt> TopicAdmin::look_up(Fiber& fiber, std::string_view name) {
@@ -91,9 +102,30 @@ Result<void> TopicAdmin::alter(Fiber& fiber, const TopicAlteration& alteration) 
     return {};
 }
 
+Result<void> TopicAdmin::configure(Fiber& fiber, const TopicConfiguration& configuration) {
+    const auto make = [&configuration](const Catalog& current) -> Result<MutationBody> {
+        const Topic* topic = current.find_topic(configuration.topic_id);
+        if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+        ChangedSettings changed = MORTAR_TRY(
+            change_settings(topic->settings, configuration.settings, topic->partition_count));
+        return MutationBody(TopicConfigured{
+            topic->topic_id, changed_policy(topic->retention.policy, changed.retention),
+            std::move(changed.settings)});
+    };
+    MORTAR_TRY(metadata_.propose(fiber, make));
+    retention().on_policy_changed(configuration.topic_id);
+    return {};
+}
+
 Result<void> TopicAdmin::grow(Fiber& fiber, const TopicGrowth& growth) {
-    const Result<MutationId> added = metadata_.propose(
-        fiber, PartitionsAdded{growth.topic_id, growth.partition_count, growth.scales_size_limit});
+    const auto make = [&growth](const Catalog& current) -> Result<MutationBody> {
+        const Topic* topic = current.find_topic(growth.topic_id);
+        const bool limits_each_partition =
+            topic != nullptr && topic->settings.contains(SETTING_RETENTION_BYTES);
+        return MutationBody(PartitionsAdded{growth.topic_id, growth.partition_count,
+                                            growth.scales_size_limit || limits_each_partition});
+    };
+    const Result<MutationId> added = metadata_.propose(fiber, make);
     if (!added.ok() && !added.is(ErrorCode::ALREADY_EXISTS)) return added.error();
     if (const Topic* topic = catalog().find_topic(growth.topic_id))
         MORTAR_ASSERT(topic->partition_count >= growth.partition_count);

@@ -1,6 +1,6 @@
 // TopicAdmin changes topics for both protocols, during one term of a leader. Caller checks the rights and writes the audit log.
 // Each change is decided at its mutation's turn, so concurrent ones do not overwrite each other.
-// Errors:   UNKNOWN_TOPIC, INVALID_TOPIC, QUOTA_EXCEEDED, TOPIC_EXISTS_MISMATCH, UPGRADE_REQUIRED, those of MetadataLog::propose;
+// Errors:   UNKNOWN_TOPIC, INVALID_TOPIC, INVALID_CONFIG, QUOTA_EXCEEDED, TOPIC_EXISTS_MISMATCH, UPGRADE_REQUIRED, those of MetadataLog::propose;
 //           READ_ONLY_DEGRADED if the change is committed, but this disk cannot open the partitions.
 // Suspends: what takes Fiber&.
 // Durable:  what returned OK. The topic's partitions are open then.
@@ -35,10 +35,13 @@ class TopicAdmin {
           partition_default_count_(partition_default_count) {}
 
     // A topic that exists is left as it is. TOPIC_EXISTS_MISMATCH if it never had that many partitions.
+    // Before storage format 4 only the retention is stored, in a second step: INTERNAL if that fails.
     Result<TopicReceipt> create(Fiber& fiber, const TopicCreation& creation,
                                 const CheckId& check_id = nullptr);
     Result<TopicReceipt> look_up(Fiber& fiber, std::string_view name);
     Result<void> alter(Fiber& fiber, const TopicAlteration& alteration);
+    // It needs storage format 4.
+    Result<void> configure(Fiber& fiber, const TopicConfiguration& configuration);
     // Its dead-letter topic grows too. OK if it already has that many, and TOPIC_EXISTS_MISMATCH if it has more.
     Result<void> grow(Fiber& fiber, const TopicGrowth& growth);
     // As RetentionService::purge.
@@ -50,6 +53,7 @@ class TopicAdmin {
   private:
     const Catalog& catalog() const { return metadata_.catalog(); }
     RetentionService& retention() const;
+    Result<void> set_first_retention(Fiber& fiber, const TopicAlteration& alteration);
     Result<TopicReceipt> existing(Fiber& fiber, TopicId topic_id, std::uint32_t wanted_count);
 
     MetadataLog& metadata_;

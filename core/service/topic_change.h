@@ -3,14 +3,30 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "core/base/ids.h"
 
 namespace mortar {
 
+struct SettingChange {
+    // The last two change a list.
+    enum class Operation : std::uint8_t { SET = 0, DELETE = 1, APPEND = 2, SUBTRACT = 3 };
+
+    std::string name;
+    std::string value = {};
+    Operation operation = Operation::SET;
+};
+
+struct SettingChanges {
+    std::vector<SettingChange> list = {};
+    bool replaces_all = false;  // settings that are not listed return to their defaults
+};
+
 struct TopicCreation {
     std::string name;
     std::uint32_t partition_count = 0;  // 0: the default
+    SettingChanges settings = {};
 };
 
 // The fields of a RetentionPolicy that are to be set.
@@ -28,10 +44,15 @@ struct TopicAlteration {
     RetentionChange retention = {};
 };
 
+struct TopicConfiguration {
+    TopicId topic_id;
+    SettingChanges settings = {};
+};
+
 struct TopicGrowth {
     TopicId topic_id;
     std::uint16_t partition_count = 0;  // the new total
-    bool scales_size_limit = false;     // see PartitionsAdded
+    bool scales_size_limit = false;     // even if the topic has no retention.bytes
 };
 
 struct TopicDeletion {

@@ -133,7 +133,7 @@ Result<wire::TopicDescription> QueryHandler::describe_topic(Fiber& fiber, const 
     const TopicView::Skipped skipped =
         MORTAR_TRY(view_.wait_for_available_ends(fiber, topic_id, partitions));
     topic = MORTAR_TRY(view_.find(topic_id));
-    wire::TopicDescription result{topic_id, topic->retention.policy, {}};
+    wire::TopicDescription result{topic_id, topic->retention.policy, {}, {}, topic->settings};
     for (const PartitionIndex index : partitions) {
         const Sequence trimmed = topic->retention.trimmed_through(index.value);
         wire::PartitionDescription described{

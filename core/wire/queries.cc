@@ -61,6 +61,18 @@ std::vector<Position> take_positions(FieldReader& in) {
     return positions;
 }
 
+// Empty if the result ends before them.
+TopicSettings settings_after_hold(FieldReader in) {
+    (void)in.u8("hold");
+    (void)in.text("group", in.u16("group_len"));
+    TopicSettings settings;
+    for (std::size_t left = in.u16("settings_len"); left > 0 && !in.has_failed(); --left) {
+        const std::string_view name = in.text("name", in.u16("name_len"));
+        settings.emplace(name, in.text("value", in.u16("value_len")));
+    }
+    return in.has_failed() ? TopicSettings() : settings;
+}
+
 template <class Write>
 ByteVector written(const Write& write) {
     ByteVector bytes;
@@ -166,9 +178,10 @@ ByteVector encode_result(const TopicDescription& result) {
             to.u64(partition.size_bytes);
             to.u8(partition.is_available ? 1 : 0);
         });
-        if (result.hold.kind == RetentionHold::Kind::NONE) return;
+        if (result.hold.kind == RetentionHold::Kind::NONE && result.settings.empty()) return;
         to.u8(static_cast<std::uint8_t>(result.hold.kind));
         put_text(to, result.hold.group);
+        if (!result.settings.empty()) encode_settings(to, result.settings);
     });
 }
 
@@ -182,6 +195,7 @@ Result<TopicDescription> decode_topic_description(ByteSpan result) {
                                     in.u64("size_bytes"), take_bool(in, "is_available")};
     });
     topic.hold = read_hold(in);
+    topic.settings = settings_after_hold(in);
     return in.finish_with_tail(topic);
 }
 

@@ -10,6 +10,7 @@
 
 #include "core/base/group_kind.h"
 #include "core/base/result.h"
+#include "core/base/topic_settings.h"
 #include "core/wire/messages.h"
 
 namespace mortar::wire {
@@ -61,6 +62,7 @@ struct TopicDescription {
     RetentionPolicy policy = {};
     std::vector<PartitionDescription> partitions;
     RetentionHold hold = {};
+    TopicSettings settings = {};
 };
 struct CursorDescription {
     Sequence next_seq;  // the first unsettled message

@@ -21,7 +21,8 @@ local function is_bounded_purge(seen) return seen.action == 2 and seen.fields ==
 
 local properties = "timestamp_unix_ms u64, headers_len u32, headers"
 local stored_message = "partition u16, sequence u64, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value, " .. properties
-local hold = { "", "hold u8, group_len u16, group", "hold {hold} {group}" }
+local hold = { "", "hold u8, group_len u16, group", "hold {hold} {group}",
+    optional = { "", "settings_len u16, *settings", "{settings_len} settings" } }
 local client = {
     name = "mortarmq",
     title = "MortarMQ",
@@ -81,6 +82,7 @@ local client = {
     items = {
         entries = { "entry", "id u16, name_len u16, name, count u16, topic_len u16, topic", "{id} {name}" },
         partitions = { "partition", "first_seq u64, last_seq u64, size_bytes u64, available u8", "{first_seq} to {last_seq}" },
+        settings = { "setting", "name_len u16, name, text_len u16, text", "{name}={text}" },
         cursors = { "cursor", "next_seq u64, last_seq u64, lag u64, in_flight u64, owner u64", "at {next_seq}, lag {lag}" },
         positions = { "position", "partition u16, sequence u64", "{partition} seq {sequence}" },
         locations = { "location", "partition u16, sequence u64, last_seq u64", "{partition} seq {sequence}" },
@@ -197,7 +199,7 @@ local peer = {
     },
 }
 
-local is_text = { topic = true, group = true, message = true, listen_client = true, listen_admin = true, name = true, header_name = true,
+local is_text = { text = true, topic = true, group = true, message = true, listen_client = true, listen_admin = true, name = true, header_name = true,
     client_name = true }
 local is_hex = { code = true, crc32c = true, fields = true, flags = true, client_flags = true, result_flags = true }
 
@@ -223,11 +225,20 @@ local function long_marker_bytes(name, is_log_key, tvb, offset, seen)
     return name == "id" and not has_number(tvb, tvb:len() - 2, 2, 0) and 0 or 2
 end
 
--- Whether the bytes from offset to ends describe a topic, with or without a hold.
+-- Whether the bytes from offset to ends describe a topic, with or without a hold and settings.
 local function fits_topic(tvb, offset, ends)
     if offset + 22 > ends then return false end
     offset = offset + 22 + 25 * tvb(offset + 20, 2):uint()
-    return offset == ends or (offset + 3 <= ends and offset + 3 + tvb(offset + 1, 2):uint() == ends)
+    if offset + 3 > ends then return offset == ends end
+    offset = offset + 3 + tvb(offset + 1, 2):uint()
+    if offset + 2 > ends then return offset == ends end
+    local settings_len = tvb(offset, 2):uint()
+    offset = offset + 2
+    for _ = 1, 2 * settings_len do
+        if offset + 2 > ends then return false end
+        offset = offset + 2 + tvb(offset, 2):uint()
+    end
+    return settings_len > 0 and offset == ends
 end
 
 -- Whether they describe a group, with or without settled flags.

@@ -35,16 +35,19 @@ ordered_json topic_json(const std::string& name, const wire::TopicDescription& t
     retention["held_by"] =
         topic.hold.group.empty() ? ordered_json() : ordered_json(topic.hold.group);
     if (!topic.hold.reason().empty()) retention["hold_reason"] = topic.hold.reason();
-    return {{"topic", name},
-            {"topic_id", topic.topic_id.value},
-            {"partitions", topic.partitions.size()},
-            {"state", is_available ? "active" : "unavailable"},
-            {"created_epoch", nullptr},
-            {"committed", committed},
-            {"size_bytes", size_bytes},
-            {"removed", removed},
-            {"retention", retention},
-            {"partition_list", partitions}};
+    ordered_json described = {{"topic", name},
+                              {"topic_id", topic.topic_id.value},
+                              {"partitions", topic.partitions.size()},
+                              {"state", is_available ? "active" : "unavailable"},
+                              {"created_epoch", nullptr},
+                              {"committed", committed},
+                              {"size_bytes", size_bytes},
+                              {"removed", removed},
+                              {"retention", retention},
+                              {"partition_list", partitions}};
+    for (const auto& [setting, value] : topic.settings)
+        described["settings"][setting] = value;
+    return described;
 }
 
 // A group without partitions is one whose cursors the broker could not read.

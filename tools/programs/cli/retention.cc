@@ -121,8 +121,9 @@ int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
                 "{} has {} partitions; running producers keep the count that they started with\n",
                 arguments.name, arguments.partition_count);
         }
+        // The size limit may have grown with the partitions.
         const Result<wire::ManageResult> after =
-            given.fields() == 0 ? before
+            given.fields() == 0 ? manage({wire::ManageAction::DESCRIBE})
                                 : manage({wire::ManageAction::ALTER, given.fields(), wanted});
         if (!after.ok()) return report(after.error());
         print_altered(session, after->policy);

@@ -134,7 +134,9 @@ int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& argume
     }
     summary["topic_id"] = topic.at("topic_id");
     summary["messages"] = is_total_known ? ordered_json(total) : ordered_json();
+    const ordered_json settings = field_or_null(topic, "settings");
     if (session.options.json) {
+        if (!settings.is_null()) summary["settings"] = settings;
         summary["partition_list"] = rows;
         print_table(session.options, {}, summary);
         return EXIT_DONE;
@@ -151,6 +153,8 @@ int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& argume
         session.options,
         {"partition", "first", "last", "messages", is_terminal ? "size" : "size_bytes", "state"},
         rows);
+    for (const auto& setting : settings.items())
+        print_stderr("setting {}={}\n", as_column(setting.key()), as_column(setting.value()));
     const ordered_json retention = field_or_null(topic, "retention");
     explain_hold(retention);
     if (total > 0 && policy_of(retention).when_settled &&

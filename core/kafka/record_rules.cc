@@ -1,0 +1,73 @@
+#include "core/kafka/record_rules.h"
+
+#include <utility>
+
+#include "core/service/setting_definitions.h"
+
+namespace mortar::kafka {
+namespace {
+
+Status breaks_setting(Code code, const std::string& fact, const char* name, std::int64_t limit) {
+    return {code, fact + ", and the topic's " + name + " is " + std::to_string(limit)};
+}
+
+Status check_timestamp(const RecordRules& rules, std::int64_t unix_ms, std::int64_t now_unix_ms) {
+    const bool is_ahead = unix_ms > now_unix_ms;
+    const std::int64_t limit = is_ahead ? rules.after_ms_max : rules.before_ms_max;
+    const std::uint64_t distance = static_cast<std::uint64_t>(std::max(unix_ms, now_unix_ms)) -
+                                   static_cast<std::uint64_t>(std::min(unix_ms, now_unix_ms));
+    // -1 means that the record has no timestamp.
+    if (unix_ms == -1 || limit == INT64_MAX || std::cmp_less_equal(distance, limit)) return {};
+    return breaks_setting(
+        Code::INVALID_TIMESTAMP,
+        "a timestamp is " + std::to_string(distance) + " ms from the leader's clock",
+        is_ahead ? SETTING_TIMESTAMP_AFTER : SETTING_TIMESTAMP_BEFORE, limit);
+}
+
+}  // namespace
+
+RecordRules::RecordRules(const TopicSettings& settings) {
+    if (settings.empty()) return;
+    const auto number = [&settings](std::string_view name, std::int64_t otherwise) {
+        return number_setting(settings, name).value_or(otherwise);
+    };
+    batch_bytes_max = number(SETTING_BATCH_BYTES, INT64_MAX);
+    decompressed_bytes_max = number(SETTING_DECOMPRESSED_BYTES, INT64_MAX);
+    const std::int64_t difference = number(SETTING_TIMESTAMP_DIFFERENCE, INT64_MAX);
+    before_ms_max = number(SETTING_TIMESTAMP_BEFORE, difference);
+    after_ms_max = number(SETTING_TIMESTAMP_AFTER, difference);
+    in_sync_count_min = number(SETTING_IN_SYNC_REPLICAS, 1);
+    const auto type = settings.find(SETTING_TIMESTAMP_TYPE);
+    uses_append_time = type != settings.end() && type->second == "LogAppendTime";
+}
+
+Status RecordRules::check(const ParsedBatch& batch, std::size_t sent_bytes,
+                          std::int64_t now_unix_ms) const {
+    if (std::cmp_greater(sent_bytes, batch_bytes_max))
+        return breaks_setting(Code::MESSAGE_TOO_LARGE,
+                              "the batch has " + std::to_string(sent_bytes) + " bytes",
+                              SETTING_BATCH_BYTES, batch_bytes_max);
+    if (batch.compression != Compression::NONE &&
+        std::cmp_greater(batch.largest_record_bytes, decompressed_bytes_max))
+        return breaks_setting(
+            Code::INVALID_RECORD,
+            "a record has " + std::to_string(batch.largest_record_bytes) + " bytes",
+            SETTING_DECOMPRESSED_BYTES, decompressed_bytes_max);
+    if (uses_append_time || std::min(before_ms_max, after_ms_max) == INT64_MAX) return {};
+    for (const Message& message : batch.messages) {
+        Status timely = check_timestamp(*this, message.timestamp_unix_ms, now_unix_ms);
+        if (!timely.ok()) return timely;
+    }
+    return {};
+}
+
+std::int64_t RecordRules::stamp(ParsedBatch& batch, std::int64_t now_unix_ms) const {
+    if (!uses_append_time) return -1;
+    for (Message& message : batch.messages) {
+        message.timestamp_unix_ms = now_unix_ms;
+        message.has_append_time = true;
+    }
+    return now_unix_ms;
+}
+
+}  // namespace mortar::kafka

@@ -1,0 +1,109 @@
+#include "core/service/setting_changes.h"
+
+#include <algorithm>
+
+#include "core/service/setting_definitions.h"
+
+namespace mortar {
+namespace {
+
+// A longer age would overflow the broker's clock, and counts as no limit.
+constexpr std::uint64_t RETENTION_MS_MAX = std::uint64_t{100} * 365 * 86'400'000;
+
+Result<void> check_settings_size(std::size_t bytes) {
+    if (bytes <= TOPIC_SETTINGS_BYTES_MAX) return {};
+    return make_error(ErrorCode::INVALID_CONFIG, "the settings of a topic take at most " +
+                                                     std::to_string(TOPIC_SETTINGS_BYTES_MAX) +
+                                                     " bytes");
+}
+
+Result<std::string> changed_list(const TopicSettings& settings, const SettingDefinition& setting,
+                                 const SettingChange& change) {
+    if (setting.type != SettingDefinition::Type::LIST)
+        return invalid_setting(change.name, "is not a list, and can only be set or deleted");
+    const auto own = settings.find(change.name);
+    std::vector<std::string_view> items = split_setting_list(
+        own == settings.end() ? setting.default_value.value_or("") : std::string_view(own->second));
+    for (const std::string_view item : split_setting_list(change.value)) {
+        if (change.operation == SettingChange::Operation::APPEND) {
+            items.push_back(item);
+        } else {
+            std::erase(items, item);
+        }
+    }
+    return join_setting_list(items);
+}
+
+Result<void> apply_setting(TopicSettings& settings, const SettingChange& change) {
+    if (change.operation == SettingChange::Operation::DELETE) {
+        settings.erase(change.name);
+        return {};
+    }
+    const SettingDefinition* setting = find_setting(change.name);
+    if (setting == nullptr) return invalid_setting(change.name, "is not a topic setting");
+    std::string value = change.value;
+    if (change.operation != SettingChange::Operation::SET)
+        value = MORTAR_TRY(changed_list(settings, *setting, change));
+    settings[change.name] = MORTAR_TRY(canonical_value(*setting, value));
+    return {};
+}
+
+Result<void> check_together(const TopicSettings& settings) {
+    if (number_setting(settings, "min.compaction.lag.ms").value_or(0) >
+        number_setting(settings, "max.compaction.lag.ms").value_or(INT64_MAX))
+        return invalid_setting("min.compaction.lag.ms", "must not exceed max.compaction.lag.ms");
+    return check_settings_size(settings_bytes(settings));
+}
+
+// "No limit" is negative in a setting, and 0 in a policy.
+std::uint64_t policy_limit(std::optional<std::int64_t> setting, std::uint64_t factor,
+                           std::uint64_t max) {
+    const auto value = static_cast<std::uint64_t>(setting.value_or(-1));
+    return value > max / factor ? 0 : std::max<std::uint64_t>(value * factor, 1);
+}
+
+}  // namespace
+
+Result<ChangedSettings> change_settings(const TopicSettings& current, const SettingChanges& changes,
+                                        std::uint16_t partition_count) {
+    MORTAR_ASSERT(partition_count > 0);
+    ChangedSettings changed{changes.replaces_all ? TopicSettings() : current};
+    std::size_t requested_bytes = 0;
+    for (const SettingChange& change : changes.list) {
+        requested_bytes += 4 + change.name.size() + change.value.size();
+        MORTAR_TRY(check_settings_size(requested_bytes));
+        MORTAR_TRY(apply_setting(changed.settings, change));
+    }
+    MORTAR_TRY(check_together(changed.settings));
+    const auto is_changed = [&changes](std::string_view name) {
+        return changes.replaces_all ||
+               std::ranges::count(changes.list, name, &SettingChange::name) > 0;
+    };
+    if (is_changed(SETTING_RETENTION_MS))
+        changed.retention.max_age_ms = policy_limit(
+            number_setting(changed.settings, SETTING_RETENTION_MS), 1, RETENTION_MS_MAX);
+    if (is_changed(SETTING_RETENTION_BYTES))
+        changed.retention.max_bytes = policy_limit(
+            number_setting(changed.settings, SETTING_RETENTION_BYTES), partition_count, INT64_MAX);
+    return changed;
+}
+
+RetentionPolicy changed_policy(const RetentionPolicy& policy, const RetentionChange& change) {
+    return {change.max_age_ms.value_or(policy.max_age_ms),
+            change.max_bytes.value_or(policy.max_bytes),
+            change.when_settled.value_or(policy.when_settled),
+            change.drops_unsettled.value_or(policy.drops_unsettled)};
+}
+
+TopicSettings with_retention(TopicSettings stored, const RetentionPolicy& policy,
+                             std::uint16_t partition_count) {
+    MORTAR_ASSERT(partition_count > 0);
+    if (policy.max_age_ms > 0)
+        stored.try_emplace(SETTING_RETENTION_MS, std::to_string(policy.max_age_ms));
+    if (policy.max_bytes > 0)
+        stored.try_emplace(SETTING_RETENTION_BYTES,
+                           std::to_string((policy.max_bytes - 1) / partition_count + 1));
+    return stored;
+}
+
+}  // namespace mortar

@@ -1,0 +1,26 @@
+// Computes a topic's settings after a change, and relates them to its retention policy.
+// Errors: INVALID_CONFIG.
+#pragma once
+
+#include "core/base/result.h"
+#include "core/base/retention_policy.h"
+#include "core/base/topic_settings.h"
+#include "core/service/topic_change.h"
+
+namespace mortar {
+
+struct ChangedSettings {
+    TopicSettings settings;          // all of them
+    RetentionChange retention = {};  // what follows for the policy
+};
+
+Result<ChangedSettings> change_settings(const TopicSettings& current, const SettingChanges& changes,
+                                        std::uint16_t partition_count);
+
+RetentionPolicy changed_policy(const RetentionPolicy& policy, const RetentionChange& change);
+
+// Adds the limits that were set natively, or before storage format 4.
+TopicSettings with_retention(TopicSettings stored, const RetentionPolicy& policy,
+                             std::uint16_t partition_count);
+
+}  // namespace mortar

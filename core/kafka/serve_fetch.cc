@@ -82,7 +82,7 @@ class Fetch {
 
     // Returns how many sources have records to read.
     std::size_t look() {
-        const Result<void> leads = call_.node.gate.check(wire::Op::READ);
+        const Result<void> leads = call_.node.gate.check_read();
         std::size_t count = 0;
         for (Source& source : sources_) {
             if (source.code != Code::NONE) continue;

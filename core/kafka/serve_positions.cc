@@ -20,7 +20,7 @@ std::vector<Position> wait_for_ends(Call& call, const Result<std::shared_ptr<Ter
             valid.push_back(topic.key(partition.index).partition);
     }
     if (valid.empty()) return positions;
-    const Result<void> leads = call.node.gate.check(wire::Op::READ);
+    const Result<void> leads = call.node.gate.check_read();
     const Result<TopicView::Skipped> skipped =
         leads.ok() ? (*term)->view.wait_for_available_ends(call.fiber, topic.topic_id, valid)
                    : leads.error();
@@ -43,7 +43,7 @@ Result<Position> find_by_time(Call& call, Term& term, PartitionKey key, std::int
     // That is the record, unless retention has removed the one that raised the latest time.
     ByteVector headers;
     for (const Sequence last = MORTAR_TRY(term.view.range_of(key)).last; next <= last;) {
-        MORTAR_TRY(call.node.gate.check(wire::Op::READ));
+        MORTAR_TRY(call.node.gate.check_read());
         const RecordBatch batch = MORTAR_TRY(term.reader.read_records(
             call.fiber, key.topic_id, {key.partition, next}, UINT32_MAX, SCAN_BYTES));
         for (const Record& record : batch.records) {
@@ -59,7 +59,7 @@ Result<Position> find_by_time(Call& call, Term& term, PartitionKey key, std::int
 
 Result<Position> find_position(Call& call, Term& term, PartitionKey key, std::int64_t wanted) {
     while (true) {
-        MORTAR_TRY(call.node.gate.check(wire::Op::READ));
+        MORTAR_TRY(call.node.gate.check_read());
         const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
         if (wanted == POSITION_LATEST) return Position{Code::NONE, offset_of(range.last.next())};
         if (wanted == POSITION_EARLIEST) return Position{Code::NONE, offset_of(range.first)};
@@ -70,15 +70,15 @@ Result<Position> find_position(Call& call, Term& term, PartitionKey key, std::in
 }
 
 Result<Position> delete_before(Call& call, Term& term, PartitionKey key, std::int64_t offset) {
-    MORTAR_TRY(call.node.gate.check(wire::Op::DECLARE));
+    MORTAR_TRY(call.node.gate.check_change());
     const std::int64_t end = offset_of(MORTAR_TRY(term.view.range_of(key)).last.next());
     if (offset == POSITION_LATEST) offset = end;
     if (offset < 0 || offset > end) return Position{Code::OFFSET_OUT_OF_RANGE};
     // It also covers partitions that are added meanwhile.
     std::vector<Sequence> through(PARTITION_COUNT_MAX);
     through[key.partition.value] = Sequence(static_cast<std::uint64_t>(offset));
-    MORTAR_TRY(
-        term.retention.purge(call.fiber, key.topic_id, false, through, PurgeKind::DELETE_RECORDS));
+    MORTAR_TRY(term.serving.topics.purge(call.fiber, key.topic_id, false, through,
+                                         PurgeKind::DELETE_RECORDS));
     const std::int64_t start = offset_of(MORTAR_TRY(term.view.range_of(key)).first);
     // A native group or a backup still needs some of them.
     return Position{start < offset ? Code::POLICY_VIOLATION : Code::NONE, start};
@@ -120,7 +120,7 @@ DeleteRecordsResponse serve(Call& call, const DeleteRecordsRequest& request) {
     const auto resolve = [&call](Term& term, const FoundTopic& topic, const PartitionAt& at) {
         Result<Position> start = delete_before(call, term, topic.key(at.index), at.position);
         if (!start.ok() || start->offset >= 0)
-            call.access.audit("purge topic", topic.native_name,
+            call.access.audit(TopicAction::PURGE, topic.native_name,
                               start.ok() ? nullptr : &start.error());
         return start;
     };

@@ -2,6 +2,7 @@
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/produce_stream.h"
+#include "core/kafka/record_rules.h"
 #include "core/kafka/stored_message.h"
 
 namespace mortar::kafka {
@@ -27,7 +28,9 @@ Code produce_code(const Error& error) {
     return partition_code(error);
 }
 
-bool is_retried(Code code) {
+bool is_retried(Code code, std::uint32_t record_count) {
+    // The Java producer splits such a batch, and sends the parts with the same sequence numbers.
+    if (code == Code::MESSAGE_TOO_LARGE) return record_count > 1;
     return code == Code::UNKNOWN_TOPIC_OR_PARTITION || code == Code::NOT_LEADER_OR_FOLLOWER ||
            code == Code::REQUEST_TIMED_OUT || code == Code::NOT_ENOUGH_REPLICAS ||
            code == Code::KAFKA_STORAGE_ERROR || code == Code::CORRUPT_MESSAGE;
@@ -41,6 +44,7 @@ struct PendingBatch {
     std::size_t result_index = 0;
     FailedBatches::Batch batch;
     std::shared_ptr<FailedBatches> failed;  // null unless the batch is idempotent
+    std::int64_t append_unix_ms = -1;
 
     ProduceResponse::Partition& result() const {
         return body->topics[topic_index].partitions[result_index];
@@ -49,12 +53,13 @@ struct PendingBatch {
     void set_code(Code code) const {
         result().status.code = code;
         if (failed != nullptr)
-            is_retried(code) ? failed->on_failed(batch) : failed->on_decided(batch);
+            is_retried(code, batch.count) ? failed->on_failed(batch) : failed->on_decided(batch);
     }
 
     void complete(const Result<PublishReceipt>& receipt) const {
         set_code(receipt.ok() ? Code::NONE : produce_code(receipt.error()));
         if (receipt.ok()) result().offset = offset_of(receipt->sequence.next()) - batch.count;
+        if (receipt.ok()) result().appended_unix_ms = append_unix_ms;
         response->release();
     }
 };
@@ -193,6 +198,7 @@ class Produce {
             Status status = parse_batch(records, parsed);
             if (parsed.compression == Compression::ZSTD && call_.version < FIRST_PRODUCE_WITH_ZSTD)
                 status = {Code::UNSUPPORTED_COMPRESSION_TYPE, "zstd needs Produce version 7"};
+            if (status.ok()) status = apply_rules(key, records.size(), parsed, *pending);
             if (status.ok()) status = stored.build(key, parsed);
             has_taken_long_ = parsed.decompressed.size() > LONG_DECOMPRESSION_BYTES;
             if (status.ok() && !call_.node.catalog().features().kafka)
@@ -216,6 +222,29 @@ class Produce {
         }
     }
 
+    Status apply_rules(PartitionKey key, std::size_t sent_bytes, ParsedBatch& batch,
+                       PendingBatch& pending) const {
+        const Topic* topic = call_.node.catalog().find_topic(key.topic_id);
+        // The retry of a stored batch succeeds, even if the settings or the time have changed.
+        if (topic == nullptr || topic->settings.empty() || !needs_room(key, pending)) return {};
+        const RecordRules rules(topic->settings);
+        if (request_.acks == -1 && !has_in_sync(rules.in_sync_count_min))
+            return {Code::NOT_ENOUGH_REPLICAS,
+                    "fewer nodes are in sync than the topic's min.insync.replicas"};
+        const auto now_unix_ms = static_cast<std::int64_t>(env_.clock.recent_wall_unix_ms());
+        pending.append_unix_ms = rules.stamp(batch, now_unix_ms);
+        return rules.check(batch, sent_bytes, now_unix_ms);
+    }
+
+    // As in Kafka, a minimum above the number of replicas means all of them. Every commit needs a majority anyway.
+    bool has_in_sync(std::int64_t count_min) const {
+        const std::int64_t node_count = std::ssize(call_.node.config.peers);
+        if (count_min <= node_count / 2 + 1) return true;
+        return 1 + std::ranges::count_if(call_.node.replica.status().followers,
+                                         &FollowerStatus::is_in_sync) >=
+               std::min(count_min, node_count);
+    }
+
     Result<void> wait_for_turn(PartitionKey key, const PendingBatch& pending,
                                AppendQueue::Request turn) {
         // A partial response comes early, because franz-go closes a connection on which it cannot write for as long as the timeout.
@@ -226,7 +255,7 @@ class Produce {
             if (needs_room(key, pending))
                 MORTAR_TRY(publisher_->wait_for_turn(call_.fiber, key, turn, deadline));
             const MonoTime paused_until = call_.node.parsing_paused_until;
-            if (env_.clock.recent() >= paused_until) return call_.node.gate.check(wire::Op::PUB);
+            if (env_.clock.recent() >= paused_until) return call_.node.gate.check_publish();
             MORTAR_TRY(env_.scheduler.sleep_until(call_.fiber, paused_until));
         }
     }

@@ -102,6 +102,10 @@ report "partition, produce, read and retention know no requests or responses" < 
         sed -E 's/wire::(Properties|check_headers|Envelope|decode_envelope|PATH_HOPS_MAX|MAX_KEY_LEN|MAX_VALUE_LEN)\b/\1/g' |
         grep -E '\bwire::|namespace wire\b|\b(Reply|ReplyQueue|Outbox)\b')
 
+# The Kafka listener shares the native framing and limits, and asks core/service for everything else.
+report "kafka and topic administration name no native request" < <(printf '%s\n' "$core_code" | grep -E '^core/(kafka/|service/(caller|setting|topic))' |
+    grep -E '\b(DeclareRequest|DeclareHandler|ManageHandler|QueryRequest|QueryHandler)\b|serving(\.|->)(declare|queries)\b|\bwire::(Op|Declare|DECLARE|Manage|ALTER|Pub|Sub|List|Describe|Locate|Seek|Read\b)|namespace (mortar::)?wire\b')
+
 # 2. core meets the world in core/env only.
 report "core includes nothing of the other folders" < <(printf '%s\n' "$core_code" |
     grep -E '#[[:space:]]*include[[:space:]]*["<](io-real|io-sim|nemesis|sim|tools|tests)/')

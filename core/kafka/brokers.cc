@@ -8,6 +8,12 @@ Brokers::Brokers(Log& log, NodeId self, std::string address, const peer::PeerRos
     if (!address_.empty()) live_[self] = {parse_address(address_).value()};
 }
 
+std::optional<std::uint16_t> Brokers::peer_version(NodeId node) const {
+    if (roster_ == nullptr || !live_.contains(node)) return std::nullopt;
+    const peer::PeerChannel* channel = roster_->channel(node, peer::Lane::CONTROL);
+    return channel == nullptr ? std::nullopt : std::optional(channel->version());
+}
+
 bool Brokers::send_call(NodeId node, ByteSpan call) const {
     constexpr std::size_t QUEUED_BYTES_MAX = 64u << 10;  // heartbeats share the channel
     if (roster_ == nullptr || !live_.contains(node)) return false;

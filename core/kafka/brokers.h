@@ -25,6 +25,8 @@ class Brokers final : public peer::PeerHandler {
             peer::PeerHandler& next);
 
     const std::map<NodeId, Entry>& live() const { return live_; }
+    // Of the peer protocol. Nothing if that node takes no calls now.
+    std::optional<std::uint16_t> peer_version(NodeId node) const;
     // False if that node cannot be reached now. What was sent may still be lost.
     bool send_call(NodeId node, ByteSpan call) const;
     using OnCall = std::function<Result<void>(NodeId from, ByteSpan call)>;

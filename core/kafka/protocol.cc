@@ -63,6 +63,11 @@ Status controller_status(const Error& error) {
         case ErrorCode::QUOTA_EXCEEDED:
         case ErrorCode::UPGRADE_REQUIRED:
             return {Code::POLICY_VIOLATION, error.detail};
+        case ErrorCode::INVALID_CONFIG:
+            return {Code::INVALID_CONFIG, error.detail};
+        // The change is half done, so this is a code that clients do not retry.
+        case ErrorCode::INTERNAL:
+            return {Code::UNKNOWN_SERVER_ERROR, error.detail};
         case ErrorCode::TOPIC_EXISTS_MISMATCH:
             return {Code::TOPIC_ALREADY_EXISTS, error.detail};
         case ErrorCode::UNKNOWN_TOPIC:

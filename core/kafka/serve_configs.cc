@@ -5,19 +5,24 @@
 namespace mortar::kafka {
 namespace {
 
+// Enough for all topics and a broker. It bounds the response to a request that repeats a name.
+constexpr std::size_t DESCRIBED_RESOURCE_COUNT_MAX = TOPIC_PAIR_COUNT_MAX + 1;
+
 Status catch_up(Call& call) {
     const Result<std::vector<NodeId>> done = call.node.controller.catch_up(call.fiber);
     return done.ok() ? Status() : Status{Code::REQUEST_TIMED_OUT, done.error().to_string()};
 }
 
 Status describe_settings(const Call& call, const DescribeConfigsRequest::Resource& resource,
-                         std::vector<Setting>& settings) {
+                         std::vector<DescribedConfig>& settings) {
     if (resource.type == ResourceType::TOPIC) {
         const FoundTopic topic = call.find_topic(resource.name, Right::SEE);
         if (topic.native_name.empty()) return {Code::INVALID_TOPIC_EXCEPTION};
         if (topic.code != Code::NONE) return {topic.code};
-        settings =
-            topic_settings(*call.node.catalog().find_topic(topic.topic_id), call.node.config);
+        const Topic& stored = *call.node.catalog().find_topic(topic.topic_id);
+        settings = topic_settings(
+            with_retention(stored.settings, stored.retention.policy, stored.partition_count),
+            call.node.config);
     } else if (resource.type != ResourceType::BROKER) {
         return {Code::INVALID_REQUEST, "only topics and brokers have settings"};
     } else if (!resource.name.empty()) {
@@ -26,24 +31,28 @@ Status describe_settings(const Call& call, const DescribeConfigsRequest::Resourc
         settings = broker_settings(call.node.config);
     }
     if (resource.keys && !resource.keys->empty()) {
-        std::erase_if(settings, [&keys = *resource.keys](const Setting& each) {
+        std::erase_if(settings, [&keys = *resource.keys](const DescribedConfig& each) {
             return std::ranges::count(keys, each.name) == 0;
         });
     }
     return {};
 }
 
-DescribeConfigsResponse::Resource describe_resource(
-    const Call& call, const Status& current, const DescribeConfigsRequest::Resource& resource) {
-    std::vector<Setting> settings;
-    const Status status = current.ok() ? describe_settings(call, resource, settings) : current;
-    DescribeConfigsResponse::Resource described{
-        {status, resource.type, std::string(resource.name)}};
-    for (const Setting& setting : settings)
-        described.configs.push_back(
-            {std::string(setting.name), setting.value, setting.is_read_only,
-             setting.is_default ? ConfigSource::DEFAULT : ConfigSource::TOPIC});
-    return described;
+DescribeConfigsResponse::Resource describe_resource(const Call& call,
+                                                    const DescribeConfigsRequest& request,
+                                                    std::size_t index, Status status) {
+    const DescribeConfigsRequest::Resource& resource = request.resources[index];
+    std::vector<DescribedConfig> settings;
+    if (index >= DESCRIBED_RESOURCE_COUNT_MAX)
+        status = {Code::INVALID_REQUEST, "a request describes at most 32768 resources"};
+    if (status.ok()) status = describe_settings(call, resource, settings);
+    if (resource.type == ResourceType::TOPIC) {
+        for (DescribedConfig& setting : settings) {
+            if (request.wants_synonyms) setting.synonyms = synonyms_of(setting, call.node.config);
+            if (request.wants_documentation) setting.documentation = documentation_of(setting);
+        }
+    }
+    return {{std::move(status), resource.type, std::string(resource.name)}, std::move(settings)};
 }
 
 Status alter_settings(Call& call, const AlterConfigsRequest& request,
@@ -56,14 +65,21 @@ Status alter_settings(Call& call, const AlterConfigsRequest& request,
         if (!each.value && each.operation != ConfigChange::Operation::DELETE)
             return {Code::INVALID_REQUEST, std::string(each.name) + " has no value"};
     }
-    RetentionChange change;
-    if (!request.is_incremental) change = {0, 0};
-    Status parsed =
-        parse_settings(resource.changes, topic.partition_count, call.node.config, change);
-    if (!parsed.ok() || request.validate_only || change.is_empty()) return parsed;
-    const Result<void> altered =
-        call.node.controller.set_retention(call.fiber, topic.native_name, change);
-    call.access.audit("alter topic", topic.native_name, altered.ok() ? nullptr : &altered.error());
+    SettingChanges changes{{}, !request.is_incremental};
+    if (Status parsed = parse_settings(resource.changes, changes); !parsed.ok()) return parsed;
+    const Catalog& catalog = call.node.catalog();
+    const Result<ChangedSettings> preview = preview_settings(
+        call.node, catalog.find_topic(topic.topic_id)->settings, changes, topic.partition_count);
+    if (!preview.ok()) return controller_status(preview.error());
+    if (request.validate_only) return {};
+    ControllerCall change = TopicConfiguration{topic.topic_id, std::move(changes)};
+    if (!catalog.features().topic_settings) {
+        if (preview->retention.is_empty()) return {};
+        change = SetRetention{topic.native_name, preview->retention};
+    }
+    const Result<CallOutcome> altered = call.node.controller.change(call.fiber, change);
+    call.access.audit(TopicAction::ALTER, topic.native_name,
+                      altered.ok() ? nullptr : &altered.error());
     return altered.ok() ? Status() : controller_status(altered.error());
 }
 
@@ -72,7 +88,7 @@ Status alter_settings(Call& call, const AlterConfigsRequest& request,
 DescribeConfigsResponse serve(Call& call, const DescribeConfigsRequest& request) {
     const Status current = catch_up(call);
     const auto describe = [&call, &request, current](std::size_t index) {
-        return describe_resource(call, current, request.resources[index]);
+        return describe_resource(call, request, index, current);
     };
     return {{request.resources.size(), describe}};
 }
@@ -90,6 +106,7 @@ AlterConfigsResponse serve(Call& call, const AlterConfigsRequest& request) {
             status = {Code::INVALID_REQUEST, "the resource is named twice"};
         if (status.ok()) status = alter_settings(call, request, resource);
         response.resources.push_back({status, resource.type, std::string(resource.name)});
+        call.node.env.scheduler.yield_if_due(call.fiber);
     }
     return response;
 }

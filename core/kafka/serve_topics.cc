@@ -1,12 +1,25 @@
-// CreateTopics, CreatePartitions and DeleteTopics. Clients send them to the controller, which is the leader.
+// CreateTopics, CreatePartitions and DeleteTopics. Any node validates them, and has the leader carry them out.
 #include "core/kafka/handlers.h"
 #include "core/kafka/settings.h"
+#include "core/kafka/topic_names.h"
 
 namespace mortar::kafka {
 namespace {
 
 using NewTopic = CreateTopicsRequest::Topic;
 using GrownTopic = CreatePartitionsRequest::Topic;
+
+// A response lists the settings of so many topics. Kafka creates no more in one request.
+constexpr std::size_t DESCRIBED_CREATION_COUNT_MAX = 10'000;
+constexpr std::int16_t FIRST_CREATION_WITH_SETTINGS = 5;
+
+// Afterwards the catalog is current. Otherwise nothing has been changed, and the client may ask another node.
+Status reach_leader(Call& call) {
+    const Result<std::vector<NodeId>> reached = call.node.controller.catch_up(call.fiber);
+    if (reached.ok()) return {};
+    if (reached.is(ErrorCode::METADATA_QUARANTINED)) return controller_status(reached.error());
+    return {Code::NOT_CONTROLLER, reached.error().to_string()};
+}
 
 Status check_replicas(const std::vector<std::int32_t>& nodes, const Config& config) {
     const auto is_named = [&nodes](const PeerConfig& peer) {
@@ -47,36 +60,37 @@ Status check_shape(const NewTopic& topic, const Config& config, std::uint16_t& p
     return {};
 }
 
-Result<Status> create_topic(Call& call, const NewTopic& topic, bool validate_only) {
-    std::shared_ptr<Term> term = MORTAR_TRY(call.node.terms.enter());
+Status create_topic(Call& call, const CreateTopicsRequest& request, const NewTopic& topic,
+                    CreateTopicsResponse::Topic& result, TopicSettings& stored) {
     const FoundTopic found = call.find_topic(topic.name, Right::ADMINISTER);
     if (found.native_name.empty())
         return Status{
             Code::INVALID_TOPIC_EXCEPTION,
             "a name has 1 to 249 ASCII letters, digits, '.', '_' and '-', and is not '.' or '..'"};
     // Applications look for these words.
-    const Status exists{Code::TOPIC_ALREADY_EXISTS,
-                        "Topic '" + std::string(topic.name) + "' already exists."};
+    Status exists{Code::TOPIC_ALREADY_EXISTS,
+                  "Topic '" + std::string(topic.name) + "' already exists."};
     if (found.code == Code::NONE) return exists;
     if (found.code != Code::UNKNOWN_TOPIC_OR_PARTITION) return Status{found.code};
     std::uint16_t partition_count = 0;
-    RetentionChange retention;
+    SettingChanges settings;
     Status status = check_shape(topic, call.node.config, partition_count);
-    if (status.ok())
-        status = parse_settings(topic.configs, partition_count, call.node.config, retention);
-    if (!status.ok() || validate_only) return status;
-    if (!MORTAR_TRY(term->serving.topics.create(call.fiber, {found.native_name, partition_count}))
-             .is_new)
-        return exists;
-    if (retention.is_empty()) return status;
-    term.reset();  // what follows may wait for the next one
-    const Result<void> set =
-        call.node.controller.set_retention(call.fiber, found.native_name, retention);
-    if (set.ok()) return status;
-    // A retry would only learn that the topic exists, so this code is one that clients do not retry.
-    return Status{
-        Code::UNKNOWN_SERVER_ERROR,
-        "the topic was created, but its retention may not be set: " + set.error().to_string()};
+    if (status.ok()) status = parse_settings(topic.configs, settings);
+    if (!status.ok()) return status;
+    Result<ChangedSettings> preview = preview_settings(call.node, {}, settings, partition_count);
+    if (!preview.ok()) return controller_status(preview.error());
+    if (!request.validate_only) {
+        const Result<CallOutcome> created = call.node.controller.change(
+            call.fiber, TopicCreation{found.native_name, partition_count, std::move(settings)},
+            milliseconds(request.timeout_ms));
+        if (!created.ok()) return controller_status(created.error());
+        if (!created->topic.is_new) return exists;
+        result.id = uuid_of(created->topic.topic_id, created->topic.created_by);
+    }
+    result.partition_count = partition_count;
+    result.replication_factor = static_cast<std::int16_t>(call.node.config.peers.size());
+    stored = std::move(preview->settings);
+    return {};
 }
 
 // An assignment must be valid, but every node gets the new partitions.
@@ -95,75 +109,108 @@ Status check_growth(const GrownTopic& topic, const Config& config, std::uint16_t
     return {};
 }
 
-Result<Status> grow_topic(Call& call, const GrownTopic& topic, bool validate_only) {
-    const std::shared_ptr<Term> term = MORTAR_TRY(call.node.terms.enter());
+Status grow_topic(Call& call, const CreatePartitionsRequest& request, const GrownTopic& topic) {
     const FoundTopic found = call.find_topic(topic.name, Right::ADMINISTER);
     if (found.code != Code::NONE) return Status{found.code};
     if (Status status = check_growth(topic, call.node.config, found.partition_count); !status.ok())
         return status;
-    const PartitionsAdded growth{found.topic_id, static_cast<std::uint16_t>(topic.total), true};
-    MORTAR_TRY(call.node.catalog().validate(growth));
-    if (validate_only) return Status();
-    const Result<void> added = term->serving.topics.grow(
-        call.fiber, {growth.topic_id, growth.partition_count, growth.scales_size_limit});
+    const TopicGrowth growth{found.topic_id, static_cast<std::uint16_t>(topic.total), true};
+    const Result<void> valid =
+        call.node.catalog().validate(PartitionsAdded{growth.topic_id, growth.partition_count});
+    if (!valid.ok()) return controller_status(valid.error());
+    if (request.validate_only) return {};
+    const Result<CallOutcome> added =
+        call.node.controller.change(call.fiber, growth, milliseconds(request.timeout_ms));
     call.access.audit(TopicAction::GROW, found.native_name, added.ok() ? nullptr : &added.error());
     // Another request has added more meanwhile.
     if (added.is(ErrorCode::TOPIC_EXISTS_MISMATCH))
         return Status{Code::INVALID_PARTITIONS, added.error().detail};
-    if (!added.ok()) return added.error();
-    return Status();
+    return added.ok() ? Status() : controller_status(added.error());
 }
 
-Result<Status> delete_topic(Call& call, std::string_view name) {
-    const std::shared_ptr<Term> term = MORTAR_TRY(call.node.terms.enter());
-    const FoundTopic found = call.find_topic(name, Right::ADMINISTER);
+// `topic` has the name or the id from the request, and gets the other one.
+Status delete_topic(Call& call, Duration timeout, DeleteTopicsResponse::Topic& topic) {
+    const bool is_by_id = topic.id != Uuid();
+    if (topic.name.has_value() == is_by_id)
+        return {Code::INVALID_REQUEST, "give either the name or the id of a topic"};
+    const FoundTopic found = topic.name ? call.find_topic(*topic.name, Right::ADMINISTER)
+                                        : call.find_topic(topic.id, Right::ADMINISTER);
     if (found.code != Code::NONE) return Status{found.code};
-    const Result<TopicReceipt> deleted =
-        term->serving.topics.remove(call.fiber, {found.native_name, found.topic_id});
+    topic.name = kafka_topic_name(found.native_name);
+    topic.id = found.uuid();
+    const Result<CallOutcome> deleted = call.node.controller.change(
+        call.fiber, TopicDeletion{found.native_name, found.topic_id}, timeout);
     call.access.audit(TopicAction::DELETE, found.native_name,
                       deleted.ok() ? nullptr : &deleted.error());
-    if (!deleted.ok()) return deleted.error();
-    return Status();
+    if (is_by_id && deleted.is(ErrorCode::UNKNOWN_TOPIC)) return {Code::UNKNOWN_TOPIC_ID};
+    return deleted.ok() ? Status() : controller_status(deleted.error());
 }
 
-// Returns the name and outcome of each topic. One that is named twice is refused, and reported once.
-template <class Answer, class Item, class NameOf, class Change>
-Answer change_topics(const std::vector<Item>& items, const NameOf& name_of, const Change& change) {
-    std::map<std::string_view, std::size_t> counts;
+// Visits each topic once, with an error if it must not be changed.
+template <class Item, class KeyOf, class Visit>
+void change_topics(Call& call, const std::vector<Item>& items, const KeyOf& key_of,
+                   const Visit& visit) {
+    const Status reached = reach_leader(call);
+    const Status repeated{Code::INVALID_REQUEST, "the topic is named twice"};
+    std::map<std::decay_t<std::invoke_result_t<KeyOf, const Item&>>, std::size_t> counts;
     for (const Item& item : items)
-        ++counts[std::invoke(name_of, item)];
-    Answer response;
-    response.topics.reserve(counts.size());
+        ++counts[std::invoke(key_of, item)];
     for (const Item& item : items) {
-        const std::string_view name = std::invoke(name_of, item);
-        const std::size_t count = std::exchange(counts[name], 0);
-        if (count == 0) continue;
-        const Result<Status> outcome =
-            count == 1 ? change(item) : Status{Code::INVALID_REQUEST, "the topic is named twice"};
-        const Status status = outcome.ok() ? *outcome : controller_status(outcome.error());
-        response.topics.push_back({std::string(name), status});
+        const std::size_t count = std::exchange(counts[std::invoke(key_of, item)], 0);
+        if (count > 0) visit(item, count == 1 ? reached : repeated);
+        call.node.env.scheduler.yield_if_due(call.fiber);
     }
-    return response;
 }
 
 }  // namespace
 
 CreateTopicsResponse serve(Call& call, const CreateTopicsRequest& request) {
-    return change_topics<CreateTopicsResponse>(
-        request.topics, &NewTopic::name,
-        [&](const NewTopic& topic) { return create_topic(call, topic, request.validate_only); });
+    std::vector<std::pair<CreateTopicsResponse::Topic, TopicSettings>> results;
+    change_topics(call, request.topics, &NewTopic::name, [&](const NewTopic& topic, Status status) {
+        auto& [result, stored] = results.emplace_back();
+        result.name = topic.name;
+        result.status =
+            status.ok() ? create_topic(call, request, topic, result, stored) : std::move(status);
+    });
+    const std::size_t count = results.size();
+    auto with_settings = [&call, owned = std::move(results)](std::size_t index) {
+        CreateTopicsResponse::Topic result = owned[index].first;
+        if (!result.status.ok() || call.version < FIRST_CREATION_WITH_SETTINGS) return result;
+        if (index < DESCRIBED_CREATION_COUNT_MAX) {
+            result.configs = topic_settings(owned[index].second, call.node.config);
+        } else {
+            result.configs_code = Code::POLICY_VIOLATION;
+        }
+        return result;
+    };
+    return {{count, std::move(with_settings)}};
 }
 
 CreatePartitionsResponse serve(Call& call, const CreatePartitionsRequest& request) {
-    return change_topics<CreatePartitionsResponse>(
-        request.topics, &GrownTopic::name,
-        [&](const GrownTopic& topic) { return grow_topic(call, topic, request.validate_only); });
+    CreatePartitionsResponse response;
+    const auto grow = [&](const GrownTopic& topic, const Status& status) {
+        response.topics.push_back(
+            {std::string(topic.name), status.ok() ? grow_topic(call, request, topic) : status});
+    };
+    change_topics(call, request.topics, &GrownTopic::name, grow);
+    return response;
 }
 
 DeleteTopicsResponse serve(Call& call, const DeleteTopicsRequest& request) {
-    return change_topics<DeleteTopicsResponse>(
-        request.names, std::identity(),
-        [&call](std::string_view name) { return delete_topic(call, name); });
+    using Named = DeleteTopicsRequest::Topic;
+    std::vector<Named> topics = request.topics;
+    for (const std::string_view name : request.names)
+        topics.push_back({name});
+    DeleteTopicsResponse response;
+    const auto key_of = [](const Named& topic) { return std::pair(topic.name, topic.id); };
+    change_topics(call, topics, key_of, [&](const Named& topic, const Status& status) {
+        DeleteTopicsResponse::Topic result{std::optional<std::string>(topic.name), status,
+                                           topic.id};
+        if (status.ok())
+            result.status = delete_topic(call, milliseconds(request.timeout_ms), result);
+        response.topics.push_back(std::move(result));
+    });
+    return response;
 }
 
 }  // namespace mortar::kafka

@@ -1,155 +1,144 @@
 #include "core/kafka/settings.h"
 
 #include <array>
-#include <charconv>
 #include <set>
 
+#include "core/kafka/record_rules.h"
 #include "core/kafka/stored_message.h"
+#include "core/service/setting_definitions.h"
 
 namespace mortar::kafka {
 namespace {
 
-// They tune Kafka's files, or its compaction, and change nothing that a client of a topic without compaction can see.
-constexpr std::array<std::string_view, 16> STORAGE_HINTS = {"compression.type",
-                                                            "delete.retention.ms",
-                                                            "file.delete.delay.ms",
-                                                            "flush.messages",
-                                                            "flush.ms",
-                                                            "index.interval.bytes",
-                                                            "max.compaction.lag.ms",
-                                                            "min.cleanable.dirty.ratio",
-                                                            "min.compaction.lag.ms",
-                                                            "preallocate",
-                                                            "segment.bytes",
-                                                            "segment.index.bytes",
-                                                            "segment.jitter.ms",
-                                                            "segment.ms",
-                                                            "message.format.version",
-                                                            "message.downconversion.enable"};
-
-constexpr std::array<std::string_view, 6> COMPRESSION_TYPES = {"producer", "uncompressed", "gzip",
-                                                               "snappy",   "lz4",          "zstd"};
-
-struct FixedSetting {
-    std::string_view name;
-    std::string_view value;
-};
-constexpr std::array FIXED_SETTINGS = {FixedSetting{"cleanup.policy", "delete"},
-                                       FixedSetting{"message.timestamp.type", "CreateTime"},
-                                       FixedSetting{"unclean.leader.election.enable", "false"}};
-// About Kafka's default. A lower max.message.bytes is meant to refuse records, which the broker would not do.
+// About Kafka's default. A lower max.message.bytes is meant to refuse records, and a higher one to allow them.
 constexpr std::int64_t RAISED_MESSAGE_BYTES_MIN = 1'000'000;
-// A longer age would overflow the broker's clock, and counts as no limit.
-constexpr std::uint64_t RETENTION_MS_MAX = std::uint64_t{100} * 365 * 86'400'000;
 
-std::size_t majority_of(const Config& config) {
-    return config.peers.size() / 2 + 1;
+// The settings of a broker that give a topic's defaults.
+constexpr std::array<std::pair<std::string_view, std::string_view>, 6> BROKER_SYNONYMS = {{
+    {"cleanup.policy", "log.cleanup.policy"},
+    {SETTING_BATCH_BYTES, "message.max.bytes"},
+    {SETTING_TIMESTAMP_TYPE, "log.message.timestamp.type"},
+    {SETTING_IN_SYNC_REPLICAS, "min.insync.replicas"},
+    {SETTING_RETENTION_BYTES, "log.retention.bytes"},
+    {SETTING_RETENTION_MS, "log.retention.ms"},
+}};
+
+std::int64_t majority_of(const Config& config) {
+    return std::ssize(config.peers) / 2 + 1;
 }
 
-Setting limit_setting(std::string_view name, std::uint64_t limit) {
-    return {name, limit == 0 ? "-1" : std::to_string(limit), limit == 0, false};
+ConfigType config_type_of(const SettingDefinition& setting) {
+    constexpr std::array TYPES = {ConfigType::BOOLEAN, ConfigType::STRING, ConfigType::INT,
+                                  ConfigType::LONG,    ConfigType::DOUBLE, ConfigType::LIST};
+    return TYPES.at(static_cast<std::size_t>(setting.type));
 }
 
-Status bad_setting(const ConfigChange& change, const std::string& why) {
-    return {Code::INVALID_CONFIG, std::string(change.name) + " " + why};
+std::optional<std::string> default_of(const SettingDefinition& setting, const Config& config) {
+    if (setting.default_value) return std::string(*setting.default_value);
+    if (setting.name == SETTING_BATCH_BYTES) return std::to_string(MESSAGE_BYTES_MAX);
+    if (setting.name == SETTING_IN_SYNC_REPLICAS) return std::to_string(majority_of(config));
+    return std::nullopt;
 }
 
-Status parse_number(const ConfigChange& change, std::int64_t min, std::uint64_t max,
-                    std::int64_t& number) {
-    std::string_view text = change.value.value_or("");
-    text.remove_prefix(std::min(text.find_first_not_of(' '), text.size()));
-    text = text.substr(0, text.find_last_not_of(' ') + 1);
-    const auto [end, error] = std::from_chars(text.begin(), text.end(), number);
-    if (error == std::errc() && end == text.end() && number >= min &&
-        std::cmp_less_equal(number, max))
-        return {};
-    return bad_setting(
-        change, "must be a number from " + std::to_string(min) + " to " + std::to_string(max));
-}
-
-// Kafka's "no limit" is -1, and ours is 0.
-Status parse_limit(const ConfigChange& change, std::uint64_t factor, std::uint64_t max,
-                   std::optional<std::uint64_t>& limit) {
-    std::int64_t number = -1;
-    if (change.operation == ConfigChange::Operation::SET) {
-        if (Status parsed = parse_number(change, -1, INT64_MAX, number); !parsed.ok())
-            return parsed;
-    }
-    const auto value = static_cast<std::uint64_t>(number);
-    limit = value > max / factor ? 0 : std::max<std::uint64_t>(value * factor, 1);
-    return {};
-}
-
-Status check_unstored(const ConfigChange& change, const Config& config) {
-    if (change.operation == ConfigChange::Operation::DELETE) return {};
-    if (change.name == "compression.type" &&
-        std::ranges::count(COMPRESSION_TYPES, change.value.value_or("")) == 0)
-        return bad_setting(change, "must be producer, uncompressed, gzip, snappy, lz4 or zstd");
-    if (std::ranges::count(STORAGE_HINTS, change.name) > 0) return {};
-    std::int64_t number = 0;
-    if (change.name == "min.insync.replicas")
-        return parse_number(change, 1, majority_of(config), number);
-    if (change.name == "max.message.bytes")
-        return parse_number(change, RAISED_MESSAGE_BYTES_MIN, MESSAGE_BYTES_MAX, number);
-    const auto* fixed = std::ranges::find(FIXED_SETTINGS, change.name, &FixedSetting::name);
-    if (fixed == FIXED_SETTINGS.end())
-        return bad_setting(change, "is not a topic setting of MortarMQ");
-    if (change.value == fixed->value) return {};
-    return bad_setting(change, "can only be " + std::string(fixed->value) + " in MortarMQ");
+bool needs_storing(const RecordRules& rules, const Config& config) {
+    return rules.batch_bytes_max < RAISED_MESSAGE_BYTES_MIN ||
+           std::cmp_less(rules.decompressed_bytes_max, BATCH_BYTES_MAX) || rules.uses_append_time ||
+           std::min(rules.before_ms_max, rules.after_ms_max) < INT64_MAX ||
+           std::min(rules.in_sync_count_min, std::ssize(config.peers)) > majority_of(config);
 }
 
 }  // namespace
 
-std::vector<Setting> topic_settings(const Topic& topic, const Config& config) {
-    const RetentionPolicy& policy = topic.retention.policy;
-    const std::uint64_t partition_bytes =
-        policy.max_bytes == 0 ? 0 : (policy.max_bytes - 1) / topic.partition_count + 1;
-    std::vector<Setting> settings{limit_setting("retention.ms", policy.max_age_ms),
-                                  limit_setting("retention.bytes", partition_bytes),
-                                  {"compression.type", "uncompressed"},
-                                  {"max.message.bytes", std::to_string(MESSAGE_BYTES_MAX)},
-                                  {"min.insync.replicas", std::to_string(majority_of(config))}};
-    for (const FixedSetting& fixed : FIXED_SETTINGS)
-        settings.push_back({fixed.name, std::string(fixed.value)});
-    return settings;
+std::vector<DescribedConfig> topic_settings(const TopicSettings& own, const Config& config) {
+    std::vector<DescribedConfig> described;
+    described.reserve(setting_definitions().size());
+    for (const SettingDefinition& setting : setting_definitions()) {
+        const auto set = own.find(setting.name);
+        const bool is_own = set != own.end();
+        std::optional<std::string> value = is_own ? set->second : default_of(setting, config);
+        if (!value) continue;
+        described.push_back({std::string(setting.name), std::move(value), false,
+                             is_own ? ConfigSource::TOPIC : ConfigSource::DEFAULT,
+                             config_type_of(setting)});
+    }
+    return described;
 }
 
-std::vector<Setting> broker_settings(const Config& config) {
-    return {{"auto.create.topics.enable", config.kafka_auto_create_topics ? "true" : "false"},
-            {"default.replication.factor", std::to_string(config.peers.size())},
-            {"delete.topic.enable", "true"},
-            {"group.initial.rebalance.delay.ms",
-             std::to_string(config.kafka_initial_rebalance_delay_ms)},
-            {"group.max.session.timeout.ms", std::to_string(SESSION_TIMEOUT_MAX.to_ms())},
-            {"group.max.size", std::to_string(config.group_members_max)},
-            {"group.min.session.timeout.ms", std::to_string(SESSION_TIMEOUT_MIN.to_ms())},
-            {"log.retention.bytes", "-1"},
-            {"log.retention.ms", "-1"},
-            {"message.max.bytes", std::to_string(MESSAGE_BYTES_MAX)},
-            {"min.insync.replicas", std::to_string(majority_of(config))},
-            {"num.partitions", std::to_string(config.partition_default_count)}};
+std::vector<DescribedConfig> broker_settings(const Config& config) {
+    std::vector<DescribedConfig> described;
+    const auto add = [&described](std::string_view name, std::optional<std::string> value,
+                                  ConfigType type) {
+        described.push_back(
+            {std::string(name), std::move(value), true, ConfigSource::DEFAULT, type});
+    };
+    const auto add_number = [&add](std::string_view name, auto number) {
+        add(name, std::to_string(number), ConfigType::INT);
+    };
+    add("auto.create.topics.enable", config.kafka_auto_create_topics ? "true" : "false",
+        ConfigType::BOOLEAN);
+    add("delete.topic.enable", "true", ConfigType::BOOLEAN);
+    add_number("default.replication.factor", config.peers.size());
+    add_number("group.initial.rebalance.delay.ms", config.kafka_initial_rebalance_delay_ms);
+    add_number("group.max.session.timeout.ms", SESSION_TIMEOUT_MAX.to_ms());
+    add_number("group.max.size", config.group_members_max);
+    add_number("group.min.session.timeout.ms", SESSION_TIMEOUT_MIN.to_ms());
+    add_number("num.partitions", config.partition_default_count);
+    for (const auto& [of_topic, of_broker] : BROKER_SYNONYMS) {
+        const SettingDefinition& setting = *find_setting(of_topic);
+        add(of_broker, default_of(setting, config), config_type_of(setting));
+    }
+    return described;
 }
 
-Status parse_settings(std::span<const ConfigChange> changes, std::uint16_t partition_count,
-                      const Config& config, RetentionChange& retention) {
-    using Operation = ConfigChange::Operation;
+std::vector<DescribedConfig::Synonym> synonyms_of(const DescribedConfig& setting,
+                                                  const Config& config) {
+    std::vector<DescribedConfig::Synonym> synonyms;
+    if (setting.source == ConfigSource::TOPIC)
+        synonyms.push_back({setting.name, setting.value, setting.source});
+    for (const auto& [of_topic, of_broker] : BROKER_SYNONYMS) {
+        if (of_topic == setting.name)
+            synonyms.push_back({std::string(of_broker), default_of(*find_setting(of_topic), config),
+                                ConfigSource::DEFAULT});
+    }
+    return synonyms;
+}
+
+std::string_view documentation_of(const DescribedConfig& setting) {
+    const SettingDefinition* definition = find_setting(setting.name);
+    MORTAR_ASSERT(definition != nullptr);
+    return definition->effect.empty() ? "No effect in MortarMQ." : definition->effect;
+}
+
+Status parse_settings(std::span<const ConfigChange> requested, SettingChanges& changes) {
+    using Operation = SettingChange::Operation;
     std::set<std::string_view> seen;
-    for (const ConfigChange& change : changes) {
+    for (const ConfigChange& change : requested) {
+        const std::string name(change.name);
+        const auto operation = static_cast<Operation>(change.operation);
         if (!seen.insert(change.name).second)
-            return {Code::INVALID_REQUEST, std::string(change.name) + " is named twice"};
-        if (change.operation != Operation::SET && change.operation != Operation::DELETE)
-            return bad_setting(change, "can only be set or deleted");
-        Status status;
-        if (change.name == "retention.ms") {
-            status = parse_limit(change, 1, RETENTION_MS_MAX, retention.max_age_ms);
-        } else if (change.name == "retention.bytes") {
-            status = parse_limit(change, partition_count, INT64_MAX, retention.max_bytes);
-        } else {
-            status = check_unstored(change, config);
-        }
-        if (!status.ok()) return status;
+            return {Code::INVALID_REQUEST, name + " is named twice"};
+        if (operation > Operation::SUBTRACT)
+            return {Code::INVALID_CONFIG, name + " has an unknown operation"};
+        if (!change.value && operation != Operation::DELETE)
+            return {Code::INVALID_CONFIG, name + " has no value"};
+        changes.list.push_back({name, std::string(change.value.value_or("")), operation});
     }
     return {};
+}
+
+Result<ChangedSettings> preview_settings(const Node& node, const TopicSettings& current,
+                                         const SettingChanges& changes,
+                                         std::uint16_t partition_count) {
+    ChangedSettings changed = MORTAR_TRY(change_settings(current, changes, partition_count));
+    if (node.catalog().features().topic_settings) return changed;
+    for (const auto& setting : changed.settings) {
+        if (needs_storing(RecordRules(TopicSettings{setting}), node.config))
+            return invalid_setting(
+                setting.first,
+                "needs storage format 4 for this value: run mortarmq cluster upgrade");
+    }
+    changed.settings = with_retention({}, changed_policy({}, changed.retention), partition_count);
+    return changed;
 }
 
 }  // namespace mortar::kafka

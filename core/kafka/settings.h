@@ -1,23 +1,26 @@
-// Kafka's names for the settings of a topic and a broker. Only a topic's retention can be changed.
+// Translates between Kafka's requests and the settings of a topic or a broker.
 #pragma once
 
-#include "core/kafka/controller.h"
 #include "core/kafka/messages/configs.h"
+#include "core/kafka/node.h"
+#include "core/service/setting_changes.h"
 
 namespace mortar::kafka {
 
-struct Setting {
-    std::string_view name;
-    std::string value;
-    bool is_default = true;
-    bool is_read_only = true;
-};
+// The topic's own settings, and the defaults of the others.
+std::vector<DescribedConfig> topic_settings(const TopicSettings& own, const Config& config);
+std::vector<DescribedConfig> broker_settings(const Config& config);
+// For a topic's setting: its values in the order of precedence, and what it does here.
+std::vector<DescribedConfig::Synonym> synonyms_of(const DescribedConfig& setting,
+                                                  const Config& config);
+std::string_view documentation_of(const DescribedConfig& setting);
 
-std::vector<Setting> topic_settings(const Topic& topic, const Config& config);
-std::vector<Setting> broker_settings(const Config& config);
-
-// A setting other than retention is accepted, and not stored, if the broker already keeps its promise. INVALID_CONFIG, INVALID_REQUEST.
-Status parse_settings(std::span<const ConfigChange> changes, std::uint16_t partition_count,
-                      const Config& config, RetentionChange& retention);
+// INVALID_CONFIG, INVALID_REQUEST.
+Status parse_settings(std::span<const ConfigChange> requested, SettingChanges& changes);
+// What the leader will make of the changes. Before storage format 4 it keeps only the retention, so a setting that would have to
+// be enforced is refused. INVALID_CONFIG.
+Result<ChangedSettings> preview_settings(const Node& node, const TopicSettings& current,
+                                         const SettingChanges& changes,
+                                         std::uint16_t partition_count);
 
 }  // namespace mortar::kafka

@@ -50,7 +50,7 @@ struct CreateTopicsResponse {
         std::vector<DescribedConfig> configs = {};
         std::optional<Code> configs_code = {};  // why they are left out
     };
-    std::vector<Topic> topics;
+    LazyArray<Topic> topics;
 
     void fields(auto& f) {
         f.throttle_time(since(2));

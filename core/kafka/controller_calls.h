@@ -1,0 +1,48 @@
+// The calls that the Controllers of two nodes exchange, and their encoding.
+// Errors: MALFORMED_PAYLOAD.
+#pragma once
+
+#include <variant>
+
+#include "core/base/bytes.h"
+#include "core/base/result.h"
+#include "core/service/topic_change.h"
+
+namespace mortar::kafka {
+
+struct CatchUp {};
+struct CreateByUse {
+    std::string topic;
+};
+struct SetRetention {
+    std::string topic;
+    RetentionChange change;  // only its two limits
+};
+// Any node answers it, with the end of its metadata log.
+struct ReportLogEnd {};
+
+// The number of a call is its place here, counted from 1.
+using ControllerCall = std::variant<CatchUp, CreateByUse, SetRetention, TopicCreation,
+                                    TopicConfiguration, TopicGrowth, TopicDeletion, ReportLogEnd>;
+
+// The lowest version of the peer protocol that has it.
+std::uint16_t peer_version_of(const ControllerCall& call);
+
+struct CallOutcome {
+    MutationId last_mutation;
+    std::vector<NodeId> in_sync = {};  // the leader first
+    TopicReceipt topic = {};           // of a TopicCreation
+};
+
+// Exactly one of the two is present.
+struct ControllerMessage {
+    std::uint64_t call_id = 0;
+    std::optional<ControllerCall> call = {};
+    std::optional<Result<CallOutcome>> outcome = {};
+};
+
+ByteVector encode_call(std::uint64_t call_id, const ControllerCall& call);
+ByteVector encode_outcome(std::uint64_t call_id, const Result<CallOutcome>& outcome);
+Result<ControllerMessage> decode_controller_message(ByteSpan bytes);
+
+}  // namespace mortar::kafka

@@ -14,6 +14,7 @@ mkdir -p tools/dev tests
 seq 100 >tools/old.py
 seq 200 300 >tools/before.py
 seq 400 500 >tools/linked.py
+cp -r "$root/tools/dev/linting" tools/dev
 commit release
 sed "s/^FIRST_RELEASE = .*/FIRST_RELEASE = \"$(git rev-parse HEAD)\"/" "$root/tools/check" >tools/dev/check
 git mv tools/before.py tools/moved.py

@@ -1,0 +1,45 @@
+"""Remembers the C++ files in which clang-tidy found nothing, until they or anything that they include change."""
+import functools
+import hashlib
+import re
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+
+INCLUDE = re.compile(rb'^\s*#\s*include\s*(?:"([^"]+)"|<(mortarmq/[^>]+)>)', re.MULTILINE)
+
+
+class CleanFiles:
+    def __init__(self, root: Path, directory: Path, settings: Mapping[str, str]) -> None:
+        """`settings` has every file whose findings count, with all else that decides them. Any clone can share the directory."""
+        self.root, self.directory = root, directory
+        self.read = functools.cache(self.digest_and_includes)
+        # Before the check, so that a file that is edited meanwhile does not count as clean.
+        self.keys = {name: self.key_of(name, settings) for name in settings}
+
+    def __contains__(self, name: str) -> bool:
+        key = self.keys[name]
+        return key is not None and (self.directory / key).exists()
+
+    def add(self, names: Iterable[str]) -> None:
+        self.directory.mkdir(parents=True, exist_ok=True)
+        for key in filter(None, (self.keys[name] for name in names)):
+            (self.directory / key).touch()
+
+    def digest_and_includes(self, name: str) -> tuple[str, list[str]]:
+        text = (self.root / name).read_bytes()
+        return hashlib.sha256(text).hexdigest(), [(quoted or installed).decode() for quoted, installed in INCLUDE.findall(text)]
+
+    def key_of(self, name: str, settings: Mapping[str, str]) -> str | None:
+        """None if an include is not relative to the root."""
+        inputs: dict[str, tuple[str, bool]] = {}
+        pending = [name]
+        while pending:
+            if (current := pending.pop()) in inputs:
+                continue
+            try:
+                digest, includes = self.read(current)
+            except FileNotFoundError:
+                return None
+            inputs[current] = digest, current in settings
+            pending += includes
+        return hashlib.sha256(repr((settings[name].replace(str(self.root), ""), inputs)).encode()).hexdigest()

@@ -113,6 +113,8 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/report/page.h
 configure_file(sim/report/page.cc.in sim/page.cc @ONLY)
 target_sources(mortar_sim PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/sim/page.cc)
 
+mortar_precompile_headers(mortar_io_sim mortar_nemesis mortar_model mortar_sim)
+
 include(tools/programs/programs.cmake)
 
 # Each has a private name that another file of its directory also has.

@@ -2,6 +2,8 @@
 function(mortar_program name)
   add_executable(${name} ${ARGN})
   target_link_libraries(${name} PRIVATE mortar_broker mortar_flags)
+  mortar_precompile_headers(${name})
+  mortar_optimize_lightly(${name})
 endfunction()
 
 # What several programs share. The files of tools/programs/cli are here so that their users do not link the whole command line.
@@ -51,8 +53,7 @@ mortar_compile_in_batches(mortar_cli 20)
 mortar_program(mortarmq tools/programs/cli/main.cc tools/programs/cli/completion.cc)
 target_link_libraries(mortarmq PRIVATE mortar_cli mortar_command_line)
 mortar_compile_in_batches(mortarmq 2)
-mortar_optimize_lightly(mortarmq mortarmqd)
-mortar_precompile_headers(mortarmq mortarmqd mortar_cli mortar_command_line mortar_tools_common mortar_io_real)
+mortar_precompile_headers(mortar_cli mortar_command_line mortar_tools_common mortar_io_real)
 
 mortar_library(mortar_bench tools/programs/bench)
 target_link_libraries(mortar_bench PUBLIC mortar_core mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
@@ -82,6 +83,9 @@ mortar_program(mqtt-bridge tools/programs/mqtt/bridge.cc)
 foreach(program mqtt_pub mqtt_sub mqtt-bridge)
   target_link_libraries(${program} PRIVATE mortar_mqtt)
 endforeach()
+
+mortar_precompile_headers(mortar_bench mortar_dump mortar_mqtt mortar_realsim)
+mortar_optimize_lightly(mortar_dump mortar_realsim)
 
 install(FILES tools/python/mortarmq.py DESTINATION lib/python3/dist-packages COMPONENT programs)
 

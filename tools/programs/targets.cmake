@@ -10,21 +10,31 @@ function(mortar_compile_in_batches target size)
   endif()
 endfunction()
 
-# For the targets of the first build: the standard headers are parsed once, and gcc collects its garbage less often. Builds with
-# clang or without batches do neither, so they still notice a missing include.
+# mortar_precompile_headers([GTEST] TARGET...): the standard headers, and GoogleTest's, are parsed once, and gcc collects its garbage
+# less often. Builds with clang or without batches do neither, so they still notice a missing include.
 function(mortar_precompile_headers)
+  cmake_parse_arguments(PARSE_ARGV 0 arg GTEST "" "")
   if(NOT MORTAR_UNITY OR NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     return()
   endif()
-  if(NOT TARGET mortar_headers)
-    file(CONFIGURE OUTPUT headers.cc CONTENT "")
-    add_library(mortar_headers OBJECT ${CMAKE_CURRENT_BINARY_DIR}/headers.cc)
-    target_link_libraries(mortar_headers PRIVATE mortar_flags)
-    target_precompile_headers(mortar_headers PRIVATE <algorithm> <array> <charconv> <cstring> <deque> <functional> <limits> <map>
-      <memory> <optional> <set> <span> <string> <string_view> <unordered_map> <utility> <variant> <vector>)
+  set(headers mortar_headers)
+  if(arg_GTEST)
+    set(headers mortar_test_headers)
   endif()
-  foreach(target ${ARGN})
-    target_precompile_headers(${target} REUSE_FROM mortar_headers)
+  if(NOT TARGET ${headers})
+    file(CONFIGURE OUTPUT headers.cc CONTENT "")
+    add_library(${headers} OBJECT ${CMAKE_CURRENT_BINARY_DIR}/headers.cc)
+    target_link_libraries(${headers} PRIVATE mortar_flags)
+    target_precompile_headers(${headers} PRIVATE <algorithm> <array> <charconv> <cstring> <deque> <functional> <limits> <map>
+      <memory> <optional> <set> <span> <string> <string_view> <unordered_map> <utility> <variant> <vector>)
+    if(arg_GTEST)
+      target_link_libraries(${headers} PRIVATE GTest::gtest)
+      target_compile_options(${headers} PRIVATE -Og)
+      target_precompile_headers(${headers} PRIVATE <gtest/gtest.h>)
+    endif()
+  endif()
+  foreach(target ${arg_UNPARSED_ARGUMENTS})
+    target_precompile_headers(${target} REUSE_FROM ${headers})
     # ccache needs the first option to cache such a file.
     target_compile_options(${target} PRIVATE -fpch-preprocess --param=ggc-min-heapsize=786432)
   endforeach()

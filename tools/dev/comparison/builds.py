@@ -5,7 +5,7 @@ from pathlib import Path
 from .commands import Failed, Missing, call
 
 ROOT = Path(__file__).resolve().parents[3]
-RELEASE, RELEASE_COMMIT = "0.2.0", "664dbe9"
+RELEASE, RELEASE_COMMIT = "0.3.0", "a87ba4e"
 
 
 def build(tree: Path, targets: set[str], jobs: int) -> Path:

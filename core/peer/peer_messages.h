@@ -49,10 +49,13 @@ inline constexpr std::uint16_t PEER_VERSION_OF_TOPIC_CHANGES = 6;
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_3 = 5;
 // From this version on, INSTALL may name offline logs, and OFFLINE is sent.
 inline constexpr std::uint16_t PEER_VERSION_OF_OFFLINE_LOGS = 6;
+// A node that speaks this or a later version can store format 4.
+inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_4 = 6;
 
 // The version that every node must speak before a cluster is raised to a storage format.
 constexpr std::uint16_t version_of_format(std::uint16_t format) {
-    if (format >= 3) return PEER_VERSION_OF_FORMAT_3;
+    if (format >= 4) return PEER_VERSION_OF_FORMAT_4;
+    if (format == 3) return PEER_VERSION_OF_FORMAT_3;
     return format == 2 ? PEER_VERSION_OF_FORMAT_2 : PEER_VERSION_MIN;
 }
 

@@ -5,6 +5,8 @@
 #include "core/base/assert.h"
 #include "sim/base/script_names.h"
 
+#include "sim/base/format_plan.h"
+
 namespace mortar::sim {
 namespace {
 
@@ -21,7 +23,9 @@ constexpr std::array ACCEPTANCE_TESTS = {
 static_assert(ACCEPTANCE_TESTS.size() == ACCEPTANCE_NAMES.size());
 
 Params quiet_params(const Params& of_run) {
-    std::map<std::string, std::uint64_t> pins = {{"format", FORMAT_STARTS_AT_3},
+    const std::uint64_t format =
+        format_plan(of_run).last < 4 ? FORMAT_STARTS_AT_3 : FORMAT_STARTS_AT_4;
+    std::map<std::string, std::uint64_t> pins = {{"format", format},
                                                  {"disk", 1},
                                                  {"even", 1},
                                                  {"latency_us_max", 300},

@@ -154,7 +154,7 @@ class LostPartitionTest {
         MORTAR_TRY(expect_only_it_stops());
         MORTAR_TRY(cluster_.expect(assess().is(ErrorCode::DIVERGENT_COMMITTED),
                                    "nothing is given up while a node is down"));
-        if (rng_.one_in(3)) {
+        if (leader.options().initial_format < 4) {
             leader.peer_version = peer::PEER_VERSION_OF_OFFLINE_LOGS - 1;
             cluster_.start(leader);
             cluster_.wait(seconds(2));

@@ -243,10 +243,11 @@ Result<void> lose_the_log_after_a_snapshot(Site& site, const std::string& altere
 Result<void> accept_second_faults(Site& site) {
     DrillCluster& cluster = site.cluster();
     // The followers of a new cluster convert their directories a moment after the leader.
-    MORTAR_TRY(cluster.await("every directory has the newest format", ELECTION_WAIT, [&cluster] {
+    MORTAR_TRY(cluster.await("every directory has the cluster's format", ELECTION_WAIT, [&cluster] {
         return std::ranges::all_of(cluster.brokers(), [](const auto& broker) {
             return as_string_view(broker->durable_image().read("identity", 0, 64))
-                .starts_with(fmt::format("mortarmq identity {}\n", STORAGE_FORMAT_MAX));
+                .starts_with(
+                    fmt::format("mortarmq identity {}\n", broker->options().initial_format));
         });
     }));
     std::vector<std::string> topics = {"trimmed", "whole"};

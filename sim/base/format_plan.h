@@ -18,8 +18,8 @@ struct FormatPlan {
 };
 
 inline FormatPlan format_plan(const Params& params) {
-    constexpr std::array<FormatPlan, FORMAT_RAISED_FROM_2_TO_3> PLANS = {
-        {{1, 1}, {2, 2}, {1, 2}, {3, 3}, {1, 3}, {2, 3}}};
+    constexpr std::array<FormatPlan, FORMAT_RAISED_FROM_3_TO_4> PLANS = {
+        {{1, 1}, {2, 2}, {1, 2}, {3, 3}, {1, 3}, {2, 3}, {4, 4}, {1, 4}, {2, 4}, {3, 4}}};
     return PLANS.at(params["format"] - 1);
 }
 

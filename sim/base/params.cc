@@ -162,8 +162,8 @@ std::vector<Row> load_rows() {
          one_of({0, 0, 1})},
         {LOAD, "idle_topics", "", "further topics, each with a group and a message", 0, 30000,
          rarely(16, 16, {0})},
-        {LOAD, "kafka", "", "1 = Kafka clients take part; needs format 3, which a pin implies", 0,
-         1, one_of({0, 0, 1})},
+        {LOAD, "kafka", "", "1 = Kafka clients take part; needs format 3 or 4, which a pin implies",
+         0, 1, one_of({0, 0, 1})},
         {LOAD, "kafka_producers", "", "with kafka, its producers", 1, 16, from_to(1, 3)},
         {LOAD, "kafka_members", "", "with kafka, the members of its consumer group", 1, 16,
          from_to(1, 3)},
@@ -224,6 +224,15 @@ std::vector<Row> consumer_rows() {
     };
 }
 
+// One run in 16 starts in an older format.
+Draw format_draw() {
+    Draw draw =
+        one_of({FORMAT_STAYS_1, FORMAT_STARTS_AT_2, FORMAT_STARTS_AT_3, FORMAT_RAISED_FROM_1_TO_4,
+                FORMAT_RAISED_FROM_2_TO_4, FORMAT_RAISED_FROM_3_TO_4});
+    draw.values.resize(16 * draw.values.size(), FORMAT_STARTS_AT_4);
+    return draw;
+}
+
 std::vector<Row> broker_rows() {
     using enum Part;
     return {
@@ -250,12 +259,12 @@ std::vector<Row> broker_rows() {
         {BROKER, "scrub_pause_ms", "ms", "between two scrubs", 1, 3600000,
          one_of({500, 3000, 10000})},
         {BROKER, "format", "",
-         "storage format: 1, 2, 4 = format 3; raised during the run: 3 = 1 to 2, 5 = 1 to 3, 6 = 2 "
-         "to 3",
-         1, 6, one_of({1, 2, 3, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 5, 6, 6})},
+         "storage format: 1, 2, 4 = format 3, 7 = format 4; raised during the run: 3 = 1 to 2, 5 = "
+         "1 to 3, 6 = 2 to 3, 8 = 1 to 4, 9 = 2 to 4, 10 = 3 to 4",
+         1, 10, format_draw()},
         {BROKER, "long_ids", "",
          "topic ids above 65535: 1 = from 65531, 2 = 1 and then from 65537, 3 = from 131071; needs "
-         "format 3, which a pin implies",
+         "format 3 or 4, which a pin implies",
          0, 3, one_of({1, 2, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
         {BROKER, "replication_window_bytes", "bytes",
          "unconfirmed by one follower; frames and fetches are a 16th of it", 4096, 16777216,
@@ -339,6 +348,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
 // Null unless the pins select a version in which the parameter had fewer values.
 const Draw* earlier_draw(const std::map<std::string, std::uint64_t>& pins, const char* name) {
     static const std::map<std::string, Draw> OF_VERSION_7 = {
+        {"format", one_of({1, 2, 3, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 5, 6, 6})},
         {"drill", one_of({1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7, 7, 8, 9, 10, 11, 12, 13, 14})},
         {"acceptance", one_of({0, 0, 0, 0, 0, 0, 17, 16, 15, 14, 14, 13,
                                1, 2, 3, 4, 5, 6, 7,  8,  9,  10, 11, 12})}};
@@ -355,9 +365,11 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
     const bool is_wide = wide != pins.end() && wide->second != 0;
     std::map<std::string, std::uint64_t> fixed = pins;
     add_implied_pins(fixed, is_wide);
+    const std::uint64_t newest_format =
+        earlier_draw(pins, "format") != nullptr ? FORMAT_STARTS_AT_3 : FORMAT_STARTS_AT_4;
     for (const char* name : {"kafka", "long_ids"}) {
         if (const auto pin = pins.find(name); pin != pins.end() && pin->second != 0)
-            fixed.try_emplace("format", FORMAT_STARTS_AT_3);
+            fixed.try_emplace("format", newest_format);
     }
     for (const Row& row : rows()) {
         const auto pin = fixed.find(row.name);

@@ -24,6 +24,10 @@ inline constexpr std::uint64_t FORMAT_RAISED_LATER = 3;  // from 1 to 2
 inline constexpr std::uint64_t FORMAT_STARTS_AT_3 = 4;
 inline constexpr std::uint64_t FORMAT_RAISED_FROM_1_TO_3 = 5;
 inline constexpr std::uint64_t FORMAT_RAISED_FROM_2_TO_3 = 6;
+inline constexpr std::uint64_t FORMAT_STARTS_AT_4 = 7;
+inline constexpr std::uint64_t FORMAT_RAISED_FROM_1_TO_4 = 8;
+inline constexpr std::uint64_t FORMAT_RAISED_FROM_2_TO_4 = 9;
+inline constexpr std::uint64_t FORMAT_RAISED_FROM_3_TO_4 = 10;
 
 class Params {
   public:

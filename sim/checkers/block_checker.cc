@@ -12,10 +12,11 @@
 namespace mortar::sim {
 namespace {
 
-bool has_format_3(const SimDisk& disk) {
+bool has_block_layout(const SimDisk& disk) {
     constexpr std::string_view FIRST_LINE = "mortarmq identity 3";
     const ByteVector line = disk.cached_read_part("identity", 0, FIRST_LINE.size());
-    return as_string_view(line) == FIRST_LINE;
+    return as_string_view(line) >= FIRST_LINE &&
+           as_string_view(line).starts_with("mortarmq identity ");
 }
 
 // They may be of a topic that the catalog does not have yet.
@@ -41,9 +42,9 @@ class WholeBlocks final : public DiskChecker {
     void on_disk(BrokerNode& broker, const DiskOperation& done) override {
         if (!wants_large_sectors_) return;
         SimDisk& disk = broker.node().disk();
-        if (done.op == DiskOp::LOCK) disk.set_large_sectors(has_format_3(disk));
+        if (done.op == DiskOp::LOCK) disk.set_large_sectors(has_block_layout(disk));
         if (!disk.has_large_sectors()) {
-            if (converts_new_cluster(broker, done)) disk.set_large_sectors(has_format_3(disk));
+            if (converts_new_cluster(broker, done)) disk.set_large_sectors(has_block_layout(disk));
             return;
         }
         if (done.op != DiskOp::WRITE && done.op != DiskOp::TRUNCATE) return;

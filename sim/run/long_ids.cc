@@ -7,6 +7,7 @@
 #include "core/node/data_folder.h"
 #include "core/replica/promise.h"
 #include "sim/base/archive_source.h"
+#include "sim/base/format_plan.h"
 #include "sim/base/phases.h"
 #include "sim/workload/workload.h"
 
@@ -14,7 +15,6 @@ namespace mortar::sim {
 namespace {
 
 constexpr LeaderEpoch ARCHIVE_EPOCH(1);
-constexpr std::uint16_t ARCHIVE_FORMAT = 3;
 
 // The values of the parameter.
 enum class LongIds : std::uint8_t {
@@ -44,7 +44,7 @@ Catalog with_pairs_made(const Catalog& catalog, std::uint32_t count) {
 
 Catalog archived_catalog(const Params& params) {
     Catalog catalog;
-    catalog.apply({MutationId(1), ARCHIVE_EPOCH, 0, FormatRaised{ARCHIVE_FORMAT}});
+    catalog.apply({MutationId(1), ARCHIVE_EPOCH, 0, FormatRaised{format_plan(params).first}});
     const auto kind = static_cast<LongIds>(params["long_ids"]);
     if (kind == LongIds::CROSSING) return with_pairs_made(catalog, SHORT_PAIR_COUNT - 2);
     if (kind == LongIds::LIKE_RESERVED) return with_pairs_made(catalog, 2 * SHORT_PAIR_COUNT);
@@ -55,12 +55,11 @@ Catalog archived_catalog(const Params& params) {
 
 // A freshly restored node that misses the first election counts as a lost disk, which the fault budget of a run has no room for.
 // With an ordinary cluster id, all nodes are members from the start.
-Result<void> make_member(Fiber& fiber, SimDisk& disk, NodeId node_id) {
+Result<void> make_member(Fiber& fiber, SimDisk& disk, NodeId node_id, std::uint16_t format) {
     Promise promise = MORTAR_TRY(decode_promise(disk.durable_read("replica/state").value()));
     promise.cluster_id.fill(std::byte{0x5A});
     MORTAR_TRY(save_promise(fiber, disk, promise));
-    const std::string identity =
-        print_identity({node_id, promise.cluster_id, false, ARCHIVE_FORMAT});
+    const std::string identity = print_identity({node_id, promise.cluster_id, false, format});
     MORTAR_TRY(replace_file(fiber, disk, "", "identity", as_byte_span(identity)));
     return {};
 }
@@ -77,7 +76,7 @@ Result<void> restore_from(Fiber& fiber, BrokerNode& broker, const BackupManifest
     const Config config = broker.options().config;
     MORTAR_TRY(backup::restore(fiber, env, config, archive_source(archive), nullptr,
                                backup::TopicIds::CONTINUE));
-    return make_member(fiber, broker.node().disk(), config.node_id);
+    return make_member(fiber, broker.node().disk(), config.node_id, manifest.catalog.format());
 }
 
 }  // namespace

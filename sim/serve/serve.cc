@@ -72,7 +72,7 @@ class ServeScenario : public Scenario {
                 {"max_attempts", defaults.delivery_max_attempts},
                 {"default_credit", defaults.credit_initial_count},
                 {"unsettled_max", 1'048'576},
-                {"format", FORMAT_STARTS_AT_3},
+                {"format", FORMAT_STARTS_AT_4},
                 {"kafka", options_.first_kafka_port ? 1 : 0},
                 {"kafka_join_delay_ms", Config().kafka_initial_rebalance_delay_ms},
                 {"long_ids", 0},
@@ -132,7 +132,8 @@ int serve(const RunOptions& run, const ServeOptions& options, const ReportOption
     served.steps_max = UINT64_MAX;
     const Params params(run.seed, served.effective_pins());
     if (options.first_kafka_port && !has_kafka(params))
-        return refuse_to_serve("--kafka-port needs storage format 3 from the start, and kafka=1");
+        return refuse_to_serve(
+            "--kafka-port needs storage format 3 or 4 from the start, and kafka=1");
     const Result<void> opened = scenario->open_ports(params["nodes"]);
     if (!opened.ok()) return refuse_to_serve(opened.error().detail);
 

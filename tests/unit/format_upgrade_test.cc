@@ -56,6 +56,17 @@ TEST_F(FormatUpgrade, is_refused_and_changes_nothing_while_a_node_runs_an_older_
     expect_format(1);
 }
 
+TEST_F(NewCluster, stays_in_format_3_until_every_node_can_store_format_4) {
+    install(2, peer::PEER_VERSION_OF_FORMAT_3);
+    expect_format(3);
+    run(1, [&] { EXPECT_TRUE(upgrade().is(ErrorCode::UPGRADE_REQUIRED)); });
+    expect_format(3);
+    install(2, peer::PEER_VERSION_OF_FORMAT_4);
+    expect_format(3);
+    run(1, [&] { EXPECT_EQ(upgrade().value().format, 4); });
+    expect_format(4);
+}
+
 TEST_F(NewCluster, starts_in_the_newest_format_with_one_mutation) {
     expect_format(STORAGE_FORMAT_MAX);
     EXPECT_EQ(count_lines("directory_converted"), testing::NODES);

@@ -65,7 +65,7 @@ class OneNode(unittest.TestCase):
 
     def test_a_read_that_returns_nothing_is_not_the_end_of_the_file(self):
         topics = {f"topic-{number}": [f"{number} {each} " + "x" * 200 for each in range(30)] for number in range(12)}
-        for storage_format in ("1", "2", "3"):
+        for storage_format in ("1", "2", "4"):
             with self.subTest(storage_format):
                 self.setUp()
                 self.broker.start("--initial-format", storage_format)
@@ -131,7 +131,7 @@ class LostTail(unittest.TestCase):
     def lose(self, act, pattern, text, fault, event):
         with temporary_cluster(sys.argv[1], sys.argv[2]) as cluster:
             a, b, c = cluster.start_new()
-            wait_until(lambda: "directory_converted" in b.log(), "B has storage format 3")
+            wait_until(lambda: "directory_converted" in b.log(), "B has the newest storage format")
             cluster.create_topic(TOPIC)
             cluster.publish(TOPIC, b"first")
             # A manifest that covers the write would reveal its loss by itself. After the first cleaning, the next is 30 s away.

@@ -17,7 +17,7 @@ from held_cluster import PATIENCE_SECONDS, Client, temporary_cluster, wait_until
 TOPIC, GROUP = "orders", "billing"
 MESSAGES_PER_STEP = 200
 EXIT_DATA_REFUSED = 4
-NEWEST_FORMATS = [3, 3, 3]
+NEWEST_FORMATS = [4, 4, 4]
 # The codes with which a node says that it does not lead, or not yet.
 NOT_SERVING = {0x0012, 0x6001, 0x6002, 0x6003, 0x6005, 0x6006}
 
@@ -117,8 +117,6 @@ def expect_raise_refused(cluster, old_node, old_formats):
         return False
 
     wait_until(is_led_by_new_node, "an upgraded node leads")
-    if old_formats == NEWEST_FORMATS:
-        return
     refusal = ask_leader(cluster, RAISE_FORMAT)
     assert isinstance(refusal, ManageError) and refusal.code == UPGRADE_REQUIRED, refusal
     assert f"node {old_node.id} runs an older release" in refusal.text, refusal
@@ -177,11 +175,10 @@ def upgrade(cluster, traffic, old, new):
     restart(cluster, rolled_back, new)
     traffic.flow()
 
-    assert ask_leader(cluster, RAISE_FORMAT).format == 3
+    assert ask_leader(cluster, RAISE_FORMAT).format == 4
     wait_until(lambda: formats(cluster) == NEWEST_FORMATS, "all directories are converted")
     assert ask_leader(cluster, ALTER, TOPIC, max_bytes=1 << 30).max_bytes == 1 << 30
     traffic.flow()
-    return old_formats
 
 
 def main(old, new):
@@ -194,17 +191,14 @@ def main(old, new):
             client.create_topic(TOPIC, 4)
         traffic = Traffic(cluster.addresses())
         try:
-            old_formats = upgrade(cluster, traffic, old, new)
+            upgrade(cluster, traffic, old, new)
             traffic.finish()
         finally:
             traffic.abort()
 
         cluster.kill(*cluster.nodes)
         for node in cluster.nodes:
-            if old_formats == NEWEST_FORMATS:
-                node.broker = old  # The whole cluster can still roll back.
-            else:
-                expect_directory_refused(node, old)
+            expect_directory_refused(node, old)
         cluster.start_new()
         expect_stored_once(cluster, traffic.published)
         print(f"{len(traffic.published)} messages were acknowledged, consumed and stored once")

@@ -12,7 +12,7 @@ namespace mortar::sim {
 
 class ClusterFixture : public ::testing::Test {
   protected:
-    explicit ClusterFixture(std::uint64_t format = FORMAT_STARTS_AT_3)
+    explicit ClusterFixture(std::uint64_t format = FORMAT_STARTS_AT_4)
         : options(options_for(format)) {
         state.checkers.clear();
         state.removals = nullptr;

@@ -37,7 +37,7 @@ class LateJoin final : public Scenario {
         return {{"nodes", 1},
                 {"duration_s", 1},
                 {"graceful_restarts", 0},
-                {"format", FORMAT_STARTS_AT_3}};
+                {"format", FORMAT_STARTS_AT_4}};
     }
     std::unique_ptr<Clients> make_clients(RunState& state) const override {
         return std::make_unique<LateClients>(state.world, state.faults_end + after_faults_);

@@ -125,9 +125,15 @@ TEST(Params, that_are_pinned_change_no_other) {
         if (name == "wide") continue;
         Values expected = free;
         expected[name] = value + 1;
-        if (name == "kafka") expected["format"] = FORMAT_STARTS_AT_3;
+        if (name == "kafka") expected["format"] = FORMAT_STARTS_AT_4;
         EXPECT_EQ(Params(5, {{"wide", 1}, {name, value + 1}}).all(), expected);
     }
+}
+
+TEST(Params, of_released_scenario_versions_never_draw_format_4) {
+    for (std::uint64_t seed = 1; seed <= 50; ++seed)
+        EXPECT_LT(Params(seed, {{"scenario_version", 7}})["format"], FORMAT_STARTS_AT_4);
+    EXPECT_EQ(Params(1, {{"scenario_version", 7}, {"kafka", 1}})["format"], FORMAT_STARTS_AT_3);
 }
 
 TEST(Params, refuse_a_pin_that_the_scenario_was_not_made_for) {

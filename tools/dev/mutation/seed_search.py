@@ -16,7 +16,9 @@ CLAIMS = ("reaches", "mutant")
 SEEDS_AT_A_TIME = 20
 CANDIDATES_MAX = 3  # from each source of earlier runs, which may be of other code
 FAILED = (1, 4, 5, 134, 136, 139)  # exit codes
-STARTS_IN_NEWEST_FORMAT = 4  # as a value of the parameter `format`; higher ones are raised to it during the run
+# Values of the parameter `format`.
+STARTS_IN_NEWEST_FORMAT = 7
+FIRST_WITH_BLOCKS = 4  # lower ones end in a format whose logs have an older layout
 
 
 @dataclasses.dataclass(frozen=True)
@@ -42,7 +44,7 @@ class Recipe:
         return Recipe.of(self.nemesis, dict(self.pins) | {"format": str(STARTS_IN_NEWEST_FORMAT)})
 
     def pins_older_format(self) -> bool:
-        return int(dict(self.pins).get("format", STARTS_IN_NEWEST_FORMAT)) < STARTS_IN_NEWEST_FORMAT
+        return int(dict(self.pins).get("format", STARTS_IN_NEWEST_FORMAT)) < FIRST_WITH_BLOCKS
 
     def has_one_node(self) -> bool:
         return ("nodes", "1") in self.pins
@@ -92,7 +94,7 @@ def ends_in_older_format(report: str) -> bool:
     value = re.search(r"  format {2,}(\d+)\b", report)
     if not value:
         raise Broken(f"sim does not report the storage format:\n{report}")
-    return int(value[1]) < STARTS_IN_NEWEST_FORMAT
+    return int(value[1]) < FIRST_WITH_BLOCKS
 
 
 def encoded(event: str) -> str:

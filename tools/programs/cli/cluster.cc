@@ -20,7 +20,8 @@ int cluster_upgrade(Fiber& fiber, Session& session) {
         print_stderr(
             "the cluster is at storage format {}; it can no longer be rolled back to "
             "release 0.1.0{}\n",
-            raised->format, raised->format >= 3 ? " or 0.2.0" : "");
+            raised->format,
+            raised->format >= 3 ? fmt::format(" through 0.{}.0", raised->format - 1) : "");
         const nlohmann::ordered_json row = {{"result", "upgraded"}, {"format", raised->format}};
         print_table(session.options, {"result", "format"}, row);
         return EXIT_DONE;

@@ -15,11 +15,12 @@ constexpr std::size_t BACKUP_PIECE_BYTES = std::size_t{1} << 20;
 constexpr std::uint64_t BACKUP_COST_FACTOR = 8;
 
 // The deduplication state before the first record. If it does not fit in a frame, each producer keeps its newest runs.
+// It is never packed, because the backup may have begun before the storage format was raised.
 ByteVector windows_through(const ProducerWindows& current, Sequence last) {
     constexpr std::size_t BYTES_MAX = std::size_t{8} << 20;
     constexpr std::size_t RUNS_KEPT = 256;
     const bool fits = current.bytes_through(last) <= BYTES_MAX;
-    return current.encode_through(last, fits ? PRODUCER_WINDOW_COUNT : RUNS_KEPT);
+    return current.encode_newest_runs(last, fits ? PRODUCER_WINDOW_COUNT : RUNS_KEPT);
 }
 
 // A read may return a piece and then one more record, which together exceed a frame.

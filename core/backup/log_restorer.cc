@@ -13,8 +13,9 @@ constexpr std::uint64_t RESTORE_UNFLUSHED_BYTES_MAX = std::uint64_t{16} << 20;
 }  // namespace
 
 Result<void> LogRestorer::add_start(Fiber& fiber, ByteSpan payload) {
-    const LogStart start = MORTAR_TRY(decode_log_start(payload, log_name(key_)));
+    LogStart start = MORTAR_TRY(decode_log_start(payload, log_name(key_)));
     windows_ = MORTAR_TRY(ProducerWindows::decode(start.state, log_name(key_))).windows;
+    start.state = windows_.encode(start.trimmed.last, encoding_);
     MORTAR_TRY(make_folders_durably(fiber, env_.disk, partition_folder(key_)));
     return write_log_start(fiber, env_.disk, partition_folder(key_), start);
 }
@@ -46,7 +47,7 @@ Result<void> LogRestorer::finish(Fiber& fiber) {
     MORTAR_TRY(synced);
     MORTAR_TRY(close(fiber));
     MORTAR_TRY(replace_file(fiber, env_.disk, partition_folder(key_), std::string(WINDOW_FILE_NAME),
-                            windows_.encode(last)));
+                            windows_.encode(last, encoding_)));
     return {};
 }
 

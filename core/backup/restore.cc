@@ -93,7 +93,9 @@ class Restore {
             });
         }
         if (log_ == nullptr)
-            log_ = std::make_unique<LogRestorer>(env_, place.log.key, config_.segment_max_bytes);
+            log_ = std::make_unique<LogRestorer>(
+                env_, place.log.key, config_.segment_max_bytes,
+                window_encoding(contents.manifest().catalog.features()));
         MORTAR_TRY(section == Section::LOG_START ? log_->add_start(fiber, payload)
                                                  : log_->add_records(fiber, payload));
         if (contents.due().log.key == place.log.key) return {};

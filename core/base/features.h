@@ -45,6 +45,10 @@ struct Features {
     bool group_ages = format >= 4;
     // A native producer may copy a Kafka record with its timestamp, nulls and long key.
     bool kafka_copies = format >= 4;
+    // Deduplication state is bit-packed (core/partition/sequence_window.h).
+    bool packed_windows = format >= 4;
+    // The first topic after a restore skips an unpredictable number of ids (Catalog::leave_id_gap).
+    bool id_gaps = format >= 4;
 };
 
 }  // namespace mortar

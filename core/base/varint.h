@@ -28,6 +28,12 @@ inline std::byte* store_varint(std::byte* at, std::uint64_t value) {
     return at;
 }
 
+inline void write_varint(ByteWriter& writer, std::uint64_t value) {
+    for (; value >= 0x80; value >>= 7)
+        writer.u8(static_cast<std::uint8_t>(value | 0x80));
+    writer.u8(static_cast<std::uint8_t>(value));
+}
+
 // Fails the reader if the number is longer than VARINT_BYTES_MAX.
 inline std::uint64_t read_varint(ByteReader& reader) {
     std::uint64_t value = 0;

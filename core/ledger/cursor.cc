@@ -7,6 +7,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/hash.h"
+#include "core/base/varint.h"
 #include "core/ledger/portable_bitmap.h"
 
 namespace mortar {
@@ -26,22 +27,6 @@ std::uint32_t high_half(Sequence sequence) {
 }
 std::uint32_t low_half(Sequence sequence) {
     return static_cast<std::uint32_t>(sequence.value);
-}
-
-// Seven bits a byte, the lowest first; the high bit says that more follow.
-void write_varint(ByteWriter& writer, std::uint64_t value) {
-    for (; value > 0x7f; value >>= 7)
-        writer.u8(static_cast<std::uint8_t>(value | 0x80));
-    writer.u8(static_cast<std::uint8_t>(value));
-}
-std::uint64_t read_varint(ByteReader& reader) {
-    std::uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64; shift += 7) {
-        const std::uint8_t byte = reader.u8();
-        value |= std::uint64_t{byte & 0x7fu} << shift;
-        if (byte <= 0x7f) break;
-    }
-    return value;
 }
 
 // The last value of the run of set bits that begins at first.

@@ -2,9 +2,12 @@
 
 #include <algorithm>
 
+#include "core/base/varint.h"
+
 namespace mortar {
 namespace {
 
+constexpr std::size_t USUAL_PACKED_BATCH_BYTES = 4;
 constexpr unsigned GENERATION_SHIFT = 48;
 constexpr std::uint64_t BATCH_NUMBER_MASK = (std::uint64_t{1} << 31) - 1;
 
@@ -80,8 +83,8 @@ std::size_t BatchWindows::Producer::batches_through(Sequence last) const {
                                     batches.begin());
 }
 
-void BatchWindows::encode(ByteWriter& writer, Sequence last) const {
-    if (encoded_bytes(last) == 0) return;
+void BatchWindows::encode(ByteWriter& writer, Sequence last, WindowEncoding encoding) const {
+    if (encoded_bytes(last, encoding) == 0) return;
     writer.id(highest_forgotten_);
     writer.u32(static_cast<std::uint32_t>(std::ranges::count_if(
         producers_, [last](const Producer& each) { return each.batches_through(last) > 0; })));
@@ -90,24 +93,51 @@ void BatchWindows::encode(ByteWriter& writer, Sequence last) const {
         if (count == 0) continue;
         writer.id(producer.producer_id);
         writer.u8(static_cast<std::uint8_t>(count));
-        for (const Batch& batch : std::span(producer.batches).first(count)) {
+        producer.encode_batches(writer, count, encoding);
+    }
+}
+
+void BatchWindows::Producer::encode_batches(ByteWriter& writer, std::size_t count,
+                                            WindowEncoding encoding) const {
+    if (encoding == WindowEncoding::PLAIN) {
+        for (const Batch& batch : std::span(batches).first(count)) {
             writer.id(batch.first_seq);
             writer.id(batch.last);
             writer.u32(batch.count);
         }
+        return;
+    }
+    write_varint(writer, batches.front().first_seq.value);
+    Sequence previous;
+    for (const Batch& batch : std::span(batches).first(count)) {
+        write_varint(writer, batch.last.value - previous.value);
+        write_varint(writer, batch.count);
+        previous = batch.last;
     }
 }
 
-std::size_t BatchWindows::encoded_bytes(Sequence last) const {
+BatchWindows::Batch BatchWindows::Producer::decode_next_batch(ByteReader& reader,
+                                                              WindowEncoding encoding) const {
+    if (encoding == WindowEncoding::PLAIN)
+        return {reader.id<ProducerSeq>(), reader.id<Sequence>(), reader.u32()};
+    const Batch previous =
+        batches.empty() ? Batch{ProducerSeq(read_varint(reader)), {}, 0} : batches.back();
+    return {previous.first_seq.plus(previous.count), previous.last.plus(read_varint(reader)),
+            static_cast<std::uint32_t>(read_varint(reader))};
+}
+
+std::size_t BatchWindows::encoded_bytes(Sequence last, WindowEncoding encoding) const {
+    const std::size_t batch_bytes =
+        encoding == WindowEncoding::PLAIN ? BATCH_BYTES : USUAL_PACKED_BATCH_BYTES;
     std::size_t bytes = 0;
     for (const Producer& producer : producers_) {
         if (const std::size_t count = producer.batches_through(last); count > 0)
-            bytes += PRODUCER_BYTES + count * BATCH_BYTES;
+            bytes += PRODUCER_BYTES + count * batch_bytes;
     }
     return bytes == 0 && highest_forgotten_ == ProducerId(0) ? 0 : HEAD_BYTES + bytes;
 }
 
-bool BatchWindows::decode(ByteReader& reader) {
+bool BatchWindows::decode(ByteReader& reader, WindowEncoding encoding) {
     highest_forgotten_ = reader.id<ProducerId>();
     const std::uint32_t producer_count = reader.u32();
     if (producer_count > BATCH_PRODUCER_COUNT_MAX) return false;
@@ -117,9 +147,10 @@ bool BatchWindows::decode(ByteReader& reader) {
         if (producer_id == ProducerId(0) || by_id_.contains(producer_id) || count == 0 ||
             count > BATCH_WINDOW_COUNT)
             return false;
-        std::vector<Batch>& batches = touch(producer_id).batches;
+        Producer& producer = touch(producer_id);
+        std::vector<Batch>& batches = producer.batches;
         while (batches.size() < count) {
-            const Batch batch{reader.id<ProducerSeq>(), reader.id<Sequence>(), reader.u32()};
+            const Batch batch = producer.decode_next_batch(reader, encoding);
             if (batch.count == 0 || batch.count > batch.last.value ||
                 (!batches.empty() && batch.last <= batches.back().last))
                 return false;
@@ -127,6 +158,15 @@ bool BatchWindows::decode(ByteReader& reader) {
         }
     }
     return !reader.failed();
+}
+
+BatchWindows BatchWindows::clone() const {
+    BatchWindows copy;
+    for (const Producer& producer : producers_)
+        copy.touch(producer.producer_id).batches = producer.batches;
+    copy.highest_forgotten_ = highest_forgotten_;
+    copy.unfinished_from_ = unfinished_from_;
+    return copy;
 }
 
 }  // namespace mortar

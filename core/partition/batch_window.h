@@ -17,6 +17,12 @@ namespace mortar {
 inline constexpr std::size_t BATCH_PRODUCER_COUNT_MAX = 4096;  // remembered in a partition
 inline constexpr std::size_t BATCH_WINDOW_COUNT = 5;           // batches remembered of each
 
+// How deduplication state is stored. The values are the versions of its file.
+enum class WindowEncoding : std::uint8_t {
+    PLAIN = 1,
+    PACKED = 2,  // needs storage format 4
+};
+
 // Who sent a batch, as the producer states it.
 struct BatchOrigin {
     ProducerId producer_id;  // 0: the batch is not deduplicated
@@ -51,10 +57,12 @@ class BatchWindows {
     std::optional<Sequence> unfinished_from() const { return unfinished_from_; }
 
     // Leaves out the batches that end after `last`. Writes nothing if there never was a producer.
-    void encode(ByteWriter& writer, Sequence last) const;
-    std::size_t encoded_bytes(Sequence last) const;
+    void encode(ByteWriter& writer, Sequence last, WindowEncoding encoding) const;
+    // An estimate for PACKED.
+    std::size_t encoded_bytes(Sequence last, WindowEncoding encoding) const;
     // False if the bytes are invalid.
-    bool decode(ByteReader& reader);
+    bool decode(ByteReader& reader, WindowEncoding encoding);
+    BatchWindows clone() const;
 
   private:
     struct Batch {
@@ -67,6 +75,8 @@ class BatchWindows {
         std::vector<Batch> batches;  // oldest first, all of one generation
 
         std::size_t batches_through(Sequence last) const;
+        void encode_batches(ByteWriter& writer, std::size_t count, WindowEncoding encoding) const;
+        Batch decode_next_batch(ByteReader& reader, WindowEncoding encoding) const;
     };
     Producer& touch(ProducerId producer_id);
 

@@ -7,6 +7,8 @@
 #include "core/base/work.h"
 #include "core/env/raise_alarm.h"
 #include "core/fiber/large_buffer.h"
+#include "core/log/journal.h"
+#include "core/partition/committed_windows.h"
 #include "core/partition/extensions.h"
 #include "core/partition/window_file.h"
 #include "core/partition/window_schedule.h"
@@ -68,6 +70,8 @@ Partition::Partition(const Parts& parts, PartitionKey key,
     arrivals_.on_opened(log_->last_sequence(), parts_.env.clock.now());
     parts_.replacer.reopen_later(key_);
 }
+
+Partition::~Partition() = default;
 
 void Partition::check_invariants() const {
     MORTAR_ASSERT(!awaits_reopening() || is_closed());
@@ -135,7 +139,7 @@ void Partition::take_log(OpenedLog opened) {
     quarantine_ = Quarantine::NONE;
     if (is_offline()) availability_ = Availability::OFFLINE;  // its files may be others now
     log_ = std::move(opened.log);
-    windows_ = std::move(opened.windows);
+    replace_windows(std::move(opened.windows));
     uncommitted_batches_.on_truncated(log_->last_sequence());
     adopt_log(opened.known_committed);
     count_unflushed(log_->unflushed_bytes());
@@ -179,9 +183,36 @@ void Partition::count_unflushed(std::uint64_t bytes) {
     parts_.unflushed_bytes -= std::exchange(counted_unflushed_bytes_, bytes);
 }
 
+// --- producer windows
+
+void Partition::feed_windows(const Record& record, Sequence sequence) {
+    windows_.on_record(record, sequence);
+    if (committed_windows_ != nullptr && !windows_.batches().unfinished_from())
+        committed_windows_->on_appended(record, sequence);
+}
+
+void Partition::replace_windows(ProducerWindows windows) {
+    windows_ = std::move(windows);
+    if (committed_windows_ != nullptr) *committed_windows_ = {windows_, log_->last_sequence()};
+}
+
+const ProducerWindows* Partition::committed_windows() {
+    if (committed_windows_ == nullptr) {
+        // A truncation shortens the log before it replaces the windows.
+        if (hurry_count_ > 0) return nullptr;
+        committed_windows_ = std::make_unique<CommittedWindows>(windows_, log_->last_sequence());
+    }
+    return committed_windows_->advance(commit_seq());
+}
+
+WindowEncoding Partition::stored_window_encoding() const {
+    return window_encoding(parts_.journal == nullptr ? Features() : parts_.journal->features());
+}
+
 Result<void> Partition::save_current_windows(Fiber& fiber, WindowSchedule& schedule) {
-    const std::size_t windows_bytes = windows_.bytes_through(log_->last_sequence());
-    if (!schedule.is_due(*log_, windows_bytes)) {
+    const WindowEncoding encoding = stored_window_encoding();
+    const std::size_t windows_bytes = windows_.bytes_through(log_->last_sequence(), encoding);
+    if (!schedule.is_due(*log_, windows_bytes, encoding)) {
         MORTAR_SOMETIMES(true, "windows: a checkpoint does not save them");
         schedule.remove_obsolete_file(fiber, parts_.env.disk, partition_folder(key_),
                                       trimmed().last);
@@ -196,7 +227,7 @@ Result<void> Partition::save_current_windows(Fiber& fiber, WindowSchedule& sched
         return hurry_count_ > 0 ? WindowFate::DROP : WindowFate::WAIT;
     };
     MORTAR_TRY(save_windows(fiber, parts_.env.disk, partition_folder(key_), windows_, through,
-                            committed_, fate, std::move(buffer)));
+                            committed_, fate, encoding, std::move(buffer)));
     if (readable_seq() >= through) schedule.on_saved(through);
     return {};
 }
@@ -214,6 +245,7 @@ void Partition::advance_commit(Sequence committed) {
         reached = std::min(reached, Sequence(incomplete->value - 1));
     if (reached <= commit_seq_) return;
     commit_seq_ = reached;
+    if (committed_windows_ != nullptr) committed_windows_->advance(reached);
     note_readable();
     parts_.listener.on_committed(*this);
     committed_.notify_all();
@@ -267,7 +299,7 @@ Result<Sequence> Partition::append(const Record& record) {
     MORTAR_ASSERT(state_ == State::OPEN);
     MORTAR_ASSERT(sequence > commit_seq());  // V3: nothing is committed before it is written
     const std::optional<Sequence> batch_from = windows_.batches().unfinished_from();
-    windows_.on_record(record, sequence);
+    feed_windows(record, sequence);
     if (batch_from && !windows_.batches().unfinished_from())
         uncommitted_batches_.add(*batch_from, sequence);
     note_arrival(record, sequence, parts_.env.clock.recent());
@@ -290,7 +322,7 @@ Result<void> Partition::append_bytes(ByteSpan records) {
     const MonoTime now = parts_.env.clock.now();
     Result<void> appended = log_->append_bytes(records, [this, now](const Record& record) {
         count_appended(record);
-        windows_.on_record(record, record.sequence);
+        feed_windows(record, record.sequence);
         note_arrival(record, record.sequence, now);
     });
     count_unflushed(log_->unflushed_bytes());
@@ -328,7 +360,7 @@ Result<void> Partition::cut(Fiber& fiber, Sequence keep_through) {
         MORTAR_TRY(open_windows(fiber, parts_.env, partition_folder(key_), *log, keep_through));
     MORTAR_TRY(log->cut(fiber, keep_through));
     if (log != log_) return make_error(ErrorCode::LOG_CLOSED, log_name(key_));
-    windows_ = std::move(kept.windows);
+    replace_windows(std::move(kept.windows));
     arrivals_.on_truncated(keep_through);
     uncommitted_batches_.on_truncated(keep_through);
     if (!is_uncertain()) quarantine_ = faulty_from() ? Quarantine::CORRUPT : Quarantine::NONE;
@@ -385,6 +417,8 @@ Result<LogStart> Partition::read_start(Fiber& fiber) {
 }
 
 Result<void> Partition::adopt_start(Fiber& fiber, const LogStart& start) {
+    if (encoding_of_windows(start.state) > stored_window_encoding())
+        return make_error(ErrorCode::UPGRADE_REQUIRED, "this node's data is not in format 4 yet");
     return parts_.replacer.adopt_start(fiber, key_, start);
 }
 

@@ -27,6 +27,8 @@
 
 namespace mortar {
 
+class CommittedWindows;
+class Journal;
 class WindowSchedule;
 
 struct OpenedLog {
@@ -84,12 +86,14 @@ class Partition final : public ReplicatedLog {
         Listener& listener;
         Replacer& replacer;
         std::uint64_t& unflushed_bytes;  // of all logs; each partition keeps its share current
+        const Journal* journal;          // knows the format of the data directory; may be null
     };
 
     // OPEN.
     Partition(const Parts& parts, PartitionKey key, OpenedLog opened);
     // UNOPENED. placeholder: a log that has failed.
     Partition(const Parts& parts, PartitionKey key, std::shared_ptr<PartitionLog> placeholder);
+    ~Partition() override;
     Partition(const Partition&) = delete;
     Partition& operator=(const Partition&) = delete;
 
@@ -100,6 +104,11 @@ class Partition final : public ReplicatedLog {
     // For a call that suspends.
     std::shared_ptr<PartitionLog> shared_log() const { return log_; }
     const ProducerWindows& windows() const { return windows_; }
+    // As of commit_seq. They are kept from the first call on, and are null until what the log held then, or when it was last opened
+    // or truncated, is committed.
+    const ProducerWindows* committed_windows();
+    // The newest that this node's data directory may hold.
+    WindowEncoding stored_window_encoding() const;
     const Arrivals& arrivals() const { return arrivals_; }
     void restore_arrivals(const std::vector<Arrivals::Mark>& marks) { arrivals_.restore(marks); }
     // Messages without a producer_id that came in this life.
@@ -211,6 +220,8 @@ class Partition final : public ReplicatedLog {
     void note_readable();
     void note_arrival(const Record& record, Sequence sequence, MonoTime now);
     void count_unflushed(std::uint64_t bytes);
+    void feed_windows(const Record& record, Sequence sequence);
+    void replace_windows(ProducerWindows windows);
     Result<void> save_current_windows(Fiber& fiber, WindowSchedule& schedule);
     Result<void> wait_flushed(Fiber& fiber, PartitionLog& log, Sequence through);
     void check_invariants() const;
@@ -222,6 +233,7 @@ class Partition final : public ReplicatedLog {
     Availability availability_ = Availability::ONLINE;
     std::shared_ptr<PartitionLog> log_;
     ProducerWindows windows_;
+    std::unique_ptr<CommittedWindows> committed_windows_;
     Arrivals arrivals_;
     std::uint64_t non_idempotent_count_ = 0;
     LeaderEpoch latest_time_epoch_;

@@ -27,7 +27,7 @@ PartitionTable::PartitionTable(Env& env, LogOptions options, PartitionHooks hook
       opener_(env, std::move(options), std::move(hooks.before_repair), std::move(open_log)),
       before_removal_(std::move(hooks.before_removal)),
       reopener_(env, opener_, topology_, [this](PartitionKey key) { return find(key); }),
-      parts_{env, *this, reopener_, unflushed_bytes_} {}
+      parts_{env, *this, reopener_, unflushed_bytes_, opener_.options().journal} {}
 
 PartitionTable::~PartitionTable() = default;
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/hash.h"
+#include "core/base/varint.h"
 
 namespace mortar {
 namespace {
@@ -12,12 +13,67 @@ namespace {
 constexpr std::size_t CHECKED_FROM_BYTES = 4 + 1 + 4;  // magic, version, crc32c
 constexpr std::size_t HEAD_BYTES = CHECKED_FROM_BYTES + 8 + 4;
 constexpr std::size_t ENTRY_BYTES = 8 + 8 + 4;  // of a producer, and of a run
+constexpr std::size_t USUAL_PACKED_PRODUCER_BYTES = 16;
+constexpr Sequence ALL_SEQUENCES(UINT64_MAX);
 
 Error damaged(std::string_view path, std::string_view what) {
     return make_error(ErrorCode::DAMAGED, std::string(path).append(": ").append(what));
 }
 
+// It does not cover the version, so it is inverted to keep one encoding from being read as the other.
+std::uint32_t windows_checksum(ByteSpan file) {
+    const std::uint32_t checksum = crc32c(file.subspan(CHECKED_FROM_BYTES));
+    return encoding_of_windows(file) == WindowEncoding::PACKED ? ~checksum : checksum;
+}
+
+ProducerSeq first_seq_of(std::span<const SequenceRun> runs, ProducerSeq last_seq) {
+    std::uint64_t first = last_seq.value + 1;
+    for (const SequenceRun& run : runs)
+        first -= run.count;
+    return ProducerSeq(first);
+}
+
+void encode_plain_runs(ByteVector& file, std::span<const SequenceRun> runs, ProducerSeq last_seq) {
+    ByteWriter writer(file);
+    writer.u32(static_cast<std::uint32_t>(runs.size()));
+    // A file may have four million runs.
+    std::size_t at = file.size();
+    writer.zeros(ENTRY_BYTES * runs.size());
+    ProducerSeq first_seq = first_seq_of(runs, last_seq);
+    for (const SequenceRun& run : runs) {
+        store_be(&file[at], first_seq.value);
+        store_be(&file[at + 8], run.first.value);
+        store_be(&file[at + 16], static_cast<std::uint32_t>(run.count));
+        first_seq = first_seq.plus(run.count);
+        at += ENTRY_BYTES;
+    }
+}
+
+std::optional<SequenceWindow> decode_plain_runs(ByteReader& reader, ProducerSeq last_seq) {
+    SequenceWindow sequences;
+    ProducerSeq next_seq;
+    std::uint64_t count = 0;
+    for (std::uint32_t left = reader.u32(); left > 0; --left) {
+        const auto first_seq = reader.id<ProducerSeq>();
+        const SequenceRun run{reader.id<Sequence>(), reader.u32()};
+        if (run.count == 0 || count + run.count > PRODUCER_WINDOW_COUNT ||
+            (count > 0 && first_seq != next_seq))
+            return std::nullopt;
+        sequences.append(run);
+        count += run.count;
+        next_seq = first_seq.plus(run.count);
+    }
+    if (count == 0 || next_seq != last_seq.next()) return std::nullopt;
+    return sequences;
+}
+
 }  // namespace
+
+WindowEncoding encoding_of_windows(ByteSpan file) {
+    ByteReader reader(file);
+    (void)reader.bytes(PRODUCER_WINDOWS_MAGIC.size());
+    return WindowEncoding{reader.u8()};
+}
 
 WindowVerdict ProducerWindows::check(ProducerId producer_id, ProducerSeq producer_seq) const {
     using Kind = WindowVerdict::Kind;
@@ -29,13 +85,10 @@ WindowVerdict ProducerWindows::check(ProducerId producer_id, ProducerSeq produce
     const ProducerSeq expected = producer.last_seq.next();
     if (producer_seq == expected) return {Kind::NEXT, {}, {}};
     if (producer_seq > expected) return {Kind::GAP, {}, expected};
-    if (producer_seq < producer.runs.front().first_seq) return {Kind::EXPIRED, {}, {}};
-    const auto behind =
-        std::upper_bound(producer.runs.begin(), producer.runs.end(), producer_seq,
-                         [](ProducerSeq wanted, const Run& run) { return wanted < run.first_seq; });
-    const Run& run = *std::prev(behind);
-    MORTAR_ASSERT(producer_seq.value - run.first_seq.value < run.count);
-    return {Kind::DUPLICATE, run.first_sequence.plus(producer_seq.value - run.first_seq.value), {}};
+    const std::optional<Sequence> original =
+        producer.sequences.find(producer.last_seq.value - producer_seq.value);
+    if (!original) return {Kind::EXPIRED, {}, {}};
+    return {Kind::DUPLICATE, *original, {}};
 }
 
 void ProducerWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq,
@@ -45,7 +98,7 @@ void ProducerWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq
     if (found != by_id_.end()) {
         producers_.splice(producers_.end(), producers_, found->second);
     } else {
-        producers_.push_back({producer_id, {}, 0, {}});
+        producers_.push_back({producer_id, {}, {}});
         by_id_.emplace(producer_id, std::prev(producers_.end()));
     }
     remember(producers_.back(), producer_seq, sequence);
@@ -62,103 +115,90 @@ void ProducerWindows::on_record(const Record& record, Sequence sequence) {
 }
 
 void ProducerWindows::remember(Producer& producer, ProducerSeq producer_seq, Sequence sequence) {
-    if (!producer.runs.empty() && producer_seq != producer.last_seq.next()) {
-        producer.runs.clear();
-        producer.remembered_count = 0;
-    }
+    if (producer_seq != producer.last_seq.next()) producer.sequences = {};
     producer.last_seq = producer_seq;
-    ++producer.remembered_count;
-    if (!producer.runs.empty() &&
-        producer.runs.back().first_sequence.plus(producer.runs.back().count) == sequence) {
-        ++producer.runs.back().count;
-    } else {
-        producer.runs.push_back({producer_seq, sequence, 1});
-    }
-    if (producer.remembered_count <= PRODUCER_WINDOW_COUNT) return;
-    Run& oldest = producer.runs.front();
-    --producer.remembered_count;
-    oldest.first_seq = oldest.first_seq.next();
-    oldest.first_sequence = oldest.first_sequence.next();
-    if (--oldest.count == 0) producer.runs.pop_front();
+    producer.sequences.append({sequence, 1});
 }
 
-ByteVector ProducerWindows::encode(Sequence through, ByteVector buffer) const {
-    return encode_runs(through, false, PRODUCER_WINDOW_COUNT, std::move(buffer));
+bool ProducerWindows::add(Producer producer) {
+    const auto placed = producers_.insert(producers_.end(), std::move(producer));
+    return by_id_.emplace(placed->producer_id, placed).second;
 }
 
-ByteVector ProducerWindows::encode_through(Sequence last, std::size_t runs_max,
+ProducerWindows ProducerWindows::clone() const {
+    ProducerWindows copy;
+    for (const Producer& producer : producers_)
+        copy.add(producer);
+    copy.batches_ = batches_.clone();
+    return copy;
+}
+
+ByteVector ProducerWindows::encode(Sequence through, WindowEncoding encoding,
+                                   ByteVector buffer) const {
+    return encode_selection({through, ALL_SEQUENCES}, encoding, std::move(buffer));
+}
+
+ByteVector ProducerWindows::encode_through(Sequence last, WindowEncoding encoding,
                                            ByteVector buffer) const {
-    return encode_runs(last, true, runs_max, std::move(buffer));
+    return encode_selection({last, last}, encoding, std::move(buffer));
 }
 
-ByteVector ProducerWindows::encode_runs(Sequence through, bool ends_there, std::size_t runs_max,
-                                        ByteVector file) const {
+ByteVector ProducerWindows::encode_newest_runs(Sequence last, std::size_t runs_max) const {
+    return encode_selection({last, last, runs_max}, WindowEncoding::PLAIN, {});
+}
+
+ByteVector ProducerWindows::encode_selection(const Selection& selection, WindowEncoding encoding,
+                                             ByteVector file) const {
     MORTAR_ASSERT(file.empty());
-    const auto available_runs = [&](const Producer& producer) {
-        return ends_there ? producer.runs_through(through) : producer.runs.size();
-    };
-    std::size_t size_bytes = HEAD_BYTES;
-    std::uint32_t producer_count = 0;
-    for (const Producer& producer : producers_) {
-        const std::size_t count = std::min(available_runs(producer), runs_max);
-        if (count == 0) continue;
-        size_bytes += ENTRY_BYTES * (1 + count);
-        ++producer_count;
-    }
-    file.reserve(size_bytes + batches_.encoded_bytes(through));
     ByteWriter writer(file);
     writer.bytes(as_byte_span(PRODUCER_WINDOWS_MAGIC));
-    writer.u8(PRODUCER_WINDOWS_VERSION);
+    writer.u8(static_cast<std::uint8_t>(encoding));
     writer.u32(0);
-    writer.id(through);
-    writer.u32(producer_count);
-    for (const Producer& producer : producers_) {
-        const std::size_t available = available_runs(producer);
-        const std::size_t count = std::min(available, runs_max);
-        if (count == 0) continue;
-        const auto end = producer.runs.begin() + static_cast<std::ptrdiff_t>(available);
-        const Run& newest = *std::prev(end);
-        std::uint32_t newest_count = newest.count;
-        const std::uint64_t distance = sequence_distance(newest.first_sequence, through);
-        if (ends_there && distance < newest_count)
-            newest_count = static_cast<std::uint32_t>(distance + 1);
-        writer.id(producer.producer_id);
-        writer.id(newest.first_seq.plus(newest_count - 1));
-        writer.u32(static_cast<std::uint32_t>(count));
-        // There may be four million runs.
-        std::size_t at = writer.size();
-        writer.zeros(ENTRY_BYTES * count);
-        for (auto run = end - static_cast<std::ptrdiff_t>(count); run != end; ++run) {
-            store_be(&file[at], run->first_seq.value);
-            store_be(&file[at + 8], run->first_sequence.value);
-            store_be(&file[at + 16], &*run == &newest ? newest_count : run->count);
-            at += ENTRY_BYTES;
+    writer.id(selection.through);
+    writer.u32(0);
+    std::uint32_t producer_count = 0;
+    for (const auto& [producer_id, newest_seq, sequences] : producers_) {
+        if (!sequences.has_any_through(selection.last)) continue;
+        ++producer_count;
+        const ProducerSeq last_seq(newest_seq.value - sequences.count_after(selection.last));
+        writer.id(producer_id);
+        if (encoding == WindowEncoding::PACKED) {
+            write_varint(writer, last_seq.value);
+            sequences.pack_through(writer, selection.last);
+        } else {
+            writer.id(last_seq);
+            const std::vector<SequenceRun> runs = sequences.runs_through(selection.last);
+            encode_plain_runs(file, std::span(runs).last(std::min(runs.size(), selection.runs_max)),
+                              last_seq);
         }
     }
-    batches_.encode(writer, through);
-    store_be(file.data() + CHECKED_FROM_BYTES - sizeof(std::uint32_t),
-             crc32c(ByteSpan(file).subspan(CHECKED_FROM_BYTES)));
+    batches_.encode(writer, selection.through, encoding);
+    store_be(file.data() + HEAD_BYTES - sizeof(producer_count), producer_count);
+    store_be(file.data() + CHECKED_FROM_BYTES - sizeof(std::uint32_t), windows_checksum(file));
     return file;
 }
 
-std::size_t ProducerWindows::Producer::runs_through(Sequence last) const {
-    return static_cast<std::size_t>(std::ranges::upper_bound(runs, last, {}, &Run::first_sequence) -
-                                    runs.begin());
-}
-
-std::size_t ProducerWindows::bytes_through(Sequence last) const {
+std::size_t ProducerWindows::bytes_through(Sequence last, WindowEncoding encoding) const {
     std::size_t size_bytes = HEAD_BYTES;
     for (const Producer& producer : producers_) {
-        if (const std::size_t count = producer.runs_through(last); count > 0)
-            size_bytes += ENTRY_BYTES * (1 + count);
+        const SequenceWindow::Size size = producer.sequences.estimate_through(last);
+        if (size.run_count == 0) continue;
+        size_bytes += encoding == WindowEncoding::PACKED
+                          ? USUAL_PACKED_PRODUCER_BYTES + size.packed_bytes
+                          : ENTRY_BYTES * (1 + size.run_count);
     }
-    return size_bytes + batches_.encoded_bytes(last);
+    return size_bytes + batches_.encoded_bytes(last, encoding);
 }
 
 void ProducerWindows::for_each_run(const std::function<void(const RunView& run)>& see) const {
     for (const Producer& producer : producers_) {
-        for (const Run& run : producer.runs)
-            see({producer.producer_id, run.first_seq, run.first_sequence, run.count});
+        const std::vector<SequenceRun> runs = producer.sequences.runs_through(ALL_SEQUENCES);
+        ProducerSeq first_seq = first_seq_of(runs, producer.last_seq);
+        for (const SequenceRun& run : runs) {
+            see({producer.producer_id, first_seq, run.first,
+                 static_cast<std::uint32_t>(run.count)});
+            first_seq = first_seq.plus(run.count);
+        }
     }
 }
 
@@ -169,51 +209,31 @@ Result<ProducerWindows::Decoded> ProducerWindows::decode(ByteSpan file, std::str
     const std::uint32_t checksum = reader.u32();
     if (reader.failed() || as_string_view(magic) != PRODUCER_WINDOWS_MAGIC)
         return damaged(path, "no producer window file");
-    if (version != PRODUCER_WINDOWS_VERSION) {
+    if (version == 0 || version > PRODUCER_WINDOWS_VERSION) {
         return make_error(ErrorCode::UNSUPPORTED_FORMAT,
                           std::string(path)
                               .append(": producer windows of version ")
                               .append(std::to_string(version)));
     }
-    if (crc32c(file.subspan(CHECKED_FROM_BYTES)) != checksum)
-        return damaged(path, "wrong checksum");
+    if (windows_checksum(file) != checksum) return damaged(path, "wrong checksum");
 
+    const WindowEncoding encoding{version};
+    const bool is_packed = encoding == WindowEncoding::PACKED;
     Decoded decoded;
     decoded.through = reader.id<Sequence>();
     const std::uint32_t producer_count = reader.u32();
     if (producer_count > PRODUCER_COUNT_MAX) return damaged(path, "too many producers");
     for (std::uint32_t i = 0; i < producer_count; ++i) {
-        Producer producer;
-        producer.producer_id = reader.id<ProducerId>();
-        producer.last_seq = reader.id<ProducerSeq>();
-        const std::uint32_t run_count = reader.u32();
-        if (reader.failed() || run_count == 0 || run_count > PRODUCER_WINDOW_COUNT)
-            return damaged(path, "bad run count");
-        for (std::uint32_t r = 0; r < run_count; ++r) {
-            Run run;
-            run.first_seq = reader.id<ProducerSeq>();
-            run.first_sequence = reader.id<Sequence>();
-            run.count = reader.u32();
-            const bool dense =
-                producer.runs.empty() ||
-                run.first_seq == producer.runs.back().first_seq.plus(producer.runs.back().count);
-            if (run.count == 0 || run.count > PRODUCER_WINDOW_COUNT || !dense)
-                return damaged(path, "bad run");
-            producer.remembered_count += run.count;
-            producer.runs.push_back(run);
-        }
-        const Run& last = producer.runs.back();
-        if (producer.remembered_count > PRODUCER_WINDOW_COUNT ||
-            producer.producer_id == ProducerId(0) ||
-            last.first_seq.plus(last.count - 1) != producer.last_seq) {
-            return damaged(path, "bad producer");
-        }
-        decoded.windows.producers_.push_back(std::move(producer));
-        const auto placed = std::prev(decoded.windows.producers_.end());
-        if (!decoded.windows.by_id_.emplace(placed->producer_id, placed).second)
+        const auto producer_id = reader.id<ProducerId>();
+        const ProducerSeq last_seq(is_packed ? read_varint(reader) : reader.u64());
+        std::optional<SequenceWindow> sequences =
+            is_packed ? SequenceWindow::unpack(reader) : decode_plain_runs(reader, last_seq);
+        if (!sequences || producer_id == ProducerId(0)) return damaged(path, "bad producer");
+        if (!decoded.windows.add({producer_id, last_seq, std::move(*sequences)}))
             return damaged(path, "producer twice");
     }
-    if (reader.remaining() >= BatchWindows::HEAD_BYTES && !decoded.windows.batches_.decode(reader))
+    if (reader.remaining() >= BatchWindows::HEAD_BYTES &&
+        !decoded.windows.batches_.decode(reader, encoding))
         return damaged(path, "bad batch producer");
     if (!reader.finished()) return damaged(path, "wrong length");
     return decoded;

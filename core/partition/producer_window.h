@@ -11,22 +11,28 @@
 // Source:    contract P2, P3, 7 (MMPW).
 #pragma once
 
-#include <deque>
 #include <functional>
 #include <list>
 #include <string_view>
 #include <unordered_map>
 
 #include "core/base/bytes.h"
+#include "core/base/features.h"
 #include "core/base/result.h"
 #include "core/partition/batch_window.h"
+#include "core/partition/sequence_window.h"
 
 namespace mortar {
 
-inline constexpr std::size_t PRODUCER_COUNT_MAX = 1024;       // remembered a partition
-inline constexpr std::uint64_t PRODUCER_WINDOW_COUNT = 4096;  // producer_seqs remembered a producer
+inline constexpr std::size_t PRODUCER_COUNT_MAX = 1024;  // remembered a partition
 inline constexpr std::string_view PRODUCER_WINDOWS_MAGIC = "MMPW";
-inline constexpr std::uint8_t PRODUCER_WINDOWS_VERSION = 1;
+inline constexpr std::uint8_t PRODUCER_WINDOWS_VERSION = 2;
+
+constexpr WindowEncoding window_encoding(const Features& features) {
+    return features.packed_windows ? WindowEncoding::PACKED : WindowEncoding::PLAIN;
+}
+// Of encoded windows, which it does not validate.
+WindowEncoding encoding_of_windows(ByteSpan file);
 
 struct WindowVerdict {
     enum class Kind : std::uint8_t {
@@ -51,19 +57,20 @@ class ProducerWindows {
     // For any record: one of a batch goes to batches().
     void on_record(const Record& record, Sequence sequence);
     const BatchWindows& batches() const { return batches_; }
+    BatchWindows& batches() { return batches_; }
+    ProducerWindows clone() const;
     std::size_t producer_count() const { return producers_.size(); }
 
-    // MMPW: magic, u8 version, u32 crc32c of all after it, u64 through_sequence, u32 producer
-    // count; per producer in the order of last appends u64 producer_id, u64 last producer_seq, u32
-    // run count; per run u64 first producer_seq, u64 first sequence, u32 count. Then batches(), if it has any.
-    // buffer: empty, and used for the result.
-    ByteVector encode(Sequence through, ByteVector buffer = {}) const;
+    // As in docs/file-formats.md, "Producer windows". buffer: empty, and used for the result.
+    ByteVector encode(Sequence through, WindowEncoding encoding = WindowEncoding::PLAIN,
+                      ByteVector buffer = {}) const;
     // The same without the records after a sequence. Decoded and fed those records again, they become equal to these windows.
-    // With a lower runs_max, each producer keeps only its newest runs.
-    ByteVector encode_through(Sequence last, std::size_t runs_max = PRODUCER_WINDOW_COUNT,
+    ByteVector encode_through(Sequence last, WindowEncoding encoding = WindowEncoding::PLAIN,
                               ByteVector buffer = {}) const;
-    // The size of encode_through(last).
-    std::size_t bytes_through(Sequence last) const;
+    // Like a PLAIN encode_through, but each producer keeps only its newest runs.
+    ByteVector encode_newest_runs(Sequence last, std::size_t runs_max) const;
+    // Estimates the size of encode_through. For PLAIN it is never too low.
+    std::size_t bytes_through(Sequence last, WindowEncoding encoding = WindowEncoding::PLAIN) const;
     // For people who look at the file: every run, producers in the order of their last appends.
     struct RunView {
         ProducerId producer_id;
@@ -77,22 +84,21 @@ class ProducerWindows {
     static Result<Decoded> decode(ByteSpan file, std::string_view path);
 
   private:
-    struct Run {
-        ProducerSeq first_seq;
-        Sequence first_sequence;
-        std::uint32_t count = 0;
-    };
     struct Producer {
         ProducerId producer_id;
         ProducerSeq last_seq;
-        std::uint64_t remembered_count = 0;  // over all runs
-        std::deque<Run> runs;
-
-        std::size_t runs_through(Sequence last) const;
+        SequenceWindow sequences;
     };
-    void remember(Producer& producer, ProducerSeq producer_seq, Sequence sequence);
-    ByteVector encode_runs(Sequence through, bool ends_there, std::size_t runs_max,
-                           ByteVector file) const;
+    struct Selection {
+        Sequence through;  // in the header
+        Sequence last;     // later records are left out
+        std::size_t runs_max = PRODUCER_WINDOW_COUNT;
+    };
+    static void remember(Producer& producer, ProducerSeq producer_seq, Sequence sequence);
+    // False if it is there already.
+    bool add(Producer producer);
+    ByteVector encode_selection(const Selection& selection, WindowEncoding encoding,
+                                ByteVector file) const;
 
     std::list<Producer> producers_;  // front: appended longest ago
     std::unordered_map<ProducerId, std::list<Producer>::iterator> by_id_;

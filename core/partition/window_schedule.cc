@@ -10,6 +10,8 @@ namespace {
 
 constexpr std::uint64_t SMALL_WINDOWS_BYTES = 64u << 10;
 constexpr std::uint64_t REPLAYED_BYTES_PER_SAVED_BYTE = 2;
+// Packing is to save space and writes, not to make saves more frequent.
+constexpr std::uint64_t PACKED_BYTE_WEIGHT = 8;
 
 // Assumes that the records of a segment are equally large.
 std::uint64_t estimate_bytes_after(const PartitionLog& log, Sequence after) {
@@ -31,7 +33,9 @@ std::uint64_t small_windows_bytes(const PartitionLog& log) {
     return std::min(SMALL_WINDOWS_BYTES, log.segment_max_bytes() / 4);
 }
 
-bool WindowSchedule::is_due(const PartitionLog& log, std::uint64_t windows_bytes) const {
+bool WindowSchedule::is_due(const PartitionLog& log, std::uint64_t windows_bytes,
+                            WindowEncoding encoding) const {
+    if (encoding == WindowEncoding::PACKED) windows_bytes *= PACKED_BYTE_WEIGHT;
     return windows_bytes <= small_windows_bytes(log) ||
            estimate_bytes_after(log, saved_) >= REPLAYED_BYTES_PER_SAVED_BYTE * windows_bytes;
 }

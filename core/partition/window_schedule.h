@@ -1,12 +1,13 @@
 // WindowSchedule decides which checkpoints of one open log save the producer windows (window_file.h). The file only spares the
 // next open from reading records, so a large one is written once those records take twice its size. It thus adds at most half
-// to what the log writes.
+// to what the log writes and stores, or a sixteenth if it is packed.
 // Suspends: remove_obsolete_file.
 #pragma once
 
 #include <string>
 
 #include "core/log/partition_log.h"
+#include "core/partition/batch_window.h"
 
 namespace mortar {
 
@@ -18,7 +19,8 @@ class WindowSchedule {
     // saved: the last record that the window file or the start file covers.
     explicit WindowSchedule(Sequence saved) : saved_(saved) {}
 
-    bool is_due(const PartitionLog& log, std::uint64_t windows_bytes) const;
+    bool is_due(const PartitionLog& log, std::uint64_t windows_bytes,
+                WindowEncoding encoding = WindowEncoding::PLAIN) const;
     void on_saved(Sequence through);
     // Does nothing unless the start file has superseded it. After a failure, the next call tries again.
     void remove_obsolete_file(Fiber& fiber, Disk& disk, const std::string& folder,

@@ -66,7 +66,7 @@ LogTrimmer::LogTrimmer(Env& env, const MetadataLog& metadata, PartitionTable& pa
       partitions_(partitions),
       journal_(journal),
       interval_(interval),
-      context_{env.clock, partitions, interval},
+      context_{env.clock, metadata, partitions, interval},
       sizes_(env, partitions),
       agenda_(TRIMMER_PATROL_COUNT) {}
 
@@ -142,6 +142,8 @@ std::optional<PartitionKey> LogTrimmer::visit(TopicId topic_id) {
             return overdue;
         }
         partition->log().limit_segments(next_segment_bytes(*topic, i, partition->log()));
+        // Starts keeping them, so that the first trim need not wait.
+        if (!retention.policy.keeps_everything()) partition->committed_windows();
         if (retention.trimmed.empty()) continue;
         MORTAR_ASSERT(retention.trimmed.size() == topic->partition_count);
         std::vector<std::shared_ptr<Progress>>& of_topic = progress_[topic_id];
@@ -152,10 +154,10 @@ std::optional<PartitionKey> LogTrimmer::visit(TopicId topic_id) {
             progress.overdue_at = std::min(progress.overdue_at, now + SizeWatch::GRACE);
             jobs_.push_back({key, of_topic[i], retention.policy.max_bytes > 0});
         }
-        if (!progress.has_job) progress.pipeline.clear();
+        if (!progress.has_job) progress.trimmer.clear();
         if (!progress.has_job && now >= progress.paused_until) progress.overdue_at = NEVER;
         if (now >= progress.overdue_at) overdue = key;
-        windows_bytes += progress.pipeline.windows_bytes();
+        windows_bytes += progress.trimmer.windows_bytes();
         if (progress.overdue_at != NEVER || progress.has_leftovers ||
             (progress.start < progress.through && !progress.is_weighed_at_rest))
             agenda_.add(topic_id);
@@ -179,12 +181,12 @@ bool LogTrimmer::has_work(const Partition& partition, Sequence through, Progress
     const bool was_truncated = std::exchange(progress.cut_id, cut_id) != cut_id;
     if (has_moved || has_new_start || is_reopened || was_truncated)
         progress.is_trimmed = progress.is_weighed = progress.is_weighed_at_rest = false;
-    if (is_reopened || was_truncated) progress.pipeline.clear();
+    if (is_reopened || was_truncated) progress.trimmer.clear();
     if (now < progress.paused_until || partition.is_closed() || partition.is_quarantined())
         return false;
     if (progress.has_leftovers) return true;
     if (start >= through) return false;
-    if (!progress.pipeline.is_idle()) return true;
+    if (!progress.trimmer.is_idle()) return true;
     return !progress.is_trimmed || (!progress.is_weighed && has_lasted(progress.start_since)) ||
            (!progress.is_weighed_at_rest && has_lasted(progress.through_since));
 }
@@ -210,7 +212,7 @@ void LogTrimmer::on_job_ended(const Job& job, const Result<std::uint64_t>& freed
     progress.has_job = false;
     if (freed.ok()) {
         on_freed(*freed);
-        if (*freed > 0 || progress.pipeline.is_idle()) progress.overdue_at = NEVER;
+        if (*freed > 0 || progress.trimmer.is_idle()) progress.overdue_at = NEVER;
         const bool was_little = *freed > 0 && *freed < WORTHWHILE_TRIM_BYTES;
         if (!was_little || job.is_limited) return;
     } else {
@@ -220,7 +222,7 @@ void LogTrimmer::on_job_ended(const Job& job, const Result<std::uint64_t>& freed
         env_.log.warn("log_not_trimmed",
                       {{"log", log_name(job.key)}, {"reason", freed.error().to_string()}});
     }
-    progress.pipeline.clear();
+    progress.trimmer.clear();
     progress.paused_until = deadline_after(env_.clock, interval_ * PAUSE_INTERVALS);
 }
 
@@ -240,16 +242,16 @@ Result<std::uint64_t> LogTrimmer::trim(Fiber& fiber, const Job& job) {
         progress.has_leftovers = false;
         return 0;
     }
-    TrimPipeline& pipeline = progress.pipeline;
-    if (pipeline.is_splitting()) return split(fiber, job);
+    PartitionTrimmer& trimmer = progress.trimmer;
+    if (trimmer.is_splitting()) return split(fiber, job);
     // The catalog moves on while a job is queued.
     Sequence through = topic->retention.trimmed_through(job.key.partition.value);
     const bool lacks_space = storable < partition->end().last;
     // Only a trim of the whole log needs no room for the records that it removes.
     if (through < partition->end().last) through = std::min(through, storable);
-    const bool is_accepted = pipeline.request(through, TrimAt::SEGMENT);
-    const std::uint64_t freed = MORTAR_TRY(pipeline.advance(fiber));
-    progress.is_trimmed = is_complete && is_accepted && pipeline.is_idle();
+    const bool is_accepted = trimmer.request(through, TrimAt::SEGMENT);
+    const std::uint64_t freed = MORTAR_TRY(trimmer.advance(fiber));
+    progress.is_trimmed = is_complete && is_accepted && trimmer.is_idle();
     const bool is_at_rest = has_lasted(progress.through_since);
     if (freed > 0 || !progress.is_trimmed || !(is_at_rest || has_lasted(progress.start_since)))
         return freed;
@@ -313,13 +315,12 @@ Result<std::uint64_t> LogTrimmer::split(Fiber& fiber, const Job& job) {
         if (copying_bytes_ > 0) return 0;  // the next job tries again
         return make_error(ErrorCode::NO_SPACE, "no room to copy the rest of a segment");
     }
-    if (progress.pipeline.is_idle() &&
-        !progress.pipeline.request(progress.through, TrimAt::RECORD)) {
+    if (progress.trimmer.is_idle() && !progress.trimmer.request(progress.through, TrimAt::RECORD)) {
         progress.paused_until = deadline_after(env_.clock, interval_);
         return 0;
     }
     copying_bytes_ += kept_bytes;
-    Result<std::uint64_t> freed = progress.pipeline.advance(fiber);
+    Result<std::uint64_t> freed = progress.trimmer.advance(fiber);
     MORTAR_ASSERT(copying_bytes_ >= kept_bytes);
     copying_bytes_ -= kept_bytes;
     return freed;

@@ -11,9 +11,9 @@
 
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
+#include "core/retention/partition_trimmer.h"
 #include "core/retention/size_watch.h"
 #include "core/retention/topic_agenda.h"
-#include "core/retention/trim_pipeline.h"
 
 namespace mortar {
 
@@ -36,9 +36,10 @@ class LogTrimmer {
 
   private:
     struct Progress {
-        Progress(const TrimPipeline::Context& context, PartitionKey key) : pipeline(context, key) {}
+        Progress(const PartitionTrimmer::Context& context, PartitionKey key)
+            : trimmer(context, key) {}
 
-        TrimPipeline pipeline;
+        PartitionTrimmer trimmer;
         std::weak_ptr<PartitionLog> log;  // opened again, it may have other segments
         std::uint64_t cut_id = 0;         // a truncation ends a segment early
         Sequence through;                 // in the catalog
@@ -47,7 +48,7 @@ class LogTrimmer {
         MonoTime start_since;
         MonoTime paused_until;
         MonoTime overdue_at = NEVER;
-        std::uint64_t split_bytes = 0;  // that the pipeline's split will copy
+        std::uint64_t split_bytes = 0;  // that the trimmer's split will copy
         bool has_job = false;           // then only the job changes this struct
         bool is_trimmed = false;        // as far as whole segments allow
         bool is_weighed = false;        // a split was made, or is not worth it
@@ -78,7 +79,7 @@ class LogTrimmer {
     PartitionTable& partitions_;
     Journal& journal_;
     Duration interval_;
-    TrimPipeline::Context context_;
+    PartitionTrimmer::Context context_;
     SizeWatch sizes_;
     TopicAgenda agenda_;
     std::deque<Job> jobs_;  // at most one for each partition

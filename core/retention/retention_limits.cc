@@ -23,6 +23,15 @@ std::uint64_t age_step_ms(const RetentionPolicy& policy) {
     return std::min(policy.max_age_ms / MARKS_PER_MAX_AGE, AGE_STEP_MS_MAX);
 }
 
+// The deduplication state of the removed messages, beyond what the allowance for each partition covers.
+std::uint64_t excess_window_bytes(const Partition& partition, Sequence trimmed) {
+    constexpr std::uint64_t ALLOWED_BYTES = 16U << 10;
+    // Installing a release must not remove messages that the earlier one kept.
+    if (partition.stored_window_encoding() != WindowEncoding::PACKED) return 0;
+    const std::uint64_t bytes = partition.windows().bytes_through(trimmed, WindowEncoding::PACKED);
+    return bytes - std::min(bytes, ALLOWED_BYTES);
+}
+
 }  // namespace
 
 Positions RetentionLimits::committed_ends(const Topic& topic) const {
@@ -55,16 +64,19 @@ Result<Positions> RetentionLimits::beyond_limits(Fiber& fiber, const Topic& topi
 Result<Positions> RetentionLimits::beyond_size(Fiber& fiber, const Topic& topic) const {
     if (topic.retention.policy.max_bytes == 0) return Positions(topic.partition_count);
     std::vector<std::vector<SegmentExtent>> pieces(topic.partition_count);
+    std::uint64_t window_bytes = 0;
     for (std::size_t i = 0; i < pieces.size(); ++i) {
         const Partition* partition = partitions_.find(partition_of(topic, i));
         if (partition == nullptr) continue;
+        window_bytes += excess_window_bytes(*partition, topic.retention.trimmed_through(i));
         const std::shared_ptr<PartitionLog> log = partition->shared_log();
         pieces[i] = MORTAR_TRY(log->pieces(fiber, limited_segment_bytes(topic, *log)));
         std::erase_if(pieces[i], [&](const SegmentExtent& piece) {
             return piece.last <= topic.retention.trimmed_through(i);
         });
+        if (window_bytes > 0) fiber.scheduler().yield_if_due(fiber);
     }
-    return plan_size_limit(pieces, topic.retention.policy.max_bytes);
+    return plan_size_limit(pieces, topic.retention.policy.max_bytes, window_bytes);
 }
 
 std::optional<TopicAged> RetentionLimits::next_age(const Topic& topic) {

@@ -8,7 +8,7 @@
 namespace mortar {
 
 std::vector<Sequence> plan_size_limit(const std::vector<std::vector<SegmentExtent>>& segments,
-                                      std::uint64_t max_bytes) {
+                                      std::uint64_t max_bytes, std::uint64_t other_bytes) {
     std::priority_queue<std::pair<std::uint64_t, std::size_t>> largest;  // size and partition
     std::uint64_t total = 0;
     for (std::size_t partition = 0; partition < segments.size(); ++partition) {
@@ -20,7 +20,7 @@ std::vector<Sequence> plan_size_limit(const std::vector<std::vector<SegmentExten
     }
     std::vector<Sequence> through(segments.size());
     std::vector<std::size_t> removed(segments.size());
-    while (total > max_bytes && !largest.empty()) {
+    while (total + other_bytes > max_bytes && !largest.empty()) {
         const auto [size, partition] = largest.top();
         largest.pop();
         if (removed[partition] + 1 >= segments[partition].size()) continue;

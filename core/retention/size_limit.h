@@ -9,7 +9,8 @@ namespace mortar {
 
 // segments: of each partition, oldest first, and oversized ones in pieces. Returns the last sequence to remove from each, or 0.
 // The largest partitions shrink first, so a quiet partition keeps its messages. A partition's last segment always stays.
+// Messages make room for the other_bytes of the topic, but keep three quarters of the limit.
 std::vector<Sequence> plan_size_limit(const std::vector<std::vector<SegmentExtent>>& segments,
-                                      std::uint64_t max_bytes);
+                                      std::uint64_t max_bytes, std::uint64_t other_bytes = 0);
 
 }  // namespace mortar

@@ -20,7 +20,6 @@ struct SaturationPlan {
     SaturatingLoad load;
     std::uint16_t partition_count = 1;
     std::uint64_t max_bytes = 0;
-    std::uint64_t slow_commit_bytes = 0;  // in flight, if a commit takes over half a second
     PathFault link;
     DiskSpeed disk;
 };
@@ -68,9 +67,6 @@ SaturationPlan draw_saturation(Bottleneck bottleneck, Rng& rng) {
     }
     plan.load.in_flight_count = 1 + static_cast<std::size_t>(queue_ms * plan.link.bytes_per_ms) /
                                         plan.load.value_bytes / plan.load.producer_count;
-    if (milliseconds(queue_ms) + plan.link.latency * 2 > milliseconds(500))
-        plan.slow_commit_bytes =
-            plan.load.in_flight_count * plan.load.value_bytes * plan.load.producer_count;
     return plan;
 }
 
@@ -88,6 +84,11 @@ class Saturation {
         options.journal.file_bytes = JOURNAL_FILE_BYTES;
         options.flow.in_flight_bytes =
             std::max<std::uint64_t>(options.flow.in_flight_bytes, 128u << 10);
+    }
+
+    static void configure_format_3(BrokerOptions& options) {
+        configure(options);
+        options.initial_format = 3;
     }
 
     Result<void> run() {
@@ -112,6 +113,9 @@ class Saturation {
             const MeteredDisk::Written& written = disks_[broker->index()].written();
             MORTAR_TRY(expect_at_most(*broker, "writes to window files", written.window_file_bytes,
                                       written.segment_bytes));
+            if (packs_windows(*broker))
+                MORTAR_TRY(expect_at_most(*broker, "writes to large start files",
+                                          written.start_file_bytes, 0));
         }
         if (plan_.load.group_count > 0) return {};
         if (disks_.front().written().start_file_bytes > 0) return expect_cheap_small_trims();
@@ -130,6 +134,10 @@ class Saturation {
 
     static std::string directory_of(PartitionKey log) {
         return fmt::format("topics/{}", log.topic_id.value);
+    }
+
+    static bool packs_windows(BrokerNode& broker) {
+        return broker.broker()->catalog().features().packed_windows;
     }
 
     void slow_down() {
@@ -162,7 +170,7 @@ class Saturation {
         const Usage topic = MORTAR_TRY(measure(broker, directory_of(log_)));
         const std::uint64_t bound = plan_.max_bytes * 5 / 4 + SMALL_BYTES * plan_.partition_count +
                                     disks_[broker.index()].written().peak_segment_bytes +
-                                    topic.start_file_bytes * 5 / 4 + 2 * plan_.slow_commit_bytes;
+                                    (packs_windows(broker) ? 0 : topic.start_file_bytes * 5 / 4);
         MORTAR_TRY(
             expect_at_most(broker, "keeps of a topic with a size limit", topic.bytes, bound));
         const NodeStatus status = broker.broker()->node_status();
@@ -252,8 +260,12 @@ class Saturation {
 Result<std::uint64_t> run_saturation(std::uint64_t number, const DrillScene& scene) {
     MORTAR_SOMETIMES(true, "run: a new cluster is saturated");
     return run_on_quiet_site(scene, [number](Site& site) -> Result<void> {
+        // Only unpacked producer windows become large in so short a run.
+        const bool has_large_windows = static_cast<Bottleneck>(number) == Bottleneck::PRODUCERS &&
+                                       site.cluster().rng().one_in(2);
         for (const auto& broker : site.cluster().brokers())
-            broker->configure = Saturation::configure;
+            broker->configure =
+                has_large_windows ? Saturation::configure_format_3 : Saturation::configure;
         MORTAR_TRY(site.restart_all());
         return std::make_unique<Saturation>(site, static_cast<Bottleneck>(number))->run();
     });

@@ -102,7 +102,12 @@ Result<void> give_way_on_a_slow_link(Site& site) {
 
 Result<void> fetch_a_large_start_file_between_trims(Site& site) {
     DrillCluster& cluster = site.cluster();
-    const StartedCluster started = MORTAR_TRY(start_for_script(site, with_default_sizes));
+    // Packed windows of that size would take a million records.
+    const auto in_format_3 = [](BrokerOptions& options) {
+        with_default_sizes(options);
+        options.initial_format = 3;
+    };
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, in_format_3));
     TestClient client(cluster);
     cluster.kill(*started.follower);
     MORTAR_TRY(client.run(publish_in_turns, started.log));

@@ -6,6 +6,7 @@ usage: background_work_test.py BIN_DIRECTORY [TEST...]
 import contextlib
 import json
 import os
+import random
 import shutil
 import socket
 import struct
@@ -70,15 +71,16 @@ class PipeliningProducer(SlowCase):
 class ManyProducers(SlowCase):
     PRODUCER_COUNT = 100
     WINDOW = 4096
+    RECORD_BYTES = 170
 
-    def publish(self, producer_seqs):
-        """The producers take turns. Returns the last response."""
+    def publish(self, messages):
+        """Takes pairs of a producer and its number. Returns the last response."""
         value = bytes(100)
         with socket.create_connection(self.cluster.addresses.split(":"), timeout=60) as connection, connection.makefile("rwb") as stream:
             request(stream, CONNECT, struct.pack(">BHHI", 1, 0, 0, 0))
-            for first in range(0, len(producer_seqs), 8):
+            for first in range(0, len(messages), 800):
                 frames = [struct.pack(">IBHHQQHHI", 29 + len(value), PUB, 1, 0, 1 + producer, producer_seq, 0, 0, len(value)) + value
-                          for producer_seq in producer_seqs[first:first + 8] for producer in range(self.PRODUCER_COUNT)]
+                          for producer, producer_seq in messages[first:first + 800]]
                 connection.sendall(b"".join(frames))
                 for _ in frames:
                     length, op = struct.unpack(">IB", stream.read(5))
@@ -86,30 +88,39 @@ class ManyProducers(SlowCase):
                     self.assertEqual(op, OK, body)
         return body
 
-    def test_their_state_is_stored_once_and_written_in_proportion_to_the_traffic(self):
+    def expect_the_formula_to_hold(self, turns, max_mib):
         self.start(1)
         node, = self.cluster.nodes
-        self.cli("topics", "create", "t", "--partitions", 1, "--max-size", "8MiB")
-        self.publish(range(1, self.WINDOW + 1))
+        self.cli("topics", "create", "t", "--partitions", 1, "--max-size", f"{max_mib}MiB")
+        counts, messages = [0] * self.PRODUCER_COUNT, []
+        for producer in turns:
+            counts[producer] += 1
+            messages.append((producer, counts[producer]))
+        full = self.WINDOW * self.PRODUCER_COUNT
+        self.publish(messages[:full])
 
         def written_bytes():
             return int(Path(f"/proc/{node.process.pid}/io").read_text().partition("wchar:")[2].split()[0])
 
-        before, count = written_bytes(), 2000
-        self.publish(range(self.WINDOW + 1, self.WINDOW + 1 + count))
-        written_per_message = (written_bytes() - before) // (count * self.PRODUCER_COUNT)
+        before = written_bytes()
+        self.publish(messages[full:])
+        written_per_message = (written_bytes() - before) // (len(messages) - full)
         print(f"{written_per_message} bytes written for each message")
-        # The journal and the segment, four times as much for start files, and half as much for window files.
-        record_bytes = 170
-        self.assertLess(written_per_message, 6.5 * record_bytes)
+        # The journal and the segment, and on a slow machine a start file for each segment.
+        self.assertLess(written_per_message, 5 * self.RECORD_BYTES)
 
-        wait_until(lambda: self.topic("t")["removed"] > self.WINDOW * self.PRODUCER_COUNT, "the removal of the first messages")
-        state_bytes = 20 * self.WINDOW * self.PRODUCER_COUNT
-        wait_until(lambda: bytes_in(node.data / "topics/1") < 10 * MIB + state_bytes, "the size of the formula")
+        wait_until(lambda: bytes_in(node.data / "topics/1") < 1.25 * max_mib * MIB + 64 * KIB, "the size of the formula")
         node.kill()
         self.cluster.start()
-        # The oldest number in each window, whose message is long gone.
-        self.assertIn(struct.pack(">Q", (count + 1) * self.PRODUCER_COUNT), self.publish([count + 1]))
+        # Its message is long gone.
+        oldest = (0, counts[0] - self.WINDOW + 1)
+        self.assertIn(struct.pack(">Q", messages.index(oldest) + 1), self.publish([oldest]))
+
+    def test_regular_turns(self):
+        self.expect_the_formula_to_hold(list(range(self.PRODUCER_COUNT)) * 5000, max_mib=1)
+
+    def test_random_turns(self):
+        self.expect_the_formula_to_hold(random.Random(1).choices(range(self.PRODUCER_COUNT), k=500_000), max_mib=2)
 
 
 class Health(SlowCase):

@@ -22,11 +22,11 @@ struct BatchWindow : ::testing::Test {
     void reload(Sequence through) {
         ByteVector bytes;
         ByteWriter writer(bytes);
-        windows.encode(writer, through);
-        EXPECT_EQ(bytes.size(), windows.encoded_bytes(through));
+        windows.encode(writer, through, WindowEncoding::PLAIN);
+        EXPECT_EQ(bytes.size(), windows.encoded_bytes(through, WindowEncoding::PLAIN));
         ByteReader reader(bytes);
         windows = {};
-        EXPECT_TRUE(windows.decode(reader) && reader.finished());
+        EXPECT_TRUE(windows.decode(reader, WindowEncoding::PLAIN) && reader.finished());
     }
 
     BatchWindows windows;

@@ -33,7 +33,8 @@ TEST(ProducerWindow, an_earlier_state_can_keep_only_the_newest_runs) {
         windows.on_record(P, ProducerSeq(i), Sequence(2 * i));
     for (const Sequence last : {Sequence(1), Sequence(12), Sequence(30)})
         EXPECT_EQ(windows.bytes_through(last), windows.encode_through(last).size());
-    const auto decoded = ProducerWindows::decode(windows.encode_through(Sequence(12), 2), "start");
+    const auto decoded =
+        ProducerWindows::decode(windows.encode_newest_runs(Sequence(12), 2), "start");
     ASSERT_TRUE(decoded.ok());
     const ProducerWindows& newest = decoded->windows;
     EXPECT_EQ(newest.check(P, ProducerSeq(4)).kind, Kind::EXPIRED);
@@ -158,10 +159,10 @@ TEST(ProducerWindow, refuses_every_cut_and_every_flipped_byte) {
 
 TEST(ProducerWindow, refuses_a_newer_file_by_path_and_version) {
     ByteVector file = ProducerWindows().encode(Sequence(0));
-    file[4] = std::byte{2};
+    file[4] = std::byte{3};
     const auto decoded = ProducerWindows::decode(file, "topics/1/0/producers.mqp");
     ASSERT_TRUE(decoded.is(ErrorCode::UNSUPPORTED_FORMAT));
-    EXPECT_EQ(decoded.error().detail, "topics/1/0/producers.mqp: producer windows of version 2");
+    EXPECT_EQ(decoded.error().detail, "topics/1/0/producers.mqp: producer windows of version 3");
 }
 
 }  // namespace

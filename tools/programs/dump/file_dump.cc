@@ -66,7 +66,7 @@ Dumped dump_index(ByteSpan bytes, const std::string& path) {
 Dumped dump_windows(ByteSpan bytes, const std::string& path) {
     const Result<ProducerWindows::Decoded> decoded = ProducerWindows::decode(bytes, path);
     if (!decoded.ok()) return bad_file("producers", decoded.error(), path);
-    std::cout << "producers version=" << int{PRODUCER_WINDOWS_VERSION}
+    std::cout << "producers version=" << static_cast<int>(encoding_of_windows(bytes))
               << " through_sequence=" << decoded->through.value
               << " count=" << decoded->windows.producer_count() << "\n";
     decoded->windows.for_each_run([](const ProducerWindows::RunView& run) {

@@ -103,11 +103,16 @@ class Restore {
         return close_log(fiber);
     }
 
-    Result<void> finish(Fiber& fiber, BackupManifest manifest, TopicIds topic_ids) {
-        // The gap goes into the cluster id, so that nodes whose releases leave different gaps refuse each other.
-        if (topic_ids == TopicIds::LEAVE_GAP)
+    Result<void> finish(Fiber& fiber, BackupManifest manifest,
+                        std::optional<std::uint32_t> skipped_topic_count) {
+        // The gap goes into the cluster id, so that nodes with different gaps refuse each other. The sign tells the two kinds apart.
+        if (skipped_topic_count) {
             manifest.backup_id +=
-                skip_topic_ids(fiber, env_, manifest.catalog, config_.peers.size() <= 1);
+                MORTAR_TRY(skip_topic_ids(fiber, manifest.catalog, *skipped_topic_count));
+        } else {
+            manifest.backup_id -=
+                skip_likely_topic_ids(fiber, env_, manifest.catalog, config_.peers.size() <= 1);
+        }
         MORTAR_TRY(write_metadata(fiber, manifest.catalog));
         if (manifest.catalog.features().journal) {
             Journal journal(env_, {});
@@ -193,7 +198,7 @@ class Restore {
 
 Result<Contents> restore(Fiber& fiber, Env& env, const Config& config, const Source& source,
                          const std::function<Result<void>(const Contents&)>& on_progress,
-                         TopicIds topic_ids) {
+                         std::optional<std::uint32_t> skipped_topic_count) {
     MORTAR_TRY(env.disk.make_folders(fiber, ""));
     const Result<std::unique_ptr<DiskLock>> lock = env.disk.lock(fiber, "LOCK");
     if (lock.is(ErrorCode::LOCKED))
@@ -209,7 +214,8 @@ Result<Contents> restore(Fiber& fiber, Env& env, const Config& config, const Sou
     };
     Result<Contents> contents = read_archive(fiber, source, visit);
     const Result<void> finished =
-        contents.ok() ? directory.finish(fiber, contents->manifest(), topic_ids) : contents.error();
+        contents.ok() ? directory.finish(fiber, contents->manifest(), skipped_topic_count)
+                      : contents.error();
     if (finished.ok()) return contents;
     if (const Result<void> undone = directory.undo(fiber); !undone.ok())
         env.log.warn("restore_not_undone", {{"reason", undone.error().to_string()}});

@@ -13,12 +13,10 @@
 
 namespace mortar::backup {
 
-// See topic_id_gap.h. CONTINUE is safe only if no topic was created after the backup.
-enum class TopicIds : std::uint8_t { LEAVE_GAP, CONTINUE };
-
 // env's disk is the data directory. on_progress may be null; its error ends the restore.
+// skipped_topic_count: replaces the usual gap of topic_id_gap.h.
 Result<Contents> restore(Fiber& fiber, Env& env, const Config& config, const Source& source,
                          const std::function<Result<void>(const Contents&)>& on_progress = nullptr,
-                         TopicIds topic_ids = TopicIds::LEAVE_GAP);
+                         std::optional<std::uint32_t> skipped_topic_count = std::nullopt);
 
 }  // namespace mortar::backup

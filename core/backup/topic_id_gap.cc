@@ -6,33 +6,53 @@ namespace mortar::backup {
 namespace {
 
 constexpr std::uint32_t GAP_TOPIC_COUNT = 2048;
-
-std::uint32_t gap_size(Env& env, const Catalog& catalog, bool is_single_node) {
-    std::uint32_t count = GAP_TOPIC_COUNT;
-    // A node that need not agree with others also avoids the ids of an earlier restore of this archive, most likely.
-    if (is_single_node)
-        count += static_cast<std::uint32_t>(env.rng.stream("restore.gap").below(GAP_TOPIC_COUNT));
-    if (is_long(catalog.next_topic_id())) return count;
-    // Older clients and storage formats have only the short ids.
-    return std::min(count, (SHORT_PAIR_COUNT - pair_of(catalog.next_topic_id())) / 2);
-}
-
-}  // namespace
+constexpr std::uint32_t RANDOM_GAP_TOPIC_COUNT_MAX = 1U << 20;
 
 // Creating and deleting topics gives a state that every release can read. It also skips the mutation ids that identify
 // topics to Kafka clients.
-std::uint32_t skip_topic_ids(Fiber& fiber, Env& env, Catalog& catalog, bool is_single_node) {
+std::uint32_t use_up_ids(Fiber& fiber, Catalog& catalog, std::uint32_t wanted) {
     TopicCreated created{"skipped", 1};
     for (int i = 0; catalog.find_topic(created.name) != nullptr; ++i)
         created.name = "skipped" + std::to_string(i);
     const LeaderEpoch leader_epoch = std::max(catalog.last_leader_epoch(), LeaderEpoch(1));
-    const std::uint32_t wanted = gap_size(env, catalog, is_single_node);
     std::uint32_t count = 0;
     for (; count < wanted && catalog.validate(created).ok(); ++count) {
         const TopicDeleted deleted{catalog.next_topic_id()};
         catalog.apply({catalog.last_mutation().next(), leader_epoch, 0, created});
         catalog.apply({catalog.last_mutation().next(), leader_epoch, 0, deleted});
-        env.scheduler.yield_if_due(fiber);
+        fiber.scheduler().yield_if_due(fiber);
+    }
+    return count;
+}
+
+}  // namespace
+
+Result<std::uint32_t> skip_topic_ids(Fiber& fiber, Catalog& catalog, std::uint32_t topic_count) {
+    const std::uint32_t pair_count =
+        catalog.features().long_topic_ids ? LIFETIME_PAIR_COUNT_MAX : SHORT_PAIR_COUNT;
+    const std::uint32_t left = pair_count - pair_of(catalog.next_topic_id());
+    if (topic_count > 0 && topic_count >= left) {
+        return make_error(ErrorCode::INVALID_CONFIG,
+                          "cannot skip " + std::to_string(topic_count) +
+                              " topics: storage format " + std::to_string(catalog.format()) +
+                              " has ids for only " + std::to_string(left) + " more");
+    }
+    if (use_up_ids(fiber, catalog, topic_count) == topic_count) return topic_count;
+    return make_error(ErrorCode::INVALID_CONFIG,
+                      "cannot skip topics: the archive has as many as a cluster can have");
+}
+
+std::uint32_t skip_likely_topic_ids(Fiber& fiber, Env& env, Catalog& catalog, bool is_single_node) {
+    // Older clients and storage formats have only the short ids.
+    const auto left = [&catalog] { return like_pairs_left(pair_of(catalog.next_topic_id())); };
+    std::uint32_t count = use_up_ids(fiber, catalog, std::min(GAP_TOPIC_COUNT, left() / 2));
+    const std::uint32_t range = std::min(RANDOM_GAP_TOPIC_COUNT_MAX, left() / 4);
+    if (catalog.features().id_gaps) {
+        catalog.leave_id_gap(range);
+    } else if (is_single_node && range > 0) {
+        const std::uint64_t drawn =
+            env.rng.stream("restore.gap").below(std::min(range, SHORT_PAIR_COUNT));
+        count += use_up_ids(fiber, catalog, static_cast<std::uint32_t>(drawn));
     }
     return count;
 }

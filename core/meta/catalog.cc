@@ -18,6 +18,8 @@ constexpr std::uint8_t LONG_MEMBER_COUNT = 255;
 constexpr std::uint16_t HAS_ADDED_PARTITIONS = 0x8000;
 // In the same count: the topic ends with its settings.
 constexpr std::uint16_t HAS_SETTINGS = 0x4000;
+// In the place of the next pair, which then follows the range of the gap.
+constexpr std::uint16_t ID_GAP_MARK = 65534;
 
 Error damaged(std::string detail) {
     return make_error(ErrorCode::DAMAGED, std::move(detail));
@@ -265,6 +267,8 @@ void Catalog::apply(const Mutation& mutation) {
 }
 
 void Catalog::take(const Mutation& mutation, const TopicCreated& body) {
+    next_pair_ = pair_of(id_created_by(mutation));
+    id_gap_range_ = 0;
     insert_pair(Topic{source_of_pair(next_pair_), body.name, body.partition_count,
                       mutation.mutation_id, mutation.leader_epoch});
     take(mutation, TopicConfigured{source_of_pair(next_pair_), body.policy, body.settings});
@@ -446,6 +450,10 @@ void Catalog::encode(ByteVector& into) const {
     ByteWriter writer(into);
     writer.id(last_mutation_);
     writer.id(last_leader_epoch_);
+    if (id_gap_range_ > 0) {
+        writer.u16(ID_GAP_MARK);
+        writer.u32(id_gap_range_);
+    }
     if (next_pair_ <= SHORT_PAIR_COUNT) {
         writer.u16(static_cast<std::uint16_t>(next_pair_));
     } else {
@@ -505,13 +513,19 @@ Result<Catalog> Catalog::decode(ByteSpan state, const std::function<void()>& may
     catalog.last_mutation_ = reader.id<MutationId>();
     catalog.last_leader_epoch_ = reader.id<LeaderEpoch>();
     catalog.next_pair_ = reader.u16();
+    if (catalog.next_pair_ == ID_GAP_MARK) {
+        catalog.id_gap_range_ = reader.u32();
+        if (catalog.id_gap_range_ == 0) return damaged("the state has an empty gap of ids");
+        catalog.next_pair_ = reader.u16();
+    }
     const bool has_long_ids = catalog.next_pair_ == LONG_ID_MARK;
     if (has_long_ids) catalog.next_pair_ = reader.u32();
     catalog.next_group_ = reader.u32();
     catalog.ledger_.first = reader.u64();
     catalog.ledger_.last = reader.u64();
     if (has_long_ids != (catalog.next_pair_ > SHORT_PAIR_COUNT) ||
-        catalog.next_pair_ > LIFETIME_PAIR_COUNT_MAX || catalog.next_group_ == 0 ||
+        catalog.next_pair_ > LIFETIME_PAIR_COUNT_MAX ||
+        catalog.id_gap_range_ > like_pairs_left(catalog.next_pair_) || catalog.next_group_ == 0 ||
         catalog.next_group_ > GROUP_COUNT_MAX + 1) {
         return damaged("the state has an id counter out of range");
     }

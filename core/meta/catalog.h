@@ -255,6 +255,11 @@ class Catalog {
     std::vector<GroupId> groups_of(TopicId topic_id) const;
     // Ids are assigned in order: this is the id of the next topic that is created.
     TopicId next_topic_id() const { return source_of_pair(next_pair_); }
+    // Of the next topic, if this mutation creates it. Only after leave_id_gap is it above next_topic_id.
+    TopicId id_created_by(const Mutation& creation) const;
+    // For a restore: the next creation skips as many pairs of ids as its timestamp modulo `range`, unless that is 0. The nodes of
+    // one cluster thus agree on a gap that another restore of the archive is unlikely to repeat.
+    void leave_id_gap(std::uint32_t range);
     // 0 until it is created.
     TopicId kafka_offsets_topic() const { return kafka_offsets_topic_; }
     const LedgerGenerations& ledger() const { return ledger_; }
@@ -348,6 +353,7 @@ class Catalog {
     std::map<std::string, GroupId, std::less<>> group_by_name_;
     std::set<std::pair<TopicId, GroupId>> groups_by_topic_;
     std::uint32_t next_pair_ = 0;  // topic pairs ever made
+    std::uint32_t id_gap_range_ = 0;
     TopicId kafka_offsets_topic_;
     std::uint32_t next_group_ = 1;
     GroupIdPool group_ids_;

@@ -235,6 +235,16 @@ void Catalog::take(const Mutation& mutation, const RetentionAdvanced& body) {
         take(mutation, step);
 }
 
+TopicId Catalog::id_created_by(const Mutation& creation) const {
+    const std::uint64_t gap = id_gap_range_ == 0 ? 0 : creation.timestamp_unix_ms % id_gap_range_;
+    return source_of_pair(next_pair_ + static_cast<std::uint32_t>(gap));
+}
+
+void Catalog::leave_id_gap(std::uint32_t range) {
+    MORTAR_ASSERT(features().id_gaps && range <= like_pairs_left(next_pair_));
+    id_gap_range_ = range;
+}
+
 std::optional<GroupId> Catalog::next_group_id() const {
     if (next_group_ <= GROUP_COUNT_MAX) return GroupId(static_cast<std::uint16_t>(next_group_));
     if (!features().group_id_reuse) return std::nullopt;

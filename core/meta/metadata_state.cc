@@ -64,7 +64,8 @@ std::vector<Topic> MetadataState::topics_in_tail() const {
 
 // Each creation takes the next two ids, so its position among them gives its ids without a replay of the tail.
 std::optional<Topic> MetadataState::next_topic_in_tail(TopicId after) const {
-    const TopicId first = catalog_.next_topic_id();
+    if (creations_.empty()) return std::nullopt;
+    const TopicId first = catalog_.id_created_by(find(creations_.front())->mutation);
     const TopicId id = std::max(topic_id_after(after), first);
     const std::size_t index = pair_of(id) - pair_of(first);
     if (index >= creations_.size()) return std::nullopt;

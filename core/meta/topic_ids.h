@@ -28,4 +28,9 @@ constexpr std::uint32_t pair_of(TopicId topic_id) {
     return (topic_id.value - (is_long(topic_id) ? 3 : 1)) / 2;
 }
 
+// How many pairs remain, from this one on, among the short ids or among the long ones.
+constexpr std::uint32_t like_pairs_left(std::uint32_t pair) {
+    return (pair < SHORT_PAIR_COUNT ? SHORT_PAIR_COUNT : LIFETIME_PAIR_COUNT_MAX) - pair;
+}
+
 }  // namespace mortar

@@ -5,14 +5,28 @@
 namespace mortar::sim {
 namespace {
 
-Result<void> restore_whole_site(Site& site, ByteSpan archive) {
+Result<void> restore_whole_site(Site& site, ByteSpan archive,
+                                std::optional<std::uint32_t> skipped_topic_count = std::nullopt) {
     for (const auto& broker : site.cluster().brokers()) {
         Site::power_off(*broker);
         broker->node().disk().wipe();
         broker->on_wiped();
-        MORTAR_TRY(site.restore(*broker, archive));
+        MORTAR_TRY(site.restore(*broker, archive, skipped_topic_count));
     }
     return site.restart_all();
+}
+
+// One restore in several thousand repeats an id by chance.
+Result<TopicId> expect_another_id(Site& site, ByteSpan archive, const std::string& topic,
+                                  TopicId earlier) {
+    TopicId topic_id = earlier;
+    for (int attempt = 0; attempt < 2 && topic_id == earlier; ++attempt) {
+        MORTAR_TRY(restore_whole_site(site, archive));
+        topic_id = MORTAR_TRY(site.cluster().create_topic(topic));
+    }
+    MORTAR_TRY(site.cluster().expect(topic_id != earlier,
+                                     "restores of one archive give out different ids"));
+    return topic_id;
 }
 
 class RunningClients {
@@ -83,17 +97,19 @@ Result<void> accept_running_clients(Site& site) {
     TestClient by_id(cluster);
     const PartitionKey first = MORTAR_TRY(by_id.create_topic("first"));
     MORTAR_TRY(restore_whole_site(site, archive));
-    const TopicId second = MORTAR_TRY(cluster.create_topic("second"));
+    TopicId second = MORTAR_TRY(cluster.create_topic("second"));
     MORTAR_TRY(cluster.expect(by_id.publish(first).is(ErrorCode::UNKNOWN_TOPIC),
                               "a restored cluster does not reuse the id of a lost topic"));
+    if (Features(cluster.brokers().front()->options().initial_format).id_gaps)
+        second = MORTAR_TRY(expect_another_id(site, archive, "second", second));
 
     RunningClients clients(cluster, "second");
     MORTAR_TRY(clients.use_topic());
     // Until the id has another topic.
     clients.node().pause(seconds(10));
-    MORTAR_TRY(restore_whole_site(site, archive));
+    MORTAR_TRY(restore_whole_site(site, archive, pair_of(second) - pair_of(first.topic_id)));
     const TopicId third = MORTAR_TRY(cluster.create_topic("third"));
-    MORTAR_TRY(cluster.expect(third == second, "another restore of the archive repeats an id"));
+    MORTAR_TRY(cluster.expect(third == second, "a restore skips as many ids as it is told"));
     MORTAR_TRY(cluster.publish("third", 0));
     if (cluster.rng().one_in(2)) MORTAR_TRY(cluster.create_topic("second"));
     return clients.expect_unknown_topic();

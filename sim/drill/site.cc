@@ -96,18 +96,21 @@ Result<void> Site::remove(BrokerNode& broker, const std::string& path) {
     return {};
 }
 
-Result<void> Site::restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive) {
+Result<void> Site::restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive,
+                           std::optional<std::uint32_t> skipped_topic_count) {
     Env env = broker.node().env();
     const Config config = broker.options().config;
-    MORTAR_TRY(backup::restore(fiber, env, config, archive_source(archive)));
+    MORTAR_TRY(
+        backup::restore(fiber, env, config, archive_source(archive), nullptr, skipped_topic_count));
     return {};
 }
 
-Result<void> Site::restore(BrokerNode& broker, ByteSpan archive) {
+Result<void> Site::restore(BrokerNode& broker, ByteSpan archive,
+                           std::optional<std::uint32_t> skipped_topic_count) {
     broker.node().restart();
-    Result<void> restored =
-        cluster_->call(broker.node(), "the archive is restored",
-                       [&](Fiber& fiber) { return restore(fiber, broker, archive); });
+    Result<void> restored = cluster_->call(
+        broker.node(), "the archive is restored",
+        [&](Fiber& fiber) { return restore(fiber, broker, archive, skipped_topic_count); });
     power_off(broker);
     return restored;
 }

@@ -24,8 +24,10 @@ class Site {
     // Removes a file or a directory tree, if it exists, and leaves the node down.
     Result<void> remove(BrokerNode& broker, const std::string& path);
     // Restores the archive on a node that is down, and cuts its power at once.
-    Result<void> restore(BrokerNode& broker, ByteSpan archive);
-    static Result<void> restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive);
+    Result<void> restore(BrokerNode& broker, ByteSpan archive,
+                         std::optional<std::uint32_t> skipped_topic_count = std::nullopt);
+    static Result<void> restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive,
+                                std::optional<std::uint32_t> skipped_topic_count = std::nullopt);
     // Both end with a healthy cluster. After fail_over, another node leads.
     Result<void> restart_all();
     Result<void> fail_over();

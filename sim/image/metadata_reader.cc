@@ -24,6 +24,7 @@ constexpr std::size_t MUTATION_ALIGNMENT = 512;
 constexpr std::size_t MUTATION_CHECKSUM_AT = 4;
 constexpr std::size_t MUTATION_TYPE_AT = 8;
 constexpr std::size_t MUTATION_ID_AT = 10;
+constexpr std::size_t MUTATION_TIME_AT = 26;
 constexpr std::size_t MUTATION_HEAD_BYTES = 34;
 constexpr std::uint16_t TOPIC_CREATED = 1;
 constexpr std::uint16_t LEDGER_STARTED = 9;
@@ -39,6 +40,8 @@ class MetadataReader {
         last_ = mutation;
         ByteReader reader(file.subspan(SNAPSHOT_TOPIC_PAIRS_AT));
         pair_count_ = reader.u16();
+        gap_range_ = pair_count_ == UINT16_MAX - 1 ? reader.u32() : 0;
+        if (gap_range_ > 0) pair_count_ = reader.u16();
         if (pair_count_ == UINT16_MAX) pair_count_ = reader.u32();
         (void)reader.u32();  // the next group id
         (void)reader.u64();  // the first ledger
@@ -67,13 +70,19 @@ class MetadataReader {
         if (load_be<std::uint64_t>(&record[MUTATION_ID_AT]) != last_ + 1) return;
         if (crc32c(record.subspan(MUTATION_TYPE_AT)) != checksum) return;
         ++last_;
+        const std::uint64_t pairs_before = pair_count_;
         const auto type = load_be<std::uint16_t>(&record[MUTATION_TYPE_AT]);
         if (type == TOPIC_CREATED) ++pair_count_;
+        if (pair_count_ > pairs_before && gap_range_ > 0) {
+            pair_count_ += load_be<std::uint64_t>(&record[MUTATION_TIME_AT]) % gap_range_;
+            gap_range_ = 0;
+        }
         if (type == LEDGER_STARTED) ++last_ledger_;
     }
 
     std::uint64_t last_ = 0;  // the last mutation that was read
     std::uint64_t pair_count_ = 0;
+    std::uint64_t gap_range_ = 0;  // of a restored cluster that has created no topic
     std::uint64_t last_ledger_ = CreatedLogs{}.last_ledger;
 };
 

@@ -41,15 +41,39 @@ class RestoredCluster(KafkaCase):
         [node], archive = self.start().nodes, self.root / "backup.mmb"
         self.cluster.cli("backup", archive)
         lost_id = self.create("t")
-        node.kill()
-        shutil.rmtree(node.data)
-        self.cluster.cli("restore", archive, "--config", node.config)
-        self.cluster.start()
+        self.restore(archive)
         other_id = self.create("other")
         with contextlib.closing(Connection(node.client)) as connection:
             self.assertRaises(ManageError, connection.publish, lost_id, b"stray", [])
             connection.publish(other_id, b"own", [])
         self.assertEqual(self.cluster.cli("consume", "other"), "own\n")
+
+    def restore(self, archive, *options):
+        for node in self.cluster.nodes:
+            node.kill()
+            for part in ("topics", "metadata", "journal", "replica"):
+                shutil.rmtree(node.data / part, ignore_errors=True)
+            (node.data / "identity").unlink()
+            self.cluster.cli("restore", archive, "--config", node.config, *options)
+        self.cluster.start()
+
+    def test_restores_of_one_archive_give_out_different_ids(self):
+        archive, ids = self.root / "backup.mmb", set()
+        self.start(3).cli("backup", archive)
+        # Two can agree by chance.
+        for _ in range(3):
+            self.restore(archive)
+            ids.add(self.create("t"))
+        self.assertGreater(len(ids), 1)
+        self.cluster.cli("produce", "t", given="own\n")
+        self.cluster.leader().kill()
+        self.assertEqual(self.cluster.cli("consume", "t"), "own\n")
+
+    def test_a_restore_skips_as_many_ids_as_it_is_told(self):
+        archive = self.root / "backup.mmb"
+        self.start().cli("backup", archive)
+        self.restore(archive, "--skip-topics", 20_000)
+        self.assertEqual(self.create("t"), 40_001)
 
     def test_clients_notice_that_their_id_belongs_to_another_topic(self):
         [node], copy = self.start().nodes, self.root / "copy"

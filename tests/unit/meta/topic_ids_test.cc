@@ -47,6 +47,19 @@ TEST(TopicIds, the_tail_and_the_catalog_both_skip_the_id_of_the_ledger) {
     EXPECT_EQ(decoded.next_topic_id(), TopicId(65541));
 }
 
+TEST(TopicIds, a_gap_outlives_a_snapshot_and_is_left_once) {
+    Catalog restored;
+    restored.apply({MutationId(1), LeaderEpoch(1), 0, FormatRaised{4}});
+    restored.leave_id_gap(100);
+    ByteVector snapshot;
+    restored.encode(snapshot);
+    Catalog catalog = Catalog::decode(snapshot).value();
+    catalog.apply({MutationId(2), LeaderEpoch(2), 1207, TopicCreated{"a", 1}});
+    catalog.apply({MutationId(3), LeaderEpoch(2), 1250, TopicCreated{"b", 1}});
+    EXPECT_EQ(catalog.find_topic("a")->topic_id, TopicId(15));
+    EXPECT_EQ(catalog.find_topic("b")->topic_id, TopicId(17));
+}
+
 TEST(TopicIds, a_cluster_that_has_used_up_format_2_goes_on_in_format_3) {
     MetadataState state = after_deleting(SHORT_PAIR_COUNT);
     EXPECT_TRUE(state.catalog().validate(TopicCreated{"t", 1}).is(ErrorCode::QUOTA_EXCEEDED));

@@ -49,6 +49,14 @@ void add_backup_commands(cmdline::App& app, Invocation& invocation) {
         .add_option("--data-dir", restoring.data_dir,
                     "data directory; without --config, that of a single node")
         ->type_name("DIR");
+    restore
+        .add_option_function(
+            "--skip-topics",
+            [&restoring](int count) {
+                restoring.skipped_topic_count = static_cast<std::uint32_t>(count);
+            },
+            "leave the ids of this many topics unused, which older clients may still hold")
+        ->range(0, 10'000'000);
     set_examples(
         restore,
         "  mortarmq restore nightly.mmb --data-dir data                     for mortarmqd --dev\n"

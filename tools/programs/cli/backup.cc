@@ -200,9 +200,10 @@ int restore_backup(const GlobalOptions& options, const Restore& arguments) {
                  displayable((std::filesystem::current_path(ignored) / config->data_dir)
                                  .lexically_normal()
                                  .string()));
-    const auto read = [&config](Fiber& fiber, Env& env, const backup::Source& source,
-                                const auto& on_progress) {
-        return backup::restore(fiber, env, *config, source, on_progress);
+    const auto read = [&](Fiber& fiber, Env& env, const backup::Source& source,
+                          const auto& on_progress) {
+        return backup::restore(fiber, env, *config, source, on_progress,
+                               arguments.skipped_topic_count);
     };
     const int exit_code =
         with_archive(options, arguments.file, *input, config->data_dir, "restored", read);

@@ -21,6 +21,7 @@ struct Restore {
     std::string file;
     std::string config_path;
     std::string data_dir;
+    std::optional<std::uint32_t> skipped_topic_count;
 };
 int restore_backup(const GlobalOptions& options, const Restore& arguments);
 

@@ -53,7 +53,7 @@ use_it() {
 pack() {
     local name=$1
     shift
-    tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 --exclude=auth --exclude=LOCK -c told "$@" |
+    tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 --exclude=auth --exclude=LOCK --exclude=reserve -c told "$@" |
         gzip -9n >"$root/$name.tar.gz" || fail "tar"
 }
 

@@ -13,7 +13,8 @@ add_test(NAME process.rolling_upgrade_from_format_3
 set_tests_properties(process.rolling_upgrade process.rolling_upgrade_from_format_2 process.rolling_upgrade_from_format_3
   PROPERTIES TIMEOUT 3600 SKIP_RETURN_CODE 77)
 add_test(NAME process.frozen_format2 COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/frozen_format2_test.py ${CMAKE_BINARY_DIR}/bin)
-set_tests_properties(process.frozen_format2 PROPERTIES TIMEOUT 300)
+add_test(NAME process.frozen_producers COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/frozen_producers_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.frozen_format2 process.frozen_producers PROPERTIES TIMEOUT 300)
 add_test(NAME process.released_cursor COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/released_cursor_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.released_cursor PROPERTIES TIMEOUT 300)
 add_test(NAME process.descriptor_limit COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/descriptor_limit_test.py ${CMAKE_BINARY_DIR}/bin)

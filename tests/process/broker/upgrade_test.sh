@@ -1,6 +1,6 @@
 #!/bin/bash
 # upgrade: today's broker on the data folders of every released version, tests/golden/data: it finds every message, cursor and
-# dead letter (contract 8, F1 and F2), and writes nothing that the last released version could not read (R1). Then it is upgraded.
+# dead letter (contract 8, F1 and F2), and writes nothing that that version could not read (R1). Then it is upgraded.
 set -uo pipefail
 
 usage() {
@@ -70,7 +70,10 @@ formats() {
         [ "${file##*/}" != identity ] || awk 'NR == 1 { print "identity", $3 }' "$file"
         head -c 6 "$file" | tr '\0' ' ' | LC_ALL=C grep -qa '^MM' || continue
         read -r version head < <(od -An -tu1 -j 4 -N 2 "$file")
-        case "$(head -c 4 "$file")" in MMQS | MMML) version=$version.$head ;; esac
+        case "$(head -c 4 "$file")" in
+            MMQS | MMML) version=$version.$head ;;
+            MMQJ | MMQM | MMQB | MMST | MMTH | MMAR | MMPG | MMIE) read -r version < <(od -An -tu1 -j 8 -N 1 "$file") ;;
+        esac
         echo "$(head -c 4 "$file") $version"
     done | sort -rV | awk '!seen[$1]++'
 }
@@ -78,14 +81,15 @@ formats() {
 judge_rollback() {
     local magic version now
     while read -r magic version; do
+        # Storage format 3 has versions for a reused journal file and a truncated log, which a fixture may lack.
+        if [[ $magic == MMQ[JC] ]] && grep -qx 'identity 3' "$work/then"; then version=3; fi
         now=$(awk -v magic="$magic" '$1 == magic { print $2 }' "$work/now")
         [ "$(printf '%s\n' "$version" "${now:-0}" | sort -V | tail -n 1)" = "$version" ] ||
-            fail "$magic is of version $now now, and the last release reads $version"
+            fail "$magic is of version $now now, and that release reads $version"
     done <"$work/then"
 }
 
 releases=$(cd "$frozen" && ls -d [0-9]* | sort -V)
-last=$(tail -n 1 <<<"$releases")
 for version in $releases; do
     work=$root/$version-one nodes=1
     mkdir "$work" && tar -xzf "$frozen/$version/one.tar.gz" -C "$work" || exit 3
@@ -96,7 +100,7 @@ for version in $releases; do
     find_all
     kill_broker
     formats "$work/data" >"$work/now"
-    [ "$version" != "$last" ] || judge_rollback
+    judge_rollback
     start_broker && upgrade && kill_broker
     start_broker || exit 3
     find_all_upgraded
@@ -115,7 +119,7 @@ for version in $releases; do
     find_all
     cluster kill all >/dev/null
     formats "$work"/cluster/node?/data >"$work/now"
-    [ "$version" != "$last" ] || judge_rollback
+    judge_rollback
     cluster start all >/dev/null && upgrade && cluster kill all >/dev/null
     cluster start all >/dev/null || { fail "the upgraded cluster does not start"; continue; }
     find_all_upgraded

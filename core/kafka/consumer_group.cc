@@ -9,8 +9,8 @@ namespace {
 
 constexpr std::size_t PROMISED_ID_MEMORY_BYTES = 128;
 
-Ticket<JoinResult> refuse_join(Code code, std::string_view member_id) {
-    return Ticket<JoinResult>::decided({code, std::string(member_id)});
+Ticket<JoinGroupResponse> refuse_join(Code code, std::string_view member_id) {
+    return Ticket<JoinGroupResponse>::decided({code, std::string(member_id)});
 }
 
 std::vector<Member::Protocol> protocols_of(const JoinGroupRequest& request) {
@@ -95,8 +95,8 @@ void ConsumerGroup::assert_invariants() const {
 
 // --- joining
 
-Ticket<JoinResult> ConsumerGroup::join(const JoinGroupRequest& request, const Joiner& joiner,
-                                       MonoTime now) {
+Ticket<JoinGroupResponse> ConsumerGroup::join(const JoinGroupRequest& request, const Joiner& joiner,
+                                              MonoTime now) {
     const MemberName& name = request.member;
     const auto instance = name.member_id.empty() && name.instance_id
                               ? find_instance(*name.instance_id)
@@ -133,8 +133,8 @@ Code ConsumerGroup::check_joiner(const JoinGroupRequest& request,
     return is_full || bytes > GROUP_BYTES_MAX ? Code::GROUP_MAX_SIZE_REACHED : Code::NONE;
 }
 
-Ticket<JoinResult> ConsumerGroup::join_new(const JoinGroupRequest& request, const Joiner& joiner,
-                                           MonoTime now) {
+Ticket<JoinGroupResponse> ConsumerGroup::join_new(const JoinGroupRequest& request,
+                                                  const Joiner& joiner, MonoTime now) {
     const MemberName& name = request.member;
     if (name.member_id.empty() && !name.instance_id && joiner.takes_id_first) {
         promised_ids_[joiner.new_member_id] = now + milliseconds(request.session_timeout_ms);
@@ -155,8 +155,8 @@ Ticket<JoinResult> ConsumerGroup::join_new(const JoinGroupRequest& request, cons
     return await_rebalance(member, now);
 }
 
-Ticket<JoinResult> ConsumerGroup::join_again(const JoinGroupRequest& request, const Joiner& joiner,
-                                             MonoTime now) {
+Ticket<JoinGroupResponse> ConsumerGroup::join_again(const JoinGroupRequest& request,
+                                                    const Joiner& joiner, MonoTime now) {
     const Code known = check_member(request.member);
     if (known != Code::NONE) return refuse_join(known, request.member.member_id);
     auto& [member_id, member] = *membership_.members.find(request.member.member_id);
@@ -165,14 +165,14 @@ Ticket<JoinResult> ConsumerGroup::join_again(const JoinGroupRequest& request, co
     // It may have missed the response. A leader that joins a stable group wants to assign again.
     const bool repeats = state_ == State::COMPLETING ||
                          (state_ == State::STABLE && member_id != membership_.leader_id);
-    if (is_unchanged && repeats) return Ticket<JoinResult>::decided(join_result(member_id));
+    if (is_unchanged && repeats) return Ticket<JoinGroupResponse>::decided(join_result(member_id));
     return await_rebalance(member, now);
 }
 
 // A static member has restarted. It gets a new id, which fences its previous process, and keeps its assignment.
-Ticket<JoinResult> ConsumerGroup::replace_instance(const std::string& old_id,
-                                                   const JoinGroupRequest& request,
-                                                   const Joiner& joiner, MonoTime now) {
+Ticket<JoinGroupResponse> ConsumerGroup::replace_instance(const std::string& old_id,
+                                                          const JoinGroupRequest& request,
+                                                          const Joiner& joiner, MonoTime now) {
     Members::node_type node = membership_.members.extract(old_id);
     fail_requests(node.mapped(), old_id, Code::FENCED_INSTANCE_ID);
     node.key() = joiner.new_member_id;
@@ -183,27 +183,38 @@ Ticket<JoinResult> ConsumerGroup::replace_instance(const std::string& old_id,
     if (state_ != State::STABLE || choose_protocol() != membership_.protocol)
         return await_rebalance(member, now);
     is_unsaved_ = true;
-    // With the previous leader's id, it does not compute an assignment that nobody would get.
-    return Ticket<JoinResult>::decided({Code::NONE, joiner.new_member_id, membership_.generation,
-                                        membership_.protocol, old_leader_id});
+    // A leader must not compute an assignment that nobody would get, but it should know that it leads, and watch for new partitions.
+    JoinGroupResponse result = join_result(joiner.new_member_id);
+    if (joiner.can_skip_assignment) {
+        result.skips_assignment = old_leader_id == old_id;
+    } else {
+        result.leader_id = old_leader_id;
+        result.members.clear();
+    }
+    return Ticket<JoinGroupResponse>::decided(std::move(result));
 }
 
-Ticket<JoinResult> ConsumerGroup::await_rebalance(Member& member, MonoTime now) {
+Ticket<JoinGroupResponse> ConsumerGroup::await_rebalance(Member& member, MonoTime now) {
     respond(member.joining, {Code::REBALANCE_IN_PROGRESS});
-    Ticket<JoinResult> ticket = member.joining.emplace();
+    Ticket<JoinGroupResponse> ticket = member.joining.emplace();
     start_rebalance(now);
     return ticket;
 }
 
-JoinResult ConsumerGroup::join_result(const std::string& member_id) const {
-    JoinResult result{Code::NONE, member_id, membership_.generation, membership_.protocol,
-                      membership_.leader_id};
+JoinGroupResponse ConsumerGroup::join_result(const std::string& member_id) const {
+    JoinGroupResponse result{Code::NONE, member_id, membership_.generation, membership_.protocol,
+                             membership_.leader_id};
+    result.protocol_type = membership_.protocol_type;
     if (member_id != membership_.leader_id) return result;
     for (const auto& [id, member] : membership_.members) {
         const ByteSpan metadata = member.metadata_for(membership_.protocol);
         result.members.push_back({id, member.instance_id, {metadata.begin(), metadata.end()}});
     }
     return result;
+}
+
+SyncGroupResponse ConsumerGroup::sync_result(const Member& member) const {
+    return {Code::NONE, member.assignment, membership_.protocol_type, membership_.protocol};
 }
 
 // Each member votes for the first of its protocols that all support.
@@ -290,12 +301,16 @@ void ConsumerGroup::start_generation(MonoTime now) {
     }
 }
 
-Ticket<SyncResult> ConsumerGroup::sync(const SyncGroupRequest& request, MonoTime now) {
+Ticket<SyncGroupResponse> ConsumerGroup::sync(const SyncGroupRequest& request, MonoTime now) {
+    const bool agrees =
+        request.protocol_type.value_or(membership_.protocol_type) == membership_.protocol_type &&
+        request.protocol.value_or(membership_.protocol) == membership_.protocol;
+    if (!agrees && check_claim(request.claim) == Code::NONE)
+        return Ticket<SyncGroupResponse>::decided({Code::INCONSISTENT_GROUP_PROTOCOL});
     const Code refusal = heartbeat(request.claim, now);
-    if (refusal != Code::NONE) return Ticket<SyncResult>::decided({refusal});
+    if (refusal != Code::NONE) return Ticket<SyncGroupResponse>::decided({refusal});
     auto& [member_id, member] = *membership_.members.find(request.claim.member.member_id);
-    if (state_ == State::STABLE)
-        return Ticket<SyncResult>::decided({Code::NONE, member.assignment});
+    if (state_ == State::STABLE) return Ticket<SyncGroupResponse>::decided(sync_result(member));
     if (member_id == membership_.leader_id && !has_assignment_) {
         for (auto& [id, each] : membership_.members)
             each.assignment = ByteVector();  // clear would keep the memory
@@ -303,7 +318,7 @@ Ticket<SyncResult> ConsumerGroup::sync(const SyncGroupRequest& request, MonoTime
         for (const NamedBytes& assignment : request.assignments)
             bytes += assignment.bytes.size();
         if (bytes > GROUP_BYTES_MAX)
-            return Ticket<SyncResult>::decided({Code::GROUP_MAX_SIZE_REACHED});
+            return Ticket<SyncGroupResponse>::decided({Code::GROUP_MAX_SIZE_REACHED});
         for (const NamedBytes& assignment : request.assignments) {
             const auto assignee = membership_.members.find(assignment.name);
             if (assignee != membership_.members.end())
@@ -321,7 +336,7 @@ void ConsumerGroup::on_saved(std::int32_t generation, Code code, MonoTime now) {
         return;
     for (auto& [member_id, member] : membership_.members) {
         if (member.syncing) member.heard_at = now;
-        respond(member.syncing, {code, code == Code::NONE ? member.assignment : ByteVector()});
+        respond(member.syncing, code == Code::NONE ? sync_result(member) : SyncGroupResponse{code});
     }
     if (code != Code::NONE) return start_rebalance(now);
     enter(State::STABLE, now);

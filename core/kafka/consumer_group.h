@@ -26,13 +26,15 @@ class ConsumerGroup {
         std::string_view host = {};
         bool takes_id_first = false;  // it expects MEMBER_ID_REQUIRED, and then joins again
         std::shared_ptr<const Permissions> permissions = nullptr;
+        bool can_skip_assignment = false;
     };
 
     ConsumerGroup(Membership stored, std::size_t member_count_max, Duration initial_delay,
                   MonoTime now);
 
-    Ticket<JoinResult> join(const JoinGroupRequest& request, const Joiner& joiner, MonoTime now);
-    Ticket<SyncResult> sync(const SyncGroupRequest& request, MonoTime now);
+    Ticket<JoinGroupResponse> join(const JoinGroupRequest& request, const Joiner& joiner,
+                                   MonoTime now);
+    Ticket<SyncGroupResponse> sync(const SyncGroupRequest& request, MonoTime now);
     Code heartbeat(const MemberClaim& claim, MonoTime now);
     Code leave(const MemberName& name, MonoTime now);
     void expel_if(const std::function<bool(const Member&)>& is_unwanted, MonoTime now);
@@ -70,14 +72,16 @@ class ConsumerGroup {
     Code check_claim(const MemberClaim& claim) const;
     Members::const_iterator find_instance(std::string_view instance_id) const;
     Code check_joiner(const JoinGroupRequest& request, std::string_view replaced_id) const;
-    Ticket<JoinResult> join_new(const JoinGroupRequest& request, const Joiner& joiner,
-                                MonoTime now);
-    Ticket<JoinResult> join_again(const JoinGroupRequest& request, const Joiner& joiner,
-                                  MonoTime now);
-    Ticket<JoinResult> replace_instance(const std::string& old_id, const JoinGroupRequest& request,
-                                        const Joiner& joiner, MonoTime now);
-    Ticket<JoinResult> await_rebalance(Member& member, MonoTime now);
-    JoinResult join_result(const std::string& member_id) const;
+    Ticket<JoinGroupResponse> join_new(const JoinGroupRequest& request, const Joiner& joiner,
+                                       MonoTime now);
+    Ticket<JoinGroupResponse> join_again(const JoinGroupRequest& request, const Joiner& joiner,
+                                         MonoTime now);
+    Ticket<JoinGroupResponse> replace_instance(const std::string& old_id,
+                                               const JoinGroupRequest& request,
+                                               const Joiner& joiner, MonoTime now);
+    Ticket<JoinGroupResponse> await_rebalance(Member& member, MonoTime now);
+    JoinGroupResponse join_result(const std::string& member_id) const;
+    SyncGroupResponse sync_result(const Member& member) const;
     std::string choose_protocol() const;
 
     // The only place that changes the state.

@@ -107,8 +107,8 @@ Code Coordinator::wait_until_committed(Fiber& fiber) {
 
 // --- members
 
-JoinResult Coordinator::join(Fiber& fiber, const JoinGroupRequest& request,
-                             ConsumerGroup::Joiner joiner) {
+JoinGroupResponse Coordinator::join(Fiber& fiber, const JoinGroupRequest& request,
+                                    ConsumerGroup::Joiner joiner) {
     const std::string member_id(request.member.member_id);
     const Duration session_timeout = milliseconds(request.session_timeout_ms);
     if (session_timeout < SESSION_TIMEOUT_MIN || session_timeout > SESSION_TIMEOUT_MAX)
@@ -124,22 +124,24 @@ JoinResult Coordinator::join(Fiber& fiber, const JoinGroupRequest& request,
     }
     expel_unauthorized(group->second.group, request, env_.clock.now());
     joiner.new_member_id = new_member_id(request.member.instance_id.value_or(joiner.client_id));
-    const Ticket<JoinResult> ticket = group->second.group.join(request, joiner, env_.clock.now());
+    const Ticket<JoinGroupResponse> ticket =
+        group->second.group.join(request, joiner, env_.clock.now());
     const std::optional<Stored> stored = after_change(group);
     if (is_new && group->second.group.is_unused()) erase_group(group);
     // A static member that came back must stay the only one of its name after a failover.
     const Code saved = stored ? code_of(wait_stored(fiber, *stored)) : Code::NONE;
     if (saved != Code::NONE) return {saved, member_id};
-    Result<JoinResult> result = ticket.wait(fiber);
-    return result.ok() ? std::move(result).value() : JoinResult{Code::NOT_COORDINATOR, member_id};
+    Result<JoinGroupResponse> result = ticket.wait(fiber);
+    return result.ok() ? std::move(result).value()
+                       : JoinGroupResponse{Code::NOT_COORDINATOR, member_id};
 }
 
-SyncResult Coordinator::sync(Fiber& fiber, const SyncGroupRequest& request) {
+SyncGroupResponse Coordinator::sync(Fiber& fiber, const SyncGroupRequest& request) {
     auto group = groups_.find(request.claim.group);
     if (group == groups_.end()) return {Code::UNKNOWN_MEMBER_ID};
     const std::size_t growth = group->second.group.growth_bytes(request);
     if (growth > 0 && !has_memory(false, growth)) return {Code::GROUP_MAX_SIZE_REACHED};
-    const Ticket<SyncResult> ticket = group->second.group.sync(request, env_.clock.now());
+    const Ticket<SyncGroupResponse> ticket = group->second.group.sync(request, env_.clock.now());
     if (const std::optional<Stored> stored = after_change(group)) {
         const Code saved = code_of(wait_stored(fiber, *stored));
         group = groups_.find(request.claim.group);
@@ -148,8 +150,8 @@ SyncResult Coordinator::sync(Fiber& fiber, const SyncGroupRequest& request) {
             after_change(group);
         }
     }
-    Result<SyncResult> result = ticket.wait(fiber);
-    return result.ok() ? std::move(result).value() : SyncResult{Code::NOT_COORDINATOR};
+    Result<SyncGroupResponse> result = ticket.wait(fiber);
+    return result.ok() ? std::move(result).value() : SyncGroupResponse{Code::NOT_COORDINATOR};
 }
 
 Code Coordinator::heartbeat(const MemberClaim& claim) {

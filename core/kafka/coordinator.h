@@ -51,8 +51,9 @@ class Coordinator {
     TopicNames topics_of(std::string_view name) { return topics_.topics_of(name); }
     GroupHolds& holds() { return holds_; }
 
-    JoinResult join(Fiber& fiber, const JoinGroupRequest& request, ConsumerGroup::Joiner joiner);
-    SyncResult sync(Fiber& fiber, const SyncGroupRequest& request);
+    JoinGroupResponse join(Fiber& fiber, const JoinGroupRequest& request,
+                           ConsumerGroup::Joiner joiner);
+    SyncGroupResponse sync(Fiber& fiber, const SyncGroupRequest& request);
     Code heartbeat(const MemberClaim& claim);
     // Removes the member, if there is one.
     void expel(std::string_view name, std::string_view member_id);

@@ -11,25 +11,6 @@
 
 namespace mortar::kafka {
 
-struct JoinResult {
-    struct Member {
-        std::string member_id;
-        std::optional<std::string> instance_id;
-        ByteVector metadata;
-    };
-    Code code = Code::NONE;
-    std::string member_id = {};
-    std::int32_t generation = -1;
-    std::string protocol = {};
-    std::string leader_id = {};
-    std::vector<Member> members = {};  // only for the leader
-};
-
-struct SyncResult {
-    Code code = Code::NONE;
-    ByteVector assignment = {};
-};
-
 struct Member {
     struct Protocol {
         std::string name;
@@ -47,8 +28,8 @@ struct Member {
     // Not stored. A member with a waiting request does not expire.
     MonoTime heard_at;
     std::shared_ptr<const Permissions> permissions;  // null: all, or it joined another leader
-    std::optional<Ticket<JoinResult>> joining;
-    std::optional<Ticket<SyncResult>> syncing;
+    std::optional<Ticket<JoinGroupResponse>> joining;
+    std::optional<Ticket<SyncGroupResponse>> syncing;
 
     const Protocol* find_protocol(std::string_view name) const;
     ByteSpan metadata_for(std::string_view protocol) const;

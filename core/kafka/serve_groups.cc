@@ -7,6 +7,8 @@
 namespace mortar::kafka {
 namespace {
 
+constexpr std::string_view CLASSIC_GROUP_TYPE = "classic";
+
 Call::OpenedGroup open_for_member(const Call& call, std::string_view group,
                                   std::string_view member_id = {},
                                   OffsetLog::Use use = OffsetLog::Use::READ) {
@@ -43,12 +45,30 @@ std::string lower_case(std::string_view text) {
     return lower;
 }
 
-DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string_view name) {
+// A bit for each of Kafka's ACL operations, for a client that may see the group.
+std::int32_t group_operations(const Call& call, std::string_view name, Coordinator& coordinator) {
+    constexpr std::int32_t MAY_READ = 1 << 3;
+    constexpr std::int32_t MAY_DELETE = 1 << 6;
+    constexpr std::int32_t MAY_DESCRIBE = 1 << 8;
+    if (!call.has_group_right(Right::CONSUME, name, coordinator)) return MAY_DESCRIBE;
+    const bool administers = std::ranges::all_of(
+        coordinator.topics_of(name),
+        [&call](const std::string& topic) { return call.has_right(Right::ADMINISTER, topic); });
+    return MAY_DESCRIBE | MAY_READ | (administers ? MAY_DELETE : 0);
+}
+
+DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string_view name,
+                                                   bool wants_operations) {
     const auto [code, coordinator] = call.open_group(name, Right::SEE);
     DescribeGroupsResponse::Group described{std::string(name), {code}};
     if (code != Code::NONE) return described;
     const ConsumerGroup* group = coordinator->find(name);
     described.state = group == nullptr ? "Dead" : group->state_name();
+    if (group == nullptr && call.version >= 6) {
+        described.status = {Code::GROUP_ID_NOT_FOUND, "there is no group of that name"};
+    } else if (wants_operations) {
+        described.operations = group_operations(call, name, *coordinator);
+    }
     if (group == nullptr) return described;
     const Membership& membership = group->membership();
     const bool is_stable = group->state() == ConsumerGroup::State::STABLE;
@@ -85,28 +105,27 @@ JoinGroupResponse serve(Call& call, const JoinGroupRequest& request) {
         open_for_member(call, request.group, request.member.member_id, OffsetLog::Use::WRITE);
     if (code == Code::NONE && !may_join(call, request, *coordinator))
         code = Code::GROUP_AUTHORIZATION_FAILED;
-    JoinResult result = code == Code::NONE
-                            ? coordinator->join(call.fiber, request,
-                                                {"", call.client_id, call.host, call.version >= 4,
-                                                 call.access.principal().permissions})
-                            : JoinResult{code, std::string(request.member.member_id)};
-    JoinGroupResponse response{result.code, result.member_id, result.generation, result.protocol,
-                               result.leader_id};
-    for (JoinResult::Member& member : result.members)
-        response.members.push_back(
-            {member.member_id, member.instance_id, std::move(member.metadata)});
-    return response;
+    if (code != Code::NONE) return {code, std::string(request.member.member_id)};
+    return coordinator->join(call.fiber, request,
+                             {.new_member_id = "",
+                              .client_id = call.client_id,
+                              .host = call.host,
+                              .takes_id_first = call.version >= 4,
+                              .permissions = call.access.principal().permissions,
+                              .can_skip_assignment = call.version >= 9});
 }
 
 SyncGroupResponse serve(Call& call, const SyncGroupRequest& request) {
+    if (call.version >= 5 && (!request.protocol_type || !request.protocol))
+        return {Code::INCONSISTENT_GROUP_PROTOCOL};
     const auto [code, coordinator] =
         open_for_member(call, request.claim.group, request.claim.member.member_id);
-    SyncResult result =
-        code == Code::NONE ? coordinator->sync(call.fiber, request) : SyncResult{code};
+    SyncGroupResponse result =
+        code == Code::NONE ? coordinator->sync(call.fiber, request) : SyncGroupResponse{code};
     // The Java client takes that code as fatal here, and in a heartbeat.
     if (result.code == Code::COORDINATOR_LOAD_IN_PROGRESS)
         result.code = Code::COORDINATOR_NOT_AVAILABLE;
-    return {result.code, std::move(result.assignment)};
+    return result;
 }
 
 HeartbeatResponse serve(Call& call, const HeartbeatRequest& request) {
@@ -136,14 +155,17 @@ DescribeGroupsResponse serve(Call& call, const DescribeGroupsRequest& request) {
     DescribeGroupsResponse response;
     response.groups.reserve(names.size());
     for (const std::string_view name : names)
-        response.groups.push_back(describe_named_group(call, name));
+        response.groups.push_back(describe_named_group(call, name, request.wants_operations));
     return response;
 }
 
 ListGroupsResponse serve(Call& call, const ListGroupsRequest& request) {
     auto [code, coordinator] = call.open_coordinator(OffsetLog::Use::READ);
     std::vector<ListGroupsResponse::Group> groups;
-    if (code == Code::NONE) {
+    const bool wants_classic =
+        request.types.empty() ||
+        std::ranges::count(request.types, CLASSIC_GROUP_TYPE, lower_case) > 0;
+    if (code == Code::NONE && wants_classic) {
         std::set<std::string> states;
         for (const std::string_view state : request.states)
             states.insert(lower_case(state));
@@ -152,7 +174,8 @@ ListGroupsResponse serve(Call& call, const ListGroupsRequest& request) {
                 continue;
             if (call.has_group_right(Right::SEE, group.first, *coordinator))
                 groups.push_back({group.first, group.second.group.membership().protocol_type,
-                                  std::string(group.second.group.state_name())});
+                                  std::string(group.second.group.state_name()),
+                                  std::string(CLASSIC_GROUP_TYPE)});
         }
     } else if (code == Code::NOT_COORDINATOR) {
         // Clients ask every node and merge the lists.

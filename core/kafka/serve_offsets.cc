@@ -1,4 +1,5 @@
 // The requests that commit, fetch and delete a group's offsets.
+#include <list>
 #include <set>
 
 #include "core/kafka/group_rights.h"
@@ -9,6 +10,8 @@ namespace mortar::kafka {
 namespace {
 
 constexpr std::size_t OFFSET_METADATA_BYTES_MAX = 4096;
+// Of OffsetCommit and OffsetFetch.
+constexpr std::int16_t OFFSETS_BY_ID_VERSION = 10;
 
 // As with a native group, both a consumer and an administrator of the topic may move it.
 FoundTopic find_for_group(const Call& call, Code group_code, std::string_view name) {
@@ -16,6 +19,14 @@ FoundTopic find_for_group(const Call& call, Code group_code, std::string_view na
     const bool administers =
         call.has_right(Right::ADMINISTER, native_topic_name(name).value_or(""));
     return call.find_topic(name, administers ? Right::ADMINISTER : Right::CONSUME);
+}
+
+FoundTopic find_for_group(const Call& call, Code group_code, const Uuid& id) {
+    if (group_code != Code::NONE) return {group_code};
+    FoundTopic topic = call.find_topic(id, Right::SEE);
+    if (topic.code != Code::NONE || call.has_right(Right::ADMINISTER, topic.native_name))
+        return topic;
+    return call.find_topic(id, Right::CONSUME);
 }
 
 // A commit without a member starts a group too.
@@ -51,26 +62,31 @@ struct TopicOffsets {
     Code code = Code::NONE;
     std::map<std::int32_t, CommittedOffset> partitions;
 };
-using OffsetsByName = std::map<std::string, TopicOffsets>;
+// By name and id. A request gives one of the two.
+using OffsetsByTopic = std::map<std::pair<std::string, Uuid>, TopicOffsets>;
 
-OffsetsByName all_offsets(const Call& call, const Offsets& offsets) {
-    OffsetsByName found;
+OffsetsByTopic all_offsets(const Call& call, const Offsets& offsets) {
+    OffsetsByTopic found;
     for (const auto& offset : offsets) {
         const Topic* topic = topic_of(offset, call.node.catalog());
         if (topic == nullptr || !call.has_right(Right::SEE, topic->name)) continue;
-        found[kafka_topic_name(topic->name).value_or(topic->name)]
+        found[{kafka_topic_name(topic->name).value_or(topic->name),
+               uuid_of(topic->topic_id, topic->created_by)}]
             .partitions[offset.first.partition.value] = offset.second;
     }
     return found;
 }
 
-OffsetsByName named_offsets(const Call& call, const Offsets& offsets,
-                            const std::vector<TopicOf<std::int32_t>>& topics) {
-    OffsetsByName found;
+OffsetsByTopic named_offsets(const Call& call, const Offsets& offsets,
+                             const std::vector<TopicOf<std::int32_t>>& topics) {
+    OffsetsByTopic found;
     for (const auto& [name, partitions, id] : topics) {
-        const FoundTopic topic = call.find_topic(name, Right::SEE);
-        TopicOffsets& of_topic = found[std::string(name)];
-        if (topic.code == Code::TOPIC_AUTHORIZATION_FAILED) of_topic.code = topic.code;
+        const FoundTopic topic = call.version >= OFFSETS_BY_ID_VERSION
+                                     ? call.find_topic(id, Right::SEE)
+                                     : call.find_topic(name, Right::SEE);
+        TopicOffsets& of_topic = found[{std::string(name), id}];
+        if (topic.code == Code::TOPIC_AUTHORIZATION_FAILED || topic.code == Code::UNKNOWN_TOPIC_ID)
+            of_topic.code = topic.code;
         for (const std::int32_t index : partitions) {
             const auto offset =
                 topic.code_of(index) == Code::NONE ? offsets.find(topic.key(index)) : offsets.end();
@@ -82,7 +98,7 @@ OffsetsByName named_offsets(const Call& call, const Offsets& offsets,
     return found;
 }
 
-std::size_t memory_of(const OffsetsByName& found) {
+std::size_t memory_of(const OffsetsByTopic& found) {
     constexpr std::size_t COPIED_OFFSET_BYTES = 112;
     std::size_t bytes = 0;
     for (const auto& [name, topic] : found) {
@@ -92,29 +108,52 @@ std::size_t memory_of(const OffsetsByName& found) {
     return bytes;
 }
 
-OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequest::Group& group) {
+// Any number of requests may hold their copies of offsets while a commit is under way.
+class CopiedOffsetMemory {
+  public:
+    explicit CopiedOffsetMemory(std::shared_ptr<Quota> shared) : shared_(std::move(shared)) {}
+
+    bool claim(std::size_t bytes) {
+        if (bytes <= own_bytes_) {
+            own_bytes_ -= bytes;
+            return true;
+        }
+        if (claims_.emplace_back(shared_, bytes).is_granted()) return true;
+        claims_.pop_back();
+        return false;
+    }
+
+  private:
+    std::shared_ptr<Quota> shared_;
+    std::size_t own_bytes_ = 2 * OutboxBudget::SHARE_BYTES;
+    std::list<Quota::Claim> claims_;
+};
+
+OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequest::Group& group,
+                                         CopiedOffsetMemory& memory) {
     auto [code, coordinator] = call.open_group(group.name, Right::SEE);
     const Offsets none;
     const Offsets* stored = code == Code::NONE ? coordinator->offsets_of(group.name) : nullptr;
     const Offsets& offsets = stored == nullptr ? none : *stored;
-    OffsetsByName found =
+    OffsetsByTopic found =
         group.topics ? named_offsets(call, offsets, *group.topics) : all_offsets(call, offsets);
-    // Any number of requests may hold their copies while a commit is under way.
-    const std::size_t bytes = memory_of(found);
-    const Quota::Claim memory(
-        bytes > 2 * OutboxBudget::SHARE_BYTES ? call.node.response_memory : nullptr, bytes);
-    if (code == Code::NONE && !memory.is_granted()) code = Code::COORDINATOR_LOAD_IN_PROGRESS;
+    if (code == Code::NONE && !memory.claim(memory_of(found)))
+        code = Code::COORDINATOR_LOAD_IN_PROGRESS;
     if (code == Code::NONE) code = coordinator->wait_until_committed(call.fiber);
     // Older Java clients take that code as fatal here.
     if (code == Code::COORDINATOR_NOT_AVAILABLE) code = Code::COORDINATOR_LOAD_IN_PROGRESS;
     OffsetFetchResponse::Group result{std::string(group.name), code};
-    for (auto& [name, topic] : found) {
-        result.topics.push_back({name});
+    if (code != Code::NONE && call.version >= 8) return result;
+    for (auto& [key, topic] : found) {
+        result.topics.push_back({key.first, {}, key.second});
         for (auto& [index, committed] : topic.partitions) {
-            if (code != Code::NONE) committed = {};
-            result.topics.back().partitions.push_back(
-                {index, code == Code::NONE ? topic.code : code, committed.offset,
-                 committed.leader_epoch, std::move(committed.metadata)});
+            if (code != Code::NONE) {
+                result.topics.back().partitions.push_back({index, code});
+                continue;
+            }
+            result.topics.back().partitions.push_back({index, topic.code, committed.offset,
+                                                       committed.leader_epoch,
+                                                       std::move(committed.metadata)});
         }
     }
     return result;
@@ -150,7 +189,9 @@ OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
     TopicNames topics;
     std::vector<Code> codes;
     for (const auto& [name, partitions, id] : request.topics) {
-        const FoundTopic topic = find_for_group(call, code, name);
+        const FoundTopic topic = call.version >= OFFSETS_BY_ID_VERSION
+                                     ? find_for_group(call, code, id)
+                                     : find_for_group(call, code, name);
         for (const OffsetCommitRequest::Partition& partition : partitions) {
             Code& refusal = codes.emplace_back(topic.code_of(partition.index));
             if (refusal == Code::NONE && partition.metadata.size() > OFFSET_METADATA_BYTES_MAX)
@@ -164,6 +205,9 @@ OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
     }
     if (code == Code::NONE && !may_commit(call, request.claim.group, topics, *coordinator))
         code = Code::GROUP_AUTHORIZATION_FAILED;
+    if (code == Code::NONE && call.version >= 9 && request.claim.generation >= 0 &&
+        coordinator->find(request.claim.group) == nullptr)
+        code = Code::GROUP_ID_NOT_FOUND;
     const Code stored = code == Code::NONE
                             ? coordinator->commit(call.fiber, request.claim, std::move(offsets))
                             : code;
@@ -172,8 +216,14 @@ OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
 
 OffsetFetchResponse serve(Call& call, const OffsetFetchRequest& request) {
     OffsetFetchResponse response;
-    for (const OffsetFetchRequest::Group& group : request.groups)
-        response.groups.push_back(fetch_offsets(call, group));
+    CopiedOffsetMemory memory(call.node.response_memory);
+    // Repeating the name of a large group must not multiply the work.
+    std::set<std::string_view> fetched_whole;
+    for (const OffsetFetchRequest::Group& group : request.groups) {
+        if (!response.groups.empty()) call.node.env.scheduler.yield_if_due(call.fiber);
+        if (group.topics || fetched_whole.insert(group.name).second)
+            response.groups.push_back(fetch_offsets(call, group, memory));
+    }
     return response;
 }
 

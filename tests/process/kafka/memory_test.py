@@ -124,7 +124,7 @@ class Memory(KafkaCase):
         client = self.connect()
         members = {f"g{number}": self.join(client, f"g{number}", 0)["member"] for number in range(CLIENT_COUNT)}
         joined = {group: self.join(client, group, MIB, member) for group, member in members.items()}
-        synced = [client.call("SyncGroup", group=group, member=member, generation=max(joined[group]["generation"], 1),
+        synced = [client.call("SyncGroup", 4, group=group, member=member, generation=max(joined[group]["generation"], 1),
                               assignments=[{"member": member, "assignment": bytes(MIB // 8)}]) for group, member in members.items()]
         for responses in joined.values(), synced:
             self.assertEqual({response["error"] for response in responses}, {"NONE", GROUP_MAX_SIZE_REACHED})

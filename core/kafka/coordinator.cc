@@ -123,6 +123,8 @@ JoinGroupResponse Coordinator::join(Fiber& fiber, const JoinGroupRequest& reques
         return {Code::GROUP_MAX_SIZE_REACHED, member_id};
     }
     expel_unauthorized(group->second.group, request, env_.clock.now());
+    // If that emptied the group, it must not be stored with the newcomer, who has no assignment yet.
+    if (group->second.group.state() == ConsumerGroup::State::EMPTY) after_change(group);
     joiner.new_member_id = new_member_id(request.member.instance_id.value_or(joiner.client_id));
     const Ticket<JoinGroupResponse> ticket =
         group->second.group.join(request, joiner, env_.clock.now());
@@ -219,16 +221,23 @@ Code Coordinator::delete_offsets(Fiber& fiber, std::string_view name,
     if (keys.empty() || offsets_of(name) == nullptr) return wait_until_committed(fiber);
     if (const auto group = groups_.find(name); group != groups_.end())
         topics_.on_changed(group->first, group->second.group.membership());
-    return code_of(wait_stored(fiber, log_.append(offsets_deleted_record(name, keys))));
+    return code_of(wait_stored(fiber, append_deletion(name, offsets_deleted_record(name, keys))));
 }
 
 Code Coordinator::delete_group(Fiber& fiber, std::string_view name) {
     const auto group = groups_.find(name);
     if (group == groups_.end()) return Code::GROUP_ID_NOT_FOUND;
     if (group->second.group.state() != ConsumerGroup::State::EMPTY) return Code::NON_EMPTY_GROUP;
-    const Stored stored = log_.append(group_deleted_record(name));
+    const Stored stored = append_deletion(name, group_deleted_record(name));
     if (!stored.outcome()) erase_group(group);
     return code_of(wait_stored(fiber, stored));
+}
+
+Stored Coordinator::append_deletion(std::string_view name, ByteSpan record) {
+    GroupHolds::Released held = holds_.released_by(name);
+    Stored deletion = log_.append(record);
+    holds_.hold_until(deletion, name, std::move(held));
+    return deletion;
 }
 
 // --- bookkeeping
@@ -331,7 +340,7 @@ bool Coordinator::delete_if_abandoned(Groups::iterator group) {
     if (!log_.is_open() || !options_.check_lease().ok()) return false;
     const bool has_offsets = has_live_offsets(name);
     if (has_offsets && env_.clock.now() < offsets_expiry(entry)) return false;
-    if (offsets_of(name) != nullptr && log_.append(group_deleted_record(name)).outcome())
+    if (offsets_of(name) != nullptr && append_deletion(name, group_deleted_record(name)).outcome())
         return false;
     if (has_offsets) env_.log.info("kafka_group_expired", {{"group", shown_name(name)}});
     erase_group(group);

@@ -49,6 +49,7 @@ class Coordinator {
     const Offsets* offsets_of(std::string_view name) const;
     Code wait_until_committed(Fiber& fiber);
     TopicNames topics_of(std::string_view name) { return topics_.topics_of(name); }
+    GroupTopics& topics() { return topics_; }
     GroupHolds& holds() { return holds_; }
 
     JoinGroupResponse join(Fiber& fiber, const JoinGroupRequest& request,
@@ -69,6 +70,7 @@ class Coordinator {
     bool is_loaded() const { return log_.is_open() && adopted_load_ == log_.load_count(); }
     void adopt_stored_groups();
     Groups::iterator add_group(std::string_view name, Membership stored);
+    Stored append_deletion(std::string_view name, ByteSpan record);
     void erase_group(Groups::iterator group);
     // After each change of a group. Returns the ticket of its membership, if that had to be stored.
     std::optional<Stored> after_change(Groups::iterator group);

@@ -37,6 +37,19 @@ GroupHolds::Released GroupHolds::released_by(std::string_view group, const Offse
     return released;
 }
 
+GroupHolds::Released GroupHolds::released_by(std::string_view group) const {
+    Released released;
+    const StoredGroup* stored = parts_.log.table().find(group);
+    if (stored == nullptr) return released;
+    for (const Offsets::value_type& offset : stored->offsets) {
+        const Topic* topic = topic_of(offset, catalog());
+        if (topic == nullptr || released.contains(offset.first)) continue;
+        for (PartitionIndex at(0); at.value < topic->partition_count; at = at.next())
+            released[{topic->topic_id, at}] = settled_by(group, {topic->topic_id, at}).through;
+    }
+    return released;
+}
+
 void GroupHolds::hold_until(const Stored& stored, std::string_view group, Released before) {
     drop_stored();
     if (!stored.outcome()) replaced_.push_back({stored, std::string(group), std::move(before)});

@@ -33,7 +33,9 @@ class GroupHolds final : public KafkaGroups {
     using Released = std::map<PartitionKey, Sequence>;
     // What the group releases now in the partitions that these offsets name.
     Released released_by(std::string_view group, const Offsets& offsets) const;
-    // A failover may undo a commit until it is stored, so the offsets that it replaces hold until then.
+    // The same in all partitions of the topics in which it has an offset.
+    Released released_by(std::string_view group) const;
+    // A failover may undo a commit or a deletion until it is stored, so the offsets that it replaces hold until then.
     void hold_until(const Stored& stored, std::string_view group, Released before);
 
     std::optional<std::vector<Progress>> progress_in(const Topic& topic) override;

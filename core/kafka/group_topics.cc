@@ -1,5 +1,7 @@
 #include "core/kafka/group_topics.h"
 
+#include <algorithm>
+
 #include "core/kafka/topic_names.h"
 
 namespace mortar::kafka {
@@ -84,7 +86,25 @@ std::set<TopicId> GroupTopics::take_changed_topics() {
     return std::exchange(changed_, {});
 }
 
+TopicNames GroupTopics::subscribed_by(std::string_view group) const {
+    const auto found = groups_.find(group);
+    return found == groups_.end() ? TopicNames() : subscriptions_of(*found->second.membership);
+}
+
+// A subscription holds a topic's messages from its creation, before the members rebalance.
+void GroupTopics::notice_new_topics() {
+    const Catalog& catalog = metadata_.catalog();
+    if (std::exchange(next_topic_id_, catalog.next_topic_id()) == catalog.next_topic_id()) return;
+    const auto is_deleted = [&catalog](TopicId id) { return catalog.find_topic(id) == nullptr; };
+    for (const auto& [group, entry] : groups_) {
+        if (entry.membership->members.empty()) continue;
+        if (entry.awaits_topic || std::ranges::any_of(entry.topics, is_deleted))
+            outdated_.insert(group);
+    }
+}
+
 void GroupTopics::refresh_all() {
+    notice_new_topics();
     while (!outdated_.empty())
         refresh(*outdated_.begin());
 }

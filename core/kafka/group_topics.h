@@ -26,6 +26,7 @@ class GroupTopics {
     void on_erased(std::string_view group);
 
     TopicNames topics_of(std::string_view group);
+    TopicNames subscribed_by(std::string_view group) const;
     std::vector<std::string_view> groups_of(TopicId topic_id);
     // The topics that have gained or lost a group, or had a commit, since the last call.
     std::set<TopicId> take_changed_topics();
@@ -37,6 +38,7 @@ class GroupTopics {
         bool awaits_topic = false;  // a member subscribes to one that does not exist
     };
 
+    void notice_new_topics();
     void refresh_all();
     void refresh(std::string_view group);
     void link(std::string_view group, Entry& entry, TopicId topic_id);
@@ -49,6 +51,7 @@ class GroupTopics {
     std::set<std::pair<TopicId, std::string_view>> by_topic_;
     std::set<std::string_view> outdated_;
     std::set<TopicId> changed_;
+    TopicId next_topic_id_;  // when new topics were last looked for
 };
 
 }  // namespace mortar::kafka

@@ -51,7 +51,7 @@ bool Call::has_group_right(Right right, std::string_view group, Coordinator& coo
     const Permissions* permissions = access.permissions();
     if (permissions == nullptr || (right == Right::SEE && permissions->monitor)) return true;
     return has_group_right(right, group) &&
-           may_use_group(*permissions, group, coordinator.topics_of(group));
+           may_use_group(*permissions, group, coordinator.topics());
 }
 
 FoundTopic Call::find_topic(std::string_view name, Right right) const {

@@ -17,10 +17,22 @@ bool may_consume_all(const Permissions& permissions, const TopicNames& topics) {
         topics, [&](const std::string& topic) { return permissions.may_consume(topic); });
 }
 
-bool may_use_group(const Permissions& permissions, std::string_view group,
-                   const TopicNames& topics) {
-    return std::ranges::all_of(
-        topics, [&](const std::string& topic) { return permissions.may_use_group(group, topic); });
+bool may_use_group(const Permissions& permissions, std::string_view group, GroupTopics& groups) {
+    const auto is_usable = [&](const std::string& topic) {
+        return permissions.may_use_group(group, topic);
+    };
+    const TopicNames topics = groups.topics_of(group);
+    if (std::ranges::all_of(topics, is_usable)) return true;
+    return (reserves_group(permissions, group) || std::ranges::any_of(topics, is_usable)) &&
+           std::ranges::all_of(groups.subscribed_by(group), is_usable);
+}
+
+bool may_add_topics(const Permissions& permissions, std::string_view group,
+                    const TopicNames& current, const TopicNames& added) {
+    return std::ranges::includes(current, added) || reserves_group(permissions, group) ||
+           std::ranges::all_of(current, [&](const std::string& topic) {
+               return permissions.may_use_group(group, topic);
+           });
 }
 
 bool may_start_group(const Permissions& permissions, std::string_view group,

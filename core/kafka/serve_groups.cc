@@ -20,9 +20,13 @@ Call::OpenedGroup open_for_member(const Call& call, std::string_view group,
 bool may_join(const Call& call, const JoinGroupRequest& request, Coordinator& coordinator) {
     const Permissions* permissions = call.access.permissions();
     if (permissions == nullptr) return true;
-    TopicNames topics = coordinator.topics_of(request.group);
-    const bool starts_group = topics.empty();
-    topics.merge(subscription_of(request));
+    const TopicNames current = coordinator.topics_of(request.group);
+    const bool starts_group = current.empty();
+    TopicNames topics = subscription_of(request);
+    const bool ignores_offsets =
+        !topics.empty() && may_add_topics(*permissions, request.group, current, topics);
+    topics.merge(ignores_offsets ? coordinator.topics().subscribed_by(request.group)
+                                 : TopicNames(current));
     const bool is_reserved = starts_group && !may_start_group(*permissions, request.group, topics,
                                                               call.node.catalog().tokens());
     return call.access.require(!is_reserved, "start reserved group", request.group).ok() &&

@@ -33,7 +33,11 @@ FoundTopic find_for_group(const Call& call, Code group_code, const Uuid& id) {
 bool may_commit(const Call& call, std::string_view group, const TopicNames& topics,
                 Coordinator& coordinator) {
     const Permissions* permissions = call.access.permissions();
-    if (permissions == nullptr || !coordinator.topics_of(group).empty()) return true;
+    if (permissions == nullptr) return true;
+    if (const TopicNames current = coordinator.topics_of(group); !current.empty()) {
+        const bool may_add = may_add_topics(*permissions, group, current, topics);
+        return call.access.require(may_add, "add a topic to group", group).ok();
+    }
     const bool is_allowed =
         may_start_group(*permissions, group, topics, call.node.catalog().tokens());
     return call.access.require(is_allowed, "start reserved group", group).ok();

@@ -32,11 +32,13 @@ bool is_token_accepted(const ClientAuth& auth, ByteSpan token) {
 std::optional<Principal> authenticate(const ClientAuth& auth, ByteSpan token) {
     constexpr std::size_t DIGEST_BYTES_SHOWN = 4;
     if (auth.token_digests.empty() && token.empty()) return Principal{"file:none"};
-    if (const Sha256Digest* known = find_in_token_file(auth, token))
-        return Principal{"file:" + to_hex(ByteSpan(*known).first(DIGEST_BYTES_SHOWN)), *known};
-    if (auth.metadata == nullptr) return std::nullopt;
     // Applications pass the contents of a file, with its line end.
     const std::size_t size = as_string_view(token).find_last_not_of("\r\n") + 1;
+    const Sha256Digest* known = find_in_token_file(auth, token);
+    if (known == nullptr && size > 0) known = find_in_token_file(auth, token.first(size));
+    if (known != nullptr)
+        return Principal{"file:" + to_hex(ByteSpan(*known).first(DIGEST_BYTES_SHOWN)), *known};
+    if (auth.metadata == nullptr) return std::nullopt;
     const NamedToken* named = auth.metadata->catalog().tokens().find(sha256(token.first(size)));
     if (named == nullptr || auth.metadata->is_revoked_in_tail(named->token_id)) return std::nullopt;
     return Principal{named->grant.name, named->grant.digest, named->token_id,

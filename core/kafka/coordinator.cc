@@ -16,6 +16,8 @@ constexpr Duration FULL_WARNING_INTERVAL = seconds(60);
 constexpr std::size_t MEMBER_ID_PREFIX_BYTES_MAX = 255;
 constexpr std::size_t COMMIT_BYTES_MAX = 8u << 20;
 constexpr std::size_t LIVE_GROUP_MEMORY_BYTES = 512;
+// Clients retry it. They take GROUP_MAX_SIZE_REACHED as final, and blame the number of members.
+constexpr Code NO_GROUP_MEMORY = Code::COORDINATOR_NOT_AVAILABLE;
 
 Code code_of(const Result<void>& result) {
     return result.ok() ? Code::NONE : coordinator_code(result.error());
@@ -58,7 +60,9 @@ void Coordinator::stop() {
 void Coordinator::fail_waiting() {
     for (auto group = groups_.begin(); group != groups_.end(); ++group) {
         group->second.group.fail_waiting(Code::NOT_COORDINATOR);
-        group->second.used_at = env_.clock.now();  // its clients may have tried to use it
+        // Its clients may have tried to use it.
+        group->second.used_at =
+            std::max(group->second.used_at, env_.clock.now() - stored_idle_time(group->first));
         schedule(group);
     }
 }
@@ -84,10 +88,16 @@ void Coordinator::adopt_stored_groups() {
         if (groups_.contains(name)) continue;
         std::optional<Membership> membership = Membership::decode(stored.membership);
         if (!membership) env_.log.error("kafka_offsets_undecodable", {{"group", shown_name(name)}});
-        after_change(add_group(name, std::move(membership).value_or(Membership())));
+        const auto group = add_group(name, std::move(membership).value_or(Membership()));
+        after_change(group);
+        recharge(group, stored.usage.token_id);
+        group->second.used_at = env_.clock.now() - stored_idle_time(name);
+        schedule(group);
     }
-    for (const auto& [name, entry] : groups_)
-        topics_.on_changed(name, entry.group.membership());
+    for (auto group = groups_.begin(); group != groups_.end(); ++group) {
+        topics_.on_changed(group->first, group->second.group.membership());
+        recharge(group);
+    }
     adopted_load_ = log_.load_count();
 }
 
@@ -108,7 +118,7 @@ Code Coordinator::wait_until_committed(Fiber& fiber) {
 // --- members
 
 JoinGroupResponse Coordinator::join(Fiber& fiber, const JoinGroupRequest& request,
-                                    ConsumerGroup::Joiner joiner) {
+                                    ConsumerGroup::Joiner joiner, std::uint64_t token_id) {
     const std::string member_id(request.member.member_id);
     const Duration session_timeout = milliseconds(request.session_timeout_ms);
     if (session_timeout < SESSION_TIMEOUT_MIN || session_timeout > SESSION_TIMEOUT_MAX)
@@ -118,10 +128,11 @@ JoinGroupResponse Coordinator::join(Fiber& fiber, const JoinGroupRequest& reques
     if (is_new && !member_id.empty()) return {Code::UNKNOWN_MEMBER_ID, member_id};
     if (is_new) group = add_group(request.group, {});
     const std::size_t growth = group->second.group.growth_bytes(request, joiner);
-    if (growth > 0 && !has_memory(is_new, growth)) {
+    if (growth > 0 && !has_memory(is_new, {payer_of(group, token_id), growth})) {
         if (is_new) erase_group(group);
-        return {Code::GROUP_MAX_SIZE_REACHED, member_id};
+        return {NO_GROUP_MEMORY, member_id};
     }
+    recharge(group, token_id);
     expel_unauthorized(group->second.group, request, env_.clock.now());
     // If that emptied the group, it must not be stored with the newcomer, who has no assignment yet.
     if (group->second.group.state() == ConsumerGroup::State::EMPTY) after_change(group);
@@ -142,7 +153,7 @@ SyncGroupResponse Coordinator::sync(Fiber& fiber, const SyncGroupRequest& reques
     auto group = groups_.find(request.claim.group);
     if (group == groups_.end()) return {Code::UNKNOWN_MEMBER_ID};
     const std::size_t growth = group->second.group.growth_bytes(request);
-    if (growth > 0 && !has_memory(false, growth)) return {Code::GROUP_MAX_SIZE_REACHED};
+    if (growth > 0 && !has_memory(false, {payer_of(group, 0), growth})) return {NO_GROUP_MEMORY};
     const Ticket<SyncGroupResponse> ticket = group->second.group.sync(request, env_.clock.now());
     if (const std::optional<Stored> stored = after_change(group)) {
         const Code saved = code_of(wait_stored(fiber, *stored));
@@ -188,8 +199,9 @@ std::string Coordinator::new_member_id(std::string_view prefix) {
 
 // --- offsets
 
-Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets) {
-    const auto group = groups_.find(claim.group);
+Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets,
+                         std::uint64_t token_id) {
+    auto group = groups_.find(claim.group);
     if (group == groups_.end() && claim.generation >= 0) return Code::ILLEGAL_GENERATION;
     if (group != groups_.end()) {
         const Code allowed = group->second.group.check_commit(claim, env_.clock.now());
@@ -206,13 +218,21 @@ Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets
         return found == known->end() || found->second.metadata.size() < each.second.metadata.size();
     };
     if (record.size() > COMMIT_BYTES_MAX ||
-        (std::ranges::any_of(offsets, needs_memory) && !has_memory(group == groups_.end())))
+        (std::ranges::any_of(offsets, needs_memory) &&
+         !has_memory(group == groups_.end(), {payer_of(group, token_id), record.size()})))
         return Code::INVALID_COMMIT_OFFSET_SIZE;
     GroupHolds::Released before = holds_.released_by(claim.group, offsets);
     const Stored stored = log_.append(record);
     holds_.hold_until(stored, claim.group, std::move(before));
-    if (!stored.outcome()) topics_.on_committed(claim.group, offsets);
-    if (group == groups_.end() && !stored.outcome()) after_change(add_group(claim.group, {}));
+    if (!stored.outcome()) {
+        topics_.on_committed(claim.group, offsets);
+        if (group == groups_.end()) {
+            group = add_group(claim.group, {});
+            after_change(group);
+        }
+        recharge(group, token_id);
+        store_usage(group, {});
+    }
     return code_of(wait_stored(fiber, stored));
 }
 
@@ -237,6 +257,7 @@ Stored Coordinator::append_deletion(std::string_view name, ByteSpan record) {
     GroupHolds::Released held = holds_.released_by(name);
     Stored deletion = log_.append(record);
     holds_.hold_until(deletion, name, std::move(held));
+    if (const auto group = groups_.find(name); group != groups_.end()) recharge(group);
     return deletion;
 }
 
@@ -253,7 +274,7 @@ Coordinator::Groups::iterator Coordinator::add_group(std::string_view name, Memb
 void Coordinator::erase_group(Groups::iterator group) {
     MORTAR_ASSERT(group->second.group.membership().members.empty());
     agenda_.erase({group->second.due, group->first});
-    member_bytes_ -= group->second.size_bytes;
+    memory_.replace(group->second.charge, {});
     topics_.on_erased(group->first);
     groups_.erase(group);
 }
@@ -262,13 +283,15 @@ std::optional<Stored> Coordinator::after_change(Groups::iterator group) {
     auto& [name, entry] = *group;
     entry.group.assert_invariants();
     entry.used_at = env_.clock.now();
-    member_bytes_ -= entry.size_bytes;
     entry.size_bytes = LIVE_GROUP_MEMORY_BYTES + 2 * name.size() + entry.group.size_bytes();
-    member_bytes_ += entry.size_bytes;
     topics_.on_changed(name, entry.group.membership());
     schedule(group);
-    if (!entry.group.take_unsaved()) return std::nullopt;
-    return log_.append(membership_record(name, entry.group.membership().encode()));
+    std::optional<Stored> stored;
+    if (entry.group.take_unsaved())
+        stored = log_.append(membership_record(name, entry.group.membership().encode()));
+    recharge(group);
+    store_usage(group, {});
+    return stored;
 }
 
 void Coordinator::schedule(Groups::iterator group) {
@@ -276,28 +299,39 @@ void Coordinator::schedule(Groups::iterator group) {
     agenda_.erase({entry.due, name});
     const MonoTime now = env_.clock.now();
     entry.due = entry.group.is_unused() ? std::clamp(offsets_expiry(entry), now + LOG_CARE_INTERVAL,
-                                                     now + UNUSED_GROUP_CHECK_INTERVAL)
+                                                     now + idle_check_interval())
                                         : entry.group.next_deadline();
     const auto scheduled = agenda_.emplace(entry.due, name).first;
     if (scheduled == agenda_.begin()) agenda_changed_.notify_all();
 }
 
-// The last quarter is for existing groups, so that abandoned ones cannot keep an application from restarting.
-bool Coordinator::has_memory(bool is_new_group, std::size_t added_bytes) {
-    const std::size_t bytes_max = is_new_group ? options_.bytes_max / 4 * 3 : options_.bytes_max;
-    const auto fits = [&] {
-        return std::max(member_bytes_, log_.table().size_bytes()) + added_bytes < bytes_max;
-    };
-    if (fits()) return true;
+std::uint64_t Coordinator::payer_of(Groups::const_iterator group, std::uint64_t token_id) const {
+    const bool has_payer = group != groups_.end() && group->second.charge.token_id != 0;
+    return has_payer ? group->second.charge.token_id : token_id;
+}
+
+void Coordinator::recharge(Groups::iterator group, std::uint64_t token_id) {
+    const StoredGroup* stored = log_.table().find(group->first);
+    const std::size_t bytes =
+        group->second.size_bytes + (stored == nullptr ? 0 : stored->size_bytes);
+    memory_.replace(group->second.charge, {payer_of(group, token_id), bytes});
+}
+
+bool Coordinator::has_memory(bool is_new_group, GroupMemory::Charge added) {
+    if (memory_.fits(added, is_new_group)) return true;
     if (env_.clock.now() >= quiet_until_) {
         log_.forget_deleted_topics();
-        if (fits()) return true;
+        for (auto group = groups_.begin(); group != groups_.end(); ++group)
+            recharge(group);
+        if (memory_.fits(added, is_new_group)) return true;
         quiet_until_ = deadline_after(env_.clock, FULL_WARNING_INTERVAL);
-        env_.log.warn("kafka_groups_full",
-                      {{"groups", std::to_string(groups_.size())},
-                       {"advice",
-                        "delete unused groups, set kafka_offsets_retention_minutes, or raise "
-                        "memory_max_bytes"}});
+        env_.log.warn(
+            "kafka_groups_full",
+            {{"groups", std::to_string(groups_.size())},
+             {"limit", memory_.fits({0, added.bytes}, is_new_group) ? "one token" : "all groups"},
+             {"advice",
+              "delete unused groups, set kafka_offsets_retention_minutes, or raise "
+              "memory_max_bytes"}});
     }
     return false;
 }
@@ -312,6 +346,31 @@ bool Coordinator::has_live_offsets(std::string_view name) const {
 MonoTime Coordinator::offsets_expiry(const Entry& entry) const {
     return options_.offsets_retention > Duration() ? entry.used_at + options_.offsets_retention
                                                    : NEVER;
+}
+
+// A change of leader loses at most this much of a group's idle time.
+Duration Coordinator::idle_check_interval() const {
+    if (options_.offsets_retention == Duration()) return UNUSED_GROUP_CHECK_INTERVAL;
+    return std::clamp(milliseconds(options_.offsets_retention.to_ms() / 16), LOG_CARE_INTERVAL,
+                      UNUSED_GROUP_CHECK_INTERVAL);
+}
+
+// It leaves clients one interval to reach a new leader.
+Duration Coordinator::stored_idle_time(std::string_view name) const {
+    const StoredGroup* stored = log_.table().find(name);
+    const std::int64_t ms_max = (options_.offsets_retention - idle_check_interval()).to_ms();
+    if (stored == nullptr || ms_max <= 0) return {};
+    return milliseconds(
+        std::clamp<std::int64_t>(static_cast<std::int64_t>(stored->usage.idle_ms), 0, ms_max));
+}
+
+void Coordinator::store_usage(Groups::iterator group, Duration idle_time) {
+    const StoredGroup* stored = log_.table().find(group->first);
+    const GroupUsage usage{static_cast<std::uint64_t>(idle_time.to_ms()),
+                           group->second.charge.token_id};
+    if (stored != nullptr && stored->usage != usage && is_loaded() &&
+        metadata_.catalog().features().group_ages)
+        log_.append(usage_record(group->first, usage));
 }
 
 void Coordinator::keep_deadlines(Fiber& fiber) {
@@ -331,6 +390,8 @@ void Coordinator::on_due(Groups::iterator group) {
         group->second.group.on_deadline(env_.clock.now());
         after_change(group);
     } else if (!delete_if_abandoned(group)) {
+        if (options_.offsets_retention > Duration() && options_.check_lease().ok())
+            store_usage(group, env_.clock.now() - group->second.used_at);
         schedule(group);
     }
 }

@@ -9,6 +9,7 @@
 
 #include "core/kafka/consumer_group.h"
 #include "core/kafka/group_holds.h"
+#include "core/kafka/group_memory.h"
 #include "core/kafka/offset_log.h"
 
 namespace mortar::kafka {
@@ -22,7 +23,7 @@ class Coordinator {
   public:
     struct Options {
         std::size_t member_count_max = 0;  // of one group
-        std::size_t bytes_max = 0;         // of all stored state, and again of all members
+        std::size_t bytes_max = 0;  // of the groups of one named token; all may take twice that
         std::uint64_t compaction_bytes_min = 0;
         Duration offsets_retention = {};  // of an unused group; zero keeps them
         Duration initial_rebalance_delay = {};
@@ -31,9 +32,10 @@ class Coordinator {
     struct Entry {
         ConsumerGroup group;
         MonoTime due = NEVER;  // its place in the agenda
-        // Not stored: each leader measures the whole time itself, so no wall clock can shorten it.
+        // Leaders add up the time that each has measured itself, so neither a wall clock nor an outage ages a group.
         MonoTime used_at = {};
-        std::size_t size_bytes = 0;
+        std::size_t size_bytes = 0;  // without its stored state
+        GroupMemory::Charge charge = {};
     };
     using Groups = std::map<std::string, Entry, std::less<>>;
 
@@ -52,15 +54,17 @@ class Coordinator {
     GroupTopics& topics() { return topics_; }
     GroupHolds& holds() { return holds_; }
 
+    // token_id: of the caller's named token, or 0.
     JoinGroupResponse join(Fiber& fiber, const JoinGroupRequest& request,
-                           ConsumerGroup::Joiner joiner);
+                           ConsumerGroup::Joiner joiner, std::uint64_t token_id = 0);
     SyncGroupResponse sync(Fiber& fiber, const SyncGroupRequest& request);
     Code heartbeat(const MemberClaim& claim);
     // Removes the member, if there is one.
     void expel(std::string_view name, std::string_view member_id);
     // A code for each member.
     std::vector<Code> leave(const LeaveGroupRequest& request);
-    Code commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets);
+    Code commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets,
+                std::uint64_t token_id = 0);
     Code delete_offsets(Fiber& fiber, std::string_view name, std::span<const PartitionKey> keys);
     Code delete_group(Fiber& fiber, std::string_view name);
 
@@ -77,7 +81,13 @@ class Coordinator {
     void schedule(Groups::iterator group);
     bool has_live_offsets(std::string_view name) const;
     MonoTime offsets_expiry(const Entry& entry) const;
-    bool has_memory(bool is_new_group, std::size_t added_bytes = 0);
+    Duration idle_check_interval() const;
+    Duration stored_idle_time(std::string_view name) const;
+    void store_usage(Groups::iterator group, Duration idle_time);
+    // group: the end for one that does not exist yet.
+    std::uint64_t payer_of(Groups::const_iterator group, std::uint64_t token_id) const;
+    void recharge(Groups::iterator group, std::uint64_t token_id = 0);
+    bool has_memory(bool is_new_group, GroupMemory::Charge added);
     std::string new_member_id(std::string_view prefix);
     void keep_deadlines(Fiber& fiber);
     void on_due(Groups::iterator group);
@@ -94,7 +104,7 @@ class Coordinator {
     Rng rng_;
     Groups groups_;
     std::uint64_t adopted_load_ = 0;
-    std::size_t member_bytes_ = 0;
+    GroupMemory memory_{options_.bytes_max};
     std::set<std::pair<MonoTime, std::string>> agenda_;
     Event agenda_changed_;
     MonoTime quiet_until_;  // about the lack of memory

@@ -80,6 +80,14 @@ ByteVector membership_record(std::string_view group, ByteSpan membership) {
     return record;
 }
 
+ByteVector usage_record(std::string_view group, GroupUsage usage) {
+    ByteVector record = start_record(GroupRecord::USAGE, group);
+    ByteWriter writer(record);
+    writer.u64(usage.idle_ms);
+    writer.u64(usage.token_id);
+    return record;
+}
+
 ByteVector group_deleted_record(std::string_view group) {
     return start_record(GroupRecord::GROUP_DELETED, group);
 }
@@ -95,8 +103,9 @@ bool GroupTable::apply(ByteSpan record) {
     if (!head) return false;
     const auto [type, name] = *head;
     const auto [at, is_new] = groups_.try_emplace(std::string(name));
-    if (is_new) size_bytes_ += GROUP_MEMORY_BYTES + name.size();
     StoredGroup& group = at->second;
+    if (is_new) resize(group, 0, GROUP_MEMORY_BYTES + name.size());
+    if (type == GroupRecord::OFFSETS || type == GroupRecord::MEMBERSHIP) group.usage.idle_ms = 0;
     switch (type) {
         case GroupRecord::OFFSETS:
             while (reader.remaining() > 0) {
@@ -111,7 +120,7 @@ bool GroupTable::apply(ByteSpan record) {
                                           std::string(take_text(reader)), reader.id<MutationId>()};
                 committed.lowest_offset =
                     lowest < 0 ? committed.offset : std::min(lowest, committed.offset);
-                size_bytes_ += OFFSET_MEMORY_BYTES + committed.metadata.size();
+                resize(group, 0, OFFSET_MEMORY_BYTES + committed.metadata.size());
             }
             return reader.finished();
         case GroupRecord::OFFSETS_DELETED:
@@ -120,10 +129,13 @@ bool GroupTable::apply(ByteSpan record) {
             return reader.finished();
         case GroupRecord::MEMBERSHIP: {
             const ByteSpan membership = reader.rest();
-            size_bytes_ = size_bytes_ - group.membership.size() + membership.size();
+            resize(group, group.membership.size(), membership.size());
             group.membership = ByteVector(membership.begin(), membership.end());
             return true;
         }
+        case GroupRecord::USAGE:
+            group.usage = {reader.u64(), reader.u64()};
+            return reader.finished();
         case GroupRecord::GROUP_DELETED:
             erase_group(at);
             return reader.finished();
@@ -142,6 +154,7 @@ std::vector<ByteVector> GroupTable::restate(std::string_view name, const Catalog
             records.push_back(offsets_record(name, std::exchange(piece, {})));
     }
     if (!piece.empty()) records.push_back(offsets_record(name, piece));
+    if (group.usage != GroupUsage()) records.push_back(usage_record(name, group.usage));
     return records;
 }
 
@@ -157,17 +170,21 @@ void GroupTable::forget_deleted_topics(StoredGroup& group, const Catalog& catalo
     }
 }
 
+void GroupTable::resize(StoredGroup& group, std::size_t removed_bytes, std::size_t added_bytes) {
+    MORTAR_ASSERT(removed_bytes <= group.size_bytes);
+    group.size_bytes = group.size_bytes - removed_bytes + added_bytes;
+    size_bytes_ = size_bytes_ - removed_bytes + added_bytes;
+}
+
 void GroupTable::erase_offset(StoredGroup& group, PartitionKey key) {
     const auto found = group.offsets.find(key);
     if (found == group.offsets.end()) return;
-    size_bytes_ -= OFFSET_MEMORY_BYTES + found->second.metadata.size();
+    resize(group, OFFSET_MEMORY_BYTES + found->second.metadata.size(), 0);
     group.offsets.erase(found);
 }
 
 void GroupTable::erase_group(Groups::iterator group) {
-    while (!group->second.offsets.empty())
-        erase_offset(group->second, group->second.offsets.begin()->first);
-    size_bytes_ -= GROUP_MEMORY_BYTES + group->first.size() + group->second.membership.size();
+    size_bytes_ -= group->second.size_bytes;
     groups_.erase(group);
 }
 

@@ -22,15 +22,25 @@ using Offsets = std::map<PartitionKey, CommittedOffset>;
 // Null once the topic is deleted, which ends its offsets.
 const Topic* topic_of(const Offsets::value_type& offset, const Catalog& catalog);
 
+struct GroupUsage {
+    // For so long at least, leaders have seen no member and no commit. A record of offsets or members resets it.
+    std::uint64_t idle_ms = 0;
+    std::uint64_t token_id = 0;  // to which its memory is charged
+    bool operator==(const GroupUsage&) const = default;
+};
+
 struct StoredGroup {
     Offsets offsets;
     ByteVector membership;  // see membership.h; empty if it never had members
+    GroupUsage usage = {};
+    std::size_t size_bytes = 0;  // its part of the table's
     bool operator==(const StoredGroup&) const = default;
 };
 
 ByteVector offsets_record(std::string_view group, const Offsets& offsets);
 ByteVector offsets_deleted_record(std::string_view group, std::span<const PartitionKey> keys);
 ByteVector membership_record(std::string_view group, ByteSpan membership);
+ByteVector usage_record(std::string_view group, GroupUsage usage);
 ByteVector group_deleted_record(std::string_view group);
 
 class GroupTable {
@@ -49,6 +59,7 @@ class GroupTable {
 
   private:
     void forget_deleted_topics(StoredGroup& group, const Catalog& catalog);
+    void resize(StoredGroup& group, std::size_t removed_bytes, std::size_t added_bytes);
     void erase_offset(StoredGroup& group, PartitionKey key);
     void erase_group(Groups::iterator group);
 

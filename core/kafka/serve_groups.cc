@@ -116,7 +116,8 @@ JoinGroupResponse serve(Call& call, const JoinGroupRequest& request) {
                               .host = call.host,
                               .takes_id_first = call.version >= 4,
                               .permissions = call.access.principal().permissions,
-                              .can_skip_assignment = call.version >= 9});
+                              .can_skip_assignment = call.version >= 9},
+                             call.access.principal().token_id.value);
 }
 
 SyncGroupResponse serve(Call& call, const SyncGroupRequest& request) {

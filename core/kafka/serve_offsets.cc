@@ -213,7 +213,8 @@ OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
         coordinator->find(request.claim.group) == nullptr)
         code = Code::GROUP_ID_NOT_FOUND;
     const Code stored = code == Code::NONE
-                            ? coordinator->commit(call.fiber, request.claim, std::move(offsets))
+                            ? coordinator->commit(call.fiber, request.claim, std::move(offsets),
+                                                  call.access.principal().token_id.value)
                             : code;
     return {codes_by_topic(request.topics, &OffsetCommitRequest::Partition::index, codes, stored)};
 }

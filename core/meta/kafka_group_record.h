@@ -13,6 +13,7 @@ enum class GroupRecord : std::uint8_t {
     OFFSETS_DELETED = 2,
     MEMBERSHIP = 3,
     GROUP_DELETED = 4,
+    USAGE = 5,  // from storage format 4
 };
 
 struct GroupRecordHead {

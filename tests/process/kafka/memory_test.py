@@ -18,7 +18,6 @@ MIB = 1 << 20
 BOUND_MIB = 512
 CLIENT_COUNT = 400
 TOPIC = "t" * 240
-GROUP_MAX_SIZE_REACHED = 81
 
 
 def in_topic(partitions):
@@ -127,7 +126,7 @@ class Memory(KafkaCase):
         synced = [client.call("SyncGroup", 4, group=group, member=member, generation=max(joined[group]["generation"], 1),
                               assignments=[{"member": member, "assignment": bytes(MIB // 8)}]) for group, member in members.items()]
         for responses in joined.values(), synced:
-            self.assertEqual({response["error"] for response in responses}, {"NONE", GROUP_MAX_SIZE_REACHED})
+            self.assertEqual({response["error"] for response in responses}, {"NONE", "COORDINATOR_NOT_AVAILABLE"})
         self.assertEqual(self.join(client, "g0", MIB, members["g0"])["error"], "NONE")
 
     def test_unread_descriptions(self):

@@ -1,0 +1,45 @@
+// GroupMemory decides whether Kafka groups may grow. A group is charged to the first named token that used it, and a token's groups
+// may take half of the memory. The last quarter of each limit is for existing groups, so that abandoned ones cannot keep an
+// application from restarting.
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "core/base/assert.h"
+
+namespace mortar::kafka {
+
+class GroupMemory {
+  public:
+    struct Charge {
+        std::uint64_t token_id = 0;  // 0: no named token
+        std::size_t bytes = 0;
+    };
+
+    explicit GroupMemory(std::size_t token_bytes_max) : token_bytes_max_(token_bytes_max) {}
+
+    bool fits(Charge added, bool is_new_group) const {
+        const std::size_t share = is_new_group ? token_bytes_max_ / 4 * 3 : token_bytes_max_;
+        if (total_bytes_ + added.bytes >= 2 * share) return false;
+        const auto used = by_token_.find(added.token_id);
+        return added.token_id == 0 || used == by_token_.end() || used->second + added.bytes < share;
+    }
+
+    void replace(Charge& charge, Charge next) {
+        by_token_[next.token_id] += next.bytes;
+        std::size_t& used = by_token_[charge.token_id];
+        MORTAR_ASSERT(used >= charge.bytes);
+        used -= charge.bytes;
+        if (used == 0) by_token_.erase(charge.token_id);
+        total_bytes_ = total_bytes_ + next.bytes - charge.bytes;
+        charge = next;
+    }
+
+  private:
+    std::size_t token_bytes_max_;
+    std::size_t total_bytes_ = 0;
+    std::map<std::uint64_t, std::size_t> by_token_;
+};
+
+}  // namespace mortar::kafka

@@ -16,6 +16,21 @@ Uuid uuid_of(TopicId topic_id, MutationId created_by) {
     return id;
 }
 
+std::vector<BrokerAddress> Call::brokers() const {
+    std::vector<BrokerAddress> addresses;
+    for (const auto& [node_id, broker] : node.brokers.live())
+        addresses.push_back({node_id.value, broker.address.host, broker.address.port});
+    return addresses;
+}
+
+std::optional<BrokerAddress> Call::leader() const {
+    const std::optional<NodeId> known = node.leader();
+    for (BrokerAddress& broker : brokers()) {
+        if (known && broker.node_id == known->value) return std::move(broker);
+    }
+    return std::nullopt;
+}
+
 bool Call::has_right(Right right, std::string_view native_name) const {
     const Permissions* permissions = access.permissions();
     if (permissions == nullptr) return true;
@@ -78,6 +93,11 @@ FoundTopic Call::find_topic(const Uuid& id, Right right) const {
 FoundTopic Call::find_topic(const Result<std::shared_ptr<Term>>& term, std::string_view name,
                             Right right) const {
     return term.ok() ? find_topic(name, right) : FoundTopic{partition_code(term.error())};
+}
+
+FoundTopic Call::find_topic(const Result<std::shared_ptr<Term>>& term, const Uuid& id,
+                            Right right) const {
+    return term.ok() ? find_topic(id, right) : FoundTopic{partition_code(term.error())};
 }
 
 Call::OpenedGroup Call::open_coordinator(OffsetLog::Use use) const {

@@ -41,6 +41,7 @@ struct Call {
     Access& access;
     OutboxBudget& memory;
     const std::shared_ptr<FailedBatches>& failed_batches;
+    FetchSession& fetch_session;
     std::int16_t version;
     std::string_view client_id;
     std::string_view host;
@@ -48,6 +49,10 @@ struct Call {
     std::string close_reason = {};
     // Why a batch was invalid, for the log: older responses have no room for it.
     std::string refusal = {};
+
+    // The nodes that this client can reach, and the leader if it is one of them.
+    std::vector<BrokerAddress> brokers() const;
+    std::optional<BrokerAddress> leader() const;
 
     bool has_right(Right right, std::string_view native_name) const;
     // The same, but a denial is logged.
@@ -63,6 +68,8 @@ struct Call {
     FoundTopic find_topic(const Uuid& id, Right right) const;
     // For what only the leader serves. Another node's catalog may be behind, so it never says that a topic is unknown.
     FoundTopic find_topic(const Result<std::shared_ptr<Term>>& term, std::string_view name,
+                          Right right) const;
+    FoundTopic find_topic(const Result<std::shared_ptr<Term>>& term, const Uuid& id,
                           Right right) const;
 
     struct OpenedGroup {

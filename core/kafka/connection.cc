@@ -27,6 +27,7 @@ Connection::Connection(Node& node, const SessionContext& context, SessionShared&
       outbox_(&shared.outbox_budget),
       responses_(outbox_),
       failed_batches_(std::make_shared<FailedBatches>(node.env.clock)),
+      fetch_session_(node.fetch_sessions),
       reading_(node.env.scheduler) {}
 
 void Connection::run(Fiber& fiber) {
@@ -193,6 +194,7 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
               access,
               shared_.outbox_budget,
               failed_batches_,
+              fetch_session_,
               request.version,
               request.client_id,
               host,

@@ -53,6 +53,7 @@ class Connection {
     std::optional<Quota::Claim> request_memory_;     // for the elements of the latest request
     std::optional<Quota::Claim> response_memory_;    // until that response is sent
     std::shared_ptr<FailedBatches> failed_batches_;  // shared with the commits that it waits for
+    FetchSession fetch_session_;
     Group reading_;
     bool is_stopped_ = false;
 };

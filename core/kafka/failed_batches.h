@@ -17,7 +17,7 @@ class FailedBatches {
     static constexpr std::uint32_t FOLLOWER_COUNT_MAX = 32;
 
     struct Batch {
-        // Of the name, which outlasts the topic. Copies of a long one would exceed the memory of a connection.
+        // Of the id or the name, which outlasts the topic. Copies of a long one would exceed the memory of a connection.
         std::uint64_t topic_hash = 0;
         std::int32_t partition = 0;
         BatchOrigin origin;
@@ -35,6 +35,9 @@ class FailedBatches {
     void on_failed(const Batch& batch);
     // It was committed, or refused for good.
     void on_decided(const Batch& batch);
+    // A batch for a deleted topic is retried under the id of its successor, where position_of cannot recognize it.
+    void on_topic_id_gone() { has_lost_topic_id_ = true; }
+    bool has_lost_topic_id() const { return has_lost_topic_id_; }
 
   private:
     using Key = std::tuple<std::uint64_t, std::int32_t, ProducerId>;
@@ -54,6 +57,7 @@ class FailedBatches {
     std::map<Key, Range> ranges_;
     MonoTime incomplete_until_;  // a failure found no room
     MonoTime next_cleanup_at_;
+    bool has_lost_topic_id_ = false;
 };
 
 }  // namespace mortar::kafka

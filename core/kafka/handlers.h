@@ -21,6 +21,7 @@ std::shared_ptr<ProduceResponse> serve(Call& call, const ProduceRequest& request
 FetchResponse serve(Call& call, const FetchRequest& request);
 // serve_positions.cc
 ListOffsetsResponse serve(Call& call, const ListOffsetsRequest& request);
+OffsetForLeaderEpochResponse serve(Call& call, const OffsetForLeaderEpochRequest& request);
 DeleteRecordsResponse serve(Call& call, const DeleteRecordsRequest& request);
 // serve_groups.cc
 JoinGroupResponse serve(Call& call, const JoinGroupRequest& request);

@@ -1,5 +1,6 @@
 #include "core/kafka/login.h"
 
+#include "core/base/hash.h"
 #include "core/fiber/deadline.h"
 #include "core/session/limits.h"
 
@@ -8,6 +9,17 @@ namespace {
 
 constexpr std::string_view SASL_MECHANISM = "PLAIN";
 constexpr std::size_t LOGGED_CLIENT_ID_BYTES_MAX = 128;
+
+// An address may have passed to another node or cluster since the client learned it (KIP-1242).
+Code check_destination(const Node& node, const ApiVersionsRequest& request) {
+    if (request.cluster_id.has_value() != (request.node_id != -1)) return Code::INVALID_REQUEST;
+    if (!request.cluster_id) return Code::NONE;
+    const bool is_own_cluster =
+        node.promises.is_blank() || *request.cluster_id == to_hex(node.promises.cluster_id());
+    return is_own_cluster && request.node_id == node.config.node_id.value
+               ? Code::NONE
+               : Code::REBOOTSTRAP_REQUIRED;
+}
 
 ApiVersionsResponse list_apis(const Request& request) {
     ApiVersionsResponse response;
@@ -42,7 +54,9 @@ bool Login::serves(ApiKey key) {
 Result<void> Login::serve(Fiber& fiber, const Request& request, Response& response) {
     MORTAR_ASSERT(serves(request.api->key));
     if (request.api->key == ApiKey::API_VERSIONS) {
-        ApiVersionsResponse answer = list_apis(request);
+        const Code code = check_destination(node_, request.as<ApiVersionsRequest>());
+        ApiVersionsResponse answer =
+            code == Code::NONE ? list_apis(request) : ApiVersionsResponse{code};
         response.set(&answer);
     } else if (request.api->key == ApiKey::SASL_HANDSHAKE) {
         SaslHandshakeResponse answer =

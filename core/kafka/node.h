@@ -3,6 +3,7 @@
 
 #include "core/fiber/quota.h"
 #include "core/kafka/controller.h"
+#include "core/kafka/fetch_session.h"
 #include "core/kafka/producer_ids.h"
 
 namespace mortar::kafka {
@@ -22,7 +23,8 @@ struct Node : NodeParts {
                   [this](const PeerConfig& peer) { return peer.node_id < config.node_id; })),
               env.rng.stream("kafka.producers").next()),
           request_memory(std::make_shared<Quota>(2 * groups.bytes_max)),
-          response_memory(std::make_shared<Quota>(groups.bytes_max)) {}
+          response_memory(std::make_shared<Quota>(groups.bytes_max)),
+          fetch_sessions{groups.bytes_max / 2} {}
 
     const Catalog& catalog() const { return metadata.catalog(); }
     // Nothing while none is known, or if it has no Kafka listener.
@@ -42,6 +44,7 @@ struct Node : NodeParts {
     std::shared_ptr<Quota> request_memory;
     // For large responses that the outboxes' budget does not cover.
     std::shared_ptr<Quota> response_memory;
+    FetchSessions fetch_sessions;
     // After a long decompression, so that the event loop serves peers between one and the next.
     MonoTime parsing_paused_until;
 };

@@ -39,53 +39,112 @@ Result<Request> ProduceStream::read_head(Fiber& fiber) {
     if (ApiKey{Reader(head_).i16()} != ApiKey::PRODUCE) return bad_request_length(length);
     MORTAR_TRY(copy_to_head(fiber, 2 + 4));  // version, correlation id
     MORTAR_TRY(copy_string_to_head(fiber));  // client id
+    const std::int16_t version = Reader(ByteSpan(head_).subspan(2)).i16();
+    encoding_ = find_api(ApiKey::PRODUCE)->encoding(version);
+    has_topic_ids_ = version >= FIRST_WITH_TOPIC_IDS;
+    Writer head(head_, encoding_);
+    MORTAR_TRY(skip_tags(fiber));
+    head.no_tags();
     MORTAR_TRY(copy_string_to_head(fiber));  // transactional id
     MORTAR_TRY(copy_to_head(fiber, 2 + 4));  // acks, timeout
-    Writer(head_).count(0);
+    head.count(0);
+    head.no_tags();
     Request request = MORTAR_TRY(decode_request(head_));
-    MORTAR_ASSERT(request.api->encoding(request.version) ==
-                  Encoding::FIXED);  // as in all versions that are served
     request.as<ProduceRequest>().stream = this;
     return request;
 }
 
 Result<std::size_t> ProduceStream::read_count(Fiber& fiber) {
-    const std::size_t count = ByteReader(MORTAR_TRY(take(fiber, 4))).u32();
-    if (count > INT32_MAX) return malformed_produce();
-    element_count_ += count;
-    if (element_count_ <= REQUEST_ELEMENT_COUNT_MAX) return count;
-    return make_error(ErrorCode::MALFORMED_PAYLOAD, "a Produce request has more than " +
-                                                        std::to_string(REQUEST_ELEMENT_COUNT_MAX) +
-                                                        " elements");
+    const std::size_t count = MORTAR_TRY(read_length(fiber, 4));
+    MORTAR_TRY(add_elements(count));
+    return count;
 }
 
-Result<std::string> ProduceStream::read_topic_name(Fiber& fiber) {
-    const std::size_t size = ByteReader(MORTAR_TRY(take(fiber, 2))).u16();
-    if (size > INT16_MAX) return malformed_produce();
+Result<ProduceStream::TopicName> ProduceStream::read_topic(Fiber& fiber) {
+    std::size_t size = sizeof(Uuid);
+    if (!has_topic_ids_) size = MORTAR_TRY(read_length(fiber, 2));
     MORTAR_TRY(charge(fiber, ELEMENT_MEMORY_BYTES + size));
-    const ByteSpan name = MORTAR_TRY(take(fiber, size));
-    return std::string(as_string_view(name));
+    const ByteSpan field = MORTAR_TRY(take(fiber, size));
+    if (has_topic_ids_) return TopicName{"", Reader(field).uuid()};
+    return TopicName{std::string(as_string_view(field))};
 }
 
-// With its length, a batch has the form of a frame, and is read within the same memory budget.
+// A batch is read as a frame, within the same memory budget.
 Result<ProduceStream::Batch> ProduceStream::read_batch(Fiber& fiber) {
-    Batch batch;
-    batch.partition = Reader(MORTAR_TRY(take(fiber, 4))).i32();
     MORTAR_TRY(charge(fiber, ELEMENT_MEMORY_BYTES));
-    const std::int32_t length = Reader(MORTAR_TRY(peek(fiber, wire::LENGTH_BYTES))).i32();
-    const auto size = static_cast<std::size_t>(std::max(length, 0));
+    Batch batch;
+    batch.partition = Reader(MORTAR_TRY(peek(fiber, 4))).i32();
+    const Length length = MORTAR_TRY(peek_length(fiber, 4, sizeof(batch.partition)));
+    const std::size_t head_bytes = sizeof(batch.partition) + length.bytes;
+    const auto size = static_cast<std::uint32_t>(std::max<std::int64_t>(length.value, 0));
     batch.is_too_large = size > wire::MAX_FRAME_LEN;
     if (size == 0 || batch.is_too_large) {
-        MORTAR_TRY(skip(fiber, wire::LENGTH_BYTES + size));
+        MORTAR_TRY(skip(fiber, head_bytes + size));
         return batch;
     }
-    MORTAR_TRY(advance(wire::LENGTH_BYTES + size));
+    MORTAR_TRY(advance(head_bytes + size));
+    reader_.frames().consume_as_length(head_bytes, size);
     batch.records = MORTAR_TRY(reader_.read(fiber, limits())).bytes();
     return batch;
 }
 
+Result<void> ProduceStream::skip_tags(Fiber& fiber) {
+    if (encoding_ == Encoding::FIXED) return {};
+    const std::size_t count = MORTAR_TRY(read_varint(fiber));
+    MORTAR_TRY(add_elements(count));
+    for (std::size_t i = 0; i < count; ++i) {
+        MORTAR_TRY(read_varint(fiber));  // tag
+        const std::size_t size = MORTAR_TRY(read_varint(fiber));
+        MORTAR_TRY(skip(fiber, size));
+    }
+    return {};
+}
+
 Result<void> ProduceStream::finish(Fiber& fiber) {
+    MORTAR_TRY(skip_tags(fiber));
     return skip(fiber, left_bytes_);
+}
+
+Result<ProduceStream::Length> ProduceStream::peek_length(Fiber& fiber, std::size_t fixed_bytes,
+                                                         std::size_t at) {
+    const bool is_short = fixed_bytes == 2;
+    if (encoding_ == Encoding::FIXED) {
+        Reader in(MORTAR_TRY(peek(fiber, at + fixed_bytes)).subspan(at));
+        return Length{is_short ? in.i16() : in.i32(), fixed_bytes};
+    }
+    const Length stored = MORTAR_TRY(peek_varint(fiber, at));
+    if (stored.value - 1 > (is_short ? INT16_MAX : INT32_MAX)) return malformed_produce();
+    return Length{stored.value - 1, stored.bytes};
+}
+
+Result<std::size_t> ProduceStream::read_length(Fiber& fiber, std::size_t fixed_bytes) {
+    const Length length = MORTAR_TRY(peek_length(fiber, fixed_bytes));
+    if (length.value < 0) return malformed_produce();
+    MORTAR_TRY(take(fiber, length.bytes));
+    return static_cast<std::size_t>(length.value);
+}
+
+Result<ProduceStream::Length> ProduceStream::peek_varint(Fiber& fiber, std::size_t at) {
+    for (std::size_t bytes = 1; bytes <= varint_bytes(UINT32_MAX); ++bytes) {
+        Reader in(MORTAR_TRY(peek(fiber, at + bytes)).subspan(at));
+        const std::uint64_t value = in.varint();
+        if (!in.failed()) return Length{static_cast<std::int64_t>(value), bytes};
+    }
+    return malformed_produce();
+}
+
+Result<std::size_t> ProduceStream::read_varint(Fiber& fiber) {
+    const Length stored = MORTAR_TRY(peek_varint(fiber, 0));
+    MORTAR_TRY(take(fiber, stored.bytes));
+    return static_cast<std::size_t>(stored.value);
+}
+
+Result<void> ProduceStream::add_elements(std::size_t count) {
+    element_count_ += count;
+    if (element_count_ <= REQUEST_ELEMENT_COUNT_MAX) return {};
+    return make_error(ErrorCode::MALFORMED_PAYLOAD, "a Produce request has more than " +
+                                                        std::to_string(REQUEST_ELEMENT_COUNT_MAX) +
+                                                        " elements");
 }
 
 Result<void> ProduceStream::copy_to_head(Fiber& fiber, std::size_t bytes) {
@@ -95,8 +154,9 @@ Result<void> ProduceStream::copy_to_head(Fiber& fiber, std::size_t bytes) {
 }
 
 Result<void> ProduceStream::copy_string_to_head(Fiber& fiber) {
-    const int length = Reader(MORTAR_TRY(peek(fiber, 2))).i16();
-    return copy_to_head(fiber, 2 + static_cast<std::size_t>(std::max(length, 0)));
+    const Length length = MORTAR_TRY(peek_length(fiber, 2));
+    return copy_to_head(
+        fiber, length.bytes + static_cast<std::size_t>(std::max<std::int64_t>(length.value, 0)));
 }
 
 Result<ByteSpan> ProduceStream::peek(Fiber& fiber, std::size_t bytes) {

@@ -23,6 +23,10 @@ Result<void> wait_for_element_memory(Fiber& fiber, const Clock& clock, Quota::Cl
 
 class ProduceStream {
   public:
+    struct TopicName {
+        std::string name;
+        Uuid id = {};
+    };
     struct Batch {
         std::int32_t partition = 0;
         ByteSpan records;           // valid until the next call
@@ -35,11 +39,23 @@ class ProduceStream {
     // The request without its topics. The other calls follow in the order of its fields.
     Result<Request> read_head(Fiber& fiber);
     Result<std::size_t> read_count(Fiber& fiber);
-    Result<std::string> read_topic_name(Fiber& fiber);
+    Result<TopicName> read_topic(Fiber& fiber);
     Result<Batch> read_batch(Fiber& fiber);
+    Result<void> skip_tags(Fiber& fiber);
     Result<void> finish(Fiber& fiber);
 
   private:
+    struct Length {
+        std::int64_t value = 0;  // negative: null
+        std::size_t bytes = 0;   // of the field
+    };
+
+    // Of the field that begins `at` bytes ahead, and has fixed_bytes unless the encoding is flexible.
+    Result<Length> peek_length(Fiber& fiber, std::size_t fixed_bytes, std::size_t at = 0);
+    Result<std::size_t> read_length(Fiber& fiber, std::size_t fixed_bytes);
+    Result<Length> peek_varint(Fiber& fiber, std::size_t at);
+    Result<std::size_t> read_varint(Fiber& fiber);
+    Result<void> add_elements(std::size_t count);
     Result<void> copy_to_head(Fiber& fiber, std::size_t bytes);
     Result<void> copy_string_to_head(Fiber& fiber);
     Result<ByteSpan> peek(Fiber& fiber, std::size_t bytes);
@@ -56,6 +72,8 @@ class ProduceStream {
     std::size_t charged_bytes_ = 0;
     std::size_t element_count_ = 0;
     std::size_t left_bytes_ = wire::LENGTH_BYTES;
+    Encoding encoding_ = Encoding::FIXED;
+    bool has_topic_ids_ = false;
     ByteVector head_;  // the request borrows from it
 };
 

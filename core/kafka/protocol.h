@@ -66,6 +66,7 @@ enum class Code : std::int16_t {
     INVALID_RECORD = 87,
     UNKNOWN_TOPIC_ID = 100,
     FETCH_SESSION_TOPIC_ID_ERROR = 106,
+    REBOOTSTRAP_REQUIRED = 129,
 };
 
 // An error code with the cause, for responses that carry a message and for the log.

@@ -163,6 +163,7 @@ bool BatchWriter::add(const Message& message, std::size_t size_max) {
         first_timestamp_ = message.timestamp_unix_ms;
         highest_timestamp_ = -1;
         has_append_time_ = message.has_append_time;
+        leader_epoch_ = message.leader_epoch;
     }
     const std::uint64_t time_delta =
         to_zigzag(static_cast<std::int64_t>(static_cast<std::uint64_t>(message.timestamp_unix_ms) -
@@ -187,7 +188,7 @@ bool BatchWriter::add(const Message& message, std::size_t size_max) {
 }
 
 bool BatchWriter::fits_batch(const Message& message) const {
-    return message.has_append_time == has_append_time_ &&
+    return message.leader_epoch == leader_epoch_ && message.has_append_time == has_append_time_ &&
            (!has_append_time_ || message.timestamp_unix_ms == first_timestamp_);
 }
 
@@ -201,7 +202,7 @@ void BatchWriter::finish() {
     };
     put(static_cast<std::uint64_t>(first_offset_));
     put(static_cast<std::uint32_t>(batch.size() - BATCH_LENGTH_END));
-    put(std::uint32_t{UINT32_MAX});  // no leader epoch
+    put(static_cast<std::uint32_t>(leader_epoch_));
     put(BATCH_MAGIC);
     put(std::uint32_t{0});  // checksum
     put(has_append_time_ ? ATTRIBUTE_APPEND_TIME : std::uint16_t{0});

@@ -21,6 +21,7 @@ struct Message {
     NullableBytes value = {};
     ByteSpan headers = {};         // encoded, with their count; empty if there are none
     bool has_append_time = false;  // the timestamp is the leader's
+    std::int32_t leader_epoch = -1;
 };
 
 struct Header {
@@ -54,7 +55,7 @@ struct BatchHead {
 BatchHead peek_batch(ByteSpan bytes);
 
 // Appends messages with consecutive offsets as one uncompressed batch, or nothing if none is added. A batch has a single append
-// time, so a message with another one starts a further batch.
+// time and leader epoch, so a message with another one starts a further batch.
 class BatchWriter {
   public:
     BatchWriter(ByteVector& into, std::int64_t first_offset)
@@ -72,6 +73,7 @@ class BatchWriter {
     std::uint32_t finished_count_ = 0;
     // Of the current batch:
     bool has_append_time_ = false;
+    std::int32_t leader_epoch_ = -1;
     std::size_t start_;
     std::int64_t first_offset_;
     std::uint32_t count_ = 0;

@@ -17,7 +17,9 @@ Result<Request> decode_request(ByteSpan frame) {
     if (request.api == nullptr) return refuse(ErrorCode::UNKNOWN_OP, "is not supported");
     const Api& api = *request.api;
     request.body = api.request.create();
-    if (api.key == ApiKey::API_VERSIONS) return request;
+    // Before version 5, its body has nothing that the broker uses.
+    if (api.key == ApiKey::API_VERSIONS && (request.version < 5 || !api.serves(request.version)))
+        return request;
     if (!api.serves(request.version)) {
         return refuse(ErrorCode::UNSUPPORTED_VERSION, "is not among the versions " +
                                                           std::to_string(api.version_min) + " to " +

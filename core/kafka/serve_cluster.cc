@@ -4,6 +4,7 @@
 #include "core/base/hash.h"
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
+#include "core/kafka/leader_epochs.h"
 #include "core/kafka/topic_names.h"
 
 namespace mortar::kafka {
@@ -11,31 +12,31 @@ namespace {
 
 // Topics that are left after this are created when the client asks again.
 constexpr Duration AUTO_CREATION_TIME_MAX = seconds(2);
+constexpr std::int16_t FIRST_METADATA_BY_ID = 12;
 
 struct TopicSummary {
-    std::string name;
-    Code code = Code::NONE;
-    std::uint16_t partition_count = 0;
-    Uuid id = {};
+    std::optional<std::string> name;
+    Uuid id;
+    FoundTopic found;
 };
 
-BrokerAddress address_of(NodeId node, const Brokers::Entry& broker) {
-    return {node.value, broker.address.host, broker.address.port};
-}
-
 // All partitions have the same leader and replicas.
-MetadataResponse::Partition placement_of(const Node& node, const std::vector<NodeId>& in_sync) {
+MetadataResponse::Partition placement_of(const Call& call, const std::vector<NodeId>& in_sync) {
+    const Node& node = call.node;
+    const std::vector<BrokerAddress> brokers = call.brokers();
     const auto replicas = std::make_shared<MetadataResponse::Replicas>();
     for (const PeerConfig& peer : node.config.peers) {
         replicas->all.push_back(peer.node_id.value);
-        if (!node.brokers.live().contains(peer.node_id))
+        if (std::ranges::count(brokers, peer.node_id.value, &BrokerAddress::node_id) == 0)
             replicas->offline.push_back(peer.node_id.value);
     }
     for (const NodeId each : in_sync)
         replicas->in_sync.push_back(each.value);
-    const std::optional<NodeId> leader = node.leader();
-    if (!leader) return {.code = Code::LEADER_NOT_AVAILABLE, .replicas = replicas};
-    return {.leader = leader->value, .replicas = replicas};
+    const std::optional<BrokerAddress> leader = call.leader();
+    return {.code = leader ? Code::NONE : Code::LEADER_NOT_AVAILABLE,
+            .leader = leader ? leader->node_id : -1,
+            .leader_epoch = current_epoch(node),
+            .replicas = replicas};
 }
 
 std::vector<TopicSummary> visible_topics(const Call& call) {
@@ -43,8 +44,10 @@ std::vector<TopicSummary> visible_topics(const Call& call) {
     for (const auto& [topic_id, topic] : call.node.catalog().topics()) {
         if (topic.is_twin() || !call.has_right(Right::SEE, topic.name)) continue;
         if (std::optional<std::string> name = kafka_topic_name(topic.name))
-            topics.push_back({std::move(*name), Code::NONE, topic.partition_count,
-                              uuid_of(topic_id, topic.created_by)});
+            topics.push_back(
+                {std::move(name),
+                 uuid_of(topic_id, topic.created_by),
+                 {Code::NONE, topic.name, topic_id, topic.partition_count, topic.created_by}});
     }
     return topics;
 }
@@ -56,6 +59,16 @@ FoundTopic create_by_use(Call& call, std::string_view name, const std::string& n
                                                   : Code::LEADER_NOT_AVAILABLE};
 }
 
+bool is_by_id(const Call& call, const MetadataRequest::Topic& topic) {
+    return call.version >= FIRST_METADATA_BY_ID && (topic.id != Uuid() || !topic.name);
+}
+
+TopicSummary topic_by_id(const Call& call, const Uuid& id) {
+    const FoundTopic found = call.find_topic(id, Right::SEE);
+    return {found.code == Code::NONE ? kafka_topic_name(found.native_name) : std::nullopt, id,
+            found};
+}
+
 std::vector<TopicSummary> named_topics(Call& call,
                                        const std::vector<MetadataRequest::Topic>& wanted,
                                        bool may_create, bool is_current) {
@@ -63,11 +76,17 @@ std::vector<TopicSummary> named_topics(Call& call,
     const MonoTime deadline = deadline_after(clock, AUTO_CREATION_TIME_MAX);
     std::vector<TopicSummary> topics;
     std::set<std::string_view> seen;
+    std::set<Uuid> seen_ids;
     for (const MetadataRequest::Topic& each : wanted) {
+        if (is_by_id(call, each)) {
+            if (seen_ids.insert(each.id).second) topics.push_back(topic_by_id(call, each.id));
+            continue;
+        }
         const std::string_view name = each.name.value_or("");
         if (!seen.insert(name).second) continue;
         FoundTopic found = call.find_topic(name, Right::SEE);
-        if (found.native_name.empty()) found.code = Code::INVALID_TOPIC_EXCEPTION;
+        if (found.native_name.empty())
+            found.code = each.name ? Code::INVALID_TOPIC_EXCEPTION : Code::INVALID_REQUEST;
         if (found.code == Code::UNKNOWN_TOPIC_OR_PARTITION) {
             if (!is_current || clock.now() >= deadline) {
                 found.code = Code::LEADER_NOT_AVAILABLE;
@@ -78,17 +97,30 @@ std::vector<TopicSummary> named_topics(Call& call,
                 found = create_by_use(call, name, found.native_name);
             }
         }
-        topics.push_back({std::string(name), found.code, found.partition_count, found.uuid()});
+        topics.push_back({std::string(name), found.uuid(), found});
     }
     return topics;
 }
 
-MetadataResponse::Topic describe_topic(const TopicSummary& summary,
+// Producers then send records without a key to the other partitions.
+void show_as_offline(MetadataResponse::Partition& partition) {
+    const std::vector<std::int32_t> all = partition.replicas->all;
+    partition.code = Code::LEADER_NOT_AVAILABLE;
+    partition.leader = -1;
+    partition.replicas =
+        std::make_shared<MetadataResponse::Replicas>(MetadataResponse::Replicas{all, {}, all});
+}
+
+MetadataResponse::Topic describe_topic(const Call& call, const TopicSummary& summary,
                                        const MetadataResponse::Partition& placement) {
-    MetadataResponse::Topic topic{summary.code, summary.name, summary.id};
-    topic.partitions.assign(summary.partition_count, placement);
-    for (std::uint16_t index = 0; index < summary.partition_count; ++index)
+    const FoundTopic& found = summary.found;
+    MetadataResponse::Topic topic{found.code, summary.name, summary.id};
+    topic.partitions.assign(found.partition_count, placement);
+    for (std::uint16_t index = 0; index < found.partition_count; ++index) {
         topic.partitions[index].index = index;
+        const Partition* log = call.node.partitions.find(found.key(index));
+        if (log != nullptr && log->is_offline()) show_as_offline(topic.partitions[index]);
+    }
     return topic;
 }
 
@@ -111,8 +143,12 @@ Status check_coordinator_key(const Call& call, FindCoordinatorRequest::KeyType t
 MetadataResponse serve(Call& call, const MetadataRequest& request) {
     Node& node = call.node;
     const Result<std::vector<NodeId>> in_sync = node.controller.catch_up(call.fiber);
+    const bool is_by_name =
+        request.topics && std::ranges::none_of(*request.topics, [&call](const auto& topic) {
+            return is_by_id(call, topic);
+        });
     // A client would take a missing topic as deleted, and a node that is cut off as the whole cluster.
-    if (!in_sync.ok() && (!request.topics || !node.leader())) {
+    if (!in_sync.ok() && (!is_by_name || !node.leader())) {
         call.close_reason = "this node has no current metadata: " + in_sync.error().to_string();
         return {};
     }
@@ -121,15 +157,14 @@ MetadataResponse serve(Call& call, const MetadataRequest& request) {
         request.topics ? named_topics(call, *request.topics, may_create, in_sync.ok())
                        : visible_topics(call);
     const MetadataResponse::Partition placement =
-        placement_of(node, in_sync.ok() ? *in_sync : std::vector<NodeId>());
+        placement_of(call, in_sync.ok() ? *in_sync : std::vector<NodeId>());
     MetadataResponse response;
-    for (const auto& [node_id, broker] : node.brokers.live())
-        response.brokers.push_back(address_of(node_id, broker));
+    response.brokers = call.brokers();
     response.cluster_id = to_hex(node.promises.cluster_id());
     response.controller = placement.leader;
     response.topics.count = topics.size();
-    response.topics.make = [summaries = std::move(topics), placement](std::size_t index) {
-        return describe_topic(summaries[index], placement);
+    response.topics.make = [&call, summaries = std::move(topics), placement](std::size_t index) {
+        return describe_topic(call, summaries[index], placement);
     };
     return response;
 }
@@ -144,11 +179,11 @@ FindCoordinatorResponse serve(Call& call, const FindCoordinatorRequest& request)
         needs_leader = needs_leader || response.coordinators.back().status.ok();
     }
     if (needs_leader && !call.node.leader()) (void)call.node.controller.catch_up(call.fiber);
-    const std::optional<NodeId> leader = call.node.leader();
+    const std::optional<BrokerAddress> leader = call.leader();
     for (FindCoordinatorResponse::Found& found : response.coordinators) {
         if (!found.status.ok()) continue;
         if (leader) {
-            found.broker = address_of(*leader, call.node.brokers.live().at(*leader));
+            found.broker = *leader;
         } else {
             found.status = {Code::COORDINATOR_NOT_AVAILABLE,
                             "no leader with a Kafka listener is known"};

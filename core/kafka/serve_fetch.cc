@@ -1,6 +1,7 @@
 // Fetch. It gathers committed records until it has the client's minimum, and sleeps on the partitions' commits in between.
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
+#include "core/kafka/leader_epochs.h"
 #include "core/kafka/stored_message.h"
 
 namespace mortar::kafka {
@@ -13,6 +14,7 @@ constexpr std::size_t FETCH_STEP_BYTES = 256u << 10;
 constexpr std::size_t PARTITION_SHARE_BYTES_MIN = 4096;
 // After a fetch that found no memory for its first record.
 constexpr Duration FETCH_MEMORY_PAUSE = milliseconds(100);
+constexpr std::int16_t FIRST_FETCH_WITH_HINTS = 16;
 
 std::size_t clamped_bytes(std::int32_t bytes) {
     return std::min(static_cast<std::size_t>(std::max(bytes, 0)), FETCH_BYTES_MAX);
@@ -32,6 +34,7 @@ class Fetch {
 
     FetchResponse run() {
         resolve();
+        check_histories();
         const MonoTime deadline = deadline_after(
             env_.clock, std::min(milliseconds(request_.wait_ms_max), FETCH_WAIT_MAX));
         while (term_.ok()) {
@@ -55,29 +58,64 @@ class Fetch {
         bool is_full = false;
         std::size_t bytes = 0;
         std::vector<ByteVector> batches = {};
+        std::optional<FetchResponse::Divergence> divergence = {};
 
+        bool is_readable() const { return code == Code::NONE && !divergence; }
         bool has_more() const {
-            return code == Code::NONE && knows_end && !is_full && next <= range.last;
+            return is_readable() && knows_end && !is_full && next <= range.last;
         }
     };
 
     Term& term() const { return **term_; }
 
     void resolve() {
-        std::vector<ReadPosition> positions;
-        for (const auto& [name, partitions, id] : request_.topics) {
-            const FoundTopic topic = call_.find_topic(term_, name, Right::CONSUME);
-            positions.clear();
-            for (const FetchRequest::Partition& partition : partitions) {
-                const Sequence next(
-                    partition.offset < 0 ? 0 : static_cast<std::uint64_t>(partition.offset) + 1);
-                sources_.push_back({topic.key(partition.index), topic.code_of(partition.index),
-                                    next, clamped_bytes(partition.bytes_max)});
-                if (sources_.back().code == Code::NONE)
-                    positions.push_back({sources_.back().key.partition, next});
-            }
-            if (!positions.empty()) term().retention.on_reader(topic.topic_id, positions);
+        sources_.reserve(entries_.size());
+        const FetchSession::TopicName* named = nullptr;
+        FoundTopic topic;
+        for (const FetchSession::Entry& entry : entries_) {
+            if (std::exchange(named, entry.topic.get()) != entry.topic.get())
+                topic = call_.version >= FIRST_WITH_TOPIC_IDS
+                            ? call_.find_topic(term_, named->id, Right::CONSUME)
+                            : call_.find_topic(term_, named->name, Right::CONSUME);
+            add_source(topic, entry.wanted);
         }
+    }
+
+    void add_source(const FoundTopic& topic, const FetchRequest::Partition& wanted) {
+        const PartitionKey key = topic.key(wanted.index);
+        const ReadPosition position{
+            key.partition,
+            Sequence(wanted.offset < 0 ? 0 : static_cast<std::uint64_t>(wanted.offset) + 1)};
+        Code code = topic.code_of(wanted.index);
+        if (code == Code::NONE) {
+            term().retention.on_reader(key.topic_id, {&position, 1});
+            code = check_epoch(call_.node, term(), wanted.leader_epoch);
+        }
+        sources_.push_back({key, code, position.sequence, clamped_bytes(wanted.bytes_max)});
+    }
+
+    void check_histories() {
+        if (!call_.node.catalog().features().kafka_leader_epochs) return;
+        for (std::size_t i = 0; i < sources_.size(); ++i) {
+            Source& source = sources_[i];
+            const std::int32_t last_epoch = entries_[i].wanted.last_fetched_epoch;
+            if (source.code != Code::NONE || last_epoch < 0) continue;
+            const Result<void> checked = check_history(source, stored_epoch(last_epoch));
+            if (!checked.ok()) source.code = partition_code(checked.error());
+            env_.scheduler.yield_if_due(call_.fiber);
+        }
+    }
+
+    // A client that names the epoch of its last record learns whether this log has that record.
+    Result<void> check_history(Source& source, LeaderEpoch last_epoch) {
+        if (last_epoch == term().leader_epoch) return {};
+        if (last_epoch > term().leader_epoch) return make_error(ErrorCode::OUT_OF_RANGE);
+        const EpochEnd end =
+            MORTAR_TRY(find_epoch_end(call_.fiber, term(), source.key, last_epoch));
+        if (end.next < source.next)
+            source.divergence = FetchResponse::Divergence{shown_epoch(call_.node, end.leader_epoch),
+                                                          offset_of(end.next)};
+        return {};
     }
 
     // Returns how many sources have records to read.
@@ -94,6 +132,7 @@ class Fetch {
             }
             source.range = *range;
             source.knows_end = term().knows_end(*range);
+            if (source.divergence) continue;
             // A producer can know an offset before this node's own disk has made it readable.
             if (source.next < range->first ||
                 source.next > std::max(range->last, range->partition->end().last).next())
@@ -170,9 +209,14 @@ class Fetch {
         ByteVector batch;
         batch.reserve(std::min(expected_bytes, room));
         BatchWriter writer(batch, offset_of(source.next));
+        LeaderEpoch stored;
+        std::int32_t shown = NO_LEADER_EPOCH;
         for (const Record& record : records) {
-            if (!writer.add(message_of(record, headers_), writer.count() == 0 ? first_room : room))
-                break;
+            Message message = message_of(record, headers_);
+            if (std::exchange(stored, record.leader_epoch) != record.leader_epoch)
+                shown = shown_epoch(call_.node, stored);
+            message.leader_epoch = shown;
+            if (!writer.add(message, writer.count() == 0 ? first_room : room)) break;
         }
         if (writer.count() == 0) return 0;
         writer.finish();
@@ -186,7 +230,7 @@ class Fetch {
 
     bool has_error() const {
         return std::ranges::any_of(sources_,
-                                   [](const Source& each) { return each.code != Code::NONE; });
+                                   [](const Source& each) { return !each.is_readable(); });
     }
 
     bool is_satisfied() const {
@@ -209,13 +253,14 @@ class Fetch {
     }
 
     FetchResponse respond() {
-        FetchResponse response;
-        auto source = sources_.begin();
-        for (const auto& [name, partitions, id] : request_.topics) {
-            response.topics.push_back({std::string(name)});
-            for (const FetchRequest::Partition& partition : partitions)
-                response.topics.back().partitions.push_back(result_of(partition.index, *source++));
-        }
+        std::optional<std::vector<BrokerAddress>> leaders;
+        FetchResponse response = call_.fetch_session.finish([&](std::size_t i) {
+            FetchResponse::Partition result = result_of(entries_[i].wanted.index, sources_[i]);
+            if (call_.version >= FIRST_FETCH_WITH_HINTS)
+                result.leader = hint_for(call_, result.code, leaders);
+            return result;
+        });
+        response.leaders = std::move(leaders);
         return response;
     }
 
@@ -228,7 +273,9 @@ class Fetch {
                 end,
                 end,
                 offset_of(source.range.first),
-                {std::move(source.batches)}};
+                {std::move(source.batches)},
+                {},
+                source.divergence};
     }
 
     Call& call_;
@@ -236,7 +283,8 @@ class Fetch {
     Env& env_;
     Result<std::shared_ptr<Term>> term_;
     std::size_t bytes_max_;
-    std::vector<Source> sources_;  // in the order of the request
+    std::span<const FetchSession::Entry> entries_ = call_.fetch_session.entries();
+    std::vector<Source> sources_;  // one for each entry
     std::size_t bytes_ = 0;
     std::size_t dropped_bytes_ = 0;  // of records that were read and did not fit
     std::size_t charged_bytes_ = 0;
@@ -247,8 +295,8 @@ class Fetch {
 }  // namespace
 
 FetchResponse serve(Call& call, const FetchRequest& request) {
-    // No session is created, so every request names all its partitions.
-    if (request.session_epoch > 0) return {Code::FETCH_SESSION_ID_NOT_FOUND};
+    const Code code = call.fetch_session.begin(request, call.version >= FIRST_WITH_TOPIC_IDS);
+    if (code != Code::NONE) return {code};
     return Fetch(call, request).run();
 }
 

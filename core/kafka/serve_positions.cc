@@ -1,5 +1,6 @@
-// ListOffsets and DeleteRecords: where a partition begins and ends, and moving its beginning.
+// ListOffsets, OffsetForLeaderEpoch and DeleteRecords: finding positions in a partition, and moving its beginning.
 #include "core/kafka/handlers.h"
+#include "core/kafka/leader_epochs.h"
 #include "core/kafka/stored_message.h"
 
 namespace mortar::kafka {
@@ -7,17 +8,23 @@ namespace {
 
 constexpr std::int64_t POSITION_LATEST = -1;
 constexpr std::int64_t POSITION_EARLIEST = -2;
+constexpr std::int64_t POSITION_HIGHEST_TIME = -3;
+constexpr std::int64_t POSITION_EARLIEST_LOCAL = -4;
+// The first version of ListOffsets with the positions -1, -2 and so on. The last two are in remote storage.
+constexpr std::array<std::int16_t, 6> FIRST_VERSION_WITH_POSITION = {0, 0, 7, 8, 9, 11};
 
 // Afterwards each partition without an error includes all that was acknowledged before the request.
+template <class Wanted>
 std::vector<Position> wait_for_ends(Call& call, const Result<std::shared_ptr<Term>>& term,
                                     const FoundTopic& topic,
-                                    const std::vector<PartitionAt>& partitions) {
+                                    const std::vector<Wanted>& partitions) {
     std::vector<Position> positions;
     std::vector<PartitionIndex> valid;
-    for (const PartitionAt& partition : partitions) {
-        positions.push_back({topic.code_of(partition.index)});
-        if (positions.back().code == Code::NONE)
-            valid.push_back(topic.key(partition.index).partition);
+    for (const Wanted& partition : partitions) {
+        Code code = topic.code_of(partition.index);
+        if (code == Code::NONE) code = check_epoch(call.node, **term, partition.leader_epoch);
+        if (code == Code::NONE) valid.push_back(topic.key(partition.index).partition);
+        positions.push_back({code});
     }
     if (valid.empty()) return positions;
     const Result<void> leads = call.node.gate.check_read();
@@ -36,37 +43,100 @@ std::vector<Position> wait_for_ends(Call& call, const Result<std::shared_ptr<Ter
     return positions;
 }
 
-Result<Position> find_by_time(Call& call, Term& term, PartitionKey key, std::int64_t unix_ms) {
+// The first record at or after that time. Without one, the latest of those that were read.
+Result<Position> search_by_time(Call& call, Term& term, PartitionKey key, std::int64_t unix_ms) {
     constexpr std::uint64_t SCAN_BYTES = 64u << 10;
     Sequence next = MORTAR_TRY(term.reader.first_at_or_after(
         call.fiber, key, static_cast<std::uint64_t>(unix_ms), latest_event_time_of));
     // That is the record, unless retention has removed the one that raised the latest time.
     ByteVector headers;
+    Position latest;
     for (const Sequence last = MORTAR_TRY(term.view.range_of(key)).last; next <= last;) {
         MORTAR_TRY(call.node.gate.check_read());
         const RecordBatch batch = MORTAR_TRY(term.reader.read_records(
             call.fiber, key.topic_id, {key.partition, next}, UINT32_MAX, SCAN_BYTES));
         for (const Record& record : batch.records) {
             const std::int64_t timestamp = message_of(record, headers).timestamp_unix_ms;
-            if (timestamp >= unix_ms)
-                return Position{Code::NONE, offset_of(record.sequence), timestamp};
+            if (timestamp > latest.timestamp_unix_ms)
+                latest = {Code::NONE, offset_of(record.sequence), timestamp,
+                          shown_epoch(call.node, record.leader_epoch)};
+            if (timestamp >= unix_ms) return latest;
         }
         next = batch.records.back().sequence.next();
         call.node.env.scheduler.yield_if_due(call.fiber);
     }
-    return Position();
+    return latest;
+}
+
+Result<Position> find_by_time(Call& call, Term& term, PartitionKey key, std::int64_t unix_ms) {
+    const Position found = MORTAR_TRY(search_by_time(call, term, key, unix_ms));
+    return found.timestamp_unix_ms >= unix_ms ? found : Position();
+}
+
+// The last record of each epoch knows that epoch's highest time. If retention has removed the record that had it, the search
+// reads all others.
+Result<Position> find_highest_time(Call& call, Term& term, PartitionKey key) {
+    const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
+    std::uint64_t highest_unix_ms = 0;
+    for (Sequence last = range.last; last >= range.first;) {
+        MORTAR_TRY(call.node.gate.check_read());
+        const RecordBatch batch = MORTAR_TRY(
+            term.reader.read_records(call.fiber, key.topic_id, {key.partition, last}, 1, 1));
+        const Record& record = batch.records.front();
+        highest_unix_ms = std::max(highest_unix_ms, latest_event_time_of(record));
+        const EpochEnd earlier = MORTAR_TRY(
+            find_epoch_end(call.fiber, term, key, LeaderEpoch(record.leader_epoch.value - 1)));
+        last = Sequence(std::min(earlier.next, last).value - 1);
+        call.node.env.scheduler.yield_if_due(call.fiber);
+    }
+    return search_by_time(call, term, key, static_cast<std::int64_t>(highest_unix_ms));
+}
+
+// The offset is of use without its epoch, so a record that cannot be read is no error.
+Position position_at(Call& call, const Term& term, PartitionKey key, Sequence sequence) {
+    Position position{Code::NONE, offset_of(sequence)};
+    if (!call.node.catalog().features().kafka_leader_epochs) return position;
+    const Result<LeaderEpoch> found = epoch_of_record(call.fiber, term, key, sequence);
+    if (found.ok()) position.leader_epoch = shown_epoch(call.node, *found);
+    return position;
+}
+
+bool is_known_position(std::int64_t wanted, std::int16_t version) {
+    if (wanted >= 0) return true;
+    const auto index = static_cast<std::size_t>(-(wanted + 1));
+    return index < FIRST_VERSION_WITH_POSITION.size() &&
+           version >= FIRST_VERSION_WITH_POSITION[index];
 }
 
 Result<Position> find_position(Call& call, Term& term, PartitionKey key, std::int64_t wanted) {
+    if (!is_known_position(wanted, call.version)) return Position{Code::UNSUPPORTED_VERSION};
     while (true) {
         MORTAR_TRY(call.node.gate.check_read());
         const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
-        if (wanted == POSITION_LATEST) return Position{Code::NONE, offset_of(range.last.next())};
-        if (wanted == POSITION_EARLIEST) return Position{Code::NONE, offset_of(range.first)};
-        if (wanted < 0) return Position{Code::UNSUPPORTED_VERSION};
-        Result<Position> found = find_by_time(call, term, key, wanted);
+        if (wanted == POSITION_LATEST) return position_at(call, term, key, range.last.next());
+        if (wanted == POSITION_EARLIEST || wanted == POSITION_EARLIEST_LOCAL)
+            return position_at(call, term, key, range.first);
+        if (wanted < POSITION_EARLIEST_LOCAL) return Position();
+        Result<Position> found = wanted == POSITION_HIGHEST_TIME
+                                     ? find_highest_time(call, term, key)
+                                     : find_by_time(call, term, key, wanted);
         if (!found.is(ErrorCode::OUT_OF_RANGE)) return found;
     }
+}
+
+Result<Position> find_end_of(Call& call, Term& term, PartitionKey key, std::int32_t wanted_epoch) {
+    MORTAR_TRY(call.node.gate.check_read());
+    if (wanted_epoch < 0) return Position();
+    if (!call.node.catalog().features().kafka_leader_epochs) {
+        // The epoch comes from another cluster, so it proves no truncation.
+        const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
+        return Position{.offset = offset_of(range.last.next()), .leader_epoch = wanted_epoch};
+    }
+    if (stored_epoch(wanted_epoch) > term.leader_epoch) return Position();
+    const EpochEnd end =
+        MORTAR_TRY(find_epoch_end(call.fiber, term, key, stored_epoch(wanted_epoch)));
+    return Position{.offset = offset_of(end.next),
+                    .leader_epoch = shown_epoch(call.node, end.leader_epoch)};
 }
 
 Result<Position> delete_before(Call& call, Term& term, PartitionKey key, std::int64_t offset) {
@@ -84,9 +154,9 @@ Result<Position> delete_before(Call& call, Term& term, PartitionKey key, std::in
     return Position{start < offset ? Code::POLICY_VIOLATION : Code::NONE, start};
 }
 
-template <class Resolve>
+template <class Wanted, class Resolve>
 std::vector<TopicResult<Position>> serve_positions(Call& call,
-                                                   const std::vector<TopicOf<PartitionAt>>& topics,
+                                                   const std::vector<TopicOf<Wanted>>& topics,
                                                    Right right, const Resolve& resolve) {
     const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
     std::vector<TopicResult<Position>> results;
@@ -112,6 +182,14 @@ std::vector<TopicResult<Position>> serve_positions(Call& call,
 ListOffsetsResponse serve(Call& call, const ListOffsetsRequest& request) {
     const auto resolve = [&call](Term& term, const FoundTopic& topic, const PartitionAt& at) {
         return find_position(call, term, topic.key(at.index), at.position);
+    };
+    return {serve_positions(call, request.topics, Right::SEE, resolve)};
+}
+
+OffsetForLeaderEpochResponse serve(Call& call, const OffsetForLeaderEpochRequest& request) {
+    const auto resolve = [&call](Term& term, const FoundTopic& topic,
+                                 const OffsetForLeaderEpochRequest::Partition& partition) {
+        return find_end_of(call, term, topic.key(partition.index), partition.wanted_epoch);
     };
     return {serve_positions(call, request.topics, Right::SEE, resolve)};
 }

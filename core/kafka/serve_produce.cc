@@ -1,6 +1,7 @@
 // Produce and InitProducerId. The response grows as the batches are appended, and each commit fills in its offset.
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
+#include "core/kafka/leader_epochs.h"
 #include "core/kafka/produce_stream.h"
 #include "core/kafka/record_rules.h"
 #include "core/kafka/stored_message.h"
@@ -33,7 +34,8 @@ bool is_retried(Code code, std::uint32_t record_count) {
     if (code == Code::MESSAGE_TOO_LARGE) return record_count > 1;
     return code == Code::UNKNOWN_TOPIC_OR_PARTITION || code == Code::NOT_LEADER_OR_FOLLOWER ||
            code == Code::REQUEST_TIMED_OUT || code == Code::NOT_ENOUGH_REPLICAS ||
-           code == Code::KAFKA_STORAGE_ERROR || code == Code::CORRUPT_MESSAGE;
+           code == Code::KAFKA_STORAGE_ERROR || code == Code::CORRUPT_MESSAGE ||
+           code == Code::UNKNOWN_TOPIC_ID;
 }
 
 // A batch's place in the response.
@@ -52,8 +54,11 @@ struct PendingBatch {
 
     void set_code(Code code) const {
         result().status.code = code;
-        if (failed != nullptr)
-            is_retried(code, batch.count) ? failed->on_failed(batch) : failed->on_decided(batch);
+        if (failed == nullptr) return;
+        is_retried(code, batch.count) ? failed->on_failed(batch) : failed->on_decided(batch);
+        if (code == Code::UNKNOWN_TOPIC_ID ||
+            (code == Code::UNKNOWN_TOPIC_OR_PARTITION && body->topics[topic_index].id != Uuid()))
+            failed->on_topic_id_gone();
     }
 
     void complete(const Result<PublishReceipt>& receipt) const {
@@ -84,8 +89,8 @@ class Produce {
         const Result<std::shared_ptr<Term>> term = enter_term();
         body_->topics.reserve(request_.topics.size());
         for (const auto& [name, partitions, id] : request_.topics) {
-            const FoundTopic topic = call_.find_topic(term, name, Right::PUBLISH);
-            begin_topic(name);
+            begin_topic(name, id);
+            const FoundTopic topic = find_topic(term);
             body_->topics.back().partitions.reserve(partitions.size());
             for (const ProduceRequest::Partition& partition : partitions) {
                 serve_partition(topic, {partition.index, partition.records.value_or(ByteSpan())});
@@ -99,18 +104,23 @@ class Produce {
         Fiber& fiber = call_.fiber;
         const std::size_t topic_count = MORTAR_TRY(stream.read_count(fiber));
         for (std::size_t i = 0; i < topic_count; ++i) {
-            const std::string name = MORTAR_TRY(stream.read_topic_name(fiber));
+            const ProduceStream::TopicName topic = MORTAR_TRY(stream.read_topic(fiber));
             const std::size_t partition_count = MORTAR_TRY(stream.read_count(fiber));
-            begin_topic(name);
+            begin_topic(topic.name, topic.id);
             for (std::size_t left = partition_count; left > 0; --left) {
-                const ProduceStream::Batch batch = MORTAR_TRY(stream.read_batch(fiber));
-                received_at_ = env_.clock.recent();
-                const Result<std::shared_ptr<Term>> term = enter_term();
-                serve_partition(call_.find_topic(term, name, Right::PUBLISH), batch);
+                serve_streamed(MORTAR_TRY(stream.read_batch(fiber)));
+                MORTAR_TRY(stream.skip_tags(fiber));
                 env_.scheduler.yield_if_due(fiber);
             }
+            MORTAR_TRY(stream.skip_tags(fiber));
         }
         return stream.finish(fiber);
+    }
+
+    void serve_streamed(const ProduceStream::Batch& batch) {
+        received_at_ = env_.clock.recent();
+        const Result<std::shared_ptr<Term>> term = enter_term();
+        serve_partition(find_topic(term), batch);
     }
 
     Result<std::shared_ptr<Term>> enter_term() {
@@ -123,9 +133,18 @@ class Produce {
         return term;
     }
 
-    void begin_topic(std::string_view name) {
-        topic_hash_ = std::hash<std::string_view>()(name);
-        body_->topics.push_back({std::string(name)});
+    bool has_topic_ids() const { return call_.version >= FIRST_WITH_TOPIC_IDS; }
+
+    // The one that began last.
+    FoundTopic find_topic(const Result<std::shared_ptr<Term>>& term) const {
+        const auto& topic = body_->topics.back();
+        return has_topic_ids() ? call_.find_topic(term, topic.id, Right::PUBLISH)
+                               : call_.find_topic(term, topic.name, Right::PUBLISH);
+    }
+
+    void begin_topic(std::string_view name, const Uuid& id) {
+        topic_hash_ = std::hash<std::string_view>()(has_topic_ids() ? as_string_view(id) : name);
+        body_->topics.push_back({std::string(name), {}, id});
         call_.response->expect(PRODUCE_RESULT_BYTES + name.size());
     }
 
@@ -146,6 +165,7 @@ class Produce {
         if (!result.status.ok() && request_.acks == 0)
             call_.close_reason = "a batch with acks=0 was refused with error " +
                                  std::to_string(static_cast<int>(result.status.code));
+        result.leader = hint_for(call_, result.status.code, body_->leaders);
         if (status.ok()) result.log_start = log_start(key);
         call_.response->expect(PRODUCE_RESULT_BYTES + status.message.size());
         result.status.message = std::move(status.message);
@@ -285,8 +305,10 @@ class Produce {
         if (windows.knows(batch.origin.producer_id)) return is_behind && is_out_of_order();
         // Its earlier batches may have gone with a deleted topic, or be in flight to a former leader. A retry tells which,
         // because producers retry their oldest batch first.
-        return is_behind || (position != FailedBatches::Position::FIRST &&
-                             !call_.node.replica.is_single() && is_out_of_order());
+        const bool may_have_missed =
+            !call_.node.replica.is_single() || call_.failed_batches->has_lost_topic_id();
+        return is_behind ||
+               (position != FailedBatches::Position::FIRST && may_have_missed && is_out_of_order());
     }
 
     void publish(const BatchRequest& batch, std::unique_ptr<PendingBatch> pending) {
@@ -319,6 +341,9 @@ std::shared_ptr<ProduceResponse> serve(Call& call, const ProduceRequest& request
 
 InitProducerIdResponse serve(Call& call, const InitProducerIdRequest& request) {
     if (request.transactional_id) return {Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED};
+    if ((request.producer_id == -1) != (request.producer_epoch == -1))
+        return {Code::INVALID_REQUEST};
+    // Without a transactional id, a producer that has an id gets a new one too.
     return {Code::NONE, call.node.producer_ids.next(call.node.env.clock.wall_unix_ms()), 0};
 }
 

@@ -394,6 +394,7 @@ ReplicaStatus ReplicaNode::status() const {
     if (heartbeats() != nullptr) status.lease_until = heartbeats()->lease().held_until();
     if (const std::optional<KnownLeader> known = tracker_.reachable(is_serving())) {
         status.leader = known->node;
+        status.known_epoch = known->leader_epoch;
         status.leader_address = client_address_of(known->node);
         const bool is_sound =
             follower_.follows(known->leader_epoch) && !status.needs_repair && reaches_all_peers();

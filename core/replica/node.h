@@ -48,6 +48,7 @@ struct ReplicaStatus {
     bool is_in_office = false;
     LeaderEpoch leader_epoch;  // promised, or of the own term
     std::optional<NodeId> leader;
+    LeaderEpoch known_epoch;     // in which that leader serves
     std::string leader_address;  // of its client listener; empty when unknown
     MonoTime lease_until;        // of a leader, by its own clock
     QuorumState quorum_state = QuorumState::READ_ONLY;

@@ -67,6 +67,12 @@ void FrameReader::consume(std::size_t bytes) {
     release_charge();
 }
 
+void FrameReader::consume_as_length(std::size_t bytes, std::uint32_t length) {
+    MORTAR_ASSERT(bytes >= LENGTH_BYTES && bytes <= unread_bytes());
+    consume(bytes - LENGTH_BYTES);
+    store_be(buffer_.get() + next_, length);
+}
+
 FrameReader::Head FrameReader::unfinished_head() const {
     MORTAR_ASSERT(unread_bytes() >= FRAME_HEAD_BYTES);
     return {LENGTH_BYTES + announced_len(),

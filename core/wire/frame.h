@@ -71,6 +71,8 @@ class FrameReader {
     // the next call other than consume.
     Result<ByteSpan> peek(Fiber& fiber, std::size_t bytes, const ReadLimits& limits);
     void consume(std::size_t bytes);
+    // Consumes at least LENGTH_BYTES, after which read returns the next `length` bytes as a frame.
+    void consume_as_length(std::size_t bytes, std::uint32_t length);
 
     // These three follow LIMIT_REACHED, and concern the unfinished frame.
     struct Head {

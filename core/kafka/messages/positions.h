@@ -56,6 +56,44 @@ struct ListOffsetsResponse {
     }
 };
 
+struct OffsetForLeaderEpochRequest {
+    struct Partition {
+        std::int32_t index = 0;
+        std::int32_t leader_epoch = NO_LEADER_EPOCH;  // that the client takes as current
+        std::int32_t wanted_epoch = NO_LEADER_EPOCH;
+    };
+    std::vector<TopicOf<Partition>> topics;
+
+    void fields(auto& f) {
+        f.ignored("ReplicaId", std::int32_t{-2}, since(3));
+        f.array("Topics", topics, [&](auto& topic) {
+            f("Topic", topic.name);
+            f.array("Partitions", topic.partitions, [&](auto& partition) {
+                f("Partition", partition.index);
+                f("CurrentLeaderEpoch", partition.leader_epoch);
+                f("LeaderEpoch", partition.wanted_epoch);
+            });
+        });
+    }
+};
+
+struct OffsetForLeaderEpochResponse {
+    std::vector<TopicResult<Position>> topics;
+
+    void fields(auto& f) {
+        f.throttle_time();
+        f.array("Topics", topics, [&](auto& topic) {
+            f("Topic", topic.name);
+            f.array("Partitions", topic.partitions, [&](auto& position) {
+                f("ErrorCode", position.code);
+                f("Partition", position.index);
+                f("LeaderEpoch", position.leader_epoch);
+                f("EndOffset", position.offset);
+            });
+        });
+    }
+};
+
 struct DeleteRecordsRequest {
     std::vector<TopicOf<PartitionAt>> topics;
 

@@ -1,0 +1,40 @@
+// Leader epochs as Kafka clients see them (KIP-320). With them a client discards stale metadata, and notices after a restore that
+// records which it has read are gone. They are the cluster's own, counted from 0.
+// Shape:    a client stalls if its epoch falls, as it would at a node of an older release. So until Features::kafka_leader_epochs,
+//           all are reported as -1 and none is checked.
+// Errors:   those of TopicView; QUORUM_LOST if a record cannot be read.
+// Suspends: what takes Fiber&.
+#pragma once
+
+#include "core/kafka/call.h"
+#include "core/kafka/messages/records.h"
+
+namespace mortar::kafka {
+
+std::int32_t shown_epoch(const Node& node, LeaderEpoch leader_epoch);
+// Of Node::leader(). Without a leader, it is that of an earlier one.
+std::int32_t current_epoch(const Node& node);
+// Of a request that takes `claimed` as current. FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH.
+Code check_epoch(const Node& node, const Term& term, std::int32_t claimed);
+
+// For a partition that got this code, if it helps (KIP-951). The leader's address is added to `addresses`.
+std::optional<LeaderHint> hint_for(const Call& call, Code code,
+                                   std::optional<std::vector<BrokerAddress>>& addresses);
+
+// The epoch of a record of the partition's range, or the one that the next record will have.
+Result<LeaderEpoch> epoch_of_record(Fiber& fiber, const Term& term, PartitionKey key,
+                                    Sequence sequence);
+
+struct EpochEnd {
+    LeaderEpoch leader_epoch;  // of the record before `next`, if that is still kept
+    Sequence next;             // the first record of a later epoch, or the end
+};
+Result<EpochEnd> find_epoch_end(Fiber& fiber, const Term& term, PartitionKey key,
+                                LeaderEpoch wanted);
+
+inline LeaderEpoch stored_epoch(std::int32_t shown) {
+    MORTAR_ASSERT(shown >= 0);
+    return LeaderEpoch(static_cast<std::uint64_t>(shown) + 1);
+}
+
+}  // namespace mortar::kafka

@@ -183,6 +183,13 @@ bool LogRepair::is_withheld(PartitionKey key) const {
     return is_marked;
 }
 
+// check_base finds an old copy that looks intact, and differs_from_leader one that recovery has found faulty.
+bool LogRepair::may_be_old_copy(PartitionKey key) const {
+    const ReplicatedLog* log = logs_.find(key);
+    if (log == nullptr || store_.installed_epoch() != store_.promised_epoch()) return false;
+    return !follower_.follows(store_.promised_epoch()) || has_lost_end(*log);
+}
+
 void LogRepair::set_excluded(std::set<PartitionKey> keys) {
     MORTAR_ASSERT(!keys.contains(METADATA_LOG));
     excluded_ = std::move(keys);

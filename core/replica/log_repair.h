@@ -39,6 +39,8 @@ class LogRepair {
     bool is_excluded(PartitionKey key) const { return excluded_.contains(key); }
     // Excluded and not repaired since. This node's vote reports such a log as faulty, so no candidate chooses it.
     bool is_withheld(PartitionKey key) const;
+    // On a follower: the log has yet to be compared with the leader's, which would take it for a prefix of its own.
+    bool may_be_old_copy(PartitionKey key) const;
     // After an installation or an election has reconciled all other logs.
     void set_excluded(std::set<PartitionKey> keys);
     // Reconciling this log failed with that error. OK if the installation may go on without the log.

@@ -29,6 +29,11 @@ bool ReadServer::serves(LeaderEpoch leader_epoch) const {
     return store_.promised_to() != self_ || leadership_.is_leading();
 }
 
+bool ReadServer::withholds(PartitionKey key) const {
+    return repair_.is_withheld(key) ||
+           (store_.promised_to() != self_ && repair_.may_be_old_copy(key));
+}
+
 void ReadServer::refuse(peer::PeerChannel& channel, peer::Op op) const {
     channel.send_message(peer::Refused{op, store_.promised_epoch()});
 }
@@ -55,7 +60,7 @@ Result<void> ReadServer::on_fetch(Fiber& fiber, peer::PeerChannel& channel,
     }
     const Sequence through = std::min(request.through, log->flushed());
     // It is not part of what this node has installed.
-    if (repair_.is_withheld(request.log)) {
+    if (withholds(request.log)) {
         respond(peer::FetchOutcome::DAMAGED);
         return {};
     }
@@ -89,7 +94,7 @@ Result<void> ReadServer::on_epoch_end(Fiber& fiber, peer::PeerChannel& channel,
     peer::EpochEndReply reply;
     reply.request_id = request.request_id;
     const ReplicatedLog* log = logs_.find(request.log);
-    if (repair_.is_withheld(request.log)) {
+    if (withholds(request.log)) {
         reply.outcome = peer::FetchOutcome::DAMAGED;
     } else if (log != nullptr && log->is_closed()) {
         reply.outcome = peer::FetchOutcome::FAILED;  // its contents are unknown

@@ -33,6 +33,7 @@ class ReadServer {
 
   private:
     bool serves(LeaderEpoch leader_epoch) const;
+    bool withholds(PartitionKey key) const;
     void refuse(peer::PeerChannel& channel, peer::Op op) const;
 
     NodeId self_;

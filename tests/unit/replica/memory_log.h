@@ -169,6 +169,12 @@ class MemoryLog final : public ReplicatedLog {
         records.at(sequence.value - 1).text = "rotten";
         if (observer_ != nullptr) observer_->on_state_changed(*this);
     }
+    // Recovery has found files that end before what the log claims.
+    void lose_files_after(Sequence last) {
+        flush_time_ = seconds(3600);
+        flushed_ = last;
+        rot(last.next());
+    }
     std::optional<DamagedPart> damaged_part() const override {
         if (!faulty_from_) return std::nullopt;
         return DamagedPart{*faulty_from_, is_one_segment ? end().last : *faulty_from_,

@@ -1282,6 +1282,19 @@ TEST(DamagedReplica, of_a_leader_is_repaired_from_a_follower) {
     }
 }
 
+TEST(DamagedReplica, of_a_leader_is_not_repaired_from_an_old_copy) {
+    Cluster cluster;
+    start_with_records(cluster);
+    ASSERT_EQ(cluster.leader(), &cluster[0]);
+    MemoryLog& old_copy = cluster[1].log();
+    old_copy.cannot_repair = true;
+    old_copy.records.at(6).text = "replaced since";
+    old_copy.lose_files_after(Sequence(10));
+    cluster[0].log().rot(Sequence(7));
+    ASSERT_TRUE(cluster.run_until([&] { return cluster[0].log().repair_count == 1; }, seconds(3)));
+    cluster.expect_all_kept(cluster[0].log());
+}
+
 // Nothing is appended afterwards that would make the leader read the log again.
 TEST(DamagedReplica, of_a_leader_is_sent_on_once_it_is_repaired) {
     Cluster cluster;

@@ -4,7 +4,9 @@
 #include <utility>
 #include <vector>
 
+#include "core/fiber/concurrently.h"
 #include "core/fiber/deadline.h"
+#include "core/replica/fiber_names.h"
 
 namespace mortar {
 
@@ -75,29 +77,52 @@ void Caretaker::run_repairs(Fiber& fiber) {
 }
 
 Result<void> Caretaker::tend_all(Fiber& fiber) {
-    for (const PartitionKey key : std::exchange(retired_, {})) {
-        const Result<void> forgotten = store_.forget(fiber, key);
-        if (forgotten.is(ErrorCode::CANCELLED)) return forgotten;
-    }
-    // Before anything is put in the place of what was lost.
-    for (const auto& [key, from] : std::exchange(lost_, {})) {
-        const Result<void> marked = store_.mark(fiber, {LogMark{key, true, from}});
-        if (marked.is(ErrorCode::CANCELLED)) return marked;
-        if (!marked.ok()) lost_[key] = from;
-    }
+    MORTAR_TRY(update_marks(fiber));
     std::vector<PartitionKey> keys;
     for (const auto& [key, reason] : damaged_)
         keys.push_back(key);
-    for (const PartitionKey key : keys) {
-        const Result<void> done = tend(fiber, key);
-        if (done.ok()) continue;
-        if (done.is(ErrorCode::CANCELLED)) return done;
-        const auto found = damaged_.find(key);
-        const std::string reason = done.error().to_string();
-        if (found == damaged_.end() || found->second == reason) continue;
-        found->second = reason;
-        env_.log.warn("log_not_repaired", {{"log", log_name(key)}, {"reason", reason}});
+    // In batches, because repairs that overlap share a lock which others need in between.
+    for (std::size_t first = 0; first < keys.size(); first += REPAIRING_LOGS_MAX) {
+        const std::size_t count = std::min(REPAIRING_LOGS_MAX, keys.size() - first);
+        const auto tend_one = [&](Fiber& own, std::size_t i) {
+            return tend_and_report(own, keys[first + i]);
+        };
+        MORTAR_TRY(
+            run_concurrently(fiber, env_.scheduler, "replica.repair", count, count, tend_one));
     }
+    return {};
+}
+
+// CANCELLED is the only error.
+Result<void> Caretaker::update_marks(Fiber& fiber) {
+    const std::vector<PartitionKey> retired(retired_.begin(), retired_.end());
+    retired_.clear();
+    const auto forget = [&](Fiber& own, std::size_t i) {
+        const Result<void> forgotten = store_.forget(own, retired[i]);
+        return forgotten.is(ErrorCode::CANCELLED) ? forgotten : Result<void>();
+    };
+    MORTAR_TRY(run_concurrently(fiber, env_.scheduler, "replica.repair", retired.size(),
+                                REPAIRING_LOGS_MAX, forget));
+    // Before anything is put in the place of what was lost.
+    std::map<PartitionKey, Sequence> lost = std::exchange(lost_, {});
+    if (lost.empty()) return {};
+    std::vector<LogMark> marks;
+    marks.reserve(lost.size());
+    for (const auto& [key, from] : lost)
+        marks.push_back({key, true, from});
+    const Result<void> marked = store_.mark(fiber, marks);
+    if (!marked.ok()) lost_.merge(lost);
+    return marked.is(ErrorCode::CANCELLED) ? marked : Result<void>();
+}
+
+// CANCELLED is the only error.
+Result<void> Caretaker::tend_and_report(Fiber& fiber, PartitionKey key) {
+    Result<void> done = tend(fiber, key);
+    if (done.ok() || done.is(ErrorCode::CANCELLED)) return done;
+    const auto found = damaged_.find(key);
+    const std::string reason = done.error().to_string();
+    if (found != damaged_.end() && std::exchange(found->second, reason) != reason)
+        env_.log.warn("log_not_repaired", {{"log", log_name(key)}, {"reason", reason}});
     return {};
 }
 
@@ -151,6 +176,27 @@ Result<void> Caretaker::make_level(Fiber& fiber, PartitionKey key, const CopySou
     if (log->faulty_from()) MORTAR_TRY(catch_up_.repair(fiber, key, source));
     MORTAR_TRY(catch_up_.reconcile(fiber, key, source));
     return was_damaged ? note_whole(fiber, key) : Result<void>();
+}
+
+Result<void> Caretaker::level_many(Fiber& fiber,
+                                   std::vector<std::pair<PartitionKey, CopySource>> logs) {
+    MORTAR_TRY(catch_up_.reconcile_many(fiber, logs));
+    std::erase_if(logs, [this](const auto& each) {
+        const ReplicatedLog* log = logs_.find(each.first);
+        return log == nullptr || log->is_closed() || !(log->faulty_from() || has_mark(each.first));
+    });
+    if (logs.size() < 2) return {};
+    const auto level_one = [&](Fiber& own, std::size_t i) -> Result<void> {
+        MORTAR_TRY(catch_up_.still(logs[i].second.leader_epoch));
+        const Result<void> made = make_level(own, logs[i].first, logs[i].second);
+        const bool concerns_one_log = made.is(ErrorCode::NOT_FOUND) ||
+                                      made.is(ErrorCode::DAMAGED) ||
+                                      made.is(ErrorCode::DIVERGENT_COMMITTED);
+        return concerns_one_log ? Result<void>() : made;
+    };
+    const Result<void> done = run_concurrently(fiber, env_.scheduler, RECONCILING_FIBER,
+                                               logs.size(), REPAIRING_LOGS_MAX, level_one);
+    return done.is(ErrorCode::CANCELLED) ? done : Result<void>();
 }
 
 Result<void> Caretaker::note_whole(Fiber& fiber, PartitionKey key) {

@@ -31,6 +31,8 @@ inline constexpr std::uint64_t SCRUB_BYTES_PER_SECOND = 8u << 20;
 inline constexpr std::uint64_t SCRUB_READ_BYTES = 256u << 10;
 inline constexpr Duration SCRUB_PAUSE = seconds(600);
 inline constexpr Duration REPAIR_RETRY = seconds(1);
+// Logs that are repaired at one time, so that their round trips and syncs overlap.
+inline constexpr std::size_t REPAIRING_LOGS_MAX = 32;
 
 struct CareOptions {
     std::uint64_t scrub_bytes_per_second = SCRUB_BYTES_PER_SECOND;
@@ -71,6 +73,8 @@ class Caretaker {
     Result<void> look_again(Fiber& fiber, PartitionKey key);
     // Repaired if it is damaged, then made equal to the source's copy.
     Result<void> make_level(Fiber& fiber, PartitionKey key, const CopySource& source);
+    // The same for many logs at once. As after CatchUp::reconcile_many, the caller still goes through all of them.
+    Result<void> level_many(Fiber& fiber, std::vector<std::pair<PartitionKey, CopySource>> logs);
     // Nothing of it is damaged any more.
     Result<void> note_whole(Fiber& fiber, PartitionKey key);
     const CareStats& stats() const { return stats_; }
@@ -80,6 +84,8 @@ class Caretaker {
     Result<void> mark_damage(Fiber& fiber, PartitionKey key);
     void run_repairs(Fiber& fiber);
     Result<void> tend_all(Fiber& fiber);
+    Result<void> update_marks(Fiber& fiber);
+    Result<void> tend_and_report(Fiber& fiber, PartitionKey key);
     Result<void> tend(Fiber& fiber, PartitionKey key);
     void run_scrub(Fiber& fiber);
     // A read error may pass, and the node is not healthy until it has.

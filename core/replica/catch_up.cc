@@ -211,7 +211,7 @@ Result<void> CatchUp::fetch_rest(Fiber& fiber, PartitionKey key, const CopySourc
                       log_name(key) + ": the copy does not end as it was said to");
 }
 
-// A repair or a fill takes no turn.
+// A fill takes no turn.
 std::size_t CatchUp::fetching_count() const {
     return std::max<std::size_t>(fetching_->used(), 1);
 }

@@ -12,6 +12,9 @@ constexpr std::uint64_t OWN_READ_BYTES = 1u << 20;
 }  // namespace
 
 Result<void> CatchUp::try_repair(Fiber& fiber, PartitionKey key, const CopySource& source) {
+    Quota::Claim turn(fetching_, 1);
+    MORTAR_TRY(turn.wait(fiber));
+    MORTAR_TRY(still(source.leader_epoch));
     while (true) {
         ReplicatedLog* log = MORTAR_TRY(find(key));
         const std::optional<DamagedPart> part = log->damaged_part();
@@ -45,6 +48,9 @@ Result<void> CatchUp::try_repair(Fiber& fiber, PartitionKey key, const CopySourc
 
 Result<void> CatchUp::try_repair_in_place(Fiber& fiber, PartitionKey key,
                                           const CopySource& source) {
+    Quota::Claim turn(fetching_, 1);
+    MORTAR_TRY(turn.wait(fiber));
+    MORTAR_TRY(still(source.leader_epoch));
     Sequence repaired_from;
     while (true) {
         ReplicatedLog* log = MORTAR_TRY(find(key));

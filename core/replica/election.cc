@@ -8,8 +8,10 @@
 #include <utility>
 
 #include "core/base/assert.h"
+#include "core/fiber/concurrently.h"
 #include "core/fiber/deadline.h"
 #include "core/fiber/group.h"
+#include "core/replica/fiber_names.h"
 #include "core/replica/nearer_voter.h"
 #include "core/replica/offline_choice.h"
 #include "core/replica/offline_mark.h"
@@ -503,18 +505,30 @@ Result<void> Election::take_copies(Fiber& fiber, const Choice& choice, ElectionW
         sources.emplace_back(chosen.log,
                              CopySource{chosen.node_id, won.leader_epoch, chosen.end, give_up_at_});
     }
-    MORTAR_TRY(catch_up_.reconcile_many(fiber, std::move(sources)));
+    MORTAR_TRY(caretaker_.level_many(fiber, std::move(sources)));
     for (const PartitionKey key : keys) {
         env_.scheduler.yield_if_due(fiber);
         MORTAR_TRY(still(won.leader_epoch));
         if (logs_.find(key) == nullptr) continue;  // of a topic that was deleted
         MORTAR_TRY(take_copy(fiber, won.leader_epoch, key, choice));
+    }
+    return prepare_to_serve(fiber, won.leader_epoch, {keys.begin(), keys.end()});
+}
+
+Result<void> Election::prepare_to_serve(Fiber& caller, LeaderEpoch leader_epoch,
+                                        const std::vector<PartitionKey>& keys) {
+    const auto prepare = [&](Fiber& fiber, std::size_t i) -> Result<void> {
+        const PartitionKey key = keys[i];
+        MORTAR_TRY(still(leader_epoch));
+        if (logs_.find(key) == nullptr) return {};
         MORTAR_TRY(bring_online(fiber, key));
         // Commits stop at the ends of batches, so nobody has acknowledged or read it. A single node does this as it opens a log.
         if (ReplicatedLog* log = logs_.find(key); log != nullptr && options_.nodes.size() > 1)
             MORTAR_TRY(log->drop_incomplete_batch(fiber));
-    }
-    return {};
+        return {};
+    };
+    return run_concurrently(caller, env_.scheduler, RECONCILING_FIBER, keys.size(),
+                            disk_fibers_for(keys.size()), prepare);
 }
 
 Result<void> Election::take_copy(Fiber& fiber, LeaderEpoch leader_epoch, PartitionKey key,

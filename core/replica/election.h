@@ -134,6 +134,8 @@ class Election {
     Choice choose() const;
     bool may_go_offline() const;
     Result<void> take_offline(Fiber& fiber, const Choice& choice, ElectionWon& won);
+    Result<void> prepare_to_serve(Fiber& caller, LeaderEpoch leader_epoch,
+                                  const std::vector<PartitionKey>& keys);
     Result<void> bring_online(Fiber& fiber, PartitionKey key);
     Result<void> still(LeaderEpoch leader_epoch) const;
     void log_votes(LeaderEpoch leader_epoch, const Choice& choice) const;

@@ -190,7 +190,7 @@ Result<void> FollowerInstaller::reconcile_logs(Fiber& fiber, NodeId leader,
         if (key != METADATA_LOG && !excluded.contains(key))
             sources.emplace_back(key, CopySource{leader, leader_epoch, end_in(base, key)});
     }
-    MORTAR_TRY(catch_up_.reconcile_many(fiber, sources));
+    MORTAR_TRY(caretaker_.level_many(fiber, sources));
     Result<void> space;
     std::vector<PartitionKey> prefixes;
     for (const auto& [key, source] : sources) {

@@ -91,8 +91,8 @@ Result<void> LogRepair::repair_as_follower(Fiber& fiber, PartitionKey key) {
 Result<void> LogRepair::verify_mark(Fiber& fiber, PartitionKey key) {
     if (!may_verify_mark(store_, logs_.find(key), is_excluded(key))) return waits_for_leader();
     MORTAR_TRY(caretaker_.look_again(fiber, key));
-    if (reconciling_.is_locked()) return waits_for_leader();
-    const auto guard = MORTAR_TRY(reconciling_.lock(fiber));
+    if (reconciling_.is_locked() && shared_guard_.expired()) return waits_for_leader();
+    const auto guard = MORTAR_TRY(lock_shared(fiber));
     if (!may_verify_mark(store_, logs_.find(key), is_excluded(key))) return waits_for_leader();
     MORTAR_TRY(caretaker_.note_whole(fiber, key));
     excluded_.erase(key);
@@ -131,7 +131,7 @@ Result<void> LogRepair::repair_from(Fiber& fiber, PartitionKey key, NodeId node,
 }
 
 Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
-    const auto guard = MORTAR_TRY(reconciling_.lock(fiber));
+    const auto guard = MORTAR_TRY(lock_shared(fiber));
     const LeaderEpoch leader_epoch = store_.promised_epoch();
     const NodeId leader = store_.promised_to();
     if (!is_excluded(key) || !follower_.follows(leader_epoch)) return {};
@@ -146,6 +146,15 @@ Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
     excluded_.erase(key);
     follower_.take_again(key);
     return forgotten;
+}
+
+Result<std::shared_ptr<Mutex::Guard>> LogRepair::lock_shared(Fiber& fiber) {
+    const Mutex::Guard turn = MORTAR_TRY(joining_.lock(fiber));
+    std::shared_ptr<Mutex::Guard> guard = shared_guard_.lock();
+    if (guard == nullptr)
+        guard = std::make_shared<Mutex::Guard>(MORTAR_TRY(reconciling_.lock(fiber)));
+    shared_guard_ = guard;
+    return guard;
 }
 
 Result<void> LogRepair::adopt_leader_starts(Fiber& fiber, const peer::Append& append) {

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <set>
 #include <utility>
 #include <vector>
@@ -53,6 +54,8 @@ class LogRepair {
     void check_base(const ReplicatedLog& log);
 
   private:
+    // Repairs concern different logs, so they hold reconciling_ together.
+    Result<std::shared_ptr<Mutex::Guard>> lock_shared(Fiber& fiber);
     Result<void> repair_from(Fiber& fiber, PartitionKey key, NodeId node, LeaderEpoch leader_epoch);
     Result<void> verify_mark(Fiber& fiber, PartitionKey key);
     Result<void> reconcile_excluded(Fiber& fiber, PartitionKey key);
@@ -65,6 +68,8 @@ class LogRepair {
     Caretaker& caretaker_;
     FollowerSide& follower_;
     Mutex& reconciling_;
+    Mutex joining_;  // held by the repair that waits for reconciling_
+    std::weak_ptr<Mutex::Guard> shared_guard_;
 
     std::set<PartitionKey> excluded_;
     std::map<PartitionKey, LogEnd> base_;

@@ -96,6 +96,15 @@ void add_mark(std::vector<LogMark>& marks, const LogMark& mark) {
     }
 }
 
+template <class Change>
+Result<Mutex::Guard> lock_announcing(Fiber& fiber, Mutex& mutex, std::list<Change>& waiting,
+                                     const Change& change) {
+    const auto place = waiting.insert(waiting.end(), change);
+    Result<Mutex::Guard> guard = mutex.lock(fiber);
+    waiting.erase(place);
+    return guard;
+}
+
 }  // namespace
 
 ByteVector encode_promise(const Promise& promise) {
@@ -280,12 +289,18 @@ Result<void> PromiseStore::join(Fiber& fiber, const peer::ClusterId& cluster_id)
 }
 
 Result<void> PromiseStore::mark(Fiber& fiber, const std::vector<LogMark>& marks) {
-    const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
+    const Mutex::Guard guard = MORTAR_TRY(lock_announcing(fiber, saving_, waiting_marks_, marks));
     if (std::ranges::any_of(marks, &LogMark::is_uncertain)) ++loss_count_;
     std::vector<LogMark> next = promise_.marks;
     for (const LogMark& each : marks) {
         add_mark(next, each);
         add_mark(next, mark_of(each.log));
+    }
+    if (next != promise_.marks) {
+        for (const std::vector<LogMark>& waiting : waiting_marks_) {
+            for (const LogMark& each : waiting)
+                add_mark(next, each);
+        }
     }
     fold_into_offline_marks(next);
     if (next.size() > LOG_MARK_COUNT_MAX) {
@@ -312,22 +327,26 @@ Result<void> PromiseStore::clear_uncertain(Fiber& fiber, std::uint64_t loss_coun
 }
 
 Result<void> PromiseStore::clear_faulty(Fiber& fiber, PartitionKey log) {
-    const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
-    std::vector<LogMark> next = promise_.marks;
-    for (LogMark& mark : next)
-        if (mark.log == log) mark.faulty_from = Sequence(0);
-    std::erase_if(next, [](const LogMark& mark) {
-        return !mark.is_uncertain && mark.faulty_from == Sequence(0);
-    });
-    return lift_marks(fiber, std::move(next));
+    return lift(fiber, {.log = log, .keeps_uncertain = true});
 }
 
 Result<void> PromiseStore::forget(Fiber& fiber, PartitionKey log) {
-    const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
+    return lift(fiber, {.log = log});
+}
+
+Result<void> PromiseStore::lift(Fiber& fiber, const Lift& own) {
+    const Mutex::Guard guard = MORTAR_TRY(lock_announcing(fiber, saving_, waiting_lifts_, own));
+    if (!own.keeps_uncertain)
+        std::erase_if(noted_, [&own](const LogMark& mark) { return mark.log == own.log; });
     std::vector<LogMark> next = promise_.marks;
-    const auto is_of_log = [log](const LogMark& mark) { return mark.log == log; };
-    std::erase_if(next, is_of_log);
-    std::erase_if(noted_, is_of_log);
+    const auto apply = [&next](const Lift& each) {
+        const auto mark = std::ranges::lower_bound(next, each.log, {}, &LogMark::log);
+        if (mark == next.end() || mark->log != each.log) return;
+        mark->faulty_from = Sequence(0);
+        if (!mark->is_uncertain || !each.keeps_uncertain) next.erase(mark);
+    };
+    apply(own);
+    if (next != promise_.marks) std::ranges::for_each(waiting_lifts_, apply);
     return lift_marks(fiber, std::move(next));
 }
 

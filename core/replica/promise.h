@@ -16,6 +16,7 @@
 #pragma once
 
 #include <functional>
+#include <list>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -123,9 +124,15 @@ class PromiseStore {
     Result<void> forget(Fiber& fiber, PartitionKey log);
 
   private:
+    struct Lift {
+        PartitionKey log;
+        bool keeps_uncertain = false;
+    };
+
     PromiseStore(Disk& disk, NodeId node_id, std::uint16_t member_count,
                  std::optional<Promise> promise);
     Result<void> save(Fiber& fiber, const Promise& next);
+    Result<void> lift(Fiber& fiber, const Lift& own);
     // With saving_ held.
     Result<void> lift_marks(Fiber& fiber, std::vector<LogMark> left);
 
@@ -136,6 +143,10 @@ class PromiseStore {
     std::vector<LogMark> noted_;  // ascending by log
     std::uint64_t loss_count_ = 0;
     Mutex saving_;
+    // Of the callers that wait for saving_. An earlier save includes them, so that many logs share its syncs. Each caller still
+    // applies its own change in its turn, which keeps the order of changes.
+    std::list<std::vector<LogMark>> waiting_marks_;
+    std::list<Lift> waiting_lifts_;
 };
 
 }  // namespace mortar

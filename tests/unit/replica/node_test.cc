@@ -1295,6 +1295,35 @@ TEST(DamagedReplica, of_a_leader_is_not_repaired_from_an_old_copy) {
     cluster.expect_all_kept(cluster[0].log());
 }
 
+// One after the other, each would take two saves.
+TEST(DamagedReplica, many_are_repaired_together_and_share_their_saves) {
+    constexpr std::uint16_t LOG_COUNT = 30;
+    int save_count = 0;
+    Cluster cluster;
+    std::vector<PartitionKey> keys;
+    for (std::uint16_t i = 0; i < LOG_COUNT; ++i) {
+        keys.push_back({TopicId(3), PartitionIndex(i)});
+        for (auto& node : cluster.nodes)
+            node->logs.add(keys.back(), milliseconds(1));
+    }
+    start_with_records(cluster);
+    for (const PartitionKey key : keys)
+        cluster[0].logs.logs.at(key)->append(*cluster[0].office_epoch, "m");
+    cluster.world.run_for(seconds(1));
+    cluster[1].sim.disk().set_operation_hook(
+        [&](sim::OperationPoint point, const sim::DiskOperation& operation) {
+            if (point == sim::OperationPoint::AFTER && operation.to_path == "replica/state")
+                ++save_count;
+        });
+    for (const PartitionKey key : keys)
+        cluster[1].logs.logs.at(key)->rot(Sequence(1));
+    EXPECT_TRUE(cluster.run_until(
+        [&] { return cluster[1].replica->care().repaired_count == LOG_COUNT; }, REPAIR_RETRY));
+    EXPECT_TRUE(cluster[1].store->marks().empty());
+    EXPECT_GE(save_count, 2);
+    EXPECT_LE(save_count, 10);
+}
+
 // Nothing is appended afterwards that would make the leader read the log again.
 TEST(DamagedReplica, of_a_leader_is_sent_on_once_it_is_repaired) {
     Cluster cluster;

@@ -34,6 +34,13 @@ Result<void> create_log_directory(Fiber& fiber, Disk& disk, const Partition& par
     return make_folders_durably(fiber, disk, path);
 }
 
+// A full or failing disk stops all logs, and they open again soon after it has recovered.
+bool is_fault_of_one_log(Fiber& fiber, Disk& disk, const Result<void>& opened) {
+    return (opened.is(ErrorCode::IO_ERROR) || opened.is(ErrorCode::PERMISSION_DENIED)) &&
+           disk.list(fiber, "topics").ok() && disk.sync_folder(fiber, "topics").ok() &&
+           read_file_start(fiber, disk, "replica/state", 1).ok();
+}
+
 }  // namespace
 
 class LogReopener::Turn {
@@ -85,6 +92,11 @@ Result<void> LogReopener::reopen(Fiber& fiber, PartitionKey key) {
         if (reopened.ok() || reopened.is(ErrorCode::CANCELLED)) return reopened;
         env_.log.warn("partition_reopen_failed",
                       {{"partition", log_name(key)}, {"reason", reopened.error().to_string()}});
+        if (backoff == REOPEN_BACKOFF_MAX && opener_.options().is_replicated) {
+            const bool is_unopenable = is_fault_of_one_log(fiber, env_.disk, reopened);
+            if (Partition* partition = find_(key); partition != nullptr && partition->is_closed())
+                partition->set_unopenable(is_unopenable);
+        }
         backoff = std::min(backoff * 2, REOPEN_BACKOFF_MAX);
     }
 }

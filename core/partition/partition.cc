@@ -137,6 +137,7 @@ void Partition::take_log(OpenedLog opened) {
     MORTAR_ASSERT(has_log_ended() && opened.log != log_);
     state_ = State::OPEN;
     quarantine_ = Quarantine::NONE;
+    is_unopenable_ = false;
     if (is_offline()) availability_ = Availability::OFFLINE;  // its files may be others now
     log_ = std::move(opened.log);
     replace_windows(std::move(opened.windows));

@@ -147,6 +147,8 @@ class Partition final : public ReplicatedLog {
     }
     Availability availability() const override { return availability_; }
     void set_availability(Availability availability) override;
+    bool is_unopenable() const override { return is_unopenable_; }
+    void set_unopenable(bool is_unopenable) { is_unopenable_ = is_unopenable; }
     // A write or sync failed, or the disk did not let it open; it is about to be opened again.
     bool is_closed() const override { return log_->failure().has_value(); }
     // False while the disk has not let it open since the node started, or since its repair: nobody knows then what it
@@ -231,6 +233,7 @@ class Partition final : public ReplicatedLog {
     State state_;
     Quarantine quarantine_ = Quarantine::NONE;
     Availability availability_ = Availability::ONLINE;
+    bool is_unopenable_ = false;
     std::shared_ptr<PartitionLog> log_;
     ProducerWindows windows_;
     std::unique_ptr<CommittedWindows> committed_windows_;

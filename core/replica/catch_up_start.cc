@@ -13,7 +13,8 @@ Result<void> CatchUp::reconcile_many(Fiber& fiber,
                                      std::vector<std::pair<PartitionKey, CopySource>> logs) {
     const auto is_left_out = [this](const std::pair<PartitionKey, CopySource>& each) {
         const ReplicatedLog* log = logs_.find(each.first);
-        return log == nullptr || log->faulty_from() || log->end() == each.second.end ||
+        return log == nullptr || log->stays_closed() || log->faulty_from() ||
+               log->end() == each.second.end ||
                store_.mark_of(each.first).faulty_from > Sequence(0);
     };
     std::erase_if(logs, is_left_out);

@@ -23,6 +23,8 @@ namespace {
 
 // If the voter that it gave way to cannot lead either, a node fetches after all.
 constexpr Duration GIVE_WAY_SPACING = seconds(5);
+// Time for the other nodes to elect a leader that has all logs open.
+constexpr Duration CLOSED_CANDIDATE_SPACING = seconds(10);
 // For responses that are under way when a candidate's patience ends.
 constexpr Duration RESPONSE_PATIENCE = milliseconds(500);
 
@@ -52,8 +54,8 @@ std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseS
         report.end = log->end();
         report.commit_seq = log->known_committed();
         // In quarantine, or not opened: it may hold anything, or have held it.
-        const bool is_unknown =
-            report.end.last == Sequence(0) && (log->faulty_from() || log->is_closed());
+        const bool is_unknown = log->is_unopenable() || (report.end.last == Sequence(0) &&
+                                                         (log->faulty_from() || log->is_closed()));
         if (is_unknown) mark.faulty_from = log->faulty_from() ? Sequence(1) : peer::NOT_OPENED;
         report.state =
             is_unknown ? peer::CopyState::FAULTY_UNCERTAIN : copy_state(mark, report.end.last);
@@ -97,7 +99,8 @@ peer::PromiseGiven own_promise(ReplicatedLogs& logs, const PromiseStore& store,
     return promise;
 }
 
-Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs) {
+Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs,
+                              const std::set<PartitionKey>& marked) {
     struct Work {
         std::vector<PartitionKey> keys;
         std::size_t next = 0;
@@ -107,12 +110,12 @@ Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs) {
     Work work{logs.keys(), 0, {}, {}};
     Group helpers(env.scheduler);
     for (std::size_t i = 0; i < std::min(DURABLE_FIBERS_MAX, work.keys.size()); ++i) {
-        helpers.spawn("replica.durable", [&env, &work, &logs](Fiber& helper) {
+        helpers.spawn("replica.durable", [&env, &work, &logs, &marked](Fiber& helper) {
             while (work.result.ok() && work.next < work.keys.size()) {
                 ReplicatedLog* log = logs.find(work.keys[work.next++]);
                 if (log == nullptr || log->faulty_from()) continue;
                 if (log->is_closed()) {
-                    work.closed = log->key();
+                    if (!marked.contains(log->key())) work.closed = log->key();
                     continue;
                 }
                 Result<void> made = log->make_durable(helper);
@@ -247,6 +250,7 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     // V6: a majority was heard, this node among it.
     MORTAR_ASSERT(promises_.size() >= majority_of(options_.nodes.size()));
     MORTAR_ASSERT(promises_.contains(options_.self) && store_.promised_to() == options_.self);
+    MORTAR_TRY(check_closed_are_offline(choice));
     log_votes(leader_epoch, choice);
     on_majority();
     won.cluster_id = choice.cluster_id;
@@ -258,7 +262,8 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     }
     MORTAR_TRY(take_copies_or_give_way(fiber, choice, won));
     MORTAR_TRY(take_offline(fiber, choice, won));
-    const Result<void> durable = make_all_durable(fiber, env_, logs_);
+    const Result<void> durable =
+        make_all_durable(fiber, env_, logs_, {won.offline.begin(), won.offline.end()});
     // Alone it serves the other logs meanwhile.
     if (options_.nodes.size() > 1 || !durable.is(ErrorCode::LOG_CLOSED)) MORTAR_TRY(durable);
     MORTAR_TRY(still(leader_epoch));
@@ -332,7 +337,13 @@ Choice Election::choose() const {
     if (options_.forks != nullptr && options_.forks->have_forked(promises_))
         return refuse("the histories of the voters have forked");
     Choice choice = choose_copies(promises, options_.nodes, options_.self);
-    resolve_obstacles(choice, promises, options_.nodes.size(), may_go_offline());
+    std::set<PartitionKey> unopenable;
+    for (const LogObstacle& obstacle : choice.obstacles) {
+        if (const ReplicatedLog* log = logs_.find(obstacle.log);
+            log != nullptr && log->stays_closed())
+            unopenable.insert(obstacle.log);
+    }
+    resolve_obstacles(choice, promises, options_.nodes.size(), may_go_offline(), unopenable);
     if (choice.outcome == ChoiceOutcome::CHOSEN || !is_all_empty) return choice;
     // The first start was interrupted: some have written replica/state, nobody has a record. Nothing can be lost; the
     // cluster that they belong to is the one that goes on.
@@ -353,6 +364,17 @@ bool Election::may_go_offline() const {
         }
     }
     return has_follower;
+}
+
+// If a replica could be chosen, its node can lead and serve that log too.
+Result<void> Election::check_closed_are_offline(const Choice& choice) {
+    for (const LogChoice& chosen : choice.logs) {
+        const ReplicatedLog* log = logs_.find(chosen.log);
+        if (log == nullptr || !log->stays_closed()) continue;
+        may_stand_closed_at_ = deadline_after(env_.clock, CLOSED_CANDIDATE_SPACING);
+        return make_error(ErrorCode::LOG_CLOSED, log_name(chosen.log) + " cannot be opened here");
+    }
+    return {};
 }
 
 Result<void> Election::take_offline(Fiber& fiber, const Choice& choice, ElectionWon& won) {
@@ -553,6 +575,9 @@ Result<void> Election::check_open() const {
     if (options_.nodes.size() == 1) return {};
     for (const PartitionKey key : logs_.keys()) {
         const ReplicatedLog* log = logs_.find(key);
+        // Only this node knows that waiting is futile, so it stands in order to take the log offline.
+        if (log != nullptr && log->stays_closed() && env_.clock.now() >= may_stand_closed_at_)
+            continue;
         if (log != nullptr && log->is_closed())
             return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " is not open here");
     }

@@ -17,6 +17,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -79,8 +80,9 @@ struct ReplicaOptions {
 // What an election is told of this node and its logs, once leader_epoch is promised and the logs do not grow.
 peer::PromiseGiven own_promise(ReplicatedLogs& logs, const PromiseStore& store,
                                LeaderEpoch leader_epoch);
-// Checkpoints of all logs, several at a time; the first error, else LOG_CLOSED when one is closed.
-Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs);
+// Checkpoints of all logs, several at a time; the first error, else LOG_CLOSED when one is closed and not among the marked.
+Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs,
+                              const std::set<PartitionKey>& marked = {});
 
 struct ElectionWon {
     LeaderEpoch leader_epoch;
@@ -133,6 +135,7 @@ class Election {
     bool is_vote_being_saved() const;
     Choice choose() const;
     bool may_go_offline() const;
+    Result<void> check_closed_are_offline(const Choice& choice);
     Result<void> take_offline(Fiber& fiber, const Choice& choice, ElectionWon& won);
     Result<void> prepare_to_serve(Fiber& caller, LeaderEpoch leader_epoch,
                                   const std::vector<PartitionKey>& keys);
@@ -162,7 +165,8 @@ class Election {
     bool is_refused_ = false;
     bool has_waited_ = false;  // for all votes that can be expected
     bool is_gathering_ = false;
-    MonoTime give_up_at_ = NEVER;  // fetching
+    MonoTime may_stand_closed_at_{};  // with a log that stays closed
+    MonoTime give_up_at_ = NEVER;     // fetching
     std::optional<NodeId> successor_;
     MonoTime may_give_way_at_{};
     Event changed_;

@@ -185,6 +185,7 @@ Result<void> FollowerInstaller::reconcile_logs(Fiber& fiber, NodeId leader,
     const std::vector<PartitionKey> offline = offline_in(install);
     MORTAR_TRY(mark_offline(fiber, store_, logs_, offline));
     excluded.insert(offline.begin(), offline.end());
+    MORTAR_TRY(exclude_unopenable(fiber, excluded));
     std::vector<std::pair<PartitionKey, CopySource>> sources;
     for (const PartitionKey key : logs_.keys()) {
         if (key != METADATA_LOG && !excluded.contains(key))
@@ -205,9 +206,21 @@ Result<void> FollowerInstaller::reconcile_logs(Fiber& fiber, NodeId leader,
         if (log != nullptr && !log->faulty_from() && !excluded.contains(key))
             prefixes.push_back(key);
     }
-    if (space.ok()) return make_all_durable(fiber, env_, logs_);
+    if (space.ok()) return make_all_durable(fiber, env_, logs_, excluded);
     MORTAR_TRY(learn_commits(fiber, leader, leader_epoch, prefixes));
     return space;
+}
+
+// Their marks say that they took no part in this installation. The Caretaker reconciles each once it opens.
+Result<void> FollowerInstaller::exclude_unopenable(Fiber& fiber, std::set<PartitionKey>& excluded) {
+    std::vector<PartitionKey> keys = logs_.keys();
+    std::erase_if(keys, [this](PartitionKey key) { return !logs_.find(key)->stays_closed(); });
+    MORTAR_TRY(mark_offline(fiber, store_, logs_, keys));
+    for (const PartitionKey key : keys) {
+        excluded.insert(key);
+        if (logs_.find(key) != nullptr) caretaker_.on_damaged(key);
+    }
+    return {};
 }
 
 // A node trims only what it knows to be committed, and no APPEND tells it before it is installed.

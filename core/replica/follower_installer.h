@@ -39,6 +39,7 @@ class FollowerInstaller {
     void close(Fiber& fiber) { fibers_.cancel_and_join(fiber); }
 
   private:
+    Result<void> exclude_unopenable(Fiber& fiber, std::set<PartitionKey>& excluded);
     bool is_installed_in(LeaderEpoch leader_epoch) const;
     bool lacks_metadata(const peer::Install& install) const;
     void run(Fiber& fiber, NodeId leader, const peer::Install& install);

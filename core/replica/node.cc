@@ -607,7 +607,8 @@ void ReplicaNode::on_state_changed(ReplicatedLog& log) {
     MORTAR_SOMETIMES(log.is_closed() && is_serving(), "node: a log failed under the leader");
     MORTAR_SOMETIMES(log.is_closed() && is_serving() && log.key().topic_id == LEDGER_TOPIC,
                      "node: the ledger's log failed under the leader");
-    if (log.is_closed() && !is_single()) step_down("a log of this node failed");
+    if (log.is_closed() && !log.is_offline() && !is_single())
+        step_down("a log of this node failed");
     if (!is_leading()) {
         offer_to_follower(log);
     } else if (!log.is_closed()) {

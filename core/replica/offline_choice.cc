@@ -116,7 +116,8 @@ const ReplicaClaim* choose_complete(std::span<const ReplicaClaim> claims, std::s
 }
 
 void resolve_obstacles(Choice& choice, std::span<const NodePromise> promises,
-                       std::size_t node_count, bool may_go_offline) {
+                       std::size_t node_count, bool may_go_offline,
+                       const std::set<PartitionKey>& unopenable) {
     if (choice.obstacles.empty() || choice.obstacles.front().log == METADATA_LOG) return;
     std::vector<LogObstacle> left;
     for (LogObstacle& obstacle : choice.obstacles) {
@@ -128,7 +129,8 @@ void resolve_obstacles(Choice& choice, std::span<const NodePromise> promises,
         if (const ReplicaClaim* complete =
                 was_offline ? choose_complete(claims, node_count) : nullptr) {
             choice.logs.push_back({obstacle.log, complete->node_id, complete->end});
-        } else if (may_go_offline && (was_offline || is_beyond_budget(claims))) {
+        } else if (may_go_offline &&
+                   (was_offline || is_beyond_budget(claims) || unopenable.contains(obstacle.log))) {
             choice.offline.push_back(std::move(obstacle));
         } else {
             left.push_back(std::move(obstacle));

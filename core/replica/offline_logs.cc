@@ -56,7 +56,8 @@ void OfflineLogs::run(Fiber& fiber) {
         });
         for (const PartitionKey key : keys) {
             const ReplicatedLog* log = logs_.find(key);
-            if (log == nullptr || !log->is_offline() || own_replica(key)) continue;
+            if (log == nullptr || !log->is_offline() || log->is_closed() || own_replica(key))
+                continue;
             const Result<void> surveyed = survey(fiber, key);
             if (surveyed.is(ErrorCode::CANCELLED)) return;
             if (!surveyed.ok())
@@ -90,6 +91,8 @@ Result<void> OfflineLogs::survey(Fiber& fiber, PartitionKey key) {
 // Nothing until the replica has been read as it is now.
 std::optional<peer::OfflineReplica> OfflineLogs::own_replica(PartitionKey key) const {
     const ReplicatedLog* log = logs_.find(key);
+    if (log != nullptr && log->is_unopenable())
+        return peer::OfflineReplica{key, {}, peer::NOT_OPENED, {}, {}};
     const auto found = surveys_.find(key);
     if (log == nullptr || log->is_closed() || log->availability() == Availability::OFFLINE ||
         found == surveys_.end() || found->second.of != survey_subject(*log))
@@ -195,10 +198,17 @@ Result<GiveUpPlan> OfflineLogs::plan(Fiber& fiber, PartitionKey key, Sequence co
     }
     const std::vector<ReplicaClaim> claims = claims_of(*leader, key);
     if (claims.size() < options_.nodes.size())
-        return retry_because("not all nodes have read their replicas yet");
+        return retry_because("not all nodes have opened and read their replicas yet");
     if (choose_complete(claims, claims.size()) != nullptr)
         return retry_because("a replica is complete, and the partition is coming back");
     for (const ReplicaClaim& claim : claims) {
+        if (!claim.is_open) {
+            return make_error(
+                ErrorCode::DIVERGENT_COMMITTED,
+                fmt::format(
+                    "node {} cannot open its replica: repair its directory, or move that aside",
+                    claim.node_id.value));
+        }
         if (claim.is_readable || claim.lost_through > Sequence(0)) continue;
         return make_error(ErrorCode::DIVERGENT_COMMITTED,
                           fmt::format("the files on node {} are complete again: restart it",

@@ -70,7 +70,8 @@ Result<void> mark_offline(Fiber& fiber, PromiseStore& store, ReplicatedLogs& log
         MORTAR_ASSERT(key != METADATA_LOG);
         const ReplicatedLog* log = logs.find(key);
         if (log == nullptr) continue;
-        if (log->is_closed()) return make_error(ErrorCode::LOG_CLOSED, log_name(key));
+        if (log->is_closed() && !log->stays_closed())
+            return make_error(ErrorCode::LOG_CLOSED, log_name(key));
         // The store keeps an earlier offline mark.
         marks.push_back({key, false, first_offline_mark(store, *log).encode()});
     }

@@ -83,6 +83,10 @@ class ReplicatedLog {
     virtual Availability availability() const { return Availability::ONLINE; }
     virtual void set_availability(Availability) {}
     bool is_offline() const { return availability() != Availability::ONLINE; }
+    // It has been closed for seconds although its disk works, as with a broken directory.
+    virtual bool is_unopenable() const { return false; }
+    // Elections and installations go on without it, instead of waiting until it opens.
+    bool stays_closed() const { return is_closed() && (is_unopenable() || is_offline()); }
 
     // At least one record, about max_bytes; from <= end().last. Records that are not flushed may be unverified.
     virtual Result<RecordBytes> read_bytes(Fiber& fiber, Sequence from, Sequence through,

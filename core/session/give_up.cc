@@ -41,7 +41,8 @@ Result<wire::ManageResult> GiveUpHandler::execute(Fiber& fiber, PartitionKey key
     const bool is_confirmed = request.action == wire::ManageAction::GIVE_UP;
     const Sequence trimmed = MORTAR_TRY(trimmed_through(key));
     const Partition* partition = partitions_.find(key);
-    if (partition == nullptr || partition->is_closed()) return changed_meanwhile(key);
+    if (partition == nullptr || (partition->is_closed() && !partition->is_offline()))
+        return changed_meanwhile(key);
     if (!partition->is_quarantined()) {
         if (is_confirmed && request.lost_through <= trimmed)
             return loss_result(trimmed, partition->end().last);

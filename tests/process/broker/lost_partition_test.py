@@ -161,6 +161,43 @@ class Cluster(LossTest):
         self.wait_until_healthy()
 
 
+class Unopenable(LossTest):
+    def start_with_broken_directories(self, count):
+        self.paths = {node: node.data / "topics/1/0" for node in self.nodes[:count]}
+        for node, path in self.paths.items():
+            path.rename(self.cluster.root / f"away{node.number}")
+            path.symlink_to(path.name)
+        for node in self.nodes:
+            node.start()
+
+    def mend_directories(self):
+        for node, path in self.paths.items():
+            link = self.cluster.root / "link"
+            link.symlink_to(self.cluster.root / f"away{node.number}")
+            link.replace(path)
+        self.expect_service_from(1)
+
+    def test_one_node_still_makes_a_majority_for_other_topics(self):
+        self.start_with_broken_directories(1)
+        self.cli("produce", "other", given="before\n")
+        leader = self.cluster.leader()
+        leader.kill()
+        self.cli("produce", "other", given="after\n")
+        leader.start()
+        self.mend_directories()
+
+    def test_two_nodes_take_the_partition_offline(self):
+        self.start_with_broken_directories(2)
+        self.expect_local_over_a_failover()
+        self.cli("topics", "give-up", "lost", "--partition", 0, "--yes", code=4, says="cannot open its replica")
+        self.mend_directories()
+
+    def test_all_nodes_take_the_partition_offline(self):
+        self.start_with_broken_directories(3)
+        self.expect_local_over_a_failover()
+        self.mend_directories()
+
+
 class SingleNode(LossTest):
     node_count = 1
 

@@ -109,7 +109,9 @@ Result<Ledger::Cursors> GroupStore::read_ledger(Fiber& fiber) {
     };
     std::string told;
     while (true) {
-        Result<Ledger::Cursors> cursors = ledger_.read(fiber, start_of);
+        const Result<void> dropped = ledger_.drop_lost_logs(fiber, options_.has_peers);
+        Result<Ledger::Cursors> cursors =
+            dropped.ok() ? ledger_.read(fiber, start_of) : dropped.error();
         if (stopping_) return make_error(ErrorCode::CANCELLED);
         if (cursors.ok() || cursors.is(ErrorCode::CANCELLED)) return cursors;
         has_load_failed_ = true;

@@ -95,6 +95,23 @@ Result<Partition*> Ledger::find_log(PartitionKey key) const {
     return log;
 }
 
+Result<void> Ledger::drop_lost_logs(Fiber& fiber, bool has_peers) {
+    const auto is_lost = [&](std::uint64_t generation) {
+        const Partition* log = partitions_.find(ledger_log(generation));
+        return log != nullptr && log->is_lost(has_peers);
+    };
+    while (!is_over_ && metadata_.catalog().groups().empty()) {
+        const LedgerGenerations ledger = metadata_.catalog().ledger();
+        if (!is_lost(ledger.first) && !is_lost(ledger.last)) break;
+        if (ledger.first == ledger.last)
+            MORTAR_TRY(metadata_.propose(fiber, LedgerStarted{ledger.last + 1}));
+        const MutationId ended = MORTAR_TRY(metadata_.propose(fiber, LedgerEnded{ledger.first}));
+        env_.log.warn("ledger_given_up", {{"path", partition_folder(ledger_log(ledger.first))}});
+        MORTAR_TRY(options_.wait_carried_out(fiber, ended));
+    }
+    return {};
+}
+
 void Ledger::start(Group& fibers) {
     fibers_ = &fibers;
     fibers.spawn("ledger.write", [this](Fiber& fiber) { run_writer(fiber); });

@@ -8,7 +8,7 @@
 // Owns:      what gathers; the logs belong to the PartitionTable. Writers must forget themselves before they go.
 // Errors:    read: DAMAGED, NOT_FOUND, LOG_CLOSED, IO_ERROR, CHECKSUM_MISMATCH (it may be repaired from a peer: read again),
 //            UNSUPPORTED_FORMAT. A log that takes nothing any more is told once through on_failed: this term's ledger is over.
-// Suspends:  read, wait_committed.
+// Suspends:  read, drop_lost_logs, wait_committed.
 // Durable:   committed events, on a majority.
 // Invariant: events stand in the order of their appends, over both logs while it moves.
 // Source:    contract 7 (delivery ledger, cursor), 8 (ledger timing), D1, D4; design 5.
@@ -67,6 +67,8 @@ class Ledger {
     // After read: the cursors that could not be decoded, and why. read leaves them out; nothing may be delivered for them.
     // While such a group exists no log of the ledger is deleted, so its state stays on disk.
     const std::map<LedgerKey, Error>& unreadable_cursors() const { return unreadable_cursors_; }
+    // Before start. Once no group is left that could need them, deletes logs that are lost. Errors: those of MetadataLog::propose.
+    Result<void> drop_lost_logs(Fiber& fiber, bool has_peers);
     // After start. Also when the catalog waits for the ids of deleted groups.
     void move_when_large();
     // After read. Fibers end with the group.

@@ -145,6 +145,8 @@ class Partition final : public ReplicatedLog {
         return availability_ != Availability::ONLINE || is_uncertain() ||
                log_->faulty_from().has_value();
     }
+    // Quarantined, and no repair will end that.
+    bool is_lost(bool has_peers) const { return has_peers ? is_offline() : is_quarantined(); }
     Availability availability() const override { return availability_; }
     void set_availability(Availability availability) override;
     bool is_unopenable() const override { return is_unopenable_; }

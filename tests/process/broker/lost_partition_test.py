@@ -122,6 +122,14 @@ class LossTest(unittest.TestCase):
             wait_until(lambda node=node: node.status().get("leader_id"), "the node is back")
         self.expect_service_from(1)
 
+    def give_up_the_ledger(self):
+        self.start_without(lambda node: node.data / "topics/65535")
+        wait_until(lambda: "ledger_unavailable" in self.cluster.logs(), "the loss is noticed")
+        self.assertNotIn("ledger_given_up", self.cluster.logs())
+        self.cli("groups", "delete", "workers", "--yes")
+        self.cli("groups", "seek", "workers", "--topic", "lost", "--to", 3, "--yes")
+        self.expect_service_from(1)
+
     def expect_set_aside(self):
         path, = (path for node in self.nodes for path in node.data.glob(f"topics/given-up/1/0/{1:020}.seg"))
         dump = subprocess.run([self.cluster.programs / "mortarmq-dump", "--values", path], capture_output=True, text=True, check=True)
@@ -129,6 +137,9 @@ class LossTest(unittest.TestCase):
 
 
 class Cluster(LossTest):
+    def test_the_ledger_goes_with_the_last_group(self):
+        self.give_up_the_ledger()
+
     def test_the_oldest_segment_is_removed_from_running_nodes_and_given_up(self):
         self.cluster.start()
         self.move_away(lambda node: self.segments(node)[0])
@@ -200,6 +211,9 @@ class Unopenable(LossTest):
 
 class SingleNode(LossTest):
     node_count = 1
+
+    def test_the_ledger_goes_with_the_last_group(self):
+        self.give_up_the_ledger()
 
     def test_a_corrupt_message_is_given_up(self):
         next_segment = int(self.segments(self.nodes[0])[2].stem)

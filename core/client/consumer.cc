@@ -319,6 +319,10 @@ void Consumer::on_pull_refused(const Error& error) {
     } else if (error.code == ErrorCode::NO_CREDIT) {
         // What the broker counts and this side does not is free when its lease ends. covers CRD-01
     } else if (error_info(error.code).retryable) {
+        // That is how the broker reports an offline partition.
+        if (error.code == ErrorCode::QUORUM_LOST && sub_.pull_refusal_count == 0)
+            env_.log.warn("group_is_waiting",
+                          {{"group", options_.group}, {"reason", error.detail}});
         sub_.pull_not_before = now + retry_pause(++sub_.pull_refusal_count);
     } else if (means_disagreement(error.code)) {
         disagree(error);

@@ -96,6 +96,7 @@ class Dispatcher final : public GroupCoordinator::Listener {
         std::set<PartitionIndex> unread;  // candidates that the disk did not let read
         Timer reread;
         SendMemory memory;
+        MonoTime may_report_loss_at{};
     };
 
     struct PullRun : std::enable_shared_from_this<PullRun> {
@@ -127,6 +128,7 @@ class Dispatcher final : public GroupCoordinator::Listener {
     // pull.cc
     Result<std::shared_ptr<PullRun>> accept_pull(const SessionSubscriptions* session,
                                                  const wire::Pull& pull);
+    Result<void> report_lost_partition(Subscriber& consumer);
     void request_end(PullRun& run);
     void end_pulls_before(const SessionSubscriptions& session, const PullRun* run);
     // Looks whether this PULL can go on or end, in a fiber.

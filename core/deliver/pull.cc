@@ -12,6 +12,8 @@
 namespace mortar {
 namespace {
 
+constexpr Duration LOSS_REPORT_INTERVAL = seconds(60);
+
 std::uint32_t message_bytes(const Record& record) {
     return static_cast<std::uint32_t>(record.key.size() + record.value.size());
 }
@@ -72,6 +74,7 @@ Result<std::shared_ptr<Dispatcher::PullRun>> Dispatcher::accept_pull(
     const auto waiting = pulls_.find(session->id());
     if (waiting != pulls_.end() && waiting->second.size() >= WAITING_PULL_COUNT_MAX)
         return make_error(ErrorCode::MAX_WAITING_PULLS, "64 PULLs wait on this connection already");
+    MORTAR_TRY(report_lost_partition(*consumer));
     auto run = std::make_shared<PullRun>(*this, consumer);
     run->max_msgs = pull.max_msgs;
     run->max_bytes = pull.max_bytes;
@@ -80,6 +83,19 @@ Result<std::shared_ptr<Dispatcher::PullRun>> Dispatcher::accept_pull(
     const Duration wait = std::min(milliseconds(pull.wait_ms), options_.poll_max_wait);
     run->deadline = deadline_after(env_.clock, wait);
     return run;
+}
+
+// The error is rare and retryable, so that the member stays in its group and consumes its other partitions.
+Result<void> Dispatcher::report_lost_partition(Subscriber& consumer) {
+    if (partitions_.quarantined(1).empty() || env_.clock.now() < consumer.may_report_loss_at)
+        return {};
+    for (const auto& [index, held] : consumer.member->ownership().partitions()) {
+        const Partition* partition = partitions_.find({consumer.group->topic_id(), index});
+        if (partition == nullptr || !partition->is_lost(options_.has_peers)) continue;
+        consumer.may_report_loss_at = deadline_after(env_.clock, LOSS_REPORT_INTERVAL);
+        return make_error(ErrorCode::QUORUM_LOST, offline_error(partition->key()).detail);
+    }
+    return {};
 }
 
 void Dispatcher::request_end(PullRun& run) {

@@ -1666,6 +1666,7 @@ class Subscription {
   #credit;
   #assignment;
   #onFatal;
+  #onWaiting;
   #stopTicking;
   #owned = new Set();
   #revoking = new Map();
@@ -1676,12 +1677,13 @@ class Subscription {
   #activeAt = now();
   #renewedAt = now();
 
-  constructor(connection, { member, renewal }, settings, assignment, onFatal) {
+  constructor(connection, { member, renewal }, settings, assignment, onFatal, onWaiting) {
     this.#connection = connection;
     this.#member = member;
     this.#credit = settings.credit;
     this.#assignment = assignment;
     this.#onFatal = onFatal;
+    this.#onWaiting = onWaiting;
     this.#terms = {
       isRenewed: renewal !== null,
       leaseMs: renewal?.leaseMs ?? settings.leaseMs,
@@ -1747,6 +1749,8 @@ class Subscription {
       const isIdle = this.#receivedCount === receivedBefore && this.#connection.sentAt === sentAt && now() - sentAt < EMPTY_PULL_PAUSE_MS;
       const isOutOfCredit = error?.name === "NO_CREDIT"; // the next settlement or tick pulls again
       if (error && !isOutOfCredit) {
+        // That is how the broker reports an offline partition.
+        if (error.name === "QUORUM_LOST" && this.#pullFailures === 0) this.#onWaiting(error);
         this.#onRefused(error);
         await this.#connection.pause(backoffMs(++this.#pullFailures));
       } else if (!error) {
@@ -1809,6 +1813,7 @@ class GroupMember {
   #link;
   #assignment;
   #warnOfVersion;
+  #warnOfWait;
   #boundTopic = null;
   #subscription = null;
   #unconfirmedAcks = new Set(); // if one of these messages comes again, it is acknowledged without the application
@@ -1821,6 +1826,7 @@ class GroupMember {
     this.#events = events;
     this.#topic = encodeName("topic", topic);
     this.#group = encodeName("group", group);
+    this.#warnOfWait = (error) => client.warn(`group ${JSON.stringify(group)} is waiting: ${error}`);
     this.#warnOfVersion = () => client.warn(`group ${JSON.stringify(group)} gets no headers or timestamps until it reconnects: wire version 2 was refused`);
     this.#assignment = new Assignment(settings.reportsChanges, events.onChange);
     this.#link = new Link(client, {
@@ -1933,7 +1939,7 @@ class GroupMember {
       const terms = error ? null : readSubscription(result);
       if (terms && !this.#leavesForVersion2(connection, terms)) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
-        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal);
+        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal, this.#warnOfWait);
         if (this.#isDraining) this.#subscription.drain();
         this.#subscription.pull();
         this.hasJoined = true;

@@ -2874,6 +2874,8 @@ class Membership:
         elif response.code in JOIN_AGAIN or response.outcome == "refused":
             self.leave(response)  # joining again shows whether that is final
         elif isinstance(response, Refused):
+            if response.name == "QUORUM_LOST" and self._failures == 0:  # how the broker reports an offline partition
+                logger.warning("group %r is waiting: %s", self._options.group, describe(response))
             self._back_off(response)
 
     def _on_renewed(self, _context: Any, response: Response) -> None:

@@ -18,6 +18,20 @@ from slow_cluster import SlowCluster
 
 LINES = [f"message {number} {'x' * 20_000}\n" for number in range(1, 181)]
 KAFKA_STORAGE_ERROR = 56
+TOOLS = Path(__file__).resolve().parents[3] / "tools"
+PYTHON_CONSUMER = """
+import logging, signal, sys
+sys.path.insert(0, "python")
+import mortarmq
+logging.basicConfig()
+signal.alarm(60)
+list(mortarmq.Client(sys.argv[1]).consume("lost", group="python"))
+"""
+JAVASCRIPT_CONSUMER = """
+import { connect } from "./js/mortarmq.js";
+setTimeout(process.exit, 60000);
+for await (const message of (await connect({ addresses: [process.argv[1]] })).consume("lost", "javascript")) console.log(message);
+"""
 
 
 def kafka_fetch_error(node):
@@ -68,10 +82,17 @@ class LossTest(unittest.TestCase):
                 path.write_bytes(path.read_bytes().replace(b"message 60 ", b"message 6o "))
             node.start()
 
+    def expect_warning(self, consumer):
+        with consumer:
+            is_warned = any(b"partition 0 (topics/1/0) is offline" in line for line in consumer.stderr)
+            consumer.kill()
+        self.assertTrue(is_warned)
+
     def expect_only_it_stops(self):
         seen = self.cli("consume", "lost", "--from", "earliest", code=4, says="DIVERGENT_COMMITTED")
         self.assertTrue("".join(LINES).startswith(seen))
         self.cli("produce", "lost", given="refused\n", code=4, says="DIVERGENT_COMMITTED")
+        self.expect_warning(self.cluster.popen("consume", "lost", "--group", "workers", "--timeout", 60, stderr=subprocess.PIPE))
         self.cli("produce", "other", given="served\n")
         self.others += "served\n"
         self.assertEqual(self.cli("consume", "other", "--from", "earliest"), self.others)
@@ -232,6 +253,12 @@ class SingleNode(LossTest):
         self.cli("consume", "other", "--from", "earliest", code=4, says="DIVERGENT_COMMITTED")
         self.cli("topics", "give-up", "other", "--partition", 0, "--yes")
         self.assertEqual(self.cli("consume", "other", "--from", "earliest"), "third\nfourth\n")
+
+    def test_python_and_javascript_consumers_are_warned(self):
+        self.start_without(lambda node: node.data / "topics/1/0")
+        self.expect_only_it_stops()
+        for command in ([sys.executable, "-B", "-c", PYTHON_CONSUMER], ["node", "--input-type=module", "-e", JAVASCRIPT_CONSUMER]):
+            self.expect_warning(subprocess.Popen([*command, self.cluster.addresses], cwd=TOOLS, stderr=subprocess.PIPE))
 
     def test_the_directory_is_given_up(self):
         self.start_without(lambda node: node.data / "topics/1/0")

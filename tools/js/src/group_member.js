@@ -29,6 +29,7 @@ export class GroupMember {
   #link;
   #assignment;
   #warnOfVersion;
+  #warnOfWait;
   /** @type {BoundTopic | null} */
   #boundTopic = null;
   /** @type {Subscription | null} */
@@ -51,6 +52,7 @@ export class GroupMember {
     this.#events = events;
     this.#topic = encodeName("topic", topic);
     this.#group = encodeName("group", group);
+    this.#warnOfWait = (/** @type {Error} */ error) => client.warn(`group ${JSON.stringify(group)} is waiting: ${error}`);
     this.#warnOfVersion = () => client.warn(`group ${JSON.stringify(group)} gets no headers or timestamps until it reconnects: wire version 2 was refused`);
     this.#assignment = new Assignment(settings.reportsChanges, events.onChange);
     this.#link = new Link(client, {
@@ -169,7 +171,7 @@ export class GroupMember {
       const terms = error ? null : readSubscription(result);
       if (terms && !this.#leavesForVersion2(connection, terms)) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
-        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal);
+        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal, this.#warnOfWait);
         if (this.#isDraining) this.#subscription.drain();
         this.#subscription.pull();
         this.hasJoined = true;

@@ -23,6 +23,7 @@ export class Subscription {
   #credit;
   #assignment;
   #onFatal;
+  #onWaiting;
   #stopTicking;
   /** @type {Set<number>} */
   #owned = new Set();
@@ -41,13 +42,15 @@ export class Subscription {
    * @param {import("./options.js").ConsumerSettings} settings
    * @param {import("./assignment.js").Assignment} assignment
    * @param {(error: import("./errors.js").MortarError) => void} onFatal
+   * @param {(error: Error) => void} onWaiting
    */
-  constructor(connection, { member, renewal }, settings, assignment, onFatal) {
+  constructor(connection, { member, renewal }, settings, assignment, onFatal, onWaiting) {
     this.#connection = connection;
     this.#member = member;
     this.#credit = settings.credit;
     this.#assignment = assignment;
     this.#onFatal = onFatal;
+    this.#onWaiting = onWaiting;
     this.#terms = {
       isRenewed: renewal !== null,
       leaseMs: renewal?.leaseMs ?? settings.leaseMs,
@@ -115,6 +118,8 @@ export class Subscription {
       const isIdle = this.#receivedCount === receivedBefore && this.#connection.sentAt === sentAt && now() - sentAt < EMPTY_PULL_PAUSE_MS;
       const isOutOfCredit = error?.name === "NO_CREDIT"; // the next settlement or tick pulls again
       if (error && !isOutOfCredit) {
+        // That is how the broker reports an offline partition.
+        if (error.name === "QUORUM_LOST" && this.#pullFailures === 0) this.#onWaiting(error);
         this.#onRefused(error);
         await this.#connection.pause(backoffMs(++this.#pullFailures));
       } else if (!error) {

@@ -65,12 +65,15 @@ bool Contents::may_restart() const {
     return !has_manifest_ || due().log.key.topic_id == LEDGER_TOPIC;
 }
 
+bool Contents::may_leave_out_topic() const {
+    return !may_restart() && due().section != Section::END &&
+           holds_messages(manifest_.catalog, due().log);
+}
+
 Result<void> Contents::add(Section section, ByteSpan payload) {
     const Place place = due();
     if (section == Section::MANIFEST && may_restart()) return add_manifest(payload);
-    const bool is_in_topic = !may_restart() && place.section != Section::END &&
-                             holds_messages(manifest_.catalog, place.log);
-    if (section == Section::TOPIC_DELETED && is_in_topic && payload.empty()) {
+    if (section == Section::TOPIC_DELETED && may_leave_out_topic() && payload.empty()) {
         delete_current_topic();
         return {};
     }

@@ -20,7 +20,7 @@ enum class Section : std::uint8_t {
         1,  // may come again before the first partition, and then replaces everything before it
     LOG_START = 2,
     RECORDS = 3,
-    TOPIC_DELETED = 4,  // the topic of the current log was deleted before it could be copied
+    TOPIC_DELETED = 4,  // the topic of the current log was deleted or offline
     END = 5,
 };
 
@@ -37,6 +37,8 @@ class Contents {
     Place due() const;
     Result<void> add(Section section, ByteSpan payload);
     bool may_restart() const;
+    // Whether TOPIC_DELETED may come next.
+    bool may_leave_out_topic() const;
     bool is_complete() const { return is_complete_; }
 
     // Its catalog is what a restore gives: without running backups, and without the topics that were deleted.

@@ -42,7 +42,7 @@ ByteVector first_piece_of(const RecordBytes& records) {
 
 Result<ByteVector> BackupSource::serve(Fiber& fiber, const wire::BackupRequest& request) {
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
-    if (request.action == wire::BackupAction::MANIFEST) return serve_manifest(fiber, request);
+    if (wire::is_manifest(request.action)) return serve_manifest(fiber, request);
     if (request.action == wire::BackupAction::END) {
         backups_.erase(request.backup_id);
         MORTAR_TRY(propose_unless_done(fiber, BackupEnded{request.backup_id}));
@@ -61,7 +61,8 @@ Result<ByteVector> BackupSource::serve_manifest(Fiber& fiber, const wire::Backup
         return found != backups_.end() && !found->second.manifest.empty();
     };
     if (!has_manifest() && request.from == 0) {
-        ByteVector taken = MORTAR_TRY(take_manifest(fiber, request.backup_id));
+        ByteVector taken = MORTAR_TRY(take_manifest(
+            fiber, request.backup_id, request.action == wire::BackupAction::PARTIAL_MANIFEST));
         if (!has_manifest()) backups_[request.backup_id].manifest = std::move(taken);
     }
     if (!has_manifest() || request.from >= backups_.at(request.backup_id).manifest.size())
@@ -75,13 +76,16 @@ Result<ByteVector> BackupSource::serve_manifest(Fiber& fiber, const wire::Backup
     return result;
 }
 
-Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backup_id) {
+Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backup_id,
+                                               bool is_partial) {
     if (backups_.size() >= RUNNING_BACKUP_COUNT_MAX && !backups_.contains(backup_id))
         return make_error(ErrorCode::QUOTA_EXCEEDED,
                           "8 backups are running; an abandoned one ends after a minute");
     MORTAR_TRY(propose_unless_done(fiber, BackupStarted{backup_id}));
+    const std::set<TopicId> skipped = is_partial ? lost_topics() : std::set<TopicId>();
     // A new leader may not know yet how much of what it holds was acknowledged.
     std::vector<BackupManifest::Log> ends = logs_to_copy(metadata_.catalog());
+    std::erase_if(ends, [&skipped](const auto& log) { return skipped.contains(log.key.topic_id); });
     for (BackupManifest::Log& log : ends)
         log.last = MORTAR_TRY(find_log(log.key))->end().last;
     const MonoTime deadline = deadline_after(env_.clock, QUORUM_TIMEOUT);
@@ -101,10 +105,32 @@ Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backu
     BackupManifest manifest{backup_id, env_.clock.wall_unix_ms(), options_.leader_epoch,
                             metadata_.catalog()};
     for (BackupManifest::Log log : logs_to_copy(manifest.catalog)) {
-        log.last = MORTAR_TRY(find_log(log.key))->commit_seq();
+        // A skipped topic needs an entry, in whose place the archive says that it is left out.
+        log.last = log.trimmed.next();
+        if (!skipped.contains(log.key.topic_id))
+            log.last = MORTAR_TRY(find_log(log.key))->commit_seq();
         if (log.last > Sequence(0)) manifest.logs.push_back(log);
     }
-    return manifest.encode();
+    if (!is_partial) return manifest.encode();
+    ByteVector result;
+    ByteWriter writer(result);
+    writer.u32(static_cast<std::uint32_t>(skipped.size()));
+    for (const TopicId topic_id : skipped)
+        writer.u32(topic_id.value);
+    writer.bytes(manifest.encode());
+    return result;
+}
+
+// No archive can do without the ledger or the offsets of Kafka groups.
+std::set<TopicId> BackupSource::lost_topics() const {
+    std::set<TopicId> topics;
+    for (const PartitionKey key : partitions_.quarantined(SIZE_MAX)) {
+        const Topic* topic = metadata_.catalog().find_topic(key.topic_id);
+        if (topic != nullptr && !topic->is_internal() &&
+            partitions_.find(key)->is_lost(options_.has_peers))
+            topics.insert(key.topic_id);
+    }
+    return topics;
 }
 
 Result<void> BackupSource::wait_committed(Fiber& fiber, PartitionKey key, Sequence through,

@@ -10,6 +10,7 @@
 
 #include <functional>
 #include <map>
+#include <set>
 
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
@@ -52,7 +53,8 @@ class BackupSource {
     };
 
     Result<ByteVector> serve_manifest(Fiber& fiber, const wire::BackupRequest& request);
-    Result<ByteVector> take_manifest(Fiber& fiber, std::uint64_t backup_id);
+    Result<ByteVector> take_manifest(Fiber& fiber, std::uint64_t backup_id, bool is_partial);
+    std::set<TopicId> lost_topics() const;
     Result<void> wait_committed(Fiber& fiber, PartitionKey key, Sequence through,
                                 MonoTime deadline);
     Result<Partition*> find_log(PartitionKey key) const;

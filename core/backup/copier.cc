@@ -38,6 +38,8 @@ Result<void> Copier::copy_more(Fiber& fiber) {
     const Contents::Place due = archive_.contents().due();
     if (due.section == Section::MANIFEST) return copy_manifest(fiber);
     if (due.section == Section::END) return archive_.add(fiber, Section::END, {});
+    if (skipped_.contains(due.log.key.topic_id))
+        return archive_.add(fiber, Section::TOPIC_DELETED, {});
     const bool is_start = due.section == Section::LOG_START;
     const Result<ByteVector> result =
         ask(fiber,
@@ -47,7 +49,11 @@ Result<void> Copier::copy_more(Fiber& fiber) {
             patience_);
     if (result.ok()) return archive_.add(fiber, due.section, *result);
     MORTAR_SOMETIMES(result.is(ErrorCode::UNKNOWN_TOPIC), "backup: a topic is deleted meanwhile");
-    if (result.is(ErrorCode::UNKNOWN_TOPIC)) return archive_.add(fiber, Section::TOPIC_DELETED, {});
+    // The backup may be the first to read the damage.
+    const bool is_skipped = skips_offline_ && result.is(ErrorCode::DIVERGENT_COMMITTED) &&
+                            archive_.contents().may_leave_out_topic();
+    if (result.is(ErrorCode::UNKNOWN_TOPIC) || is_skipped)
+        return archive_.add(fiber, Section::TOPIC_DELETED, {});
     if (!result.is(ErrorCode::OUT_OF_RANGE) || !archive_.contents().may_restart())
         return result.error();
     MORTAR_SOMETIMES(true, "backup: it starts again because the ledger has moved");
@@ -60,7 +66,7 @@ Result<void> Copier::copy_manifest(Fiber& fiber) {
         MORTAR_TRY(release(fiber, patience_));
         backup_id_ = rng_.next();
         const Result<ByteVector> manifest = fetch_manifest(fiber);
-        if (manifest.ok()) return archive_.add(fiber, Section::MANIFEST, *manifest);
+        if (manifest.ok()) return add_manifest(fiber, *manifest);
         if (!manifest.is(ErrorCode::OUT_OF_RANGE)) return manifest.error();
     }
     return make_error(
@@ -68,12 +74,22 @@ Result<void> Copier::copy_manifest(Fiber& fiber) {
         "the leader or the delivery ledger changed during each of 20 attempts to start");
 }
 
+Result<void> Copier::add_manifest(Fiber& fiber, ByteSpan fetched) {
+    ByteReader reader(fetched);
+    skipped_.clear();
+    for (std::uint32_t left = skips_offline_ ? reader.u32() : 0; left > 0 && !reader.failed();
+         --left)
+        skipped_.insert(TopicId(reader.u32()));
+    return archive_.add(fiber, Section::MANIFEST, reader.rest());
+}
+
 Result<ByteVector> Copier::fetch_manifest(Fiber& fiber) {
+    const wire::BackupAction action =
+        skips_offline_ ? wire::BackupAction::PARTIAL_MANIFEST : wire::BackupAction::MANIFEST;
     ByteVector manifest;
     while (true) {
         const ByteVector result = MORTAR_TRY(
-            ask(fiber, {wire::BackupAction::MANIFEST, backup_id_.value_or(0), {}, manifest.size()},
-                patience_));
+            ask(fiber, {action, backup_id_.value_or(0), {}, manifest.size()}, patience_));
         ByteReader reader(result);
         const std::uint64_t total_bytes = reader.u64();
         if (reader.remaining() == 0)

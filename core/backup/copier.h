@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <set>
 
 #include "core/backup/archive.h"
 #include "core/client/link.h"
@@ -21,6 +22,8 @@ class Copier {
     void set_on_delay(std::function<void(const Error&)> on_delay) {
         on_delay_ = std::move(on_delay);
     }
+    // Topics with an offline partition are left out, as if they had been deleted. Otherwise they fail the backup.
+    void skip_offline_topics() { skips_offline_ = true; }
     // Adds one section. The backup is done when the archive's contents are complete.
     Result<void> copy_more(Fiber& fiber);
     // Lets retention go on at once, whether or not the backup is done. Otherwise the broker waits for a minute.
@@ -29,6 +32,7 @@ class Copier {
   private:
     Result<ByteVector> ask(Fiber& fiber, const wire::BackupRequest& request, Duration patience);
     Result<void> copy_manifest(Fiber& fiber);
+    Result<void> add_manifest(Fiber& fiber, ByteSpan fetched);
     Result<ByteVector> fetch_manifest(Fiber& fiber);
 
     client::ClientEnv env_;
@@ -38,6 +42,8 @@ class Copier {
     Rng rng_;
     std::optional<std::uint64_t> backup_id_;
     std::function<void(const Error&)> on_delay_;
+    bool skips_offline_ = false;
+    std::set<TopicId> skipped_;
     int attempt_count_ = 0;
 };
 

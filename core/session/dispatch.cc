@@ -327,7 +327,7 @@ void Dispatch::start_backup(const wire::BackupRequest& request, Reply reply) {
         const Result<void> may = access_->check_administrator("take a backup");
         if (!may.ok()) return r.error(may.error());
         const Result<ByteVector> result = serving.backups->serve(fiber, request);
-        if (request.action == wire::BackupAction::MANIFEST && request.from == 0)
+        if (wire::is_manifest(request.action) && request.from == 0)
             access_->audit("start backup", std::to_string(request.backup_id), refusal_of(result));
         respond(r, result);
     });

@@ -35,7 +35,16 @@ struct TokenList {
     std::vector<TokenEntry> tokens = {};
 };
 
-enum class BackupAction : std::uint8_t { MANIFEST = 0, LOG_START = 1, RECORDS = 2, END = 3 };
+enum class BackupAction : std::uint8_t {
+    MANIFEST = 0,
+    LOG_START = 1,
+    RECORDS = 2,
+    END = 3,
+    PARTIAL_MANIFEST = 4
+};
+constexpr bool is_manifest(BackupAction action) {
+    return action == BackupAction::MANIFEST || action == BackupAction::PARTIAL_MANIFEST;
+}
 struct BackupRequest {
     BackupAction action = BackupAction::MANIFEST;
     std::uint64_t backup_id = 0;

@@ -119,7 +119,7 @@ local client = {
         token_action = { [0] = "LIST", "CREATE", "REVOKE" },
         group_action = { [0] = "LIST", "LIST_AFTER", "DESCRIBE", "SEEK", "DELETE" },
         group_kind = { [0] = "NATIVE", "KAFKA" },
-        backup_action = { [0] = "MANIFEST", "LOG_START", "RECORDS", "END" },
+        backup_action = { [0] = "MANIFEST", "LOG_START", "RECORDS", "END", "PARTIAL_MANIFEST" },
         start_policy = { [0] = "EARLIEST", "LATEST" },
         reason = { [0] = "RETRY", "REJECT", "REQUEUE" },
         state = { [0] = "ACTIVE", "LEAVE" },

@@ -143,6 +143,18 @@ class LossTest(unittest.TestCase):
             wait_until(lambda node=node: node.status().get("leader_id"), "the node is back")
         self.expect_service_from(1)
 
+    def back_up_the_rest(self):
+        archive = self.cluster.root / "archive"
+        self.cli("produce", "other", given="saved\n")
+        # The first backup may find the damage, and the second knows of it.
+        for _ in range(2):
+            self.cli("backup", archive, "--overwrite", "--skip-offline", says="topic lost was deleted or offline")
+        self.cli("backup", archive, "--overwrite", code=4, says="--skip-offline")
+        restored = self.enterContext(SlowCluster(sys.argv[1], self.cluster.root / "restored", 1))
+        restored.cli("restore", archive, "--config", restored.nodes[0].config, says="topic lost")
+        self.assertEqual(restored.start().cli("consume", "other"), "saved\n")
+        self.assertNotIn("lost", restored.cli("topics", "list"))
+
     def give_up_the_ledger(self):
         self.start_without(lambda node: node.data / "topics/65535")
         wait_until(lambda: "ledger_unavailable" in self.cluster.logs(), "the loss is noticed")
@@ -158,6 +170,10 @@ class LossTest(unittest.TestCase):
 
 
 class Cluster(LossTest):
+    def test_the_other_topics_are_backed_up(self):
+        self.start_with_a_corrupt_message()
+        self.back_up_the_rest()
+
     def test_the_ledger_goes_with_the_last_group(self):
         self.give_up_the_ledger()
 
@@ -232,6 +248,10 @@ class Unopenable(LossTest):
 
 class SingleNode(LossTest):
     node_count = 1
+
+    def test_the_other_topics_are_backed_up(self):
+        self.start_with_a_corrupt_message()
+        self.back_up_the_rest()
 
     def test_the_ledger_goes_with_the_last_group(self):
         self.give_up_the_ledger()

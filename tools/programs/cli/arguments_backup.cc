@@ -15,6 +15,8 @@ void add_backup_commands(cmdline::App& app, Invocation& invocation) {
     backup.add_option("FILE", taking.file, "archive to write; - is standard output")->required();
     backup.add_flag("--overwrite", taking.may_overwrite,
                     "replace FILE once the new backup is complete");
+    backup.add_flag("--skip-offline", taking.skips_offline,
+                    "leave out topics that have an offline partition, instead of failing");
     add_duration(backup, "--timeout", taking.timeout, seconds(1), ONE_HOUR,
                  "how long to wait through an outage");
     set_examples(

@@ -57,8 +57,9 @@ class ArchiveProgress {
 void print_summary(const GlobalOptions& options, const char* result, const Contents& contents,
                    std::uint64_t size_bytes, bool is_stdout_taken = false) {
     for (const std::string& topic : contents.deleted_topics())
-        complain(fmt::format("warning: topic {} was deleted while the backup ran, and is not in it",
-                             topic));
+        complain(fmt::format(
+            "warning: topic {} was deleted or offline while the backup ran, and is not in it",
+            topic));
     const Catalog& catalog = contents.manifest().catalog;
     const auto topic_count = std::ranges::count_if(catalog.topics(), [](const auto& each) {
         return !each.second.is_twin() && !each.second.is_internal();
@@ -139,6 +140,7 @@ int take_backup(Fiber& fiber, Session& session, const Backup& arguments) {
         backup::ArchiveWriter archive(
             [&output](Fiber&, ByteSpan bytes) { return output.write(bytes); });
         backup::Copier copier(session.env, link, arguments.timeout, archive);
+        if (arguments.skips_offline) copier.skip_offline_topics();
         ArchiveProgress progress(session.env.clock);
         copier.set_on_delay([&](const Error& cause) {
             constexpr std::string_view GAVE_UP = "gave up; ";
@@ -164,6 +166,8 @@ int take_backup(Fiber& fiber, Session& session, const Backup& arguments) {
                 "for a minute or the storage format was raised meanwhile; run it again");
             return EXIT_REFUSED;
         }
+        if (copied.is(ErrorCode::DIVERGENT_COMMITTED) && !arguments.skips_offline)
+            complain("--skip-offline saves the topics that have no offline partition");
         if (!copied.ok()) return report(copied.error(), "no backup was made: ");
         print_summary(session.options, "saved", archive.contents(), output.size_bytes(),
                       arguments.file == "-" || arguments.file == "/dev/stdout");

@@ -9,6 +9,7 @@ struct Backup {
     std::string file;
     bool may_overwrite = false;
     Duration timeout = seconds(120);
+    bool skips_offline = false;
 };
 int take_backup(Fiber& fiber, Session& session, const Backup& arguments);
 

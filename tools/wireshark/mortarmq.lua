@@ -17,6 +17,8 @@ end
 local function is_named(seen) return seen.protocol_version > 1 and has_flag(1, "client_flags")(seen) end
 local function is_manage(seen) return seen.flags % 16 == 10 end
 local function names_long_id(seen) return seen.partition_count == LONG_ID and (has_flag(1)(seen) or is_manage(seen)) end
+local function adds_partitions(seen) return seen.action == 4 end
+local function is_about_loss(seen) return seen.action == 5 or seen.action == 6 end
 local function is_bounded_purge(seen) return seen.action == 2 and seen.fields == 128 end
 
 local properties = "timestamp_unix_ms u64, headers_len u32, headers"
@@ -34,7 +36,9 @@ local client = {
             optional = { "", "client_name_len u8, client_name", "name {client_name}", when = is_named } },
         [0x02] = { "DECLARE", "topic_len u16, topic, partition_count u16, flags u16", "{topic}", may_end_with_id = true,
             optional = { "", "action u8, fields u8, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8", "{action}", when = is_manage,
-                optional = { "", "through_len u16, *through u64", "{through_len} bounds", when = is_bounded_purge } } },
+                optional = { "", "through_len u16, *through u64", "{through_len} bounds", when = is_bounded_purge,
+                    otherwise = { "", "partition_total u16", "{partition_total} partitions", when = adds_partitions,
+                        otherwise = { "", "partition u16, lost_through u64", "partition {partition} through {lost_through}", when = is_about_loss } } } } },
         [0x03] = { "PUB", "topic_id u16, partition u16, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value",
             "topic {topic_id}/{partition} seq {producer_seq}, {value_len} bytes",
             optional = { "", properties, "{headers_len} bytes of headers", when = has_flag(2) } },
@@ -115,7 +119,7 @@ local client = {
         [0x15] = { "", "revocation_count u64, anonymous u8, tokens_len u16, *tokens", "{tokens_len} tokens" },
     },
     values = {
-        action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT" },
+        action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT", "ADD_PARTITIONS", "ASSESS_LOSS", "GIVE_UP" },
         token_action = { [0] = "LIST", "CREATE", "REVOKE" },
         group_action = { [0] = "LIST", "LIST_AFTER", "DESCRIBE", "SEEK", "DELETE" },
         group_kind = { [0] = "NATIVE", "KAFKA" },
@@ -311,6 +315,7 @@ local function define(protocol)
             end
         end
         if message.optional then prepare(message.optional) end
+        if message.otherwise then prepare(message.otherwise) end
         return message
     end
     local head = prepare({ "", protocol.head })
@@ -414,6 +419,7 @@ local function define(protocol)
             if not ends then return nil, short end
             if part[3] then texts[#texts + 1] = describe(part, seen) end
             offset, part = ends, part.repeats and part or part.optional
+            while part and part.otherwise and not part.when(seen) do part = part.otherwise end
         end
         return offset
     end

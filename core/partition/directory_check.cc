@@ -1,5 +1,6 @@
 #include "core/partition/directory_check.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/log/whole_file.h"
@@ -24,7 +25,10 @@ DirectoryCheck::Finding DirectoryCheck::find_missing(Fiber& fiber,
                                                      const std::string& directory) const {
     const Result<std::vector<DirEntry>> entries = disk_.list(fiber, directory);
     if (entries.is(ErrorCode::NOT_FOUND)) return directory + "/ is missing";
-    if (entries.ok() && entries->empty()) return directory + "/ is empty";
+    // A volume that was formatted instead of mounted has this one entry.
+    const auto is_of_file_system = [](const DirEntry& entry) { return entry.name == "lost+found"; };
+    if (entries.ok() && std::ranges::all_of(*entries, is_of_file_system))
+        return directory + "/ is empty";
     return std::nullopt;
 }
 

@@ -108,6 +108,10 @@ class OneNode(PartsCase):
     def test_a_missing_part_is_refused_until_it_returns(self):
         self.check_missing_parts(self.nodes)
 
+    def test_a_new_file_system_counts_as_a_missing_part(self):
+        (self.spare(self.node) / "lost+found").mkdir(parents=True)
+        self.check_missing_parts(self.nodes)
+
     def test_old_metadata_is_refused(self):
         self.check_old_part("metadata")
 

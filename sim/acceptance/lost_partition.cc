@@ -9,6 +9,7 @@
 #include "nemesis/log_files.h"
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/test_client.h"
+#include "sim/acceptance/unopenable_log.h"
 
 namespace mortar::sim {
 namespace {
@@ -270,7 +271,9 @@ class LostPartitionTest {
 }  // namespace
 
 Result<void> accept_lost_partition(Site& site) {
-    return LostPartitionTest(site).run();
+    MORTAR_TRY(LostPartitionTest(site).run());
+    return site.cluster().rng().one_in(3) ? expect_unopenable_log_stays_local(site)
+                                          : Result<void>();
 }
 
 }  // namespace mortar::sim

@@ -134,6 +134,14 @@ void PullModel::on_response(Code code) {
         judge_ok();
     } else if (code == "NO_CREDIT" || code == EXCEEDS_CREDIT) {
         judge_lack_of_credit(code);
+    } else if (code == "QUORUM_LOST") {
+        const bool holds_quarantined =
+            std::ranges::any_of(member_.holdings(), [this](const auto& each) {
+                return !context_.host().log_end(member_.group().topic, each.first);
+            });
+        context_.expect(holds_quarantined && waiting_->sent_count == 0,
+                        "C1: a valid PULL is refused only to report a quarantined partition",
+                        member_.place(), "it gets {}", code);
     } else {
         context_.expect(code == "LEASE_EXPIRED" || code == "STALE_LEADER_EPOCH",
                         "C1: a valid PULL ends with OK", member_.place(), "it gets {}", code);

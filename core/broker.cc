@@ -233,7 +233,10 @@ Result<void> Broker::listen() {
             web::WebSocketContext{env_.clock, env_.log, config.ws_origins});
         console.upgrade = std::bind_front(&web::ConsoleListener::upgrade, parts_->console.get());
         console.clients = [this](const ClientFilter& filter) {
-            return ready_ ? parts_->server->clients(filter) : std::vector<ClientStatus>();
+            if (!ready_) return std::vector<ClientStatus>();
+            std::vector<ClientStatus> page = parts_->server->clients(filter);
+            if (parts_->kafka_server != nullptr) parts_->kafka_server->add_clients(filter, page);
+            return page;
         };
     }
     const auto group_source = [this] {

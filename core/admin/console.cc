@@ -32,6 +32,8 @@ void write_client(JsonWriter& writer, const ClientStatus& client) {
     writer.begin_object().key("id").number(client.id).key("peer").string(client.peer);
     writer.key("token").string(client.token).key("name").string(client.name);
     writer.key("connected_s").number(static_cast<std::uint64_t>(client.age.to_ms() / MS_PER_S));
+    if (client.is_kafka) writer.key("protocol").string("kafka");
+    if (!client.kafka_group.empty()) writer.key("kafka_group").string(client.kafka_group);
     writer.key("members").begin_array();
     for (const ClientStatus::Member& member : client.members) {
         writer.begin_object().key("group_id").number(member.group_id.value);

@@ -49,6 +49,8 @@ struct Call {
     std::string close_reason = {};
     // Why a batch was invalid, for the log: older responses have no room for it.
     std::string refusal = {};
+    // Set by a request that shows which group the client is in; empty if it is in none.
+    std::optional<std::string_view> member_of = {};
 
     // The nodes that this client can reach, and the leader if it is one of them.
     std::vector<BrokerAddress> brokers() const;

@@ -2,6 +2,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
+#include "core/kafka/shown_name.h"
 #include "core/session/connection.h"
 #include "core/session/limits.h"
 #include "core/session/request_reader.h"
@@ -55,6 +56,18 @@ void Connection::end_if_revoked() {
     if (outbox_.is_finished() || !login_.is_revoked()) return;
     log_.warn("kafka_connection_closed", peer_, "its token was revoked");
     abort();
+}
+
+std::optional<ClientStatus> Connection::status() const {
+    const Access* access = login_.granted_access();
+    if (access == nullptr) return std::nullopt;
+    return ClientStatus{.peer = peer_,
+                        .token = access->principal().name,
+                        .name = shown_name(access->client_name()),
+                        .age = node_.env.clock.now() - connected_at_,
+                        .members = {},
+                        .is_kafka = true,
+                        .kafka_group = member_of_};
 }
 
 void Connection::run_reader(Fiber& fiber) {
@@ -200,6 +213,7 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
               host,
               response};
     dispatch(call, request);
+    if (call.member_of) member_of_ = shown_name(*call.member_of);
     if (!call.refusal.empty()) log_.warn("kafka_batch_refused", peer_, call.refusal);
     if (call.close_reason.empty()) return {};
     return make_error(ErrorCode::INVALID_ARGUMENT, call.close_reason);

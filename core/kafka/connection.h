@@ -9,6 +9,7 @@
 #include "core/kafka/produce_stream.h"
 #include "core/kafka/refusal_log.h"
 #include "core/kafka/response_queue.h"
+#include "core/session/client_status.h"
 #include "core/session/dispatch.h"
 
 namespace mortar::kafka {
@@ -23,6 +24,8 @@ class Connection {
     void stop();
     void abort();
     void end_if_revoked();
+    // Nothing until its first request after the login.
+    std::optional<ClientStatus> status() const;
 
   private:
     void run_reader(Fiber& fiber);
@@ -54,6 +57,8 @@ class Connection {
     std::optional<Quota::Claim> response_memory_;    // until that response is sent
     std::shared_ptr<FailedBatches> failed_batches_;  // shared with the commits that it waits for
     FetchSession fetch_session_;
+    MonoTime connected_at_ = node_.env.clock.now();
+    std::string member_of_;  // as shown_name gives it
     Group reading_;
     bool is_stopped_ = false;
 };

@@ -17,6 +17,8 @@ class Login {
         : node_(node), auth_(auth), peer_(std::move(peer)), principal_(authenticate(auth, {})) {}
 
     bool is_authenticated() const { return principal_.has_value(); }
+    // Null until the first request after the login.
+    const Access* granted_access() const { return access_ ? &*access_ : nullptr; }
     bool is_revoked() const { return principal_ && !is_still_accepted(auth_, *principal_); }
     // For any other request. It ends the login. NOT_AUTHENTICATED.
     Result<Access*> access(std::string_view client_id);

@@ -127,6 +127,7 @@ SyncGroupResponse serve(Call& call, const SyncGroupRequest& request) {
         open_for_member(call, request.claim.group, request.claim.member.member_id);
     SyncGroupResponse result =
         code == Code::NONE ? coordinator->sync(call.fiber, request) : SyncGroupResponse{code};
+    if (result.code == Code::NONE) call.member_of = request.claim.group;
     // The Java client takes that code as fatal here, and in a heartbeat.
     if (result.code == Code::COORDINATOR_LOAD_IN_PROGRESS)
         result.code = Code::COORDINATOR_NOT_AVAILABLE;
@@ -137,13 +138,16 @@ HeartbeatResponse serve(Call& call, const HeartbeatRequest& request) {
     auto [code, coordinator] =
         open_for_member(call, request.claim.group, request.claim.member.member_id);
     if (code == Code::COORDINATOR_LOAD_IN_PROGRESS) code = Code::COORDINATOR_NOT_AVAILABLE;
-    return {code == Code::NONE ? coordinator->heartbeat(request.claim) : code};
+    if (code == Code::NONE) code = coordinator->heartbeat(request.claim);
+    if (code == Code::NONE) call.member_of = request.claim.group;
+    return {code};
 }
 
 LeaveGroupResponse serve(Call& call, const LeaveGroupRequest& request) {
     const auto [code, coordinator] = open_for_member(call, request.group);
     const std::vector<Code> codes =
         code == Code::NONE ? coordinator->leave(request) : std::vector<Code>();
+    call.member_of = "";
     LeaveGroupResponse response{code};
     response.members.reserve(codes.size());
     for (std::size_t i = 0; i < codes.size(); ++i) {

@@ -20,11 +20,12 @@ void Server::serve(Fiber& fiber, Listener& listener) {
 }
 
 void Server::start(std::unique_ptr<Conn> conn) {
-    const auto connection = connections_.emplace(connections_.end(), node_, sessions_.context(),
-                                                 sessions_.shared(), log_, std::move(conn));
+    const auto connection =
+        connections_.try_emplace(connections_.end(), sessions_.take_connection_id(), node_,
+                                 sessions_.context(), sessions_.shared(), log_, std::move(conn));
     ++sessions_.shared().other_connection_count;
     running_.spawn("kafka.connection", [this, connection](Fiber& fiber) {
-        connection->run(fiber);
+        connection->second.run(fiber);
         connections_.erase(connection);
         --sessions_.shared().other_connection_count;
         ended_.notify_all();
@@ -32,20 +33,32 @@ void Server::start(std::unique_ptr<Conn> conn) {
 }
 
 void Server::drain(Fiber& fiber) {
-    for (Connection& connection : connections_)
+    for (auto& [id, connection] : connections_)
         connection.stop();
     const MonoTime deadline = deadline_after(node_.env.clock, QUORUM_TIMEOUT + LINGER_TIMEOUT);
     while (!connections_.empty()) {
         if (!ended_.wait(fiber, deadline).ok()) break;
     }
-    for (Connection& connection : connections_)
+    for (auto& [id, connection] : connections_)
         connection.abort();
     running_.cancel_and_join(fiber);
 }
 
 void Server::end_revoked_connections() {
-    for (Connection& connection : connections_)
+    for (auto& [id, connection] : connections_)
         connection.end_if_revoked();
+}
+
+void Server::add_clients(const ClientFilter& filter, std::vector<ClientStatus>& page) const {
+    if (filter.group_id) return;
+    const std::size_t size_max = page.size() + filter.count_max;
+    for (auto at = connections_.upper_bound(filter.after_id);
+         at != connections_.end() && page.size() < size_max; ++at) {
+        if (std::optional<ClientStatus> client = at->second.status())
+            page.emplace_back(std::move(*client)).id = at->first;
+    }
+    std::ranges::sort(page, {}, &ClientStatus::id);
+    page.resize(std::min(page.size(), filter.count_max));
 }
 
 }  // namespace mortar::kafka

@@ -2,7 +2,7 @@
 // Suspends: serve, drain.
 #pragma once
 
-#include <list>
+#include <map>
 
 #include "core/kafka/connection.h"
 #include "core/session/server.h"
@@ -19,6 +19,8 @@ class Server {
     // Sends the outstanding responses, and closes all connections.
     void drain(Fiber& fiber);
     void end_revoked_connections();
+    // Merges its clients into a page of the native ones.
+    void add_clients(const ClientFilter& filter, std::vector<ClientStatus>& page) const;
 
   private:
     void start(std::unique_ptr<Conn> conn);
@@ -26,7 +28,7 @@ class Server {
     Node& node_;
     SessionServer& sessions_;
     RefusalLog log_;
-    std::list<Connection> connections_;
+    std::map<std::uint64_t, Connection> connections_;  // they share their ids with native ones
     Event ended_;
     Group running_;
 };

@@ -21,6 +21,8 @@ struct ClientStatus {
     std::string name;   // the client's own; may be empty
     Duration age;
     std::vector<Member> members;
+    bool is_kafka = false;
+    std::string kafka_group = {};  // of its latest heartbeat or assignment
 };
 
 struct ClientFilter {

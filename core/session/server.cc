@@ -83,7 +83,7 @@ std::vector<ClientStatus> SessionServer::clients(const ClientFilter& filter) con
 }
 
 void SessionServer::start(std::unique_ptr<Conn> conn) {
-    const std::uint64_t id = next_connection_++;
+    const std::uint64_t id = take_connection_id();
     connections_.emplace(id, std::make_unique<Connection>(context_, shared_, std::move(conn)));
     if (is_dismissing_) connections_.at(id)->dismiss();
     running_.spawn("session.connection", [this, id](Fiber& fiber) {

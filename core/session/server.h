@@ -42,6 +42,7 @@ class SessionServer {
     const SessionContext& context() const { return context_; }
     SessionShared& shared() { return shared_; }
     std::vector<ClientStatus> clients(const ClientFilter& filter) const;
+    std::uint64_t take_connection_id() { return next_connection_++; }
     std::uint16_t port() const { return listener_->port(); }
 
   private:

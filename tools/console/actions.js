@@ -1,11 +1,9 @@
-// What each action asks, shows for confirmation, and reports.
-import { alter, changedFields, messageCount, purge, seek } from "./changes.js";
-import { Origin } from "./cluster.js";
+// What each action on a topic asks, shows for confirmation, and reports.
+import { alter, changedFields, messageCount, purge } from "./changes.js";
 import { actionDialog, reasonOf } from "./dialog.js";
-import { facts, field, input, make, notice, select, table } from "../../core/admin/page/dom.js";
+import { facts, field, input, make, notice, select } from "../../core/admin/page/dom.js";
 import { unwrap } from "./message.js";
 import { replay } from "./replay.js";
-import { startFields } from "./start.js";
 import { AGE_UNITS, SIZE_UNITS, exactUnit, holdText, many, number, policyText, size, visible } from "../../core/admin/page/text.js";
 import { excerpt } from "./value.js";
 
@@ -75,33 +73,6 @@ export function purgeDialog(cluster, name, refresh) {
         const expired = dropsUnsettled ? " Except where they are in flight, they have expired for every group." : "";
         return notice(kept ? "warn" : "good", `${many(removed, "message")} removed`, kept ? `${number(kept)} kept. ${why}${expired}` : "");
       },
-    };
-  }, refresh);
-}
-
-/** @type {(cluster: Cluster, shown: import("./cluster.js").Group, refresh: () => void) => void} */
-export function seekDialog(cluster, shown, refresh) {
-  const start = startFields("Move to", [["oldest", "Oldest message"], ["newest", "After the newest"]]);
-  const indexes = shown.partitions.map(({ partition }) => partition);
-  const chosen = select("partition", [["", "All"], ...indexes.map((index) => /** @type {[string, string]} */ ([`${index}`, `${index}`]))]);
-  actionDialog(`Seek group ${visible(shown.name)}`, [field("Partition", chosen), ...start.fields], async () => {
-    const { from, at } = start.read();
-    if (from === "sequence" && !chosen.value && indexes.length > 1) throw new Error("a sequence belongs to one partition, so choose it");
-    const [group, topic] = [await cluster.queries.describeGroup(shown.name), await cluster.describeTopic(shown.topic)];
-    if (group.topic !== shown.topic) throw new Error("the group now reads another topic");
-    if (group.memberCount) throw new Error(`the group has ${many(group.memberCount, "member")}: stop its consumers first`);
-    const origin = { oldest: Origin.EARLIEST, newest: Origin.LATEST, sequence: Origin.SEQUENCE }[from] ?? Origin.TIME;
-    const positions = await cluster.locate(topic.id, chosen.value ? [Number(chosen.value)] : indexes, origin, at ?? 0);
-    const moves = positions.map(({ partition, sequence }) => ({ partition, sequence, step: sequence - group.partitions[partition].nextSequence }));
-    return {
-      verb: "Seek",
-      summary: [make("div", "scroll", table([
-        ["Partition", "", ({ partition }) => `${partition}`],
-        ["Next now", "number", ({ sequence, step }) => number(sequence - step)],
-        ["Next after", "number", ({ sequence }) => number(sequence)],
-        ["Effect", "number", ({ step }) => (step > 0 ? `skips ${number(step)}` : step < 0 ? `repeats ${number(-step)}` : "none")],
-      ], moves, "")), paragraph("The group receives every message from there on, settled or not. Its counters and its list of parked messages start again.")],
-      run: () => seek(cluster, group, topic.id, positions).then(() => notice("good", "The group was moved")),
     };
   }, refresh);
 }

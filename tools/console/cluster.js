@@ -7,7 +7,7 @@ import { Queries, readRetention, readRows } from "../js/src/queries.js";
 import { now } from "../js/src/time.js";
 import { readKafkaFields } from "./kafka_record.js";
 
-const QUERY_MS = 20000;
+export const QUERY_MS = 20000;
 const SOCKET_PATH = "/console/socket";
 const HOLD_REASONS = ["", "unsettled", "parked", "dead_letter", "backup", "reader", "skipped"];
 const MSG_FLAG_REPLAYED = 2;
@@ -26,6 +26,8 @@ export const Origin = { EARLIEST: 0, LATEST: 1, SEQUENCE: 2, TIME: 3 };
  * @property {string} peer
  * @property {string} token
  * @property {string} name
+ * @property {"kafka"} [protocol]
+ * @property {string} [kafka_group]
  * @property {number} connected_s
  * @property {{ group_id: number, member_id: number }[]} members
  */

@@ -5,11 +5,11 @@ import { loadPlatform } from "../js/src/platform.js";
 import { Cluster, socketUrl } from "./cluster.js";
 import { failure, reasonOf } from "./dialog.js";
 import { button, field, input, make, notice } from "../../core/admin/page/dom.js";
-import { clientsView, groupView, topicView, topicsView } from "./views.js";
+import { clientsView, groupView, kafkaGroupView, topicView, topicsView } from "./views.js";
 
 // The overview has a key of its own, because it sends its token with every request, which only a port that requires one accepts.
 const TOKEN_KEY = "console-token";
-const VIEWS = { topic: topicView, group: groupView, topics: topicsView, clients: clientsView };
+const VIEWS = { topic: topicView, group: groupView, kafka_group: kafkaGroupView, topics: topicsView, clients: clientsView };
 const TABS = [["#", "Overview"], ["#topics", "Messages"], ["#clients", "Connections"]];
 
 const currentToken = () => sessionStorage.getItem(TOKEN_KEY) ?? sessionStorage.getItem("token") ?? "";

@@ -1,7 +1,9 @@
 // The console's views. Each shows the state at the moment it was opened.
-import { purgeDialog, retentionDialog, seekDialog } from "./actions.js";
+import { purgeDialog, retentionDialog } from "./actions.js";
 import { browser } from "./browser.js";
 import { messageCount } from "./changes.js";
+import { Kind, describeKafkaGroup, listKafkaGroups } from "./directory.js";
+import { deleteGroupDialog, kafkaSeekDialog, seekDialog } from "./group_actions.js";
 import { button, facts, link, linkTo, make, notice, searchable, table } from "../../core/admin/page/dom.js";
 import { holdText, isDeadLetterTopic, number, policyText, size, time, visible } from "../../core/admin/page/text.js";
 
@@ -15,10 +17,21 @@ const NEEDS_MONITOR = "Hosts and names of clients need a token with the monitor 
 /** @type {(kind: string, name: string, ...buttons: Content[]) => HTMLElement} */
 const heading = (kind, name, ...buttons) => make("div", "heading", make("h2", "", make("small", "", kind), visible(name)), make("div", "buttons", ...buttons));
 
-/** @param {string[]} names */
-function groupLinks(names) {
-  const links = names.slice(0, LINKS_SHOWN_MAX).flatMap((name, index) => [index ? ", " : "", linkTo("group", name)]);
-  return make("span", "", ...links, names.length > LINKS_SHOWN_MAX ? ` and ${number(names.length - LINKS_SHOWN_MAX)} more` : names.length ? "" : "–");
+/** @typedef {{ name: string, isKafka?: boolean }} GroupName */
+
+/** @param {GroupName[]} groups */
+function groupLinks(groups) {
+  const links = groups.slice(0, LINKS_SHOWN_MAX).flatMap(({ name, isKafka }, index) =>
+    [index ? ", " : "", isKafka ? link(`${visible(name)} (Kafka)`, { kafka_group: name }) : linkTo("group", name)]);
+  return make("span", "", ...links, groups.length > LINKS_SHOWN_MAX ? ` and ${number(groups.length - LINKS_SHOWN_MAX)} more` : groups.length ? "" : "–");
+}
+
+// The groups of both kinds, once for each of their topics.
+/** @param {import("./cluster.js").Cluster} cluster */
+async function listReaders(cluster) {
+  const [native, kafka] = [await cluster.queries.listGroups(), await listKafkaGroups(cluster)];
+  const all = [...native, ...(kafka ?? []).flatMap(({ group, topics }) => topics.map(({ topic }) => ({ name: group, topic, isKafka: true })))];
+  return { native, all, warning: kafka ? "" : notice("warn", "Kafka groups are not shown", "The leader cannot read them now, or runs an older release.") };
 }
 
 /** @type {(a: { name: string }, b: { name: string }) => number} */
@@ -33,14 +46,14 @@ const CLIENT_COLUMNS = [
 ];
 
 /** @type {View} */
-export async function topicsView({ queries }) {
-  const [topics, groups] = [await queries.listTopics(), await queries.listGroups()];
+export async function topicsView(cluster) {
+  const [topics, groups] = [await cluster.queries.listTopics(), await listReaders(cluster)];
   const names = new Set(topics.map(({ name }) => name));
-  /** @type {Map<string, string[]>} */
+  /** @type {Map<string, GroupName[]>} */
   const readers = new Map(topics.map(({ name }) => [name, []]));
-  for (const { name, topic } of groups) readers.get(topic)?.push(name);
+  for (const group of groups.all) readers.get(group.topic)?.push(group);
   const shown = topics.filter(({ name }) => !isDeadLetterTopic(name) || !names.has(name.slice(0, -".dlq".length))).sort(byName);
-  return [searchable("Topics", [
+  return [groups.warning, searchable("Topics", [
     ["Topic", "name", ({ name }) => linkTo("topic", name)],
     ["Partitions", "number", ({ partitionCount }) => number(partitionCount)],
     ["Groups", "word list", ({ name }) => groupLinks(readers.get(name) ?? [])],
@@ -51,7 +64,7 @@ export async function topicsView({ queries }) {
 /** @type {View} */
 export async function topicView(cluster, route, refresh) {
   const topic = await cluster.describeTopic(route.get("topic") ?? "");
-  const groups = await cluster.queries.listGroups();
+  const groups = await listReaders(cluster);
   const { name, hold, partitions } = topic;
   const isLetters = isDeadLetterTopic(name);
   const held = hold && holdText(hold.reason, hold.group, topic.retention.dropsUnsettled);
@@ -61,11 +74,12 @@ export async function topicView(cluster, route, refresh) {
     facts([
       ["Messages", number(messageCount(topic))], ["Size", size(partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))],
       ["Partitions", number(partitions.length)], ["Retention", policyText(topic.retention)],
-      ["Groups", groupLinks(groups.filter((group) => group.topic === name).map((group) => group.name))],
+      ["Groups", groupLinks(groups.all.filter((group) => group.topic === name))],
       isLetters ? ["Source", linkTo("topic", name.slice(0, -".dlq".length))] : ["Dead letters", linkTo("topic", `${name}.dlq`)],
     ]),
     held ? notice("warn", "Messages are held back from retention", `${held.cause} ${held.advice}`) : "",
-    browser({ cluster, topic, groupNames: new Map(groups.map((group) => [group.id, group.name])) }, route, refresh),
+    groups.warning,
+    browser({ cluster, topic, groupNames: new Map(groups.native.map((group) => [group.id, group.name])) }, route, refresh),
   ];
 }
 
@@ -83,7 +97,8 @@ export async function groupView(cluster, route, refresh) {
   /** @param {string} id */
   const partitionsOf = (id) => group.partitions.filter(({ owner }) => owner === id).map(({ partition }) => partition).join(", ") || "none, standing by";
   return [
-    heading("Group", group.name, button("Refresh", refresh), button("Seek…", () => seekDialog(cluster, group, refresh))),
+    heading("Group", group.name, button("Refresh", refresh), button("Seek…", () => seekDialog(cluster, group, refresh)),
+      button("Delete…", () => deleteGroupDialog(cluster, Kind.NATIVE, group.name))),
     facts([["Topic", linkTo("topic", group.topic)], ["Lag", number(group.lag)], ["Members", number(group.memberCount)]]),
     make("section", "", make("div", "top", make("h2", "", "Members")), members.size
       ? table([...CLIENT_COLUMNS, ["Partitions", "word list", (/** @type {ClientConnection & { id: string }} */ member) => partitionsOf(member.id)]], [...members.values()])
@@ -101,14 +116,42 @@ export async function groupView(cluster, route, refresh) {
 }
 
 /** @type {View} */
+export async function kafkaGroupView(cluster, route, refresh) {
+  const group = await describeKafkaGroup(cluster, route.get("kafka_group") ?? "");
+  const { member_list: members, partition_list: partitions } = group;
+  /** @param {number | null} place */
+  const memberText = (place) => (place && members ? `${place}: ${visible(members[place - 1].instance_id ?? members[place - 1].client_id)}` : number(place));
+  return [
+    heading("Kafka group", group.group, button("Refresh", refresh), partitions.length ? button("Seek…", () => kafkaSeekDialog(cluster, group, refresh)) : "",
+      button("Delete…", () => deleteGroupDialog(cluster, Kind.KAFKA, group.group))),
+    facts([["State", group.state], ["Lag", number(group.total_lag)], ["Members", number(group.members)], ["Assignor", visible(group.protocol) || "–"]]),
+    make("section", "", make("div", "top", make("h2", "", "Members")), members?.length
+      ? table([["Member", "name", ({ member }) => memberText(member)], ["Client", "word", (member) => visible(member.client_id)], ["Host", "word host", ({ host }) => host]], members)
+      : make("p", "none", group.members ? NEEDS_MONITOR : "None.")),
+    searchable("Partitions", [
+      ["Topic", "name", ({ topic }) => linkTo("topic", topic)],
+      ["Member", "word list", ({ member }) => memberText(member)],
+      ["Partition", "number", ({ partition }) => `${partition}`],
+      ["Offset", "number", ({ topic, partition, offset, lag }) =>
+        (lag && offset !== null ? link(number(offset), { topic, partition: `${partition}`, from: "offset", at: `${offset}` }) : number(offset))],
+      ["End offset", "number", (partition) => number(partition.end_offset)],
+      ["Lag", "number", ({ lag }) => number(lag)],
+    ], partitions, ({ topic, partition, member }) => `${topic} ${partition} ${memberText(member)}`),
+    group.partitions > partitions.length ? make("p", "none", `The group has ${number(group.partitions - partitions.length)} more.`) : "",
+  ];
+}
+
+/** @type {View} */
 export async function clientsView(cluster) {
   const groups = await cluster.queries.listGroups();
   const clients = await cluster.clients();
   if (!clients) return [notice("warn", "Connections are not shown", NEEDS_MONITOR)];
   const names = new Map(groups.map(({ id, name }) => [id, name]));
-  /** @param {ClientConnection} client */
-  const groupsOf = ({ members }) => [...new Set(members.flatMap((member) => names.get(member.group_id) ?? []))];
+  /** @type {(client: ClientConnection) => GroupName[]} */
+  const groupsOf = ({ members, kafka_group: kafkaGroup }) => (kafkaGroup ? [{ name: kafkaGroup, isKafka: true }]
+    : [...new Set(members.flatMap((member) => names.get(member.group_id) ?? []))].map((name) => ({ name })));
   clients.sort((a, b) => Number(!a.name) - Number(!b.name) || byName(a, b) || a.peer.localeCompare(b.peer));
-  return [searchable("Connections", [...CLIENT_COLUMNS, ["Member of", "word list", (client) => groupLinks(groupsOf(client))]], clients,
-    (client) => [client.name, client.peer, client.token, ...groupsOf(client)].join(" "))];
+  return [searchable("Connections", [...CLIENT_COLUMNS, ["Protocol", "number", ({ protocol }) => (protocol ? "Kafka" : "native")],
+    ["Member of", "word list", (client) => groupLinks(groupsOf(client))]], clients,
+    (client) => [client.name, client.peer, client.token, client.protocol ?? "native", ...groupsOf(client).map(({ name }) => name)].join(" "))];
 }

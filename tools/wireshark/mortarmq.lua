@@ -41,7 +41,8 @@ local client = {
                         otherwise = { "", "partition u16, lost_through u64", "partition {partition} through {lost_through}", when = is_about_loss } } } } },
         [0x03] = { "PUB", "topic_id u16, partition u16, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value",
             "topic {topic_id}/{partition} seq {producer_seq}, {value_len} bytes",
-            optional = { "", properties, "{headers_len} bytes of headers", when = has_flag(2) } },
+            optional = { "", properties, "{headers_len} bytes of headers", when = has_flag(2),
+                optional = { "", "kafka_len u32, kafka", "Kafka record", when = has_flag(4) } } },
         [0x04] = { "SUB", "group_len u16, group, topic_id u16, partition u16, start_policy u8, credit_count u16, credit_bytes u32, flags u16",
             "group {group} topic {topic_id}" },
         [0x05] = { "ACK", "subscription_id u16, topic_id u16, partition u16, seq u64, delivery_id u64, ownership_epoch u64, flags u16",
@@ -90,8 +91,8 @@ local client = {
         cursors = { "cursor", "next_seq u64, last_seq u64, lag u64, in_flight u64, owner u64", "at {next_seq}, lag {lag}" },
         positions = { "position", "partition u16, sequence u64", "{partition} seq {sequence}" },
         locations = { "location", "partition u16, sequence u64, last_seq u64", "{partition} seq {sequence}" },
-        messages = { "message", stored_message, "{partition} seq {sequence}, {value_len} bytes" },
-        peeked = { "message", stored_message .. ", whole_value_len u32", "{partition} seq {sequence}, {value_len} of {whole_value_len} bytes" },
+        messages = { "message", stored_message, "{partition} seq {sequence}, {value_len} bytes", kafka_flag = 256 },
+        peeked = { "message", stored_message .. ", whole_value_len u32", "{partition} seq {sequence}, {value_len} of {whole_value_len} bytes", kafka_flag = 256 },
         tokens = { "token", "token_id u64, name_len u16, name, created_unix_ms u64, permissions_len u16, permissions", "{name}" },
         -- They fill headers_len bytes.
         headers = { "header", "name_len u8, name, value_len u16, value", "{header_name}",
@@ -269,8 +270,9 @@ local function fits_messages(tvb, offset, ends, extra_bytes)
     local count = tvb(offset, 2):uint()
     offset = offset + 2
     for _ = 1, count do
+        local is_kafka = offset + 28 <= ends and tvb(offset + 26, 1):uint() % 2 == 1
         -- Key, value and headers.
-        if not (skip(28, 2) and skip(0, 4) and skip(8, 4)) then return false end
+        if not (skip(28, 2) and skip(0, 4) and skip(8, 4)) or is_kafka and not skip(0, 4) then return false end
         offset = offset + extra_bytes
     end
     return offset == ends
@@ -381,6 +383,10 @@ local function define(protocol)
                 while offset < ends do
                     local short = add_item(items.headers)
                     if short or offset > ends then return nil, short or "the end of a header" end
+                end
+                if message.kafka_flag and has_flag(message.kafka_flag)(seen)
+                    and not (add_field({ name = "kafka_len", type = "u32" }) and add_field({ name = "kafka" })) then
+                    return nil, "kafka"
                 end
             elseif field.is_item and not field.type then
                 for _ = 1, seen[message.fields[index - 1].name] do

@@ -72,6 +72,10 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_kafka_group_rebalancing", "gauge", "1 while a Kafka group rebalances, else 0."},
     {"mortarmq_kafka_groups_omitted", "gauge",
      "Kafka groups that the leader left out because their samples exceed 16 MiB."},
+    {"mortarmq_trim_overdue", "gauge", "1 if this node fails to free removed messages, else 0."},
+    {"mortarmq_topics_over_limit", "gauge", "Topics beyond their size limit on this node."},
+    {"mortarmq_partitions_offline", "gauge",
+     "Partitions of which no node is known to have all messages."},
 }};
 
 namespace {
@@ -180,6 +184,9 @@ void add_node(Samples& samples, const NodeStatus& node) {
     samples.add(Metric::DISK_SIZE, "", node.storage->total_bytes);
     samples.add(Metric::DISK_FAILING, "", std::uint64_t{node.storage->is_failing ? 1u : 0u});
     samples.add(Metric::STORAGE_FORMAT, "", node.storage->format);
+    samples.add(Metric::TRIM_OVERDUE, "", std::uint64_t{node.is_trim_overdue ? 1u : 0u});
+    samples.add(Metric::TOPICS_OVER_LIMIT, "", node.oversized_topic_count);
+    samples.add(Metric::PARTITIONS_OFFLINE, "", node.offline_partition_count);
 }
 
 void add_latencies(Samples& samples, const Histogram& latencies) {

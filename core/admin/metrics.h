@@ -61,8 +61,11 @@ enum class Metric : std::uint8_t {
     KAFKA_MEMBERS,
     KAFKA_REBALANCING,
     KAFKA_OMITTED,
+    TRIM_OVERDUE,
+    TOPICS_OVER_LIMIT,
+    PARTITIONS_OFFLINE,
 };
-inline constexpr std::size_t METRIC_COUNT = 36;
+inline constexpr std::size_t METRIC_COUNT = 39;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

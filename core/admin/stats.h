@@ -77,6 +77,7 @@ struct NodeStatus {
     std::uint64_t recovering_count = 0;
     std::uint64_t unserved_partition_count = 0;  // damaged, or closed for the time being
     std::uint64_t closed_partition_count = 0;    // of them, those that are only closed
+    std::uint64_t offline_partition_count = 0;
     bool is_disk_full = false;
     bool is_trim_overdue = false;             // removed messages are not being freed
     std::uint32_t oversized_topic_count = 0;  // beyond their size limit on this node

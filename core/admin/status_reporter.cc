@@ -101,6 +101,9 @@ NodeStatus StatusReporter::node_status() const {
         if (status.unserved_partition_count > 0)
             status.closed_partition_count = sources_.partitions->closed_count();
         status.quarantined_partitions = quarantined_partitions(sources_);
+        for (const PartitionKey key : sources_.partitions->quarantined(SIZE_MAX)) {
+            if (sources_.partitions->find(key)->is_offline()) ++status.offline_partition_count;
+        }
     }
     if (sources_.trimmer != nullptr) {
         status.is_trim_overdue = sources_.trimmer->is_overdue();

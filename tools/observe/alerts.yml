@@ -131,3 +131,27 @@ groups:
           severity: warning
         annotations:
           summary: "The TLS certificate of {{ $labels.instance }} expires within 14 days. Replace it and send SIGHUP."
+
+      - alert: MortarmqTrimOverdue
+        expr: mortarmq_trim_overdue > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} fails to free removed messages. Check its disk and its log."
+
+      - alert: MortarmqTopicsOverLimit
+        expr: mortarmq_topics_over_limit > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Topics exceed their size limit on {{ $labels.instance }}. Its log names them as size_limit_exceeded."
+
+      - alert: MortarmqPartitionsOffline
+        expr: mortarmq_partitions_offline > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions are offline. /healthz on {{ $labels.instance }} names them."

@@ -320,3 +320,48 @@ tests:
             exp_annotations:
               summary: "The TLS certificate of n1 expires within 14 days. Replace it and send SIGHUP."
       - {eval_time: 25m, alertname: MortarmqCertificateExpiring, exp_alerts: []}
+
+  - name: trim overdue for ten minutes
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_trim_overdue{job="mortarmq", instance="n1"}'
+        values: '0 1x9 0x5'
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MortarmqTrimOverdue, exp_alerts: []}
+      - eval_time: 8m
+        alertname: MortarmqTrimOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, instance: n1}
+            exp_annotations:
+              summary: "n1 fails to free removed messages. Check its disk and its log."
+      - {eval_time: 13m, alertname: MortarmqTrimOverdue, exp_alerts: []}
+
+  - name: topics over limit for ten minutes
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_topics_over_limit{job="mortarmq", instance="n1"}'
+        values: '0 1x9 0x5'
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MortarmqTopicsOverLimit, exp_alerts: []}
+      - eval_time: 8m
+        alertname: MortarmqTopicsOverLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, instance: n1}
+            exp_annotations:
+              summary: "Topics exceed their size limit on n1. Its log names them as size_limit_exceeded."
+      - {eval_time: 13m, alertname: MortarmqTopicsOverLimit, exp_alerts: []}
+
+  - name: partitions offline for ten minutes
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_partitions_offline{job="mortarmq", instance="n1"}'
+        values: '0 1x9 0x5'
+    alert_rule_test:
+      - {eval_time: 1m, alertname: MortarmqPartitionsOffline, exp_alerts: []}
+      - eval_time: 8m
+        alertname: MortarmqPartitionsOffline
+        exp_alerts:
+          - exp_labels: {severity: critical, job: mortarmq, instance: n1}
+            exp_annotations:
+              summary: "Partitions are offline. /healthz on n1 names them."
+      - {eval_time: 13m, alertname: MortarmqPartitionsOffline, exp_alerts: []}

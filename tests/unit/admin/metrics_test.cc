@@ -218,6 +218,12 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_kafka_group_rebalancing gauge
 # HELP mortarmq_kafka_groups_omitted Kafka groups that the leader left out because their samples exceed 16 MiB.
 # TYPE mortarmq_kafka_groups_omitted gauge
+# HELP mortarmq_trim_overdue 1 if this node fails to free removed messages, else 0.
+# TYPE mortarmq_trim_overdue gauge
+# HELP mortarmq_topics_over_limit Topics beyond their size limit on this node.
+# TYPE mortarmq_topics_over_limit gauge
+# HELP mortarmq_partitions_offline Partitions of which no node is known to have all messages.
+# TYPE mortarmq_partitions_offline gauge
 )");
 }
 
@@ -283,7 +289,7 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     });
     const std::string text = page();
     is_done = true;
-    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 72 + 8 + 100 * 7 + 100 * 100 * 2);
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 78 + 8 + 100 * 7 + 100 * 100 * 2);
     EXPECT_LE(at_once_max, 30u);
 }
 
@@ -325,6 +331,15 @@ std::vector<std::string> find_all(const std::string& text, const std::string& ex
     for (std::sregex_iterator match(text.begin(), text.end(), regex), end; match != end; ++match)
         found.push_back((*match)[1]);
     return found;
+}
+
+TEST_F(Metrics, report_overdue_trims_oversized_topics_and_offline_partitions) {
+    state.node.storage = NodeStatus::Storage{};
+    state.node.is_trim_overdue = true;
+    state.node.oversized_topic_count = 2;
+    state.node.offline_partition_count = 3;
+    EXPECT_TRUE(samples().ends_with(
+        "mortarmq_trim_overdue 1\nmortarmq_topics_over_limit 2\nmortarmq_partitions_offline 3\n"));
 }
 
 TEST(MetricsDocs, list_exactly_what_there_is) {

@@ -103,7 +103,7 @@ Result<CallOutcome> Controller::run(Fiber& fiber, NodeId node, const ControllerC
 
 Result<CallOutcome> Controller::run_here(Fiber& fiber, const ControllerCall& call) {
     if (std::holds_alternative<ReportLogEnd>(call))
-        return CallOutcome{MutationId(node_.metadata.end().last.value)};
+        return CallOutcome{MutationId(node_.metadata.end().last.value), {self_}};
     const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
     const TopicReceipt topic =
         MORTAR_TRY(change_topic(fiber, term->serving.topics, node_.metadata.catalog(), call));

@@ -105,6 +105,7 @@ Result<CallOutcome> read_outcome(ByteReader& in) {
     CallOutcome outcome{in.id<MutationId>()};
     for (std::size_t left = in.u32(); left > 0 && !in.failed(); --left)
         outcome.in_sync.emplace_back(static_cast<std::uint16_t>(in.u32()));
+    if (outcome.in_sync.empty()) return malformed_call();
     if (in.remaining() > 0)
         outcome.topic = {in.id<TopicId>(), in.u16(), in.id<MutationId>(), in.u8() != 0};
     return outcome;

@@ -30,7 +30,7 @@ std::uint16_t peer_version_of(const ControllerCall& call);
 
 struct CallOutcome {
     MutationId last_mutation;
-    std::vector<NodeId> in_sync = {};  // the leader first
+    std::vector<NodeId> in_sync = {};  // the node that responds is the first
     TopicReceipt topic = {};           // of a TopicCreation
 };
 

@@ -42,5 +42,14 @@ DeleteTopicsResponse serve(Call& call, const DeleteTopicsRequest& request);
 // serve_configs.cc
 DescribeConfigsResponse serve(Call& call, const DescribeConfigsRequest& request);
 AlterConfigsResponse serve(Call& call, const AlterConfigsRequest& request);
+// serve_inspection.cc
+DescribeClusterResponse serve(Call& call, const DescribeClusterRequest& request);
+DescribeQuorumResponse serve(Call& call, const DescribeQuorumRequest& request);
+DescribeLogDirsResponse serve(Call& call, const DescribeLogDirsRequest& request);
+DescribeProducersResponse serve(Call& call, const DescribeProducersRequest& request);
+ElectLeadersResponse serve(Call& call, const ElectLeadersRequest& request);
+ListPartitionReassignmentsResponse serve(Call& call,
+                                         const ListPartitionReassignmentsRequest& request);
+DescribeClientQuotasResponse serve(Call& call, const DescribeClientQuotasRequest& request);
 
 }  // namespace mortar::kafka

@@ -34,6 +34,18 @@ ApiVersionsResponse list_apis(const Request& request) {
     return response;
 }
 
+void list_features(std::uint16_t storage_format, ApiVersionsResponse& response) {
+    // User interfaces take it for the broker's version. This level is that of Kafka 4.0.
+    const ApiVersionsResponse::Feature kafka_version{"metadata.version", 25, 25};
+    const std::string name = "mortarmq.storage.format";
+    const auto format = static_cast<std::int16_t>(storage_format);
+    response.supported_features =
+        std::vector<ApiVersionsResponse::Feature>{kafka_version, {name, 1, STORAGE_FORMAT_MAX}};
+    response.features_epoch = format;
+    response.finalized_features =
+        std::vector<ApiVersionsResponse::Feature>{kafka_version, {name, format, format}};
+}
+
 }  // namespace
 
 Result<Access*> Login::access(std::string_view client_id) {
@@ -57,6 +69,7 @@ Result<void> Login::serve(Fiber& fiber, const Request& request, Response& respon
         const Code code = check_destination(node_, request.as<ApiVersionsRequest>());
         ApiVersionsResponse answer =
             code == Code::NONE ? list_apis(request) : ApiVersionsResponse{code};
+        if (answer.code == Code::NONE) list_features(node_.catalog().format(), answer);
         response.set(&answer);
     } else if (request.api->key == ApiKey::SASL_HANDSHAKE) {
         SaslHandshakeResponse answer =

@@ -5,6 +5,7 @@
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/leader_epochs.h"
+#include "core/kafka/operations.h"
 #include "core/kafka/topic_names.h"
 
 namespace mortar::kafka {
@@ -163,9 +164,17 @@ MetadataResponse serve(Call& call, const MetadataRequest& request) {
     response.cluster_id = to_hex(node.promises.cluster_id());
     response.controller = placement.leader;
     response.topics.count = topics.size();
-    response.topics.make = [&call, summaries = std::move(topics), placement](std::size_t index) {
-        return describe_topic(call, summaries[index], placement);
+    response.topics.make = [&call, &request, summaries = std::move(topics),
+                            placement](std::size_t index) {
+        MetadataResponse::Topic topic = describe_topic(call, summaries[index], placement);
+        if (request.wants_topic_operations && topic.name &&
+            topic.code != Code::TOPIC_AUTHORIZATION_FAILED)
+            topic.operations = topic_operations(call.access.permissions(),
+                                                native_topic_name(*topic.name).value_or(""));
+        return topic;
     };
+    if (request.wants_cluster_operations)
+        response.operations = cluster_operations(call.access.permissions());
     return response;
 }
 

@@ -3,6 +3,7 @@
 
 #include "core/kafka/group_rights.h"
 #include "core/kafka/handlers.h"
+#include "core/kafka/operations.h"
 
 namespace mortar::kafka {
 namespace {
@@ -50,15 +51,13 @@ std::string lower_case(std::string_view text) {
 }
 
 // A bit for each of Kafka's ACL operations, for a client that may see the group.
-std::int32_t group_operations(const Call& call, std::string_view name, Coordinator& coordinator) {
-    constexpr std::int32_t MAY_READ = 1 << 3;
-    constexpr std::int32_t MAY_DELETE = 1 << 6;
-    constexpr std::int32_t MAY_DESCRIBE = 1 << 8;
-    if (!call.has_group_right(Right::CONSUME, name, coordinator)) return MAY_DESCRIBE;
+std::int32_t operations_on_group(const Call& call, std::string_view name,
+                                 Coordinator& coordinator) {
+    const bool may_use = call.has_group_right(Right::CONSUME, name, coordinator);
     const bool administers = std::ranges::all_of(
         coordinator.topics_of(name),
         [&call](const std::string& topic) { return call.has_right(Right::ADMINISTER, topic); });
-    return MAY_DESCRIBE | MAY_READ | (administers ? MAY_DELETE : 0);
+    return group_operations(may_use, may_use && administers);
 }
 
 DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string_view name,
@@ -71,7 +70,7 @@ DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string
     if (group == nullptr && call.version >= 6) {
         described.status = {Code::GROUP_ID_NOT_FOUND, "there is no group of that name"};
     } else if (wants_operations) {
-        described.operations = group_operations(call, name, *coordinator);
+        described.operations = operations_on_group(call, name, *coordinator);
     }
     if (group == nullptr) return described;
     const Membership& membership = group->membership();

@@ -48,6 +48,17 @@ BatchVerdict BatchWindows::check(const BatchOrigin& origin, std::uint32_t count)
     return {Kind::NEXT, next};
 }
 
+std::vector<BatchWindows::Progress> BatchWindows::progress() const {
+    std::vector<Progress> all;
+    all.reserve(producers_.size());
+    for (const Producer& producer : producers_) {
+        const Batch& batch = producer.batches.back();
+        const ProducerSeq last = batch.first_seq.plus(batch.count - 1);
+        all.push_back({producer.producer_id, generation_of(last), number_of(last)});
+    }
+    return all;
+}
+
 void BatchWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence,
                              const BatchMark& mark) {
     if (!mark.is_last) {

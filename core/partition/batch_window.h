@@ -49,6 +49,13 @@ class BatchWindows {
 
     BatchVerdict check(const BatchOrigin& origin, std::uint32_t count) const;
     bool knows(ProducerId producer_id) const { return by_id_.contains(producer_id); }
+    struct Progress {
+        ProducerId producer_id;
+        std::uint16_t generation = 0;
+        std::uint32_t last_number = 0;
+    };
+    // Of each remembered producer.
+    std::vector<Progress> progress() const;
     void on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence,
                    const BatchMark& mark);
     void on_other_record() { unfinished_from_.reset(); }

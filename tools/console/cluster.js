@@ -32,9 +32,15 @@ export const Origin = { EARLIEST: 0, LATEST: 1, SEQUENCE: 2, TIME: 3 };
  * @property {{ group_id: number, member_id: number }[]} members
  */
 
+/** @param {Fields} result */
+const readText = (result) => decodeText(result.bytes(result.u16()));
+
 // The tail of a result, if something holds messages.
 /** @param {Fields} result */
-export const readHold = (result) => (result.left ? { reason: HOLD_REASONS[result.u8()], group: decodeText(result.bytes(result.u16())) } : null);
+export function readHold(result) {
+  const hold = result.left ? { reason: HOLD_REASONS[result.u8()], group: readText(result) } : null;
+  return hold?.reason === "" ? null : hold;
+}
 
 /** @type {(writer: FrameWriter, positions: Position[]) => FrameWriter} */
 export const withPositions = (writer, positions) =>
@@ -73,6 +79,7 @@ export class Cluster {
       name, id: result.topicId(), retention: readRetention(result),
       partitions: readRows(result, (partition) => ({ partition, first: result.u64(), last: result.u64(), sizeBytes: result.u64(), isAvailable: result.u8() === 1 })),
       hold: readHold(result),
+      settings: result.left ? readRows(result, () => `${readText(result)}=${readText(result)}`) : [],
     }));
   }
 

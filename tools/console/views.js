@@ -73,7 +73,7 @@ export async function topicView(cluster, route, refresh) {
       button("Change retention…", () => retentionDialog(cluster, topic, refresh)), button("Purge…", () => purgeDialog(cluster, name, refresh))),
     facts([
       ["Messages", number(messageCount(topic))], ["Size", size(partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))],
-      ["Partitions", number(partitions.length)], ["Retention", policyText(topic.retention)],
+      ["Partitions", number(partitions.length)], ["Retention", policyText(topic.retention)], ["Settings", topic.settings.join(", ") || "defaults"],
       ["Groups", groupLinks(groups.all.filter((group) => group.topic === name))],
       isLetters ? ["Source", linkTo("topic", name.slice(0, -".dlq".length))] : ["Dead letters", linkTo("topic", `${name}.dlq`)],
     ]),

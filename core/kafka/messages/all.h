@@ -4,6 +4,7 @@
 #include "core/kafka/messages/cluster.h"
 #include "core/kafka/messages/configs.h"
 #include "core/kafka/messages/groups.h"
+#include "core/kafka/messages/inspection.h"
 #include "core/kafka/messages/login.h"
 #include "core/kafka/messages/offsets.h"
 #include "core/kafka/messages/positions.h"

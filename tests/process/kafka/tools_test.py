@@ -9,7 +9,8 @@ from kafka_case import KafkaCase, main
 TOOL_CLASSES = {
     "console-producer": "ConsoleProducer", "console-consumer": "consumer.ConsoleConsumer", "topics": "TopicCommand",
     "configs": "ConfigCommand", "consumer-groups": "consumer.group.ConsumerGroupCommand", "delete-records": "DeleteRecordsCommand",
-    "get-offsets": "GetOffsetShell"}
+    "get-offsets": "GetOffsetShell", "log-dirs": "LogDirsCommand", "metadata-quorum": "MetadataQuorumCommand", "features": "FeatureCommand",
+    "leader-election": "LeaderElectionCommand", "reassign-partitions": "reassign.ReassignPartitionsCommand", "transactions": "TransactionsCommand"}
 
 
 def table(output):
@@ -113,6 +114,17 @@ class Tools(KafkaCase):
         self.assertEqual(self.tool("get-offsets", "--topic", "t", "--time", "earliest"), "t:0:2\n")
         self.assertEqual(self.read_topic("t"), "c\n")
         self.assertEqual(self.cluster.cli("consume", "t"), "c\n")
+
+    def test_the_cluster_is_inspected(self):
+        self.cluster.create_topic("t")
+        self.kcat("-P", "-t", "t", "-X", "enable.idempotence=true", given="a\nb\n")
+        partition = ["--topic", "t", "--partition", 0]
+        self.assertEqual(self.tool("log-dirs", "--describe").count('"t-0"'), 3)
+        self.assertRegex(self.tool("metadata-quorum", "describe", "--status"), rf"LeaderId:\s+{self.cluster.leader().number}\n")
+        self.tool("features", "describe", says="4.0-IV3")
+        self.tool("leader-election", "--election-type", "preferred", *partition, says="already elected")
+        self.tool("reassign-partitions", "--list", says="No partition reassignments found")
+        self.assertEqual([row["LastSequence"] for row in table(self.tool("transactions", "describe-producers", *partition))], ["1"])
 
 
 if __name__ == "__main__":

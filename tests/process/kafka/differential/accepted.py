@@ -4,7 +4,6 @@ from connection import CLOSED, SILENT
 from differences import ABSENT, PRESENT, Difference
 
 OK, UNEXPLAINED, NO_TRANSACTIONS = "NONE", "UNKNOWN_SERVER_ERROR", "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
-OMITTED = -2**31
 
 
 def field(path, kafka, mortarmq, scenario, *steps):
@@ -29,31 +28,31 @@ ACCEPTED = {
         *error(OK, "INVALID_CONFIG", "topic_creation", "cleanup.policy=compact*"),
         *error(OK, "INVALID_CONFIG", "config_changes", "*, compaction")],
     "Sizes": [
-        *error(OK, "INVALID_CONFIG", "topic_creation", "max.message.bytes=1000*"),
         *error(OK, "MESSAGE_TOO_LARGE", "produce_contents", "header of 70000 bytes", "key of 65536 bytes"),
         *response(OK, ABSENT, "produce_contents", "header of 70000 bytes, read", "key of 65536 bytes, read"),
         *error("MESSAGE_TOO_LARGE", OK, "produce_invalid", "* of 1100000 bytes"),
-        *field("*/max.message.bytes/value", "1048588", "16515072", "config_descriptions", "defaults"),
+        *field("*/max.message.bytes/value", "1048588", "16515072", "*", "*"),
         *error("POLICY_VIOLATION", "INVALID_PARTITIONS", "topic_creation", "a million partitions*")],
     "Timestamps": [
         *error("INVALID_TIMESTAMP", OK, "produce_contents", "timestamp in the year 3000"),
         *response(ABSENT, OK, "produce_contents", "timestamp in the year 3000, read"),
-        *error(OK, "INVALID_CONFIG", "topic_creation", "message.timestamp.type=LogAppendTime*")],
+        *field("*/message.timestamp.after.max.ms/value", "3600000", str(2**63 - 1), "topic_creation", "*")],
     "Fetched batches": [
         *field("compression", 4, 0, "fetch_batches", "*"),
         *field("producer", "an id", -1, "fetch_batches", "*"),
         *field("epoch", 2, -1, "fetch_batches", "*"),
         *field("sequence", 0, -1, "fetch_batches", "*"),
         *field("first", 0, 1, "fetch_batches", "from the middle"),
-        *field("*/compression.type/value", "producer", "uncompressed", "config_descriptions", "defaults")],
+        *field("*/compression.type/value", "producer", "uncompressed", "*", "*")],
     "Retention": [
-        *field("*/retention.ms/value", "604800000", "-1", "config_descriptions", "defaults"),
-        *field("retention.*", "-1", ABSENT, "config_changes", "*, unlimited")],
+        *field("*/retention.ms/value", "604800000", "-1", "*", "*")],
     "Other settings": [
-        *field("*/read_only", False, True, "config_descriptions", "defaults"),
-        *field("*/min.insync.replicas/source", 3, 5, "config_descriptions", "defaults"),
+        *field("''", OK, "INVALID_CONFIG", "setting_values", "cleanup.policy"),
+        *field("'[12][38]'", "INVALID_CONFIG", OK, "setting_values", "segment.bytes"),
+        *field("leader.*", "0:1,1:1,1:1,2:1", "0:1,1:1,2:1", "setting_values", "append"),
+        *field("leader.*", "1:1,1:1,2:1", "1:1,2:1", "setting_values", "subtract", "lags"),
+        *field("*/min.insync.replicas/source", 3, 5, "*", "*"),
         *field("*/num.partitions/source", 4, 5, "config_descriptions", "broker '1'"),
-        *field("*/synonyms/*", PRESENT, ABSENT, "config_descriptions", "synonyms"),
         *error(OK, "INVALID_REQUEST", "config_changes", "*, broker")],
     "Automatic creation": error("UNKNOWN_TOPIC_OR_PARTITION", OK, "metadata", "creation in version ?"),
     "Similar topic names": [
@@ -69,10 +68,7 @@ ACCEPTED = {
         *response(PRESENT, CLOSED, "sasl", "handshake only, 2 Metadata", "handshake without need, 2 Metadata"),
         *response(CLOSED, "ILLEGAL_SASL_STATE", "sasl", "no handshake, 1 *"),
         *error("ILLEGAL_SASL_STATE", OK, "sasl", "handshake without need, 1 *")],
-    "Authorized operations": [
-        *field("*/operations", 3400, OMITTED, "group_states", "stable, operations"),
-        *field("*/operations", 3576, OMITTED, "metadata", "operations"),
-        *field("operations", 8096, OMITTED, "metadata", "operations")],
+    "Inspection": field("timestamp", EPOCH_MS, -1, "producers", "after *"),
     "Leader epochs": [
         *field("leader_epoch", 0, -1, "*", "*"),
         *field("*/leader_epoch", 0, -1, "*", "metadata"),

@@ -14,16 +14,19 @@ import admin_scenarios
 import connection_scenarios
 import fetch_scenarios
 import group_scenarios
+import inspection_scenarios
 import offset_scenarios
 import produce_scenarios
 import seeded_scenarios
 import servers
+import setting_scenarios
 from accepted import ACCEPTED
 from differences import compare
 from schemas import APIS
 from session import Session
 
-SCRIPTED = (produce_scenarios, fetch_scenarios, group_scenarios, offset_scenarios, admin_scenarios, connection_scenarios)
+SCRIPTED = (produce_scenarios, fetch_scenarios, group_scenarios, offset_scenarios, admin_scenarios, setting_scenarios, inspection_scenarios,
+            connection_scenarios)
 SKIPPED = 77
 MANUAL = servers.ROOT / "docs/kafka-compatibility.md"
 

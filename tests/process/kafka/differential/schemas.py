@@ -21,6 +21,7 @@ def between(first, last):
 
 PARTITION_ERRORS = "topics:[name:str partitions:[index:i32 error:i16]]"
 CONFIG_ERRORS = "throttle:i32 resources:[error:i16 message:str type:i8 name:str]"
+REPLICA_STATES = "[node:i32 directory:uuid@2 log_end:i64 fetched_at:i64@1 caught_up_at:i64@1]"
 
 APIS = {
     "Produce": Api(
@@ -138,13 +139,46 @@ APIS = {
         47, between(0, 0),
         "group:str topics:[name:str partitions:[i32]]",
         f"error:i16 throttle:i32 {PARTITION_ERRORS}"),
+    "DescribeLogDirs": Api(
+        35, between(1, 5),
+        "topics:[name:str partitions:[i32]]=null",
+        "throttle:i32 error:i16@3 directories:[error:i16 path:str topics:[name:str partitions:[index:i32 size:i64 lag:i64 future:bool]] "
+        "total:i64@4 usable:i64@4 cordoned:bool@5]", 2),
+    "ElectLeaders": Api(
+        43, between(0, 2),
+        "type:i8@1 topics:[name:str partitions:[i32]]=null timeout:i32=10000",
+        "throttle:i32 error:i16@1 topics:[name:str partitions:[index:i32 error:i16 message:str]]", 2),
+    "ListPartitionReassignments": Api(
+        46, between(0, 0),
+        "timeout:i32=10000 topics:[name:str partitions:[i32]]=null",
+        "throttle:i32 error:i16 message:str topics:[name:str partitions:[index:i32 replicas:[i32] adding:[i32] removing:[i32]]]", 0),
+    "DescribeClientQuotas": Api(
+        48, between(0, 1),
+        "components:[type:str match_type:i8=2 match:str=null] strict:bool",
+        "throttle:i32 error:i16 message:str entries:[entity:[type:str name:str] values:[name:str bits:i64]]", 1),
+    "DescribeQuorum": Api(
+        55, between(0, 2),
+        "topics:[name:str partitions:[index:i32]]",
+        "error:i16 message:str@2 topics:[name:str partitions:[index:i32 error:i16 message:str@2 leader:i32 leader_epoch:i32 "
+        f"high_watermark:i64 voters:{REPLICA_STATES} observers:{REPLICA_STATES}]] nodes:[node:i32 listeners:[name:str host:str port:i16]]@2", 0),
+    "DescribeCluster": Api(
+        60, between(0, 2),
+        "operations:bool endpoint:i8@1=1 fenced:bool@2",
+        "throttle:i32 error:i16 message:str endpoint:i8@1 cluster:str controller:i32 "
+        "brokers:[node:i32 host:str port:i32 rack:str fenced:bool@2] operations:i32", 0),
+    "DescribeProducers": Api(
+        61, between(0, 0),
+        "topics:[name:str partitions:[i32]]",
+        "throttle:i32 topics:[name:str partitions:[index:i32 error:i16 message:str "
+        "producers:[producer:i64 epoch:i32 sequence:i32 timestamp:i64 coordinator_epoch:i32 transaction_start:i64]]]", 0),
 }
 
 ERRORS = {
     -1: "UNKNOWN_SERVER_ERROR", 0: "NONE", 1: "OFFSET_OUT_OF_RANGE", 2: "CORRUPT_MESSAGE", 3: "UNKNOWN_TOPIC_OR_PARTITION",
     5: "LEADER_NOT_AVAILABLE", 6: "NOT_LEADER_OR_FOLLOWER", 7: "REQUEST_TIMED_OUT", 10: "MESSAGE_TOO_LARGE",
     12: "OFFSET_METADATA_TOO_LARGE", 14: "COORDINATOR_LOAD_IN_PROGRESS", 15: "COORDINATOR_NOT_AVAILABLE", 16: "NOT_COORDINATOR",
-    17: "INVALID_TOPIC_EXCEPTION", 18: "RECORD_LIST_TOO_LARGE", 21: "INVALID_REQUIRED_ACKS", 22: "ILLEGAL_GENERATION",
+    17: "INVALID_TOPIC_EXCEPTION", 18: "RECORD_LIST_TOO_LARGE", 19: "NOT_ENOUGH_REPLICAS",
+    21: "INVALID_REQUIRED_ACKS", 22: "ILLEGAL_GENERATION",
     23: "INCONSISTENT_GROUP_PROTOCOL", 24: "INVALID_GROUP_ID", 25: "UNKNOWN_MEMBER_ID", 26: "INVALID_SESSION_TIMEOUT",
     27: "REBALANCE_IN_PROGRESS", 29: "TOPIC_AUTHORIZATION_FAILED", 31: "CLUSTER_AUTHORIZATION_FAILED", 32: "INVALID_TIMESTAMP",
     33: "UNSUPPORTED_SASL_MECHANISM", 34: "ILLEGAL_SASL_STATE", 35: "UNSUPPORTED_VERSION", 36: "TOPIC_ALREADY_EXISTS",

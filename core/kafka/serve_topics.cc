@@ -1,4 +1,5 @@
 // CreateTopics, CreatePartitions and DeleteTopics. Any node validates them, and has the leader carry them out.
+#include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/settings.h"
 #include "core/kafka/topic_names.h"
@@ -12,6 +13,8 @@ using GrownTopic = CreatePartitionsRequest::Topic;
 // A response lists the settings of so many topics. Kafka creates no more in one request.
 constexpr std::size_t DESCRIBED_CREATION_COUNT_MAX = 10'000;
 constexpr std::int16_t FIRST_CREATION_WITH_SETTINGS = 5;
+// Clients wait this long for a response, even if their request names a shorter timeout.
+constexpr Duration ADMIN_PATIENCE_MIN = seconds(30);
 
 // Afterwards the catalog is current. Otherwise nothing has been changed, and the client may ask another node.
 Status reach_leader(Call& call) {
@@ -146,18 +149,29 @@ Status delete_topic(Call& call, Duration timeout, DeleteTopicsResponse::Topic& t
     return deleted.ok() ? Status() : controller_status(deleted.error());
 }
 
+// Each change takes a commit. None starts after this, so that the client still learns which were made.
+MonoTime last_start_of(const Clock& clock, std::int32_t timeout_ms) {
+    if (timeout_ms <= 0) return NEVER;
+    const Duration patience = std::max(milliseconds(timeout_ms), ADMIN_PATIENCE_MIN);
+    return deadline_after(clock, patience - patience / 10);
+}
+
 // Visits each topic once, with an error if it must not be changed.
 template <class Item, class KeyOf, class Visit>
-void change_topics(Call& call, const std::vector<Item>& items, const KeyOf& key_of,
-                   const Visit& visit) {
-    const Status reached = reach_leader(call);
+void change_topics(Call& call, std::int32_t timeout_ms, const std::vector<Item>& items,
+                   const KeyOf& key_of, const Visit& visit) {
+    const Clock& clock = call.node.env.clock;
+    const MonoTime last_start = last_start_of(clock, timeout_ms);
+    Status status = reach_leader(call);
     const Status repeated{Code::INVALID_REQUEST, "the topic is named twice"};
     std::map<std::decay_t<std::invoke_result_t<KeyOf, const Item&>>, std::size_t> counts;
     for (const Item& item : items)
         ++counts[std::invoke(key_of, item)];
     for (const Item& item : items) {
         const std::size_t count = std::exchange(counts[std::invoke(key_of, item)], 0);
-        if (count > 0) visit(item, count == 1 ? reached : repeated);
+        if (clock.now() >= last_start)
+            status = {Code::REQUEST_TIMED_OUT, "there was no time left for this topic: retry it"};
+        if (count > 0) visit(item, count == 1 ? status : repeated);
         call.node.env.scheduler.yield_if_due(call.fiber);
     }
 }
@@ -166,12 +180,14 @@ void change_topics(Call& call, const std::vector<Item>& items, const KeyOf& key_
 
 CreateTopicsResponse serve(Call& call, const CreateTopicsRequest& request) {
     std::vector<std::pair<CreateTopicsResponse::Topic, TopicSettings>> results;
-    change_topics(call, request.topics, &NewTopic::name, [&](const NewTopic& topic, Status status) {
-        auto& [result, stored] = results.emplace_back();
-        result.name = topic.name;
-        result.status =
-            status.ok() ? create_topic(call, request, topic, result, stored) : std::move(status);
-    });
+    change_topics(call, request.timeout_ms, request.topics, &NewTopic::name,
+                  [&](const NewTopic& topic, Status status) {
+                      auto& [result, stored] = results.emplace_back();
+                      result.name = topic.name;
+                      result.status = status.ok()
+                                          ? create_topic(call, request, topic, result, stored)
+                                          : std::move(status);
+                  });
     const std::size_t count = results.size();
     auto with_settings = [&call, owned = std::move(results)](std::size_t index) {
         CreateTopicsResponse::Topic result = owned[index].first;
@@ -192,7 +208,7 @@ CreatePartitionsResponse serve(Call& call, const CreatePartitionsRequest& reques
         response.topics.push_back(
             {std::string(topic.name), status.ok() ? grow_topic(call, request, topic) : status});
     };
-    change_topics(call, request.topics, &GrownTopic::name, grow);
+    change_topics(call, request.timeout_ms, request.topics, &GrownTopic::name, grow);
     return response;
 }
 
@@ -203,13 +219,14 @@ DeleteTopicsResponse serve(Call& call, const DeleteTopicsRequest& request) {
         topics.push_back({name});
     DeleteTopicsResponse response;
     const auto key_of = [](const Named& topic) { return std::pair(topic.name, topic.id); };
-    change_topics(call, topics, key_of, [&](const Named& topic, const Status& status) {
-        DeleteTopicsResponse::Topic result{std::optional<std::string>(topic.name), status,
-                                           topic.id};
-        if (status.ok())
-            result.status = delete_topic(call, milliseconds(request.timeout_ms), result);
-        response.topics.push_back(std::move(result));
-    });
+    change_topics(
+        call, request.timeout_ms, topics, key_of, [&](const Named& topic, const Status& status) {
+            DeleteTopicsResponse::Topic result{std::optional<std::string>(topic.name), status,
+                                               topic.id};
+            if (status.ok())
+                result.status = delete_topic(call, milliseconds(request.timeout_ms), result);
+            response.topics.push_back(std::move(result));
+        });
     return response;
 }
 

@@ -22,7 +22,6 @@ from connection import Connection
 
 MIB = 1 << 20
 NATIVE_CONNECT, NATIVE_PUB, NATIVE_OK = 0x01, 0x03, 0x09
-NOT_ENOUGH_REPLICAS = 19
 
 
 def in_topic(name, *partitions):
@@ -126,7 +125,7 @@ class SlowDisks(OverloadCase):
         sizes = [12 * MIB] * 3 + [1]  # The third finds no memory.
         self.cluster.delay_syncs(HANG_MS)
         errors = [send(*each) for each in enumerate(sizes)]
-        self.assertEqual(errors, ["REQUEST_TIMED_OUT"] * 2 + [NOT_ENOUGH_REPLICAS] * 2)
+        self.assertEqual(errors, ["REQUEST_TIMED_OUT"] * 2 + ["NOT_ENOUGH_REPLICAS"] * 2)
         self.cluster.delay_syncs(0)
         for each in enumerate(sizes):
             self.wait_until(lambda each=each: send(*each) == "NONE", "an acknowledgement")

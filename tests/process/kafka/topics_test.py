@@ -9,7 +9,8 @@ import time
 from pathlib import Path
 
 from confluent_case import ConfluentCase, kafka
-from kafka_case import PATIENCE_S, main
+from kafka_case import BIN, PATIENCE_S, main
+from slow_cluster import SlowCluster
 
 sys.path.insert(0, str(Path(__file__).resolve().parent / "differential"))
 from batches import batch
@@ -101,7 +102,7 @@ class Settings(Case):
         self.assertEqual(self.own_settings("t"), {"retention.bytes": str(4 * MIB)})
         cli("topics", "alter", "t", "--max-size", "64MiB")
         self.assertEqual(self.own_settings("t"), {"retention.bytes": str(8 * MIB)})
-        cli("topics", "alter", "t", "--partitions", 16)
+        cli("topics", "alter", "t", "--partitions", 16, says="share the unchanged size limit")
         self.assertEqual(self.native("t")["retention"]["max_bytes"], 64 * MIB)
 
     def test_the_retention_of_a_creation_removes_records(self):
@@ -205,6 +206,15 @@ class Cluster(Case):
         end = quorum["high_watermark"]
         self.assertEqual({each["node"]: each["log_end"] for each in quorum["voters"]}, {leader.number: end, asked.number: end, lost.number: -1})
         self.assertEqual(tool.call("DescribeCluster")["controller"], leader.number)
+
+    def test_a_long_request_says_which_topics_it_had_no_time_for(self):
+        self.cluster = self.enterContext(SlowCluster(BIN, self.root / "slow", 1)).start()
+        self.cluster.delay_syncs(100)
+        connection = self.connect(self.cluster.leader())
+        results = connection.call("CreateTopics", 4, topics=[f"t{number}" for number in range(1000)], timeout=30_000)["topics"]
+        self.assertEqual((results[0]["error"], results[-1]["error"]), ("NONE", "REQUEST_TIMED_OUT"))
+        self.assertEqual({each["name"] for each in connection.call("Metadata", topics=None)["topics"]},
+                         {each["name"] for each in results if "no time left" not in (each["message"] or "")})
 
     def test_log_directories_have_the_sizes_of_the_logs(self):
         node = self.start().leader()

@@ -127,6 +127,9 @@ int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
                                 : manage({wire::ManageAction::ALTER, given.fields(), wanted});
         if (!after.ok()) return report(after.error());
         print_altered(session, after->policy);
+        if (arguments.partition_count != 0 && !given.max_bytes && after->policy.max_bytes != 0 &&
+            after->policy.max_bytes == before->policy.max_bytes)
+            print_stderr("all partitions share the unchanged size limit; --max-size raises it\n");
         if (!given.max_bytes && arguments.partition_count == 0) return EXIT_DONE;
         const Result<client::TopicInfo> topic = client::lookup_topic(
             fiber, session.env, link, arguments.name, session.connect_deadline());

@@ -17,11 +17,13 @@ Result<HttpAnswer> answer_if_admitted(Fiber& fiber, const AdminState& state, con
         return std::move(*asset);
     if (std::optional<HttpAnswer> answer = answer_console(state, gate, console, request))
         return std::move(*answer);
-    // A browser asks before it sends a token to another node.
-    if (gate.requires_token() && request.method == "OPTIONS") return HttpAnswer();
-    std::optional<HttpAnswer> refusal = gate.check_token(request);
     const std::optional<HttpTarget> target = parse_http_target(request.target);
-    if (!refusal && target && target->path == KAFKA_GROUPS_PATH)
+    const bool is_for_groups = target && target->path == KAFKA_GROUPS_PATH;
+    // A browser asks before it sends a token to another node.
+    if ((gate.requires_token() || is_for_groups) && request.method == "OPTIONS")
+        return HttpAnswer();
+    std::optional<HttpAnswer> refusal = gate.check_token(request);
+    if (!refusal && is_for_groups)
         return answer_kafka_groups(fiber, state, gate, groups, request, *target);
     if (!refusal) return answer_admin(state, request.method, request.target);
     if (!target || (target->path != "/healthz" && target->path != "/")) return std::move(*refusal);

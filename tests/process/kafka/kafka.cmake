@@ -1,4 +1,4 @@
-# The Kafka listener with real clients. Only process.kafka_smoke is in the default tier; it needs nothing but kcat.
+# The Kafka listener with real clients. The tests of the default tier need nothing but kcat.
 set(KAFKA_TESTS ${PROCESS_DIR}/kafka)
 
 # mortar_kafka_test(NAME FILE [TEST...])
@@ -16,6 +16,11 @@ endfunction()
 mortar_kafka_test(smoke smoke_test.py)
 mortar_kafka_test(setup setup_test.py)
 mortar_kafka_test(status status_test.py)
+mortar_kafka_test(directory_cli directory_test.py Cli)
+mortar_kafka_test(directory_console directory_test.py Console)
+mortar_kafka_test(coordinator coordinator_test.py Coordinator)
+mortar_kafka_test(coordinator_slow coordinator_test.py Slow)
+set_tests_properties(process.kafka_directory_console process.kafka_coordinator_slow PROPERTIES LABELS full)
 if(NOT MORTAR_ASAN)
   mortar_kafka_test(memory memory_test.py)
   set_tests_properties(process.kafka_memory PROPERTIES LABELS full)

@@ -213,4 +213,19 @@ def group_timeouts(s):
     silent.join("the other one goes on", a)
 
 
-SCENARIOS = [group_versions, group_states, group_interruptions, group_protocols, group_names, group_static, group_timeouts]
+def group_flexible_versions(s):
+    for version in range(6, 10):
+        group = Group(s, f"v{version}")
+        group.found(f"{version}", Member(f"a{version}", instance="a"), version)
+        member = Member(f"again{version}", instance="a")
+        group.join(f"{version}, the leader restarts", member, version)
+        for step, fields in ("other type", {"protocol_type": "x"}), ("other protocol", {"protocol": "x"}), ("same", {"protocol": "range"}):
+            group.sync(f"{version}, {step}", member, version=min(version - 2, 5), **fields)
+        group.leave(f"{version}, leave", member, min(version - 2, 5))
+        group.describe(f"{version}, describe", min(version - 1, 6))
+        for types in ["Classic"], ["consumer"]:
+            group.listed(f"{version}, list {types[0]}", types=types)
+        s.ask(f"{version}, delete", "DeleteGroups", version - 6, groups=[group.name])
+
+
+SCENARIOS = [group_flexible_versions, group_versions, group_states, group_interruptions, group_protocols, group_names, group_static, group_timeouts]

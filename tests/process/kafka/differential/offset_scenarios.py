@@ -81,4 +81,30 @@ def offset_deletion(s):
     group.offsets("a new topic of that name has none", partitions(unread, 0, 1))
 
 
-SCENARIOS = [offset_commits, offset_deletion]
+def offsets_of_several_groups(s):
+    topic, first, second = s.topic(partitions=2), Group(s, "first"), Group(s, "second")
+    commit(first, "first", one(topic, offset=1))
+    commit(second, "second", one(topic, 1, offset=2))
+    for version in (8, 9):
+        s.ask(f"version {version}", "OffsetFetch", version, groups=[
+            {"name": first.name, "topics": None}, {"name": second.name, "topics": partitions(topic, 0, 1)},
+            {"name": s.name("missing"), "topics": partitions(topic, 0)}])
+
+
+def offsets_by_topic_id(s):
+    topic, group = s.topic(partitions=2), Group(s)
+    known = s.call("Metadata", topics=[{"name": topic}])["topics"][0]["id"]
+
+    def note(step, topic_id, response):
+        [result] = response["topics"]
+        s.note(step, result | {"same_id": result["id"] == topic_id})
+
+    for step, topic_id in ("known", known), ("unknown", b"\7" * 16):
+        offsets = [{"index": index, "offset": 3} for index in (0, 2)]
+        note(f"commit {step}", topic_id, s.call("OffsetCommit", 10, group=group.name, topics=[{"id": topic_id, "partitions": offsets}]))
+        wanted = [{"name": group.name, "topics": [{"id": topic_id, "partitions": [0, 1]}]}]
+        note(f"fetch {step}", topic_id, s.call("OffsetFetch", 10, groups=wanted)["groups"][0])
+    note("fetch all", known, s.call("OffsetFetch", 10, groups=[{"name": group.name, "topics": None}])["groups"][0])
+
+
+SCENARIOS = [offset_commits, offset_deletion, offsets_of_several_groups, offsets_by_topic_id]

@@ -20,6 +20,8 @@ def between(first, last):
 
 
 PARTITION_ERRORS = "topics:[name:str partitions:[index:i32 error:i16]]"
+WANTED_OFFSETS = "topics:[name:str@0-9 id:uuid@10 partitions:[i32]]"
+OFFSETS = "topics:[name:str@0-9 id:uuid@10 partitions:[index:i32 offset:i64 leader_epoch:i32@5 metadata:str error:i16]]"
 CONFIG_ERRORS = "throttle:i32 resources:[error:i16 message:str type:i8 name:str]"
 REPLICA_STATES = "[node:i32 directory:uuid@2 log_end:i64 fetched_at:i64@1 caught_up_at:i64@1]"
 
@@ -45,46 +47,48 @@ APIS = {
         "topics:[id:uuid@10 name:str] auto_create:bool@4 cluster_operations:bool@8 topic_operations:bool@8",
         "throttle:i32@3 brokers:[node:i32 host:str port:i32 rack:str@1] cluster:str@2 controller:i32@1 "
         "topics:[error:i16 name:str id:uuid@10 internal:bool@1 partitions:[error:i16 index:i32 leader:i32 leader_epoch:i32@7 "
-        "replicas:[i32] in_sync:[i32] offline:[i32]@5] operations:i32@8] operations:i32@8", 9),
+        "replicas:[i32] in_sync:[i32] offline:[i32]@5] operations:i32@8] operations:i32@8", 9),    # Both go up to version 10. Those with several groups or topic ids have scenarios of their own.
     "OffsetCommit": Api(
-        8, between(2, 7),
+        8, between(2, 9),
         "group:str generation:i32=-1 member:str instance:str@7=null retention:i64@2-4=-1 "
-        "topics:[name:str partitions:[index:i32 offset:i64 leader_epoch:i32@6=-1 metadata:str]]",
-        f"throttle:i32@3 {PARTITION_ERRORS}"),
+        "topics:[name:str@0-9 id:uuid@10 partitions:[index:i32 offset:i64 leader_epoch:i32@6=-1 metadata:str]]",
+        "throttle:i32@3 topics:[name:str@0-9 id:uuid@10 partitions:[index:i32 error:i16]]", 8),
     "OffsetFetch": Api(
         9, between(1, 7),
-        "group:str topics:[name:str partitions:[i32]] stable:bool@7",
-        "throttle:i32@3 topics:[name:str partitions:[index:i32 offset:i64 leader_epoch:i32@5 metadata:str error:i16]] error:i16@2", 6),
+        f"group:str@0-7 {WANTED_OFFSETS}@0-7 groups:[name:str member:str@9=null epoch:i32@9=-1 {WANTED_OFFSETS}]@8 stable:bool@7",
+        f"throttle:i32@3 {OFFSETS}@0-7 error:i16@2-7 groups:[name:str {OFFSETS} error:i16]@8", 6),
     "FindCoordinator": Api(
         10, between(0, 2),
         "key:str key_type:i8@1",
         "throttle:i32@1 error:i16 message:str@1 node:i32 host:str port:i32"),
     "JoinGroup": Api(
-        11, between(0, 5),
+        11, between(0, 9),
         "group:str session_timeout:i32=60000 rebalance_timeout:i32@1=60000 member:str instance:str@5=null protocol_type:str=test "
-        "protocols:[name:str metadata:bytes]",
-        "throttle:i32@2 error:i16 generation:i32 protocol:str leader:str member:str members:[member:str instance:str@5 metadata:bytes]"),
+        "protocols:[name:str metadata:bytes] reason:str@8=null",
+        "throttle:i32@2 error:i16 generation:i32 protocol_type:str@7 protocol:str leader:str skip_assignment:bool@9 member:str "
+        "members:[member:str instance:str@5 metadata:bytes]", 6),
     "Heartbeat": Api(
-        12, between(0, 3),
+        12, between(0, 4),
         "group:str generation:i32 member:str instance:str@3=null",
-        "throttle:i32@1 error:i16"),
+        "throttle:i32@1 error:i16", 4),
     "LeaveGroup": Api(
-        13, between(0, 3),
-        "group:str member:str@0-2 members:[member:str instance:str=null]@3",
-        "throttle:i32@1 error:i16 members:[member:str instance:str error:i16]@3"),
+        13, between(0, 5),
+        "group:str member:str@0-2 members:[member:str instance:str=null reason:str@5=null]@3",
+        "throttle:i32@1 error:i16 members:[member:str instance:str error:i16]@3", 4),
     "SyncGroup": Api(
-        14, between(0, 3),
-        "group:str generation:i32 member:str instance:str@3=null assignments:[member:str assignment:bytes]",
-        "throttle:i32@1 error:i16 assignment:bytes"),
+        14, between(0, 5),
+        "group:str generation:i32 member:str instance:str@3=null protocol_type:str@5=null protocol:str@5=null "
+        "assignments:[member:str assignment:bytes]",
+        "throttle:i32@1 error:i16 protocol_type:str@5 protocol:str@5 assignment:bytes", 4),
     "DescribeGroups": Api(
-        15, between(0, 4),
+        15, between(0, 6),
         "groups:[str] operations:bool@3",
-        "throttle:i32@1 groups:[error:i16 name:str state:str protocol_type:str protocol:str "
-        "members:[member:str instance:str@4 client:str client_host:str metadata:bytes assignment:bytes] operations:i32@3]"),
+        "throttle:i32@1 groups:[error:i16 message:str@6 name:str state:str protocol_type:str protocol:str "
+        "members:[member:str instance:str@4 client:str client_host:str metadata:bytes assignment:bytes] operations:i32@3]", 5),
     "ListGroups": Api(
-        16, between(0, 4),
-        "states:[str]@4",
-        "throttle:i32@1 error:i16 groups:[name:str protocol_type:str state:str@4]", 3),
+        16, between(0, 5),
+        "states:[str]@4 types:[str]@5",
+        "throttle:i32@1 error:i16 groups:[name:str protocol_type:str state:str@4 type:str@5]", 3),
     "SaslHandshake": Api(
         17, between(0, 1),
         "mechanism:str",
@@ -128,9 +132,9 @@ APIS = {
         "topics:[name:str count:i32 assignments:[nodes:[i32]]=null] timeout:i32=10000 validate_only:bool",
         "throttle:i32 topics:[name:str error:i16 message:str]"),
     "DeleteGroups": Api(
-        42, between(0, 1),
+        42, between(0, 3),
         "groups:[str]",
-        "throttle:i32 groups:[name:str error:i16]"),
+        "throttle:i32 groups:[name:str error:i16 message:str@3]", 2),
     "IncrementalAlterConfigs": Api(
         44, between(0, 0),
         "resources:[type:i8=2 name:str configs:[name:str operation:i8 value:str]] validate_only:bool",

@@ -80,6 +80,12 @@ Result<void> check_space_to_start(Fiber& fiber, Disk& disk, const BrokerOptions&
 
 // In the order in which they are built; each uses only those before it.
 struct BrokerParts {
+    struct KafkaPort {
+        std::string name;
+        std::string advertised;
+        std::unique_ptr<Listener> listener;
+    };
+
     BrokerParts(Env& env, const BrokerOptions& options)
         : memory(divide_memory(options.config.memory_max_bytes)),
           timing_disk(env.disk, env.clock),
@@ -120,7 +126,7 @@ struct BrokerParts {
     std::unique_ptr<Listener> peer_listener;        // in a cluster of more than one
     std::unique_ptr<Listener> ws_listener;          // for browsers, when it is on
     std::unique_ptr<web::ConsoleListener> console;  // with admin_console
-    std::unique_ptr<Listener> kafka_listener;       // with listen_kafka
+    std::vector<KafkaPort> kafka_ports;
     ClientAuth auth;
     std::unique_ptr<HttpServer> admin;
     std::unique_ptr<DataFolder> folder;
@@ -224,8 +230,12 @@ Result<void> Broker::listen() {
             web::WebSocketContext{env_.clock, env_.log, config.ws_origins, options_.client_script},
             MORTAR_TRY(listen_on(nets.websocket, config.listen_ws)));
     }
-    if (!config.listen_kafka.empty())
-        parts_->kafka_listener = MORTAR_TRY(listen_on(nets.kafka, config.listen_kafka));
+    for (const KafkaListenerConfig& each : all_kafka_listeners(config)) {
+        std::unique_ptr<Listener> listener = MORTAR_TRY(listen_on(nets.kafka, each.listen));
+        const std::string bound = bound_address(each.listen, listener->port());
+        parts_->kafka_ports.push_back(
+            {each.name, advertised_kafka_address(config, each, bound), std::move(listener)});
+    }
     ConsoleSources console;
     console.scripts = options_.console_scripts;
     if (config.admin_console) {
@@ -399,11 +409,10 @@ void Broker::build_replica() {
 void Broker::build_kafka() {
     BrokerParts& parts = *parts_;
     const Config& config = options_.config;
-    std::string address;
-    if (parts.kafka_listener != nullptr)
-        address = advertised_kafka_address(
-            config, bound_address(config.listen_kafka, parts.kafka_listener->port()));
-    parts.kafka_brokers = std::make_unique<kafka::Brokers>(env_.log, config.node_id, address,
+    kafka::Brokers::Advertised addresses;
+    for (const BrokerParts::KafkaPort& port : parts.kafka_ports)
+        addresses[port.name] = port.advertised;
+    parts.kafka_brokers = std::make_unique<kafka::Brokers>(env_.log, config.node_id, addresses,
                                                            parts.links.get(), *parts.replica);
     NodeStorage& storage = parts.storage;
     // A new leader reads the offsets topic before it serves a group, so it is kept smaller than the ledger.
@@ -423,14 +432,15 @@ void Broker::build_kafka() {
         parts.office->groups().set_provider(
             GroupKind::KAFKA, std::make_unique<kafka::KafkaGroupProvider>(node, terms));
     };
-    if (parts.kafka_listener == nullptr) {
+    if (parts.kafka_ports.empty()) {
         parts.kafka_terms = std::make_unique<kafka::Terms>(node, groups, false);
         return attach(*parts.kafka_terms);
     }
     parts.kafka_node = std::make_unique<kafka::Node>(node, config, *storage.promises(),
                                                      *parts.kafka_brokers, groups);
     attach(parts.kafka_node->terms);
-    env_.log.info("kafka", {{"bootstrap", address}});
+    for (const auto& [name, address] : addresses)
+        env_.log.info("kafka", {{"bootstrap", address}});
 }
 
 // The identity file keeps the id that the directory was made with.
@@ -508,9 +518,11 @@ Result<void> Broker::serve(Fiber& fiber) {
     }
     if (parts.kafka_node != nullptr) {
         parts.kafka_server = std::make_unique<kafka::Server>(*parts.kafka_node, *parts.server);
-        parts.accepting.spawn("broker.accept_kafka", [&parts](Fiber& own) {
-            parts.kafka_server->serve(own, *parts.kafka_listener);
-        });
+        for (const BrokerParts::KafkaPort& port : parts.kafka_ports) {
+            parts.accepting.spawn("broker.accept_kafka", [&parts, &port](Fiber& own) {
+                parts.kafka_server->serve(own, *port.listener, port.name);
+            });
+        }
     }
     ready_ = true;
     env_.log.info("ready", {{"client", client_address_},
@@ -530,7 +542,8 @@ Result<void> Broker::shut_down(Fiber& fiber) {
     if (is_cluster()) stop_playing(fiber);
     if (parts.ws_listener != nullptr) parts.ws_listener->close();
     if (parts.console != nullptr) parts.console->close();
-    if (parts.kafka_listener != nullptr) parts.kafka_listener->close();
+    for (const BrokerParts::KafkaPort& port : parts.kafka_ports)
+        port.listener->close();
     if (parts.server != nullptr) {
         parts.server->stop_accepting();
         parts.accepting.cancel_and_join(fiber);

@@ -15,13 +15,15 @@ namespace mortar::kafka {
 
 class Brokers final : public peer::PeerHandler {
   public:
+    // By the name of the listener. That of listen_kafka is empty.
+    using Advertised = std::map<std::string, std::string>;
     struct Entry {
-        ListenAddress address;
+        std::map<std::string, ListenAddress, std::less<>> addresses;
         const peer::PeerChannel* told_on = nullptr;
     };
 
-    // address: this node's; empty if it has no Kafka listener. roster: null on a single node.
-    Brokers(Log& log, NodeId self, std::string address, const peer::PeerRoster* roster,
+    // addresses: this node's; empty if it has no Kafka listener. roster: null on a single node.
+    Brokers(Log& log, NodeId self, Advertised addresses, const peer::PeerRoster* roster,
             peer::PeerHandler& next);
 
     const std::map<NodeId, Entry>& live() const { return live_; }
@@ -38,8 +40,10 @@ class Brokers final : public peer::PeerHandler {
                           ByteSpan payload) override;
 
   private:
+    Result<void> on_addresses(const peer::PeerChannel& channel, std::string_view told);
+
     Log& log_;
-    std::string address_;
+    Advertised addresses_;
     const peer::PeerRoster* roster_;
     peer::PeerHandler& next_;
     std::map<NodeId, Entry> live_;

@@ -18,8 +18,10 @@ Uuid uuid_of(TopicId topic_id, MutationId created_by) {
 
 std::vector<BrokerAddress> Call::brokers() const {
     std::vector<BrokerAddress> addresses;
-    for (const auto& [node_id, broker] : node.brokers.live())
-        addresses.push_back({node_id.value, broker.address.host, broker.address.port});
+    for (const auto& [node_id, broker] : node.brokers.live()) {
+        if (const auto found = broker.addresses.find(listener); found != broker.addresses.end())
+            addresses.push_back({node_id.value, found->second.host, found->second.port});
+    }
     return addresses;
 }
 

@@ -45,6 +45,7 @@ struct Call {
     std::int16_t version;
     std::string_view client_id;
     std::string_view host;
+    std::string_view listener;  // its name
     std::shared_ptr<Response> response;
     std::string close_reason = {};
     // Why a batch was invalid, for the log: older responses have no room for it.

@@ -16,12 +16,13 @@ constexpr std::size_t UNANSWERED_ELEMENT_COUNT_MAX = 4096;
 }  // namespace
 
 Connection::Connection(Node& node, const SessionContext& context, SessionShared& shared,
-                       RefusalLog& log, std::unique_ptr<Conn> conn)
+                       RefusalLog& log, std::unique_ptr<Conn> conn, std::string_view listener)
     : node_(node),
       context_(context),
       shared_(shared),
       log_(log),
       conn_(std::move(conn)),
+      listener_(listener),
       peer_(conn_->peer_address()),
       login_(node, context.auth, peer_),
       login_deadline_(deadline_after(node.env.clock, wire::CONNECT_TIMEOUT)),
@@ -211,6 +212,7 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
               request.version,
               request.client_id,
               host,
+              listener_,
               response};
     dispatch(call, request);
     if (call.member_of) member_of_ = shown_name(*call.member_of);

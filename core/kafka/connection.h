@@ -17,7 +17,7 @@ namespace mortar::kafka {
 class Connection {
   public:
     Connection(Node& node, const SessionContext& context, SessionShared& shared, RefusalLog& log,
-               std::unique_ptr<Conn> conn);
+               std::unique_ptr<Conn> conn, std::string_view listener);
 
     void run(Fiber& fiber);
     // Reads no further, and closes after the outstanding responses.
@@ -48,6 +48,7 @@ class Connection {
     SessionShared& shared_;
     RefusalLog& log_;
     std::unique_ptr<Conn> conn_;
+    std::string listener_;
     std::string peer_;
     Login login_;
     MonoTime login_deadline_;

@@ -5,7 +5,7 @@
 
 namespace mortar::kafka {
 
-void Server::serve(Fiber& fiber, Listener& listener) {
+void Server::serve(Fiber& fiber, Listener& listener, std::string_view name) {
     while (true) {
         Result<std::unique_ptr<Conn>> accepted = listener.accept(fiber);
         if (!accepted.ok()) return;
@@ -14,15 +14,15 @@ void Server::serve(Fiber& fiber, Listener& listener) {
                       "the maximum of connections is reached");
             (*accepted)->close();
         } else {
-            start(std::move(accepted).value());
+            start(std::move(accepted).value(), name);
         }
     }
 }
 
-void Server::start(std::unique_ptr<Conn> conn) {
-    const auto connection =
-        connections_.try_emplace(connections_.end(), sessions_.take_connection_id(), node_,
-                                 sessions_.context(), sessions_.shared(), log_, std::move(conn));
+void Server::start(std::unique_ptr<Conn> conn, std::string_view listener) {
+    const auto connection = connections_.try_emplace(
+        connections_.end(), sessions_.take_connection_id(), node_, sessions_.context(),
+        sessions_.shared(), log_, std::move(conn), listener);
     ++sessions_.shared().other_connection_count;
     running_.spawn("kafka.connection", [this, connection](Fiber& fiber) {
         connection->second.run(fiber);

@@ -15,7 +15,7 @@ class Server {
         : node_(node), sessions_(sessions), log_(node.env), running_(node.env.scheduler) {}
 
     // Until the listener is closed.
-    void serve(Fiber& fiber, Listener& listener);
+    void serve(Fiber& fiber, Listener& listener, std::string_view name);
     // Sends the outstanding responses, and closes all connections.
     void drain(Fiber& fiber);
     void end_revoked_connections();
@@ -23,7 +23,7 @@ class Server {
     void add_clients(const ClientFilter& filter, std::vector<ClientStatus>& page) const;
 
   private:
-    void start(std::unique_ptr<Conn> conn);
+    void start(std::unique_ptr<Conn> conn, std::string_view listener);
 
     Node& node_;
     SessionServer& sessions_;

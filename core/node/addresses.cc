@@ -24,8 +24,9 @@ std::string advertised_address(const Config& config, const std::string& bound) {
     return bound;
 }
 
-std::string advertised_kafka_address(const Config& config, const std::string& bound) {
-    if (!config.advertise_kafka.empty()) return config.advertise_kafka;
+std::string advertised_kafka_address(const Config& config, const KafkaListenerConfig& listener,
+                                     const std::string& bound) {
+    if (!listener.advertise.empty()) return listener.advertise;
     std::string address = bound;
     for (const PeerConfig& peer : config.peers) {
         if (peer.node_id == config.node_id && config.peers.size() > 1)
@@ -33,6 +34,18 @@ std::string advertised_kafka_address(const Config& config, const std::string& bo
     }
     const Result<ListenAddress> parsed = parse_address(address);
     return parsed.ok() && !is_wildcard_host(parsed->host) ? address : "";
+}
+
+std::vector<KafkaListenerConfig> all_kafka_listeners(const Config& config) {
+    if (config.listen_kafka.empty()) return {};
+    std::vector<KafkaListenerConfig> listeners = config.kafka_listeners;
+    listeners.insert(listeners.begin(),
+                     KafkaListenerConfig{"", config.listen_kafka, config.advertise_kafka});
+    return listeners;
+}
+
+std::string setting_of(const KafkaListenerConfig& listener) {
+    return listener.name.empty() ? "listen_kafka" : "kafka_listeners." + listener.name;
 }
 
 std::string admin_address_of(const PeerConfig& peer, const std::string& bound) {

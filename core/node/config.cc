@@ -281,6 +281,78 @@ Result<void> take_advertise_kafka(Config& config, const JsonValue& value) {
     return {};
 }
 
+constexpr std::string_view KAFKA_LISTENER_KEYS[] = {"name", "listen", "advertise"};
+
+Result<std::string> take_listener_name(const std::string& where, const JsonValue& value) {
+    constexpr std::string_view ALLOWED = "1 to 32 ASCII letters, digits, '_' and '-'";
+    std::string name = MORTAR_TRY(take_string(where, value, ALLOWED));
+    const auto is_allowed = [](char c) {
+        return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+               c == '_' || c == '-';
+    };
+    if (name.empty() || name.size() > 32 || !std::ranges::all_of(name, is_allowed))
+        return refused(where, value, "is not a name", ALLOWED);
+    // As in Kafka, case does not matter.
+    for (char& c : name)
+        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+    return name;
+}
+
+Result<KafkaListenerConfig> take_kafka_listener(const std::string& where, const JsonValue& value) {
+    if (!value.is(Kind::OBJECT))
+        return wrong_type(where, value, R"({"name", "listen", "advertise"?})");
+    KafkaListenerConfig listener;
+    for (std::size_t i = 0; i < value.keys.size(); ++i) {
+        const std::string& key = value.keys[i];
+        const std::string name = where + "." + key;
+        if (key == "name") {
+            listener.name = MORTAR_TRY(take_listener_name(name, value.items[i]));
+        } else if (key == "listen") {
+            listener.listen = MORTAR_TRY(take_address(name, value.items[i], false));
+        } else if (key == "advertise") {
+            listener.advertise = MORTAR_TRY(take_address(name, value.items[i], true));
+        } else {
+            return unknown_key(where + ".", key, KAFKA_LISTENER_KEYS);
+        }
+    }
+    if (listener.name.empty()) return invalid(where + ": name is missing");
+    if (listener.listen.empty()) return invalid(where + ": listen is missing");
+    return listener;
+}
+
+Result<void> take_kafka_listeners(Config& config, const JsonValue& value) {
+    constexpr std::string_view ALLOWED =
+        R"(an array of up to 8 entries {"name", "listen", "advertise"?})";
+    if (!value.is(Kind::ARRAY)) return wrong_type("kafka_listeners", value, ALLOWED);
+    if (value.items.size() > KAFKA_LISTENER_COUNT_MAX)
+        return refused("kafka_listeners", value, "has too many entries", ALLOWED);
+    config.kafka_listeners.clear();
+    for (std::size_t i = 0; i < value.items.size(); ++i) {
+        KafkaListenerConfig listener = MORTAR_TRY(
+            take_kafka_listener("kafka_listeners[" + std::to_string(i) + "]", value.items[i]));
+        if (std::ranges::count(config.kafka_listeners, listener.name, &KafkaListenerConfig::name) >
+            0)
+            return refused("kafka_listeners", value, "names " + listener.name + " twice",
+                           "each name once");
+        config.kafka_listeners.push_back(std::move(listener));
+    }
+    return {};
+}
+
+void print_kafka_listeners(JsonWriter& writer, const Config& config) {
+    writer.begin_array();
+    for (const KafkaListenerConfig& listener : config.kafka_listeners) {
+        writer.begin_object()
+            .key("name")
+            .string(listener.name)
+            .key("listen")
+            .string(listener.listen);
+        if (!listener.advertise.empty()) writer.key("advertise").string(listener.advertise);
+        writer.end_object();
+    }
+    writer.end_array();
+}
+
 bool is_origin(std::string_view text) {
     if (text.size() > ORIGIN_BYTES_MAX) return false;
     const std::size_t scheme = text.find("://");
@@ -361,6 +433,11 @@ constexpr std::string_view PEERS_SCHEMA =
     R"("items":{"type":"object","required":["node_id","addr"],"additionalProperties":false,)"
     R"("properties":{"node_id":{"type":"integer","minimum":0,"maximum":65535},)"
     R"("addr":{"type":"string"},"client_addr":{"type":"string"}}}})";
+constexpr std::string_view KAFKA_LISTENERS_SCHEMA =
+    R"({"type":"array","maxItems":8,)"
+    R"("items":{"type":"object","required":["name","listen"],"additionalProperties":false,)"
+    R"("properties":{"name":{"type":"string","pattern":"^[0-9A-Za-z_-]{1,32}$"},)"
+    R"("listen":{"type":"string"},"advertise":{"type":"string"}}}})";
 constexpr std::string_view PRIORITY_SCHEMA =
     R"({"type":"array","minItems":1,"maxItems":3,"uniqueItems":true,)"
     R"("items":{"type":"integer","minimum":0,"maximum":65535}})";
@@ -513,6 +590,10 @@ constexpr Key KEYS[] = {
                                     "address at which Kafka clients reach this node; default: "
                                     "listen_kafka, on this node's host",
                                     print_text<&Config::advertise_kafka>, ADDRESS_SCHEMA, false),
+    plain_key<take_kafka_listeners>(
+        "kafka_listeners",
+        "up to 8 further Kafka ports, each with name, listen and optionally advertise",
+        print_kafka_listeners, KAFKA_LISTENERS_SCHEMA, false),
     flag_key<&Config::kafka_auto_create_topics>(
         "kafka_auto_create_topics", "Kafka clients create a topic by using it, true or false"),
     number_key<&Config::kafka_offsets_retention_minutes>(

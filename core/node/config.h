@@ -25,6 +25,15 @@ struct PeerConfig {
     bool operator==(const PeerConfig&) const = default;
 };
 
+// A further Kafka port. Its clients are sent to the listeners of the same name on the other nodes.
+struct KafkaListenerConfig {
+    std::string name;
+    std::string listen;
+    std::string advertise;  // empty = derived
+    bool operator==(const KafkaListenerConfig&) const = default;
+};
+inline constexpr std::size_t KAFKA_LISTENER_COUNT_MAX = 8;
+
 struct Config {
     NodeId node_id;
     std::vector<PeerConfig> peers;        // 1 or 3
@@ -47,6 +56,7 @@ struct Config {
     std::string listen_ws;        // empty = off
     std::string listen_kafka;     // empty = off
     std::string advertise_kafka;  // empty = derived
+    std::vector<KafkaListenerConfig> kafka_listeners;
     bool kafka_auto_create_topics = true;
     std::uint32_t kafka_offsets_retention_minutes = 0;  // 0 = for ever
     std::uint32_t kafka_initial_rebalance_delay_ms = 3000;

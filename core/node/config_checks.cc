@@ -12,16 +12,31 @@ Error conflict(std::string detail) {
     return make_error(ErrorCode::INVALID_CONFIG, std::move(detail));
 }
 
+Result<void> check_kafka_listeners(const Config& config) {
+    if (config.listen_kafka.empty() && !config.kafka_listeners.empty())
+        return conflict("kafka_listeners adds ports to listen_kafka, which is off");
+    for (const KafkaListenerConfig& listener : all_kafka_listeners(config)) {
+        if (!advertised_kafka_address(config, listener, listener.listen).empty()) continue;
+        return conflict(setting_of(listener) + ": \"" + listener.listen +
+                        "\" names no host that Kafka clients can be sent to; set " +
+                        (listener.name.empty() ? "advertise_kafka" : "advertise") +
+                        " to HOST:PORT");
+    }
+    return {};
+}
+
 Result<void> check_listeners(const Config& config) {
     struct Listener {
-        std::string_view key;
-        const std::string& address;
+        std::string key;
+        std::string address;
     };
-    const Listener listeners[] = {{"listen_client", config.listen_client},
-                                  {"listen_peer", config.listen_peer},
-                                  {"listen_ws", config.listen_ws},
-                                  {"listen_kafka", config.listen_kafka},
-                                  {"listen_admin", config.listen_admin}};
+    std::vector<Listener> listeners = {{"listen_client", config.listen_client},
+                                       {"listen_peer", config.listen_peer},
+                                       {"listen_ws", config.listen_ws},
+                                       {"listen_kafka", config.listen_kafka},
+                                       {"listen_admin", config.listen_admin}};
+    for (const KafkaListenerConfig& each : config.kafka_listeners)
+        listeners.push_back({setting_of(each), each.listen});
     for (const Listener& a : listeners) {
         for (const Listener& b : listeners) {
             if (&a >= &b || a.address.empty() || b.address.empty()) continue;
@@ -32,18 +47,11 @@ Result<void> check_listeners(const Config& config) {
                 x.host == y.host || (is_loopback_host(x.host) && is_loopback_host(y.host) &&
                                      (x.host == "localhost" || y.host == "localhost"));
             if (!same_host && !is_wildcard_host(x.host) && !is_wildcard_host(y.host)) continue;
-            return conflict(std::string(b.key) + ": \"" + b.address + "\" collides with " +
-                            std::string(a.key) + " \"" + a.address +
-                            "\"; allowed: another port, or another specific address");
+            return conflict(b.key + ": \"" + b.address + "\" collides with " + a.key + " \"" +
+                            a.address + "\"; allowed: another port, or another specific address");
         }
     }
-    if (!config.listen_kafka.empty() &&
-        advertised_kafka_address(config, config.listen_kafka).empty()) {
-        return conflict(
-            "listen_kafka: \"" + config.listen_kafka +
-            "\" names no host that Kafka clients can be sent to; set advertise_kafka to HOST:PORT");
-    }
-    return {};
+    return check_kafka_listeners(config);
 }
 
 Result<void> check_tls(const Config& config) {

@@ -4,6 +4,7 @@
 
 #include "core/base/text_input.h"
 #include "core/log/whole_file.h"
+#include "core/node/addresses.h"
 
 namespace mortar {
 namespace {
@@ -83,8 +84,9 @@ Result<std::vector<Sha256Digest>> no_tokens(const Config& config, const std::str
             "admin_console would give all rights to anyone who reaches listen_admin \"" +
             config.listen_admin + "\", because clients need no token; " + advice);
     }
-    if (!config.listen_kafka.empty() && !is_loopback_address(config.listen_kafka)) {
-        return bad_secret("listen_kafka \"" + config.listen_kafka +
+    for (const KafkaListenerConfig& listener : all_kafka_listeners(config)) {
+        if (is_loopback_address(listener.listen)) continue;
+        return bad_secret(setting_of(listener) + " \"" + listener.listen +
                           "\" can be reached by other machines, but clients need no token; " +
                           advice);
     }

@@ -43,6 +43,8 @@ inline constexpr std::uint16_t PEER_VERSION_OF_REPAIR_STATE = 5;
 inline constexpr std::uint16_t PEER_VERSION_OF_TERMS = 5;
 // From this version on, KAFKA may be sent.
 inline constexpr std::uint16_t PEER_VERSION_OF_KAFKA = 5;
+// From this version on, the address in KAFKA is followed by " NAME=HOST:PORT" for each further listener.
+inline constexpr std::uint16_t PEER_VERSION_OF_KAFKA_LISTENERS = 6;
 // KAFKA carries every change of a topic to the leader.
 inline constexpr std::uint16_t PEER_VERSION_OF_TOPIC_CHANGES = 6;
 // A node that speaks this or a later version can store format 3.

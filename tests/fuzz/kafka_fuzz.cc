@@ -7,11 +7,30 @@
 #include "core/kafka/membership.h"
 #include "core/kafka/requests.h"
 #include "tests/unit/kafka/batches.h"
+#include "tests/unit/kafka/random_message.h"
 
 namespace {
 
 using namespace mortar;
 using namespace mortar::kafka;
+
+// Whatever is decoded encodes to bytes that decode to the same message.
+void fuzz_message(const Api& api, const MessageType& type, std::int16_t version, ByteSpan input) {
+    if (const std::optional<ByteVector> once = testing::recoded(api, type, version, input))
+        MORTAR_ASSERT(testing::recoded(api, type, version, *once) == once);
+}
+
+// The frame is also taken as a choice of API and version, followed by a body.
+void fuzz_request(ByteSpan frame) {
+    (void)decode_request(frame);
+    ByteReader in(frame);
+    const Api& api = all_apis()[in.u8() % all_apis().size()];
+    const auto version = static_cast<std::int16_t>(
+        api.version_min + in.u8() % (api.version_max - api.version_min + 1));
+    const ByteSpan body = in.rest();
+    fuzz_message(api, api.request, version, body);
+    fuzz_message(api, api.response, version, body);
+}
 
 // What is accepted must come back from the log unchanged, and be valid for native consumers.
 void fuzz_batch(ByteSpan checked) {
@@ -47,7 +66,7 @@ void fuzz_group_record(ByteSpan record) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     if (size == 0) return 0;
     const ByteSpan input = std::as_bytes(std::span(data + 1, size - 1));
-    if (data[0] % 3 == 0) (void)decode_request(input);
+    if (data[0] % 3 == 0) fuzz_request(input);
     if (data[0] % 3 == 1) fuzz_batch(input);
     if (data[0] % 3 == 2) fuzz_group_record(input);
     return 0;

@@ -47,3 +47,8 @@ foreach(name connect flink spark)
 endforeach()
 mortar_kafka_client_test(topics topics_test.py)
 mortar_kafka_client_test(differential differential/differential_test.py)
+
+add_executable(kafka_messages ${KAFKA_TESTS}/round_trip/kafka_messages.cc)
+target_link_libraries(kafka_messages PRIVATE mortar_core)
+target_compile_options(kafka_messages PRIVATE -O0)
+mortar_kafka_client_test(round_trip round_trip_test.py $<TARGET_FILE:kafka_messages>)

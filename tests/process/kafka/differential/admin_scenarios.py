@@ -31,7 +31,7 @@ def metadata(s):
         response = s.ask(step, "Metadata", version, topics=topics)
         if isinstance(response, dict):
             response["topics"] = [each for each in response["topics"] if each["name"] == topic]
-    s.ask("operations", "Metadata", topics=[topic], cluster_operations=True, topic_operations=True)
+    s.ask("operations", "Metadata", 10, topics=[topic], cluster_operations=True, topic_operations=True)
     tags = b"\2\5\3abc\x80\1\0"
     s.ask("unknown tags", "Metadata", topics=[{"name": topic, "tags": tags}, s.name("missing")], tags=tags)
     s.ask("a tag beyond the end", "Metadata", topics=[{"name": topic, "tags": b"\1\5\x7f"}])

@@ -109,7 +109,7 @@ def read_batches(data):
         if size > reader.remaining():
             return
         body = Reader(reader.take(size))
-        _, magic, crc = body.unpack(">ibI")
+        leader_epoch, magic, crc = body.unpack(">ibI")
         assert (magic, crc) == (2, crc32c(body.data[body.position:])), "a fetched batch is corrupt"
         attributes, last_delta, time, max_time, producer, epoch, sequence, count = body.unpack(HEADER)
         if attributes & 7:
@@ -120,7 +120,8 @@ def read_batches(data):
         for each in records:
             each["is_append_time"] = bool(attributes & LOG_APPEND_TIME)
             each["timestamp"] = max_time if each["is_append_time"] else each["timestamp"]
-        yield {"compression": attributes & 7, "max_time": max_time, "producer": producer, "epoch": epoch, "sequence": sequence}, records
+        yield {"compression": attributes & 7, "max_time": max_time, "producer": producer, "epoch": epoch, "sequence": sequence,
+               "leader_epoch": leader_epoch}, records
 
 
 def read_record(reader, base_offset, time):

@@ -100,10 +100,8 @@ class Reader:
             shift += 7
         return number | byte << shift
 
-    def skip_tags(self):
-        for _ in range(self.unsigned_varint() if self.flexible else 0):
-            self.unsigned_varint()
-            self.take(self.unsigned_varint())
+    def tags(self):
+        return {self.unsigned_varint(): self.take(self.unsigned_varint()) for _ in range(self.unsigned_varint() if self.flexible else 0)}
 
     def length(self, layout):
         return self.unsigned_varint() - 1 if self.flexible else self.unpack(layout)[0]
@@ -111,7 +109,8 @@ class Reader:
     def read(self, kind, version=0):
         if isinstance(kind, tuple):
             fields = {field.name: self.read(field.type, version) for field in kind if version in field.versions}
-            self.skip_tags()
+            if (tags := self.tags()) and "index" in fields:  # of a partition
+                fields["tags"] = tags
             if "error" in fields:
                 fields["error"] = ERRORS.get(fields["error"], fields["error"])
             return fields
@@ -142,7 +141,7 @@ def decode_response(api, version, body):
         version = 0  # UNSUPPORTED_VERSION comes in the version that every client can read
     reader = Reader(body, version >= APIS[api].first_flexible)
     if api != "ApiVersions":
-        reader.skip_tags()
+        reader.tags()
     response = reader.read(parse(APIS[api].response), version)
     assert reader.remaining() == 0, f"{reader.remaining()} bytes follow a response to {api} {version}"
     return response

@@ -20,13 +20,15 @@ import produce_scenarios
 import seeded_scenarios
 import servers
 import setting_scenarios
+import version_scenarios
 from accepted import ACCEPTED
 from differences import compare
 from schemas import APIS
 from session import Session
 
 SCRIPTED = (produce_scenarios, fetch_scenarios, group_scenarios, offset_scenarios, admin_scenarios, setting_scenarios, inspection_scenarios,
-            connection_scenarios)
+            connection_scenarios,
+            version_scenarios)
 SKIPPED = 77
 MANUAL = servers.ROOT / "docs/kafka-compatibility.md"
 

@@ -38,7 +38,7 @@ def group_versions(s):
         group.leave(f"leave {version}", member, min(version, 3))
         group.leave(f"leave again {version}", member, min(version, 3))
         s.ask(f"delete {version}", "DeleteGroups", min(version, 1), groups=[group.name])
-        s.ask(f"coordinator {version}", "FindCoordinator", min(version, 2), key=group.name)
+        s.ask(f"coordinator {version}", "FindCoordinator", min(version, 3), key=group.name)
 
 
 def group_states(s):

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 class Api(NamedTuple):
     key: int
-    versions: range
+    versions: range  # without later ones that take topic ids or arrays of keys, which have scenarios of their own
     request: str
     response: str
     first_flexible: int = 1000
@@ -27,27 +27,28 @@ REPLICA_STATES = "[node:i32 directory:uuid@2 log_end:i64 fetched_at:i64@1 caught
 
 APIS = {
     "Produce": Api(
-        0, between(0, 8),
-        "transactional_id:str@3=null acks:i16=-1 timeout:i32=10000 topics:[name:str partitions:[index:i32 records:bytes]]",
-        "topics:[name:str partitions:[index:i32 error:i16 offset:i64 append_time:i64@2 log_start:i64@5 "
-        "record_errors:[index:i32 message:str]@8 message:str@8]] throttle:i32@1"),
+        0, between(0, 12),
+        "transactional_id:str@3=null acks:i16=-1 timeout:i32=10000 topics:[name:str@0-12 id:uuid@13 partitions:[index:i32 records:bytes]]",
+        "topics:[name:str@0-12 id:uuid@13 partitions:[index:i32 error:i16 offset:i64 append_time:i64@2 log_start:i64@5 "
+        "record_errors:[index:i32 message:str]@8 message:str@8]] throttle:i32@1", 9),
     "Fetch": Api(
-        1, between(4, 11),
-        "replica:i32=-1 max_wait:i32 min_bytes:i32 max_bytes:i32=50000000 isolation:i8 session:i32@7 session_epoch:i32@7=-1 "
-        "topics:[name:str partitions:[index:i32 leader_epoch:i32@9=-1 offset:i64 log_start:i64@5=-1 max_bytes:i32=10000000]] "
-        "forgotten:[name:str partitions:[i32]]@7 rack:str@11",
-        "throttle:i32 error:i16@7 session:i32@7 topics:[name:str partitions:[index:i32 error:i16 high_watermark:i64 last_stable:i64 "
-        "log_start:i64@5 aborted:[producer:i64 first:i64] read_replica:i32@11 records:bytes]]"),
+        1, between(4, 12),
+        "replica:i32@0-14=-1 max_wait:i32 min_bytes:i32 max_bytes:i32=50000000 isolation:i8 session:i32@7 session_epoch:i32@7=-1 "
+        "topics:[name:str@0-12 id:uuid@13 "
+        "partitions:[index:i32 leader_epoch:i32@9=-1 offset:i64 last_epoch:i32@12=-1 log_start:i64@5=-1 max_bytes:i32=10000000]] "
+        "forgotten:[name:str@0-12 id:uuid@13 partitions:[i32]]@7 rack:str@11",
+        "throttle:i32 error:i16@7 session:i32@7 topics:[name:str@0-12 id:uuid@13 partitions:[index:i32 error:i16 high_watermark:i64 "
+        "last_stable:i64 log_start:i64@5 aborted:[producer:i64 first:i64] read_replica:i32@11 records:bytes]]", 12),
     "ListOffsets": Api(
-        2, between(1, 5),
-        "replica:i32=-1 isolation:i8@2 topics:[name:str partitions:[index:i32 leader_epoch:i32@4=-1 timestamp:i64]]",
-        "throttle:i32@2 topics:[name:str partitions:[index:i32 error:i16 timestamp:i64 offset:i64 leader_epoch:i32@4]]"),
+        2, between(1, 11),
+        "replica:i32=-1 isolation:i8@2 topics:[name:str partitions:[index:i32 leader_epoch:i32@4=-1 timestamp:i64]] timeout:i32@10=10000",
+        "throttle:i32@2 topics:[name:str partitions:[index:i32 error:i16 timestamp:i64 offset:i64 leader_epoch:i32@4]]", 6),
     "Metadata": Api(
-        3, between(0, 10),
-        "topics:[id:uuid@10 name:str] auto_create:bool@4 cluster_operations:bool@8 topic_operations:bool@8",
+        3, between(0, 13),
+        "topics:[id:uuid@10 name:str] auto_create:bool@4 cluster_operations:bool@8-10 topic_operations:bool@8",
         "throttle:i32@3 brokers:[node:i32 host:str port:i32 rack:str@1] cluster:str@2 controller:i32@1 "
         "topics:[error:i16 name:str id:uuid@10 internal:bool@1 partitions:[error:i16 index:i32 leader:i32 leader_epoch:i32@7 "
-        "replicas:[i32] in_sync:[i32] offline:[i32]@5] operations:i32@8] operations:i32@8", 9),    # Both go up to version 10. Those with several groups or topic ids have scenarios of their own.
+        "replicas:[i32] in_sync:[i32] offline:[i32]@5] operations:i32@8] operations:i32@8-10 error:i16@13", 9),    # Both go up to version 10. Those with several groups or topic ids have scenarios of their own.
     "OffsetCommit": Api(
         8, between(2, 9),
         "group:str generation:i32=-1 member:str instance:str@7=null retention:i64@2-4=-1 "
@@ -58,9 +59,10 @@ APIS = {
         f"group:str@0-7 {WANTED_OFFSETS}@0-7 groups:[name:str member:str@9=null epoch:i32@9=-1 {WANTED_OFFSETS}]@8 stable:bool@7",
         f"throttle:i32@3 {OFFSETS}@0-7 error:i16@2-7 groups:[name:str {OFFSETS} error:i16]@8", 6),
     "FindCoordinator": Api(
-        10, between(0, 2),
-        "key:str key_type:i8@1",
-        "throttle:i32@1 error:i16 message:str@1 node:i32 host:str port:i32"),
+        10, between(0, 3),
+        "key:str@0-3 key_type:i8@1 keys:[str]@4",
+        "throttle:i32@1 error:i16@0-3 message:str@1-3 node:i32@0-3 host:str@0-3 port:i32@0-3 "
+        "coordinators:[name:str node:i32 host:str port:i32 error:i16 message:str]@4", 3),
     "JoinGroup": Api(
         11, between(0, 9),
         "group:str session_timeout:i32=60000 rebalance_timeout:i32@1=60000 member:str instance:str@5=null protocol_type:str=test "
@@ -94,51 +96,56 @@ APIS = {
         "mechanism:str",
         "error:i16 mechanisms:[str]"),
     "ApiVersions": Api(
-        18, between(0, 3),
-        "software:str@3=differential software_version:str@3=1",
+        18, between(0, 5),
+        "software:str@3=differential software_version:str@3=1 cluster:str@5=null node:i32@5=-1",
         "error:i16 apis:[index:i16 first:i16 last:i16] throttle:i32@1", 3),
     "CreateTopics": Api(
-        19, between(0, 4),
+        19, between(0, 7),
         "topics:[name:str partitions:i32=1 replicas:i16=1 assignments:[index:i32 nodes:[i32]] configs:[name:str value:str]] "
         "timeout:i32=10000 validate_only:bool@1",
-        "throttle:i32@2 topics:[name:str error:i16 message:str@1]"),
+        "throttle:i32@2 topics:[name:str id:uuid@7 error:i16 message:str@1 partitions:i32@5 replicas:i16@5 "
+        "configs:[name:str value:str read_only:bool source:i8 sensitive:bool]@5]", 5),
     "DeleteTopics": Api(
-        20, between(0, 3),
-        "topics:[str] timeout:i32=10000",
-        "throttle:i32@1 topics:[name:str error:i16]"),
+        20, between(0, 5),
+        "topics:[str]@0-5 targets:[name:str=null id:uuid]@6 timeout:i32=10000",
+        "throttle:i32@1 topics:[name:str id:uuid@6 error:i16 message:str@5]", 4),
     "DeleteRecords": Api(
-        21, between(0, 1),
+        21, between(0, 2),
         "topics:[name:str partitions:[index:i32 offset:i64]] timeout:i32=10000",
-        "throttle:i32 topics:[name:str partitions:[index:i32 log_start:i64 error:i16]]"),
+        "throttle:i32 topics:[name:str partitions:[index:i32 log_start:i64 error:i16]]", 2),
     "InitProducerId": Api(
-        22, between(0, 1),
-        "transactional_id:str=null timeout:i32=10000",
-        "throttle:i32 error:i16 producer:i64 epoch:i16"),
+        22, between(0, 5),
+        "transactional_id:str=null timeout:i32=10000 producer:i64@3=-1 epoch:i16@3=-1",
+        "throttle:i32 error:i16 producer:i64 epoch:i16", 2),
+    "OffsetForLeaderEpoch": Api(
+        23, between(2, 4),
+        "replica:i32@3=-1 topics:[name:str partitions:[index:i32 leader_epoch:i32=-1 wanted:i32]]",
+        "throttle:i32 topics:[name:str partitions:[error:i16 index:i32 leader_epoch:i32 end:i64]]", 4),
     "DescribeConfigs": Api(
-        32, between(0, 2),
-        "resources:[type:i8=2 name:str keys:[str]=null] synonyms:bool@1",
+        32, between(0, 4),
+        "resources:[type:i8=2 name:str keys:[str]=null] synonyms:bool@1 documentation:bool@3",
         "throttle:i32 resources:[error:i16 message:str type:i8 name:str configs:[name:str value:str read_only:bool default:bool@0-0 "
-        "source:i8@1 sensitive:bool synonyms:[name:str value:str source:i8]@1]]"),
+        "source:i8@1 sensitive:bool synonyms:[name:str value:str source:i8]@1 type:i8@3 documentation:str@3]]", 4),
     "AlterConfigs": Api(
-        33, between(0, 1),
+        33, between(0, 2),
         "resources:[type:i8=2 name:str configs:[name:str value:str]] validate_only:bool",
-        CONFIG_ERRORS),
+        CONFIG_ERRORS, 2),
     "SaslAuthenticate": Api(
-        36, between(0, 1),
+        36, between(0, 2),
         "data:bytes",
-        "error:i16 message:str data:bytes lifetime:i64@1"),
+        "error:i16 message:str data:bytes lifetime:i64@1", 2),
     "CreatePartitions": Api(
-        37, between(0, 1),
+        37, between(0, 3),
         "topics:[name:str count:i32 assignments:[nodes:[i32]]=null] timeout:i32=10000 validate_only:bool",
-        "throttle:i32 topics:[name:str error:i16 message:str]"),
+        "throttle:i32 topics:[name:str error:i16 message:str]", 2),
     "DeleteGroups": Api(
         42, between(0, 3),
         "groups:[str]",
         "throttle:i32 groups:[name:str error:i16 message:str@3]", 2),
     "IncrementalAlterConfigs": Api(
-        44, between(0, 0),
+        44, between(0, 1),
         "resources:[type:i8=2 name:str configs:[name:str operation:i8 value:str]] validate_only:bool",
-        CONFIG_ERRORS),
+        CONFIG_ERRORS, 1),
     "OffsetDelete": Api(
         47, between(0, 0),
         "group:str topics:[name:str partitions:[i32]]",
@@ -193,4 +200,5 @@ ERRORS = {
     68: "NON_EMPTY_GROUP", 69: "GROUP_ID_NOT_FOUND", 70: "FETCH_SESSION_ID_NOT_FOUND", 71: "INVALID_FETCH_SESSION_EPOCH",
     74: "FENCED_LEADER_EPOCH", 75: "UNKNOWN_LEADER_EPOCH", 76: "UNSUPPORTED_COMPRESSION_TYPE", 79: "MEMBER_ID_REQUIRED",
     82: "FENCED_INSTANCE_ID", 86: "GROUP_SUBSCRIBED_TO_TOPIC", 87: "INVALID_RECORD",
+    100: "UNKNOWN_TOPIC_ID", 106: "FETCH_SESSION_TOPIC_ID_ERROR", 129: "REBOOTSTRAP_REQUIRED",
 }

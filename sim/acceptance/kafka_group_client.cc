@@ -54,10 +54,12 @@ Result<void> KafkaGroupClient::commit(const std::string& group, const std::strin
 
 Result<kafka_wire::OffsetFetch::Committed> KafkaGroupClient::committed(const std::string& group,
                                                                        const std::string& topic) {
-    kafka_wire::OffsetFetch request{group};
-    kafka_wire::add_partition(request.topics, topic, 0);
-    const auto response = MORTAR_TRY(call(request));
-    return response.topics.at(0).partitions.at(0);
+    const kafka_wire::OffsetFetch request{
+        {{group, kafka_wire::Topics<std::int32_t>{{topic, {0}}}}}};
+    const auto found = MORTAR_TRY(call(request)).groups.at(0);
+    if (found.error != kafka_wire::NO_ERROR)
+        return kafka_wire::OffsetFetch::Committed{.error = found.error};
+    return found.topics.at(0).partitions.at(0);
 }
 
 Result<kafka_wire::JoinGroup::Response> KafkaGroupClient::join(const std::string& group,
@@ -66,8 +68,7 @@ Result<kafka_wire::JoinGroup::Response> KafkaGroupClient::join(const std::string
         .member = {group},
         .session_timeout_ms = 600'000,
         .rebalance_timeout_ms = 600'000,
-        .protocols = {
-            {"range", kafka_wire::encode(kafka_wire::Subscription{std::move(topics)}, 0)}}};
+        .protocols = {{"range", kafka_wire::encode(kafka_wire::Subscription{std::move(topics)})}}};
     kafka_wire::JoinGroup::Response response = MORTAR_TRY(call(request));
     if (response.error != kafka_wire::MEMBER_ID_REQUIRED) return response;
     request.member.member_id = response.member_id;

@@ -3,6 +3,7 @@
 // Errors: those of the connection. Kafka's error codes are results, so that a test can expect one.
 #pragma once
 
+#include "sim/base/kafka_group_messages.h"
 #include "sim/drill/drill_cluster.h"
 #include "sim/workload/kafka_connection.h"
 

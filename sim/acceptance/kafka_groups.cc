@@ -10,7 +10,6 @@
 namespace mortar::sim {
 namespace {
 
-constexpr std::int16_t GROUP_AUTHORIZATION_FAILED = 30;
 constexpr Duration READERS_FORGOTTEN_AFTER = RETENTION_EVERY * 10;
 
 PartitionKey offsets_log_of(BrokerNode& broker) {
@@ -81,8 +80,9 @@ Result<void> kafka_groups_keep_tokens_apart(DrillCluster& cluster, TestClient& c
                               MORTAR_TRY(client.create_token("stranger", {.consume = {"other"}})));
     KafkaGroupClient root(cluster);
     const auto expect_denied = [&cluster](const auto& response, const std::string& what) {
-        return cluster.expect(response.ok() && response->error == GROUP_AUTHORIZATION_FAILED,
-                              "a token cannot " + what);
+        return cluster.expect(
+            response.ok() && response->error == kafka_wire::GROUP_AUTHORIZATION_FAILED,
+            "a token cannot " + what);
     };
     const auto expect_alone = [&cluster](const Result<kafka_wire::JoinGroup::Response>& joined) {
         return cluster.expect(

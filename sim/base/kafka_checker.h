@@ -4,6 +4,7 @@
 
 #include "sim/base/checker.h"
 #include "sim/base/kafka_batch.h"
+#include "sim/base/kafka_group_messages.h"
 #include "sim/base/kafka_messages.h"
 
 namespace mortar::sim {

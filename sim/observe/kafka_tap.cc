@@ -3,101 +3,24 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
 
 namespace mortar::sim {
 namespace {
 
-constexpr std::int16_t DELETE_TOPICS_KEY = 20;
-constexpr std::int16_t DELETE_RECORDS_KEY = 21;
-constexpr std::int16_t ALTER_CONFIGS_KEY = 33;
-constexpr std::int16_t DELETE_GROUPS_KEY = 42;
-constexpr std::int16_t INCREMENTAL_ALTER_CONFIGS_KEY = 44;
-constexpr std::int16_t OFFSET_DELETE_KEY = 47;
-
-// One resource of AlterConfigs, or of its incremental form.
-template <bool IS_INCREMENTAL>
-struct AlteredResource {
-    struct Setting {
-        void code(kafka_wire::Coder& io) {
-            io.unused<std::string>(0);
-            if (IS_INCREMENTAL) io.unused<std::int8_t>(0);
-            io.unused<kafka_wire::NullableString>(0);
-        }
-    };
-    std::int8_t type = 0;
-    std::string name;
-    std::vector<Setting> settings;
-    void code(kafka_wire::Coder& io) { io(type, name, settings); }
-};
-
-struct DeletedBefore {
-    std::int32_t index = 0;
-    std::int64_t offset = 0;
-    void code(kafka_wire::Coder& io) { io(index, offset); }
-};
-
-template <class Field>
-Field first_field_of(ByteSpan body, int version) {
-    Field field;
-    kafka_wire::Coder::reading(body, version)(field);
-    return field;
-}
-
-template <class Key>
-struct DeletionResult {
-    Key key = {};
-    std::int16_t error = 0;
-    void code(kafka_wire::Coder& io) { io(key, error); }
-};
-
-std::set<KafkaDeletion> deleted_groups(ByteSpan request) {
+std::set<KafkaDeletion> deleted_offsets(const kafka_wire::OffsetDelete& request) {
     std::set<KafkaDeletion> deletions;
-    for (const std::string& group : first_field_of<std::vector<std::string>>(request, 0))
-        deletions.insert({group});
-    return deletions;
-}
-
-std::multimap<KafkaDeletion, std::int16_t> results_of_groups(const std::set<KafkaDeletion>&,
-                                                             ByteSpan response) {
-    std::int32_t throttle_ms = 0;
-    std::vector<DeletionResult<std::string>> groups;
-    kafka_wire::Coder::reading(response, 0)(throttle_ms, groups);
-    std::multimap<KafkaDeletion, std::int16_t> results;
-    for (const auto& group : groups)
-        results.emplace(KafkaDeletion{group.key}, group.error);
-    return results;
-}
-
-std::set<KafkaDeletion> deleted_offsets(ByteSpan request) {
-    std::string group;
-    kafka_wire::Topics<std::int32_t> topics;
-    kafka_wire::Coder::reading(request, 0)(group, topics);
-    std::set<KafkaDeletion> deletions;
-    for (const auto& topic : topics) {
+    for (const auto& topic : request.topics) {
         for (const std::int32_t partition : topic.partitions)
-            deletions.insert({group, topic.name, partition});
+            deletions.insert({request.group, topic.name, partition});
     }
     return deletions;
 }
 
-std::multimap<KafkaDeletion, std::int16_t> results_of_offsets(const std::set<KafkaDeletion>& asked,
-                                                              ByteSpan response) {
-    std::int16_t error = 0;
-    std::int32_t throttle_ms = 0;
-    kafka_wire::Topics<DeletionResult<std::int32_t>> topics;
-    kafka_wire::Coder::reading(response, 0)(error, throttle_ms, topics);
-    std::multimap<KafkaDeletion, std::int16_t> results;
-    if (error != kafka_wire::NO_ERROR) {
-        for (const KafkaDeletion& deletion : asked)
-            results.emplace(deletion, error);
-        return results;
-    }
-    for (const auto& topic : topics) {
-        for (const auto& partition : topic.partitions)
-            results.emplace(KafkaDeletion{asked.begin()->group, topic.name, partition.key},
-                            partition.error);
-    }
-    return results;
+// Kafka's "no limit" is -1, and a policy's is 0.
+std::uint64_t retention_limit_of(const kafka_wire::NullableString& value) {
+    const std::int64_t number = value ? std::strtoll(value->c_str(), nullptr, 10) : -1;
+    return number < 0 ? 0 : std::max<std::uint64_t>(static_cast<std::uint64_t>(number), 1);
 }
 
 // Nothing if it is unknown.
@@ -195,7 +118,14 @@ void KafkaTap::on_request(ConnId conn, Connection& connection, ByteSpan frame) {
     watch<kafka_wire::SyncGroup>(pending, version, body);
     watch<kafka_wire::OffsetCommit>(pending, version, body);
     watch<kafka_wire::OffsetFetch>(pending, version, body);
-    on_admin_request(pending, version, body);
+    watch<kafka_wire::OffsetDelete>(pending, version, body);
+    watch<kafka_wire::DeleteGroups>(pending, version, body);
+    watch<kafka_wire::Metadata>(pending, version, body);
+    watch<kafka_wire::CreateTopics>(pending, version, body);
+    watch<kafka_wire::AlterConfigs>(pending, version, body);
+    watch<kafka_wire::IncrementalAlterConfigs>(pending, version, body);
+    watch<kafka_wire::DeleteRecords>(pending, version, body);
+    watch<kafka_wire::DeleteTopics>(pending, version, body);
     look_at_deleted_topics();
 }
 
@@ -225,55 +155,116 @@ void KafkaTap::watch(Pending& pending, int version, ByteSpan body) {
     constexpr kafka_wire::Api API = Request::API;
     if (pending.api_key != API.key || version < API.version_min || version > API.version_max)
         return;
-    const std::optional<Request> request = kafka_wire::decode<Request>(body, version);
+    const kafka_wire::Encoding encoding = API.encoding(version, topic_ids_);
+    const std::optional<Request> request = kafka_wire::decode<Request>(body, encoding);
     if (!request) return;
-    pending.on_response = [this, version, sent = on_sent(pending, *request)](KafkaTicks ticks,
-                                                                             ByteSpan bytes) {
-        const auto response = kafka_wire::decode<typename Request::Response>(bytes, version);
+    pending.on_response = [this, encoding, sent = on_sent(pending, *request)](KafkaTicks ticks,
+                                                                              ByteSpan bytes) {
+        const auto response = kafka_wire::decode<typename Request::Response>(bytes, encoding);
         return response && on_answered(ticks, sent, *response);
     };
 }
 
-// Tells the checkers what the request may remove.
-void KafkaTap::on_admin_request(Pending& pending, int version, ByteSpan body) {
-    // The settings are not decoded, so any limit may be in force from now on.
-    const wire::Manage any_limit{wire::ManageAction::ALTER,
-                                 UINT8_MAX,
-                                 {.max_age_ms = 1, .max_bytes = 1, .drops_unsettled = true}};
-    const wire::Manage purge{wire::ManageAction::PURGE, 0, {.drops_unsettled = true}};
-    const auto allow_trims_of_all = [&](const auto& topics) {
-        for (const auto& topic : topics)
-            allow_trims(topic.name, any_limit);
-    };
-    switch (pending.api_key) {
-        case kafka_wire::CreateTopics::API.key:
-            for (const auto& topic : first_field_of<kafka_wire::CreateTopics>(body, version).topics)
-                if (!topic.settings.empty()) allow_trims(topic.name, any_limit);
-            return;
-        case DELETE_RECORDS_KEY:
-            for (const auto& topic :
-                 first_field_of<kafka_wire::Topics<DeletedBefore>>(body, version)) {
-                for (std::size_t i = 0; i < topic.partitions.size(); ++i)
-                    allow_trims(topic.name, purge);
-            }
-            return;
-        case ALTER_CONFIGS_KEY:
-            return allow_trims_of_all(
-                first_field_of<std::vector<AlteredResource<false>>>(body, version));
-        case INCREMENTAL_ALTER_CONFIGS_KEY:
-            return allow_trims_of_all(
-                first_field_of<std::vector<AlteredResource<true>>>(body, version));
-        case DELETE_TOPICS_KEY:
-            for (const auto& topic : first_field_of<std::vector<std::string>>(body, version))
-                allow_deletion(topic);
-            return;
-        case DELETE_GROUPS_KEY:
-            return watch_deletions(pending, deleted_groups(body), results_of_groups);
-        case OFFSET_DELETE_KEY:
-            return watch_deletions(pending, deleted_offsets(body), results_of_offsets);
-        default:
-            return;
+template <class Resources>
+void KafkaTap::allow_limits(const Resources& resources) {
+    for (const auto& resource : resources) {
+        wire::Manage limits{wire::ManageAction::ALTER, UINT8_MAX};
+        for (const auto& setting : resource.settings) {
+            if (setting.name == "retention.ms")
+                limits.policy.max_age_ms = retention_limit_of(setting.value);
+            if (setting.name == "retention.bytes")
+                limits.policy.max_bytes = retention_limit_of(setting.value);
+        }
+        if (limits.policy.max_age_ms > 0 || limits.policy.max_bytes > 0)
+            allow_trims(resource.name, limits);
     }
+}
+
+kafka_wire::CreateTopics KafkaTap::on_sent(Pending&, const kafka_wire::CreateTopics& request) {
+    if (!request.only_validates) allow_limits(request.topics);
+    return request;
+}
+
+kafka_wire::AlterConfigs KafkaTap::on_sent(Pending&, const kafka_wire::AlterConfigs& request) {
+    if (!request.only_validates) allow_limits(request.resources);
+    return request;
+}
+
+kafka_wire::IncrementalAlterConfigs KafkaTap::on_sent(
+    Pending&, const kafka_wire::IncrementalAlterConfigs& request) {
+    if (!request.only_validates) allow_limits(request.resources);
+    return request;
+}
+
+kafka_wire::DeleteRecords KafkaTap::on_sent(Pending&, const kafka_wire::DeleteRecords& request) {
+    for (const auto& topic : request.topics) {
+        for (std::size_t i = 0; i < topic.partitions.size(); ++i)
+            allow_trims(topic.name, {wire::ManageAction::PURGE, 0, {.drops_unsettled = true}});
+    }
+    return request;
+}
+
+kafka_wire::DeleteTopics KafkaTap::on_sent(Pending&, const kafka_wire::DeleteTopics& request) {
+    for (const std::string& name : request.names)
+        allow_deletion(name);
+    for (const auto& [name, id] : request.topics)
+        allow_deletion(name.empty() ? topic_ids_.name_of(id) : name);
+    return request;
+}
+
+kafka_wire::DeleteGroups KafkaTap::on_sent(Pending& pending,
+                                           const kafka_wire::DeleteGroups& request) {
+    std::set<KafkaDeletion> deletions;
+    for (const std::string& group : request.groups)
+        deletions.insert({group});
+    on_deletions_sent(pending, deletions);
+    return request;
+}
+
+kafka_wire::OffsetDelete KafkaTap::on_sent(Pending& pending,
+                                           const kafka_wire::OffsetDelete& request) {
+    on_deletions_sent(pending, deleted_offsets(request));
+    return request;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::DeleteGroups&,
+                           const kafka_wire::DeleteGroups::Response& response) {
+    std::multimap<KafkaDeletion, std::int16_t> results;
+    for (const auto& [group, error] : response.groups)
+        results.emplace(KafkaDeletion{group}, error);
+    on_deletions_answered(ticks, results);
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetDelete& request,
+                           const kafka_wire::OffsetDelete::Response& response) {
+    std::multimap<KafkaDeletion, std::int16_t> results;
+    if (response.error != kafka_wire::NO_ERROR) {
+        for (const KafkaDeletion& deletion : deleted_offsets(request))
+            results.emplace(deletion, response.error);
+    }
+    for (const auto& topic : response.topics) {
+        for (const auto& [index, error] : topic.partitions)
+            results.emplace(KafkaDeletion{request.group, topic.name, index}, error);
+    }
+    on_deletions_answered(ticks, results);
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks, const kafka_wire::Metadata&,
+                           const kafka_wire::Metadata::Response& response) {
+    for (const auto& topic : response.topics) {
+        if (topic.error == kafka_wire::NO_ERROR) topic_ids_.learn(topic.name, topic.id);
+    }
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks, const kafka_wire::CreateTopics&,
+                           const kafka_wire::CreateTopics::Response& response) {
+    for (const auto& topic : response.topics) {
+        if (topic.error == kafka_wire::NO_ERROR) topic_ids_.learn(topic.name, topic.id);
+    }
+    return true;
 }
 
 // The checkers take it for a native request that gets no response.
@@ -282,24 +273,21 @@ void KafkaTap::allow_trims(const std::string& topic, const wire::Manage& request
     tell([&](Checker& checker) { checker.on_admin(admin); });
 }
 
-void KafkaTap::watch_deletions(Pending& pending, const std::set<KafkaDeletion>& deletions,
-                               ReadDeletionResults read) {
-    if (deletions.empty()) return;
+void KafkaTap::on_deletions_sent(const Pending& pending, const std::set<KafkaDeletion>& deletions) {
     for (const KafkaDeletion& deletion : deletions)
         tell_kafka(
             [&](KafkaChecker& checker) { checker.on_deletion_sent(pending.tick, deletion); });
-    pending.on_response = [this, deletions, read](KafkaTicks ticks, ByteSpan response) {
-        const auto results = read(deletions, response);
-        for (const KafkaDeletion& deletion : deletions) {
-            if (results.count(deletion) != 1) continue;
-            const auto outcome = outcome_of_deletion(results.find(deletion)->second);
-            if (!outcome) continue;
-            tell_kafka([&](KafkaChecker& checker) {
-                checker.on_deletion_answered(ticks, deletion, *outcome);
-            });
-        }
-        return true;
-    };
+}
+
+void KafkaTap::on_deletions_answered(KafkaTicks ticks,
+                                     const std::multimap<KafkaDeletion, std::int16_t>& results) {
+    for (const auto& result : results) {
+        const auto outcome = outcome_of_deletion(result.second);
+        if (!outcome || results.count(result.first) != 1) continue;
+        tell_kafka([&](KafkaChecker& checker) {
+            checker.on_deletion_answered(ticks, result.first, *outcome);
+        });
+    }
 }
 
 void KafkaTap::look_at_deleted_topics() {
@@ -332,6 +320,20 @@ std::vector<KafkaTap::SentBatch> KafkaTap::on_sent(Pending& pending,
         }
     }
     return sent;
+}
+
+// A request in a session leaves out the partitions whose offsets have not changed.
+KafkaTap::FetchOffsets KafkaTap::on_sent(Pending& pending, const kafka_wire::Fetch& request) {
+    FetchOffsets& offsets = connections_[pending.conn].session_offsets;
+    if (request.session_epoch <= 0) offsets.clear();
+    for (const auto& topic : request.topics) {
+        for (const kafka_wire::Fetch::Partition& partition : topic.partitions) {
+            offsets[{topic.name, partition.index}] = partition.offset;
+            if (only_entry(request.topics, topic.name, partition.index) == nullptr)
+                offsets.erase({topic.name, partition.index});
+        }
+    }
+    return offsets;
 }
 
 kafka_wire::SyncGroup KafkaTap::on_sent(Pending&, const kafka_wire::SyncGroup& request) {
@@ -390,22 +392,22 @@ void KafkaTap::on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire:
     }
 }
 
-bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::Fetch& request,
+bool KafkaTap::on_answered(KafkaTicks ticks, const FetchOffsets& offsets,
                            const kafka_wire::Fetch::Response& response) {
     for (const auto& topic : response.topics) {
         for (const kafka_wire::Fetch::Fetched& result : topic.partitions) {
-            const auto* asked = only_entry(request.topics, topic.name, result.index);
+            const auto asked = offsets.find({topic.name, result.index});
             const std::optional<PartitionKey> log = log_of(topic.name, result.index);
-            if (asked == nullptr || !log) continue;
+            if (asked == offsets.end() || !log) continue;
             if (result.error == kafka_wire::OFFSET_OUT_OF_RANGE) {
                 tell_kafka([&](KafkaChecker& checker) {
-                    checker.on_out_of_range(ticks, *log, asked->offset);
+                    checker.on_out_of_range(ticks, *log, asked->second);
                 });
             }
             if (result.error != kafka_wire::NO_ERROR) continue;
             auto batches = kafka_wire::decode_batches(result.batches);
             if (!batches || result.high_watermark < 0) return false;
-            KafkaFetched fetched{*log, asked->offset, result.high_watermark,
+            KafkaFetched fetched{*log, asked->second, result.high_watermark,
                                  result.last_stable_offset};
             for (kafka_wire::Batch& batch : *batches)
                 std::ranges::move(batch.records, std::back_inserter(fetched.records));
@@ -472,13 +474,19 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetCommit& req
 
 bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetch& request,
                            const kafka_wire::OffsetFetch::Response& response) {
-    if (response.error != kafka_wire::NO_ERROR) return true;
-    for (const auto& topic : response.topics) {
-        for (const kafka_wire::OffsetFetch::Committed& result : topic.partitions) {
-            if (result.error != kafka_wire::NO_ERROR) continue;
-            const KafkaOffset offset{request.group, topic.name, result.index, result.offset,
-                                     result.metadata.value_or("")};
-            tell_kafka([&](KafkaChecker& checker) { checker.on_offset_fetched(ticks, offset); });
+    for (const kafka_wire::OffsetFetch::Group& group : response.groups) {
+        if (group.error != kafka_wire::NO_ERROR) continue;
+        // Versions without batches do not repeat the name.
+        const std::string& name =
+            request.groups.size() == 1 ? request.groups[0].group : group.group;
+        for (const auto& topic : group.topics) {
+            for (const kafka_wire::OffsetFetch::Committed& result : topic.partitions) {
+                if (result.error != kafka_wire::NO_ERROR || topic.name.empty()) continue;
+                const KafkaOffset offset{name, topic.name, result.index, result.offset,
+                                         result.metadata.value_or("")};
+                tell_kafka(
+                    [&](KafkaChecker& checker) { checker.on_offset_fetched(ticks, offset); });
+            }
         }
     }
     return true;

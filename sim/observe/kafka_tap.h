@@ -6,6 +6,7 @@
 #include <deque>
 
 #include "sim/base/kafka_checker.h"
+#include "sim/base/kafka_topic_messages.h"
 
 namespace mortar::sim {
 
@@ -33,11 +34,14 @@ class KafkaTap {
         bool may_stay_unanswered = false;
         OnResponse on_response = nullptr;
     };
+    using FetchOffsets =
+        std::map<std::pair<std::string, std::int32_t>, std::int64_t>;  // by topic and partition
     struct Connection {
         ByteVector from_client;
         ByteVector from_broker;
         bool awaits_bare_token = false;  // after SaslHandshake 0
         std::deque<Pending> pending;
+        FetchOffsets session_offsets;  // of its last fetch session
     };
     struct SentBatch {
         std::string topic;
@@ -53,20 +57,29 @@ class KafkaTap {
     // If the body is such a request, tells of it and prepares for its response.
     template <class Request>
     void watch(Pending& pending, int version, ByteSpan body);
-    void on_admin_request(Pending& pending, int version, ByteSpan body);
+    template <class Resources>
+    void allow_limits(const Resources& resources);
     void allow_trims(const std::string& topic, const wire::Manage& request);
     void allow_deletion(const std::string& topic);
-    // Gives the error code of each entry of a response.
-    using ReadDeletionResults = std::multimap<KafkaDeletion, std::int16_t> (*)(
-        const std::set<KafkaDeletion>& asked, ByteSpan response);
-    void watch_deletions(Pending& pending, const std::set<KafkaDeletion>& deletions,
-                         ReadDeletionResults read);
+    void on_deletions_sent(const Pending& pending, const std::set<KafkaDeletion>& deletions);
+    // results: the error code of each entry of the response.
+    void on_deletions_answered(KafkaTicks ticks,
+                               const std::multimap<KafkaDeletion, std::int16_t>& results);
     void look_at_deleted_topics();
 
     // Each returns what the handler of the response needs.
     std::vector<SentBatch> on_sent(Pending& pending, const kafka_wire::Produce& request);
     kafka_wire::SyncGroup on_sent(Pending& pending, const kafka_wire::SyncGroup& request);
     kafka_wire::OffsetCommit on_sent(Pending& pending, const kafka_wire::OffsetCommit& request);
+    kafka_wire::CreateTopics on_sent(Pending& pending, const kafka_wire::CreateTopics& request);
+    kafka_wire::AlterConfigs on_sent(Pending& pending, const kafka_wire::AlterConfigs& request);
+    kafka_wire::IncrementalAlterConfigs on_sent(Pending& pending,
+                                                const kafka_wire::IncrementalAlterConfigs& request);
+    kafka_wire::DeleteRecords on_sent(Pending& pending, const kafka_wire::DeleteRecords& request);
+    kafka_wire::DeleteTopics on_sent(Pending& pending, const kafka_wire::DeleteTopics& request);
+    kafka_wire::DeleteGroups on_sent(Pending& pending, const kafka_wire::DeleteGroups& request);
+    kafka_wire::OffsetDelete on_sent(Pending& pending, const kafka_wire::OffsetDelete& request);
+    FetchOffsets on_sent(Pending& pending, const kafka_wire::Fetch& request);
     template <class Request>
     Request on_sent(Pending&, const Request& request) {
         return request;
@@ -75,7 +88,7 @@ class KafkaTap {
     // Each returns false if the response does not fit its request.
     bool on_answered(KafkaTicks ticks, const std::vector<SentBatch>& sent,
                      const kafka_wire::Produce::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::Fetch& request,
+    bool on_answered(KafkaTicks ticks, const FetchOffsets& offsets,
                      const kafka_wire::Fetch::Response& response);
     bool on_answered(KafkaTicks ticks, const kafka_wire::ListOffsets& request,
                      const kafka_wire::ListOffsets::Response& response);
@@ -87,6 +100,18 @@ class KafkaTap {
                      const kafka_wire::OffsetCommit::Response& response);
     bool on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetch& request,
                      const kafka_wire::OffsetFetch::Response& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::Metadata& request,
+                     const kafka_wire::Metadata::Response& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::CreateTopics& request,
+                     const kafka_wire::CreateTopics::Response& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::DeleteGroups& request,
+                     const kafka_wire::DeleteGroups::Response& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::OffsetDelete& request,
+                     const kafka_wire::OffsetDelete::Response& response);
+    template <class Request>
+    bool on_answered(KafkaTicks, const Request&, const typename Request::Response&) {
+        return true;
+    }
     void on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire::Batch& batch,
                      std::int64_t base_offset);
 
@@ -98,6 +123,7 @@ class KafkaTap {
     FindTopic find_topic_;
     std::function<MonoTime()> now_;
     std::map<ConnId, Connection> connections_;
+    kafka_wire::TopicIds topic_ids_;
     // What a name has stood for since a tick, once its deletion was sent.
     struct TopicName {
         std::optional<TopicId> topic_id;

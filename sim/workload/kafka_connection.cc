@@ -24,14 +24,20 @@ Result<void> KafkaConnection::open(Fiber& fiber, const std::string& address,
 }
 
 std::int16_t KafkaConnection::version_of(kafka_wire::Api api) {
-    if (uses_newest_) return api.version_max;
     const auto [version, is_new] = versions_.try_emplace(api.key);
-    if (is_new)
-        version->second = static_cast<std::int16_t>(rng_.between(api.version_min, api.version_max));
-    return version->second;
+    if (!is_new) return version->second;
+    // Older versions of Metadata create the topics that they name.
+    const int oldest = api.key == kafka_wire::Metadata::API.key ? 4 : api.version_min;
+    const int newest = topic_ids_.empty() ? std::min<int>(api.version_max, api.topic_ids_since - 1)
+                                          : api.version_max;
+    return version->second =
+               static_cast<std::int16_t>(uses_newest_ ? newest : rng_.between(oldest, newest));
 }
 
-Result<void> KafkaConnection::write(Fiber& fiber, ByteSpan frame) {
+Result<void> KafkaConnection::write(Fiber& fiber, std::int16_t key, std::int16_t version,
+                                    ByteSpan body) {
+    const ByteVector bytes = kafka_wire::request_frame(key, version, ++last_correlation_id_, body);
+    const ByteSpan frame = bytes;
     return conn_->write(fiber, std::span(&frame, 1), node_.clock().now() + REQUEST_TIMEOUT);
 }
 

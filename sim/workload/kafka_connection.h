@@ -28,18 +28,20 @@ class KafkaConnection {
     void close() { conn_.reset(); }
     // A static member needs the versions that have an instance id.
     void use_newest_versions() { uses_newest_ = true; }
+    // Without any, it keeps to the versions that name topics.
+    kafka_wire::TopicIds& topic_ids() { return topic_ids_; }
 
     template <class Request>
     Result<void> send(Fiber& fiber, Request request) {
-        return write(fiber, kafka_wire::request_frame(std::move(request), version_of(Request::API),
-                                                      ++last_correlation_id_));
+        return write(fiber, Request::API.key, version_of(Request::API),
+                     kafka_wire::encode(std::move(request), encoding_of(Request::API)));
     }
     // The next response, which the tap has checked to be in turn.
     template <class Request>
     Result<typename Request::Response> receive(Fiber& fiber, MonoTime deadline) {
         const ByteVector body = MORTAR_TRY(read_body(fiber, deadline));
         auto response =
-            kafka_wire::decode<typename Request::Response>(body, version_of(Request::API));
+            kafka_wire::decode<typename Request::Response>(body, encoding_of(Request::API));
         if (response) return std::move(*response);
         return make_error(ErrorCode::MALFORMED_PAYLOAD,
                           "the response to API key " + std::to_string(Request::API.key));
@@ -50,15 +52,21 @@ class KafkaConnection {
         return receive<Request>(fiber, node_.clock().now() + wait + REQUEST_TIMEOUT);
     }
 
+    // For a caller that chooses versions and encodes by itself.
+    Result<void> write(Fiber& fiber, std::int16_t key, std::int16_t version, ByteSpan body);
+    Result<ByteVector> read_body(Fiber& fiber, MonoTime deadline);
+
   private:
     std::int16_t version_of(kafka_wire::Api api);
-    Result<void> write(Fiber& fiber, ByteSpan frame);
-    Result<ByteVector> read_body(Fiber& fiber, MonoTime deadline);
+    kafka_wire::Encoding encoding_of(kafka_wire::Api api) {
+        return api.encoding(version_of(api), topic_ids_);
+    }
 
     SimNode& node_;
     Rng& rng_;
     std::unique_ptr<Conn> conn_;
     std::map<std::int16_t, std::int16_t> versions_;  // by API key
+    kafka_wire::TopicIds topic_ids_;
     bool uses_newest_ = false;
     std::int32_t last_correlation_id_ = 0;
     ByteVector received_;

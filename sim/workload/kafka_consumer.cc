@@ -64,7 +64,8 @@ class KafkaConsumer final : public KafkaEpisode {
     Result<void> find_coordinator(Fiber& fiber) {
         if (coordinator_.is_open()) return {};
         MORTAR_TRY(coordinator_.open(fiber, any_broker()));
-        const auto found = MORTAR_TRY(coordinator_.call(fiber, kafka_wire::FindCoordinator{GROUP}));
+        const auto found =
+            MORTAR_TRY(coordinator_.call(fiber, kafka_wire::FindCoordinator{{GROUP}})).groups.at(0);
         MORTAR_TRY(check("FindCoordinator", found.error));
         return coordinator_.open(fiber, found.coordinator.address());
     }
@@ -75,19 +76,20 @@ class KafkaConsumer final : public KafkaEpisode {
             .member = member_,
             .session_timeout_ms = static_cast<std::int32_t>(SESSION_TIMEOUT.to_ms()),
             .rebalance_timeout_ms = static_cast<std::int32_t>(REBALANCE_TIMEOUT.to_ms()),
-            .protocols = {{"roundrobin", kafka_wire::encode(subscription, 0)}}};
+            .protocols = {{"roundrobin", kafka_wire::encode(subscription)}}};
         const auto joined = MORTAR_TRY(coordinator_.call(fiber, request, SESSION_TIMEOUT));
         if (joined.error == kafka_wire::NO_ERROR || joined.error == kafka_wire::MEMBER_ID_REQUIRED)
             member_.member_id = joined.member_id;
         if (joined.error == kafka_wire::MEMBER_ID_REQUIRED) return {};
         if (joined.error != kafka_wire::NO_ERROR) return on_group_error("JoinGroup", joined.error);
         member_.generation = joined.generation;
-        kafka_wire::SyncGroup sync{member_};
-        if (joined.leader == joined.member_id) sync.assignments = assign(joined.members);
+        kafka_wire::SyncGroup sync{member_, {}, request.protocol_type, joined.protocol};
+        if (joined.leader == joined.member_id && !joined.skips_assignment)
+            sync.assignments = assign(joined.members);
         const auto synced = MORTAR_TRY(coordinator_.call(fiber, sync, SESSION_TIMEOUT));
         if (synced.head.error != kafka_wire::NO_ERROR)
             return on_group_error("SyncGroup", synced.head.error);
-        const auto assignment = kafka_wire::decode<kafka_wire::Assignment>(synced.assignment, 0);
+        const auto assignment = kafka_wire::decode<kafka_wire::Assignment>(synced.assignment);
         if (!assignment) return make_error(ErrorCode::DAMAGED, "SyncGroup gives no assignment");
         assigned_ = assignment->topics;
         is_member_ = true;
@@ -105,7 +107,7 @@ class KafkaConsumer final : public KafkaEpisode {
             kafka_wire::add_partition(shares[turn++ % shares.size()].topics, topic, index);
         std::vector<kafka_wire::NamedBytes> assignments;
         for (std::size_t i = 0; i < members.size(); ++i)
-            assignments.push_back({members[i].member_id, kafka_wire::encode(shares[i], 0)});
+            assignments.push_back({members[i].member_id, kafka_wire::encode(shares[i])});
         return assignments;
     }
 
@@ -128,8 +130,10 @@ class KafkaConsumer final : public KafkaEpisode {
     Result<Positions> fetch_offsets(Fiber& fiber, kafka_wire::Topics<std::int32_t> partitions) {
         Positions offsets;
         if (partitions.empty()) return offsets;
-        const auto response = MORTAR_TRY(
-            coordinator_.call(fiber, kafka_wire::OffsetFetch{GROUP, std::move(partitions)}));
+        const auto response =
+            MORTAR_TRY(
+                coordinator_.call(fiber, kafka_wire::OffsetFetch{{{GROUP, std::move(partitions)}}}))
+                .groups.at(0);
         MORTAR_TRY(check("OffsetFetch", response.error));
         for (const auto& topic : response.topics) {
             for (const kafka_wire::OffsetFetch::Committed& committed : topic.partitions) {
@@ -252,7 +256,7 @@ class KafkaConsumer final : public KafkaEpisode {
     }
 
     Result<void> leave(Fiber& fiber) {
-        const kafka_wire::LeaveGroup request{member_};
+        const kafka_wire::LeaveGroup request{GROUP, {{member_.member_id}}};
         end_membership();
         member_.member_id.clear();
         if (!member_.instance_id) MORTAR_TRY(coordinator_.call(fiber, request));

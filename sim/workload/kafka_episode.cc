@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "sim/base/kafka_topic_messages.h"
 #include "sim/workload/episodes.h"
 #include "sim/workload/workload.h"
 
@@ -52,11 +53,13 @@ Result<void> KafkaEpisode::find_leader(Fiber& fiber) {
     if (leader_.is_open()) return {};
     MORTAR_TRY(leader_.open(fiber, any_broker()));
     if (!progress_->has_topic) MORTAR_TRY(create_kafka_topic(fiber));
-    const auto metadata =
-        MORTAR_TRY(leader_.call(fiber, kafka_wire::Metadata{{KAFKA_TOPIC, topic_name(0)}}));
+    kafka_wire::Metadata request;
+    request.topics.emplace() = {{KAFKA_TOPIC}, {topic_name(0)}};
+    const auto metadata = MORTAR_TRY(leader_.call(fiber, request));
     std::set<std::int32_t> leaders;
     for (const kafka_wire::Metadata::Topic& topic : metadata.topics) {
         MORTAR_TRY(check("Metadata", topic.error));
+        leader_.topic_ids().learn(topic.name, topic.id);
         if (topic.partitions.size() != state_.params["partitions"])
             return make_error(ErrorCode::DAMAGED, "Metadata miscounts " + topic.name);
         for (const kafka_wire::Metadata::Partition& partition : topic.partitions) {
@@ -88,18 +91,19 @@ std::string KafkaEpisode::any_broker() {
 
 Result<void> KafkaEpisode::check(const char* api, std::int16_t error) {
     constexpr std::int16_t RETRIABLE[] = {
-        3,   // UNKNOWN_TOPIC_OR_PARTITION
-        5,   // LEADER_NOT_AVAILABLE
-        6,   // NOT_LEADER_OR_FOLLOWER
-        7,   // REQUEST_TIMED_OUT
-        14,  // COORDINATOR_LOAD_IN_PROGRESS
-        15,  // COORDINATOR_NOT_AVAILABLE
-        16,  // NOT_COORDINATOR
-        19,  // NOT_ENOUGH_REPLICAS
-        20,  // NOT_ENOUGH_REPLICAS_AFTER_APPEND
-        41,  // NOT_CONTROLLER
-        56,  // KAFKA_STORAGE_ERROR
-        78,  // OFFSET_NOT_AVAILABLE
+        3,    // UNKNOWN_TOPIC_OR_PARTITION
+        5,    // LEADER_NOT_AVAILABLE
+        6,    // NOT_LEADER_OR_FOLLOWER
+        7,    // REQUEST_TIMED_OUT
+        14,   // COORDINATOR_LOAD_IN_PROGRESS
+        15,   // COORDINATOR_NOT_AVAILABLE
+        16,   // NOT_COORDINATOR
+        19,   // NOT_ENOUGH_REPLICAS
+        20,   // NOT_ENOUGH_REPLICAS_AFTER_APPEND
+        41,   // NOT_CONTROLLER
+        56,   // KAFKA_STORAGE_ERROR
+        78,   // OFFSET_NOT_AVAILABLE
+        100,  // UNKNOWN_TOPIC_ID
     };
     if (error == kafka_wire::NO_ERROR) return {};
     const bool is_retriable = std::ranges::count(RETRIABLE, error) != 0;

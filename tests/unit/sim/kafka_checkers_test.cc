@@ -22,46 +22,6 @@ Batch batch_of(std::int32_t base_sequence, std::initializer_list<const char*> va
     return batch;
 }
 
-constexpr std::int16_t GROUP_NOT_EMPTY = 68;
-
-// Deletes the topic "t".
-struct TopicDeletion {
-    static constexpr Api API = {20, 0, 0};
-    std::vector<std::string> topics = {"t"};
-    void code(Coder& io) { io(topics); }
-};
-
-// Deletes the group "g".
-struct GroupDeletion {
-    static constexpr Api API = {42, 0, 1};
-    struct Response {
-        std::int16_t error = 0;
-        void code(Coder& io) {
-            io.unused<std::int32_t>(0);     // throttle time
-            io.unused<std::int32_t>(0, 1);  // count of groups
-            io.unused<std::string>(0, "g");
-            io(error);
-        }
-    };
-    std::vector<std::string> groups = {"g"};
-    void code(Coder& io) { io(groups); }
-};
-
-struct OffsetDeletion {
-    static constexpr Api API = {47, 0, 0};
-    struct Response {
-        Topics<OffsetCommit::Committed> topics;
-        void code(Coder& io) {
-            io.unused<std::int16_t>(0);  // error
-            io.unused<std::int32_t>(0);  // throttle time
-            io(topics);
-        }
-    };
-    std::string group;
-    Topics<std::int32_t> topics;
-    void code(Coder& io) { io(group, topics); }
-};
-
 class KafkaCheckers : public ::testing::Test {
   protected:
     KafkaCheckers() {
@@ -70,17 +30,24 @@ class KafkaCheckers : public ::testing::Test {
         checkers.push_back(make_kafka_fetch_checker(view, violations));
         checkers.push_back(make_kafka_offset_checker(view, violations));
         checkers.push_back(make_kafka_generation_checker(violations));
+        ids.learn("t", {1, 2});
+        respond<Metadata>(ask(Metadata()), {.topics = {{NO_ERROR, "t", ids.id_of("t")}}});
+        last_conn = 0;
     }
 
     // Each request has a connection of its own, which is returned.
     template <class Request>
     ConnId ask(Request request) {
-        tap.on_client_bytes(++last_conn, request_frame(request, Request::API.version_max, 1));
+        constexpr Api API = Request::API;
+        tap.on_client_bytes(++last_conn,
+                            request_frame(API.key, API.version_max, 1,
+                                          encode(request, API.encoding(API.version_max, ids))));
         return last_conn;
     }
     template <class Request>
     void respond(ConnId conn, typename Request::Response response) {
-        const ByteVector body = encode(response, Request::API.version_max);
+        const ByteVector body =
+            encode(response, Request::API.encoding(Request::API.version_max, ids));
         ByteVector frame;
         ByteWriter writer(frame);
         writer.u32(static_cast<std::uint32_t>(body.size() + sizeof(std::uint32_t)));
@@ -117,9 +84,9 @@ class KafkaCheckers : public ::testing::Test {
     void answer_commit(ConnId conn, std::int16_t error = NO_ERROR) {
         respond<OffsetCommit>(conn, {{{"t", {{0, error}}}}});
     }
-    ConnId ask_offset() { return ask(OffsetFetch{"g", {{"t", {0}}}}); }
+    ConnId ask_offset() { return ask(OffsetFetch{{{"g"}}}); }
     void answer_offset(ConnId conn, std::int64_t offset) {
-        respond<OffsetFetch>(conn, {{{"t", {{0, offset}}}}});
+        respond<OffsetFetch>(conn, {{{"g", {{"t", {{0, offset}}}}}}});
     }
     void sync(std::int32_t generation, const std::string& member, std::byte share,
               std::vector<NamedBytes> assignments = {}) {
@@ -153,6 +120,7 @@ class KafkaCheckers : public ::testing::Test {
     std::vector<std::unique_ptr<Checker>> checkers;
     MonoTime now;
     KafkaTap tap{checkers, [](const std::string&) { return LOG.topic_id; }, [this] { return now; }};
+    TopicIds ids;
     ConnId last_conn = 0;
     std::map<std::uint64_t, SeenRecord> log;
     const Batch first = batch_of(0, {"a", "b"});
@@ -361,7 +329,7 @@ TEST_F(KafkaCheckers, accept_a_member_that_returns_to_the_first_generation) {
 
 TEST_F(KafkaCheckers, judge_fetches_of_a_topic_whose_deletion_was_only_sent) {
     produce(first, 0);
-    ask(TopicDeletion{});
+    ask(DeleteTopics{.topics = {{"t"}}});
     fetch(1, -1, {}, 0, OFFSET_OUT_OF_RANGE);
     EXPECT_EQ(broken(), "");
     view.may_be_deleted = [](TopicId) { return false; };
@@ -370,7 +338,7 @@ TEST_F(KafkaCheckers, judge_fetches_of_a_topic_whose_deletion_was_only_sent) {
 }
 
 TEST_F(KafkaCheckers, let_a_deletion_without_a_response_remove_an_offset_once) {
-    ask(GroupDeletion{});
+    ask(DeleteGroups{{"g"}});
     answer_commit(send_commit(3));
     answer_offset(ask_offset(), -1);
     answer_commit(send_commit(5));
@@ -381,7 +349,7 @@ TEST_F(KafkaCheckers, let_a_deletion_without_a_response_remove_an_offset_once) {
 
 TEST_F(KafkaCheckers, report_an_offset_that_is_lost_after_a_refused_deletion) {
     answer_commit(send_commit(3));
-    respond<GroupDeletion>(ask(GroupDeletion{}), {GROUP_NOT_EMPTY});
+    respond<DeleteGroups>(ask(DeleteGroups{{"g"}}), {{{"g", NON_EMPTY_GROUP}}});
     answer_offset(ask_offset(), -1);
     EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", broken());
 }
@@ -390,8 +358,8 @@ TEST_F(KafkaCheckers, report_an_offset_that_outlives_its_deletion) {
     answer_commit(send_commit(3));
     for (const std::int32_t partition : {1, 0}) {
         EXPECT_EQ(broken(), "");
-        respond<OffsetDeletion>(ask(OffsetDeletion{"g", {{"t", {partition}}}}),
-                                {{{"t", {{partition, NO_ERROR}}}}});
+        respond<OffsetDelete>(ask(OffsetDelete{"g", {{"t", {partition}}}}),
+                              {NO_ERROR, {{"t", {{partition, NO_ERROR}}}}});
         answer_offset(ask_offset(), 3);
     }
     EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", broken());
@@ -400,7 +368,7 @@ TEST_F(KafkaCheckers, report_an_offset_that_outlives_its_deletion) {
 TEST_F(KafkaCheckers, judge_the_generations_of_a_group_that_replaces_a_deleted_one) {
     sync(2, "a", std::byte{1}, shares);
     answer_commit(send_commit(3, 2));
-    respond<GroupDeletion>(ask(GroupDeletion{}), {});
+    respond<DeleteGroups>(ask(DeleteGroups{{"g"}}), {{{"g"}}});
     checkers.back()->as_kafka_checker()->on_joined("g", 1);
     answer_commit(send_commit(1, 1));
     sync(2, "a", std::byte{3}, {{"a", {std::byte{3}}}});

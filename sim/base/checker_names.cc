@@ -87,6 +87,7 @@ const std::vector<CheckerInfo>& checker_list() {
         {74, "kafka-generations", "a generation has one assignment, and a stale one cannot commit"},
         {76, "saturation", "under any load, disk use and background writes keep their bounds"},
         {81, "kafka-holds", "a message stays until every Kafka group has committed it"},
+        {85, "kafka-model", "each Kafka response is the predicted one, and comes when it is due"},
         {HANDLER_PROTOCOL_CHECKER, "handler-protocol",
          "with --handler: the command responds to each message, correctly and in time"},
         {USER_CHECK_CHECKER, "user-check", "with --check: the command exits with status 0"},

@@ -85,6 +85,16 @@ inline bool is_produce_retried(std::int16_t error) {
            error == KAFKA_STORAGE_ERROR || error == UNKNOWN_TOPIC_ID;
 }
 
+// Bits of the authorized operations.
+inline constexpr std::int32_t MAY_READ = 1 << 3;
+inline constexpr std::int32_t MAY_WRITE = 1 << 4;
+inline constexpr std::int32_t MAY_CREATE = 1 << 5;
+inline constexpr std::int32_t MAY_DELETE = 1 << 6;
+inline constexpr std::int32_t MAY_ALTER = 1 << 7;
+inline constexpr std::int32_t MAY_DESCRIBE = 1 << 8;
+inline constexpr std::int32_t MAY_DESCRIBE_CONFIGS = 1 << 10;
+inline constexpr std::int32_t MAY_ALTER_CONFIGS = 1 << 11;
+
 // The special times of ListOffsets.
 inline constexpr std::int64_t LATEST_TIME = -1;
 inline constexpr std::int64_t EARLIEST_TIME = -2;

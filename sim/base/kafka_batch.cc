@@ -83,7 +83,7 @@ std::optional<Record> decode_record(ByteSpan body, std::uint64_t base_offset,
 // body: what follows the length.
 std::optional<Batch> decode_batch(ByteSpan body, std::uint64_t base_offset) {
     ByteReader reader(body);
-    (void)reader.u32();  // leader epoch
+    const auto leader_epoch = static_cast<std::int32_t>(reader.u32());
     if (reader.u8() != BATCH_MAGIC) return std::nullopt;
     const std::uint32_t checksum = reader.u32();
     if (checksum != crc32c(body.last(reader.remaining()))) return std::nullopt;
@@ -91,7 +91,7 @@ std::optional<Batch> decode_batch(ByteSpan body, std::uint64_t base_offset) {
     const std::uint32_t last_offset_delta = reader.u32();
     const std::uint64_t base_time = reader.u64();
     const auto max_time = static_cast<std::int64_t>(reader.u64());
-    Batch batch;
+    Batch batch{.leader_epoch = leader_epoch};
     batch.producer_id = static_cast<std::int64_t>(reader.u64());
     batch.producer_epoch = static_cast<std::int16_t>(reader.u16());
     batch.base_sequence = static_cast<std::int32_t>(reader.u32());

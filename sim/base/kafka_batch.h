@@ -28,6 +28,7 @@ struct Batch {
     std::int32_t base_sequence = -1;
     std::vector<Record> records = {};
     std::size_t compressed_count = 0;  // of the records that are not decoded
+    std::int32_t leader_epoch = -1;    // of a fetched batch
 
     std::size_t count() const { return records.size() + compressed_count; }
     // What the log holds as producer_id and producer_seq of the record with this index.

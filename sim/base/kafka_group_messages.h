@@ -113,10 +113,10 @@ struct JoinGroup {
 template <class Item>
 struct ConsumerPayload {
     std::vector<Item> topics = {};
+    ByteVector user_data = {};
     void code(Coder& io) {
         io.unused<std::int16_t>(0);  // version
-        io(topics);
-        io.unused<ByteVector>(0);  // user data
+        io(topics, user_data);
     }
 };
 using Subscription = ConsumerPayload<std::string>;

@@ -172,12 +172,13 @@ struct Fetch {
         std::int64_t offset = 0;
         std::int32_t bytes_max = 0;
         std::int32_t leader_epoch = -1;
+        std::int32_t last_fetched_epoch = -1;
         void code(Coder& io) {
             io(index);
             io.since(9, leader_epoch);
             io(offset);
-            io.unused<std::int32_t>(12, -1);  // last fetched epoch
-            io.unused<std::int64_t>(5, -1);   // a follower's start offset
+            io.since(12, last_fetched_epoch);
+            io.unused<std::int64_t>(5, -1);  // a follower's start offset
             io(bytes_max);
         }
     };

@@ -6,6 +6,7 @@
 namespace mortar::sim::kafka_wire {
 
 inline constexpr std::int8_t TOPIC_RESOURCE = 2;
+inline constexpr std::int8_t SET_FOR_TOPIC = 1;  // the source of a setting
 inline constexpr std::int32_t ADMIN_TIMEOUT_MS = 3'000;
 
 struct Setting {

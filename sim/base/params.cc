@@ -170,6 +170,8 @@ std::vector<Row> load_rows() {
         {LOAD, "kafka_join_delay_ms", "ms",
          "with kafka, how long its empty group waits for further members", 0, 60'000,
          one_of({0, 3000})},
+        {LOAD, "kafka_model", "", "a model predicts a new cluster's Kafka responses, mostly about",
+         0, KAFKA_MODEL_NAMES.size(), rarely(4, 32, {0, 1, 0, 2, 0, 1, 0, 3, 0, 0})},
         {LOAD, "saturation", "", "clients saturate a new cluster", 0, SATURATION_NAMES.size(),
          one_of({1, 2, 3, 4, 5, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0,
                  0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
@@ -321,6 +323,7 @@ std::span<const char* const> script_names(std::string_view parameter) {
     if (parameter == "drill") return DRILL_NAMES;
     if (parameter == "acceptance") return ACCEPTANCE_NAMES;
     if (parameter == "saturation") return SATURATION_NAMES;
+    if (parameter == "kafka_model") return KAFKA_MODEL_NAMES;
     if (parameter == "regression") return REGRESSION_NAMES;
     return {};
 }
@@ -343,6 +346,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 6) pins.try_emplace("growth", 0);
     if (version->second <= 6) pins.try_emplace("long_ids", 0);
     if (version->second <= 7) pins.try_emplace("saturation", 0);
+    if (version->second <= 7) pins.try_emplace("kafka_model", 0);
 }
 
 // Null unless the pins select a version in which the parameter had fewer values.

@@ -7,6 +7,7 @@
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/saturation.h"
 #include "sim/drill/drills.h"
+#include "sim/kafka/model_test.h"
 #include "sim/regression/regression.h"
 
 namespace mortar::sim {
@@ -74,8 +75,10 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     const auto drill = static_cast<Drill>(wanted("drill"));
     const std::uint64_t test = wanted("acceptance");
     const std::uint64_t saturation = wanted("saturation");
+    const std::uint64_t kafka_model = wanted("kafka_model");
     const std::uint64_t script = state.params["regression"];
-    if (drill == Drill::NONE && test == 0 && script == 0 && saturation == 0) return false;
+    if (drill == Drill::NONE && test == 0 && script == 0 && saturation == 0 && kafka_model == 0)
+        return false;
 
     Outages outages(state, faults, on_down);
     DrillCluster::Control control;
@@ -110,6 +113,7 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     run_scripted("acceptance", test, run_acceptance_test);
     run_scripted("regression", script, run_regression_script);
     run_scripted("saturation", saturation, run_saturation, SATURATION_CHECKER);
+    run_scripted("kafka_model", kafka_model, run_kafka_model_test, KAFKA_MODEL_CHECKER);
     return !state.violations.any();
 }
 

@@ -101,6 +101,7 @@ RunOptions cluster_scenario(std::uint64_t format) {
     // It would run on a second cluster, which no crash reaches.
     options.pins["acceptance"] = 0;
     options.pins["saturation"] = 0;
+    options.pins["kafka_model"] = 0;
     options.pins["drill"] = static_cast<std::uint64_t>(Drill::LOST_NODE);
     const auto at_ms = [](std::int64_t ms) { return MonoTime{} + milliseconds(ms); };
     options.script = {

@@ -45,6 +45,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"members", {1, 2}},
         {"acceptance", {0}},
         {"saturation", {0}},
+        {"kafka_model", {0}},
         {"drill", {0}},
         {"growth", {0}},
         {"long_ids", {0}},

@@ -165,11 +165,13 @@ report "sim does not see the real world" < <(
     # shellcheck disable=SC2046
     code_of $(files_in sim) | grep -E '#[[:space:]]*include[[:space:]]*"(io-real|tools|tests)/' | grep -vE '^sim/socket/[^:]*:.*"io-real/')
 report "sim parts include only leftward" < <(
-    includes_against_order sim "model socket image base observe checkers trace state workload drill acceptance regression run report handler search serve cli")
+    includes_against_order sim "model socket image base observe checkers trace state workload drill acceptance kafka regression run report handler search serve cli")
 report "io-real parts include only leftward" < <(includes_against_order io-real ". tls client")
 report "the model of delivery shares no code with the broker" < <(
     # shellcheck disable=SC2046
     code_of $(files_in sim/model) | grep -E '#[[:space:]]*include[[:space:]]*"' | grep -v '"sim/model/')
+report "the simulator has its own Kafka messages and model" < <(
+    grep -rnE '#[[:space:]]*include[[:space:]]*"core/kafka/' sim/base sim/checkers sim/kafka sim/observe sim/workload)
 # Two programs are made of it: sim, and realsim, which tests real brokers with its clients and checkers.
 report "tools do not see the simulator" < <(
     # shellcheck disable=SC2046

@@ -1,0 +1,158 @@
+#include "sim/kafka/cluster_model.h"
+
+#include <algorithm>
+
+namespace mortar::sim::kafka_wire {
+
+namespace {
+
+bool any_matches(const Permissions::Patterns& patterns, const std::string& name) {
+    return std::ranges::any_of(patterns, [&name](const std::string& pattern) {
+        const std::size_t star = pattern.find('*');
+        return name.substr(0, star) == pattern.substr(0, star);
+    });
+}
+
+bool reserves(const Permissions& rights, const std::string& group) {
+    return any_matches(rights.groups, group) && !any_matches(rights.groups, "");
+}
+
+}  // namespace
+
+Names ModelGroup::subscriptions() const {
+    Names names;
+    for (const auto& [id, member] : classic.current().members)
+        names.merge(topics_in(member.request));
+    return names;
+}
+
+bool ClusterModel::may(std::size_t token, Need need, const std::string& topic) const {
+    const Permissions& rights = (tokens.contains(token) ? tokens : revoked_tokens).at(token);
+    const bool publishes = any_matches(rights.publish, topic);
+    const bool consumes = any_matches(rights.consume, topic);
+    const bool administers = any_matches(rights.administer, topic);
+    if (need == Need::PUBLISH) return publishes;
+    if (need == Need::CONSUME) return consumes;
+    if (need == Need::ADMINISTER) return administers;
+    return consumes || administers || (need == Need::SEE && (publishes || rights.monitor));
+}
+
+bool ClusterModel::may_all(std::size_t token, Need need, const Names& names) const {
+    return std::ranges::all_of(names,
+                               [&](const std::string& topic) { return may(token, need, topic); });
+}
+
+bool ClusterModel::may_name_group(std::size_t token, Need need, const std::string& group) const {
+    const Permissions& rights = tokens.at(token);
+    if (need == Need::SEE && rights.monitor) return true;
+    if (rights.consume.empty() && rights.administer.empty()) return false;
+    return rights.groups.empty() || any_matches(rights.groups, group);
+}
+
+bool ClusterModel::may_use_group(std::size_t token, Need need, const std::string& group) const {
+    if (need == Need::SEE && tokens.at(token).monitor) return true;
+    if (!may_name_group(token, need, group)) return false;
+    const Names names = topics_of(group);
+    if (names.empty()) return true;
+    const bool has_one = std::ranges::any_of(
+        names, [&](const std::string& topic) { return may(token, Need::MOVE, topic); });
+    return (has_one || reserves(tokens.at(token), group)) &&
+           may_all(token, Need::MOVE, groups.at(group).subscriptions());
+}
+
+bool ClusterModel::may_start_group(std::size_t token, const std::string& group,
+                                   const Names& names) const {
+    if (token == 0 || !topics_of(group).empty() || reserves(tokens.at(token), group)) return true;
+    std::vector<std::size_t> owners;
+    for (const auto& [owner, rights] : tokens) {
+        if (reserves(rights, group) && !rights.consume.empty()) owners.push_back(owner);
+    }
+    return owners.empty() || std::ranges::any_of(owners, [&](std::size_t owner) {
+               return !names.empty() && may_all(owner, Need::CONSUME, names);
+           });
+}
+
+bool ClusterModel::may_add_topics(std::size_t token, const std::string& group,
+                                  const Names& names) const {
+    const Names present = topics_of(group);
+    return std::ranges::includes(present, names) || reserves(tokens.at(token), group) ||
+           may_all(token, Need::MOVE, present);
+}
+
+bool ClusterModel::may_join(std::size_t token, const std::string& group,
+                            const Names& subscription) const {
+    if (!may_all(token, Need::CONSUME, subscription) ||
+        !may_start_group(token, group, subscription))
+        return false;
+    if (may_all(token, Need::CONSUME, topics_of(group))) return true;
+    return !subscription.empty() && may_add_topics(token, group, subscription) &&
+           may_all(token, Need::CONSUME, groups.at(group).subscriptions());
+}
+
+// Only "*" matches the empty name.
+bool ClusterModel::is_administrator(std::size_t token) const {
+    return may(token, Need::ADMINISTER, "") && may_name_group(token, Need::MOVE, "");
+}
+
+Names ClusterModel::topics_of(const std::string& group) const {
+    const auto found = groups.find(group);
+    if (found == groups.end()) return {};
+    Names names = found->second.subscriptions();
+    for (const auto& [where, offset] : found->second.offsets)
+        names.insert(where.first);
+    return names;
+}
+
+std::int16_t ClusterModel::topic_error(std::size_t token, Need need, const std::string& topic,
+                                       bool is_by_id) const {
+    if (is_by_id && !topics.contains(topic)) return UNKNOWN_TOPIC_ID;
+    if (!may(token, need, topic)) return TOPIC_AUTHORIZATION_FAILED;
+    return topics.contains(topic) ? NO_ERROR : UNKNOWN_TOPIC_OR_PARTITION;
+}
+
+std::int16_t ClusterModel::partition_error(std::size_t token, Need need,
+                                           const TopicPartition& partition, bool is_by_id) const {
+    const auto& [topic, index] = partition;
+    if (const std::int16_t error = topic_error(token, need, topic, is_by_id); error != NO_ERROR)
+        return error;
+    return index >= 0 && index < std::ssize(topics.at(topic).partitions)
+               ? NO_ERROR
+               : UNKNOWN_TOPIC_OR_PARTITION;
+}
+
+ModelPartition& ClusterModel::partition(const TopicPartition& which) {
+    return topics.at(which.first).partitions.at(static_cast<std::size_t>(which.second));
+}
+
+ModelGroup* ClusterModel::find_group(const std::string& name) {
+    const auto found = groups.find(name);
+    return found == groups.end() ? nullptr : &found->second;
+}
+
+ModelGroup& ClusterModel::find_or_add_group(const std::string& name) {
+    return groups.try_emplace(name, ModelGroup{{rules, outbox}}).first->second;
+}
+
+MonoTime ClusterModel::next_deadline() const {
+    MonoTime next = NEVER;
+    for (const auto& [name, group] : groups)
+        next = std::min(next, group.classic.next_deadline());
+    return next;
+}
+
+void ClusterModel::reach_deadline() {
+    const MonoTime next = next_deadline();
+    for (auto& [name, group] : groups) {
+        if (group.classic.next_deadline() == next) group.classic.reach_deadline();
+    }
+}
+
+void ClusterModel::reload_groups(MonoTime now) {
+    std::erase_if(groups, [](const auto& each) {
+        return !each.second.has_committed && !each.second.classic.is_stored();
+    });
+    for (auto& [name, group] : groups)
+        group.classic.reload(now);
+}
+
+}  // namespace mortar::sim::kafka_wire

@@ -1,0 +1,77 @@
+// ClusterModel: everything that a cluster has acknowledged to Kafka clients, and who may do what with it.
+// Source: docs/kafka.md and docs/permissions.md. Of Permissions it uses only the patterns.
+#pragma once
+
+#include "core/base/permissions.h"
+#include "sim/base/kafka_batch.h"
+#include "sim/kafka/classic_group.h"
+
+namespace mortar::sim::kafka_wire {
+
+using Names = std::set<std::string>;
+using TopicPartition = std::pair<std::string, std::int32_t>;
+
+struct ModelPartition {
+    std::vector<Record> records;              // by offset, with the deleted ones
+    std::vector<std::int32_t> leader_epochs;  // of each record
+    std::int64_t start = 0;
+    std::map<std::int64_t, std::int32_t> last_sequences;  // by idempotent producer
+
+    std::int64_t end() const { return std::ssize(records); }
+};
+
+struct ModelTopic {
+    std::vector<ModelPartition> partitions;
+    std::map<std::string, std::string> settings;
+};
+
+struct ModelGroup {
+    ClassicGroup classic;
+    std::map<TopicPartition, OffsetFetch::Committed> offsets = {};
+    bool has_committed = false;
+
+    Names subscriptions() const;
+};
+
+// What a request needs for a topic. MOVE is either CONSUME or ADMINISTER.
+enum class Need : std::uint8_t { SEE, PUBLISH, CONSUME, ADMINISTER, MOVE };
+
+struct ClusterModel {
+    bool may(std::size_t token, Need need, const std::string& topic) const;
+    bool may_all(std::size_t token, Need need, const Names& names) const;
+    // These two take SEE or MOVE. The first does not look at the group's topics, which only the leader knows.
+    bool may_name_group(std::size_t token, Need need, const std::string& group) const;
+    bool may_use_group(std::size_t token, Need need, const std::string& group) const;
+    // False if the request would give a group its first topics under a name that another token has reserved.
+    bool may_start_group(std::size_t token, const std::string& group, const Names& names) const;
+    bool may_add_topics(std::size_t token, const std::string& group, const Names& names) const;
+    bool may_join(std::size_t token, const std::string& group, const Names& subscription) const;
+    bool is_administrator(std::size_t token) const;
+    bool may_monitor(std::size_t token) const {
+        return tokens.at(token).monitor || is_administrator(token);
+    }
+    Names topics_of(const std::string& group) const;
+
+    // Rights come before existence, except that an unknown id has no name to check.
+    std::int16_t topic_error(std::size_t token, Need need, const std::string& topic,
+                             bool is_by_id = false) const;
+    std::int16_t partition_error(std::size_t token, Need need, const TopicPartition& partition,
+                                 bool is_by_id = false) const;
+    ModelPartition& partition(const TopicPartition& which);
+    ModelGroup* find_group(const std::string& name);
+    ModelGroup& find_or_add_group(const std::string& name);
+
+    MonoTime next_deadline() const;
+    void reach_deadline();
+    void reload_groups(MonoTime now);
+
+    GroupRules rules;
+    std::map<std::size_t, Permissions> tokens = {{0, {{"*"}, {"*"}, {"*"}}}};  // by Route::token
+    std::map<std::size_t, Permissions> revoked_tokens;  // their members stay until they expire
+    std::map<std::string, ModelTopic> topics;
+    std::map<std::string, ModelGroup> groups;
+    GroupOutbox outbox;
+    std::int32_t leader_epoch = -1;
+};
+
+}  // namespace mortar::sim::kafka_wire

@@ -1,0 +1,126 @@
+// Finding, listing, describing and deleting groups.
+#include <algorithm>
+
+#include "sim/kafka/steps.h"
+
+namespace mortar::sim::kafka_wire {
+
+namespace {
+
+std::int32_t group_operations(const ClusterModel& model, std::size_t token,
+                              const std::string& name) {
+    std::int32_t operations = MAY_DESCRIBE | MAY_DESCRIBE_CONFIGS;
+    if (!model.may_use_group(token, Need::MOVE, name)) return operations;
+    if (model.may_all(token, Need::ADMINISTER, model.topics_of(name)))
+        operations |= MAY_DELETE | MAY_ALTER_CONFIGS;
+    return operations | MAY_READ;
+}
+
+void describe_groups(Trial& trial, Route route, const DescribeGroups& request) {
+    DescribeGroups::Response predicted;
+    for (const std::string& name : request.groups) {
+        const std::int16_t error = trial.group_error(route, Need::SEE, name);
+        const ModelGroup* group = trial.model.find_group(name);
+        if (error != NO_ERROR) {
+            predicted.groups.push_back({error, name});
+        } else if (group == nullptr) {
+            predicted.groups.push_back(
+                {route.version >= 6 ? GROUP_ID_NOT_FOUND : NO_ERROR, name, "Dead"});
+        } else {
+            predicted.groups.push_back(group->classic.describe(name));
+        }
+        if (request.wants_operations && predicted.groups.back().error == NO_ERROR)
+            predicted.groups.back().operations = group_operations(trial.model, route.token, name);
+    }
+    auto seen = trial.talk.call(route, request);
+    for (DescribeGroups::Group& group : seen.groups)
+        std::ranges::sort(group.members, {}, &DescribeGroups::Member::member_id);
+    trial.talk.compare(predicted, seen);
+}
+
+// Filters ignore case.
+bool passes_filter(const std::vector<std::string>& filter, const std::string& value) {
+    const auto lower = [](char letter) { return letter | ('a' - 'A'); };
+    return filter.empty() || std::ranges::any_of(filter, [&](const std::string& wanted) {
+               return std::ranges::equal(wanted, value, {}, lower, lower);
+           });
+}
+
+std::int16_t predict_group_deletion(Trial& trial, Route route, const std::string& name) {
+    if (const std::int16_t error = trial.group_error(route, Need::MOVE, name); error != NO_ERROR)
+        return error;
+    const ModelGroup* group = trial.model.find_group(name);
+    if (group == nullptr) return GROUP_ID_NOT_FOUND;
+    for (const auto& [where, offset] : group->offsets) {
+        if (!trial.model.may(route.token, Need::ADMINISTER, where.first))
+            return GROUP_AUTHORIZATION_FAILED;
+    }
+    if (group->classic.phase() != ClassicGroup::Phase::EMPTY) return NON_EMPTY_GROUP;
+    trial.model.groups.erase(name);
+    return NO_ERROR;
+}
+
+}  // namespace
+
+void step_find_coordinator(Trial& trial) {
+    const Route route = trial.draw_route_to_any(FindCoordinator::API);
+    const auto request = as_sent(
+        FindCoordinator{trial.draw_groups(), trial.one_of<std::int8_t>({0, 0, 0, 0, 1})}, route);
+    FindCoordinator::Response predicted;
+    for (const std::string& name : request.groups) {
+        if (request.key_type != 0) {
+            predicted.groups.push_back({name, TRANSACTIONAL_ID_AUTHORIZATION_FAILED});
+        } else if (!trial.model.may_name_group(route.token, Need::SEE, name)) {
+            predicted.groups.push_back({name, GROUP_AUTHORIZATION_FAILED});
+        } else {
+            predicted.groups.push_back({name, NO_ERROR, trial.endpoint(trial.leader)});
+        }
+    }
+    trial.talk.check(route, request, predicted);
+}
+
+void step_describe_groups(Trial& trial) {
+    const Route route = trial.draw_route(DescribeGroups::API);
+    describe_groups(trial, route, {trial.draw_groups(), trial.rng.one_in(2)});
+}
+
+void read_back_groups(Trial& trial) {
+    clear_deadlines(trial);
+    describe_groups(trial, trial.direct(DescribeGroups::API),
+                    {{TRIAL_GROUPS.begin(), TRIAL_GROUPS.end()}});
+}
+
+void step_list_groups(Trial& trial) {
+    const Route route = trial.draw_route(ListGroups::API);
+    ListGroups request;
+    while (trial.rng.one_in(2))
+        request.states.emplace_back(trial.one_of(
+            {"Stable", "stable", "EMPTY", "PreparingRebalance", "CompletingRebalance"}));
+    while (trial.rng.one_in(3))
+        request.types.emplace_back(trial.one_of({"Classic", "consumer"}));
+    request = as_sent(request, route);
+    ListGroups::Response predicted;
+    for (const auto& [name, group] : trial.model.groups) {
+        const DescribeGroups::Group described = group.classic.describe(name);
+        if (trial.group_error(route, Need::SEE, name) == NO_ERROR &&
+            passes_filter(request.states, described.state) &&
+            passes_filter(request.types, "classic"))
+            predicted.groups.push_back({name, described.protocol_type, described.state});
+    }
+    auto seen = trial.talk.call(route, request);
+    std::ranges::sort(seen.groups, {}, &ListGroups::Group::name);
+    trial.talk.compare(predicted, seen);
+}
+
+void step_delete_groups(Trial& trial) {
+    const Route route = trial.draw_route(DeleteGroups::API);
+    const DeleteGroups request{trial.draw_groups()};
+    const std::size_t count_before = trial.model.groups.size();
+    DeleteGroups::Response predicted;
+    for (const std::string& name : request.groups)
+        predicted.groups.push_back({name, predict_group_deletion(trial, route, name)});
+    trial.talk.check(route, request, predicted);
+    if (trial.model.groups.size() < count_before) trial.expect_synced();
+}
+
+}  // namespace mortar::sim::kafka_wire

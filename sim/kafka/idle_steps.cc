@@ -1,0 +1,73 @@
+// Groups that nobody uses for minutes.
+#include <algorithm>
+
+#include "sim/kafka/steps.h"
+
+namespace mortar::sim::kafka_wire {
+
+namespace {
+
+// It stays without heartbeats.
+LeaveGroup add_lasting_member(Trial& trial, const std::string& name) {
+    ClassicGroup& group = trial.model.find_or_add_group(name).classic;
+    const JoinGroup join{{name, -1, "", "lasting"},
+                         1'800'000,
+                         1'000,
+                         "consumer",
+                         {{"range", encode(Subscription{{"b"}})}}};
+    const MonoTime sent_at = trial.now();
+    const auto joined = trial.talk.call(trial.direct(JoinGroup::API), join);
+    group.join(join, {1, JoinGroup::API.version_max, sent_at, 0, joined.member_id});
+    if (group.phase() == ClassicGroup::Phase::JOINING) group.reach_deadline();
+    const SyncGroup sync{{name, joined.generation, joined.member_id}, {}, "consumer", "range"};
+    trial.talk.call(trial.direct(SyncGroup::API), sync);
+    group.sync(sync, {1, SyncGroup::API.version_max, trial.now()});
+    trial.model.outbox = {};
+    return {name, {{joined.member_id}}};
+}
+
+}  // namespace
+
+// All members die. Then a group goes within ten minutes, unless it has offsets.
+void leave_groups_idle(Trial& trial) {
+    pass_time(trial, seconds(30));
+    trial.talk.close_connections();
+    trial.talk.note("ten minutes pass");
+    trial.cluster.wait(seconds(600));
+    std::erase_if(trial.model.groups, [](const auto& each) { return each.second.offsets.empty(); });
+    read_back_groups(trial);
+}
+
+// Of three groups with offsets, h is not used again, g1 commits once more, and g2 has a member for longer than the retention.
+void let_groups_expire(Trial& trial) {
+    constexpr Duration RETENTION = seconds(std::int64_t{60} * TRIAL_RETENTION_MINUTES);
+    const auto commit = [&trial](const std::string& group) {
+        commit_offsets(trial, trial.direct(OffsetCommit::API), {{group}, {{"b", {{0, 1}}}}});
+        return trial.now();
+    };
+    // Each of up to two restarts may add a 16th.
+    const auto expect_expiry = [&](const std::string& group, MonoTime used_at) {
+        pass_time(trial, used_at + RETENTION - seconds(1) - trial.now());
+        read_back_offsets(trial);
+        pass_time(trial, RETENTION / 8 + seconds(3));
+        trial.talk.note(group + " has expired by now");
+        trial.model.groups.erase(group);
+        read_back_groups(trial);
+        restart_cluster(trial);
+    };
+    commit("g1");
+    commit("g2");
+    const MonoTime h_used_at = commit("h");
+    pass_time(trial, seconds(trial.number(15, 25)));
+    const LeaveGroup leave = add_lasting_member(trial, "g2");
+    const MonoTime g1_used_at = commit("g1");
+    restart_cluster(trial);
+    expect_expiry("h", h_used_at);
+    expect_expiry("g1", g1_used_at);
+    leave_group(trial, trial.direct(LeaveGroup::API), leave);
+    const MonoTime g2_used_at = trial.now();
+    if (trial.rng.one_in(2)) restart_cluster(trial);
+    expect_expiry("g2", g2_used_at);
+}
+
+}  // namespace mortar::sim::kafka_wire

@@ -1,0 +1,254 @@
+// The requests of a group's members.
+#include <algorithm>
+
+#include "sim/kafka/steps.h"
+
+namespace mortar::sim::kafka_wire {
+
+namespace {
+
+Membership claim_of(const ClassicGroup& group, const std::string& member_id) {
+    Membership claim = group.current().members.at(member_id).request.member;
+    claim.member_id = member_id;
+    claim.generation = group.current().number;
+    return claim;
+}
+
+// A member that has lost its rights is expelled.
+std::int16_t member_error(Trial& trial, Route route, const Membership& claim) {
+    if (claim.group.empty()) return INVALID_GROUP_ID;
+    const std::int16_t error = trial.group_error(route, Need::MOVE, claim.group);
+    if (error == GROUP_AUTHORIZATION_FAILED &&
+        trial.model.may_name_group(route.token, Need::MOVE, claim.group))
+        trial.model.groups.at(claim.group).classic.leave({claim.member_id}, trial.now());
+    return error;
+}
+
+// Seldom with another token than the member's own.
+Route member_route(Trial& trial, const Api& api, const Membership& claim, int instance_id_since) {
+    Route route = trial.draw_route(api, claim.instance_id ? instance_id_since : 0);
+    const ModelGroup* group = trial.model.find_group(claim.group);
+    if (group == nullptr || trial.rng.one_in(6)) return route;
+    const auto member = group->classic.current().members.find(claim.member_id);
+    if (member != group->classic.current().members.end() &&
+        trial.model.tokens.contains(member->second.token))
+        route.token = member->second.token;
+    return route;
+}
+
+JoinGroup draw_join(Trial& trial, const Membership& claim) {
+    JoinGroup request{claim, trial.number(1'000, 6'000), trial.number(500, 4'000)};
+    if (trial.rng.one_in(20)) request.session_timeout_ms = trial.one_of({999, 1'000, 1'800'001});
+    if (trial.rng.one_in(20)) request.protocol_type = trial.one_of({"connect", "connect", ""});
+    std::vector<std::string> protocols = {"range", "roundrobin", "sticky"};
+    std::swap(protocols.front(), protocols[trial.rng.below(protocols.size())]);
+    protocols.resize(trial.one_of<std::size_t>({0, 1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3}));
+    const Names topics = trial.draw_topics();
+    for (const std::string& name : protocols) {
+        Subscription subscription{{topics.begin(), topics.end()}};
+        ByteWriter(subscription.user_data).bytes(as_byte_span(name));
+        request.protocols.push_back({name, encode(subscription)});
+    }
+    return request;
+}
+
+std::int16_t admission_error(Trial& trial, Route route, const JoinGroup& request) {
+    const ClusterModel& model = trial.model;
+    const std::string& group = request.member.group;
+    if (const std::int16_t error = member_error(trial, route, request.member); error != NO_ERROR)
+        return error;
+    if (!model.may_join(route.token, group, topics_in(request))) return GROUP_AUTHORIZATION_FAILED;
+    if (request.session_timeout_ms < 1'000 || request.session_timeout_ms > 1'800'000)
+        return INVALID_SESSION_TIMEOUT;
+    return model.groups.contains(group) || request.member.member_id.empty() ? NO_ERROR
+                                                                            : UNKNOWN_MEMBER_ID;
+}
+
+// While the request waits, only a description of the group shows the id.
+std::string learn_member_id(Trial& trial, const Exchange& exchange, Membership claim) {
+    if (exchange.has_ended()) {
+        claim.member_id = trial.talk.receive<JoinGroup>(exchange).member_id;
+    } else {
+        for (const auto& group :
+             trial.talk.call(trial.direct(DescribeGroups::API), DescribeGroups{{claim.group}})
+                 .groups) {
+            for (const auto& member : group.members) {
+                if (!trial.known_members.contains(member.member_id))
+                    claim.member_id = member.member_id;
+            }
+        }
+    }
+    if (claim.member_id.empty()) return "a new id";
+    trial.talk.expect(trial.known_members.emplace(claim.member_id, claim).second,
+                      "a member id is never used again");
+    return claim.member_id;
+}
+
+// It returns once the request has arrived.
+template <class Request>
+ExchangePtr send_waiting(Trial& trial, Route route, const Request& request) {
+    const ExchangePtr exchange = trial.talk.send(route, request);
+    trial.talk.await(*exchange, milliseconds(5));
+    return trial.waiting[exchange->id] = exchange;
+}
+
+void join_group(Trial& trial, JoinGroup request) {
+    ClusterModel& model = trial.model;
+    const Route route = member_route(trial, JoinGroup::API, request.member, 5);
+    if (route.version == 0) request.rebalance_timeout_ms = request.session_timeout_ms;
+    const std::int16_t error = admission_error(trial, route, request);
+    const ExchangePtr exchange = send_waiting(trial, route, request);
+    if (error != NO_ERROR) {
+        model.outbox.joins[exchange->id] = {error};
+        return;
+    }
+    ClassicGroup::Arrival arrival{exchange->id, route.version, exchange->sent_at, route.token};
+    if (request.member.member_id.empty())
+        arrival.new_member_id = learn_member_id(trial, *exchange, request.member);
+    const bool is_new = !model.groups.contains(request.member.group);
+    ClassicGroup& group = model.find_or_add_group(request.member.group).classic;
+    if (group.current().protocol_type == "consumer")
+        group.expel_if(
+            [&](const ClassicGroup::Member& member) {
+                return !model.may_all(member.token, Need::CONSUME, topics_in(request));
+            },
+            arrival.at);
+    const bool was_stable = group.phase() == ClassicGroup::Phase::STABLE;
+    group.join(request, arrival);
+    if (was_stable && group.phase() == ClassicGroup::Phase::STABLE &&
+        group.current().members.contains(arrival.new_member_id)) {
+        trial.talk.await(*exchange, Conversation::PATIENCE);
+        trial.expect_synced();
+    }
+    if (is_new && group.current().members.empty() && group.invited().empty())
+        model.groups.erase(request.member.group);
+}
+
+void join_unchanged(Trial& trial, const ClassicGroup& group, const std::string& member_id,
+                    bool has_restarted) {
+    JoinGroup request = group.current().members.at(member_id).request;
+    request.member.member_id = has_restarted ? "" : member_id;
+    join_group(trial, request);
+}
+
+void sync_group(Trial& trial, const Membership& claim) {
+    const Route route = member_route(trial, SyncGroup::API, claim, 3);
+    ModelGroup* group = trial.model.find_group(claim.group);
+    const ClassicGroup::Generation current =
+        group != nullptr ? group->classic.current() : ClassicGroup::Generation();
+    SyncGroup request{claim,
+                      {},
+                      trial.rng.one_in(24) ? "other" : current.protocol_type,
+                      trial.rng.one_in(24) ? "other" : current.protocol};
+    // Only the leader's count, and it may leave a member out.
+    for (const auto& [id, member] : current.members) {
+        if (!trial.rng.one_in(6))
+            ByteWriter(request.assignments.emplace_back(NamedBytes{id}).bytes)
+                .bytes(as_byte_span(trial.unique_text()));
+    }
+    const std::int16_t error = member_error(trial, route, claim);
+    const ExchangePtr exchange = send_waiting(trial, route, request);
+    if (error != NO_ERROR || group == nullptr) {
+        trial.model.outbox.syncs[exchange->id] = {{error != NO_ERROR ? error : UNKNOWN_MEMBER_ID}};
+        return;
+    }
+    const ClassicGroup::Phase before = group->classic.phase();
+    group->classic.sync(as_sent(request, route), {exchange->id, route.version, exchange->sent_at});
+    if (group->classic.phase() == before) return;
+    trial.talk.await(*exchange, Conversation::PATIENCE);
+    trial.expect_synced();
+}
+
+void send_heartbeat(Trial& trial, const Membership& claim) {
+    const Route route = member_route(trial, Heartbeat::API, claim, 3);
+    std::int16_t error = member_error(trial, route, claim);
+    ModelGroup* group = trial.model.find_group(claim.group);
+    if (error == NO_ERROR)
+        error = group == nullptr ? UNKNOWN_MEMBER_ID : group->classic.heartbeat(claim, trial.now());
+    trial.talk.check(route, Heartbeat{claim}, {error});
+}
+
+}  // namespace
+
+Membership draw_claim(Trial& trial) {
+    Membership claim{trial.any_of(TRIAL_GROUPS)};
+    const ModelGroup* group = trial.model.find_group(claim.group);
+    if (group != nullptr && !group->classic.current().members.empty())
+        claim = claim_of(group->classic, trial.any_of(group->classic.current().members).first);
+    if (group != nullptr && !group->classic.invited().empty() && trial.rng.one_in(6))
+        claim.member_id = trial.any_of(group->classic.invited()).first;
+    if (trial.rng.one_in(10) && !trial.known_members.empty())
+        claim.member_id = trial.any_of(trial.known_members).first;
+    if (trial.rng.one_in(8))
+        claim.generation = trial.one_of({-1, claim.generation - 1, claim.generation + 1});
+    if (trial.rng.one_in(16))
+        claim.instance_id = trial.one_of<NullableString>({std::nullopt, "i1", "i2"});
+    return claim;
+}
+
+void step_join(Trial& trial) {
+    Membership claim = draw_claim(trial);
+    const ModelGroup* group = trial.model.find_group(claim.group);
+    if (group != nullptr && group->classic.current().members.contains(claim.member_id) &&
+        trial.rng.one_in(3))
+        return join_unchanged(trial, group->classic, claim.member_id,
+                              claim.instance_id && trial.rng.one_in(2));
+    if (!trial.rng.one_in(4))
+        claim = {claim.group, -1, "",
+                 trial.one_of<NullableString>({std::nullopt, std::nullopt, "i1", "i2"})};
+    if (trial.rng.one_in(40)) claim.group.clear();
+    join_group(trial, draw_join(trial, claim));
+}
+
+void step_sync(Trial& trial) {
+    sync_group(trial, draw_claim(trial));
+}
+
+void step_heartbeat(Trial& trial) {
+    send_heartbeat(trial, draw_claim(trial));
+}
+
+// A member does what its group waits for.
+void step_cooperate(Trial& trial) {
+    const std::string name = trial.any_of(TRIAL_GROUPS);
+    if (!trial.model.groups.contains(name)) return;
+    const ClassicGroup& group = trial.model.groups.at(name).classic;
+    if (!group.invited().empty())
+        return join_group(trial, draw_join(trial, {name, -1, trial.any_of(group.invited()).first}));
+    Names idle;
+    for (const auto& [id, member] : group.current().members) {
+        if (member.waiting == 0) idle.insert(id);
+    }
+    if (idle.empty()) return;
+    const std::string& id = trial.any_of(idle);
+    if (group.phase() == ClassicGroup::Phase::JOINING)
+        return join_unchanged(trial, group, id, false);
+    if (group.phase() == ClassicGroup::Phase::SYNCING) sync_group(trial, claim_of(group, id));
+}
+
+void step_leave(Trial& trial) {
+    const Membership claim = draw_claim(trial);
+    LeaveGroup request{claim.group,
+                       {{trial.rng.one_in(4) ? "" : claim.member_id, claim.instance_id}}};
+    while (trial.rng.one_in(2)) {
+        const Membership other = draw_claim(trial);
+        request.members.push_back({other.member_id, other.instance_id});
+    }
+    const Route route = trial.draw_route(LeaveGroup::API);
+    leave_group(trial, route, as_sent(request, route));
+}
+
+void leave_group(Trial& trial, Route route, const LeaveGroup& request) {
+    LeaveGroup::Response predicted{{trial.group_error(route, Need::MOVE, request.group)}};
+    if (predicted.head.error == NO_ERROR) {
+        ModelGroup* group = trial.model.find_group(request.group);
+        for (const LeaveGroup::Member& member : request.members)
+            predicted.members.push_back(
+                {member.member_id, member.instance_id,
+                 group == nullptr ? UNKNOWN_MEMBER_ID : group->classic.leave(member, trial.now())});
+        if (route.version < 3) predicted.head.error = predicted.members.front().error;
+    }
+    trial.talk.check(route, request, predicted);
+}
+
+}  // namespace mortar::sim::kafka_wire

@@ -1,0 +1,178 @@
+// Committing, fetching and deleting a group's offsets.
+#include <algorithm>
+
+#include "sim/kafka/steps.h"
+
+namespace mortar::sim::kafka_wire {
+
+namespace {
+
+constexpr std::size_t COMMIT_METADATA_BYTES_MAX = 4096;
+
+// What the entries get that are valid by themselves.
+std::int16_t commit_error(Trial& trial, Route route, const Membership& claim, const Names& topics) {
+    if (!trial.model.may_start_group(route.token, claim.group, topics) ||
+        !trial.model.may_add_topics(route.token, claim.group, topics))
+        return GROUP_AUTHORIZATION_FAILED;
+    if (ModelGroup* group = trial.model.find_group(claim.group))
+        return group->classic.admit_commit(claim, trial.now());
+    if (claim.generation < 0) return NO_ERROR;
+    return route.version >= 9 ? GROUP_ID_NOT_FOUND : ILLEGAL_GENERATION;
+}
+
+OffsetFetch::Group predict_offsets(Trial& trial, Route route, const OffsetFetch::Asked& asked) {
+    OffsetFetch::Group predicted{asked.group, {}, trial.group_error(route, Need::SEE, asked.group)};
+    if (predicted.error != NO_ERROR && route.version >= 2) return predicted;
+    const ModelGroup* group = trial.model.find_group(asked.group);
+    if (!asked.topics) {
+        if (group == nullptr) return predicted;
+        for (const auto& [where, offset] : group->offsets) {
+            if (trial.model.may(route.token, Need::SEE, where.first))
+                add_partition(predicted.topics, where.first, offset);
+        }
+        return predicted;
+    }
+    for (const auto& [name, indexes] : *asked.topics) {
+        std::int16_t error = predicted.error;
+        if (error == NO_ERROR)
+            error = trial.model.topic_error(route.token, Need::SEE, name,
+                                            route.version >= OffsetFetch::API.topic_ids_since);
+        if (error == UNKNOWN_TOPIC_OR_PARTITION) error = NO_ERROR;
+        for (const std::int32_t index : indexes) {
+            const bool exists =
+                error == NO_ERROR && group != nullptr && group->offsets.contains({name, index});
+            add_partition(predicted.topics, name,
+                          exists ? group->offsets.at({name, index})
+                                 : OffsetFetch::Committed{.index = index, .error = error});
+        }
+    }
+    return predicted;
+}
+
+void fetch_offsets(Trial& trial, Route route, const OffsetFetch& request) {
+    OffsetFetch::Response predicted;
+    for (const OffsetFetch::Asked& asked : request.groups)
+        predicted.groups.push_back(predict_offsets(trial, route, asked));
+    auto seen = trial.talk.call(route, request);
+    for (OffsetFetch::Group& group : seen.groups) {
+        std::ranges::sort(group.topics, {}, &ByTopic<OffsetFetch::Committed>::name);
+        // A refusal may list the partitions, but no offset.
+        if (group.error == NO_ERROR) continue;
+        std::erase_if(group.topics, [](const auto& topic) {
+            return std::ranges::all_of(topic.partitions,
+                                       [](const auto& each) { return each.offset == -1; });
+        });
+    }
+    trial.talk.compare(predicted, seen);
+}
+
+// Until all members share the group's protocol, any topic may be in use.
+bool may_be_subscribed(const ModelGroup& group, const std::string& topic) {
+    const ClassicGroup::Generation& current = group.classic.current();
+    return group.subscriptions().contains(topic) ||
+           std::ranges::any_of(current.members, [&](const auto& each) {
+               return !each.second.subscription(current.protocol);
+           });
+}
+
+std::int16_t offset_deletion_error(const ModelGroup* group) {
+    if (group == nullptr) return GROUP_ID_NOT_FOUND;
+    const ClassicGroup::Generation& current = group->classic.current();
+    return current.members.empty() || current.protocol_type == "consumer" ? NO_ERROR
+                                                                          : NON_EMPTY_GROUP;
+}
+
+}  // namespace
+
+void step_commit(Trial& trial) {
+    OffsetCommit request{draw_claim(trial)};
+    if (trial.rng.one_in(8)) request.member = {request.member.group};
+    for (const auto& [name, index] : trial.draw_partitions()) {
+        NullableString metadata = trial.one_of<NullableString>({std::nullopt, trial.unique_text()});
+        // These also make the offsets topic grow until it is compacted.
+        if (trial.rng.one_in(8))
+            metadata = std::string(COMMIT_METADATA_BYTES_MAX + trial.rng.below(2), 'm');
+        add_partition(request.topics, name,
+                      {index, trial.rng.one_in(16) ? INT64_MAX / 3 : trial.number(0, 6), metadata,
+                       trial.number(-1, 2)});
+    }
+    const Route route = trial.draw_route(OffsetCommit::API);
+    commit_offsets(trial, route, as_sent(request, route));
+}
+
+void commit_offsets(Trial& trial, Route route, const OffsetCommit& request) {
+    const std::int16_t group_error = trial.group_error(route, Need::MOVE, request.member.group);
+    OffsetCommit::Response predicted;
+    std::map<TopicPartition, OffsetFetch::Committed> offsets;
+    Names topics;
+    for (const auto& [name, partitions] : request.topics) {
+        for (const OffsetCommit::Partition& each : partitions) {
+            const std::string metadata = each.metadata.value_or("");
+            std::int16_t error = group_error;
+            if (error == NO_ERROR)
+                error =
+                    trial.model.partition_error(route.token, Need::MOVE, {name, each.index},
+                                                route.version >= OffsetCommit::API.topic_ids_since);
+            if (error == NO_ERROR && metadata.size() > COMMIT_METADATA_BYTES_MAX)
+                error = OFFSET_METADATA_TOO_LARGE;
+            add_partition(predicted.topics, name, {each.index, error});
+            if (error != NO_ERROR) continue;
+            offsets[{name, each.index}] = {each.index, each.offset, metadata, NO_ERROR,
+                                           each.leader_epoch};
+            topics.insert(name);
+        }
+    }
+    const std::int16_t error =
+        group_error != NO_ERROR ? group_error : commit_error(trial, route, request.member, topics);
+    for (auto& topic : predicted.topics) {
+        for (PartitionError& each : topic.partitions)
+            each.error = each.error == NO_ERROR ? error : each.error;
+    }
+    trial.talk.check(route, request, predicted);
+    if (error != NO_ERROR || offsets.empty()) return;
+    trial.expect_synced();
+    ModelGroup& group = trial.model.find_or_add_group(request.member.group);
+    group.has_committed = true;
+    offsets.merge(group.offsets);
+    group.offsets = std::move(offsets);
+}
+
+void step_fetch_offsets(Trial& trial) {
+    const Route route = trial.draw_route(OffsetFetch::API);
+    OffsetFetch request;
+    for (const std::string& group : trial.draw_groups()) {
+        request.groups.push_back({group});
+        if (route.version < 2 || !trial.rng.one_in(3))
+            request.groups.back().topics = by_topic(trial.draw_partitions());
+    }
+    fetch_offsets(trial, route, as_sent(request, route));
+}
+
+void read_back_offsets(Trial& trial) {
+    OffsetFetch request;
+    for (const char* group : TRIAL_GROUPS)
+        request.groups.push_back({group});
+    fetch_offsets(trial, trial.direct(OffsetFetch::API), request);
+}
+
+void step_delete_offsets(Trial& trial) {
+    const Route route = trial.draw_route(OffsetDelete::API);
+    const std::vector<TopicPartition> partitions = trial.draw_partitions();
+    const OffsetDelete request{trial.any_of(TRIAL_GROUPS), by_topic(partitions)};
+    ModelGroup* group = trial.model.find_group(request.group);
+    OffsetDelete::Response predicted{trial.group_error(route, Need::MOVE, request.group)};
+    if (predicted.error == NO_ERROR) predicted.error = offset_deletion_error(group);
+    if (predicted.error != NO_ERROR) return trial.talk.check(route, request, predicted);
+    std::size_t deleted_count = 0;
+    for (const TopicPartition& partition : partitions) {
+        std::int16_t error = trial.model.partition_error(route.token, Need::MOVE, partition);
+        if (error == NO_ERROR && may_be_subscribed(*group, partition.first))
+            error = GROUP_SUBSCRIBED_TO_TOPIC;
+        if (error == NO_ERROR) deleted_count += group->offsets.erase(partition);
+        add_partition(predicted.topics, partition.first, {partition.second, error});
+    }
+    trial.talk.check(route, request, predicted);
+    if (deleted_count > 0) trial.expect_synced();
+}
+
+}  // namespace mortar::sim::kafka_wire

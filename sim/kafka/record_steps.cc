@@ -1,0 +1,255 @@
+// Producing records, finding their offsets, and deleting them.
+#include <algorithm>
+
+#include "sim/kafka/steps.h"
+
+namespace mortar::sim::kafka_wire {
+
+namespace {
+
+constexpr std::int64_t HOUR_MS = 3'600'000;
+
+std::int64_t leader_time(const Trial& trial) {
+    return static_cast<std::int64_t>(
+        trial.cluster.brokers()[trial.leader]->node().clock().wall_unix_ms());
+}
+
+// Timestamps repeat, and go back.
+Batch draw_batch(Trial& trial, const TopicPartition& partition) {
+    Batch batch;
+    // After MESSAGE_TOO_LARGE, an idempotent producer would have to stay on its connection.
+    if (!trial.producer_ids.empty() &&
+        trial.model.partition_error(0, Need::SEE, partition) == NO_ERROR &&
+        !trial.model.topics[partition.first].settings.contains("max.message.bytes") &&
+        trial.rng.one_in(2)) {
+        const std::int64_t id = trial.any_of(trial.producer_ids);
+        const auto& known = trial.model.partition(partition).last_sequences;
+        batch = {id, 0, known.contains(id) ? known.at(id) + 1 : 0};
+    }
+    do {
+        Record record{trial.one_of<NullableString>({std::nullopt, "", "key"}), trial.unique_text(),
+                      (leader_time(trial) / 1000 + trial.number(-2, 2)) * 1000};
+        if (trial.rng.one_in(6))
+            record.value = trial.one_of<NullableString>(
+                {std::nullopt, std::string(trial.one_of<std::size_t>({0, 130, 131, 5'000}), 'v')});
+        if (trial.rng.one_in(4))
+            record.headers = {{"h", trial.one_of<NullableString>({std::nullopt, "1"})}, {"h", "2"}};
+        if (trial.rng.one_in(12)) record.timestamp_unix_ms += trial.one_of({-HOUR_MS, HOUR_MS});
+        batch.records.push_back(std::move(record));
+    } while (trial.rng.one_in(2));
+    return batch;
+}
+
+bool has_append_time(const ModelTopic& topic) {
+    const auto type = topic.settings.find("message.timestamp.type");
+    return type != topic.settings.end() && type->second == "LogAppendTime";
+}
+
+std::int16_t batch_error(const ModelTopic& topic, const Batch& batch, std::int64_t now_unix_ms) {
+    const auto exceeds = [&topic](std::int64_t value, const std::string& key) {
+        return topic.settings.contains(key) && value > std::stoll(topic.settings.at(key));
+    };
+    if (exceeds(std::ssize(encode_batch(batch)), "max.message.bytes")) return MESSAGE_TOO_LARGE;
+    if (has_append_time(topic)) return NO_ERROR;
+    for (const Record& record : batch.records) {
+        const std::int64_t ahead_ms = record.timestamp_unix_ms - now_unix_ms;
+        if (exceeds(ahead_ms, "message.timestamp.after.max.ms") ||
+            exceeds(-ahead_ms, "message.timestamp.before.max.ms"))
+            return INVALID_TIMESTAMP;
+    }
+    return NO_ERROR;
+}
+
+std::int64_t append_time_in(const Produce::Response& response, const TopicPartition& partition) {
+    for (const auto& [name, results] : response.topics) {
+        for (const Produce::Stored& stored : results) {
+            if (partition == TopicPartition(name, stored.index)) return stored.append_time;
+        }
+    }
+    return -1;
+}
+
+ListOffsets::Listed predict_position(const ModelPartition& log, const ListOffsets::Partition& asked,
+                                     std::int32_t leader_epoch) {
+    const auto epoch_at = [&](std::int64_t offset) {
+        return offset == log.end() ? leader_epoch
+                                   : log.leader_epochs[static_cast<std::size_t>(offset)];
+    };
+    if (asked.time == LATEST_TIME) return {asked.index, NO_ERROR, -1, log.end(), leader_epoch};
+    if (asked.time == EARLIEST_TIME || asked.time == EARLIEST_LOCAL_TIME)
+        return {asked.index, NO_ERROR, -1, log.start, epoch_at(log.start)};
+    const auto kept = std::span(log.records).subspan(static_cast<std::size_t>(log.start));
+    const auto found = asked.time == MAX_TIMESTAMP_TIME
+                           ? std::ranges::max_element(kept, {}, &Record::timestamp_unix_ms)
+                           : std::ranges::find_if(kept, [&](const Record& each) {
+                                 return each.timestamp_unix_ms >= asked.time;
+                             });
+    if (found == kept.end()) return {asked.index};
+    return {asked.index, NO_ERROR, found->timestamp_unix_ms, found->offset,
+            epoch_at(found->offset)};
+}
+
+void list_offsets(Trial& trial, Route route, const ListOffsets& request) {
+    ListOffsets::Response predicted;
+    for (const auto& [name, partitions] : request.topics) {
+        for (const ListOffsets::Partition& asked : partitions) {
+            const std::int16_t error = leader_error(trial, ListOffsets::API, route, Need::SEE,
+                                                    {name, asked.index}, asked.leader_epoch);
+            add_partition(predicted.topics, name,
+                          error != NO_ERROR
+                              ? ListOffsets::Listed{asked.index, error}
+                              : predict_position(trial.model.partition({name, asked.index}), asked,
+                                                 trial.model.leader_epoch));
+        }
+    }
+    trial.talk.check(route, request, predicted);
+}
+
+void read_back_position(Trial& trial, const std::vector<TopicPartition>& partitions,
+                        std::int64_t time) {
+    ListOffsets request;
+    for (const auto& [name, index] : partitions)
+        add_partition(request.topics, name, {index, time});
+    list_offsets(trial, trial.direct(ListOffsets::API), request);
+}
+
+OffsetForLeaderEpoch::End predict_epoch_end(const ModelPartition& log,
+                                            const OffsetForLeaderEpoch::Partition& asked,
+                                            std::int32_t leader_epoch) {
+    if (asked.asked_epoch < 0 || asked.asked_epoch > leader_epoch) return {asked.index};
+    const auto kept = log.leader_epochs.begin() + log.start;
+    const auto later = std::upper_bound(kept, log.leader_epochs.end(), asked.asked_epoch);
+    const bool is_as_asked = later == kept || asked.asked_epoch == leader_epoch;
+    return {asked.index, NO_ERROR, is_as_asked ? asked.asked_epoch : *std::prev(later),
+            later - log.leader_epochs.begin()};
+}
+
+}  // namespace
+
+std::int32_t draw_leader_epoch(Trial& trial) {
+    return trial.rng.one_in(2) ? -1 : trial.model.leader_epoch + trial.one_of({0, 0, 0, 0, -1, 1});
+}
+
+std::int16_t leader_error(const Trial& trial, const Api& api, Route route, Need need,
+                          const TopicPartition& partition, std::int32_t leader_epoch) {
+    if (route.broker != trial.leader) return NOT_LEADER_OR_FOLLOWER;
+    const std::int16_t error = trial.model.partition_error(route.token, need, partition,
+                                                           route.version >= api.topic_ids_since);
+    if (error != NO_ERROR || leader_epoch < 0 || leader_epoch == trial.model.leader_epoch)
+        return error;
+    return leader_epoch < trial.model.leader_epoch ? FENCED_LEADER_EPOCH : UNKNOWN_LEADER_EPOCH;
+}
+
+void step_produce(Trial& trial) {
+    const Route route = trial.draw_route(Produce::API);
+    produce_to(trial, route, trial.draw_partitions());
+}
+
+void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& partitions) {
+    Produce request{trial.one_of<std::int16_t>({-1, 1}), 5'000};
+    std::map<TopicPartition, Batch> batches;
+    for (const auto& [name, index] : partitions)
+        add_partition(
+            request.topics, name,
+            {index, encode_batch(batches[{name, index}] = draw_batch(trial, {name, index}))});
+    const std::int64_t sent_unix_ms = leader_time(trial);
+    const auto seen = trial.talk.call(route, request);
+    Produce::Response predicted;
+    for (auto& [partition, batch] : batches) {
+        add_partition(
+            predicted.topics, partition.first,
+            {partition.second, leader_error(trial, Produce::API, route, Need::PUBLISH, partition)});
+        Produce::Stored& stored = predicted.topics.back().partitions.back();
+        if (stored.error != NO_ERROR) continue;
+        const ModelTopic& topic = trial.model.topics[partition.first];
+        stored.error = batch_error(topic, batch, sent_unix_ms);
+        if (stored.error != NO_ERROR) continue;
+        if (has_append_time(topic))
+            stored.append_time =
+                std::clamp(append_time_in(seen, partition), sent_unix_ms, leader_time(trial));
+        ModelPartition& log = trial.model.partition(partition);
+        stored.base_offset = log.end();
+        if (batch.producer_id >= 0)
+            log.last_sequences[batch.producer_id] =
+                batch.base_sequence + static_cast<std::int32_t>(batch.count()) - 1;
+        for (Record& record : batch.records) {
+            record.offset = log.end();
+            if (stored.append_time >= 0) record.timestamp_unix_ms = stored.append_time;
+            log.records.push_back(std::move(record));
+            log.leader_epochs.push_back(trial.model.leader_epoch);
+        }
+    }
+    trial.talk.compare(predicted, seen);
+    // Unlike a Fetch, this waits until the leader's own disk has the records.
+    read_back_position(trial, partitions, LATEST_TIME);
+}
+
+void step_list_offsets(Trial& trial) {
+    const Route route = trial.draw_route(ListOffsets::API);
+    ListOffsets request;
+    for (const TopicPartition& partition : trial.draw_partitions()) {
+        std::int64_t time = trial.one_of<std::int64_t>(
+            {LATEST_TIME, EARLIEST_TIME, route.version >= 7 ? MAX_TIMESTAMP_TIME : 0,
+             route.version >= 8 ? EARLIEST_LOCAL_TIME : 0});
+        if (trial.model.partition_error(0, Need::SEE, partition) == NO_ERROR &&
+            trial.model.partition(partition).end() > 0 && trial.rng.one_in(2)) {
+            time = trial.any_of(trial.model.partition(partition).records).timestamp_unix_ms;
+            time += trial.number(0, 1);
+        }
+        add_partition(request.topics, partition.first,
+                      {partition.second, time, draw_leader_epoch(trial)});
+    }
+    list_offsets(trial, route, as_sent(request, route));
+}
+
+void read_back_positions(Trial& trial) {
+    for (const std::int64_t time : {LATEST_TIME, EARLIEST_TIME, MAX_TIMESTAMP_TIME})
+        read_back_position(trial, trial.all_partitions(), time);
+}
+
+void step_find_epoch_ends(Trial& trial) {
+    using Request = OffsetForLeaderEpoch;
+    const Route route = trial.draw_route(Request::API);
+    Request request;
+    Request::Response predicted;
+    for (const TopicPartition& partition : trial.draw_partitions()) {
+        const Request::Partition asked{partition.second, draw_leader_epoch(trial),
+                                       trial.number(-1, trial.model.leader_epoch + 1)};
+        const std::int16_t error =
+            leader_error(trial, Request::API, route, Need::SEE, partition, asked.leader_epoch);
+        add_partition(request.topics, partition.first, asked);
+        add_partition(predicted.topics, partition.first,
+                      error != NO_ERROR ? Request::End{asked.index, error}
+                                        : predict_epoch_end(trial.model.partition(partition), asked,
+                                                            trial.model.leader_epoch));
+    }
+    trial.talk.check(route, request, predicted);
+}
+
+void step_delete_records(Trial& trial) {
+    const Route route = trial.draw_route(DeleteRecords::API);
+    DeleteRecords request;
+    DeleteRecords::Response predicted;
+    bool has_moved = false;
+    for (const TopicPartition& partition : trial.draw_partitions()) {
+        DeleteRecords::Start start{partition.second, leader_error(trial, DeleteRecords::API, route,
+                                                                  Need::ADMINISTER, partition)};
+        std::int64_t offset = -1;  // the end
+        if (start.error == NO_ERROR) {
+            ModelPartition& log = trial.model.partition(partition);
+            offset = trial.number(-2, log.end() + 1);
+            if (offset < -1 || offset > log.end()) {
+                start.error = OFFSET_OUT_OF_RANGE;
+            } else {
+                start.offset = offset == -1 ? log.end() : std::max(log.start, offset);
+                has_moved = std::exchange(log.start, start.offset) != start.offset || has_moved;
+            }
+        }
+        add_partition(request.topics, partition.first, {partition.second, offset});
+        add_partition(predicted.topics, partition.first, start);
+    }
+    trial.talk.check(route, request, predicted);
+    if (has_moved) trial.expect_synced();
+}
+
+}  // namespace mortar::sim::kafka_wire

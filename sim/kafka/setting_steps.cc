@@ -1,0 +1,194 @@
+// Changing and describing a topic's settings, on any node.
+#include <algorithm>
+
+#include "sim/kafka/steps.h"
+
+namespace mortar::sim::kafka_wire {
+
+namespace {
+
+struct SettingChoice {
+    const char* name;
+    const char* value;
+    bool is_valid = true;
+};
+// No limit is so low that retention would remove a record during the test.
+constexpr auto SETTING_CHOICES = std::to_array<SettingChoice>({
+    {"retention.ms", "-1"},
+    {"retention.ms", "86400000"},
+    {"retention.ms", "5000000000"},
+    {"retention.bytes", "-1"},
+    {"retention.bytes", "10000001"},
+    {"retention.bytes", "5000000000"},
+    {"max.message.bytes", "200"},
+    {"max.message.bytes", "1000000"},
+    {"message.timestamp.type", "LogAppendTime"},
+    {"message.timestamp.type", "CreateTime"},
+    {"message.timestamp.before.max.ms", "60000"},
+    {"message.timestamp.after.max.ms", "60000"},
+    {"cleanup.policy", "delete"},
+    {"compression.type", "zstd"},
+    {"segment.ms", "1"},
+    {"min.insync.replicas", "1"},
+    {"cleanup.policy", "compact", false},
+    {"compression.type", "zip", false},
+    {"retention.ms", "-2", false},
+    {"retention.bytes", "1k", false},
+    {"no.such.setting", "1", false},
+});
+
+void describe_configs(Trial& trial, Route route, const DescribeConfigs& request) {
+    const std::int8_t own_source = route.version == 0 ? std::int8_t{0} : SET_FOR_TOPIC;
+    DescribeConfigs::Response predicted;
+    for (const DescribeConfigs::Resource& resource : request.resources) {
+        const std::int16_t error = trial.model.topic_error(route.token, Need::SEE, resource.name);
+        predicted.resources.push_back({{resource.name, error}});
+        if (error != NO_ERROR) continue;
+        for (const auto& [name, value] : trial.model.topics[resource.name].settings) {
+            if (!resource.keys || std::ranges::count(*resource.keys, name) > 0)
+                predicted.resources.back().settings.push_back({{name, value}, own_source});
+        }
+    }
+    auto seen = trial.talk.call(route, request);
+    for (DescribeConfigs::Described& described : seen.resources)
+        std::erase_if(described.settings,
+                      [&](const auto& each) { return each.source != own_source; });
+    trial.talk.compare(predicted, seen);
+}
+
+// Checkers 30 and 50 judge what a policy removes.
+void expect_policy(Trial& trial, const std::string& name, const ModelTopic& topic) {
+    const auto limit = [&topic](const std::string& key) -> std::uint64_t {
+        const auto found = topic.settings.find(key);
+        return found == topic.settings.end() || found->second == "-1" ? 0
+                                                                      : std::stoull(found->second);
+    };
+    const Topic* stored = trial.native_topic(name);
+    trial.talk.expect(stored != nullptr &&
+                          stored->retention.policy ==
+                              RetentionPolicy{limit("retention.ms"),
+                                              limit("retention.bytes") * topic.partitions.size()},
+                      "the retention policy of " + name + " follows from its settings");
+}
+
+// changes: one without a value is a deletion.
+std::int16_t predict_alteration(Trial& trial, Route route, const std::string& name,
+                                const std::vector<Setting>& changes) {
+    const std::int16_t error = trial.model.topic_error(route.token, Need::ADMINISTER, name);
+    return error == NO_ERROR && !are_valid(changes) ? INVALID_CONFIG : error;
+}
+
+}  // namespace
+
+std::vector<Setting> draw_settings(Trial& trial) {
+    std::vector<Setting> settings;
+    for (std::int32_t left = trial.number(0, 3); left > 0; --left) {
+        const SettingChoice& choice = trial.any_of(SETTING_CHOICES);
+        if (!as_map(settings).contains(choice.name))
+            settings.push_back({choice.name, choice.value});
+    }
+    return settings;
+}
+
+bool are_valid(const std::vector<Setting>& settings) {
+    for (const Setting& setting : settings) {
+        for (const SettingChoice& choice : SETTING_CHOICES) {
+            if (!choice.is_valid && setting.name == choice.name && setting.value == choice.value)
+                return false;
+        }
+    }
+    return true;
+}
+
+std::map<std::string, std::string> as_map(const std::vector<Setting>& settings) {
+    std::map<std::string, std::string> values;
+    for (const auto& [name, value] : settings)
+        values[name] = value.value_or("");
+    return values;
+}
+
+void step_alter_configs(Trial& trial) {
+    const Route route = trial.draw_route_to_any(AlterConfigs::API);
+    AlterConfigs request{.only_validates = trial.rng.one_in(5)};
+    AlterConfigs::Response predicted;
+    for (const std::string& name : trial.draw_topics()) {
+        const std::vector<Setting> settings = draw_settings(trial);
+        const std::int16_t error = predict_alteration(trial, route, name, settings);
+        request.resources.push_back({name, settings});
+        predicted.resources.push_back({name, error});
+        if (error == NO_ERROR && !request.only_validates)
+            trial.model.topics[name].settings = as_map(settings);
+    }
+    trial.talk.check(route, request, predicted);
+    read_back_settings(trial);
+}
+
+void step_alter_configs_incrementally(Trial& trial) {
+    using Request = IncrementalAlterConfigs;
+    const Route route = trial.draw_route_to_any(Request::API);
+    Request request{.only_validates = trial.rng.one_in(5)};
+    Request::Response predicted;
+    for (const std::string& name : trial.draw_topics()) {
+        std::vector<Setting> changes = draw_settings(trial);
+        request.resources.push_back({name});
+        for (auto& [key, value] : changes) {
+            if (trial.rng.one_in(3)) value.reset();
+            request.resources.back().settings.push_back(
+                {key, value, value ? Request::SET : Request::DELETE});
+        }
+        predicted.resources.push_back({name, predict_alteration(trial, route, name, changes)});
+        if (predicted.resources.back().error != NO_ERROR || request.only_validates) continue;
+        for (const auto& [key, value] : changes) {
+            trial.model.topics[name].settings.erase(key);
+            if (value) trial.model.topics[name].settings[key] = *value;
+        }
+    }
+    trial.talk.check(route, request, predicted);
+    read_back_settings(trial);
+}
+
+// Neither change may undo the other.
+void step_alter_configs_at_once(Trial& trial) {
+    if (trial.model.topics.empty()) return;
+    const std::string name = trial.any_of(trial.model.topics).first;
+    std::vector<ExchangePtr> exchanges;
+    for (const char* key : {"retention.ms", "retention.bytes"}) {
+        const std::string value = trial.model.topics[name].settings[key] =
+            std::to_string(trial.number(100'000'000, 200'000'000));
+        Route route = trial.draw_route_to_any(IncrementalAlterConfigs::API);
+        route.token = 0;
+        exchanges.push_back(
+            trial.talk.send(route, IncrementalAlterConfigs{{{name, {{key, value}}}}}));
+    }
+    for (const ExchangePtr& exchange : exchanges) {
+        trial.talk.compare(AlterConfigs::Response{{{name}}},
+                           trial.talk.receive<IncrementalAlterConfigs>(*exchange));
+        trial.expect_synced();
+    }
+    read_back_settings(trial);
+}
+
+void step_describe_configs(Trial& trial) {
+    DescribeConfigs request;
+    for (const std::string& name : trial.draw_topics()) {
+        request.resources.push_back({name});
+        if (trial.rng.one_in(3))
+            request.resources.back().keys.emplace() = {"retention.ms",
+                                                       trial.any_of(SETTING_CHOICES).name};
+    }
+    describe_configs(trial, trial.draw_route_to_any(DescribeConfigs::API), request);
+}
+
+// From any node, because each must show a change as soon as it is acknowledged.
+void read_back_settings(Trial& trial) {
+    DescribeConfigs request;
+    for (const char* name : TRIAL_TOPICS)
+        request.resources.push_back({name});
+    Route route = trial.draw_route_to_any(DescribeConfigs::API);
+    route.token = 0;
+    describe_configs(trial, route, request);
+    for (const auto& [name, topic] : trial.model.topics)
+        expect_policy(trial, name, topic);
+}
+
+}  // namespace mortar::sim::kafka_wire

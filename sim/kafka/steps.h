@@ -1,0 +1,96 @@
+// The steps of the Kafka model test. A step_ function draws a request, valid or not, predicts the response, compares it, and
+// updates the model. A read_back_ function compares all of one kind of state.
+#pragma once
+
+#include "sim/base/kafka_topic_messages.h"
+#include "sim/kafka/trial.h"
+
+namespace mortar::sim::kafka_wire {
+
+// member_steps.cc
+void step_join(Trial& trial);
+void step_sync(Trial& trial);
+void step_heartbeat(Trial& trial);
+void step_leave(Trial& trial);
+void step_cooperate(Trial& trial);
+// Mostly of a member; else a stale or mistaken one.
+Membership draw_claim(Trial& trial);
+void leave_group(Trial& trial, Route route, const LeaveGroup& request);
+
+// time_steps.cc
+void step_wait(Trial& trial);
+void step_change_leader(Trial& trial);
+// Waits until no deadline is near, and compares the responses that have become due.
+void clear_deadlines(Trial& trial);
+void pass_time(Trial& trial, Duration duration);
+void restart_cluster(Trial& trial);
+
+// group_steps.cc
+void step_find_coordinator(Trial& trial);
+void step_describe_groups(Trial& trial);
+void step_list_groups(Trial& trial);
+void step_delete_groups(Trial& trial);
+void read_back_groups(Trial& trial);
+
+// offset_steps.cc
+void step_commit(Trial& trial);
+void step_fetch_offsets(Trial& trial);
+void step_delete_offsets(Trial& trial);
+void read_back_offsets(Trial& trial);
+void commit_offsets(Trial& trial, Route route, const OffsetCommit& request);
+
+// topic_steps.cc
+void step_metadata(Trial& trial);
+void step_create_topics(Trial& trial);
+void step_create_partitions(Trial& trial);
+void step_delete_topics(Trial& trial);
+void step_race_for_a_topic(Trial& trial);
+void create_missing_topics(Trial& trial);
+void read_back_topics(Trial& trial);
+
+// setting_steps.cc
+void step_alter_configs(Trial& trial);
+void step_alter_configs_incrementally(Trial& trial);
+void step_describe_configs(Trial& trial);
+void step_alter_configs_at_once(Trial& trial);
+void read_back_settings(Trial& trial);
+std::vector<Setting> draw_settings(Trial& trial);
+bool are_valid(const std::vector<Setting>& settings);
+std::map<std::string, std::string> as_map(const std::vector<Setting>& settings);
+
+// record_steps.cc
+void step_produce(Trial& trial);
+void step_list_offsets(Trial& trial);
+void step_find_epoch_ends(Trial& trial);
+void step_delete_records(Trial& trial);
+void read_back_positions(Trial& trial);
+void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& partitions);
+// Mostly none or the current one.
+std::int32_t draw_leader_epoch(Trial& trial);
+// The error of a request to a partition's leader, whatever it asks.
+std::int16_t leader_error(const Trial& trial, const Api& api, Route route, Need need,
+                          const TopicPartition& partition, std::int32_t leader_epoch = -1);
+
+// fetch_steps.cc
+void step_fetch(Trial& trial);
+void step_long_poll(Trial& trial);
+void step_fetch_session(Trial& trial);
+void read_back_records(Trial& trial);
+
+// cluster_steps.cc
+void step_inspect_cluster(Trial& trial);
+void step_init_producer(Trial& trial);
+void step_replace_token(Trial& trial);
+void add_tokens(Trial& trial);
+void check_api_versions(Trial& trial);
+
+// native_steps.cc
+void step_purge(Trial& trial);
+void step_operate_on_group(Trial& trial);
+void share_a_topic_with_native_clients(Trial& trial);
+
+// idle_steps.cc
+void leave_groups_idle(Trial& trial);
+void let_groups_expire(Trial& trial);
+
+}  // namespace mortar::sim::kafka_wire

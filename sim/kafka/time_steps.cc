@@ -1,0 +1,164 @@
+// The passing of time, and changes of the leader.
+#include <algorithm>
+
+#include "sim/kafka/steps.h"
+
+namespace mortar::sim::kafka_wire {
+
+namespace {
+
+void wait_until(Trial& trial, MonoTime time) {
+    if (time > trial.now()) trial.cluster.wait(time - trial.now());
+}
+
+// Of a refusal only the code matters.
+void compare_due_responses(Trial& trial) {
+    Conversation& talk = trial.talk;
+    const GroupOutbox due = std::exchange(trial.model.outbox, {});
+    for (const auto& [id, predicted] : due.joins) {
+        auto seen = talk.receive<JoinGroup>(*trial.waiting.extract(id).mapped(), DEADLINE_MARGIN);
+        if (seen.error != NO_ERROR)
+            seen = {.error = seen.error,
+                    .member_id = seen.error == MEMBER_ID_REQUIRED ? seen.member_id : ""};
+        std::ranges::sort(seen.members, {}, &JoinGroup::Member::member_id);
+        talk.compare(predicted, seen);
+    }
+    for (const auto& [id, predicted] : due.syncs) {
+        auto seen = talk.receive<SyncGroup>(*trial.waiting.extract(id).mapped(), DEADLINE_MARGIN);
+        if (seen.head.error != NO_ERROR) seen = {seen.head, seen.assignment};
+        talk.compare(predicted, seen);
+    }
+}
+
+bool end_a_race(Trial& trial) {
+    for (const auto& [name, group] : trial.model.groups) {
+        if (const NullableString member_id = group.classic.member_in_race(DEADLINE_MARGIN / 2)) {
+            leave_group(trial, trial.direct(LeaveGroup::API), {name, {{*member_id}}});
+            return true;
+        }
+    }
+    return false;
+}
+
+// A group that has just become empty is stored without anybody waiting for it.
+void await_stored_groups(Trial& trial) {
+    MonoTime next;
+    do {
+        next = trial.model.next_deadline();
+        trial.cluster.wait(DEADLINE_MARGIN);
+        clear_deadlines(trial);
+    } while (trial.goes_on() && next != trial.model.next_deadline());
+}
+
+// Sessions start again when the new leader has loaded the groups.
+void follow_new_leader(Trial& trial, const BrokerNode* deposed) {
+    DrillCluster& cluster = trial.cluster;
+    trial.waiting.clear();
+    trial.talk.close_connections();
+    if (!trial.talk.require(cluster.step_until("a new leader serves", [&] {
+            return cluster.leader() != nullptr && cluster.leader() != deposed;
+        })))
+        return;
+    const ReplicaView view = cluster.leader()->replica_view();
+    trial.leader = view.broker;
+    trial.leads_since = trial.now();
+    trial.model.leader_epoch = static_cast<std::int32_t>(view.leader_epoch.value) - 1;
+    while (trial.goes_on()) {
+        const ExchangePtr probe = trial.talk.send(trial.direct(ListGroups::API), ListGroups());
+        trial.talk.await(*probe, Conversation::PATIENCE);
+        if (probe->body.ok() && trial.talk.receive<ListGroups>(*probe).head.error == NO_ERROR)
+            break;
+        trial.talk.expect(trial.now() < trial.leads_since + seconds(2),
+                          "a new leader loads its groups");
+        cluster.wait(milliseconds(5));
+    }
+    trial.model.reload_groups(trial.now());
+    read_back_groups(trial);
+    read_back_offsets(trial);
+    read_back_positions(trial);
+    read_back_topics(trial);
+    read_back_settings(trial);
+    read_back_records(trial);
+}
+
+void cut_off_leader(Trial& trial, BrokerNode& leader) {
+    trial.talk.note(leader.name() + " is cut off from its peers");
+    const std::vector<PathFaultId> cuts = trial.cluster.isolate(leader);
+    const auto left_behind = trial.waiting;
+    follow_new_leader(trial, &leader);
+    const Route route{0, leader.index(), 4};
+    const std::int16_t error = trial.talk.call(route, Heartbeat{draw_claim(trial)}).error;
+    trial.talk.expect(error == NOT_COORDINATOR || error == COORDINATOR_NOT_AVAILABLE,
+                      "a deposed leader serves no group");
+    trial.talk.check(route, Fetch{.topics = {{"b", {{}}}}},
+                     {.topics = {{"b", {{0, NOT_LEADER_OR_FOLLOWER}}}}});
+    // It looks at its lease every second, unless a compaction is waiting for the majority.
+    const MonoTime limit = trial.now() + seconds(4);
+    for (const auto& [id, exchange] : left_behind) {
+        while (!exchange->has_ended() && trial.now() < limit)
+            pass_time(trial, milliseconds(200));
+        trial.talk.expect(trial.talk.await(*exchange, {}), "a deposed leader lets no request wait");
+    }
+    trial.cluster.heal(cuts);
+    trial.leads_since = trial.now();
+}
+
+}  // namespace
+
+void clear_deadlines(Trial& trial) {
+    while (trial.goes_on()) {
+        compare_due_responses(trial);
+        const MonoTime next = trial.model.next_deadline();
+        if (next < trial.now() + DEADLINE_MARGIN) {
+            wait_until(trial, next + DEADLINE_MARGIN);
+            trial.model.reach_deadline();
+        } else if (!end_a_race(trial)) {
+            break;
+        }
+    }
+    for (const auto& [id, exchange] : trial.waiting) {
+        if (exchange->has_ended())
+            trial.talk.expect(!trial.talk.await(*exchange, {}),
+                              "the request still waits for its group");
+    }
+}
+
+// The groups are compared just before and after each deadline.
+void pass_time(Trial& trial, Duration duration) {
+    const MonoTime end = trial.now() + duration;
+    clear_deadlines(trial);
+    while (trial.goes_on() && trial.model.next_deadline() < end) {
+        const MonoTime next = trial.model.next_deadline();
+        wait_until(trial, next - DEADLINE_MARGIN);
+        read_back_groups(trial);
+        wait_until(trial, next);
+        read_back_groups(trial);
+    }
+    wait_until(trial, end);
+    clear_deadlines(trial);
+}
+
+void step_wait(Trial& trial) {
+    pass_time(trial, milliseconds(trial.number(50, trial.rng.one_in(6) ? 4'000 : 700)));
+}
+
+void restart_cluster(Trial& trial) {
+    await_stored_groups(trial);
+    trial.talk.note("all brokers lose power and restart");
+    for (const auto& broker : trial.cluster.brokers())
+        trial.cluster.restart(*broker);
+    follow_new_leader(trial, nullptr);
+}
+
+void step_change_leader(Trial& trial) {
+    DrillCluster& cluster = trial.cluster;
+    if (cluster.brokers().size() == 1 || !trial.is_settled()) return restart_cluster(trial);
+    await_stored_groups(trial);
+    BrokerNode& leader = *cluster.brokers()[trial.leader];
+    if (trial.rng.one_in(2)) return cut_off_leader(trial, leader);
+    trial.talk.note(leader.name() + " loses power and restarts");
+    cluster.restart(leader);
+    follow_new_leader(trial, nullptr);
+}
+
+}  // namespace mortar::sim::kafka_wire

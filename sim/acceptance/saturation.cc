@@ -9,6 +9,7 @@
 #include "sim/acceptance/metered_disk.h"
 #include "sim/acceptance/saturating_clients.h"
 #include "sim/acceptance/test_client.h"
+#include "sim/base/phases.h"
 
 namespace mortar::sim {
 namespace {
@@ -102,6 +103,7 @@ class Saturation {
         slow_down();
         clients.start_producers();
         MORTAR_TRY(watch_load(clients, seconds(5)));
+        if (cluster_.rng().one_in(3)) return survive_faults(clients);
         MORTAR_TRY(client_.purge("purged"));
         MORTAR_TRY(watch_load(clients, seconds(4)));
         for (const auto& broker : cluster_.brokers()) {
@@ -152,6 +154,31 @@ class Saturation {
             disks_.emplace_back(brokers[i]->node(), plan_.disk, directory_of(log_) + "/",
                                 SMALL_BYTES);
         }
+    }
+
+    // The disk formula does not hold meanwhile, but no client may fail, and no message may be lost or doubled.
+    Result<void> survive_faults(SaturatingClients& clients) {
+        Rng& rng = cluster_.rng();
+        for (int i = 0; i < 2; ++i) {
+            BrokerNode& leader = *MORTAR_TRY(cluster_.await_leader(HEALED_SERVICE_WITHIN));
+            BrokerNode& victim = rng.one_in(2) ? leader : cluster_.draw_other(leader);
+            const Duration outage = milliseconds(rng.between(100, 2'000));
+            if (rng.one_in(2)) {
+                cluster_.kill(victim);
+            } else if (rng.one_in(2)) {
+                cluster_.tell(victim.name() + " is paused");
+                victim.node().pause(outage);
+            } else {
+                cluster_.tell("the disk of " + victim.name() + " stalls");
+                victim.node().disk().faults().stalled_until = cluster_.world().now() + outage;
+            }
+            cluster_.wait(outage);
+            if (!victim.node().alive()) cluster_.start(victim);
+            const std::uint64_t progress = clients.least_progress();
+            MORTAR_TRY(cluster_.await("clients go on after a fault", HEALED_SERVICE_WITHIN,
+                                      [&] { return clients.least_progress() > progress; }));
+        }
+        return clients.finish();
     }
 
     Result<void> watch_load(const SaturatingClients& clients, Duration duration) {

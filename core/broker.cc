@@ -293,8 +293,11 @@ void Broker::build_maintenance() {
     NodeStorage& storage = parts_->storage;
     parts_->converter = std::make_unique<FormatConverter>(env_, *parts_->folder,
                                                           *storage.metadata(), storage.journal());
-    parts_->trimmer = std::make_unique<LogTrimmer>(env_, *storage.metadata(), *storage.partitions(),
-                                                   storage.journal(), options_.retention_interval);
+    parts_->trimmer = std::make_unique<LogTrimmer>(
+        env_, *storage.metadata(), *storage.partitions(), storage.journal(),
+        options_.retention_interval, [this](PartitionKey key, Sequence sequence) {
+            return parts_->replica->is_awaited(key, sequence);
+        });
     parts_->arrivals =
         std::make_unique<ArrivalStore>(env_, *storage.metadata(), *storage.partitions(),
                                        *storage.promises(), options_.retention_interval);

@@ -620,6 +620,16 @@ bool Leader::is_only_here(PartitionKey key, Sequence sequence) const {
     return true;
 }
 
+bool Leader::is_awaited(PartitionKey key, Sequence sequence) const {
+    const auto state = states_.find(key);
+    for (std::size_t i = 0; state != states_.end() && i < followers_.size(); ++i) {
+        const Progress& progress = state->second.progress[i];
+        if (followers_[i]->is_installed && !progress.takes_nothing && progress.sent < sequence)
+            return true;
+    }
+    return false;
+}
+
 Sequence Leader::appended_through(PartitionKey key) const {
     const auto found = states_.find(key);
     return found == states_.end() ? base_of(key).last : found->second.counted_end;

@@ -95,6 +95,8 @@ class Leader {
     bool has_all(NodeId node) const;
     // All followers take this log, and none has been sent this record.
     bool is_only_here(PartitionKey key, Sequence sequence) const;
+    // A follower that takes this log has not been sent this record yet.
+    bool is_awaited(PartitionKey key, Sequence sequence) const;
     // The last record that this leader has had of the log.
     Sequence appended_through(PartitionKey key) const;
 

@@ -63,6 +63,9 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
 
     LeaderEpoch leader_epoch() const { return won_.leader_epoch; }
     std::vector<FollowerStatus> followers() const { return replication_.followers(); }
+    bool is_awaited(PartitionKey key, Sequence sequence) const {
+        return replication_.is_awaited(key, sequence);
+    }
     Sequence appended_through(PartitionKey key) const { return replication_.appended_through(key); }
     const std::vector<PartitionKey>& offline_logs() const { return won_.offline; }
     HeartbeatSender& heartbeats() const { return *heartbeats_; }

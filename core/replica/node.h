@@ -92,6 +92,10 @@ class ReplicaNode final : public peer::PeerHandler,
     // A PUB to this log was not committed in time: it takes nothing until something of it commits, the node is read-only
     // until something commits.
     void on_quorum_timeout(const ReplicatedLog& log);
+    // Whether this node leads, and has yet to send this record to a connected follower.
+    bool is_awaited(PartitionKey key, Sequence sequence) const {
+        return leader() != nullptr && leader()->is_awaited(key, sequence);
+    }
     // UPGRADE_REQUIRED names a node that is not known to speak this peer protocol.
     Result<void> check_peers_speak(std::uint16_t version) const;
     // While the disk has almost no space, a follower takes no more messages.

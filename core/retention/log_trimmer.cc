@@ -20,6 +20,7 @@ constexpr std::uint64_t LIMITED_SEGMENT_BYTES_MIN = 4 * BLOCK_BYTES;
 // A trim costs several syncs. After one that freed less than this, a log without a size limit waits for some intervals.
 constexpr std::uint64_t WORTHWHILE_TRIM_BYTES = 1u << 20;
 constexpr std::int64_t PAUSE_INTERVALS = 5;
+constexpr Duration FOLLOWER_WAIT_MAX = seconds(60);
 constexpr std::int64_t LOOKS_PER_INTERVAL = 4;
 // Under traffic a segment mostly goes as a whole in this time.
 constexpr std::int64_t SPLIT_AFTER_INTERVALS = 2;
@@ -60,12 +61,13 @@ std::uint64_t next_segment_bytes(const Topic& topic, std::size_t partition,
 }  // namespace
 
 LogTrimmer::LogTrimmer(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
-                       Journal& journal, Duration interval)
+                       Journal& journal, Duration interval, IsAwaited is_awaited)
     : env_(env),
       metadata_(metadata),
       partitions_(partitions),
       journal_(journal),
       interval_(interval),
+      is_awaited_(std::move(is_awaited)),
       context_{env.clock, metadata, partitions, interval},
       sizes_(env, partitions),
       agenda_(TRIMMER_PATROL_COUNT) {}
@@ -247,6 +249,7 @@ Result<std::uint64_t> LogTrimmer::trim(Fiber& fiber, const Job& job) {
     // The catalog moves on while a job is queued.
     Sequence through = topic->retention.trimmed_through(job.key.partition.value);
     const bool lacks_space = storable < partition->end().last;
+    if (!lacks_space && waits_for_follower(job, *partition->shared_log(), through)) return 0;
     // Only a trim of the whole log needs no room for the records that it removes.
     if (through < partition->end().last) through = std::min(through, storable);
     const bool is_accepted = trimmer.request(through, TrimAt::SEGMENT);
@@ -264,6 +267,21 @@ Result<std::uint64_t> LogTrimmer::trim(Fiber& fiber, const Job& job) {
     progress.is_weighed = true;
     progress.is_weighed_at_rest = is_at_rest;
     return 0;
+}
+
+// A follower needs several syncs to skip what it lacks. With many small logs, it would be overtaken again before it is done.
+bool LogTrimmer::waits_for_follower(const Job& job, const PartitionLog& log, Sequence through) {
+    Progress& progress = *job.progress;
+    if (job.is_limited || !progress.trimmer.is_idle() || !is_awaited_(job.key, through)) {
+        progress.awaited_since = NEVER;
+        return false;
+    }
+    std::uint64_t bytes = 0;
+    for (const SegmentExtent& segment : log.extents())
+        bytes += segment.size_bytes;
+    const MonoTime now = env_.clock.now();
+    progress.awaited_since = std::min(progress.awaited_since, now);
+    return bytes < WORTHWHILE_TRIM_BYTES && now < progress.awaited_since + FOLLOWER_WAIT_MAX;
 }
 
 // A trim beyond the stored records writes them back, and on a full disk each attempt would close the log.

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -22,9 +23,12 @@ std::uint64_t limited_segment_bytes(const Topic& topic, const PartitionLog& log)
 
 class LogTrimmer {
   public:
+    // Whether a follower waits for this node to send it that record.
+    using IsAwaited = std::function<bool(PartitionKey, Sequence)>;
+
     // interval: between the leader's decisions.
     LogTrimmer(Env& env, const MetadataLog& metadata, PartitionTable& partitions, Journal& journal,
-               Duration interval);
+               Duration interval, IsAwaited is_awaited);
 
     // Until it is cancelled.
     void run(Fiber& fiber);
@@ -47,6 +51,7 @@ class LogTrimmer {
         Sequence start;  // of the log on disk
         MonoTime start_since;
         MonoTime paused_until;
+        MonoTime awaited_since = NEVER;
         MonoTime overdue_at = NEVER;
         std::uint64_t split_bytes = 0;  // that the trimmer's split will copy
         bool has_job = false;           // then only the job changes this struct
@@ -68,6 +73,7 @@ class LogTrimmer {
     void run_jobs(Fiber& fiber);
     void on_job_ended(const Job& job, const Result<std::uint64_t>& freed);
     Result<std::uint64_t> trim(Fiber& fiber, const Job& job);
+    bool waits_for_follower(const Job& job, const PartitionLog& log, Sequence through);
     Sequence storable_through(Fiber& fiber, PartitionKey key);
     Result<std::optional<std::uint64_t>> weigh_split(Fiber& fiber, const Job& job);
     Result<std::uint64_t> split(Fiber& fiber, const Job& job);
@@ -79,6 +85,7 @@ class LogTrimmer {
     PartitionTable& partitions_;
     Journal& journal_;
     Duration interval_;
+    IsAwaited is_awaited_;
     PartitionTrimmer::Context context_;
     SizeWatch sizes_;
     TopicAgenda agenda_;

@@ -73,6 +73,29 @@ class Trial final : public testing::ClusterApp {
         return time;
     }
 
+    // The leader goes on trimming, faster than the follower's disk can skip to all new starts.
+    void return_during_trims(std::uint16_t count) {
+        run(count, [&] {
+            const auto publish_and_purge = [&] {
+                publish_many(count, 100);
+                client::manage(*fiber, env, link(), "t", {wire::ManageAction::PURGE}, NEVER)
+                    .value();
+                pause(seconds(2));
+            };
+            wait_for([this] { return count_lines("directory_converted") == nodes.size(); });
+            outside([this] { kill(FOLLOWER); });
+            publish_and_purge();
+            outside([this] {
+                nodes[FOLLOWER]->disk().set_speed({.sync = milliseconds(400), .hiccup_factor = 1});
+                restart(FOLLOWER);
+            });
+            for (int round = 0; round < 30 && !is_in_sync(); ++round)
+                publish_and_purge();
+            EXPECT_TRUE(is_in_sync());
+        });
+        EXPECT_EQ(count_lines("log_start_adopted"), count);
+    }
+
     // The follower has missed an election, and learns of a later deletion only when it asks for that log.
     std::int64_t return_after_an_election(bool is_first_topic_deleted) {
         std::int64_t time = 0;
@@ -233,6 +256,10 @@ TEST(RecoveryTime, does_not_take_trimmed_partitions_in_turn) {
         };
         expect_at_most_twice(measure(true), measure(false));
     }
+}
+
+TEST(RecoveryTime, is_not_extended_by_further_trims) {
+    Trial(SLOW_SYNC, milliseconds(20)).return_during_trims(192);
 }
 
 TEST(RecoveryTime, does_not_take_the_partitions_after_a_deleted_one_in_turn) {

@@ -21,19 +21,18 @@ Code check_epoch(const Node& node, const Term& term, std::int32_t claimed) {
     return claimed < current ? Code::FENCED_LEADER_EPOCH : Code::UNKNOWN_LEADER_EPOCH;
 }
 
-std::optional<LeaderHint> hint_for(const Call& call, Code code,
-                                   std::optional<std::vector<BrokerAddress>>& addresses) {
+std::optional<LeaderHint> LeaderHints::for_code(Code code) {
     if (code != Code::NOT_LEADER_OR_FOLLOWER && code != Code::FENCED_LEADER_EPOCH)
         return std::nullopt;
-    const std::optional<BrokerAddress> leader = call.leader();
-    const std::int32_t leader_epoch = current_epoch(call.node);
-    if (!leader || leader_epoch == NO_LEADER_EPOCH) return std::nullopt;
-    if (code == Code::NOT_LEADER_OR_FOLLOWER && leader->node_id == call.node.config.node_id.value)
+    if (!std::exchange(has_looked_, true)) {
+        leader_ = call_.leader();
+        leader_epoch_ = current_epoch(call_.node);
+    }
+    if (!leader_ || leader_epoch_ == NO_LEADER_EPOCH) return std::nullopt;
+    if (code == Code::NOT_LEADER_OR_FOLLOWER && leader_->node_id == call_.node.config.node_id.value)
         return std::nullopt;
-    if (!addresses) addresses.emplace();
-    if (std::ranges::count(*addresses, leader->node_id, &BrokerAddress::node_id) == 0)
-        addresses->push_back(*leader);
-    return LeaderHint{leader->node_id, leader_epoch};
+    if (!addresses_) addresses_ = std::vector{*leader_};
+    return LeaderHint{leader_->node_id, leader_epoch_};
 }
 
 Result<LeaderEpoch> epoch_of_record(Fiber& fiber, const Term& term, PartitionKey key,
@@ -50,7 +49,10 @@ Result<EpochEnd> find_epoch_end(Fiber& fiber, const Term& term, PartitionKey key
     const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
     if (!term.knows_end(range))
         return make_error(ErrorCode::QUORUM_LOST, "the partition's end is not known yet: retry");
-    if (wanted >= term.leader_epoch) return EpochEnd{term.leader_epoch, range.last.next()};
+    // A producer can know an offset before this node's own disk has made it readable.
+    if (wanted >= term.leader_epoch)
+        return EpochEnd{term.leader_epoch,
+                        std::max(range.last, range.partition->end().last).next()};
     EpochEnd end{wanted, range.first};
     // Most clients ask for the previous leader's epoch, so the binary search begins with that leader's last record.
     Sequence probe = range.partition->inherited_end(term.leader_epoch);

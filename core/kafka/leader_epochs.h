@@ -17,9 +17,23 @@ std::int32_t current_epoch(const Node& node);
 // Of a request that takes `claimed` as current. FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH.
 Code check_epoch(const Node& node, const Term& term, std::int32_t claimed);
 
-// For a partition that got this code, if it helps (KIP-951). The leader's address is added to `addresses`.
-std::optional<LeaderHint> hint_for(const Call& call, Code code,
-                                   std::optional<std::vector<BrokerAddress>>& addresses);
+// Tells the refused partitions of one response where the leader is (KIP-951). It looks that up once, at the first of them.
+class LeaderHints {
+  public:
+    explicit LeaderHints(const Call& call) : call_(call) {}
+
+    // Nothing if it would not help.
+    std::optional<LeaderHint> for_code(Code code);
+    // Nothing unless a hint was given.
+    const std::optional<std::vector<BrokerAddress>>& addresses() const { return addresses_; }
+
+  private:
+    const Call& call_;
+    bool has_looked_ = false;
+    std::optional<BrokerAddress> leader_;
+    std::int32_t leader_epoch_ = NO_LEADER_EPOCH;
+    std::optional<std::vector<BrokerAddress>> addresses_;
+};
 
 // The epoch of a record of the partition's range, or the one that the next record will have.
 Result<LeaderEpoch> epoch_of_record(Fiber& fiber, const Term& term, PartitionKey key,

@@ -76,6 +76,7 @@ std::vector<TopicSummary> named_topics(Call& call,
     const Clock& clock = call.node.env.clock;
     const MonoTime deadline = deadline_after(clock, AUTO_CREATION_TIME_MAX);
     std::vector<TopicSummary> topics;
+    topics.reserve(wanted.size());
     std::set<std::string_view> seen;
     std::set<Uuid> seen_ids;
     for (const MetadataRequest::Topic& each : wanted) {

@@ -108,7 +108,6 @@ class Fetch {
 
     // A client that names the epoch of its last record learns whether this log has that record.
     Result<void> check_history(Source& source, LeaderEpoch last_epoch) {
-        if (last_epoch == term().leader_epoch) return {};
         if (last_epoch > term().leader_epoch) return make_error(ErrorCode::OUT_OF_RANGE);
         const EpochEnd end =
             MORTAR_TRY(find_epoch_end(call_.fiber, term(), source.key, last_epoch));
@@ -253,14 +252,14 @@ class Fetch {
     }
 
     FetchResponse respond() {
-        std::optional<std::vector<BrokerAddress>> leaders;
+        LeaderHints hints(call_);
         FetchResponse response = call_.fetch_session.finish([&](std::size_t i) {
             FetchResponse::Partition result = result_of(entries_[i].wanted.index, sources_[i]);
             if (call_.version >= FIRST_FETCH_WITH_HINTS)
-                result.leader = hint_for(call_, result.code, leaders);
+                result.leader = hints.for_code(result.code);
             return result;
         });
-        response.leaders = std::move(leaders);
+        response.leaders = hints.addresses();
         return response;
     }
 

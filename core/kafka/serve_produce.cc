@@ -81,6 +81,7 @@ class Produce {
         } else if (const Result<void> read = serve_stream(*request_.stream); !read.ok()) {
             call_.close_reason = read.error().to_string();
         }
+        body_->leaders = hints_.addresses();
         return body_;
     }
 
@@ -165,7 +166,7 @@ class Produce {
         if (!result.status.ok() && request_.acks == 0)
             call_.close_reason = "a batch with acks=0 was refused with error " +
                                  std::to_string(static_cast<int>(result.status.code));
-        result.leader = hint_for(call_, result.status.code, body_->leaders);
+        result.leader = hints_.for_code(result.status.code);
         if (status.ok()) result.log_start = log_start(key);
         call_.response->expect(PRODUCE_RESULT_BYTES + status.message.size());
         result.status.message = std::move(status.message);
@@ -324,6 +325,7 @@ class Produce {
     const ProduceRequest& request_;
     Env& env_;
     Duration timeout_;
+    LeaderHints hints_{call_};
     std::shared_ptr<ProduceResponse> body_ = std::make_shared<ProduceResponse>();
     MonoTime began_at_ = env_.clock.recent();
     MonoTime received_at_ = began_at_;  // of the current batch

@@ -290,7 +290,11 @@ std::vector<Delivery::PartitionState> GroupStore::group_state(GroupId group_id) 
         Delivery::PartitionState state;
         state.partition = PartitionIndex(static_cast<std::uint16_t>(i));
         const Partition* source = partitions_.find({it->second->topic_id(), state.partition});
-        if (source != nullptr && source->is_end_known()) state.last_seq = source->commit_seq();
+        // An offline partition commits nothing, but the group still lags by the messages that it claims.
+        if (source != nullptr && source->is_end_known())
+            state.last_seq = source->is_offline()
+                                 ? std::max(source->commit_seq(), source->end().last)
+                                 : source->commit_seq();
         const DeliveryBook& book = it->second->partition(state.partition).book();
         state.ack_floor = it->second->partition(state.partition).committed_floor();
         state.settled_above_floor = book.settled().count_above_floor() +

@@ -194,6 +194,7 @@ class Cluster(LossTest):
     def test_the_directory_returns(self):
         self.start_without(lambda node: node.data / "topics/1/0")
         self.expect_local_over_a_failover()
+        self.assertIn(str(len(LINES) - 2), self.cli("groups", "describe", "workers", "--partitions").split())
         self.return_files()
 
     def test_the_newest_segment_is_given_up(self):

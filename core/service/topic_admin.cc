@@ -45,9 +45,12 @@ Result<TopicReceipt> TopicAdmin::create(Fiber& fiber, const TopicCreation& creat
     const Result<MutationId> committed = metadata_.propose(fiber, make);
     if (committed.is(ErrorCode::ALREADY_EXISTS)) return existing(fiber, topic_id, wanted);
     if (!committed.ok()) return committed.error();
-    if (!initial.retention.is_empty()) {
-        retention().on_policy_changed(topic_id);
-        if (!is_one_step) MORTAR_TRY(set_first_retention(fiber, {topic_id, initial.retention}));
+    // After a restore, its id is not the one that was next.
+    const Topic* created = catalog().find_topic(creation.name);
+    if (created != nullptr && created->created_by == *committed && !initial.retention.is_empty()) {
+        retention().on_policy_changed(created->topic_id);
+        if (!is_one_step)
+            MORTAR_TRY(set_first_retention(fiber, {created->topic_id, initial.retention}));
     }
     MORTAR_TRY(keeper_.wait_unless_failing(fiber, *committed));
     const Topic* topic = catalog().find_topic(creation.name);

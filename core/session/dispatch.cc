@@ -1,5 +1,6 @@
 #include "core/session/dispatch.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/fiber/deadline.h"
@@ -40,6 +41,18 @@ template <class T>
 void respond(Reply& reply, const Result<T>& result) {
     if (result.ok()) return reply.ok(*result);
     if (!result.is(ErrorCode::CANCELLED)) reply.error(result.error());
+}
+
+// Each DECLARE takes a commit, so a long series needs more than one timeout. It gets it while the responses keep coming in time.
+void restart_declares(auto& deadlines, std::uint64_t answered_slot, MonoTime now) {
+    const bool was_in_time = !deadlines.empty() && deadlines.front().slot <= answered_slot;
+    const auto allows_it = [answered_slot](const auto& each) {
+        return each.slot < answered_slot || each.op == Op::DECLARE;
+    };
+    if (!was_in_time || !std::ranges::all_of(deadlines, allows_it)) return;
+    for (auto& each : deadlines) {
+        if (each.slot > answered_slot) each.at = now + REQUEST_TIMEOUT;
+    }
 }
 
 }  // namespace
@@ -375,7 +388,11 @@ void Dispatch::run_requests(Fiber& fiber) {
         if (!allowed.ok()) {
             request.reply.error(allowed.error());
         } else {
+            const std::uint64_t slot = request.reply.slot();
             request.work(fiber, *serving, std::move(request.reply));
+            // A consumer's heartbeats must not wait behind a long queue.
+            if (session_.subscriptions == nullptr)
+                restart_declares(deadlines_, slot, context_.env.clock.now());
         }
     }
     queue_.clear();

@@ -11,6 +11,7 @@ from pathlib import Path
 from confluent_case import ConfluentCase, kafka
 from kafka_case import BIN, PATIENCE_S, main
 from slow_cluster import SlowCluster
+from topic_churn import churn
 
 sys.path.insert(0, str(Path(__file__).resolve().parent / "differential"))
 from batches import batch
@@ -215,6 +216,11 @@ class Cluster(Case):
         self.assertEqual((results[0]["error"], results[-1]["error"]), ("NONE", "REQUEST_TIMED_OUT"))
         self.assertEqual({each["name"] for each in connection.call("Metadata", topics=None)["topics"]},
                          {each["name"] for each in results if "no time left" not in (each["message"] or "")})
+
+    def test_pipelined_native_changes_outlast_one_timeout(self):
+        self.cluster = self.enterContext(SlowCluster(BIN, self.root / "slow", 1)).start()
+        self.cluster.delay_syncs(50)
+        self.assertEqual(len(churn(self.cluster.addresses, 64)), 64)
 
     def test_log_directories_have_the_sizes_of_the_logs(self):
         node = self.start().leader()

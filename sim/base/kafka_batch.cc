@@ -105,7 +105,8 @@ std::optional<Batch> decode_batch(ByteSpan body, std::uint64_t base_offset) {
         const auto size = static_cast<std::size_t>(read_signed(reader));
         std::optional<Record> record = decode_record(reader.bytes(size), base_offset, base_time);
         if (!record) return std::nullopt;
-        if ((attributes & LOG_APPEND_TIME_BIT) != 0) record->timestamp_unix_ms = max_time;
+        record->has_append_time = (attributes & LOG_APPEND_TIME_BIT) != 0;
+        if (record->has_append_time) record->timestamp_unix_ms = max_time;
         batch.records.push_back(std::move(*record));
     }
     if (!reader.finished()) return std::nullopt;

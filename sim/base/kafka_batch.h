@@ -11,7 +11,8 @@ struct Record {
     NullableString value = {};
     std::int64_t timestamp_unix_ms = 0;
     std::vector<std::pair<std::string, NullableString>> headers = {};
-    std::int64_t offset = 0;  // in a Produce request, its index in the batch
+    std::int64_t offset = 0;       // in a Produce request, its index in the batch
+    bool has_append_time = false;  // the broker has replaced the producer's timestamp
 
     bool operator==(const Record&) const = default;
     // Of key and value, as SeenRecord has it: null counts as empty.

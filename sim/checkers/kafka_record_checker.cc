@@ -120,7 +120,7 @@ class KafkaRecordsKept final : public KafkaChecker {
     using Place = std::tuple<PartitionKey, ProducerId, ProducerSeq>;
     struct Content {
         std::uint64_t digest = 0;
-        std::uint64_t whole_digest = 0;
+        std::optional<std::uint64_t> whole_digest;  // unless the broker has set the timestamp
         std::optional<std::uint64_t> headers_digest;
     };
     // What clients were told of an offset.
@@ -161,9 +161,14 @@ class KafkaRecordsKept final : public KafkaChecker {
 
     void note_content(PartitionKey log, std::int64_t offset, const kafka_wire::Record& record) {
         std::optional<Content>& content = told_[log][offset].content;
-        const std::uint64_t whole_digest = record.whole_digest();
-        if (!content) content = {record.digest(), whole_digest, record.headers_digest()};
-        expect(content->whole_digest == whole_digest, ONE_RECORD, log, offset,
+        if (!content) content = {record.digest(), std::nullopt, record.headers_digest()};
+        bool is_same = content->digest == record.digest();
+        if (!record.has_append_time) {
+            const std::uint64_t whole_digest = record.whole_digest();
+            is_same = is_same && content->whole_digest.value_or(whole_digest) == whole_digest;
+            content->whole_digest = whole_digest;
+        }
+        expect(is_same, ONE_RECORD, log, offset,
                "had another key, value, header or timestamp before");
     }
 
@@ -180,8 +185,8 @@ class KafkaRecordsKept final : public KafkaChecker {
         expect(
             told.content->headers_digest.value_or(record.headers_digest) == record.headers_digest,
             KEPT, log, offset, "holds other headers");
-        expect(!record.is_from_kafka || has_compressed_ ||
-                   sent_whole_.contains(told.content->whole_digest),
+        expect(!record.is_from_kafka || has_compressed_ || !told.content->whole_digest ||
+                   sent_whole_.contains(*told.content->whole_digest),
                KEPT, log, offset, "was fetched differently than any record was sent");
     }
 

@@ -174,7 +174,8 @@ void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& pa
                 batch.base_sequence + static_cast<std::int32_t>(batch.count()) - 1;
         for (Record& record : batch.records) {
             record.offset = log.end();
-            if (stored.append_time >= 0) record.timestamp_unix_ms = stored.append_time;
+            record.has_append_time = has_append_time(topic);
+            if (record.has_append_time) record.timestamp_unix_ms = stored.append_time;
             log.records.push_back(std::move(record));
             log.leader_epochs.push_back(trial.model.leader_epoch);
         }

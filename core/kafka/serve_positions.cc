@@ -57,7 +57,7 @@ Result<Position> search_by_time(Call& call, Term& term, PartitionKey key, std::i
             call.fiber, key.topic_id, {key.partition, next}, UINT32_MAX, SCAN_BYTES));
         for (const Record& record : batch.records) {
             const std::int64_t timestamp = message_of(record, headers).timestamp_unix_ms;
-            if (timestamp > latest.timestamp_unix_ms)
+            if (latest.offset < 0 || timestamp > latest.timestamp_unix_ms)
                 latest = {Code::NONE, offset_of(record.sequence), timestamp,
                           shown_epoch(call.node, record.leader_epoch)};
             if (timestamp >= unix_ms) return latest;

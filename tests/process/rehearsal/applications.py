@@ -16,7 +16,9 @@ UNACKNOWLEDGED_MAX = 10_000
 # The driver of each Kafka client, and the settings of its producer.
 KAFKA_CLIENTS = {
     "librdkafka": ("confluent_kafka", []),
-    "librdkafka-idempotent": ("confluent_kafka", ["enable.idempotence=true"]),
+    # librdkafka sends one partition in a request, in an almost random order. At this producer's share of the links, a few of its 64
+    # wait for over five minutes, also with Apache Kafka. Without that deadline, nothing excuses a failed or doubled record.
+    "librdkafka-idempotent": ("confluent_kafka", ["enable.idempotence=true", "message.timeout.ms=0"]),
     "franz-go": ("franz_go", []),
 }
 

@@ -26,8 +26,9 @@ DRAIN_S_MAX = 330
 PATIENCE_S = 90
 LACKING = 77
 HELP = f"""
-librdkafka, franz-go and native producers send as fast as they can, with default settings. After each {FAULT_INTERVAL_S} s without
-a fault, a node is killed, stopped or paused, or disks or links stall, for {OUTAGE_S} s. The run fails if:
+librdkafka, franz-go and native producers send as fast as they can. They have default settings, except for one librdkafka
+producer that is idempotent and has no message timeout. After each {FAULT_INTERVAL_S} s without a fault,
+a node is killed, stopped or paused, or disks or links stall, for {OUTAGE_S} s. The run fails if:
 
   - a record is refused, lost, altered or not delivered, or an idempotent producer's is doubled or reordered;
   - another is doubled without a lost connection, a lost leader or the client's own deadline;

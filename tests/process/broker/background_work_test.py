@@ -17,9 +17,9 @@ import unittest
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "lib"))
-from cluster_case import BIN, ClusterCase, bytes_in
+from cluster_case import BIN, ClusterCase
 from declare_manage import CONNECT, request
-from local_cluster import wait_until
+from local_cluster import bytes_in, wait_until
 from slow_cluster import SlowCluster
 from wire_version2 import PUB
 

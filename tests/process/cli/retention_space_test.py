@@ -9,7 +9,8 @@ import unittest
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "lib"))
-from cluster_case import ClusterCase, bytes_in, wait_until
+from cluster_case import ClusterCase, wait_until
+from local_cluster import bytes_in
 
 MIB = 1 << 20
 

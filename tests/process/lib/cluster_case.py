@@ -1,6 +1,5 @@
 """The base of tests that drive real brokers through the command line. The first argument of the test program is BIN."""
 
-import contextlib
 import json
 import subprocess
 import sys
@@ -49,11 +48,3 @@ class ClusterCase(unittest.TestCase):
     def wait_until_removed(self, name, count):
         wait_until(lambda: self.topic(name)["removed"] >= count, f"the removal of {count} messages")
         self.assertEqual(self.topic(name)["removed"], count)
-
-
-def bytes_in(directory):
-    total = 0
-    for path in directory.rglob("*"):
-        with contextlib.suppress(FileNotFoundError):
-            total += path.stat().st_size if path.is_file() else 0
-    return total

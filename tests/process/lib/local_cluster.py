@@ -1,5 +1,6 @@
 """One or three real brokers on free local ports, with a token file."""
 
+import contextlib
 import hashlib
 import http.client
 import json
@@ -19,6 +20,15 @@ def wait_until(condition, what):
         assert time.monotonic() < deadline, f"timed out waiting for {what}"
         time.sleep(0.05)
     return result
+
+
+def bytes_in(directory):
+    total = 0
+    with contextlib.suppress(FileNotFoundError):
+        for path in directory.rglob("*"):
+            with contextlib.suppress(FileNotFoundError):
+                total += path.stat().st_size if path.is_file() else 0
+    return total
 
 
 class Node:

@@ -6,8 +6,9 @@ import re
 import threading
 from pathlib import Path
 
+from local_cluster import bytes_in
 from relay import in_thread
-from topics import MIB, bytes_in
+from topics import MIB
 
 MEMORY_BYTES_MAX = 512 * MIB
 JOURNAL_BYTES_MAX = (192 + 8) * MIB

@@ -1,21 +1,12 @@
 """The topics of a rehearsal, each with its retention policy, its applications and its checks."""
 
-import contextlib
 import json
 
 from applications import Consumer, Producer
 from audit import Audit
+from local_cluster import bytes_in
 
 KIB, MIB = 1 << 10, 1 << 20
-
-
-def bytes_in(directory):
-    total = 0
-    with contextlib.suppress(FileNotFoundError):
-        for path in directory.rglob("*"):
-            with contextlib.suppress(FileNotFoundError):
-                total += path.stat().st_size if path.is_file() else 0
-    return total
 
 
 class Topic:

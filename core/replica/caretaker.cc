@@ -20,7 +20,8 @@ Caretaker::Caretaker(Env& env, ReplicatedLogs& logs, PromiseStore& store, CatchU
       repair_(std::move(repair)),
       fibers_(env.scheduler) {
     for (const LogMark& mark : store_.marks()) {
-        if (mark.faulty_from > Sequence(0) && mark.log != METADATA_LOG) damaged_[mark.log];
+        if (mark.faulty_from > Sequence(0) && mark.log != METADATA_LOG)
+            damaged_[mark.log].since = env.clock.now();
     }
 }
 
@@ -41,7 +42,7 @@ bool Caretaker::has_mark(PartitionKey key) const {
 // --- damage that is known
 
 void Caretaker::on_damaged(PartitionKey key) {
-    if (key == METADATA_LOG || !damaged_.try_emplace(key).second) return;
+    if (key == METADATA_LOG || !damaged_.try_emplace(key, Damage{env_.clock.now()}).second) return;
     ++stats_.damaged_count;
     wanted_.notify_all();
 }
@@ -51,6 +52,11 @@ bool Caretaker::holds_damage() const {
         const ReplicatedLog* log = logs_.find(each.first);
         return log != nullptr && log->faulty_from().has_value() && !log->is_offline();
     });
+}
+
+bool Caretaker::has_lasting_damage(PartitionKey key) const {
+    const auto found = damaged_.find(key);
+    return found != damaged_.end() && env_.clock.now() >= found->second.since + DAMAGE_PATIENCE;
 }
 
 void Caretaker::on_lost(PartitionKey key, Sequence from) {
@@ -79,7 +85,7 @@ void Caretaker::run_repairs(Fiber& fiber) {
 Result<void> Caretaker::tend_all(Fiber& fiber) {
     MORTAR_TRY(update_marks(fiber));
     std::vector<PartitionKey> keys;
-    for (const auto& [key, reason] : damaged_)
+    for (const auto& [key, damage] : damaged_)
         keys.push_back(key);
     // In batches, because repairs that overlap share a lock which others need in between.
     for (std::size_t first = 0; first < keys.size(); first += REPAIRING_LOGS_MAX) {
@@ -121,7 +127,7 @@ Result<void> Caretaker::tend_and_report(Fiber& fiber, PartitionKey key) {
     if (done.ok() || done.is(ErrorCode::CANCELLED)) return done;
     const auto found = damaged_.find(key);
     const std::string reason = done.error().to_string();
-    if (found != damaged_.end() && std::exchange(found->second, reason) != reason)
+    if (found != damaged_.end() && std::exchange(found->second.reason, reason) != reason)
         env_.log.warn("log_not_repaired", {{"log", log_name(key)}, {"reason", reason}});
     return {};
 }

@@ -31,6 +31,8 @@ inline constexpr std::uint64_t SCRUB_BYTES_PER_SECOND = 8u << 20;
 inline constexpr std::uint64_t SCRUB_READ_BYTES = 256u << 10;
 inline constexpr Duration SCRUB_PAUSE = seconds(600);
 inline constexpr Duration REPAIR_RETRY = seconds(1);
+// A peer with an intact replica may be restarting. After this time, an election goes on without the damaged log.
+inline constexpr Duration DAMAGE_PATIENCE = seconds(20);
 // Logs that are repaired at one time, so that their round trips and syncs overlap.
 inline constexpr std::size_t REPAIRING_LOGS_MAX = 32;
 
@@ -63,6 +65,8 @@ class Caretaker {
     void on_lost(PartitionKey key, Sequence from);
     // Of a log that is open here, and not offline.
     bool holds_damage() const;
+    // It has been damaged for DAMAGE_PATIENCE.
+    bool has_lasting_damage(PartitionKey key) const;
     // The last scrub of a log ended with an I/O error. It gets no mark, because such an error may pass, and hit all nodes at once.
     bool has_unreadable_log() const { return !unreadable_.empty(); }
     void on_retired(PartitionKey key);
@@ -80,6 +84,11 @@ class Caretaker {
     const CareStats& stats() const { return stats_; }
 
   private:
+    struct Damage {
+        MonoTime since;
+        std::string reason = {};  // why the last repair failed
+    };
+
     bool has_mark(PartitionKey key) const;
     Result<void> mark_damage(Fiber& fiber, PartitionKey key);
     void run_repairs(Fiber& fiber);
@@ -99,10 +108,10 @@ class Caretaker {
     CatchUp& catch_up_;
     CareOptions options_;
     Repair repair_;
-    std::map<PartitionKey, std::string> damaged_;  // and why it is so still
-    std::map<PartitionKey, Sequence> lost_;        // to be marked
-    std::set<PartitionKey> retired_;               // their marks are forgotten
-    std::set<PartitionKey> scrub_soon_;            // damage seldom comes alone
+    std::map<PartitionKey, Damage> damaged_;
+    std::map<PartitionKey, Sequence> lost_;  // to be marked
+    std::set<PartitionKey> retired_;         // their marks are forgotten
+    std::set<PartitionKey> scrub_soon_;      // damage seldom comes alone
     std::set<PartitionKey> unreadable_;
     CareStats stats_;
     Event wanted_;

@@ -337,13 +337,13 @@ Choice Election::choose() const {
     if (options_.forks != nullptr && options_.forks->have_forked(promises_))
         return refuse("the histories of the voters have forked");
     Choice choice = choose_copies(promises, options_.nodes, options_.self);
-    std::set<PartitionKey> unopenable;
+    std::set<PartitionKey> unusable;
     for (const LogObstacle& obstacle : choice.obstacles) {
         if (const ReplicatedLog* log = logs_.find(obstacle.log);
-            log != nullptr && log->stays_closed())
-            unopenable.insert(obstacle.log);
+            log != nullptr && (log->stays_closed() || caretaker_.has_lasting_damage(obstacle.log)))
+            unusable.insert(obstacle.log);
     }
-    resolve_obstacles(choice, promises, options_.nodes.size(), may_go_offline(), unopenable);
+    resolve_obstacles(choice, promises, options_.nodes.size(), may_go_offline(), unusable);
     if (choice.outcome == ChoiceOutcome::CHOSEN || !is_all_empty) return choice;
     // The first start was interrupted: some have written replica/state, nobody has a record. Nothing can be lost; the
     // cluster that they belong to is the one that goes on.

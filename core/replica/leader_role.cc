@@ -77,6 +77,7 @@ Result<void> LeaderRole::take_office(Fiber& fiber) {
 Result<void> LeaderRole::wait_for_majority(Fiber& fiber) {
     MonoTime give_up_at = env_.clock.now() + INSTALL_PATIENCE;
     MonoTime intact_at = env_.clock.now();
+    MonoTime undamaged_at = intact_at;
     const MonoTime patient_until = env_.clock.now() + FETCH_PATIENCE;
     while (is_leading() && !signal_.is_stopping()) {
         const MonoTime now = env_.clock.now();
@@ -84,7 +85,9 @@ Result<void> LeaderRole::wait_for_majority(Fiber& fiber) {
         // repaired only from an installed follower. If all nodes are reachable, the next election
         // chooses another replica.
         if (!is_connected_to_all() || !caretaker_.holds_damage()) intact_at = now;
-        if (now >= intact_at + INSTALL_PATIENCE) {
+        // Otherwise it takes the log offline.
+        if (!caretaker_.holds_damage()) undamaged_at = now;
+        if (now >= std::min(intact_at + INSTALL_PATIENCE, undamaged_at + DAMAGE_PATIENCE)) {
             step_down("a log of this node is damaged");
             return {};
         }

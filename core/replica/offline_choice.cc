@@ -117,7 +117,7 @@ const ReplicaClaim* choose_complete(std::span<const ReplicaClaim> claims, std::s
 
 void resolve_obstacles(Choice& choice, std::span<const NodePromise> promises,
                        std::size_t node_count, bool may_go_offline,
-                       const std::set<PartitionKey>& unopenable) {
+                       const std::set<PartitionKey>& unusable) {
     if (choice.obstacles.empty() || choice.obstacles.front().log == METADATA_LOG) return;
     std::vector<LogObstacle> left;
     for (LogObstacle& obstacle : choice.obstacles) {
@@ -130,7 +130,7 @@ void resolve_obstacles(Choice& choice, std::span<const NodePromise> promises,
                 was_offline ? choose_complete(claims, node_count) : nullptr) {
             choice.logs.push_back({obstacle.log, complete->node_id, complete->end});
         } else if (may_go_offline &&
-                   (was_offline || is_beyond_budget(claims) || unopenable.contains(obstacle.log))) {
+                   (was_offline || is_beyond_budget(claims) || unusable.contains(obstacle.log))) {
             choice.offline.push_back(std::move(obstacle));
         } else {
             left.push_back(std::move(obstacle));

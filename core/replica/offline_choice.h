@@ -33,10 +33,10 @@ const ReplicaClaim* choose_complete(std::span<const ReplicaClaim> claims, std::s
 
 // Removes from an UNCLEAN choice the obstacles that are offline logs with a complete replica, and chooses that. If may_go_offline,
 // it also moves those beyond the fault budget to Choice::offline. The outcome is CHOSEN if no obstacle is left.
-// unopenable: the logs that stay closed on the candidate. They are beyond the budget if they are obstacles at all.
+// unusable: the logs that stay closed or damaged on the candidate. They are beyond the budget if they are obstacles at all.
 void resolve_obstacles(Choice& choice, std::span<const NodePromise> promises,
                        std::size_t node_count, bool may_go_offline,
-                       const std::set<PartitionKey>& unopenable = {});
+                       const std::set<PartitionKey>& unusable = {});
 
 struct GiveUpPlan {
     NodeId node_id;    // whose replica stays

@@ -186,6 +186,20 @@ class Cluster(LossTest):
         self.expect_local_over_a_failover()
         self.give_up(min(int(self.segments(node)[0].stem) for node in self.nodes))
 
+    def test_the_only_intact_replica_is_on_a_node_that_is_down(self):
+        damaged, intact, behind = self.cluster.start().nodes
+        self.stop(behind)
+        self.cli("produce", "lost", given="".join(LINES))
+        self.stop(damaged, intact)
+        self.segments(damaged)[-2].unlink()
+        damaged.start()
+        behind.start()
+        self.cli("produce", "other", given="served\n")
+        self.cli("produce", "lost", given="refused\n", code=4, says="DIVERGENT_COMMITTED")
+        intact.start()
+        self.wait_until_healthy()
+        self.assertTrue(self.cli("consume", "lost") == "".join(LINES) * 2)
+
     def test_a_middle_segment_returns(self):
         self.start_without(lambda node: self.segments(node)[1])
         self.expect_local_over_a_failover()

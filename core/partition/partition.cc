@@ -264,6 +264,14 @@ void Partition::raise_commit_floor(Sequence known) {
     MORTAR_ASSERT(flushed() >= known || is_uncertain() || is_closed());
 }
 
+std::vector<Sequence> Partition::segment_ends() const {
+    std::vector<Sequence> ends;
+    for (const SegmentExtent& segment : log_->extents())
+        ends.push_back(segment.last);
+    if (!ends.empty()) ends.pop_back();
+    return ends;
+}
+
 void Partition::set_availability(Availability availability) {
     if (std::exchange(availability_, availability) == availability) return;
     parts_.listener.on_state_changed(*this);

@@ -149,6 +149,7 @@ class Partition final : public ReplicatedLog {
     bool is_lost(bool has_peers) const { return has_peers ? is_offline() : is_quarantined(); }
     Availability availability() const override { return availability_; }
     void set_availability(Availability availability) override;
+    std::vector<Sequence> segment_ends() const override;
     bool is_unopenable() const override { return is_unopenable_; }
     void set_unopenable(bool is_unopenable) { is_unopenable_ = is_unopenable; }
     // A write or sync failed, or the disk did not let it open; it is about to be opened again.

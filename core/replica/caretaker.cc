@@ -27,6 +27,8 @@ Caretaker::Caretaker(Env& env, ReplicatedLogs& logs, PromiseStore& store, CatchU
 
 void Caretaker::start() {
     fibers_.spawn("replica.scrub", [this](Fiber& fiber) { run_scrub(fiber); });
+    if (options_.has_peers && options_.scrub_pause > SEGMENT_CHECK_DELAY)
+        fibers_.spawn("replica.scrub", [this](Fiber& fiber) { (void)check_segment_ends(fiber); });
     if (options_.has_peers)
         fibers_.spawn("replica.repair", [this](Fiber& fiber) { run_repairs(fiber); });
 }
@@ -226,6 +228,26 @@ Result<void> Caretaker::note_whole(Fiber& fiber, PartitionKey key) {
 }
 
 // --- damage that is not known yet
+
+// Recovery takes each segment to end where the next one begins, so it misses one that is gone or truncated. A scrub may need
+// hours to get there. CANCELLED is the only error.
+Result<void> Caretaker::check_segment_ends(Fiber& fiber) {
+    constexpr Duration PAUSE = milliseconds(20);
+    MORTAR_TRY(env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, SEGMENT_CHECK_DELAY)));
+    for (const PartitionKey key : logs_.keys()) {
+        env_.scheduler.yield_if_due(fiber);
+        if (logs_.find(key) == nullptr) continue;
+        for (const Sequence last : logs_.find(key)->segment_ends()) {
+            MORTAR_TRY(env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, PAUSE)));
+            ReplicatedLog* log = logs_.find(key);
+            if (log == nullptr || log->is_closed() || log->faulty_from()) break;
+            // The log itself reports what it finds.
+            const Result<Scrubbed> read = log->scrub(fiber, last, 1);
+            if (read.is(ErrorCode::CANCELLED)) return read.error();
+        }
+    }
+    return {};
+}
 
 void Caretaker::run_scrub(Fiber& fiber) {
     while (true) {

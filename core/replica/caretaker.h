@@ -30,6 +30,7 @@ namespace mortar {
 inline constexpr std::uint64_t SCRUB_BYTES_PER_SECOND = 8u << 20;
 inline constexpr std::uint64_t SCRUB_READ_BYTES = 256u << 10;
 inline constexpr Duration SCRUB_PAUSE = seconds(600);
+inline constexpr Duration SEGMENT_CHECK_DELAY = seconds(10);  // after a start
 inline constexpr Duration REPAIR_RETRY = seconds(1);
 // A peer with an intact replica may be restarting. After this time, an election goes on without the damaged log.
 inline constexpr Duration DAMAGE_PATIENCE = seconds(20);
@@ -96,6 +97,7 @@ class Caretaker {
     Result<void> update_marks(Fiber& fiber);
     Result<void> tend_and_report(Fiber& fiber, PartitionKey key);
     Result<void> tend(Fiber& fiber, PartitionKey key);
+    Result<void> check_segment_ends(Fiber& fiber);
     void run_scrub(Fiber& fiber);
     // A read error may pass, and the node is not healthy until it has.
     static constexpr Duration UNREADABLE_RETRY = seconds(3);

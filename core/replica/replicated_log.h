@@ -83,6 +83,8 @@ class ReplicatedLog {
     virtual Availability availability() const { return Availability::ONLINE; }
     virtual void set_availability(Availability) {}
     bool is_offline() const { return availability() != Availability::ONLINE; }
+    // The last record of each segment but the newest.
+    virtual std::vector<Sequence> segment_ends() const { return {}; }
     // It has been closed for seconds although its disk works, as with a broken directory.
     virtual bool is_unopenable() const { return false; }
     // Elections and installations go on without it, instead of waiting until it opens.

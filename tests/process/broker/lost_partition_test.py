@@ -200,6 +200,12 @@ class Cluster(LossTest):
         self.wait_until_healthy()
         self.assertTrue(self.cli("consume", "lost") == "".join(LINES) * 2)
 
+    def test_a_missing_segment_is_repaired_although_nobody_reads_it(self):
+        self.segments(self.nodes[2])[1].unlink()
+        self.cluster.start()
+        wait_until(lambda: "log_repaired" in self.nodes[2].log.read_text(), "the repair")
+        self.expect_service_from(1)
+
     def test_a_middle_segment_returns(self):
         self.start_without(lambda node: self.segments(node)[1])
         self.expect_local_over_a_failover()

@@ -7,6 +7,7 @@ namespace mortar {
 namespace {
 
 constexpr std::uint64_t SHORT_LIVED_SEGMENT_BYTES = 1u << 20;
+constexpr Duration SLOW_SEGMENT_SYNC = milliseconds(100);
 
 }  // namespace
 
@@ -48,7 +49,13 @@ Segment& SegmentRoller::make_room(Sequence sequence, std::size_t size_bytes) {
         return start_segment(sequence);
     if (target_ == Target::NEW_SEGMENT) return start_segment(sequence);
     if (target_ == Target::RESUME_OFFSET) resume_segment();
-    const bool fits = writer_.next_offset(size_bytes) + size_bytes <= segment_bytes_;
+    // Each segment takes three syncs in a row, so on a slow disk the small ones of a size limit would queue up.
+    const bool is_queued = has_short_lived_segments() &&
+                           writer_.stats().last_sync_time >= SLOW_SEGMENT_SYNC &&
+                           link_.stored().last < segments_.newest().base_sequence();
+    const std::uint64_t bytes_max =
+        is_queued ? std::min(segment_bytes_max_, SHORT_LIVED_SEGMENT_BYTES) : segment_bytes_;
+    const bool fits = writer_.next_offset(size_bytes) + size_bytes <= bytes_max;
     return fits || ends_with_empty_segment() ? segments_.newest() : start_segment(sequence);
 }
 

@@ -16,6 +16,8 @@ namespace mortar::client {
 
 namespace {
 
+constexpr Duration OFFLINE_AVOIDED_FOR = seconds(60);
+
 // Refusals that every message to this partition meets.
 bool is_about_partition(ErrorCode code) {
     return code == ErrorCode::UNKNOWN_TOPIC || code == ErrorCode::UNKNOWN_PARTITION ||
@@ -221,10 +223,14 @@ Result<void> Producer::wait_for_space(Fiber& fiber, std::size_t bytes, MonoTime 
 }
 
 // contract P1
-std::size_t Producer::choose_partition(Topic& topic, std::string_view key) {
+std::size_t Producer::choose_partition(Topic& topic, std::string_view key) const {
     if (!key.empty()) return fnv1a32(as_byte_span(key)) % topic.partitions.size();
-    const std::size_t chosen = topic.next_partition;
-    topic.next_partition = static_cast<std::uint16_t>((chosen + 1) % topic.partitions.size());
+    const std::size_t count = topic.partitions.size();
+    std::size_t chosen = topic.next_partition;
+    for (std::size_t left = count;
+         left > 0 && env_.clock.recent() < topic.partitions[chosen].avoided_until; --left)
+        chosen = (chosen + 1) % count;
+    topic.next_partition = static_cast<std::uint16_t>((chosen + 1) % count);
     return chosen;
 }
 
@@ -373,6 +379,8 @@ void Producer::on_failure(Partition& partition, Entry& entry, Error error) {
     if (session_goes_on && partition.reset == Reset::NONE) partition.back_off = true;
     partition.draining = true;
     if (error.code == ErrorCode::CONNECTION_CLOSED) partition.loss = error.detail;
+    if (error.code == ErrorCode::DIVERGENT_COMMITTED)
+        partition.avoided_until = deadline_after(env_.clock, OFFLINE_AVOIDED_FOR);
     if (should_retry(partition, entry, error)) {
         if (session_goes_on && is_first_unsettled(partition, entry)) partition.refusal = error;
         if (error_info(error.code).outcome == ErrorOutcome::UNKNOWN) entry.maybe_stored = true;

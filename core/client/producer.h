@@ -160,6 +160,7 @@ class Producer : private LinkHandler {
         std::optional<Error> reset_error;
         int failure_count = 0;
         MonoTime retry_at;
+        MonoTime avoided_until;        // by messages without a key, because it was offline
         std::optional<Error> refusal;  // of the first message, since one was stored
         std::string loss;              // why a connection ended, likewise
     };
@@ -179,7 +180,7 @@ class Producer : private LinkHandler {
     Result<Topic*> resolve(Fiber& fiber, std::string_view name, MonoTime deadline);
     Topic* add_topic(std::string_view name, const TopicInfo& info);
     Result<void> wait_for_space(Fiber& fiber, std::size_t bytes, MonoTime deadline);
-    static std::size_t choose_partition(Topic& topic, std::string_view key);
+    std::size_t choose_partition(Topic& topic, std::string_view key) const;
     Result<void> accept(Fiber& fiber, std::string_view topic, Entry entry);
     void enqueue(Partition& partition, Entry entry);
     void pump(Partition& partition);

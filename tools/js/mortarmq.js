@@ -2266,6 +2266,7 @@ async function loadPlatform() {
 // A message gets its number when it is first sent. It may move to a new producer id only if no attempt can have stored it.
 
 const PARTITION_WINDOW = 1024;
+const OFFLINE_AVOIDED_MS = 60000;
 
 // Whether the broker refuses this message for its headers or its dead-letter envelope, and would take another one.
 const isOwnRefusal = ({ kind }, { name }) =>
@@ -2285,6 +2286,7 @@ class PartitionQueue {
   #ownRefusals = new Map(); // among those responses
   #failures = 0;
   #isPaused = false;
+  #avoidedUntil = 0;
   lastError = null;
 
   constructor(owner, topic, index) {
@@ -2292,6 +2294,9 @@ class PartitionQueue {
     this.#topic = topic;
     this.#index = index;
   }
+
+  // By messages without a key, because the partition was offline.
+  get isAvoided() { return this.#avoidedUntil > 0 && now() < this.#avoidedUntil; }
 
   get isSendable() {
     if (this.#failure || this.#isPaused) return false;
@@ -2400,6 +2405,7 @@ class PartitionQueue {
     this.#failure = null;
     this.#sentCount = 0;
     this.lastError = error;
+    if (error.name === "DIVERGENT_COMMITTED") this.#avoidedUntil = now() + OFFLINE_AVOIDED_MS;
     const [first] = this.#numbered;
     const isForgotten = error.name === "SEQ_EXPIRED" || error.name === "SEQ_GAP";
     if (isForgotten && first.number > 1 && !first.mayBeStored) {
@@ -2459,12 +2465,18 @@ class TopicRouter {
       if (!this.#isLookingUp) this.#lookUp();
       return;
     }
-    publication.queue = this.#queues[(publication.keyHash ?? this.#roundRobin++) % this.#queues.length];
+    publication.queue = this.#queues[(publication.keyHash ?? this.#nextTurn()) % this.#queues.length];
     publication.queue.add(publication);
   }
 
   dropExpired() {
     while (this.#unrouted[0]?.isSettled) this.#owner.release((this.#unrouted.shift()));
+  }
+
+  #nextTurn() {
+    const count = this.#queues.length;
+    for (let left = count; left > 0 && this.#queues[this.#roundRobin % count].isAvoided; --left) this.#roundRobin += 1;
+    return this.#roundRobin++;
   }
 
   // Goes on for as long as a message waits.

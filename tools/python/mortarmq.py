@@ -3114,6 +3114,7 @@ from typing import Callable
 
 
 _TURN_COUNT = 64  # messages that one lane sends before the next has its turn
+_OFFLINE_AVOIDED_SECONDS = 60
 
 
 def publishing(entry: Entry) -> str:
@@ -3134,6 +3135,7 @@ class Lane:
         self._context, self._topic_id, self._partition, self._on_stopped = context, topic_id, partition, on_stopped
         self.unsent: deque[Entry] = deque()  # those with a number come first
         self.in_flight = 0
+        self.avoided_until = 0.0  # by messages without a key, because the partition was offline
         self._failed: list[Entry] = []
         self._failures, self._retry_at = 0, 0.0
         self._producer_id = self._last_seq = 0
@@ -3207,6 +3209,8 @@ class Lane:
         self.unsent.extendleft(reversed(failed))
         first, error = failed[0], failed[0].cause
         assert error
+        if error.name == "DIVERGENT_COMMITTED":
+            self.avoided_until = self._context.loop.now + _OFFLINE_AVOIDED_SECONDS
         is_transient = not isinstance(error, Refused) or error.code in SEND_AGAIN
         if is_transient:
             if isinstance(error, Refused):
@@ -3337,14 +3341,22 @@ class Producer:
             topic.unrouted.append(entry)
             self._unresolved[topic] = None
             return
-        topic.turn += 1
-        partition = entry.partition = (hash_key(entry.key) if entry.key else topic.turn) % topic.info.partition_count
+        count = topic.info.partition_count
+        partition = entry.partition = (hash_key(entry.key) if entry.key else self._next_turn(topic, count)) % count
         lane = topic.lanes.get(partition)
         if lane is None:
             lane = topic.lanes[partition] = Lane(self._context, topic.info.topic_id, partition,
                                                  lambda lane, is_gone: self._on_lane_stopped(topic, lane, is_gone))
         lane.unsent.append(entry)
         self._ready[lane] = topic
+
+    def _next_turn(self, topic: Topic, partition_count: int) -> int:
+        for _ in range(partition_count + 1):  # if all are avoided, it still moves on by one
+            topic.turn += 1
+            lane = topic.lanes.get(topic.turn % partition_count)
+            if lane is None or lane.avoided_until <= self._loop.now:
+                break
+        return topic.turn
 
     def _take_turns(self) -> bool:
         has_sent = False

@@ -32,6 +32,21 @@ import { connect } from "./js/mortarmq.js";
 setTimeout(process.exit, 60000);
 for await (const message of (await connect({ addresses: [process.argv[1]] })).consume("lost", "javascript")) console.log(message);
 """
+PYTHON_PRODUCER = """
+import contextlib, sys
+sys.path.insert(0, "python")
+import mortarmq
+with mortarmq.Client(sys.argv[1]) as client:
+    for _ in range(10):
+        with contextlib.suppress(mortarmq.Refused):
+            print(client.publish("lost", "m").partition)
+"""
+JAVASCRIPT_PRODUCER = """
+import { connect } from "./js/mortarmq.js";
+const client = await connect({ addresses: [process.argv[1]] });
+for (let i = 0; i < 10; ++i) await client.publish("lost", "m").then(({ partition }) => console.log(`${partition}`), () => {});
+await client.close();
+"""
 
 
 def kafka_fetch_error(node):
@@ -300,6 +315,12 @@ class SingleNode(LossTest):
         self.expect_only_it_stops()
         for command in ([sys.executable, "-B", "-c", PYTHON_CONSUMER], ["node", "--input-type=module", "-e", JAVASCRIPT_CONSUMER]):
             self.expect_warning(subprocess.Popen([*command, self.cluster.addresses], cwd=TOOLS, stderr=subprocess.PIPE))
+
+    def test_messages_without_a_key_avoid_the_partition(self):
+        self.start_without(lambda node: node.data / "topics/1/0")
+        self.cli("topics", "alter", "lost", "--partitions", 2)
+        for command in ([sys.executable, "-B", "-c", PYTHON_PRODUCER], ["node", "--input-type=module", "-e", JAVASCRIPT_PRODUCER]):
+            self.assertEqual(subprocess.check_output([*command, self.cluster.addresses], cwd=TOOLS, text=True), "1\n" * 9)
 
     def test_the_directory_is_given_up(self):
         self.start_without(lambda node: node.data / "topics/1/0")

@@ -112,6 +112,30 @@ TEST(Contract, P5_too_large_a_key_or_value_is_refused_before_it_is_sent) {
     }));
 }
 
+TEST(Producer, avoids_an_offline_partition_for_a_minute) {
+    ClientWorld world;
+    world.broker.add_topic("orders", 4);
+    world.broker.script = [](wire::Op op, std::uint64_t number) {
+        return on_pub(op, number, 1, {Fault::Kind::ERROR_BEFORE, ErrorCode::DIVERGENT_COMMITTED});
+    };
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        Producer producer(world.env(), world.link_options());
+        producer.start();
+        EXPECT_TRUE(producer.publish(fiber, "orders", "", "v").is(ErrorCode::DIVERGENT_COMMITTED));
+        const auto used_count = [&] {
+            std::set<PartitionIndex> used;
+            for (int i = 0; i < 8; ++i)
+                used.insert(producer.publish(fiber, "orders", "", "v")->partition);
+            return used.size();
+        };
+        EXPECT_EQ(used_count(), 3u);
+        EXPECT_TRUE(
+            fiber.scheduler().sleep_until(fiber, world.env().clock.now() + seconds(60)).ok());
+        EXPECT_EQ(used_count(), 4u);
+        producer.close(fiber);
+    }));
+}
+
 TEST(Producer, a_lost_answer_is_asked_again_and_stored_once) {
     ClientWorld world;
     world.broker.add_topic("orders", 1);

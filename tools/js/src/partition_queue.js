@@ -4,9 +4,10 @@
 // A message gets its number when it is first sent. It may move to a new producer id only if no attempt can have stored it.
 import { shouldRetry } from "./connection.js";
 import { addressPub, readReceipt, withoutProperties } from "./protocol.js";
-import { backoffMs } from "./time.js";
+import { backoffMs, now } from "./time.js";
 
 const PARTITION_WINDOW = 1024;
+const OFFLINE_AVOIDED_MS = 60000;
 
 /** @typedef {import("./producer.js").Publication} Publication */
 /** @typedef {import("./errors.js").MortarError} MortarError */
@@ -43,6 +44,7 @@ export class PartitionQueue {
   #ownRefusals = new Map(); // among those responses
   #failures = 0;
   #isPaused = false;
+  #avoidedUntil = 0;
   /** @type {MortarError | null} */
   lastError = null;
 
@@ -56,6 +58,9 @@ export class PartitionQueue {
     this.#topic = topic;
     this.#index = index;
   }
+
+  // By messages without a key, because the partition was offline.
+  get isAvoided() { return this.#avoidedUntil > 0 && now() < this.#avoidedUntil; }
 
   get isSendable() {
     if (this.#failure || this.#isPaused) return false;
@@ -174,6 +179,7 @@ export class PartitionQueue {
     this.#failure = null;
     this.#sentCount = 0;
     this.lastError = error;
+    if (error.name === "DIVERGENT_COMMITTED") this.#avoidedUntil = now() + OFFLINE_AVOIDED_MS;
     const [first] = this.#numbered;
     const isForgotten = error.name === "SEQ_EXPIRED" || error.name === "SEQ_GAP";
     if (isForgotten && first.number > 1 && !first.mayBeStored) {

@@ -43,12 +43,18 @@ export class TopicRouter {
       if (!this.#isLookingUp) this.#lookUp();
       return;
     }
-    publication.queue = this.#queues[(publication.keyHash ?? this.#roundRobin++) % this.#queues.length];
+    publication.queue = this.#queues[(publication.keyHash ?? this.#nextTurn()) % this.#queues.length];
     publication.queue.add(publication);
   }
 
   dropExpired() {
     while (this.#unrouted[0]?.isSettled) this.#owner.release(/** @type {import("./producer.js").Publication} */ (this.#unrouted.shift()));
+  }
+
+  #nextTurn() {
+    const count = this.#queues.length;
+    for (let left = count; left > 0 && this.#queues[this.#roundRobin % count].isAvoided; --left) this.#roundRobin += 1;
+    return this.#roundRobin++;
   }
 
   // Goes on for as long as a message waits.

@@ -18,6 +18,7 @@ from ._types import Receipt
 from ._wire import encode_pub
 
 _TURN_COUNT = 64  # messages that one lane sends before the next has its turn
+_OFFLINE_AVOIDED_SECONDS = 60
 
 
 def publishing(entry: Entry) -> str:
@@ -38,6 +39,7 @@ class Lane:
         self._context, self._topic_id, self._partition, self._on_stopped = context, topic_id, partition, on_stopped
         self.unsent: deque[Entry] = deque()  # those with a number come first
         self.in_flight = 0
+        self.avoided_until = 0.0  # by messages without a key, because the partition was offline
         self._failed: list[Entry] = []
         self._failures, self._retry_at = 0, 0.0
         self._producer_id = self._last_seq = 0
@@ -111,6 +113,8 @@ class Lane:
         self.unsent.extendleft(reversed(failed))
         first, error = failed[0], failed[0].cause
         assert error
+        if error.name == "DIVERGENT_COMMITTED":
+            self.avoided_until = self._context.loop.now + _OFFLINE_AVOIDED_SECONDS
         is_transient = not isinstance(error, Refused) or error.code in SEND_AGAIN
         if is_transient:
             if isinstance(error, Refused):

@@ -89,14 +89,22 @@ class Producer:
             topic.unrouted.append(entry)
             self._unresolved[topic] = None
             return
-        topic.turn += 1
-        partition = entry.partition = (hash_key(entry.key) if entry.key else topic.turn) % topic.info.partition_count
+        count = topic.info.partition_count
+        partition = entry.partition = (hash_key(entry.key) if entry.key else self._next_turn(topic, count)) % count
         lane = topic.lanes.get(partition)
         if lane is None:
             lane = topic.lanes[partition] = Lane(self._context, topic.info.topic_id, partition,
                                                  lambda lane, is_gone: self._on_lane_stopped(topic, lane, is_gone))
         lane.unsent.append(entry)
         self._ready[lane] = topic
+
+    def _next_turn(self, topic: Topic, partition_count: int) -> int:
+        for _ in range(partition_count + 1):  # if all are avoided, it still moves on by one
+            topic.turn += 1
+            lane = topic.lanes.get(topic.turn % partition_count)
+            if lane is None or lane.avoided_until <= self._loop.now:
+                break
+        return topic.turn
 
     def _take_turns(self) -> bool:
         has_sent = False

@@ -219,8 +219,9 @@ def group_flexible_versions(s):
         group.found(f"{version}", Member(f"a{version}", instance="a"), version)
         member = Member(f"again{version}", instance="a")
         group.join(f"{version}, the leader restarts", member, version)
-        for step, fields in ("other type", {"protocol_type": "x"}), ("other protocol", {"protocol": "x"}), ("same", {"protocol": "range"}):
-            group.sync(f"{version}, {step}", member, version=min(version - 2, 5), **fields)
+        for step, fields in (("other type", {"protocol_type": "x"}), ("other protocol", {"protocol": "x"}), ("none", {"protocol": None}),
+                             ("same", {})):
+            group.sync(f"{version}, {step}", member, version=min(version - 2, 5), **{"protocol_type": "test", "protocol": "range"} | fields)
         group.leave(f"{version}, leave", member, min(version - 2, 5))
         group.describe(f"{version}, describe", min(version - 1, 6))
         for types in ["Classic"], ["consumer"]:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 class Api(NamedTuple):
     key: int
-    versions: range  # without later ones that take topic ids or arrays of keys, which have scenarios of their own
+    versions: range  # without later ones that need other fields, which have scenarios of their own
     request: str
     response: str
     first_flexible: int = 1000
@@ -78,7 +78,7 @@ APIS = {
         "group:str member:str@0-2 members:[member:str instance:str=null reason:str@5=null]@3",
         "throttle:i32@1 error:i16 members:[member:str instance:str error:i16]@3", 4),
     "SyncGroup": Api(
-        14, between(0, 5),
+        14, between(0, 4),
         "group:str generation:i32 member:str instance:str@3=null protocol_type:str@5=null protocol:str@5=null "
         "assignments:[member:str assignment:bytes]",
         "throttle:i32@1 error:i16 protocol_type:str@5 protocol:str@5 assignment:bytes", 4),

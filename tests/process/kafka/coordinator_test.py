@@ -75,6 +75,13 @@ class Coordinator(GroupCase):
 
 
 class Slow(GroupCase):
+    def test_a_new_group_works_after_thousands_were_abandoned(self):
+        self.start_with_orders()
+        self.cluster.create_topic("wide", 100)
+        client, offsets = self.connect(), [{"index": index} for index in range(100)]
+        self.assertEqual({self.try_commit(client, f"g{number}", "wide", offsets) for number in range(3000)}, {"NONE"})
+        self.assertEqual(self.join(client, "new", "orders")["error"], "NONE")
+
     def test_a_group_ages_across_restarts(self):
         self.start_with_orders(kafka_offsets_retention_minutes=1)
         began = time.monotonic()

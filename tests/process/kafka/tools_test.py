@@ -36,6 +36,19 @@ class Tools(KafkaCase):
         policy = json.loads(self.cluster.cli("topics", "describe", topic, "--json"))["retention"]
         return policy["max_age_ms"], policy["max_bytes"]
 
+    def test_a_restarted_static_leader_reads_a_new_partition(self):
+        self.cluster.create_topic("t")
+        settings = ["group.instance.id=one", "session.timeout.ms=600000", "metadata.max.age.ms=500", "enable.auto.commit=false"]
+        command = self.command("console-consumer", "--topic", "t", "--group", "g", "--from-beginning",
+                               *(f"--command-property={each}" for each in settings))
+        self.kcat("-P", "-t", "t", given="old\n")
+        self.run_program(*command, "--max-messages", 1)
+        restarted = self.background("restarted", *command)
+        self.wait_until(lambda: "old" in restarted.lines(), "the first partition")
+        self.cluster.cli("topics", "alter", "t", "--partitions", 2)
+        self.kcat("-P", "-t", "t", "-p", 1, given="new\n")
+        self.wait_until(lambda: "new" in restarted.lines(), "the new partition")
+
     def test_console_producer_and_consumer(self):
         self.cluster.create_topic("t")
         lines = "trace:1\ta\tfirst\ntrace:2\tb\tsecond\n"

@@ -45,6 +45,8 @@ struct Node : NodeParts {
     // For large responses that the outboxes' budget does not cover.
     std::shared_ptr<Quota> response_memory;
     FetchSessions fetch_sessions;
+    // Long descriptions of settings yield while they are encoded, and only one at a time may take that memory.
+    std::shared_ptr<Quota> description_turn = std::make_shared<Quota>(1);
     // After a long decompression, so that the event loop serves peers between one and the next.
     MonoTime parsing_paused_until;
 };

@@ -7,6 +7,8 @@ namespace {
 
 // Enough for all topics and a broker. It bounds the response to a request that repeats a name.
 constexpr std::size_t DESCRIBED_RESOURCE_COUNT_MAX = TOPIC_PAIR_COUNT_MAX + 1;
+// More would hold the event loop for too long.
+constexpr std::size_t UNPAUSED_RESOURCE_COUNT_MAX = 1024;
 
 Status catch_up(Call& call) {
     const Result<std::vector<NodeId>> done = call.node.controller.catch_up(call.fiber);
@@ -87,7 +89,16 @@ Status alter_settings(Call& call, const AlterConfigsRequest& request,
 
 DescribeConfigsResponse serve(Call& call, const DescribeConfigsRequest& request) {
     const Status current = catch_up(call);
-    const auto describe = [&call, &request, current](std::size_t index) {
+    std::shared_ptr<Quota::Claim> turn;
+    if (request.resources.size() > UNPAUSED_RESOURCE_COUNT_MAX) {
+        turn = std::make_shared<Quota::Claim>(call.node.description_turn, std::size_t{1});
+        if (const Result<void> granted = turn->wait(call.fiber, NEVER); !granted.ok()) {
+            call.close_reason = granted.error().to_string();
+            return {};
+        }
+    }
+    const auto describe = [&call, &request, current, turn](std::size_t index) {
+        if (turn != nullptr) call.node.env.scheduler.yield_if_due(call.fiber);
         return describe_resource(call, request, index, current);
     };
     return {{request.resources.size(), describe}};

@@ -110,6 +110,8 @@ class ManyProducers(SlowCase):
         self.assertLess(written_per_message, 5 * self.RECORD_BYTES)
 
         wait_until(lambda: bytes_in(node.data / "topics/1") < 1.25 * max_mib * MIB + 64 * KIB, "the size of the formula")
+        kept_count = len(messages) - self.topic("t")["removed"]
+        self.assertGreater(kept_count * self.RECORD_BYTES, 0.7 * max_mib * MIB)
         node.kill()
         self.cluster.start()
         # Its message is long gone.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The broker finds everything in the frozen data directories of storage formats 2 and 3, and upgrades them.
+"""The broker finds everything in the frozen data directories of storage formats 2 to 4, and upgrades them.
 
 usage: frozen_format2_test.py BIN_DIRECTORY
 """
@@ -79,6 +79,10 @@ class FrozenFormat2(unittest.TestCase):
 
 class FrozenFormat3(FrozenFormat2):
     storage_format = 3
+
+
+class FrozenFormat4(FrozenFormat2):
+    storage_format = 4
 
 
 if __name__ == "__main__":

@@ -48,5 +48,9 @@ class OfTheThirdRelease(unittest.TestCase):
         self.expect_everything()
 
 
+class OfFormat4(OfTheThirdRelease):
+    frozen, version = TESTS / "golden/data/format-4", 2
+
+
 if __name__ == "__main__":
     unittest.main(argv=sys.argv[:1])

@@ -81,6 +81,9 @@ ACCEPTED = {
         *error(UNEXPLAINED, "CORRUPT_MESSAGE", "produce_invalid", "length within the header"),
         *error("INVALID_RECORD", "MESSAGE_TOO_LARGE", "produce_invalid", "count of 2 billion")],
     "Other invalid requests": [
+        *field("brokers/1", ABSENT, PRESENT, "topic_ids", "no name in version 11"),
+        *field("cluster", None, "an id", "topic_ids", "no name in version 11"),
+        *field("controller", -1, 1, "topic_ids", "no name in version 11"),
         *error("UNKNOWN_TOPIC_OR_PARTITION", "INVALID_REQUIRED_ACKS", "produce_requests", "acks 2, unknown topic"),
         *error(UNEXPLAINED, OK, "fetch_limits", "* limit -1"),
         *field("*/1/records/0", PRESENT, ABSENT, "fetch_limits", "response limit -1"),
@@ -91,7 +94,7 @@ ACCEPTED = {
         *error(UNEXPLAINED, OK, "*", "offset deltas repeat, gzip", "isolation 2"),
         *error("NOT_LEADER_OR_FOLLOWER", OK, "fetch_ranges", "replica 7"),
         *error("INVALID_REQUEST", OK, "api_versions", "invalid software name", "empty software version"),
-        *response(CLOSED, OK, "*", "tag cut short", "ApiVersions lacks its last byte")],
+        *response(CLOSED, OK, "*", "tag cut short")],
     "Repeated or empty entries": [
         *field("topics/*", ABSENT, PRESENT, "*", "no partitions"),
         *field("*/partitions/?'", ABSENT, OK, "*", "a partition twice"),
@@ -101,4 +104,12 @@ ACCEPTED = {
         *response(CLOSED, OK, "topic_creation", "version [01]"),
         *response(CLOSED, OK, "topic_deletion", "version 0"),
         *response(CLOSED, OK, "config_descriptions", "version 0")],
+}
+
+# Further ones with --defaults.
+ACCEPTED_WITH_DEFAULTS = {
+    "Default partitions": [
+        *field("*/partitions/[123]", ABSENT, OK, "metadata", "created in version ?"),
+        *field("*-default-partitions/count", 1, 4, "topic_creation", "created"),
+        *field("*/num.partitions/value", "1", "4", "config_descriptions", "broker '1'")],
 }

@@ -21,7 +21,7 @@ import seeded_scenarios
 import servers
 import setting_scenarios
 import version_scenarios
-from accepted import ACCEPTED
+from accepted import ACCEPTED, ACCEPTED_WITH_DEFAULTS
 from differences import compare
 from schemas import APIS
 from session import Session
@@ -41,6 +41,7 @@ def parse_arguments():
     parser.add_argument("--only", default="*", metavar="PATTERN", help="run only the scenarios that match this shell pattern")
     parser.add_argument("--recording", type=pathlib.Path, metavar="FILE",
                         help="keep Kafka's responses in this file, and start Kafka only for scenarios that it lacks")
+    parser.add_argument("--defaults", action="store_true", help="leave both brokers at their default settings, as far as one node can")
     return parser.parse_args()
 
 
@@ -58,10 +59,10 @@ def run(server, title, scenarios, failures):
     return transcripts
 
 
-def run_kafka(scenarios, recording, failures):
+def run_kafka(scenarios, recording, defaults, failures):
     transcripts = json.loads(recording.read_text()) if recording and recording.exists() else {}
     if lacking := {name: scenario for name, scenario in scenarios.items() if name not in transcripts}:
-        with servers.kafka() as server:
+        with servers.kafka(defaults) as server:
             transcripts |= run(server, "Kafka", lacking, failures)
         if recording:
             recording.write_text(json.dumps(transcripts))
@@ -91,20 +92,21 @@ def main():
     scenarios = {name: scenario for name, scenario in scenarios.items() if fnmatch.fnmatchcase(name, arguments.only)}
     if not scenarios:
         sys.exit(f"no scenario matches {arguments.only}")
-    is_complete = arguments.only == "*"
-    failures = undocumented(f"| {subject} |" for subject in ACCEPTED)
+    is_complete = arguments.only == "*" and not arguments.defaults
+    subjects = ACCEPTED | (ACCEPTED_WITH_DEFAULTS if arguments.defaults else {})
+    failures = undocumented(f"| {subject} |" for subject in subjects)
     try:
-        theirs = run_kafka(scenarios, arguments.recording, failures)
+        theirs = run_kafka(scenarios, arguments.recording, arguments.defaults, failures)
     except servers.Missing as missing:
         print(f"SKIPPED: {missing}")
         return SKIPPED
-    with servers.mortarmq(arguments.programs) as server:
+    with servers.mortarmq(arguments.programs, arguments.defaults) as server:
         ours = run(server, "MortarMQ", scenarios, failures)
         failures += check_versions(server) if is_complete else []
 
     compared = [name for name in ours if name in theirs]
     found = [difference for name in compared for difference in compare(theirs[name], ours[name])]
-    accepted = [entry for entries in ACCEPTED.values() for entry in entries]
+    accepted = [entry for entries in subjects.values() for entry in entries]
     failures += [f"differs: {each}" for each in found if not any(entry.covers(each) for entry in accepted)]
     if is_complete:
         failures += [f"accepted, but does not occur: {entry}" for entry in accepted if not any(entry.covers(each) for each in found)]

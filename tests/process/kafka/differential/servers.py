@@ -20,6 +20,9 @@ __all__ = ["PASSWORD", "USER", "Missing", "kafka", "mortarmq"]
 USER, PASSWORD = "alice", "differential-test-token-0123456789"
 DEFAULT_PARTITIONS = 2
 START_S = 180
+# These make the two agree on a new topic's partitions, and the scenarios fast.
+KAFKA_TUNING = {"num.partitions": DEFAULT_PARTITIONS, "group.initial.rebalance.delay.ms": 0, "log.cleaner.enable": "false"}
+MORTARMQ_TUNING = {"partition_default_count": DEFAULT_PARTITIONS, "kafka_initial_rebalance_delay_ms": 0}
 
 
 @dataclass
@@ -38,22 +41,20 @@ def kafka_settings(data, port, sasl_port, controller_port):
         "sasl.enabled.mechanisms": "PLAIN",
         "listener.name.sasl_plaintext.plain.sasl.jaas.config":
             f'org.apache.kafka.common.security.plain.PlainLoginModule required user_{USER}="{PASSWORD}";',
-        "num.partitions": DEFAULT_PARTITIONS,
         "offsets.topic.replication.factor": 1, "offsets.topic.num.partitions": 1,
         "transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1, "transaction.state.log.num.partitions": 1,
-        "group.initial.rebalance.delay.ms": 0, "log.cleaner.enable": "false",
         # The records have fixed timestamps in the past, so retention must not run.
         "log.initial.task.delay.ms": 86_400_000}
 
 
 @contextlib.contextmanager
-def kafka():
+def kafka(defaults=False):
     install.java_version()
     java = ("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-cp", f"{install.kafka_libraries()}/*")
     port, sasl_port, controller_port = free_ports(3)
     with tempfile.TemporaryDirectory() as directory:
         config, log = pathlib.Path(directory, "server.properties"), pathlib.Path(directory, "log")
-        settings = kafka_settings(pathlib.Path(directory, "data"), port, sasl_port, controller_port)
+        settings = kafka_settings(pathlib.Path(directory, "data"), port, sasl_port, controller_port) | ({} if defaults else KAFKA_TUNING)
         config.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
         cluster_id = base64.urlsafe_b64encode(b"mortarmq-differs").decode().rstrip("=")
         call(*java, "kafka.tools.StorageTool", "format", "--cluster-id", cluster_id, "--config", config, cwd=directory)
@@ -71,15 +72,14 @@ def kafka():
 
 
 @contextlib.contextmanager
-def mortarmq(programs):
+def mortarmq(programs, defaults=False):
     """Tokens apply to a whole cluster, so the SASL port belongs to a second broker."""
     ports = free_ports(2)
     with contextlib.closing(LocalBroker(programs)) as plain, contextlib.closing(LocalBroker(programs)) as guarded:
         digests = guarded.root / "client.sha256"
         digests.write_text(hashlib.sha256(PASSWORD.encode()).hexdigest() + "\n")
         digests.chmod(0o600)
-        plain.start(node_id=1, listen_kafka=f"127.0.0.1:{ports[0]}", partition_default_count=DEFAULT_PARTITIONS,
-                    kafka_initial_rebalance_delay_ms=0)
+        plain.start(node_id=1, listen_kafka=f"127.0.0.1:{ports[0]}", **{} if defaults else MORTARMQ_TUNING)
         guarded.start(node_id=1, listen_kafka=f"127.0.0.1:{ports[1]}", client_digests_file=str(digests))
         try:
             yield Server(*ports)

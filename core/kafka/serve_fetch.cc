@@ -109,6 +109,13 @@ class Fetch {
     // A client that names the epoch of its last record learns whether this log has that record.
     Result<void> check_history(Source& source, LeaderEpoch last_epoch) {
         if (last_epoch > term().leader_epoch) return make_error(ErrorCode::OUT_OF_RANGE);
+        // One read settles it for a client that goes through a backlog.
+        const TopicView::Range range = MORTAR_TRY(term().view.range_of(source.key));
+        if (source.next >= range.first && source.next <= range.last) {
+            const LeaderEpoch next_epoch =
+                MORTAR_TRY(epoch_of_record(call_.fiber, term(), source.key, source.next));
+            if (next_epoch <= last_epoch) return {};
+        }
         const EpochEnd end =
             MORTAR_TRY(find_epoch_end(call_.fiber, term(), source.key, last_epoch));
         if (end.next < source.next)

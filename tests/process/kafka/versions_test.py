@@ -71,8 +71,8 @@ class Requests(KafkaCase):
         def fetch(leader_epoch):
             return only_partition(client.call("Fetch", topics=one("orders", leader_epoch=leader_epoch)))
 
-        def announced():
-            return client.call("Metadata", topics=["orders"])["topics"][0]["partitions"][0]["leader_epoch"]
+        def announced(version=None):
+            return client.call("Metadata", version, topics=["orders"])["topics"][0]["partitions"][0]["leader_epoch"]
 
         [node] = self.prepare().nodes
         node.data.mkdir()
@@ -83,6 +83,7 @@ class Requests(KafkaCase):
         self.assertEqual([header["leader_epoch"] for header, _ in read_batches(fetch(0)["records"])], [-1])
         self.cluster.cli("cluster", "upgrade")
         self.assertEqual([fetch(each)["error"] for each in (0, announced())], ["FENCED_LEADER_EPOCH", "NONE"])
+        self.assertEqual(announced(10), -1, "a client that keeps to the older release's versions cannot validate an epoch")
 
     def test_a_follower_names_the_leader(self):
         self.start(3).create_topic("t")

@@ -69,6 +69,7 @@ ACCEPTED = {
         *response(CLOSED, "ILLEGAL_SASL_STATE", "sasl", "no handshake, 1 *"),
         *error("ILLEGAL_SASL_STATE", OK, "sasl", "handshake without need, 1 *")],
     "Inspection": field("timestamp", EPOCH_MS, -1, "producers", "after *"),
+    "Leader epochs": field("*/leader_epoch", 0, -1, "metadata", "*version 10", "operations"),
     "Produce responses": [
         *field("append_time", range(EPOCH_MS - 50, EPOCH_MS + 1050), -1, "*", "*duplicate*", "* idempotent, repeat"),
         *field("log_start", 0, -1, "produce_invalid", "*"),

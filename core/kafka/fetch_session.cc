@@ -10,6 +10,13 @@ std::int32_t next_positive(std::int32_t number) {
     return number == INT32_MAX ? 1 : number + 1;
 }
 
+std::size_t count_of_first_topic(std::span<const FetchSession::Entry> entries) {
+    std::size_t count = 0;
+    while (count < entries.size() && entries[count].topic == entries.front().topic)
+        ++count;
+    return count;
+}
+
 bool has_news(const FetchSession::Entry& entry, const FetchResponse::Partition& result) {
     return result.code != Code::NONE || !result.batches.parts.empty() || result.divergence ||
            result.end != entry.end || result.log_start != entry.log_start;
@@ -50,8 +57,12 @@ FetchResponse FetchSession::finish(
         entry.log_start = result.log_start;
         auto& topics = response.topics;
         if (topics.empty() || topics.back().id != entry.topic->id ||
-            topics.back().name != entry.topic->name)
+            topics.back().name != entry.topic->name) {
             topics.push_back({entry.topic->name, {}, entry.topic->id});
+            // Without a session, the response has them all.
+            if (id_ == 0)
+                topics.back().partitions.reserve(count_of_first_topic(entries().subspan(i)));
+        }
         topics.back().partitions.push_back(std::move(result));
     }
     if (id_ == 0 || entries_.empty()) close();
@@ -61,6 +72,10 @@ FetchResponse FetchSession::finish(
 }
 
 void FetchSession::append(const std::vector<TopicOf<FetchRequest::Partition>>& topics) {
+    std::size_t count = entries_.size();
+    for (const auto& topic : topics)
+        count += topic.partitions.size();
+    entries_.reserve(count);
     for (const auto& [name, partitions, id] : topics) {
         const auto topic = std::make_shared<const TopicName>(TopicName{std::string(name), id});
         for (const FetchRequest::Partition& partition : partitions)

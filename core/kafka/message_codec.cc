@@ -85,10 +85,16 @@ class MessageDecoder final : public Fields {
     std::size_t depth_ = 0;
 };
 
+// It writes into room that the tail gets ahead of need, which is much faster than appending each field.
 class MessageEncoder final : public Fields {
   public:
     MessageEncoder(std::int16_t version, Encoding encoding, FrameParts& into)
-        : Fields(version), into_(into), out_(into.tail, encoding) {}
+        : Fields(version),
+          into_(into),
+          size_(into.tail.size()),
+          is_flexible_(encoding == Encoding::FLEXIBLE) {}
+
+    void finish() { into_.tail.resize(size_); }
 
   private:
     // The number of tags and the size of each come first, so they are inserted once they are known.
@@ -98,41 +104,40 @@ class MessageEncoder final : public Fields {
         std::size_t value_at = 0;
     };
 
-    bool on_boolean(bool value) override {
-        out_.boolean(value);
-        return value;
-    }
+    bool on_boolean(bool value) override { return on_integer(value ? 1 : 0, 1) != 0; }
     std::int64_t on_integer(std::int64_t value, std::size_t bytes) override {
-        std::array<std::byte, sizeof(value)> stored{};
-        store_be(stored.data(), static_cast<std::uint64_t>(value));
-        ByteWriter(into_.tail).bytes(ByteSpan(stored).last(bytes));
+        store_be(room_for(sizeof(value)), static_cast<std::uint64_t>(value) << (64 - 8 * bytes));
+        size_ += bytes;
         return value;
     }
     Uuid on_uuid(const Uuid& value) override {
-        out_.uuid(value);
+        put_bytes(value);
         return value;
     }
     NullableString on_string(NullableString value, bool is_nullable) override {
-        is_nullable ? out_.nullable_string(value) : out_.string(value.value_or(""));
+        const std::string_view text = value.value_or("").substr(0, INT16_MAX);
+        put_length(is_nullable && !value ? -1 : std::ssize(text), sizeof(std::int16_t));
+        put_bytes(as_byte_span(text));
         return value;
     }
     NullableBytes on_bytes(NullableBytes value, bool is_nullable) override {
-        is_nullable && !value ? out_.null_count() : out_.bytes(value.value_or(ByteSpan()));
+        const ByteSpan bytes = value.value_or(ByteSpan());
+        put_length(is_nullable && !value ? -1 : std::ssize(bytes));
+        put_bytes(bytes);
         return value;
     }
     Count begin_array(Count count, bool is_nullable) override {
-        is_nullable && !count ? out_.null_count() : out_.count(count.value_or(0));
+        put_length(is_nullable && !count ? -1 : static_cast<std::int64_t>(count.value_or(0)));
         return count;
     }
     void on_batches(Batches& batches) override {
         std::size_t bytes = 0;
         for (const ByteVector& part : batches.parts)
             bytes += part.size();
-        out_.count(bytes);
+        put_length(static_cast<std::int64_t>(bytes));
         if (bytes == 0) return;
         into_.batch_bytes += bytes;
-        into_.parts.push_back(into_.tail);  // a copy, so that the tail keeps its capacity
-        into_.tail.clear();
+        into_.parts.emplace_back(into_.tail.data(), into_.tail.data() + std::exchange(size_, 0));
         for (ByteVector& part : std::exchange(batches.parts, {}))
             into_.parts.push_back(std::move(part));
     }
@@ -144,30 +149,52 @@ class MessageEncoder final : public Fields {
     }
     void end_structure() override {
         const Tags& tags = tags_[depth_--];
-        tags.count == 0 ? out_.no_tags() : insert_varint(tags.first_at, tags.count);
+        if (is_flexible_)
+            tags.count == 0 ? put_varint(0) : insert_varint(tags.first_at, tags.count);
     }
     bool begin_tag(std::uint32_t tag, bool is_present) override {
-        MORTAR_ASSERT(out_.encoding() == Encoding::FLEXIBLE);
+        MORTAR_ASSERT(is_flexible_);
         if (!is_present) return false;
         Tags& tags = tags_[depth_];
-        if (tags.count++ == 0) tags.first_at = out_.size();
-        out_.varint(tag);
-        tags.value_at = out_.size();
+        if (tags.count++ == 0) tags.first_at = size_;
+        put_varint(tag);
+        tags.value_at = size_;
         return true;
     }
     void end_tag() override {
         const std::size_t at = tags_[depth_].value_at;
-        insert_varint(at, out_.size() - at);
+        insert_varint(at, size_ - at);
+    }
+
+    void put_length(std::int64_t length, std::size_t fixed_bytes = sizeof(std::int32_t)) {
+        if (is_flexible_) return put_varint(static_cast<std::uint64_t>(length + 1));
+        on_integer(length, fixed_bytes);
+    }
+    void put_bytes(ByteSpan bytes) {
+        std::ranges::copy(bytes, room_for(bytes.size()));
+        size_ += bytes.size();
+    }
+    void put_varint(std::uint64_t value) {
+        std::byte* at = room_for(VARINT_BYTES_MAX);
+        size_ += static_cast<std::size_t>(store_varint(at, value) - at);
     }
     void insert_varint(std::size_t at, std::size_t value) {
-        MORTAR_ASSERT(at <= out_.size());
-        into_.tail.insert(into_.tail.begin() + static_cast<std::ptrdiff_t>(at), varint_bytes(value),
-                          std::byte{0});
-        store_varint(&into_.tail[at], value);
+        const std::size_t end = size_;
+        MORTAR_ASSERT(at <= end);
+        put_varint(value);
+        std::byte* tail = into_.tail.data();
+        std::rotate(tail + at, tail + end, tail + size_);
+    }
+    std::byte* room_for(std::size_t bytes) {
+        constexpr std::size_t SPARE_BYTES = 96;
+        if (size_ + bytes > into_.tail.size()) [[unlikely]]
+            into_.tail.resize(size_ + bytes + SPARE_BYTES);
+        return into_.tail.data() + size_;
     }
 
     FrameParts& into_;
-    Writer out_;
+    std::size_t size_;  // of what is written in the tail
+    bool is_flexible_;
     std::array<Tags, STRUCTURE_DEPTH_MAX> tags_;
     std::size_t depth_ = 0;
 };
@@ -192,6 +219,7 @@ void encode_message(const MessageType& type, void* message, std::int16_t version
                     FrameParts& into) {
     MessageEncoder encoder(version, encoding, into);
     type.visit(message, encoder);
+    encoder.finish();
 }
 
 }  // namespace mortar::kafka

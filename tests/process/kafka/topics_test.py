@@ -232,5 +232,16 @@ class Cluster(Case):
         self.assertTrue(0 < directory["usable"] < directory["total"])
 
 
+class Frozen(Case):
+    def test_settings_and_groups_of_format_4_open(self):
+        [node] = self.prepare().nodes
+        node.data.mkdir()
+        self.run_program("tar", "--no-same-owner", "-xJf", FORMAT_3.parents[1] / "format-4/settings.tar.xz", "-C", node.data)
+        self.cluster.start()
+        self.assertEqual(self.own_settings("orders"), {"retention.ms": "3153600000000"})
+        self.assertEqual(self.own_settings("configured"), {"segment.ms": "600000", "message.timestamp.type": "LogAppendTime"})
+        self.assertEqual(self.read_in_group("billing", "orders"), "second\n")
+
+
 if __name__ == "__main__":
     main()

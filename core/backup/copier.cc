@@ -1,5 +1,6 @@
 #include "core/backup/copier.h"
 
+#include "core/backup/older_client.h"
 #include "core/client/admin.h"
 #include "core/fiber/deadline.h"
 
@@ -64,7 +65,7 @@ Result<void> Copier::copy_more(Fiber& fiber) {
 Result<void> Copier::copy_manifest(Fiber& fiber) {
     while (++attempt_count_ <= MANIFEST_ATTEMPTS_MAX) {
         MORTAR_TRY(release(fiber, patience_));
-        backup_id_ = rng_.next();
+        backup_id_ = new_backup_id(rng_.next());
         const Result<ByteVector> manifest = fetch_manifest(fiber);
         if (manifest.ok()) return add_manifest(fiber, *manifest);
         if (!manifest.is(ErrorCode::OUT_OF_RANGE)) return manifest.error();

@@ -10,7 +10,7 @@ usage: rolling_upgrade_test.sh BUILD_DIRECTORY [COMMIT]
 
   COMMIT is a release, by default 6fef30c.
   The release is built in BUILD_DIRECTORY/released. If MORTAR_RELEASED_BIN is set, it names a directory with the release's
-  mortarmqd, and nothing is built. Exit 77 if there is neither that nor the git history.
+  programs, and nothing is built. Exit 77 if there is neither that nor the git history.
 
 example: MORTAR_RELEASED_BIN=/opt/mortarmq-0.1.0/bin rolling_upgrade_test.sh build
 TXT
@@ -25,12 +25,18 @@ released_bin=${MORTAR_RELEASED_BIN:-$sources/build/bin}
 # A container's user may not own the checkout.
 history() { git -c safe.directory="$repo_root" -C "$repo_root" "$@"; }
 
-if [ -z "${MORTAR_RELEASED_BIN:-}" ] && [ ! -x "$released_bin/mortarmqd" ]; then
+programs=(mortarmqd)
+[ "$release" != a87ba4e ] || programs+=(mortarmq)
+
+if [ -z "${MORTAR_RELEASED_BIN:-}" ] && [ ! -x "$released_bin/${programs[-1]}" ]; then
     history cat-file -e "$release^{commit}" 2>/dev/null || skip "commit $release is not in the git history; set MORTAR_RELEASED_BIN"
     mkdir -p "$sources" && history archive "$release" | tar -x -C "$sources" || exit 3
-    if ! (cd "$sources" && cmake --preset release && cmake --build build --target mortarmqd) >"$sources/build.log" 2>&1; then
+    if ! (cd "$sources" && cmake --preset release && cmake --build build --target "${programs[@]}") >"$sources/build.log" 2>&1; then
         tail -n 30 "$sources/build.log"
         exit 3
     fi
+fi
+if [ "$release" = a87ba4e ]; then
+    python3 -B "$(dirname "$0")/released_backup_test.py" "$build/bin" "$released_bin" || exit
 fi
 exec python3 -B "$(dirname "$0")/rolling_upgrade.py" "$released_bin/mortarmqd" "$build/bin/mortarmqd"

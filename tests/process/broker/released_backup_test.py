@@ -1,0 +1,61 @@
+#!/usr/bin/env python3
+"""The CLI of release 0.3.0 backs up a cluster in storage format 4. usage: released_backup_test.py BIN RELEASED_BIN"""
+
+import shutil
+import sys
+from pathlib import Path
+
+TESTS = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(TESTS / "process/kafka"))
+from kafka_case import BIN, KafkaCase, main
+
+RELEASED = Path(sys.argv.pop(1)).resolve()
+
+
+class ReleasedBackup(KafkaCase):
+    def start_frozen(self, name):
+        [self.node] = self.prepare().nodes
+        self.node.data.mkdir()
+        self.run_program("tar", "--no-same-owner", "-xJf", TESTS / "golden/data" / name, "-C", self.node.data)
+        self.cluster.start().programs = RELEASED
+        self.archive = self.root / "backup.mmb"
+
+    def restore_with(self, programs):
+        self.node.kill()
+        shutil.rmtree(self.node.data)
+        self.cluster.programs = self.node.programs = programs
+        self.cluster.cli("restore", self.archive, "--config", self.node.config)
+        self.cluster.start()
+
+    def test_both_releases_restore_it_and_no_setting_is_lost_silently(self):
+        self.start_frozen("format-4/settings.tar.xz")
+        self.cluster.cli("backup", self.archive, code=4, says="would lose the setting")
+        self.cluster.cli("topics", "delete", "configured", "--yes")
+        self.cluster.cli("topics", "alter", "orders", "--partitions", 2)
+        member = self.background("member", BIN / "mortarmq", "--addr", self.cluster.addresses, "consume", "orders", "--group", "g", "--follow")
+        self.wait_until(member.lines, "a member of a native group")
+        self.cluster.cli("backup", self.archive)
+        for programs in (RELEASED, BIN):
+            self.restore_with(programs)
+            self.assertEqual(self.cluster.cli("consume", "orders"), "first\nsecond\n")
+            self.assertEqual(self.read_in_group("billing", "orders"), "second\n")
+            self.assertIn("3153600000000", self.cluster.cli("topics", "list", "--wide", "--json"))
+
+    def test_long_topic_ids(self):
+        self.start_frozen("format-3/long-ids.tar.xz")
+        self.assertEqual(self.cluster.cli("cluster", "upgrade"), "upgraded\t4\n")
+        groups = self.cluster.cli("groups", "list")
+        self.cluster.cli("backup", self.archive)
+        self.restore_with(RELEASED)
+        self.assertEqual(self.cluster.cli("groups", "list"), groups)
+
+    def test_the_current_client_gets_format_4(self):
+        self.start_frozen("format-4/settings.tar.xz")
+        self.cluster.programs = BIN
+        self.cluster.cli("backup", self.archive)
+        self.restore_with(BIN)
+        self.assertIn("segment.ms", self.cluster.cli("topics", "describe", "configured", "--json"))
+
+
+if __name__ == "__main__":
+    main()

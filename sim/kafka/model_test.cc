@@ -22,7 +22,7 @@ constexpr auto WEIGHTED_STEPS = std::to_array<WeightedStep>({
     {step_sync, {4, 0, 0}},
     {step_heartbeat, {10, 0, 0}},
     {step_leave, {3, 1, 0}},
-    {step_wait, {5, 1, 1}},
+    {step_wait, {7, 1, 1}},
     {step_commit, {12, 6, 2}},
     {step_fetch_offsets, {5, 3, 0}},
     {step_delete_offsets, {4, 2, 0}},
@@ -57,7 +57,7 @@ constexpr int ROUND_COUNT = 3;
 constexpr Duration ROUND_TIME_MAX = seconds(15);
 
 void configure_brokers(Trial& trial, Focus focus) {
-    trial.model.rules = {milliseconds(trial.one_of({0, 0, 300})),
+    trial.model.rules = {milliseconds(trial.one_of({0, 300})),
                          trial.one_of<std::size_t>({3, 4, 6})};
     trial.creates_by_use = !trial.rng.one_in(3);
     for (const auto& broker : trial.cluster.brokers()) {

@@ -81,10 +81,23 @@ void follow_new_leader(Trial& trial, const BrokerNode* deposed) {
     read_back_records(trial);
 }
 
+// Nothing but the loss of the leader ends them in time. The group is never stored, so the model need not know it.
+std::vector<ExchangePtr> start_long_waits(Trial& trial) {
+    JoinGroup join{{"stranded"}, 60'000, 60'000, "connect", {{"default"}}};
+    trial.talk.call(trial.direct(JoinGroup::API), join);  // it gets an id, and never comes back
+    join.member.instance_id = "waiting";
+    Fetch poll{.wait_ms_max = 30'000, .bytes_max = 1};
+    for (const TopicPartition& partition : trial.all_partitions())
+        add_partition(poll.topics, partition.first,
+                      {partition.second, trial.model.partition(partition).end(), 1});
+    return {trial.talk.send(trial.direct(JoinGroup::API), join),
+            trial.talk.send(trial.direct(Fetch::API), poll)};
+}
+
 void cut_off_leader(Trial& trial, BrokerNode& leader) {
     trial.talk.note(leader.name() + " is cut off from its peers");
     const std::vector<PathFaultId> cuts = trial.cluster.isolate(leader);
-    const auto left_behind = trial.waiting;
+    const std::vector<ExchangePtr> left_behind = start_long_waits(trial);
     follow_new_leader(trial, &leader);
     const Route route{0, leader.index(), 4};
     const std::int16_t error = trial.talk.call(route, Heartbeat{draw_claim(trial)}).error;
@@ -94,7 +107,7 @@ void cut_off_leader(Trial& trial, BrokerNode& leader) {
                      {.topics = {{"b", {{0, NOT_LEADER_OR_FOLLOWER}}}}});
     // It looks at its lease every second, unless a compaction is waiting for the majority.
     const MonoTime limit = trial.now() + seconds(4);
-    for (const auto& [id, exchange] : left_behind) {
+    for (const ExchangePtr& exchange : left_behind) {
         while (!exchange->has_ended() && trial.now() < limit)
             pass_time(trial, milliseconds(200));
         trial.talk.expect(trial.talk.await(*exchange, {}), "a deposed leader lets no request wait");

@@ -12,6 +12,13 @@ struct SettingChoice {
     const char* value;
     bool is_valid = true;
 };
+// These show only if a certain batch follows, so they are drawn more often.
+constexpr auto ENFORCED_CHOICES = std::to_array<SettingChoice>({
+    {"max.message.bytes", "200"},
+    {"message.timestamp.type", "LogAppendTime"},
+    {"message.timestamp.before.max.ms", "60000"},
+    {"message.timestamp.after.max.ms", "60000"},
+});
 // No limit is so low that retention would remove a record during the test.
 constexpr auto SETTING_CHOICES = std::to_array<SettingChoice>({
     {"retention.ms", "-1"},
@@ -20,12 +27,8 @@ constexpr auto SETTING_CHOICES = std::to_array<SettingChoice>({
     {"retention.bytes", "-1"},
     {"retention.bytes", "10000001"},
     {"retention.bytes", "5000000000"},
-    {"max.message.bytes", "200"},
     {"max.message.bytes", "1000000"},
-    {"message.timestamp.type", "LogAppendTime"},
     {"message.timestamp.type", "CreateTime"},
-    {"message.timestamp.before.max.ms", "60000"},
-    {"message.timestamp.after.max.ms", "60000"},
     {"cleanup.policy", "delete"},
     {"compression.type", "zstd"},
     {"segment.ms", "1"},
@@ -83,7 +86,8 @@ std::int16_t predict_alteration(Trial& trial, Route route, const std::string& na
 std::vector<Setting> draw_settings(Trial& trial) {
     std::vector<Setting> settings;
     for (std::int32_t left = trial.number(0, 3); left > 0; --left) {
-        const SettingChoice& choice = trial.any_of(SETTING_CHOICES);
+        const SettingChoice& choice =
+            trial.rng.one_in(2) ? trial.any_of(ENFORCED_CHOICES) : trial.any_of(SETTING_CHOICES);
         if (!as_map(settings).contains(choice.name))
             settings.push_back({choice.name, choice.value});
     }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/replica/offline_logs.h"
+#include "core/replica/offline_mark.h"
 #include "core/replica/timing.h"
 
 namespace mortar {
@@ -471,6 +472,10 @@ Result<void> ReplicaNode::on_control_request(Fiber& fiber, peer::PeerChannel& ch
     using namespace peer;
     switch (op) {
         case Op::HEARTBEAT:
+            // The leader must also hear of a log that this node was installed without.
+            if (std::ranges::any_of(store_.marks(), is_offline_mark, &LogMark::faulty_from) &&
+                !signal_.is_stopping())
+                offline_->on_offline();
             return acceptor_.on_heartbeat(fiber, channel, MORTAR_TRY(decode<Heartbeat>(payload)));
         case Op::RELEASE:
             acceptor_.on_release(channel, MORTAR_TRY(decode<Release>(payload)));
@@ -503,6 +508,7 @@ Result<void> ReplicaNode::on_bulk_request(Fiber& fiber, peer::PeerChannel& chann
         }
         case Op::OFFLINE:
             offline_->on_report(channel.peer(), MORTAR_TRY(decode<Offline>(payload)));
+            if (!signal_.is_stopping()) offline_->on_offline();
             return {};
         case Op::FETCH:
             return reads_.on_fetch(fiber, channel, MORTAR_TRY(decode<Fetch>(payload)));

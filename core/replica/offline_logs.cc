@@ -66,7 +66,8 @@ void OfflineLogs::run(Fiber& fiber) {
         }
         send_report(keys);
         if (LeaderRole* leader = serving_(); leader != nullptr && needs_election(*leader))
-            call_election(*leader, "an offline log is complete again, or deleted");
+            call_election(*leader,
+                          "a log is to go offline, or an offline one is complete or deleted");
     } while (
         env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, OFFLINE_CHECK_INTERVAL)).ok());
 }
@@ -107,7 +108,9 @@ std::optional<peer::OfflineReplica> OfflineLogs::own_replica(PartitionKey key) c
 
 void OfflineLogs::send_report(const std::vector<PartitionKey>& keys) const {
     const NodeId leader = store_.promised_to();
-    if (keys.empty() || leader == options_.self || !knows_offline_logs(*peers_, leader)) return;
+    // An empty report replaces the last one.
+    if (store_.is_blank() || leader == options_.self || !knows_offline_logs(*peers_, leader))
+        return;
     peer::Offline report{store_.installed_epoch(), {}};
     for (const PartitionKey key : keys) {
         if (const auto replica = own_replica(key)) report.replicas.push_back(*replica);
@@ -140,6 +143,16 @@ std::vector<ReplicaClaim> OfflineLogs::claims_of(const LeaderRole& leader, Parti
 }
 
 bool OfflineLogs::needs_election(const LeaderRole& leader) const {
+    // A log that no follower can open commits nothing. Offline, it is reported as such.
+    for (const auto& [node, report] : reports_) {
+        for (const peer::OfflineReplica& replica : report.replicas) {
+            const ReplicatedLog* log = logs_.find(replica.log);
+            if (log != nullptr && !log->is_offline() &&
+                std::ranges::count(claims_of(leader, replica.log), false, &ReplicaClaim::is_open) >
+                    1)
+                return true;
+        }
+    }
     bool are_all_deleted = !leader.offline_logs().empty();
     for (const PartitionKey key : leader.offline_logs()) {
         if (logs_.find(key) == nullptr) continue;

@@ -246,11 +246,15 @@ class Cluster(LossTest):
 
 
 class Unopenable(LossTest):
+    def break_directory(self, node):
+        path = self.paths[node] = node.data / "topics/1/0"
+        path.rename(self.cluster.root / f"away{node.number}")
+        path.symlink_to(path.name)
+
     def start_with_broken_directories(self, count):
-        self.paths = {node: node.data / "topics/1/0" for node in self.nodes[:count]}
-        for node, path in self.paths.items():
-            path.rename(self.cluster.root / f"away{node.number}")
-            path.symlink_to(path.name)
+        self.paths = {}
+        for node in self.nodes[:count]:
+            self.break_directory(node)
         for node in self.nodes:
             node.start()
 
@@ -272,8 +276,25 @@ class Unopenable(LossTest):
 
     def test_two_nodes_take_the_partition_offline(self):
         self.start_with_broken_directories(2)
+        # Until then, the third node may serve readers from its replica.
+        wait_until(lambda: "partition_offline" in self.cluster.logs(), "the election")
         self.expect_local_over_a_failover()
         self.cli("topics", "give-up", "lost", "--partition", 0, "--yes", code=4, says="cannot open its replica")
+        self.mend_directories()
+
+    def test_a_leader_takes_it_offline_for_its_followers(self):
+        _, second, third = self.nodes
+        self.start_with_broken_directories(1)
+        self.cli("produce", "other", given="served\n")
+        self.others = "served\n"
+        # The third node is now installed in a later epoch than the first, so its replica is chosen.
+        self.stop(second, third)
+        self.break_directory(second)
+        third.start()
+        self.cli("topics", "create", "elected")
+        second.start()
+        wait_until(lambda: "partition_offline" in self.cluster.logs(), "the election")
+        self.expect_only_it_stops()
         self.mend_directories()
 
     def test_all_nodes_take_the_partition_offline(self):

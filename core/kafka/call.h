@@ -12,6 +12,7 @@ namespace mortar::kafka {
 
 enum class Right : std::uint8_t { SEE, PUBLISH, CONSUME, ADMINISTER };
 
+inline constexpr Uuid NO_TOPIC_ID = {};
 // The id by which Kafka clients know a topic.
 Uuid uuid_of(TopicId topic_id, MutationId created_by);
 

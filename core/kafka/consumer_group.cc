@@ -191,7 +191,7 @@ Ticket<JoinGroupResponse> ConsumerGroup::replace_instance(const std::string& old
         result.leader_id = old_leader_id;
         result.members.clear();
     }
-    return Ticket<JoinGroupResponse>::decided(std::move(result));
+    return Ticket<JoinGroupResponse>::decided(result);
 }
 
 Ticket<JoinGroupResponse> ConsumerGroup::await_rebalance(Member& member, MonoTime now) {

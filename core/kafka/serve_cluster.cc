@@ -65,7 +65,7 @@ FoundTopic create_by_use(Call& call, std::string_view name, const std::string& n
 }
 
 bool is_by_id(const Call& call, const MetadataRequest::Topic& topic) {
-    return call.version >= FIRST_METADATA_BY_ID && (topic.id != Uuid() || !topic.name);
+    return call.version >= FIRST_METADATA_BY_ID && (topic.id != NO_TOPIC_ID || !topic.name);
 }
 
 TopicSummary topic_by_id(const Call& call, const Uuid& id) {

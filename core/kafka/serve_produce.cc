@@ -56,8 +56,8 @@ struct PendingBatch {
         result().status.code = code;
         if (failed == nullptr) return;
         is_retried(code, batch.count) ? failed->on_failed(batch) : failed->on_decided(batch);
-        if (code == Code::UNKNOWN_TOPIC_ID ||
-            (code == Code::UNKNOWN_TOPIC_OR_PARTITION && body->topics[topic_index].id != Uuid()))
+        if (code == Code::UNKNOWN_TOPIC_ID || (code == Code::UNKNOWN_TOPIC_OR_PARTITION &&
+                                               body->topics[topic_index].id != NO_TOPIC_ID))
             failed->on_topic_id_gone();
     }
 

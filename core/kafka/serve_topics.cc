@@ -133,7 +133,7 @@ Status grow_topic(Call& call, const CreatePartitionsRequest& request, const Grow
 
 // `topic` has the name or the id from the request, and gets the other one.
 Status delete_topic(Call& call, Duration timeout, DeleteTopicsResponse::Topic& topic) {
-    const bool is_by_id = topic.id != Uuid();
+    const bool is_by_id = topic.id != NO_TOPIC_ID;
     if (topic.name.has_value() == is_by_id)
         return {Code::INVALID_REQUEST, "give either the name or the id of a topic"};
     const FoundTopic found = topic.name ? call.find_topic(*topic.name, Right::ADMINISTER)

@@ -7,7 +7,8 @@
 namespace mortar::sim::kafka_wire {
 
 void TopicIds::learn(const std::string& name, Uuid id) {
-    if (id == Uuid()) return;
+    constexpr Uuid NO_ID = {};
+    if (id == NO_ID) return;
     ids_[name] = id;
     names_[id] = name;
 }

@@ -12,7 +12,8 @@ void learn_new_id(Trial& trial, const std::string& name) {
     request.topics.emplace() = {{name}};
     for (const Metadata::Topic& topic :
          trial.talk.call(trial.direct(Metadata::API), request).topics) {
-        trial.talk.expect(topic.id != Uuid() && trial.talk.topic_ids().name_of(topic.id).empty(),
+        constexpr Uuid NO_ID = {};
+        trial.talk.expect(topic.id != NO_ID && trial.talk.topic_ids().name_of(topic.id).empty(),
                           "a topic that was created exists, with a new id");
         trial.talk.topic_ids().learn(name, topic.id);
     }

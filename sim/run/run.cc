@@ -376,6 +376,7 @@ class Run {
         if (broker == nullptr) return clients_->on_node_down(node);
         leaders_.on_down(*broker);
         state_.view.crashed.insert(broker->index());
+        clock_changes_when_down_[broker->index()] = node.clock().change_count();
         state_.trims.look();
         ++state_.report.broker_restarts;
         state_.rare_watch.on_down(broker->index(), broker->is_ready());
@@ -391,6 +392,9 @@ class Run {
         state_.tell(node.name() + " up");
         BrokerNode* broker = state_.broker_of(node);
         if (broker == nullptr) return clients_->on_node_up(node);
+        // A power loss restarts the clock. Even after a clean shutdown it can tear a file's unsynced preallocation.
+        if (node.clock().change_count() != clock_changes_when_down_[broker->index()])
+            state_.view.crashed.insert(broker->index());
         supervisor_.start(*broker);
     }
 
@@ -466,6 +470,7 @@ class Run {
     CorruptionWatch corruptions_{state_};
     std::vector<DiskChecker*> disk_checkers_;
     std::optional<OperatorWorkload> operator_;
+    std::map<std::size_t, std::uint64_t> clock_changes_when_down_;  // by broker
     bool had_respite_ = false;
 };
 

@@ -42,6 +42,7 @@ bool end_a_race(Trial& trial) {
 
 // A group that has just become empty is stored without anybody waiting for it.
 void await_stored_groups(Trial& trial) {
+    clear_deadlines(trial);  // it may make a member leave
     MonoTime next;
     do {
         next = trial.model.next_deadline();

@@ -147,6 +147,12 @@ LeaveGroupResponse serve(Call& call, const LeaveGroupRequest& request) {
     const std::vector<Code> codes =
         code == Code::NONE ? coordinator->leave(request) : std::vector<Code>();
     call.member_of = "";
+    // The last member's departure is stored. Otherwise a new leader would bring it back, and refuse to move or delete the group.
+    if (std::ranges::count(codes, Code::NONE) > 0 &&
+        coordinator->find(request.group)->state() == ConsumerGroup::State::EMPTY) {
+        const Code departed = coordinator->wait_until_committed(call.fiber);
+        if (departed != Code::NONE) return {departed};
+    }
     LeaveGroupResponse response{code};
     response.members.reserve(codes.size());
     for (std::size_t i = 0; i < codes.size(); ++i) {

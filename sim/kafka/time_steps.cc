@@ -40,7 +40,7 @@ bool end_a_race(Trial& trial) {
     return false;
 }
 
-// A group that has just become empty is stored without anybody waiting for it.
+// A group whose last member has expired or was expelled is stored without anybody waiting for it.
 void await_stored_groups(Trial& trial) {
     clear_deadlines(trial);  // it may make a member leave
     MonoTime next;

@@ -42,7 +42,6 @@ bool end_a_race(Trial& trial) {
 
 // A group whose last member has expired or was expelled is stored without anybody waiting for it.
 void await_stored_groups(Trial& trial) {
-    clear_deadlines(trial);  // it may make a member leave
     MonoTime next;
     do {
         next = trial.model.next_deadline();

@@ -1,5 +1,5 @@
 // AppendQueue makes connections take turns while there is no room for their records.
-// Shape:    self-clocked fair queuing. Busy connections get equal shares of bytes, so a small request passes large ones, but cannot
+// Shape:    self-clocked fair queuing. A request costs its bytes, but at most 256 KiB, so a small one passes large ones and cannot
 //           starve them. A turn reserves nothing: its holder appends before it suspends again.
 // Errors:   TIMED_OUT, CANCELLED.
 // Suspends: wait.

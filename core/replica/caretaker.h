@@ -1,7 +1,7 @@
 // caretaker: looks for damage in this node's logs, remembers it, and has it repaired.
 // Shape:    one fiber walks through all logs slowly and reads what is flushed (scrub), so that damage is found while a peer still
 //           holds what was damaged. One fiber tends to the logs that are known to be damaged: their mark goes to disk, then
-//           they are repaired, each as the node's part in the cluster allows, until that succeeds; then the mark is taken
+//           they are repaired, several at once, as the node's part in the cluster allows, until that succeeds; then the mark is taken
 //           away. A mark without damage is of an earlier life: recovery does not read what is known durable, so it is looked
 //           for again.
 // Units:    at most scrub_bytes_per_second; a walk begins scrub_pause after the last one ended.

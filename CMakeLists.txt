@@ -43,6 +43,7 @@ find_package(PkgConfig REQUIRED)
 pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(CODECS REQUIRED IMPORTED_TARGET zlib snappy liblz4 libzstd)
+pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
 
 # The stack of a fiber: 64 KiB was measured enough for optimised code; sanitizers and -O0 need more.
 set(MORTAR_STACK_KB 64)

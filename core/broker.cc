@@ -420,9 +420,13 @@ void Broker::build_kafka() {
     NodeStorage& storage = parts.storage;
     // A new leader reads the offsets topic before it serves a group, so it is kept smaller than the ledger.
     const kafka::Coordinator::Options groups{
-        config.group_members_max, parts.memory.kafka_group_bytes, options_.ledger_bytes_min / 16,
+        config.group_members_max,
+        parts.memory.kafka_group_bytes,
+        options_.ledger_bytes_min / 16,
         seconds(std::int64_t{60} * config.kafka_offsets_retention_minutes),
-        milliseconds(config.kafka_initial_rebalance_delay_ms)};
+        milliseconds(config.kafka_initial_rebalance_delay_ms),
+        milliseconds(config.kafka_consumer_session_timeout_ms),
+        milliseconds(config.kafka_consumer_heartbeat_interval_ms)};
     const kafka::NodeParts node{env_,
                                 *parts.office,
                                 *parts.replica,

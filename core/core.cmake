@@ -18,7 +18,7 @@ endforeach()
 
 # tests/process/lint/core_symbols.allow permits certain symbols in these object files only.
 mortar_compile_alone(core/http/http_request.cc core/base/assert.cc core/base/hash.cc core/ledger/cursor.cc
-  core/ledger/portable_bitmap.cc core/env/fiber.cc core/kafka/compression.cc)
+  core/ledger/portable_bitmap.cc core/env/fiber.cc core/kafka/compression.cc core/kafka/regex.cc)
 # A C program links these two without the C++ runtime.
 mortar_compile_alone(core/mqtt/client.cc core/mqtt/packet.cc)
 
@@ -45,10 +45,10 @@ endfunction()
 
 mortar_core_archive(mortar_client mortar_core_base mortar_core_env mortar_core_fiber mortar_core_wire mortar_core_client)
 mortar_core_archive(mortar_core ${MORTAR_CORE_PARTS})
-target_link_libraries(mortar_core PRIVATE roaring::roaring PkgConfig::CODECS)
+target_link_libraries(mortar_core PRIVATE roaring::roaring PkgConfig::CODECS PkgConfig::RE2)
 list(REMOVE_ITEM MORTAR_CORE_PARTS mortar_core_mqtt)
 mortar_core_archive(mortar_broker ${MORTAR_CORE_PARTS})
-target_link_libraries(mortar_broker PRIVATE roaring::roaring PkgConfig::CODECS)
+target_link_libraries(mortar_broker PRIVATE roaring::roaring PkgConfig::CODECS PkgConfig::RE2)
 
 if(MORTAR_COVERAGE)
   foreach(part ${MORTAR_CORE_PARTS})

@@ -45,6 +45,8 @@ struct Features {
     bool topic_settings = format >= 4;
     // A group records since when it has had no member.
     bool group_ages = format >= 4;
+    // Kafka groups may use group.protocol=consumer (core/kafka/modern_group.h).
+    bool modern_groups = format >= 4;
     // A native producer may copy a Kafka record with its timestamp, nulls and long key.
     bool kafka_copies = format >= 4;
     // Deduplication state is bit-packed (core/partition/sequence_window.h).

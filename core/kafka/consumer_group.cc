@@ -4,6 +4,8 @@
 #include <array>
 #include <utility>
 
+#include "core/kafka/consumer_payload.h"
+
 namespace mortar::kafka {
 namespace {
 
@@ -19,17 +21,6 @@ std::vector<Member::Protocol> protocols_of(const JoinGroupRequest& request) {
     for (const NamedBytes& each : request.protocols)
         protocols.push_back({std::string(each.name), {each.bytes.begin(), each.bytes.end()}});
     return protocols;
-}
-
-void update_member(Member& member, const JoinGroupRequest& request,
-                   const ConsumerGroup::Joiner& joiner, MonoTime now) {
-    member.client_id = joiner.client_id;
-    member.host = joiner.host;
-    member.permissions = joiner.permissions;
-    member.session_timeout = milliseconds(request.session_timeout_ms);
-    member.rebalance_timeout = milliseconds(std::max(request.rebalance_timeout_ms, 0));
-    member.protocols = protocols_of(request);
-    member.heard_at = now;
 }
 
 template <class T>
@@ -62,6 +53,17 @@ MonoTime expiry_of(const Member& member) {
 
 }  // namespace
 
+void update_member(Member& member, const JoinGroupRequest& request,
+                   const GroupProtocol::Joiner& joiner, MonoTime now) {
+    member.client_id = joiner.client_id;
+    member.host = joiner.host;
+    member.permissions = joiner.permissions;
+    member.session_timeout = milliseconds(request.session_timeout_ms);
+    member.rebalance_timeout = milliseconds(std::max(request.rebalance_timeout_ms, 0));
+    member.protocols = protocols_of(request);
+    member.heard_at = now;
+}
+
 ConsumerGroup::ConsumerGroup(Membership stored, std::size_t member_count_max,
                              Duration initial_delay, MonoTime now)
     : membership_(std::move(stored)),
@@ -70,6 +72,10 @@ ConsumerGroup::ConsumerGroup(Membership stored, std::size_t member_count_max,
       initial_delay_(initial_delay) {
     for (auto& [member_id, member] : membership_.members)
         member.heard_at = now;
+    if (state_ == State::STABLE && membership_.leader_id.empty()) {
+        membership_.protocol = choose_protocol();
+        enter(State::PREPARING, now);
+    }
 }
 
 void ConsumerGroup::enter(State next, MonoTime now) {
@@ -374,7 +380,7 @@ Code ConsumerGroup::heartbeat(const MemberClaim& claim, MonoTime now) {
     return state_ == State::PREPARING ? Code::REBALANCE_IN_PROGRESS : Code::NONE;
 }
 
-Code ConsumerGroup::check_commit(const MemberClaim& claim, MonoTime now) {
+Code ConsumerGroup::check_commit(const MemberClaim& claim, const Offsets&, MonoTime now) {
     // A client that assigns partitions itself, or an administrator.
     if (claim.generation < 0 && state_ == State::EMPTY) return Code::NONE;
     const Code refusal = heartbeat(claim, now);
@@ -443,9 +449,25 @@ void ConsumerGroup::fail_waiting(Code code) {
         fail_requests(member, member_id, code);
 }
 
-std::string_view ConsumerGroup::state_name() const {
+ByteVector ConsumerGroup::record(std::string_view name, const StoredGroup*) const {
+    return membership_record(name, membership_.encode());
+}
+
+GroupProtocol::Summary ConsumerGroup::summary() const {
     constexpr std::array NAMES = {"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"};
-    return NAMES.at(static_cast<std::size_t>(state_));
+    return {"classic", NAMES.at(static_cast<std::size_t>(state_)), membership_.protocol_type,
+            membership_.protocol, membership_.generation};
+}
+
+std::vector<GroupProtocol::MemberView> ConsumerGroup::view_members(const Catalog& catalog) const {
+    std::vector<MemberView> views;
+    for (const auto& [member_id, member] : membership_.members) {
+        views.push_back({member_id, &member, {}});
+        if (membership_.protocol_type != CONSUMER_PROTOCOL_TYPE) continue;
+        if (const std::optional<ClassicAssignment> assignment = parse_assignment(member.assignment))
+            views.back().partitions = to_partition_set(assignment->topics, catalog);
+    }
+    return views;
 }
 
 std::size_t ConsumerGroup::size_bytes() const {

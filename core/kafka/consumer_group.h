@@ -3,31 +3,19 @@
 //   EMPTY --join--> PREPARING --all have joined--> COMPLETING --the assignment is stored--> STABLE
 //                       ^---------- a member joins, leaves, expires or changes ----------------+
 //
-// It does no I/O. When take_unsaved says so, its owner stores the membership and then calls on_saved.
+// Its owner calls on_saved once it has stored an assignment.
 #pragma once
 
 #include <functional>
 #include <utility>
 
-#include "core/kafka/membership.h"
+#include "core/kafka/group_protocol.h"
 
 namespace mortar::kafka {
 
-// Of one group's members with their subscriptions and assignments. They are stored in one record.
-inline constexpr std::size_t GROUP_BYTES_MAX = 8u << 20;
-inline constexpr std::size_t MEMBER_PROTOCOL_COUNT_MAX = 32;
-
-class ConsumerGroup {
+class ConsumerGroup final : public GroupProtocol {
   public:
     enum class State : std::uint8_t { EMPTY, PREPARING, COMPLETING, STABLE };
-    struct Joiner {
-        std::string new_member_id;  // used only if it has none
-        std::string_view client_id = {};
-        std::string_view host = {};
-        bool takes_id_first = false;  // it expects MEMBER_ID_REQUIRED, and then joins again
-        std::shared_ptr<const Permissions> permissions = nullptr;
-        bool can_skip_assignment = false;
-    };
 
     ConsumerGroup(Membership stored, std::size_t member_count_max, Duration initial_delay,
                   MonoTime now);
@@ -35,32 +23,32 @@ class ConsumerGroup {
     Ticket<JoinGroupResponse> join(const JoinGroupRequest& request, const Joiner& joiner,
                                    MonoTime now);
     Ticket<SyncGroupResponse> sync(const SyncGroupRequest& request, MonoTime now);
-    Code heartbeat(const MemberClaim& claim, MonoTime now);
-    Code leave(const MemberName& name, MonoTime now);
+    Code heartbeat(const MemberClaim& claim, MonoTime now) override;
+    Code leave(const MemberName& name, MonoTime now) override;
     void expel_if(const std::function<bool(const Member&)>& is_unwanted, MonoTime now);
-    // May this client commit offsets? It counts as a heartbeat.
-    Code check_commit(const MemberClaim& claim, MonoTime now);
+    // It counts as a heartbeat.
+    Code check_commit(const MemberClaim& claim, const Offsets& offsets, MonoTime now) override;
 
-    // A heartbeat only moves it back.
-    MonoTime next_deadline() const;
-    void on_deadline(MonoTime now);
-    void fail_waiting(Code code);
-
-    bool take_unsaved() { return std::exchange(is_unsaved_, false); }
+    MonoTime next_deadline() const override;
+    void on_deadline(MonoTime now) override;
+    void fail_waiting(Code code) override;
     void on_saved(std::int32_t generation, Code code, MonoTime now);
 
     State state() const { return state_; }
-    bool is_rebalancing() const {
+    const Membership& membership() const { return membership_; }
+
+    ConsumerGroup* classic() override { return this; }
+    ByteVector record(std::string_view name, const StoredGroup* stored) const override;
+    void assert_invariants() const override;
+    bool is_empty() const override { return state_ == State::EMPTY; }
+    bool is_unused() const override { return state_ == State::EMPTY && promised_ids_.empty(); }
+    bool is_rebalancing() const override {
         return state_ == State::PREPARING || state_ == State::COMPLETING;
     }
-    // They hold between any two calls.
-    void assert_invariants() const;
-    // As Kafka names it.
-    std::string_view state_name() const;
-    const Membership& membership() const { return membership_; }
-    // No member, and none that is about to join.
-    bool is_unused() const { return state_ == State::EMPTY && promised_ids_.empty(); }
-    std::size_t size_bytes() const;
+    Summary summary() const override;
+    std::vector<MemberView> view_members(const Catalog& catalog) const override;
+    TopicNames subscribed_topics() const override { return subscriptions_of(membership_); }
+    std::size_t size_bytes() const override;
     // About what the request would add to that.
     std::size_t growth_bytes(const JoinGroupRequest& request, const Joiner& joiner) const;
     std::size_t growth_bytes(const SyncGroupRequest& request) const;
@@ -104,7 +92,6 @@ class ConsumerGroup {
     std::map<std::string, MonoTime, std::less<>> promised_ids_;
     MonoTime phase_deadline_ = NEVER;  // of PREPARING and COMPLETING
     bool has_assignment_ = false;      // in COMPLETING: it is being stored
-    bool is_unsaved_ = false;
 };
 
 }  // namespace mortar::kafka

@@ -16,8 +16,6 @@ constexpr Duration FULL_WARNING_INTERVAL = seconds(60);
 constexpr std::size_t MEMBER_ID_PREFIX_BYTES_MAX = 255;
 constexpr std::size_t COMMIT_BYTES_MAX = 8u << 20;
 constexpr std::size_t LIVE_GROUP_MEMORY_BYTES = 512;
-// Clients retry it. They take GROUP_MAX_SIZE_REACHED as final, and blame the number of members.
-constexpr Code NO_GROUP_MEMORY = Code::COORDINATOR_NOT_AVAILABLE;
 
 Code code_of(const Result<void>& result) {
     return result.ok() ? Code::NONE : coordinator_code(result.error());
@@ -59,7 +57,7 @@ void Coordinator::stop() {
 
 void Coordinator::fail_waiting() {
     for (auto group = groups_.begin(); group != groups_.end(); ++group) {
-        group->second.group.fail_waiting(Code::NOT_COORDINATOR);
+        group->second.group->fail_waiting(Code::NOT_COORDINATOR);
         // Its clients may have tried to use it.
         group->second.used_at =
             std::max(group->second.used_at, env_.clock.now() - stored_idle_time(group->first));
@@ -86,24 +84,34 @@ void Coordinator::adopt_stored_groups() {
     if (adopted_load_ == log_.load_count()) return;
     for (const auto& [name, stored] : log_.table().groups()) {
         if (groups_.contains(name)) continue;
-        std::optional<Membership> membership = Membership::decode(stored.membership);
-        if (!membership) env_.log.error("kafka_offsets_undecodable", {{"group", shown_name(name)}});
-        const auto group = add_group(name, std::move(membership).value_or(Membership()));
+        std::unique_ptr<GroupProtocol> members = decode_group(stored);
+        if (!members) env_.log.error("kafka_offsets_undecodable", {{"group", shown_name(name)}});
+        const auto group = add_group(name, std::move(members));
         after_change(group);
         recharge(group, stored.usage.token_id);
         group->second.used_at = env_.clock.now() - stored_idle_time(name);
         schedule(group);
     }
     for (auto group = groups_.begin(); group != groups_.end(); ++group) {
-        topics_.on_changed(group->first, group->second.group.membership());
+        topics_.on_changed(group->first, *group->second.group);
         recharge(group);
     }
     adopted_load_ = log_.load_count();
 }
 
-const ConsumerGroup* Coordinator::find(std::string_view name) const {
+const GroupProtocol* Coordinator::find(std::string_view name) const {
     const auto found = groups_.find(name);
-    return found == groups_.end() ? nullptr : &found->second.group;
+    return found == groups_.end() ? nullptr : found->second.group.get();
+}
+
+const ConsumerGroup* Coordinator::find_classic(std::string_view name) const {
+    const auto found = groups_.find(name);
+    return found == groups_.end() ? nullptr : found->second.group->classic();
+}
+
+const ModernGroup* Coordinator::find_modern(std::string_view name) const {
+    const auto found = groups_.find(name);
+    return found == groups_.end() ? nullptr : found->second.group->modern();
 }
 
 const Offsets* Coordinator::offsets_of(std::string_view name) const {
@@ -127,20 +135,26 @@ JoinGroupResponse Coordinator::join(Fiber& fiber, const JoinGroupRequest& reques
     const bool is_new = group == groups_.end();
     if (is_new && !member_id.empty()) return {Code::UNKNOWN_MEMBER_ID, member_id};
     if (is_new) group = add_group(request.group, {});
-    const std::size_t growth = group->second.group.growth_bytes(request, joiner);
+    if (group->second.group->modern() != nullptr) {
+        if (!group->second.group->is_empty())
+            return join_modern(fiber, group, request, std::move(joiner), token_id);
+        replace_protocol(group, make_group(Membership()));
+        after_change(group);
+    }
+    ConsumerGroup& classic = *group->second.group->classic();
+    const std::size_t growth = classic.growth_bytes(request, joiner);
     if (growth > 0 && !has_memory(is_new, {payer_of(group, token_id), growth})) {
         if (is_new) erase_group(group);
         return {NO_GROUP_MEMORY, member_id};
     }
     recharge(group, token_id);
-    expel_unauthorized(group->second.group, request, env_.clock.now());
+    expel_unauthorized(classic, request, env_.clock.now());
     // If that emptied the group, it must not be stored with the newcomer, who has no assignment yet.
-    if (group->second.group.state() == ConsumerGroup::State::EMPTY) after_change(group);
+    if (classic.is_empty()) after_change(group);
     joiner.new_member_id = new_member_id(request.member.instance_id.value_or(joiner.client_id));
-    const Ticket<JoinGroupResponse> ticket =
-        group->second.group.join(request, joiner, env_.clock.now());
+    const Ticket<JoinGroupResponse> ticket = classic.join(request, joiner, env_.clock.now());
     const std::optional<Stored> stored = after_change(group);
-    if (is_new && group->second.group.is_unused()) erase_group(group);
+    if (is_new && classic.is_unused()) erase_group(group);
     // A static member that came back must stay the only one of its name after a failover.
     const Code saved = stored ? code_of(wait_stored(fiber, *stored)) : Code::NONE;
     if (saved != Code::NONE) return {saved, member_id};
@@ -152,14 +166,18 @@ JoinGroupResponse Coordinator::join(Fiber& fiber, const JoinGroupRequest& reques
 SyncGroupResponse Coordinator::sync(Fiber& fiber, const SyncGroupRequest& request) {
     auto group = groups_.find(request.claim.group);
     if (group == groups_.end()) return {Code::UNKNOWN_MEMBER_ID};
-    const std::size_t growth = group->second.group.growth_bytes(request);
+    if (ModernGroup* modern = group->second.group->modern())
+        return sync_modern(fiber, *modern, request);
+    ConsumerGroup& classic = *group->second.group->classic();
+    const std::size_t growth = classic.growth_bytes(request);
     if (growth > 0 && !has_memory(false, {payer_of(group, 0), growth})) return {NO_GROUP_MEMORY};
-    const Ticket<SyncGroupResponse> ticket = group->second.group.sync(request, env_.clock.now());
+    const Ticket<SyncGroupResponse> ticket = classic.sync(request, env_.clock.now());
     if (const std::optional<Stored> stored = after_change(group)) {
         const Code saved = code_of(wait_stored(fiber, *stored));
         group = groups_.find(request.claim.group);
-        if (group != groups_.end() && !is_stopped_) {
-            group->second.group.on_saved(request.claim.generation, saved, env_.clock.now());
+        if (find_classic(request.claim.group) != nullptr && !is_stopped_) {
+            group->second.group->classic()->on_saved(request.claim.generation, saved,
+                                                     env_.clock.now());
             after_change(group);
         }
     }
@@ -170,13 +188,16 @@ SyncGroupResponse Coordinator::sync(Fiber& fiber, const SyncGroupRequest& reques
 Code Coordinator::heartbeat(const MemberClaim& claim) {
     const auto group = groups_.find(claim.group);
     if (group == groups_.end()) return Code::UNKNOWN_MEMBER_ID;
-    return group->second.group.heartbeat(claim, env_.clock.now());
+    const Code code = group->second.group->heartbeat(claim, env_.clock.now());
+    if (code == Code::REBALANCE_IN_PROGRESS && group->second.group->modern() != nullptr)
+        schedule(group);
+    return code;
 }
 
 void Coordinator::expel(std::string_view name, std::string_view member_id) {
     const auto group = groups_.find(name);
     if (group != groups_.end() &&
-        group->second.group.leave({member_id, std::nullopt}, env_.clock.now()) == Code::NONE)
+        group->second.group->leave({member_id, std::nullopt}, env_.clock.now()) == Code::NONE)
         after_change(group);
 }
 
@@ -185,7 +206,7 @@ std::vector<Code> Coordinator::leave(const LeaveGroupRequest& request) {
     const auto group = groups_.find(request.group);
     if (group == groups_.end()) return codes;
     for (std::size_t i = 0; i < codes.size(); ++i)
-        codes[i] = group->second.group.leave(request.members[i], env_.clock.now());
+        codes[i] = group->second.group->leave(request.members[i], env_.clock.now());
     after_change(group);
     return codes;
 }
@@ -204,7 +225,7 @@ Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets
     auto group = groups_.find(claim.group);
     if (group == groups_.end() && claim.generation >= 0) return Code::ILLEGAL_GENERATION;
     if (group != groups_.end()) {
-        const Code allowed = group->second.group.check_commit(claim, env_.clock.now());
+        const Code allowed = group->second.group->check_commit(claim, offsets, env_.clock.now());
         if (allowed != Code::NONE) return allowed;
         group->second.used_at = env_.clock.now();
     }
@@ -240,14 +261,14 @@ Code Coordinator::delete_offsets(Fiber& fiber, std::string_view name,
                                  std::span<const PartitionKey> keys) {
     if (keys.empty() || offsets_of(name) == nullptr) return wait_until_committed(fiber);
     if (const auto group = groups_.find(name); group != groups_.end())
-        topics_.on_changed(group->first, group->second.group.membership());
+        topics_.on_changed(group->first, *group->second.group);
     return code_of(wait_stored(fiber, append_deletion(name, offsets_deleted_record(name, keys))));
 }
 
 Code Coordinator::delete_group(Fiber& fiber, std::string_view name) {
     const auto group = groups_.find(name);
     if (group == groups_.end()) return Code::GROUP_ID_NOT_FOUND;
-    if (group->second.group.state() != ConsumerGroup::State::EMPTY) return Code::NON_EMPTY_GROUP;
+    if (!group->second.group->is_empty()) return Code::NON_EMPTY_GROUP;
     const Stored stored = append_deletion(name, group_deleted_record(name));
     if (!stored.outcome()) erase_group(group);
     return code_of(wait_stored(fiber, stored));
@@ -263,16 +284,19 @@ Stored Coordinator::append_deletion(std::string_view name, ByteSpan record) {
 
 // --- bookkeeping
 
-Coordinator::Groups::iterator Coordinator::add_group(std::string_view name, Membership stored) {
-    const MonoTime now = env_.clock.now();
-    return groups_
-        .emplace(name, Entry{ConsumerGroup(std::move(stored), options_.member_count_max,
-                                           options_.initial_rebalance_delay, now)})
+std::unique_ptr<GroupProtocol> Coordinator::make_group(Membership members) const {
+    return std::make_unique<ConsumerGroup>(std::move(members), options_.member_count_max,
+                                           options_.initial_rebalance_delay, env_.clock.now());
+}
+
+Coordinator::Groups::iterator Coordinator::add_group(std::string_view name,
+                                                     std::unique_ptr<GroupProtocol> members) {
+    return groups_.emplace(name, Entry{members ? std::move(members) : make_group(Membership())})
         .first;
 }
 
 void Coordinator::erase_group(Groups::iterator group) {
-    MORTAR_ASSERT(group->second.group.membership().members.empty());
+    MORTAR_ASSERT(group->second.group->is_empty());
     agenda_.erase({group->second.due, group->first});
     memory_.replace(group->second.charge, {});
     topics_.on_erased(group->first);
@@ -281,14 +305,15 @@ void Coordinator::erase_group(Groups::iterator group) {
 
 std::optional<Stored> Coordinator::after_change(Groups::iterator group) {
     auto& [name, entry] = *group;
-    entry.group.assert_invariants();
+    entry.group->assert_invariants();
+    try_to_make_classic(group);
     entry.used_at = env_.clock.now();
-    entry.size_bytes = LIVE_GROUP_MEMORY_BYTES + 2 * name.size() + entry.group.size_bytes();
-    topics_.on_changed(name, entry.group.membership());
+    entry.size_bytes = LIVE_GROUP_MEMORY_BYTES + 2 * name.size() + entry.group->size_bytes();
+    topics_.on_changed(name, *entry.group);
     schedule(group);
     std::optional<Stored> stored;
-    if (entry.group.take_unsaved())
-        stored = log_.append(membership_record(name, entry.group.membership().encode()));
+    if (entry.group->take_unsaved())
+        entry.saved = stored = log_.append(entry.group->record(name, log_.table().find(name)));
     recharge(group);
     store_usage(group, {});
     return stored;
@@ -298,9 +323,10 @@ void Coordinator::schedule(Groups::iterator group) {
     auto& [name, entry] = *group;
     agenda_.erase({entry.due, name});
     const MonoTime now = env_.clock.now();
-    entry.due = entry.group.is_unused() ? std::clamp(offsets_expiry(entry), now + LOG_CARE_INTERVAL,
-                                                     now + idle_check_interval())
-                                        : entry.group.next_deadline();
+    entry.due = entry.group->is_unused()
+                    ? std::clamp(offsets_expiry(entry), now + LOG_CARE_INTERVAL,
+                                 now + idle_check_interval())
+                    : entry.group->next_deadline();
     const auto scheduled = agenda_.emplace(entry.due, name).first;
     if (scheduled == agenda_.begin()) agenda_changed_.notify_all();
 }
@@ -386,8 +412,8 @@ void Coordinator::keep_deadlines(Fiber& fiber) {
 }
 
 void Coordinator::on_due(Groups::iterator group) {
-    if (!group->second.group.is_unused()) {
-        group->second.group.on_deadline(env_.clock.now());
+    if (!group->second.group->is_unused()) {
+        group->second.group->on_deadline(env_.clock.now());
         after_change(group);
     } else if (!delete_if_abandoned(group)) {
         if (options_.offsets_retention > Duration() && options_.check_lease().ok())

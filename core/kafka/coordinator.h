@@ -19,6 +19,9 @@ inline constexpr Duration SESSION_TIMEOUT_MAX = seconds(1800);
 // A group without members is checked this often, and deleted if it has no offsets left.
 inline constexpr Duration UNUSED_GROUP_CHECK_INTERVAL = seconds(600);
 
+struct ModernMembership;
+struct Subscription;
+
 class Coordinator {
   public:
     struct Options {
@@ -27,11 +30,15 @@ class Coordinator {
         std::uint64_t compaction_bytes_min = 0;
         Duration offsets_retention = {};  // of an unused group; zero keeps them
         Duration initial_rebalance_delay = {};
+        // Of members with group.protocol=consumer.
+        Duration session_timeout = {};
+        Duration heartbeat_interval = {};
         std::function<Result<void>()> check_lease = nullptr;
     };
     struct Entry {
-        ConsumerGroup group;
-        MonoTime due = NEVER;  // its place in the agenda
+        std::unique_ptr<GroupProtocol> group;
+        std::optional<Stored> saved = {};  // the last record of its members
+        MonoTime due = NEVER;              // its place in the agenda
         // Leaders add up the time that each has measured itself, so neither a wall clock nor an outage ages a group.
         MonoTime used_at = {};
         std::size_t size_bytes = 0;  // without its stored state
@@ -46,7 +53,10 @@ class Coordinator {
 
     Code open(Fiber& fiber, OffsetLog::Use use);
     const Groups& groups() const { return groups_; }
-    const ConsumerGroup* find(std::string_view name) const;
+    // Null if there is no such group. Valid until the next change or suspension.
+    const GroupProtocol* find(std::string_view name) const;
+    const ConsumerGroup* find_classic(std::string_view name) const;
+    const ModernGroup* find_modern(std::string_view name) const;
     // May include offsets that are not committed yet: copy them, then call wait_until_committed.
     const Offsets* offsets_of(std::string_view name) const;
     Code wait_until_committed(Fiber& fiber);
@@ -59,6 +69,14 @@ class Coordinator {
                            ConsumerGroup::Joiner joiner, std::uint64_t token_id = 0);
     SyncGroupResponse sync(Fiber& fiber, const SyncGroupRequest& request);
     Code heartbeat(const MemberClaim& claim);
+    ConsumerGroupHeartbeatResponse heartbeat(Fiber& fiber,
+                                             const ConsumerGroupHeartbeatRequest& request,
+                                             Subscription subscription,
+                                             GroupProtocol::Joiner sender, std::uint64_t token_id);
+    // One pattern is matched at a time, which bounds the memory and the share of the processor that it takes. TIMED_OUT.
+    Result<Mutex::Guard> await_pattern_turn(Fiber& fiber);
+    // Until the group's members are stored as they are now. The group must exist.
+    Code wait_until_saved(Fiber& fiber, std::string_view name);
     // Removes the member, if there is one.
     void expel(std::string_view name, std::string_view member_id);
     // A code for each member.
@@ -73,7 +91,19 @@ class Coordinator {
     Result<void> load(Fiber& fiber);
     bool is_loaded() const { return log_.is_open() && adopted_load_ == log_.load_count(); }
     void adopt_stored_groups();
-    Groups::iterator add_group(std::string_view name, Membership stored);
+    JoinGroupResponse join_modern(Fiber& fiber, Groups::iterator group,
+                                  const JoinGroupRequest& request, GroupProtocol::Joiner joiner,
+                                  std::uint64_t token_id);
+    SyncGroupResponse sync_modern(Fiber& fiber, ModernGroup& group,
+                                  const SyncGroupRequest& request);
+    std::unique_ptr<GroupProtocol> make_group(Membership members) const;
+    std::unique_ptr<GroupProtocol> make_group(ModernMembership members) const;
+    // Null if its members are malformed.
+    std::unique_ptr<GroupProtocol> decode_group(const StoredGroup& stored) const;
+    // members: null for an empty classic group.
+    Groups::iterator add_group(std::string_view name, std::unique_ptr<GroupProtocol> members);
+    void try_to_make_classic(Groups::iterator group);
+    void replace_protocol(Groups::iterator group, std::unique_ptr<GroupProtocol> next);
     Stored append_deletion(std::string_view name, ByteSpan record);
     void erase_group(Groups::iterator group);
     // After each change of a group. Returns the ticket of its membership, if that had to be stored.
@@ -88,6 +118,8 @@ class Coordinator {
     std::uint64_t payer_of(Groups::const_iterator group, std::uint64_t token_id) const;
     void recharge(Groups::iterator group, std::uint64_t token_id = 0);
     bool has_memory(bool is_new_group, GroupMemory::Charge added);
+    // Tells whether the group may grow to a size.
+    std::function<bool(std::size_t)> memory_check(Groups::iterator group, std::uint64_t token_id);
     std::string new_member_id(std::string_view prefix);
     void keep_deadlines(Fiber& fiber);
     void on_due(Groups::iterator group);
@@ -107,6 +139,7 @@ class Coordinator {
     GroupMemory memory_{options_.bytes_max};
     std::set<std::pair<MonoTime, std::string>> agenda_;
     Event agenda_changed_;
+    Mutex matching_;
     MonoTime quiet_until_;  // about the lack of memory
     bool is_stopped_ = false;
 };

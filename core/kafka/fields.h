@@ -55,6 +55,12 @@ class Fields {
         end_structure();
     }
     template <class Value>
+    void nullable_structure(const char* name, std::optional<Value>& value) {
+        enter(name, {});
+        if (!on_presence(value.has_value())) return value.reset();
+        structure(name, value ? *value : value.emplace());
+    }
+    template <class Value>
     void tagged(std::uint32_t tag, std::optional<Value>& value, Versions versions,
                 const auto& field_of) {
         if (!has(versions) || !begin_tag(tag, value.has_value())) return;
@@ -76,6 +82,7 @@ class Fields {
     virtual NullableString on_string(NullableString value, bool is_nullable) = 0;
     virtual NullableBytes on_bytes(NullableBytes value, bool is_nullable) = 0;
     virtual Count begin_array(Count count, bool is_nullable) = 0;
+    virtual bool on_presence(bool is_present) = 0;  // of a structure that can be null
     virtual bool begin_tag(std::uint32_t tag, bool is_present) = 0;
 
     // By default, they are visited as one field of bytes.

@@ -3,9 +3,7 @@
 #include <algorithm>
 
 #include "core/fiber/deadline.h"
-#include "core/kafka/codec.h"
 #include "core/kafka/shown_name.h"
-#include "core/kafka/topic_names.h"
 
 namespace mortar::kafka {
 namespace {
@@ -18,31 +16,13 @@ constexpr Duration REPORT_PAUSE = microseconds(300);
 using NamedGroup = Coordinator::Groups::value_type;
 using PartitionReports = std::map<PartitionKey, PartitionReport>;
 
-// The group's leader wrote these bytes, and nothing has checked them.
-void add_assignment(PartitionReports& reports, const Catalog& catalog, ByteSpan assignment,
-                    std::uint64_t member) {
-    Reader in(assignment);
-    (void)in.i16();  // version
-    const auto topics = in.array([&in] { return std::pair{in.string(), in.numbers()}; });
-    if (in.failed()) return;
-    for (const auto& [name, indexes] : topics) {
-        const Topic* topic = catalog.find_topic(native_topic_name(name).value_or(""));
-        if (topic == nullptr) continue;
-        for (const std::int32_t index : indexes) {
-            if (index < 0 || index >= topic->partition_count) continue;
-            const PartitionIndex partition(static_cast<std::uint16_t>(index));
-            reports[{topic->topic_id, partition}].member = member;
-        }
-    }
-}
-
-PartitionReports partitions_in_use(const Catalog& catalog, const Membership& membership,
+PartitionReports partitions_in_use(const Catalog& catalog,
+                                   const std::vector<GroupProtocol::MemberView>& members,
                                    const Offsets* offsets) {
     PartitionReports reports;
-    if (membership.protocol_type == "consumer") {
-        std::uint64_t place = 0;
-        for (const auto& [member_id, member] : membership.members)
-            add_assignment(reports, catalog, member.assignment, ++place);
+    for (std::size_t index = 0; index < members.size(); ++index) {
+        for (const PartitionKey key : members[index].partitions)
+            reports[key].member = index + 1;
     }
     if (offsets == nullptr) return reports;
     for (const Offsets::value_type& each : *offsets) {
@@ -61,20 +41,21 @@ void measure_lag(PartitionReport& report, const Term& term, PartitionKey key) {
 }
 
 GroupReport summarize_group(const Catalog& catalog, Term& term, const NamedGroup& named) {
-    const ConsumerGroup& group = named.second.group;
-    const Membership& membership = group.membership();
+    const GroupProtocol& group = *named.second.group;
+    const GroupProtocol::Summary summary = group.summary();
+    const std::vector<GroupProtocol::MemberView> members = group.view_members(catalog);
     GroupReport report;
     report.name = shown_name(named.first);
     report.raw_name = named.first;
     report.used_topics = term.coordinator.topics_of(named.first);
     report.is_rebalancing = group.is_rebalancing();
-    report.generation = static_cast<std::uint32_t>(membership.generation);
-    report.protocol_type = shown_name(membership.protocol_type);
-    report.protocol = shown_name(membership.protocol);
-    report.member_count = membership.members.size();
+    report.generation = static_cast<std::uint32_t>(summary.generation);
+    report.protocol_type = shown_name(summary.protocol_type);
+    report.protocol = shown_name(summary.assignor);
+    report.member_count = members.size();
     std::optional<TopicId> current;
     for (auto& [key, partition] :
-         partitions_in_use(catalog, membership, term.coordinator.offsets_of(named.first))) {
+         partitions_in_use(catalog, members, term.coordinator.offsets_of(named.first))) {
         if (std::exchange(current, key.topic_id) != key.topic_id)
             report.topics.push_back({catalog.find_topic(key.topic_id)->name});
         partition.partition = key.partition;
@@ -192,10 +173,12 @@ Result<GroupReport> KafkaGroupProvider::describe(Fiber& fiber, const std::string
     const NamedGroup* group = MORTAR_TRY(walk.seek(fiber, name));
     if (group == nullptr) return no_kafka_group();
     GroupReport report = walk.summarize(*group);
-    for (const auto& [member_id, member] : group->second.group.membership().members) {
+    for (const auto& [member_id, member, partitions] :
+         group->second.group->view_members(node_.metadata.catalog())) {
         report.members.push_back(
-            {shown_name(member_id), std::nullopt, shown_name(member.client_id), member.host});
-        if (member.instance_id) report.members.back().instance_id = shown_name(*member.instance_id);
+            {shown_name(member_id), std::nullopt, shown_name(member->client_id), member->host});
+        if (member->instance_id)
+            report.members.back().instance_id = shown_name(*member->instance_id);
     }
     return report;
 }

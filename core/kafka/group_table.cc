@@ -35,6 +35,11 @@ void put_offset(ByteWriter& writer, PartitionKey key, const CommittedOffset& com
     writer.id(committed.topic_created_by);
 }
 
+std::size_t stored_member_bytes(std::string_view member_id, ByteSpan member) {
+    constexpr std::size_t STORED_MEMBER_MEMORY_BYTES = 128;
+    return member.empty() ? 0 : STORED_MEMBER_MEMORY_BYTES + member_id.size() + member.size();
+}
+
 ByteVector start_record(GroupRecord type, std::string_view group) {
     ByteVector record;
     ByteWriter writer(record);
@@ -77,6 +82,19 @@ ByteVector offsets_deleted_record(std::string_view group, std::span<const Partit
 ByteVector membership_record(std::string_view group, ByteSpan membership) {
     ByteVector record = start_record(GroupRecord::MEMBERSHIP, group);
     ByteWriter(record).bytes(membership);
+    return record;
+}
+
+ByteVector member_update_record(std::string_view group, const MemberUpdate& update) {
+    ByteVector record = start_record(GroupRecord::MEMBER_UPDATE, group);
+    ByteWriter writer(record);
+    writer.u32(static_cast<std::uint32_t>(update.group_epoch));
+    writer.u32(static_cast<std::uint32_t>(update.assignment_epoch));
+    for (const auto& [member_id, member] : update.members) {
+        put_text(writer, member_id);
+        writer.u32(static_cast<std::uint32_t>(member.size()));
+        writer.bytes(member);
+    }
     return record;
 }
 
@@ -127,12 +145,12 @@ bool GroupTable::apply(ByteSpan record) {
             while (reader.remaining() > 0)
                 erase_offset(group, take_key(reader));
             return reader.finished();
-        case GroupRecord::MEMBERSHIP: {
-            const ByteSpan membership = reader.rest();
-            resize(group, group.membership.size(), membership.size());
-            group.membership = ByteVector(membership.begin(), membership.end());
+        case GroupRecord::MEMBERSHIP:
+            set_membership(group, reader.rest());
             return true;
-        }
+        case GroupRecord::MEMBER_UPDATE:
+            update_members(group, reader);
+            return reader.finished();
         case GroupRecord::USAGE:
             group.usage = {reader.u64(), reader.u64()};
             return reader.finished();
@@ -143,10 +161,37 @@ bool GroupTable::apply(ByteSpan record) {
     return false;
 }
 
+void GroupTable::set_membership(StoredGroup& group, ByteSpan membership) {
+    resize(group, group.membership.size(), membership.size());
+    group.membership = ByteVector(membership.begin(), membership.end());
+    if (!group.modern) return;
+    for (const auto& [member_id, member] : group.modern->members)
+        resize(group, stored_member_bytes(member_id, member), 0);
+    group.modern.reset();
+}
+
+void GroupTable::update_members(StoredGroup& group, ByteReader& reader) {
+    group.usage.idle_ms = 0;
+    if (!group.modern) set_membership(group, {});
+    MemberUpdate& sum = group.modern ? *group.modern : group.modern.emplace();
+    sum.group_epoch = static_cast<std::int32_t>(reader.u32());
+    sum.assignment_epoch = static_cast<std::int32_t>(reader.u32());
+    while (reader.remaining() > 0) {
+        const std::string member_id(take_text(reader));
+        const ByteSpan bytes = reader.bytes(reader.u32());
+        ByteVector& member = sum.members[member_id];
+        resize(group, stored_member_bytes(member_id, member),
+               stored_member_bytes(member_id, bytes));
+        member = ByteVector(bytes.begin(), bytes.end());
+        if (member.empty()) sum.members.erase(member_id);
+    }
+}
+
 std::vector<ByteVector> GroupTable::restate(std::string_view name, const Catalog& catalog) {
     StoredGroup& group = groups_.find(name)->second;
     forget_deleted_topics(group, catalog);
-    std::vector<ByteVector> records{membership_record(name, group.membership)};
+    std::vector<ByteVector> records{group.modern ? member_update_record(name, *group.modern)
+                                                 : membership_record(name, group.membership)};
     Offsets piece;
     for (const auto& offset : group.offsets) {
         piece.insert(offset);

@@ -29,9 +29,21 @@ struct GroupUsage {
     bool operator==(const GroupUsage&) const = default;
 };
 
+// The epochs of a modern group, and those of its members that have changed. One record holds it, so it applies atomically.
+struct MemberUpdate {
+    using Members =
+        std::map<std::string, ByteVector>;  // see modern_membership.h; no bytes remove a member
+
+    std::int32_t group_epoch = 0;
+    std::int32_t assignment_epoch = 0;
+    Members members = {};
+    bool operator==(const MemberUpdate&) const = default;
+};
+
 struct StoredGroup {
     Offsets offsets;
-    ByteVector membership;  // see membership.h; empty if it never had members
+    ByteVector membership;                    // see membership.h; empty if it never had members
+    std::optional<MemberUpdate> modern = {};  // the sum of the updates, in place of `membership`
     GroupUsage usage = {};
     std::size_t size_bytes = 0;  // its part of the table's
     bool operator==(const StoredGroup&) const = default;
@@ -40,6 +52,7 @@ struct StoredGroup {
 ByteVector offsets_record(std::string_view group, const Offsets& offsets);
 ByteVector offsets_deleted_record(std::string_view group, std::span<const PartitionKey> keys);
 ByteVector membership_record(std::string_view group, ByteSpan membership);
+ByteVector member_update_record(std::string_view group, const MemberUpdate& update);
 ByteVector usage_record(std::string_view group, GroupUsage usage);
 ByteVector group_deleted_record(std::string_view group);
 
@@ -59,6 +72,8 @@ class GroupTable {
 
   private:
     void forget_deleted_topics(StoredGroup& group, const Catalog& catalog);
+    void set_membership(StoredGroup& group, ByteSpan membership);
+    void update_members(StoredGroup& group, ByteReader& reader);
     void resize(StoredGroup& group, std::size_t removed_bytes, std::size_t added_bytes);
     void erase_offset(StoredGroup& group, PartitionKey key);
     void erase_group(Groups::iterator group);

@@ -2,47 +2,10 @@
 
 #include <algorithm>
 
-#include "core/kafka/topic_names.h"
-
 namespace mortar::kafka {
-namespace {
 
-// A client wrote these bytes, and nothing has checked them.
-void add_subscription(TopicNames& topics, ByteSpan subscription) {
-    Reader in(subscription);
-    (void)in.i16();  // version
-    for (const std::string_view name : in.strings()) {
-        if (std::optional<std::string> native = native_topic_name(name))
-            topics.insert(std::move(*native));
-    }
-}
-
-TopicNames subscriptions_of(const Membership& membership) {
-    TopicNames topics;
-    if (membership.protocol_type != CONSUMER_PROTOCOL_TYPE) return topics;
-    const ByteVector* previous = nullptr;  // most members subscribe alike
-    for (const auto& [member_id, member] : membership.members) {
-        for (const Member::Protocol& protocol : member.protocols) {
-            if (previous == nullptr || *previous != protocol.metadata)
-                add_subscription(topics, protocol.metadata);
-            previous = &protocol.metadata;
-        }
-    }
-    return topics;
-}
-
-}  // namespace
-
-TopicNames subscription_of(const JoinGroupRequest& request) {
-    TopicNames topics;
-    if (request.protocol_type != CONSUMER_PROTOCOL_TYPE) return topics;
-    for (const NamedBytes& protocol : request.protocols)
-        add_subscription(topics, protocol.bytes);
-    return topics;
-}
-
-void GroupTopics::on_changed(std::string_view group, const Membership& membership) {
-    groups_[group].membership = &membership;
+void GroupTopics::on_changed(std::string_view group, const GroupProtocol& members) {
+    groups_[group].members = &members;
     outdated_.insert(group);
 }
 
@@ -68,7 +31,7 @@ TopicNames GroupTopics::topics_of(std::string_view group) {
         if (topic != nullptr) topics.insert(topic->name);
         lacks_topic = lacks_topic || topic == nullptr;
     }
-    if (lacks_topic) topics.merge(subscriptions_of(*found->second.membership));
+    if (lacks_topic) topics.merge(found->second.members->subscribed_topics());
     return topics;
 }
 
@@ -88,7 +51,7 @@ std::set<TopicId> GroupTopics::take_changed_topics() {
 
 TopicNames GroupTopics::subscribed_by(std::string_view group) const {
     const auto found = groups_.find(group);
-    return found == groups_.end() ? TopicNames() : subscriptions_of(*found->second.membership);
+    return found == groups_.end() ? TopicNames() : found->second.members->subscribed_topics();
 }
 
 // A subscription holds a topic's messages from its creation, before the members rebalance.
@@ -97,7 +60,7 @@ void GroupTopics::notice_new_topics() {
     if (std::exchange(next_topic_id_, catalog.next_topic_id()) == catalog.next_topic_id()) return;
     const auto is_deleted = [&catalog](TopicId id) { return catalog.find_topic(id) == nullptr; };
     for (const auto& [group, entry] : groups_) {
-        if (entry.membership->members.empty()) continue;
+        if (entry.members->is_empty()) continue;
         if (entry.awaits_topic || std::ranges::any_of(entry.topics, is_deleted))
             outdated_.insert(group);
     }
@@ -116,7 +79,7 @@ void GroupTopics::refresh(std::string_view group) {
     if (const StoredGroup* stored = log_.table().find(group))
         link_offsets(group, entry, stored->offsets);
     entry.awaits_topic = false;
-    for (const std::string& name : subscriptions_of(*entry.membership)) {
+    for (const std::string& name : entry.members->subscribed_topics()) {
         const Topic* topic = metadata_.catalog().find_topic(name);
         if (topic != nullptr) link(group, entry, topic->topic_id);
         entry.awaits_topic = entry.awaits_topic || topic == nullptr;

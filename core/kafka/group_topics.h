@@ -5,23 +5,18 @@
 
 #include <set>
 
-#include "core/kafka/membership.h"
+#include "core/kafka/group_protocol.h"
 #include "core/kafka/offset_log.h"
 
 namespace mortar::kafka {
-
-inline constexpr std::string_view CONSUMER_PROTOCOL_TYPE = "consumer";
-
-using TopicNames = std::set<std::string>;  // native names; the topics need not exist
-TopicNames subscription_of(const JoinGroupRequest& request);
 
 class GroupTopics {
   public:
     GroupTopics(const MetadataLog& metadata, const OffsetLog& log)
         : metadata_(metadata), log_(log) {}
 
-    // The name and the membership are borrowed until on_erased.
-    void on_changed(std::string_view group, const Membership& membership);
+    // The name and the members are borrowed until on_erased.
+    void on_changed(std::string_view group, const GroupProtocol& members);
     void on_committed(std::string_view group, const Offsets& offsets);
     void on_erased(std::string_view group);
 
@@ -33,7 +28,7 @@ class GroupTopics {
 
   private:
     struct Entry {
-        const Membership* membership = nullptr;
+        const GroupProtocol* members = nullptr;
         std::vector<TopicId> topics;
         bool awaits_topic = false;  // a member subscribes to one that does not exist
     };

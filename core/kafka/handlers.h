@@ -31,6 +31,9 @@ LeaveGroupResponse serve(Call& call, const LeaveGroupRequest& request);
 DescribeGroupsResponse serve(Call& call, const DescribeGroupsRequest& request);
 ListGroupsResponse serve(Call& call, const ListGroupsRequest& request);
 DeleteGroupsResponse serve(Call& call, const DeleteGroupsRequest& request);
+// serve_modern_groups.cc
+ConsumerGroupHeartbeatResponse serve(Call& call, const ConsumerGroupHeartbeatRequest& request);
+ConsumerGroupDescribeResponse serve(Call& call, const ConsumerGroupDescribeRequest& request);
 // serve_offsets.cc
 OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request);
 OffsetFetchResponse serve(Call& call, const OffsetFetchRequest& request);

@@ -44,6 +44,11 @@ void list_features(std::uint16_t storage_format, ApiVersionsResponse& response) 
     response.features_epoch = format;
     response.finalized_features =
         std::vector<ApiVersionsResponse::Feature>{kafka_version, {name, format, format}};
+    // Older clients cannot read a lowest level of 0.
+    const ApiVersionsResponse::Feature modern_groups{"group.version", 1, 1};
+    response.supported_features->push_back(modern_groups);
+    if (Features(storage_format).modern_groups)
+        response.finalized_features->push_back(modern_groups);
 }
 
 }  // namespace

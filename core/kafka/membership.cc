@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/kafka/topic_names.h"
+
 namespace mortar::kafka {
 namespace {
 
@@ -13,20 +15,39 @@ ByteVector read_owned_bytes(Reader& in) {
     return {bytes.begin(), bytes.end()};
 }
 
-Member read_stored_member(Reader& in) {
-    Member member;
-    member.instance_id = in.nullable_string();
-    member.client_id = in.string();
-    member.host = in.string();
-    member.session_timeout = milliseconds(in.i32());
-    member.rebalance_timeout = milliseconds(in.i32());
-    for (std::int32_t left = in.i32(); left > 0 && !in.failed(); --left)
-        member.protocols.push_back({std::string(in.string()), read_owned_bytes(in)});
-    member.assignment = read_owned_bytes(in);
-    return member;
+// A client wrote these bytes, and nothing has checked them.
+void add_subscription(TopicNames& topics, ByteSpan subscription) {
+    Reader in(subscription);
+    (void)in.i16();  // version
+    for (const std::string_view name : in.strings()) {
+        if (std::optional<std::string> native = native_topic_name(name))
+            topics.insert(std::move(*native));
+    }
 }
 
 }  // namespace
+
+TopicNames subscriptions_of(const Membership& membership) {
+    TopicNames topics;
+    if (membership.protocol_type != CONSUMER_PROTOCOL_TYPE) return topics;
+    const ByteVector* previous = nullptr;  // most members subscribe alike
+    for (const auto& [member_id, member] : membership.members) {
+        for (const Member::Protocol& protocol : member.protocols) {
+            if (previous == nullptr || *previous != protocol.metadata)
+                add_subscription(topics, protocol.metadata);
+            previous = &protocol.metadata;
+        }
+    }
+    return topics;
+}
+
+TopicNames subscription_of(const JoinGroupRequest& request) {
+    TopicNames topics;
+    if (request.protocol_type != CONSUMER_PROTOCOL_TYPE) return topics;
+    for (const NamedBytes& protocol : request.protocols)
+        add_subscription(topics, protocol.bytes);
+    return topics;
+}
 
 const Member::Protocol* Member::find_protocol(std::string_view name) const {
     const auto found = std::ranges::find(protocols, name, &Protocol::name);
@@ -47,6 +68,31 @@ std::size_t Member::size_bytes() const {
     return bytes;
 }
 
+void Member::write(Writer& out) const {
+    out.nullable_string(instance_id);
+    out.string(client_id);
+    out.string(host);
+    out.i32(static_cast<std::int32_t>(session_timeout.to_ms()));
+    out.i32(static_cast<std::int32_t>(rebalance_timeout.to_ms()));
+    out.count(protocols.size());
+    for (const Member::Protocol& each : protocols) {
+        out.string(each.name);
+        out.bytes(each.metadata);
+    }
+    out.bytes(assignment);
+}
+
+void Member::read(Reader& in) {
+    instance_id = in.nullable_string();
+    client_id = in.string();
+    host = in.string();
+    session_timeout = milliseconds(in.i32());
+    rebalance_timeout = milliseconds(in.i32());
+    for (std::int32_t left = in.i32(); left > 0 && !in.failed(); --left)
+        protocols.push_back({std::string(in.string()), read_owned_bytes(in)});
+    assignment = read_owned_bytes(in);
+}
+
 ByteVector Membership::encode() const {
     ByteVector bytes;
     Writer out(bytes);
@@ -57,17 +103,7 @@ ByteVector Membership::encode() const {
     out.count(members.size());
     for (const auto& [member_id, member] : members) {
         out.string(member_id);
-        out.nullable_string(member.instance_id);
-        out.string(member.client_id);
-        out.string(member.host);
-        out.i32(static_cast<std::int32_t>(member.session_timeout.to_ms()));
-        out.i32(static_cast<std::int32_t>(member.rebalance_timeout.to_ms()));
-        out.count(member.protocols.size());
-        for (const Member::Protocol& each : member.protocols) {
-            out.string(each.name);
-            out.bytes(each.metadata);
-        }
-        out.bytes(member.assignment);
+        member.write(out);
     }
     return bytes;
 }
@@ -82,7 +118,7 @@ std::optional<Membership> Membership::decode(ByteSpan bytes) {
     membership.leader_id = in.string();
     for (std::int32_t left = in.i32(); left > 0 && !in.failed(); --left) {
         std::string member_id(in.string());
-        membership.members.emplace(std::move(member_id), read_stored_member(in));
+        membership.members[std::move(member_id)].read(in);
     }
     if (in.failed()) return std::nullopt;
     return membership;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 
 #include "core/base/permissions.h"
@@ -10,6 +11,10 @@
 #include "core/kafka/ticket.h"
 
 namespace mortar::kafka {
+
+inline constexpr std::string_view CONSUMER_PROTOCOL_TYPE = "consumer";
+
+using TopicNames = std::set<std::string>;  // native names; the topics need not exist
 
 struct Member {
     struct Protocol {
@@ -35,18 +40,23 @@ struct Member {
     ByteSpan metadata_for(std::string_view protocol) const;
     // About the memory that it takes.
     std::size_t size_bytes() const;
+    void write(Writer& out) const;
+    void read(Reader& in);
 };
 
 struct Membership {
     std::int32_t generation = 0;
     std::string protocol_type;
     std::string protocol;
-    std::string leader_id;
+    std::string leader_id;  // members without one must rebalance
     std::map<std::string, Member, std::less<>> members;
 
     ByteVector encode() const;
     // Empty bytes are a group that never had members.
     static std::optional<Membership> decode(ByteSpan bytes);
 };
+
+TopicNames subscription_of(const JoinGroupRequest& request);
+TopicNames subscriptions_of(const Membership& membership);
 
 }  // namespace mortar::kafka

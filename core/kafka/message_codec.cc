@@ -35,6 +35,7 @@ class MessageDecoder final : public Fields {
         if (bytes == 2) return in.i16();
         return bytes == 4 ? in.i32() : in.i64();
     }
+    bool on_presence(bool) override { return field().i8() >= 0; }
     Uuid on_uuid(const Uuid&) override { return field().uuid(); }
     NullableString on_string(NullableString, bool is_nullable) override {
         return is_nullable ? field().nullable_string() : field().string();
@@ -110,6 +111,7 @@ class MessageEncoder final : public Fields {
         size_ += bytes;
         return value;
     }
+    bool on_presence(bool is_present) override { return on_integer(is_present ? 1 : -1, 1) > 0; }
     Uuid on_uuid(const Uuid& value) override {
         put_bytes(value);
         return value;

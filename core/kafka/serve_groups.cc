@@ -1,46 +1,17 @@
 // The requests of a group's members, and those that list, describe and delete groups.
 #include <set>
 
-#include "core/kafka/group_rights.h"
+#include "core/kafka/group_access.h"
 #include "core/kafka/handlers.h"
-#include "core/kafka/operations.h"
 
 namespace mortar::kafka {
 namespace {
-
-constexpr std::string_view CLASSIC_GROUP_TYPE = "classic";
 
 Call::OpenedGroup open_for_member(const Call& call, std::string_view group,
                                   std::string_view member_id = {},
                                   OffsetLog::Use use = OffsetLog::Use::READ) {
     if (group.empty()) return {Code::INVALID_GROUP_ID};
     return call.open_group(group, Right::CONSUME, use, member_id);
-}
-
-// Administering a topic is not enough for a member, which takes partitions from the others.
-bool may_join(const Call& call, const JoinGroupRequest& request, Coordinator& coordinator) {
-    const Permissions* permissions = call.access.permissions();
-    if (permissions == nullptr) return true;
-    const TopicNames current = coordinator.topics_of(request.group);
-    const bool starts_group = current.empty();
-    TopicNames topics = subscription_of(request);
-    const bool ignores_offsets =
-        !topics.empty() && may_add_topics(*permissions, request.group, current, topics);
-    topics.merge(ignores_offsets ? coordinator.topics().subscribed_by(request.group)
-                                 : TopicNames(current));
-    const bool is_reserved = starts_group && !may_start_group(*permissions, request.group, topics,
-                                                              call.node.catalog().tokens());
-    return call.access.require(!is_reserved, "start reserved group", request.group).ok() &&
-           call.access
-               .require(may_consume_all(*permissions, topics), "consume all topics of group",
-                        request.group)
-               .ok();
-}
-
-std::vector<std::string_view> distinct(std::vector<std::string_view> names) {
-    std::set<std::string_view> seen;
-    std::erase_if(names, [&seen](std::string_view name) { return !seen.insert(name).second; });
-    return names;
 }
 
 std::string lower_case(std::string_view text) {
@@ -50,14 +21,14 @@ std::string lower_case(std::string_view text) {
     return lower;
 }
 
-// A bit for each of Kafka's ACL operations, for a client that may see the group.
-std::int32_t operations_on_group(const Call& call, std::string_view name,
-                                 Coordinator& coordinator) {
-    const bool may_use = call.has_group_right(Right::CONSUME, name, coordinator);
-    const bool administers = std::ranges::all_of(
-        coordinator.topics_of(name),
-        [&call](const std::string& topic) { return call.has_right(Right::ADMINISTER, topic); });
-    return group_operations(may_use, may_use && administers);
+// It ignores case, and an empty list lets everything pass.
+auto filter_of(const std::vector<std::string_view>& values) {
+    std::set<std::string> wanted;
+    for (const std::string_view value : values)
+        wanted.insert(lower_case(value));
+    return [wanted = std::move(wanted)](std::string_view value) {
+        return wanted.empty() || wanted.contains(lower_case(value));
+    };
 }
 
 DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string_view name,
@@ -65,10 +36,10 @@ DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string
     const auto [code, coordinator] = call.open_group(name, Right::SEE);
     DescribeGroupsResponse::Group described{std::string(name), {code}};
     if (code != Code::NONE) return described;
-    const ConsumerGroup* group = coordinator->find(name);
-    described.state = group == nullptr ? "Dead" : group->state_name();
+    const ConsumerGroup* group = coordinator->find_classic(name);
+    described.state = group == nullptr ? "Dead" : group->summary().state;
     if (group == nullptr && call.version >= 6) {
-        described.status = {Code::GROUP_ID_NOT_FOUND, "there is no group of that name"};
+        described.status = {Code::GROUP_ID_NOT_FOUND, "there is no classic group of that name"};
     } else if (wants_operations) {
         described.operations = operations_on_group(call, name, *coordinator);
     }
@@ -106,7 +77,8 @@ Code delete_group(Call& call, std::string_view name) {
 JoinGroupResponse serve(Call& call, const JoinGroupRequest& request) {
     auto [code, coordinator] =
         open_for_member(call, request.group, request.member.member_id, OffsetLog::Use::WRITE);
-    if (code == Code::NONE && !may_join(call, request, *coordinator))
+    if (code == Code::NONE &&
+        !may_join(call, request.group, subscription_of(request), *coordinator))
         code = Code::GROUP_AUTHORIZATION_FAILED;
     if (code != Code::NONE) return {code, std::string(request.member.member_id)};
     return coordinator->join(call.fiber, request,
@@ -144,13 +116,15 @@ HeartbeatResponse serve(Call& call, const HeartbeatRequest& request) {
 
 LeaveGroupResponse serve(Call& call, const LeaveGroupRequest& request) {
     const auto [code, coordinator] = open_for_member(call, request.group);
+    const bool is_modern = code == Code::NONE && coordinator->find_modern(request.group) != nullptr;
     const std::vector<Code> codes =
         code == Code::NONE ? coordinator->leave(request) : std::vector<Code>();
     call.member_of = "";
-    // The last member's departure is stored. Otherwise a new leader would bring it back, and refuse to move or delete the group.
+    // The last member's departure is stored, and in a modern group each one.
+    // Otherwise a new leader would bring it back, and refuse to move or delete the group.
     if (std::ranges::count(codes, Code::NONE) > 0 &&
-        coordinator->find(request.group)->state() == ConsumerGroup::State::EMPTY) {
-        const Code departed = coordinator->wait_until_committed(call.fiber);
+        (is_modern || coordinator->find(request.group)->is_empty())) {
+        const Code departed = coordinator->wait_until_saved(call.fiber, request.group);
         if (departed != Code::NONE) return {departed};
     }
     LeaveGroupResponse response{code};
@@ -164,7 +138,6 @@ LeaveGroupResponse serve(Call& call, const LeaveGroupRequest& request) {
 }
 
 DescribeGroupsResponse serve(Call& call, const DescribeGroupsRequest& request) {
-    // Repeating the name of a large group must not multiply the response.
     const std::vector<std::string_view> names = distinct(request.groups);
     DescribeGroupsResponse response;
     response.groups.reserve(names.size());
@@ -176,20 +149,15 @@ DescribeGroupsResponse serve(Call& call, const DescribeGroupsRequest& request) {
 ListGroupsResponse serve(Call& call, const ListGroupsRequest& request) {
     auto [code, coordinator] = call.open_coordinator(OffsetLog::Use::READ);
     std::vector<ListGroupsResponse::Group> groups;
-    const bool wants_classic =
-        request.types.empty() ||
-        std::ranges::count(request.types, CLASSIC_GROUP_TYPE, lower_case) > 0;
-    if (code == Code::NONE && wants_classic) {
-        std::set<std::string> states;
-        for (const std::string_view state : request.states)
-            states.insert(lower_case(state));
+    if (code == Code::NONE) {
+        const auto has_state = filter_of(request.states);
+        const auto has_type = filter_of(request.types);
         for (const auto& group : coordinator->groups()) {
-            if (!states.empty() && !states.contains(lower_case(group.second.group.state_name())))
-                continue;
+            const GroupProtocol::Summary summary = group.second.group->summary();
+            if (!has_state(summary.state) || !has_type(summary.type)) continue;
             if (call.has_group_right(Right::SEE, group.first, *coordinator))
-                groups.push_back({group.first, group.second.group.membership().protocol_type,
-                                  std::string(group.second.group.state_name()),
-                                  std::string(CLASSIC_GROUP_TYPE)});
+                groups.push_back({group.first, std::string(summary.protocol_type),
+                                  std::string(summary.state), std::string(summary.type)});
         }
     } else if (code == Code::NOT_COORDINATOR) {
         // Clients ask every node and merge the lists.

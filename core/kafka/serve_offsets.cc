@@ -4,6 +4,7 @@
 
 #include "core/kafka/group_rights.h"
 #include "core/kafka/handlers.h"
+#include "core/kafka/modern_group.h"
 #include "core/kafka/topic_names.h"
 
 namespace mortar::kafka {
@@ -136,6 +137,9 @@ class CopiedOffsetMemory {
 OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequest::Group& group,
                                          CopiedOffsetMemory& memory) {
     auto [code, coordinator] = call.open_group(group.name, Right::SEE);
+    if (const ModernGroup* modern =
+            code == Code::NONE ? coordinator->find_modern(group.name) : nullptr)
+        code = modern->check_fetch(group.member_id.value_or(""), group.member_epoch);
     const Offsets none;
     const Offsets* stored = code == Code::NONE ? coordinator->offsets_of(group.name) : nullptr;
     const Offsets& offsets = stored == nullptr ? none : *stored;
@@ -164,24 +168,36 @@ OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequ
 }
 
 // Nothing if a subscription cannot be read.
-std::optional<std::set<std::string_view>> subscribed_topics(const Membership& membership) {
-    std::set<std::string_view> topics;
+std::optional<TopicNames> subscribed_topics(const Coordinator& coordinator, std::string_view name) {
+    if (const ModernGroup* modern = coordinator.find_modern(name))
+        return modern->subscribed_topics();
+    const Membership& membership = coordinator.find_classic(name)->membership();
+    TopicNames topics;
     for (const auto& [member_id, member] : membership.members) {
         Reader in(member.metadata_for(membership.protocol));
         (void)in.i16();  // version
         for (const std::string_view topic : in.strings())
-            topics.insert(topic);
+            topics.insert(native_topic_name(topic).value_or(""));
         if (in.failed()) return std::nullopt;
     }
     return topics;
 }
 
-Code check_offset_deletion(const ConsumerGroup* group) {
+Code check_offset_deletion(const Coordinator& coordinator, std::string_view name) {
+    if (coordinator.find_modern(name) != nullptr) return Code::NONE;
+    const ConsumerGroup* group = coordinator.find_classic(name);
     if (group == nullptr) return Code::GROUP_ID_NOT_FOUND;
     const Membership& membership = group->membership();
     return membership.members.empty() || membership.protocol_type == "consumer"
                ? Code::NONE
                : Code::NON_EMPTY_GROUP;
+}
+
+bool is_modern_member(const Coordinator& coordinator, const MemberClaim& claim) {
+    const ModernGroup* group = coordinator.find_modern(claim.group);
+    const ModernMember* member =
+        group == nullptr ? nullptr : group->find_member(claim.member.member_id);
+    return member != nullptr && !member->is_classic();
 }
 
 }  // namespace
@@ -212,6 +228,8 @@ OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
     if (code == Code::NONE && call.version >= 9 && request.claim.generation >= 0 &&
         coordinator->find(request.claim.group) == nullptr)
         code = Code::GROUP_ID_NOT_FOUND;
+    if (code == Code::NONE && call.version < 9 && is_modern_member(*coordinator, request.claim))
+        code = Code::UNSUPPORTED_VERSION;
     const Code stored = code == Code::NONE
                             ? coordinator->commit(call.fiber, request.claim, std::move(offsets),
                                                   call.access.principal().token_id.value)
@@ -235,16 +253,17 @@ OffsetFetchResponse serve(Call& call, const OffsetFetchRequest& request) {
 OffsetDeleteResponse serve(Call& call, const OffsetDeleteRequest& request) {
     auto [code, coordinator] = call.open_group(request.group, Right::CONSUME);
     if (request.group.empty()) code = Code::INVALID_GROUP_ID;
-    if (code == Code::NONE) code = check_offset_deletion(coordinator->find(request.group));
+    if (code == Code::NONE) code = check_offset_deletion(*coordinator, request.group);
     std::vector<Code> codes;
     if (code == Code::NONE) {
-        const auto subscribed = subscribed_topics(coordinator->find(request.group)->membership());
+        const auto subscribed = subscribed_topics(*coordinator, request.group);
         std::vector<PartitionKey> keys;
         for (const auto& [name, partitions, id] : request.topics) {
             const FoundTopic topic = find_for_group(call, code, name);
             for (const std::int32_t index : partitions) {
                 Code& refusal = codes.emplace_back(topic.code_of(index));
-                if (refusal == Code::NONE && (!subscribed || subscribed->contains(name)))
+                if (refusal == Code::NONE &&
+                    (!subscribed || subscribed->contains(topic.native_name)))
                     refusal = Code::GROUP_SUBSCRIBED_TO_TOPIC;
                 if (refusal == Code::NONE) keys.push_back(topic.key(index));
             }

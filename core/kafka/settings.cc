@@ -78,6 +78,8 @@ std::vector<DescribedConfig> broker_settings(const Config& config) {
         ConfigType::BOOLEAN);
     add("delete.topic.enable", "true", ConfigType::BOOLEAN);
     add_number("default.replication.factor", config.peers.size());
+    add_number("group.consumer.heartbeat.interval.ms", config.kafka_consumer_heartbeat_interval_ms);
+    add_number("group.consumer.session.timeout.ms", config.kafka_consumer_session_timeout_ms);
     add_number("group.initial.rebalance.delay.ms", config.kafka_initial_rebalance_delay_ms);
     add_number("group.max.session.timeout.ms", SESSION_TIMEOUT_MAX.to_ms());
     add_number("group.max.size", config.group_members_max);

@@ -13,7 +13,8 @@ enum class GroupRecord : std::uint8_t {
     OFFSETS_DELETED = 2,
     MEMBERSHIP = 3,
     GROUP_DELETED = 4,
-    USAGE = 5,  // from storage format 4
+    USAGE = 5,          // from storage format 4
+    MEMBER_UPDATE = 6,  // from storage format 4
 };
 
 struct GroupRecordHead {

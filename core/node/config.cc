@@ -605,6 +605,14 @@ constexpr Key KEYS[] = {
         "an empty Kafka group waits this long for further members before it assigns partitions, "
         "0..60000",
         "0..60000", 0, 60'000),
+    number_key<&Config::kafka_consumer_session_timeout_ms>(
+        "kafka_consumer_session_timeout_ms",
+        "a silent member with group.protocol=consumer is removed after this time, 1000..1800000",
+        "1000..1800000", 1000, 1'800'000),
+    number_key<&Config::kafka_consumer_heartbeat_interval_ms>(
+        "kafka_consumer_heartbeat_interval_ms",
+        "time between the heartbeats of such a member, at most a third of its session, 50..60000",
+        "50..60000", 50, 60'000),
     address_key<&Config::listen_admin>("listen_admin", "address of the admin HTTP server"),
     flag_key<&Config::admin_requires_token>("admin_requires_token",
                                             "/stats and /metrics need a token, true or false"),

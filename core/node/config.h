@@ -60,6 +60,8 @@ struct Config {
     bool kafka_auto_create_topics = true;
     std::uint32_t kafka_offsets_retention_minutes = 0;  // 0 = for ever
     std::uint32_t kafka_initial_rebalance_delay_ms = 3000;
+    std::uint32_t kafka_consumer_session_timeout_ms = 45'000;
+    std::uint32_t kafka_consumer_heartbeat_interval_ms = 5000;
     std::string listen_admin = "127.0.0.1:7190";
     std::vector<std::string> ws_origins = {"http://localhost:*", "https://localhost:*",
                                            "http://127.0.0.1:*", "https://127.0.0.1:*"};

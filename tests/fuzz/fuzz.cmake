@@ -6,7 +6,7 @@ set(FUZZ_OPTIONS -O1 -gline-tables-only -fsanitize=fuzzer-no-link,address,undefi
 # Instrumented code is slow to compile, so this holds only the decoders and what they link to.
 add_library(mortar_fuzzed STATIC core/backup/archive.cc core/mqtt/client.cc core/mqtt/packet.cc core/partition/extensions.cc
   core/partition/batch_mark.cc core/partition/batch_window.cc core/partition/producer_window.cc core/partition/sequence_window.cc
-  core/replica/replicated_log.cc
+  core/replica/replicated_log.cc core/kafka/consumer_payload.cc core/kafka/modern_membership.cc core/kafka/topic_names.cc
   core/replica/stamp_file.cc core/kafka/compression.cc core/kafka/group_table.cc core/kafka/membership.cc core/kafka/record_batch.cc
   core/kafka/apis.cc core/kafka/fields.cc core/kafka/message_codec.cc
   core/kafka/requests.cc core/kafka/stored_message.cc core/produce/publish_request.cc)

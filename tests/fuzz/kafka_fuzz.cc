@@ -3,8 +3,9 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "core/kafka/consumer_payload.h"
 #include "core/kafka/group_table.h"
-#include "core/kafka/membership.h"
+#include "core/kafka/modern_membership.h"
 #include "core/kafka/requests.h"
 #include "tests/unit/kafka/batches.h"
 #include "tests/unit/kafka/random_message.h"
@@ -58,6 +59,10 @@ void fuzz_group_record(ByteSpan record) {
     for (const auto& [name, group] : table.groups()) {
         if (const std::optional<Membership> membership = Membership::decode(group.membership))
             MORTAR_ASSERT(Membership::decode(membership->encode()).has_value());
+        if (const auto modern = ModernMembership::decode(group.modern.value_or(MemberUpdate())))
+            MORTAR_ASSERT(ModernMembership::decode(modern->changes_from({})).has_value());
+        (void)parse_subscription(group.membership);
+        (void)parse_assignment(group.membership);
     }
 }
 

@@ -6,6 +6,7 @@
 #include "core/kafka/messages/groups.h"
 #include "core/kafka/messages/inspection.h"
 #include "core/kafka/messages/login.h"
+#include "core/kafka/messages/modern_groups.h"
 #include "core/kafka/messages/offsets.h"
 #include "core/kafka/messages/positions.h"
 #include "core/kafka/messages/records.h"

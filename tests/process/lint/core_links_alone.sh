@@ -12,7 +12,7 @@ usage() {
 "$1"
 needed=$(readelf -d "$1" | sed -n 's/.*(NEEDED).*\[\(.*\)\]/\1/p')
 [ -n "$needed" ] || { echo "cannot see which libraries $1 needs"; exit 1; }
-bad=$(grep -vE '^(lib(fmt|roaring|boost_context|isal|sodium|z|snappy|lz4|zstd|stdc\+\+|gcc_s|m|c|asan|ubsan)|ld-linux-[a-z0-9-]+)\.so' <<<"$needed" || true)
+bad=$(grep -vE '^(lib(fmt|roaring|boost_context|isal|sodium|z|snappy|lz4|zstd|re2|absl_[a-z0-9_]+|stdc\+\+|gcc_s|m|c|asan|ubsan)|ld-linux-[a-z0-9-]+)\.so' <<<"$needed" || true)
 if [ -n "$bad" ]; then
     echo "core needs libraries that it may not use:"
     printf '%s\n' "$bad"

@@ -12,7 +12,7 @@ add_dependencies(core_links_alone mortar_core)
 set_target_properties(core_links_alone PROPERTIES LINK_DEPENDS $<TARGET_FILE:mortar_core>)
 target_link_libraries(core_links_alone PRIVATE
   -Wl,--whole-archive $<TARGET_FILE:mortar_core> -Wl,--no-whole-archive
-  fmt::fmt roaring::roaring Boost::context PkgConfig::ISAL PkgConfig::SODIUM PkgConfig::CODECS)
+  fmt::fmt roaring::roaring Boost::context PkgConfig::ISAL PkgConfig::SODIUM PkgConfig::CODECS PkgConfig::RE2)
 add_test(NAME process.core_links_alone COMMAND ${PROCESS_DIR}/lint/core_links_alone.sh $<TARGET_FILE:core_links_alone>)
 
 if(NOT MORTAR_ASAN)

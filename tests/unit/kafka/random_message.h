@@ -73,6 +73,7 @@ class RandomMessage final : private kafka::Fields {
         if (is_null(is_nullable)) return std::nullopt;
         return is_empty() ? 0 : 1 + random_() % 2;
     }
+    bool on_presence(bool) override { return !is_null(true); }
     bool begin_tag(std::uint32_t, bool) override {
         if (is_null(true)) return false;
         ++tag_depth_;

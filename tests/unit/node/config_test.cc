@@ -30,6 +30,7 @@ TEST(Config, takes_every_key_and_prints_what_it_reads_back) {
         "poll_max_wait_ms": 0, "credit_initial_count": 65535, "metadata_snapshot_records": 64,
         "direct_io": false, "metrics_enabled": false, "log_level": "debug", "listen_ws": "127.0.0.1:9", "listen_admin": "127.0.0.1:0",
         "listen_kafka": "127.0.0.1:10", "kafka_listeners": [{"name": "host", "listen": "127.0.0.1:11", "advertise": "mq:12"}],
+        "kafka_consumer_session_timeout_ms": 9000, "kafka_consumer_heartbeat_interval_ms": 700,
         "admin_requires_token": true, "admin_console": true, "admin_hosts": ["mq.example"], "ws_origins": []})";
     const Result<Config> config = parse_config(text);
     ASSERT_TRUE(config.ok()) << config.error().detail;
@@ -48,7 +49,7 @@ TEST(Config, takes_every_key_and_prints_what_it_reads_back) {
     ASSERT_TRUE(again.ok()) << again.error().detail;
     EXPECT_EQ(*again, *config);
     EXPECT_EQ(*parse_config(print_config(dev_config())), dev_config());
-    EXPECT_EQ(parse_json(print_config(*config))->keys.size(), 29u);
+    EXPECT_EQ(parse_json(print_config(*config))->keys.size(), 31u);
 }
 
 // covers OPS-02, TIM-07

@@ -59,6 +59,10 @@ class FieldPrinter final : public Fields {
     void end_array() override { parents_.pop_back(); }
     void begin_structure() override { parents_.push_back({next_path()}); }
     void end_structure() override { parents_.pop_back(); }
+    bool on_presence(bool is_present) override {
+        if (!is_present) print("null");
+        return is_present;
+    }
     bool begin_tag(std::uint32_t, bool is_present) override { return is_present; }
 
     std::vector<Parent> parents_;
